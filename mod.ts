@@ -316,6 +316,8 @@ export type {
   EntityFigures,
   FollowedCall,
   LinkReport,
+  ModelFigures,
+  ModelServerFigures,
   NodeMetrics,
   NodeReport,
   QueueFigures,

@@ -74,8 +74,11 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
   ],
   "lib/http": ["lib", "lib/world", "lib/actor", "lib/system", "transports/port/request_target.ts"],
   "lib/openai": [
-    ...["lib", "lib/world", "lib/actor", "lib/system", "lib/http"],
-    ...["lib/cluster/policies/cache_aware.ts", "lib/cluster/policies/policies.ts"],
+    "lib",
+    "lib/world",
+    "lib/actor",
+    "lib/system",
+    "lib/http",
   ],
   "lib/survey": [
     ...["lib", "lib/world", "lib/actor", "lib/system"],
@@ -201,6 +204,7 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/bootstrap/election": [],
   "lib/bootstrap/ray": ["lib/bootstrap/election"],
   "lib/bootstrap/torchrun": ["lib/bootstrap/election"],
+  "lib/openai/routing": [],
   "lib/openai/upstream": [],
   "lib/cli/machine": [],
   "lib/cli/text": [],
@@ -263,7 +267,7 @@ const LOADED_LATE: Readonly<Record<string, RegExp>> = {
   "lib/workflow": /^lib\/workflow\/(?!workflow(?:_types)?\.ts$)/,
   "lib/link": /^lib\/link\/handshake\/passphrase\.ts$/,
   "lib/openai":
-    /^lib\/(?:openai\/upstream\/(?:server_(?:watch|events|dialect)|model_server|offer)|world\/direct_request)\.ts$/,
+    /^lib\/(?:openai\/upstream\/(?:server_(?:watch|events|dialect)|forwarded_dialect|model_server|offer)|world\/direct_request)\.ts$/,
   "lib/queue": /^lib\/(?:queue\/)?(?:sqlite|nats|postgres)\/\w+\.ts$/,
   "lib/system":
     /^lib\/(?:link\/handshake\/passphrase|world\/termination|system\/telemetry\/\w+)\.ts$/,

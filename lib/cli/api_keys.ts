@@ -25,8 +25,9 @@ export async function apiKeys(
 
 /** The user of a request with one of the keys: `key-1` for the first. */
 export function userOf({ headers }: Request, keys: readonly string[]): string | undefined {
-  const given = /^Bearer +(\S+)$/i.exec(headers.get("authorization") ?? "")?.[1] ?? "";
-  const index = keys.map((key) => isSame(key, given)).indexOf(true);
+  const bearer = /^Bearer +(\S+)$/i.exec(headers.get("authorization") ?? "")?.[1] ?? "";
+  const anthropic = headers.get("x-api-key") ?? "";
+  const index = keys.map((key) => isSame(key, bearer) || isSame(key, anthropic)).indexOf(true);
   return index < 0 ? undefined : `key-${index + 1}`;
 }
 

@@ -17,6 +17,7 @@ export const TABS = [
   "queues",
   "entities",
   "workflows",
+  "models",
   "log",
 ] as const;
 

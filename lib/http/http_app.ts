@@ -34,6 +34,7 @@ const EXPOSED_HEADERS = [
   "x-should-retry",
   "pulsing-stream",
   "pulsing-connection",
+  "pulsing-node",
   "x-request-id",
 ];
 
@@ -111,7 +112,7 @@ export type RouteHandler = (
 export class HttpApp {
   readonly hono: Hono = new Hono();
   readonly #options: AppOptions;
-  readonly #formatError: (error: HttpError) => string;
+  readonly #formatError: (error: HttpError, path: string) => string;
   readonly #allowsOrigin: (origin: string) => boolean;
   readonly #reported = new WeakSet<HttpError>();
   readonly #routes: string[] = [];
@@ -124,7 +125,7 @@ export class HttpApp {
    */
   constructor(
     options: AppOptions,
-    formatError: (error: HttpError) => string,
+    formatError: (error: HttpError, path: string) => string,
     traits: { readonly hasRequestIds?: boolean } = {},
   ) {
     this.#options = options;
@@ -133,7 +134,7 @@ export class HttpApp {
     this.#allowsOrigin = originTest(options.cors);
     this.hono.notFound(({ req }) => {
       const routes = `the routes are ${this.#routes.join(", ")}`;
-      return this.#errorResponse(notFound(`${req.method} ${req.path}`, routes), this.#idOf(req));
+      return this.#errorResponse(notFound(`${req.method} ${req.path}`, routes), req);
     });
   }
 
@@ -154,7 +155,7 @@ export class HttpApp {
         return withId(await handler(context, system, requestId), requestId);
       } catch (error) {
         const fields = { path: context.req.path, ...requestId && { requestId } };
-        return this.#errorResponse(this.report(error, system, fields), requestId);
+        return this.#errorResponse(this.report(error, system, fields), context.req, requestId);
       }
     });
   }
@@ -196,7 +197,7 @@ export class HttpApp {
     const isLast = req.routeIndex === ownIndex; // a later handler would have begun by now
     await passing;
     if (isLast && context.res.status === 404) {
-      context.res = this.#errorResponse(wrongMethod(req.method, allowed), this.#idOf(req));
+      context.res = this.#errorResponse(wrongMethod(req.method, allowed), req);
     }
     return context.res;
   }
@@ -239,9 +240,14 @@ export class HttpApp {
     return REQUEST_ID.test(given) ? given : `req_${randomId(systemRandom)}`;
   }
 
-  #errorResponse(error: HttpError, requestId: string): Response {
+  #errorResponse(
+    error: HttpError,
+    request: HonoRequest,
+    requestId = this.#idOf(request),
+  ): Response {
     const headers = { "content-type": "application/json", ...error.headers };
-    const response = new Response(this.#formatError(error), { status: error.status, headers });
+    const body = this.#formatError(error, request.path);
+    const response = new Response(body, { status: error.status, headers });
     return withId(response, requestId);
   }
 }

@@ -19,7 +19,10 @@ export class Quota<Client = string> {
   }
 
   /** A quota for one of an app's limits, whose refusal is a 429 that names the limit. */
-  static of<Name extends string>(limits: Readonly<Record<Name, number>>, name: Name): Quota {
+  static of<Name extends string, Client = string>(
+    limits: Readonly<Record<Name, number>>,
+    name: Name,
+  ): Quota<Client> {
     return new Quota(limits[name], () => overLimit(429, name, limits[name]));
   }
 

@@ -1,6 +1,8 @@
 /** Errors in the form of the OpenAI API. */
 
 import { HttpError } from "../http/http_error.ts";
+import type { OpenaiLimits } from "./options.ts";
+import type { RoutedModel } from "./routed_model.ts";
 import { type Fields, isFields, isText } from "./type_guards.ts";
 import { UpstreamError } from "./upstream/server_failure.ts";
 
@@ -12,6 +14,26 @@ const TYPES: Readonly<Record<number, string>> = {
 
 const WORKER_LOST = "Cannot finish the answer: the connection to its worker was lost";
 
+/** The types that Anthropic's API has in place of OpenAI's. */
+const ANTHROPIC_TYPES: Readonly<Record<number, string>> = {
+  404: "not_found_error",
+  413: "request_too_large",
+  504: "timeout_error",
+};
+
+/** A request has reached a limit of the router. The message names it, and the router logs it. */
+export class LimitError extends HttpError {
+  readonly limit: keyof OpenaiLimits | "maxRequestsPerInstance";
+
+  /** @param what The message up to the name of the limit. */
+  constructor(status: 429 | 503 | 504, limit: LimitError["limit"], what: string) {
+    const kind = ({ 429: "limit-exceeded", 503: "no-instance", 504: "timeout" } as const)[status];
+    const fields = status === 429 ? { code: "rate_limit_exceeded" } : {};
+    super(status, kind, `${what}, which is the limit "${limit}"`, fields);
+    this.limit = limit;
+  }
+}
+
 /** The body of an error answer, and the data of an error event. */
 export function errorBody(error: HttpError): { readonly error: Fields } {
   const { status, body } = error;
@@ -21,6 +43,14 @@ export function errorBody(error: HttpError): { readonly error: Fields } {
   const param = isFields(details) && isText(details["param"]) ? details["param"] : null;
   const relayed = error instanceof UpstreamError && error.relayed;
   return { error: { message, type, param, code: String(code), stack, ...relayed } };
+}
+
+/** The same in the form of Anthropic's API. */
+export function anthropicErrorBody(error: HttpError): Fields {
+  const { status } = error;
+  const usual = status < 500 ? "invalid_request_error" : "api_error";
+  const type = ANTHROPIC_TYPES[status] ?? TYPES[status] ?? usual;
+  return { type: "error", error: { ...errorBody(error).error, type } };
 }
 
 /** 400: a field of the request is wrong. */
@@ -34,7 +64,7 @@ export function unknownModel(name: string): HttpError {
   return modelNotFound(name, "see /v1/models for the names", {});
 }
 
-/** 404 from a router without any model, as just after its start. OpenAI's clients try again. */
+/** 404 from a router that has waited and still has no model. OpenAI's clients try again. */
 export function noModelYet(name: string): HttpError {
   const why = "no model server is ready; add one, or see the log of the node beside it";
   return modelNotFound(name, why, { "x-should-retry": "true", "retry-after": "1" });
@@ -51,6 +81,56 @@ export function tooManyOfUser(open: number): HttpError {
   const message = `Cannot take the request: the user has ${open} open requests, which is ` +
     'the limit "maxRequestsPerUser"; wait until one has ended';
   return new HttpError(429, "limit-exceeded", message, { code: "rate_limit_exceeded" });
+}
+
+/** 429: a model without a queue has no room. */
+export function allBusy(model: string): LimitError {
+  const what = `Cannot serve model "${model}": all its instances are busy, and each has as many ` +
+    "open requests as it may";
+  return new LimitError(429, "maxRequestsPerInstance", what);
+}
+
+/** 429: the queue has no room. */
+export function queueFull(
+  { name, limits }: RoutedModel,
+  limit: "maxQueuedRequests" | "maxQueuedBytes",
+): LimitError {
+  const size = `${limits[limit]} ${limit === "maxQueuedBytes" ? "bytes" : "requests"}`;
+  const what = `Cannot serve model "${name}": all slots are busy and the queue is full at ${size}`;
+  return new LimitError(429, limit, what);
+}
+
+/** 429: a request has waited in the queue for too long. */
+export function queueTimedOut({ name, limits }: RoutedModel): LimitError {
+  const what = `Cannot serve model "${name}": no slot was free for ${limits.queueTimeoutMs} ms`;
+  return new LimitError(429, "queueTimeoutMs", what);
+}
+
+/** 503: a model has no instance, and the request has waited for one or may not. */
+export function noInstance(
+  { name, limits }: RoutedModel,
+  limit: "instanceWaitMs" | "maxWaitingRequests",
+): LimitError {
+  const why = limit === "instanceWaitMs"
+    ? `it has had no instance for ${limits[limit]} ms`
+    : `it has no instance, and ${limits[limit]} requests wait for one`;
+  return new LimitError(503, limit, `Cannot serve model "${name}": ${why}`);
+}
+
+/** 504: an answer has not begun, or has stood still. */
+export function tooSlow(
+  limits: OpenaiLimits,
+  limit: "firstTokenTimeoutMs" | "idleTimeoutMs",
+): LimitError {
+  const why = limit === "idleTimeoutMs" ? "it has stood still for" : "it has not begun within";
+  return new LimitError(504, limit, `Cannot finish the answer: ${why} ${limits[limit]} ms`);
+}
+
+/** 501: only nodes of version 0.2 offer the model, and they forward nothing but chats. */
+export function nodesTooOld(model: string): HttpError {
+  const message = `Cannot serve this route for model "${model}": the nodes beside its servers ` +
+    "are too old; upgrade them";
+  return new HttpError(501, "unsupported", message);
 }
 
 /** 500: the model broke its contract. The error has a cause, so that it is logged. */

@@ -1,31 +1,64 @@
 /** One call to one instance of a model. */
 
 import { ReplyStream } from "../actor/reply_stream.ts";
-import { PulsingTimeoutError } from "../errors.ts";
 import type { ClientCall } from "../http/client_call.ts";
 import type { Clock, Timer } from "../world/clock.ts";
-import type { Slot } from "./model_instances.ts";
+import { tooSlow } from "./api_error.ts";
+import { isFaultOfInstance } from "./failover_decision.ts";
+import type { Usage } from "./model.ts";
+import type { OpenaiLimits } from "./options.ts";
+import type { Slot } from "./routing/scheduler.ts";
 import { fromUpstream } from "./upstream/server_failure.ts";
 
-/** Holds a place at an instance until {@link Attempt.end}. */
+/** An answer with fewer pieces says nothing about the speed of its instance. */
+const MEASURED_PIECES = 4;
+
+/**
+ * A client that leaves after so long without a token counts as a failure of the instance. Most
+ * clients give up before `firstTokenTimeoutMs`, and a stuck server would never be set aside.
+ */
+const PATIENCE_MS = 30_000;
+
+/** What an {@link Attempt} is made of. */
+export interface AttemptParts {
+  readonly slot: Slot;
+  readonly call: ClientCall;
+  readonly clock: Clock;
+  readonly limits: OpenaiLimits;
+}
+
+/** Holds a slot until {@link Attempt.end}, and notes how well its instance does. */
 export class Attempt {
   readonly #slot: Slot;
   readonly #call: ClientCall;
   readonly #clock: Clock;
+  readonly #limits: OpenaiLimits;
+  readonly #startedAt: number;
   #items: AsyncIterator<unknown> | Iterator<unknown> = [].values();
   #timer: Timer | undefined;
-  #progressAt = 0;
+  #onLate = (error: Error): void => this.end(error);
+  #pieces = 0;
+  #firstPieceAt = 0;
+  #progressAt: number;
+  /** Whether it waits for the instance. Otherwise it waits for the client. */
+  #isReading = true;
+  #hasEnded = false;
 
-  constructor(slot: Slot, call: ClientCall, clock: Clock) {
+  constructor({ slot, call, clock, limits }: AttemptParts) {
     this.#slot = slot;
     this.#call = call;
     this.#clock = clock;
+    this.#limits = limits;
+    this.#startedAt = clock.now();
+    this.#progressAt = this.#startedAt;
   }
 
   /** Calls a method. An answer that is no stream becomes the only item. */
   async open(method: string, args: readonly unknown[]): Promise<void> {
-    const answer = await this.#call.ask(this.#slot.instance, method, args, { timeoutMs: Infinity })
-      .catch((error) => Promise.reject(fromUpstream(error)));
+    this.#watch("firstTokenTimeoutMs");
+    const { ref } = this.#slot.instance;
+    const answer = await this.#call.ask(ref, method, args, { timeoutMs: Infinity })
+      .catch((error) => Promise.reject(this.#failed(error)));
     this.#items = answer instanceof ReplyStream ? answer : [answer].values();
   }
 
@@ -36,6 +69,7 @@ export class Attempt {
    * @returns Whether the answer is complete. After `end` it throws, so a cancelled one never is.
    */
   async read(take: (item: unknown) => boolean): Promise<boolean> {
+    this.#isReading = true;
     try {
       while (true) {
         const { done, value } = await this.#items.next();
@@ -44,32 +78,73 @@ export class Attempt {
         if (!take(value)) return false;
       }
     } catch (error) {
-      throw fromUpstream(error);
+      throw this.#failed(error);
+    } finally {
+      this.#isReading = false;
     }
   }
 
-  /** Calls back once `timeoutMs` pass without progress. Replaces the previous limit. */
-  limit(what: string, timeoutMs: number, onLate: (error: Error) => void): void {
-    // One timer that looks at the time of the last progress is cheaper than one for each token.
-    const check = () => {
-      const leftMs = this.#progressAt + timeoutMs - this.#clock.now();
-      if (leftMs > 0) this.#timer = this.#clock.setTimer(check, leftMs);
-      else onLate(new PulsingTimeoutError(what, timeoutMs));
-    };
-    this.#timer?.cancel();
-    this.noteProgress();
-    if (!this.#call.isCancelled && timeoutMs !== Infinity) check();
-  }
-
-  /** Starts the time of the limit again. */
+  /** Notes a piece of the answer, which starts `idleTimeoutMs` again. */
   noteProgress(): void {
     this.#progressAt = this.#clock.now();
+    this.#pieces++;
+    if (this.#pieces > 1) return;
+    this.#firstPieceAt = this.#progressAt;
+    this.#slot.instance.noteFirstToken(this.#progressAt - this.#startedAt);
+    this.#watch("idleTimeoutMs");
   }
 
-  /** Frees the place, and stops the instance if it is still working. Idempotent. */
+  /** From now on no other instance can take over, so a timeout goes to `onLate`. */
+  commit(onLate: (error: Error) => void): void {
+    this.#onLate = onLate;
+  }
+
+  /** Notes that the answer is complete. */
+  noteSuccess(usage: Usage): void {
+    const { instance } = this.#slot;
+    instance.server.noteSuccess();
+    instance.noteUsage(usage);
+    if (this.#pieces < MEASURED_PIECES) return;
+    const msPerPiece = (this.#progressAt - this.#firstPieceAt) / (this.#pieces - 1);
+    instance.noteSpeed(this.#progressAt, msPerPiece);
+  }
+
+  /** Frees the slot, and stops the instance if it is still working. Idempotent. */
   end(reason: unknown): void {
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
     this.#timer?.cancel();
-    this.#slot.call.end();
+    const now = this.#clock.now();
+    const isGivenUp = this.#isReading && this.#pieces === 0 && now - this.#startedAt >= PATIENCE_MS;
+    if (isGivenUp) this.#slot.instance.server.noteFailure(now);
     this.#call.cancel(reason);
+    this.#slot.release();
+  }
+
+  /** Replaces the limit on the time without progress. */
+  #watch(limit: "firstTokenTimeoutMs" | "idleTimeoutMs"): void {
+    const timeoutMs = this.#limits[limit];
+    // One timer that looks at the time of the last progress is cheaper than one for each token.
+    const check = () => {
+      const now = this.#clock.now();
+      const leftMs = this.#progressAt + timeoutMs - now;
+      if (leftMs > 0) {
+        this.#timer = this.#clock.setTimer(check, leftMs);
+        return;
+      }
+      if (this.#isReading) this.#slot.instance.server.noteTimeout(now, timeoutMs);
+      this.#onLate(tooSlow(this.#limits, limit));
+    };
+    this.#timer?.cancel();
+    if (!this.#hasEnded && timeoutMs !== Infinity) check();
+  }
+
+  /** Returns what the call fails with, and counts it against the server if that is to blame. */
+  #failed(thrown: unknown): unknown {
+    this.#isReading = false;
+    if (this.#hasEnded) return this.#call.reason;
+    const error = fromUpstream(thrown);
+    if (isFaultOfInstance(error)) this.#slot.instance.server.noteFailure(this.#clock.now());
+    return error;
   }
 }

@@ -1,54 +1,76 @@
-/** The models of an app, and who may use them. */
+/** The models of an app on one node, and who may use them. */
 
 import { decide, HttpError } from "../http/http_error.ts";
-import { InFlightCalls } from "../system/resolving/in_flight_calls.ts";
-import { hostOf } from "../system/services/service_host.ts";
-import { noModelYet, unknownModel } from "./api_error.ts";
-import type { OpenaiOptions, Settings } from "./options.ts";
+import { Quota } from "../http/quota.ts";
+import type { ActorSystem } from "../system/actor_system.ts";
+import { hostOf, type ServiceHost } from "../system/services/service_host.ts";
+import { noInstance, noModelYet, unknownModel } from "./api_error.ts";
+import type { OpenaiLimits, OpenaiOptions, Settings } from "./options.ts";
+import type { RoutedModel } from "./routed_model.ts";
 import type { Visit } from "./routed_request.ts";
-import { ModelInstances } from "./model_instances.ts";
 import { Discovery } from "./upstream/discovery.ts";
 import { ROUTER_HEADER } from "./upstream/offer_format.ts";
 
-/** Finds models by their public names. A configured model hides a discovered one of its name. */
-export class Catalog<User> {
-  readonly #models = new Map<string, ModelInstances>();
-  readonly #discovery: Discovery | undefined;
-  readonly #allow: OpenaiOptions<User>["allow"];
-  /** When a model was first described, in Unix seconds. An app has no clock before a request. */
-  #created: number | undefined;
+/** Ollama lists a model with this tag, and finds it without. */
+const USUAL_TAG = ":latest";
 
-  constructor({ models, discover, limits }: Settings, allow: OpenaiOptions<User>["allow"]) {
+/** Finds models by their public names. A configured model hides a discovered one of its name. */
+export class Catalog {
+  readonly #system: ActorSystem;
+  readonly #host: ServiceHost;
+  readonly #limits: OpenaiLimits;
+  readonly #models = new Map<string, RoutedModel>();
+  readonly #discovery: Discovery | undefined;
+  readonly #allow: OpenaiOptions["allow"];
+  /** The requests that wait for an instance, by model; under `undefined`, for an unknown model. */
+  readonly #waiting: Quota<RoutedModel | undefined>;
+  /** In Unix seconds. */
+  readonly #created: number;
+
+  constructor(system: ActorSystem, settings: Settings, allow: OpenaiOptions["allow"]) {
+    this.#system = system;
+    this.#host = hostOf(system);
+    this.#limits = settings.limits;
     this.#allow = allow;
-    const open = new InFlightCalls();
-    for (const [name, options] of models) {
-      const pathsOf = () => [options.actor];
-      this.#models.set(name, new ModelInstances(name, { ...options, pathsOf }, limits, open));
+    this.#waiting = Quota.of(settings.limits, "maxWaitingRequests");
+    this.#created = Math.floor(this.#host.clock.wallTime() / 1_000);
+    for (const { path, ...model } of settings.models) {
+      this.#models.set(model.name, { ...model, sources: () => [{ path }] });
     }
-    this.#discovery = discover &&
-      new Discovery((id, pathsOf) =>
-        new ModelInstances(id, { ...discover, pathsOf }, limits, open)
-      );
+    this.#discovery = settings.discover && new Discovery(system, settings.discover);
+  }
+
+  /** The configured models, and those that are offered now. */
+  all(): readonly RoutedModel[] {
+    const offered = this.#discovery?.offered() ?? [];
+    return [...this.#models.values(), ...offered.filter(({ name }) => !this.#models.has(name))];
   }
 
   /** @throws {HttpError} 404: there is no such model. 403: the user may not use it. */
-  async find(name: string, visit: Visit): Promise<ModelInstances> {
-    const model = this.#models.get(name) ?? this.#discovery?.find(name, visit.system);
-    if (model === undefined) {
-      const isEmpty = this.#models.size === 0 && !this.#discovery?.offered(visit.system).length;
-      throw isEmpty ? noModelYet(name) : unknownModel(name);
-    }
-    if (await this.#allows(name, visit)) return model;
+  async find(name: string, visit: Visit): Promise<RoutedModel> {
+    const model = this.#named(name) ?? await this.#findLater(name, visit.request.signal);
+    if (model === undefined) throw this.all().length === 0 ? noModelYet(name) : unknownModel(name);
+    if (await this.#allows(model.name, visit)) return model;
     throw new HttpError(403, "forbidden", `Cannot use model "${name}": the user is not allowed to`);
+  }
+
+  /**
+   * Waits until `hasInstance` holds, for at most `instanceWaitMs`.
+   *
+   * @returns The error for a request that has no instance afterwards.
+   */
+  async waitForInstance(
+    model: RoutedModel,
+    hasInstance: () => boolean,
+    signal: AbortSignal,
+  ): Promise<HttpError> {
+    const hasWaited = await this.#wait(model, hasInstance, this.#limits.instanceWaitMs, signal);
+    return noInstance(model, hasWaited ? "instanceWaitMs" : "maxWaitingRequests");
   }
 
   /** The answer of `/v1/models`. */
   async list(visit: Visit): Promise<Response> {
-    const offered = this.#discovery?.offered(visit.system) ?? [];
-    const models = [
-      ...this.#models.values(),
-      ...offered.filter(({ name }) => !this.#models.has(name)),
-    ];
+    const models = this.all();
     const allowed = await Promise.all(
       models.map(({ name }) =>
         this.#allows(name, visit).catch((error) => {
@@ -57,20 +79,62 @@ export class Catalog<User> {
         })
       ),
     );
-    const data = models.filter((_, at) => allowed[at]).map((model) => this.describe(model, visit));
-    const headers = { ...this.#discovery && { [ROUTER_HEADER]: visit.system.nodeId } };
+    const data = models.filter((_, at) => allowed[at]).map((model) => this.describe(model));
+    const headers = { ...this.#discovery && { [ROUTER_HEADER]: this.#system.nodeId } };
     return Response.json({ object: "list", data }, { headers });
   }
 
-  /** One entry of that list. */
-  describe({ name }: ModelInstances, { system }: Visit): object {
-    this.#created ??= Math.floor(hostOf(system).clock.wallTime() / 1_000);
-    return { id: name, object: "model", created: this.#created, owned_by: "pulsing" };
+  /** One entry of that list. It has the largest context of the model's servers, under two names. */
+  describe(model: RoutedModel): object {
+    const lengths = model.sources().map(({ server }) => server?.contextLength ?? 0);
+    const length = Math.max(0, ...lengths);
+    return {
+      id: model.name,
+      object: "model",
+      created: this.#created,
+      owned_by: "pulsing",
+      ...length > 0 && { context_length: length, max_model_len: length },
+    };
+  }
+
+  #named(name: string): RoutedModel | undefined {
+    const exact = this.#models.get(name) ?? this.#discovery?.find(name);
+    if (exact !== undefined || this.#models.has(name + USUAL_TAG)) return exact;
+    return this.#discovery?.find(name + USUAL_TAG);
+  }
+
+  /** After a restart of a router, the nodes beside its servers need some seconds to join again. */
+  async #findLater(name: string, signal: AbortSignal): Promise<RoutedModel | undefined> {
+    if (this.#discovery === undefined) return undefined;
+    const { clock, startedAt } = this.#host;
+    const ageMs = this.all().length === 0 ? 0 : clock.now() - startedAt;
+    const timeoutMs = this.#limits.instanceWaitMs - ageMs;
+    if (timeoutMs <= 0) return undefined;
+    await this.#wait(undefined, () => this.#named(name) !== undefined, timeoutMs, signal);
+    return this.#named(name);
+  }
+
+  /** Resolves with `false`, at once, if too many requests wait already. */
+  async #wait(
+    model: RoutedModel | undefined,
+    check: () => boolean,
+    timeoutMs: number,
+    signal: AbortSignal,
+  ): Promise<boolean> {
+    if (this.#waiting.countOf(model) >= this.#limits.maxWaitingRequests) return false;
+    const { cluster, draining } = this.#host;
+    const isOver = () => draining.aborted || check();
+    const leave = this.#waiting.force(model);
+    try {
+      if (!isOver()) await cluster.until(isOver, timeoutMs, signal);
+      return true;
+    } finally {
+      leave();
+    }
   }
 
   async #allows(model: string, { user, request }: Visit): Promise<boolean> {
-    const access = { user: user as User, model, request }; // `identify` has returned it
     const allow = this.#allow;
-    return allow === undefined || await decide(() => allow(access)) === true;
+    return allow === undefined || await decide(() => allow({ user, model, request })) === true;
   }
 }

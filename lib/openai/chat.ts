@@ -5,13 +5,13 @@
  */
 
 import type { HttpError } from "../http/http_error.ts";
-import { endsWithin } from "../world/clock.ts";
 import { randomId } from "../world/random.ts";
 import type { Attempt } from "./attempt.ts";
 import { Completion, type Piece } from "./completion_pieces.ts";
-import { EventStream } from "./event_stream.ts";
+import type { EventStream } from "./event_stream.ts";
 import type { ChatRequest } from "./model.ts";
 import type { ServedRequest } from "./served_request.ts";
+import { streamedResponse } from "./streamed_response.ts";
 
 /** How an API presents an answer that is not streamed. */
 export interface WholeFormat {
@@ -38,68 +38,68 @@ interface BegunChat {
   readonly first: Piece | undefined;
 }
 
-/** Reads the answer to its end, and returns it as one JSON object. */
-export async function wholeResponse(
+/**
+ * Reads the answer to its end, and returns it as one JSON object.
+ *
+ * The client has seen nothing until then, so a model server that fails midway is replaced. An
+ * actor is not: it is promised to run only once after its first token.
+ *
+ * @param newFormat Is called for each instance that begins to answer.
+ */
+export async function wholeChat(
   served: ServedRequest,
   request: ChatRequest,
-  format: WholeFormat,
+  newFormat: () => WholeFormat,
 ): Promise<Response> {
-  const { attempt, completion, first } = await beginChat(served, request);
-  if (first !== undefined) {
-    format.add(first);
-    await readPieces(attempt, completion, (piece) => {
-      format.add(piece);
-      return true;
-    });
-  }
-  const last = completion.end();
-  if (last !== undefined) format.add(last);
-  const response = Response.json(format.body(completion));
+  const readRest = async ({ attempt, completion, first }: BegunChat) => {
+    const format = newFormat();
+    if (first !== undefined) {
+      format.add(first);
+      await readPieces(attempt, completion, (piece) => {
+        format.add(piece);
+        return true;
+      });
+    }
+    const last = completion.end();
+    if (last !== undefined) format.add(last);
+    return Response.json(format.body(completion));
+  };
+  const response = served.routed.model.isDiscovered
+    ? await startChat(served, request, readRest)
+    : await readRest(await startChat(served, request, (begun) => begun));
   served.end("complete");
   return response;
 }
 
-/**
- * Streams the answer at the pace of the client.
- *
- * The headers wait for the first piece, so that a failure gets a proper status. After
- * `keepAliveAfterMs` they leave without it, since proxies end a request that stays silent.
- */
-export async function streamedResponse(
+/** Streams the answer. */
+export function streamedChat(
   served: ServedRequest,
   request: ChatRequest,
   format: StreamFormat,
 ): Promise<Response> {
-  const beginning = beginChat(served, request);
-  const settled = beginning.catch(() => {}); // both paths below await `beginning` itself
-  const isQuick = await endsWithin(served.host.clock, settled, served.limits.keepAliveAfterMs);
-  if (isQuick) await beginning;
-  const stream = new EventStream(() => served.end("cancelled"));
-  if (!isQuick) stream.keepAlive();
-  keepAlive(stream, served);
-  void pump(served, beginning, format, stream);
-  return stream.response;
+  const beginning = startChat(served, request, (begun) => begun);
+  return streamedResponse(served, beginning, (stream) => pump(served, beginning, format, stream));
 }
 
-function beginChat(served: ServedRequest, request: ChatRequest): Promise<BegunChat> {
+/** Finds an instance that answers. Another one can take over until `proceed` has resolved. */
+function startChat<T>(
+  served: ServedRequest,
+  request: ChatRequest,
+  proceed: (begun: BegunChat) => T | Promise<T>,
+): Promise<T> {
   const newId = () => randomId(served.host.random);
   const begin = async (attempt: Attempt) => {
     const completion = new Completion(newId, served.limits.maxAnswerChars);
-    served.counts = completion;
-    try {
-      let first: Piece | undefined;
-      await readPieces(attempt, completion, (piece) => {
+    let first: Piece | undefined;
+    await served.countWith(completion, () =>
+      readPieces(attempt, completion, (piece) => {
         first = piece;
         return false;
-      });
-      return { attempt, completion, first };
-    } catch (error) {
-      served.counts = undefined; // the client got nothing from this instance
-      throw error;
-    }
+      }));
+    return await proceed({ attempt, completion, first });
   };
-  const { messages } = request;
-  return served.routed.start({ method: "chat", args: [request], messages, begin });
+  const args = served.routed.model.isDiscovered ? [request, { hasExtras: true }] : [request];
+  return served.routed.start({ method: "chat", args, prompt: request, begin });
 }
 
 /** Writes all events, and ends the request. Never rejects. */
@@ -125,16 +125,6 @@ async function pump(
   } catch (error) {
     stream.close(opening + format.failure(served.fail(error)));
   }
-}
-
-function keepAlive(stream: EventStream, { host, limits, routed }: ServedRequest): void {
-  if (routed.ended.aborted) return;
-  const onTime = () => {
-    stream.keepAlive();
-    timer = host.clock.setTimer(onTime, limits.keepAliveAfterMs);
-  };
-  let timer = host.clock.setTimer(onTime, limits.keepAliveAfterMs);
-  routed.ended.addEventListener("abort", () => timer.cancel());
 }
 
 /** Passes pieces to `take` until it returns `false`. Resolves with whether the answer is complete. */

@@ -5,6 +5,7 @@ import { errorBody } from "./api_error.ts";
 import type { StreamFormat } from "./chat.ts";
 import type { Completion, CompletionHead, Piece } from "./completion_pieces.ts";
 import type { ChatRequest } from "./model.ts";
+import type { Fields } from "./type_guards.ts";
 
 /** Formats the events of one completion. */
 export class Chunks implements StreamFormat {
@@ -28,22 +29,31 @@ export class Chunks implements StreamFormat {
   }
 
   /** The event of one piece. */
-  piece({ delta, logprobs }: Piece): string {
+  piece({ delta, logprobs, extras }: Piece): string {
     const odds = logprobs && JSON.stringify(logprobs);
-    return `${this.#prefix}${JSON.stringify(delta)},"logprobs":${odds},"finish_reason":null}]}\n\n`;
+    const choice = `${JSON.stringify(delta)},"logprobs":${odds},"finish_reason":null`;
+    return `${this.#prefix}${choice}${more(extras?.choice)}}]${more(extras?.chunk)}}\n\n`;
   }
 
   /** The events that end a complete answer. The token counts have a chunk without choices. */
-  closing({ finishReason, usage }: Completion): string {
-    const choices = [{ index: 0, delta: {}, logprobs: null, finish_reason: finishReason }];
-    const counts = this.#hasUsage ? event({ ...this.#head, choices: [], usage }) : "";
-    return `${event({ ...this.#head, choices })}${counts}data: [DONE]\n\n`;
+  closing({ finishReason, usage, heldExtras: extras }: Completion): string {
+    const choice = { index: 0, delta: {}, logprobs: null, finish_reason: finishReason };
+    const finish = { ...this.#head, choices: [{ ...choice, ...extras?.choice }] };
+    const last = this.#hasUsage ? { ...this.#head, choices: [], usage } : finish;
+    const before = this.#hasUsage ? event(finish) : "";
+    return `${before}${event({ ...last, ...extras?.chunk })}data: [DONE]\n\n`;
   }
 
   /** The event that ends a failed answer, in place of `[DONE]`. */
   failure(error: HttpError): string {
     return event(errorBody(error));
   }
+}
+
+/** Fields as JSON that continues an object. */
+function more(fields: Fields | undefined): string {
+  const json = fields === undefined ? "{}" : JSON.stringify(fields);
+  return json === "{}" ? "" : `,${json.slice(1, -1)}`;
 }
 
 /** Formats a value as one event. */

@@ -1,10 +1,11 @@
 /** Turns what a model yields into the pieces that OpenAI clients expect. */
 
 import { deltaOf } from "./delta_checks.ts";
-import type { Usage } from "./model.ts";
-import type { FullUsage } from "./served_request.ts";
+import { EXTRAS, type Extras, JoinedExtras } from "./extras.ts";
+import type { ChatDelta, Usage } from "./model.ts";
+import { type FullUsage, fullUsage } from "./served_request.ts";
 import { type ToolCallPiece, ToolCalls } from "./tool_calls.ts";
-import { type Fields, isAbsent, isText } from "./type_guards.ts";
+import { type Fields, isAbsent, isFields, isText } from "./type_guards.ts";
 
 /** The fields that all chunks of one completion share. */
 export interface CompletionHead {
@@ -18,10 +19,18 @@ export interface CompletionHead {
 export interface Piece {
   readonly delta: Fields & { readonly tool_calls?: readonly ToolCallPiece[] };
   readonly logprobs: object | null;
+  readonly extras?: Extras;
+}
+
+/** What a piece adds to the size of an answer. The extras of a chunk replace each other. */
+export function charsOf(piece: Piece): number {
+  return JSON.stringify({ ...piece, extras: piece.extras?.choice }).length;
 }
 
 /** The state of one answer. It keeps no text, so a stream of any length takes constant memory. */
 export class Completion {
+  /** The extras that came without a piece. They leave with the next one, or at the end. */
+  heldExtras: JoinedExtras | undefined;
   readonly #toolCalls: ToolCalls;
   #pieces = 0;
   #finishReason = "stop";
@@ -43,10 +52,7 @@ export class Completion {
 
   /** The model's token counts, completed with the defaults and the total. */
   get usage(): FullUsage {
-    const prompt_tokens = this.#usage.prompt_tokens ?? 0;
-    const completion_tokens = this.#usage.completion_tokens ?? this.#pieces;
-    const total_tokens = prompt_tokens + completion_tokens;
-    return { ...this.#usage, prompt_tokens, completion_tokens, total_tokens };
+    return fullUsage(this.#usage, this.#pieces);
   }
 
   /**
@@ -61,14 +67,18 @@ export class Completion {
       this.#pieces++;
       return { delta: { content: item }, logprobs: null };
     }
-    const { role: _, finish_reason, usage, logprobs = null, tool_calls, ...rest } = deltaOf(item);
+    const { role: _, [EXTRAS]: extras, ...delta } = deltaOf(item);
+    const { finish_reason, usage, logprobs = null, tool_calls, ...rest } = delta;
     if (finish_reason) this.#finishReason = finish_reason;
     if (usage) this.#usage = { ...this.#usage, ...usage };
     const isEmpty = Object.values(rest).every((value) => isAbsent(value) || value === "");
-    if (isEmpty && logprobs === null && !tool_calls?.length) return undefined;
+    if (isEmpty && logprobs === null && !tool_calls?.length) {
+      return isFields(extras) ? this.#withoutOutput(extras, delta) : undefined;
+    }
     this.#pieces++;
     const calls = tool_calls?.flatMap((call) => this.#toolCalls.add(call));
-    return { delta: calls?.length ? { ...rest, tool_calls: calls } : rest, logprobs };
+    const piece = { delta: calls?.length ? { ...rest, tool_calls: calls } : rest, logprobs };
+    return this.#withExtras(piece, isFields(extras) ? extras : undefined);
   }
 
   /** Returns what is left to send when the model has ended. */
@@ -76,5 +86,28 @@ export class Completion {
     const isCutOff = this.#finishReason === "length" || this.#finishReason === "content_filter";
     const tool_calls = this.#toolCalls.end({ isCutOff });
     return tool_calls.length > 0 ? { delta: { tool_calls }, logprobs: null } : undefined;
+  }
+
+  /**
+   * Before the first token, extras wait, so that another instance can still take over. Only the
+   * progress that a client has asked llama.cpp for is useless later. Those of the end wait for it.
+   */
+  #withoutOutput(extras: Extras, { finish_reason, usage }: ChatDelta): Piece | undefined {
+    const isProgress = extras.chunk?.["prompt_progress"] !== undefined;
+    const isEnd = Boolean(finish_reason) || Boolean(usage) && extras.choice === undefined;
+    if (isProgress || this.#pieces > 0 && !isEnd) {
+      return this.#withExtras({ delta: {}, logprobs: null }, extras);
+    }
+    this.heldExtras ??= new JoinedExtras();
+    this.heldExtras.add(extras);
+    return undefined;
+  }
+
+  #withExtras(piece: Piece, extras: Extras | undefined): Piece {
+    const held = this.heldExtras;
+    if (held === undefined) return extras === undefined ? piece : { ...piece, extras };
+    this.heldExtras = undefined;
+    held.add(extras ?? {});
+    return { ...piece, extras: held };
   }
 }

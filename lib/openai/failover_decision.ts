@@ -1,8 +1,8 @@
-/** Decides what follows when an instance fails before its first token. */
+/** Decides what follows when an instance fails. */
 
 import { isPulsingError, PulsingBusinessError } from "../errors.ts";
 import { HttpError } from "../http/http_error.ts";
-import { invalidField } from "./api_error.ts";
+import { invalidField, LimitError } from "./api_error.ts";
 import { isCount } from "./type_guards.ts";
 import { UpstreamError } from "./upstream/server_failure.ts";
 
@@ -29,6 +29,7 @@ export function failureOf(thrown: unknown, method: string): Failure {
   if (error instanceof UpstreamError && error.status === 502) {
     return { error, canRetry: true, hasRun: error.hasRun, isGone: false };
   }
+  if (error instanceof LimitError) return { error, canRetry: true, hasRun: true, isGone: false };
   if (error instanceof HttpError) {
     const isRefused = error.status === 429 || error.status === 503;
     return { error, canRetry: isRefused, hasRun: !isRefused, isGone: error.status === 503 };
@@ -36,6 +37,13 @@ export function failureOf(thrown: unknown, method: string): Failure {
   const isGone = isPulsingError(error, "node-lost") || isPulsingError(error, "actor-stopped");
   const canRetry = isGone || isPulsingError(error) && error.retryable;
   return { error, canRetry, hasRun: true, isGone };
+}
+
+/** Whether an error shows that an instance is out of order, and not just full or asked wrongly. */
+export function isFaultOfInstance(thrown: unknown): boolean {
+  const { error, canRetry } = failureOf(thrown, "");
+  if (error instanceof UpstreamError && error.isWithdrawn) return false;
+  return canRetry && !(error instanceof HttpError && error.status === 429);
 }
 
 function translated(thrown: unknown, method: string): unknown {

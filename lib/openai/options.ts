@@ -1,6 +1,6 @@
 /** The options of the OpenAI app, with their checks and defaults. */
 
-import { pathOfName } from "../address.ts";
+import { type ActorPath, pathOfName } from "../address.ts";
 import { APP_OPTIONS, type AppOptions, readLimits } from "../http/http_app.ts";
 import type { BodyLimits } from "../http/request_body.ts";
 import {
@@ -16,6 +16,7 @@ import {
   withDefault,
 } from "../options.ts";
 import type { Usage } from "./model.ts";
+import type { Routing } from "./routed_model.ts";
 import { isFields, isText } from "./type_guards.ts";
 
 /**
@@ -91,14 +92,14 @@ export interface ModelOptions {
   readonly actor: string;
   /**
    * Open requests that this app sends to one instance. If all instances have that many, the answer
-   * is 429.
+   * is 429, unless `limits.queueTimeoutMs` is set.
    *
-   * @default 64
+   * @default 64; for discovered models, the slots of their servers and a queue
    */
   readonly maxRequestsPerInstance?: number;
   /**
-   * Whether a conversation prefers the instance that has seen its beginning. Use it for models with
-   * a prefix cache.
+   * Whether a conversation returns to the instance that had its last turn. Use it for models with a
+   * prefix cache. Discovered models always do this.
    *
    * @default false
    */
@@ -108,7 +109,12 @@ export interface ModelOptions {
 /** How the requests for a model are spread over its instances. */
 export type BalancingOptions = Omit<ModelOptions, "actor">;
 
-/** The bounds of the app. Each is a positive number, or `Infinity`. */
+/**
+ * The bounds of the app. Each is a positive number, or `Infinity`.
+ *
+ * For discovered models without a `maxRequestsPerInstance`, the defaults of `queueTimeoutMs`,
+ * `firstTokenTimeoutMs` and `idleTimeoutMs` are ten minutes.
+ */
 export interface OpenaiLimits extends BodyLimits {
   /**
    * Bytes of a request body, before and after it is decompressed. A larger one gets 413.
@@ -152,21 +158,42 @@ export interface OpenaiLimits extends BodyLimits {
    */
   readonly maxAttempts: number;
   /**
-   * Milliseconds that an instance has for the first token, or for all vectors. Then the next one is
-   * tried, and after the last one the answer is 504.
+   * Milliseconds that a request waits in the router for a free slot. Then it gets 429. Users with
+   * waiting requests take turns.
    *
-   * @default 120_000
+   * @default no wait; 600_000 for discovered models
+   */
+  readonly queueTimeoutMs: number;
+  /**
+   * Requests that may wait for a slot, for all models together. Further ones get 429 at once.
+   *
+   * @default 1_024
+   */
+  readonly maxQueuedRequests: number;
+  /**
+   * Bytes of these requests together, as JSON. One that does not fit gets 429 at once.
+   *
+   * @default 268_435_456 (256 MiB)
+   */
+  readonly maxQueuedBytes: number;
+  /**
+   * Milliseconds that an instance has for the first token, or for all vectors, not counting the
+   * queue. Then the next one is tried, and after the last one the answer is 504.
+   *
+   * @default 120_000; 600_000 for discovered models
    */
   readonly firstTokenTimeoutMs: number;
   /**
    * Milliseconds that an answer may stand still after its first token, because the model yields
    * nothing or the client reads nothing. Then it ends with an error.
    *
-   * @default 60_000
+   * @default 60_000; 600_000 for discovered models
    */
   readonly idleTimeoutMs: number;
   /**
    * Milliseconds that a request waits while its model has no instance. Then it gets 503.
+   *
+   * A router that has just started, or has no model, waits as long for an unknown model.
    *
    * @default 5_000
    */
@@ -201,10 +228,13 @@ export interface OpenaiLimits extends BodyLimits {
 
 /** The options after their check. */
 export interface Settings {
-  readonly models: readonly (readonly [name: string, model: Required<ModelOptions>])[];
-  readonly discover: Required<BalancingOptions> | undefined;
+  readonly models: readonly (Routing & { readonly name: string; readonly path: ActorPath })[];
+  readonly discover: Routing | undefined;
   readonly limits: OpenaiLimits;
 }
+
+/** The slots of a server that does not tell them, and the default bound of an actor. */
+export const DEFAULT_SLOTS = 64;
 
 /** The defaults of {@link OpenaiLimits}. */
 export const OPENAI_LIMITS: OpenaiLimits = {
@@ -214,6 +244,9 @@ export const OPENAI_LIMITS: OpenaiLimits = {
   maxRequestsPerUser: Infinity,
   keepAliveAfterMs: 15_000,
   maxAttempts: 3,
+  queueTimeoutMs: 0,
+  maxQueuedRequests: 1_024,
+  maxQueuedBytes: 268_435_456,
   firstTokenTimeoutMs: 120_000,
   idleTimeoutMs: 60_000,
   instanceWaitMs: 5_000,
@@ -221,6 +254,14 @@ export const OPENAI_LIMITS: OpenaiLimits = {
   maxAnswerChars: 16_777_216,
   maxCachedChars: 33_554_432,
   maxCachedCharsPerUser: 4_194_304,
+};
+
+/** A server on a CPU reads a long prompt for minutes, and Ollama is silent during a tool call. */
+const SERVER_LIMITS: OpenaiLimits = {
+  ...OPENAI_LIMITS,
+  queueTimeoutMs: 600_000,
+  firstTokenTimeoutMs: 600_000,
+  idleTimeoutMs: 600_000,
 };
 
 const OPENAI_OPTIONS = {
@@ -233,7 +274,7 @@ const OPENAI_OPTIONS = {
 } satisfies OptionTable<OpenaiOptions>;
 
 const BALANCING_OPTIONS = {
-  maxRequestsPerInstance: withDefault(integer(1), 64),
+  maxRequestsPerInstance: integer(1),
   prefixAffinity: withDefault(boolean, false),
 } satisfies OptionTable<BalancingOptions>;
 
@@ -254,16 +295,42 @@ export function settingsOf<User>(options: OpenaiOptions<User>): Settings {
       'Cannot set option "models" of openai: expected an object with at least one model, or the option "discover"',
     );
   }
+  const usual = readLimits(OPENAI_LIMITS, limits);
   const balancing = discover === true ? {} : discover || undefined;
   return {
-    discover: balancing && readOptions('"discover"', balancing, BALANCING_OPTIONS),
-    models: Object.entries(models).map(([name, model]) => [name, modelOf(name, model)]),
-    limits: readLimits(OPENAI_LIMITS, limits),
+    discover: balancing && discoveredRouting(balancing, limits),
+    models: Object.entries(models).map(([name, model]) => modelOf(name, model, usual)),
+    limits: usual,
   };
 }
 
-function modelOf(name: string, given: string | ModelOptions): Required<ModelOptions> {
+function discoveredRouting(
+  balancing: BalancingOptions,
+  limits: Partial<OpenaiLimits> | undefined,
+): Routing {
+  const { maxRequestsPerInstance } = readOptions('"discover"', balancing, BALANCING_OPTIONS);
+  const defaults = maxRequestsPerInstance === undefined ? SERVER_LIMITS : OPENAI_LIMITS;
+  return {
+    isDiscovered: true,
+    hasAffinity: true,
+    maxRequestsPerInstance,
+    limits: readLimits(defaults, limits),
+  };
+}
+
+function modelOf(
+  name: string,
+  given: string | ModelOptions,
+  limits: OpenaiLimits,
+): Settings["models"][number] {
   const options = isText(given) ? { actor: given } : { ...given };
   const model = readOptions(`model "${name}"`, options, MODEL_OPTIONS);
-  return { ...model, actor: pathOfName(model.actor) };
+  return {
+    name,
+    path: pathOfName(model.actor),
+    isDiscovered: false,
+    hasAffinity: model.prefixAffinity,
+    maxRequestsPerInstance: model.maxRequestsPerInstance ?? DEFAULT_SLOTS,
+    limits,
+  };
 }

@@ -6,7 +6,7 @@
 
 import { randomId } from "../world/random.ts";
 import type { Attempt } from "./attempt.ts";
-import { streamedResponse, wholeResponse } from "./chat.ts";
+import { streamedChat, wholeChat } from "./chat.ts";
 import { Chunks } from "./chunks.ts";
 import type { CompletionHead } from "./completion_pieces.ts";
 import { embeddingList } from "./embedding_list.ts";
@@ -32,8 +32,8 @@ export function chatOrder(body: unknown): Order {
   const answer = (served: ServedRequest) => {
     const head = headOf("chatcmpl-", request.model, served);
     return request.stream
-      ? streamedResponse(served, request, new Chunks(head, request))
-      : wholeResponse(served, request, new WholeAnswer(head, served.limits.maxAnswerChars));
+      ? streamedChat(served, request, new Chunks(head, request))
+      : wholeChat(served, request, () => new WholeAnswer(head, served.limits.maxAnswerChars));
   };
   return { model: request.model, answer };
 }
@@ -51,21 +51,26 @@ export function responseOrder(
   const request = responseRequestOf(body, { get, maxBodyBytes: limits.maxBodyBytes });
   const { chat, isCached } = request;
   const answer = (served: ServedRequest) => {
-    const format = new ResponseAnswer({
-      request,
-      head: headOf("resp_", chat.model, served),
-      maxChars: limits.maxAnswerChars,
-      newId: () => randomId(served.host.random),
-      onItem(item) {
-        if (isCached) items.add(userKey, item);
-      },
-    });
+    const head = headOf("resp_", chat.model, served);
+    const newFormat = () =>
+      new ResponseAnswer({
+        request,
+        head,
+        maxChars: limits.maxAnswerChars,
+        clock: served.host.clock,
+        newId: () => randomId(served.host.random),
+        onItem(item) {
+          if (isCached) items.add(userKey, item);
+        },
+      });
+    if (!chat.stream) return wholeChat(served, chat, newFormat);
+    const format = newFormat();
     // A user who stops an answer goes on with the conversation, and the client refers to that text.
     served.routed.ended.addEventListener("abort", () => {
       const { unfinished } = format;
-      if (isCached && chat.stream && unfinished) items.add(userKey, unfinished);
+      if (isCached && unfinished) items.add(userKey, unfinished);
     });
-    return (chat.stream ? streamedResponse : wholeResponse)(served, chat, format);
+    return streamedChat(served, chat, format);
   };
   return { model: chat.model, answer };
 }

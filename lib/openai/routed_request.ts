@@ -5,17 +5,28 @@
  */
 
 import { traceContextOf } from "../actor/calls/trace_chain.ts";
-import type { ActorId } from "../address.ts";
+import type { ActorId, NodeId } from "../address.ts";
 import { ClientCall } from "../http/client_call.ts";
 import type { Identity } from "../http/http_app.ts";
-import { HttpError } from "../http/http_error.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { hostOf } from "../system/services/service_host.ts";
-import { draining } from "./api_error.ts";
+import { draining, nodesTooOld } from "./api_error.ts";
 import { Attempt } from "./attempt.ts";
+import type { Catalog } from "./catalog.ts";
 import { type Failure, failureOf } from "./failover_decision.ts";
-import type { ChatMessage } from "./model.ts";
-import type { Demand, ModelInstances, Slot } from "./model_instances.ts";
+import type { Usage } from "./model.ts";
+import type { RoutedModel } from "./routed_model.ts";
+import { turnOf } from "./routing/conversations.ts";
+import type { Instance } from "./routing/instance.ts";
+import type { Demand, Scheduler, Slot } from "./routing/scheduler.ts";
+import type { Fields } from "./type_guards.ts";
+import { isTooLong } from "./upstream/server_failure.ts";
+
+/** What an app keeps for one node. */
+export interface Router {
+  readonly catalog: Catalog;
+  readonly scheduler: Scheduler;
+}
 
 /** Who asks, and on which node. */
 export interface Visit extends Identity {
@@ -27,16 +38,20 @@ export interface Visit extends Identity {
 
 /** What to ask of an instance. */
 export interface Job<T> {
-  readonly method: "chat" | "embed";
+  readonly method: "chat" | "embed" | "forward";
   readonly args: readonly unknown[];
-  readonly messages?: readonly ChatMessage[];
-  /** Reads up to the first token. Until it has resolved, another instance can take over. */
+  /** The body, if the request can be a turn of a conversation. */
+  readonly prompt?: Fields | undefined;
+  /** Reads at least up to the first token. Until it has resolved, another instance can take over. */
   begin(attempt: Attempt): Promise<T>;
 }
 
 /** A request that a shutdown waits for. It ends by itself if it fails or its client leaves. */
 export class RoutedRequest {
-  readonly #model: ModelInstances;
+  readonly model: RoutedModel;
+  /** The node of the instance that answers; `undefined` while another one can still take over. */
+  nodeId: NodeId | undefined;
+  readonly #router: Router;
   readonly #visit: Visit;
   readonly #ended = new AbortController();
   readonly #work: Disposable;
@@ -44,10 +59,11 @@ export class RoutedRequest {
   #attempt: Attempt | undefined;
 
   /** @throws {HttpError} 503: the system is shutting down. */
-  constructor(model: ModelInstances, visit: Visit) {
+  constructor(router: Router, model: RoutedModel, visit: Visit) {
     const { system, request } = visit;
     if (hostOf(system).draining.aborted) throw draining();
-    this.#model = model;
+    this.model = model;
+    this.#router = router;
     this.#visit = visit;
     this.#work = hostOf(system).onShutdown("finish", () => this.#drain());
     request.signal.addEventListener("abort", this.#onLeft);
@@ -69,6 +85,11 @@ export class RoutedRequest {
     }
   }
 
+  /** Notes that the instance has completed its answer. Call it before `end`. */
+  noteSuccess(usage: Usage): void {
+    this.#attempt?.noteSuccess(usage);
+  }
+
   /** Frees all that the request holds, and stops its instance if it is still working. Idempotent. */
   end(reason?: unknown): void {
     this.#ended.abort(reason);
@@ -78,52 +99,81 @@ export class RoutedRequest {
   }
 
   async #route<T>(job: Job<T>): Promise<T> {
-    const { signal } = this.#ended;
-    const { system, requestId } = this.#visit;
+    const { model } = this;
     const tried = new Set<ActorId>();
+    let demand = this.#demandOf(job, tried);
     let failure: Failure | undefined;
-    for (let runs = 0; runs < this.#model.limits.maxAttempts;) {
-      const slot = await this.#take({ system, tried, messages: job.messages, signal }, failure);
-      tried.add(slot.instance.actorId);
+    for (let runs = 0; runs < model.limits.maxAttempts;) {
+      const slot = await this.#take(demand, failure);
+      const { ref, facts } = slot.instance;
+      tried.add(ref.actorId);
       try {
         return await this.#try(slot, job);
       } catch (error) {
         this.#attempt?.end(error);
-        signal.throwIfAborted();
+        this.ended.throwIfAborted();
         failure = failureOf(error, job.method);
+        if (isTooLong(error) && facts?.contextLength !== undefined) {
+          demand = { ...demand, fits: hasContextAbove(facts.contextLength) };
+          continue;
+        }
         if (!failure.canRetry) break;
         if (!failure.hasRun) continue;
         runs++;
-        const fields = { requestId, model: this.#model.name, nodeId: slot.instance.nodeId, error };
-        hostOf(system).inRoom("http").logger.warn(
-          "an instance failed before its first token",
-          fields,
-        );
+        this.#logFailure(ref.nodeId, error);
       }
     }
     throw failure?.error;
   }
 
+  #demandOf({ method, args, prompt }: Job<unknown>, tried: ReadonlySet<ActorId>): Demand {
+    const { model } = this;
+    const { userKey } = this.#visit;
+    return {
+      model,
+      userKey,
+      tried,
+      turn: model.hasAffinity && prompt ? turnOf(prompt, `${model.name} ${userKey}`) : undefined,
+      fits: method === "forward" ? canForward : undefined,
+      signal: this.ended,
+      bytes: () => new TextEncoder().encode(JSON.stringify(args)).length,
+    };
+  }
+
   async #take(demand: Demand, last: Failure | undefined): Promise<Slot> {
-    let slot = await this.#model.take(demand);
-    if (last === undefined || last.isGone) slot ??= await this.#model.takeLater(demand);
+    const { catalog, scheduler } = this.#router;
+    const { model, signal } = demand;
+    const slot = await scheduler.take(demand);
     if (slot !== undefined) return slot;
-    const message = `Cannot serve model "${this.#model.name}": it has no instance`;
-    throw last?.error ?? new HttpError(503, "no-instance", message);
+    if (last !== undefined && !last.isGone) throw last.error;
+    const isTooOld = last === undefined && demand.fits === canForward &&
+      scheduler.instancesOf(model).length > 0;
+    if (isTooOld) throw nodesTooOld(model.name);
+    const hasInstance = () => scheduler.instancesFor(demand).length > 0;
+    const noInstance = await catalog.waitForInstance(model, hasInstance, signal);
+    const later = await scheduler.take(demand);
+    if (later === undefined) throw last?.error ?? noInstance;
+    return later;
   }
 
   async #try<T>(slot: Slot, job: Job<T>): Promise<T> {
     const { system, request, userJson } = this.#visit;
-    const { firstTokenTimeoutMs, idleTimeoutMs } = this.#model.limits;
+    const { clock } = hostOf(system);
     const call = new ClientCall(userJson, traceContextOf(request.headers));
-    const attempt = new Attempt(slot, call, hostOf(system).clock);
+    const attempt = new Attempt({ slot, call, clock, limits: this.model.limits });
     this.#attempt = attempt;
-    this.#ended.signal.throwIfAborted();
-    attempt.limit("first token", firstTokenTimeoutMs, (error) => attempt.end(error));
+    this.ended.throwIfAborted();
     await attempt.open(job.method, job.args);
     const begun = await job.begin(attempt);
-    attempt.limit("next token", idleTimeoutMs, (error) => this.end(error));
+    attempt.commit((error) => this.end(error));
+    this.nodeId = slot.instance.ref.nodeId;
     return begun;
+  }
+
+  #logFailure(nodeId: NodeId, error: unknown): void {
+    const { system, requestId } = this.#visit;
+    const fields = { requestId, model: this.model.name, nodeId, error };
+    hostOf(system).inRoom("http").logger.warn("an instance failed to answer a request", fields);
   }
 
   /** Resolves at the end of the request, which comes by force when the shutdown runs out of time. */
@@ -133,4 +183,12 @@ export class RoutedRequest {
     ended.addEventListener("abort", () => this.end(ended.reason), { signal });
     return new Promise((resolve) => signal.addEventListener("abort", resolve));
   }
+}
+
+function canForward({ facts }: Instance): boolean {
+  return facts !== undefined;
+}
+
+function hasContextAbove(length: number): (instance: Instance) => boolean {
+  return ({ facts }) => (facts?.contextLength ?? 0) > length;
 }

@@ -6,6 +6,7 @@
 
 import type { HttpError } from "../http/http_error.ts";
 import { hostOf, type ServiceHost } from "../system/services/service_host.ts";
+import type { Usage } from "./model.ts";
 import type { OpenaiLimits, UsageReport } from "./options.ts";
 import type { RoutedRequest, Visit } from "./routed_request.ts";
 
@@ -14,12 +15,18 @@ type Outcome = UsageReport["outcome"];
 /** Token counts with their total. */
 export type FullUsage = UsageReport["usage"];
 
+/** Completes the counts of a model. Without a count of its own, each piece is one token. */
+export function fullUsage(usage: Usage, pieces: number): FullUsage {
+  const prompt_tokens = usage.prompt_tokens ?? 0;
+  const completion_tokens = usage.completion_tokens ?? pieces;
+  const total_tokens = prompt_tokens + completion_tokens;
+  return { ...usage, prompt_tokens, completion_tokens, total_tokens };
+}
+
 /** What a {@link ServedRequest} is made of. */
 export interface ServedParts {
   readonly visit: Visit;
-  readonly model: string;
   readonly routed: RoutedRequest;
-  readonly limits: OpenaiLimits;
   readonly onUsage: ((report: UsageReport) => unknown) | undefined;
   /** Returns what the client is told about an error. */
   report(error: unknown): HttpError;
@@ -42,7 +49,7 @@ export class ServedRequest {
   constructor(parts: ServedParts) {
     this.#parts = parts;
     this.routed = parts.routed;
-    this.limits = parts.limits;
+    this.limits = parts.routed.model.limits;
     this.host = hostOf(parts.visit.system);
     const { ended } = parts.routed;
     const reported = Promise.withResolvers<void>();
@@ -57,8 +64,21 @@ export class ServedRequest {
     else ended.addEventListener("abort", onEnded);
   }
 
+  /** Takes the counts of an instance from now on, unless it fails to begin its answer. */
+  async countWith(counts: ServedRequest["counts"], begin: () => Promise<unknown>): Promise<void> {
+    const before = this.counts;
+    this.counts = counts;
+    try {
+      await begin();
+    } catch (error) {
+      this.counts = before;
+      throw error;
+    }
+  }
+
   /** Ends the request. Only the first outcome counts. */
   end(outcome: Outcome): void {
+    if (outcome === "complete") this.routed.noteSuccess(this.counts?.usage ?? NO_USAGE);
     this.#outcome ??= outcome;
     this.routed.end();
   }
@@ -70,7 +90,8 @@ export class ServedRequest {
   }
 
   async #reportUsage(): Promise<void> {
-    const { visit: { user, request, requestId }, model, onUsage } = this.#parts;
+    const { visit: { user, request, requestId }, onUsage } = this.#parts;
+    const model = this.routed.model.name;
     const outcome = this.#outcome ?? (request.signal.aborted ? "cancelled" : "failed");
     if (onUsage === undefined || outcome === "failed" && this.counts === undefined) return;
     const usage = { ...this.counts?.usage ?? NO_USAGE };

@@ -28,3 +28,8 @@ export function isAbsent(value: unknown): value is null | undefined {
 export function isListOf(value: unknown, fits: (item: unknown) => boolean): value is unknown[] {
   return Array.isArray(value) && value.every(fits);
 }
+
+/** The fields that are set. */
+export function withoutAbsent(fields: Fields): Fields {
+  return Object.fromEntries(Object.entries(fields).filter(([, value]) => !isAbsent(value)));
+}

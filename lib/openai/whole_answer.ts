@@ -2,7 +2,8 @@
 
 import { invalidAnswer } from "./api_error.ts";
 import type { WholeFormat } from "./chat.ts";
-import type { Completion, CompletionHead, Piece } from "./completion_pieces.ts";
+import { charsOf, type Completion, type CompletionHead, type Piece } from "./completion_pieces.ts";
+import { JoinedExtras } from "./extras.ts";
 import type { ToolCallPiece } from "./tool_calls.ts";
 import { isAbsent, isText } from "./type_guards.ts";
 
@@ -15,6 +16,7 @@ export class WholeAnswer implements WholeFormat {
   readonly #message = new Map<string, unknown>([["content", null], ["refusal", null]]);
   readonly #logprobs = new Map<string, unknown>();
   readonly #toolCalls: ToolCall[] = [];
+  readonly #extras = new JoinedExtras();
   #chars = 0;
 
   /** @param maxChars The most characters that the pieces may have together, as JSON. */
@@ -25,17 +27,20 @@ export class WholeAnswer implements WholeFormat {
 
   /** @throws {HttpError} 500: the answer is too long. */
   add(piece: Piece): void {
-    this.#chars += JSON.stringify(piece).length;
+    this.#chars += charsOf(piece);
     if (this.#chars > this.#maxChars) {
       throw invalidAnswer(`it exceeds maxAnswerChars of ${this.#maxChars}; ask for a stream`);
     }
     const { tool_calls = [], ...fields } = piece.delta;
     join(this.#message, fields);
     join(this.#logprobs, piece.logprobs ?? {});
+    if (piece.extras !== undefined) this.#extras.add(piece.extras);
     for (const call of tool_calls) this.#addToolCall(call);
   }
 
-  body({ finishReason, usage }: Completion): object {
+  body({ finishReason, usage, heldExtras }: Completion): object {
+    this.#extras.add(heldExtras ?? {});
+    const { chunk, choice } = this.#extras;
     const fields = Object.fromEntries(this.#message);
     const message = this.#toolCalls.length > 0
       ? { role: "assistant", ...fields, tool_calls: this.#toolCalls }
@@ -45,8 +50,8 @@ export class WholeAnswer implements WholeFormat {
         content: fields["content"] ?? (fields["refusal"] ? null : ""),
       };
     const logprobs = this.#logprobs.size > 0 ? Object.fromEntries(this.#logprobs) : null;
-    const choices = [{ index: 0, message, logprobs, finish_reason: finishReason }];
-    return { ...this.#head, object: "chat.completion", choices, usage };
+    const choices = [{ index: 0, message, logprobs, finish_reason: finishReason, ...choice }];
+    return { ...this.#head, object: "chat.completion", choices, usage, ...chunk };
   }
 
   #addToolCall({ index, ...piece }: ToolCallPiece): void {

@@ -310,6 +310,50 @@ export interface EntityFigures {
 }
 
 /**
+ * One model on one server, as one router has seen it. Counts begin when the router finds it.
+ *
+ * @category Monitoring
+ */
+export interface ModelServerFigures {
+  /** The node of the instance. */
+  readonly nodeId: NodeId;
+  /** The URL of the model server without its scheme, or the path of the actor. */
+  readonly server: string;
+  /** How many requests the server works on at once. */
+  readonly slots: number;
+  /** The router's requests at the server, for all its models. */
+  readonly slotsInUse: number;
+  /** Those for this model. */
+  readonly running: number;
+  /** Whether the server comes last, because it has failed. */
+  readonly isSetAside: boolean;
+  /** Answers that have had their first token. */
+  readonly answers: number;
+  /** The sum of their times from leaving the queue to that token. */
+  readonly firstTokenTotalMs: number;
+  /** The mean of that time for the latest answers; absent before the first. */
+  readonly firstTokenMs?: number | undefined;
+  /** The prompt tokens of complete answers. */
+  readonly promptTokens: number;
+  /** Those of them that the server had in its cache, if it says so. */
+  readonly cachedTokens: number;
+}
+
+/**
+ * A model that a router of `@pulsing/core/openai` serves.
+ *
+ * @category Monitoring
+ */
+export interface ModelFigures {
+  /** The public name of the model. */
+  readonly name: string;
+  /** Requests that wait in the router for a slot. */
+  readonly queued: number;
+  /** Its instances. */
+  readonly servers: readonly ModelServerFigures[];
+}
+
+/**
  * What queues, topics and entities report.
  *
  * @category Monitoring
@@ -355,6 +399,8 @@ export interface NodeReport extends ServiceFigures {
   readonly matched: number;
   /** How many matching names are not listed. Absent from older nodes, which list up to 200. */
   readonly omitted?: Readonly<Record<keyof ServiceFigures | "groups", number>>;
+  /** The models of a router, from its first request on. The busiest come first, as far as they fit. */
+  readonly models?: readonly ModelFigures[];
   /** Empty unless the query asks for them. */
   readonly links: readonly LinkReport[];
   /** The longest-running work that matches the query, the oldest first. */

@@ -53,6 +53,25 @@ test("pulsing router and model serve a server's models to the holders of a key, 
   assert.deepEqual([await model.code, await router.code, router.stderr], [0, 0, ""]);
 });
 
+test("pulsing router and model take slots, another id, times and the origins of pages", async () => {
+  await using server = await MockServer.start();
+  server.ids = ["qwen.gguf"];
+  server.onPost = (exchange) => exchange.send(chunk({ content: "a" }));
+  const origin = "https://chat.example.com";
+  const pulsing = inThisProcess({ PULSING_API_KEY: "k", PULSING_LOG: "error" });
+  const flags = `--queue-timeout 20ms --idle-timeout 1h --cors ${origin} --prefix-affinity`;
+  await using router = pulsing(`router --addr 127.0.0.1:0 ${flags}`);
+  const { addr, url } = await router.value();
+  await using model = pulsing(`model ${server.url} --seed ${addr} --slots 1 --as llm`);
+  assert.deepEqual((await model.value()).models, ["llm"]);
+  const init = { method: "POST", body: BODY, headers: { origin, "x-api-key": "k" } };
+  const begun = await fetch(`${url}/chat/completions`, init);
+  assert.equal(begun.headers.get("access-control-allow-origin"), origin);
+  assert.match(await (await fetch(`${url}/chat/completions`, init)).text(), /queueTimeoutMs/);
+  server.posts[0]!.end(chunk({}, "stop"), DONE);
+  assert.equal(await outcomeOf(begun), "a[DONE]");
+});
+
 test("pulsing model does not send its server's key to the proxy of HTTP_PROXY", async () => {
   await using server = await MockServer.start();
   await using proxy = await MockServer.start();

@@ -24,6 +24,9 @@ const call = (name?: string, json?: string) => (
   { tool_calls: [{ id: name && `call_${name}`, function: { name, arguments: json } }] }
 );
 
+const tool = (name: string) => ({ type: "function", name });
+const namespace = (name: string, ...tools: object[]) => ({ type: "namespace", name, tools });
+
 test("responses: the model gets the request as a chat", async () => {
   await using serving = await Serving.start(1);
   const schema = { type: "object" };
@@ -56,8 +59,7 @@ test("responses: the model gets the request as a chat", async () => {
   assert.deepEqual(serving.models[0]?.requests[0]?.request, {
     ...{ model: "llm", steps: ["a"], max_completion_tokens: 9, temperature: 0, top_k: 5 },
     messages: [
-      { role: "system", content: "brief" },
-      { role: "system", content: "kind" },
+      { role: "system", content: "brief\n\nkind" },
       {
         role: "user",
         content: [{ type: "text", text: "see" }, {
@@ -146,7 +148,11 @@ test("responses: what needs storage or is malformed gets a 400 that says what to
     [{ conversation: "conv_1" }, "conversation", /whole conversation/],
     [{ prompt: { id: "1" }, input: undefined }, "prompt", /"instructions"/],
     [{ background: true }, "background", /"stream"/],
-    [{ tools: [{ type: "web_search" }] }, "tools[0].type", /function tool/],
+    [{ tools: [{ type: "web_search" }], tool_choice: "required" }, "tool_choice", /hosted tools/],
+    [{ tool_choice: { type: "web_search" } }, "tool_choice", /hosted tools/],
+    [{ tools: [{ type: "custom", name: "patch" }] }, "tools[0].type", /JSON schema/],
+    [{ tools: [{ type: "namespace", name: "n" }] }, "tools[0].tools", /a list of functions/],
+    [{ tools: [tool("n__f"), namespace("n", tool("f"))] }, "tools[1].tools[0].name", /taken/],
     [{ input: [{ type: "item_reference", id: "msg_1" }] }, "input[0]", /store: false/],
     [{ input: [{ type: "web_search_call", id: "1" }] }, "input[0].type", /hosted tools/],
     [saying({ type: "input_image", file_id: "1" }), "input[0].content[0].file_id", /data URL/],
@@ -201,5 +207,76 @@ test("responses: a conversation goes on after an answer that was stopped or brok
     await respond(serving, ["b"], { input: [{ id: /msg_\w+/.exec(events)?.[0] }] });
     const { messages } = serving.models[0]!.requests.at(-1)!.request;
     assert.deepEqual(messages, [{ role: "assistant", content: "a" }]);
+  }
+});
+
+test("responses: a tool in a namespace reaches the model, and its call comes back with it", async () => {
+  await using serving = await Serving.start(1);
+  const tools = [tool("run"), namespace("agents", tool("run")), { type: "web_search" }];
+  const steps = [call("agents__run", "{}"), call("run", "{}")];
+  const events = await respond(serving, steps, { tools, stream: true });
+  const { output } = events.at(-1).response;
+  const added = events.filter(({ type }: { type: string }) => type.endsWith("item.added"));
+  for (const items of [output, added.map(({ item }: { item: object }) => item)]) {
+    const called = items.map((item: Record<string, string>) => [item.namespace, item.name]);
+    assert.deepEqual(called, [["agents", "run"], [undefined, "run"]]);
+  }
+  const tool_choice = { type: "function", name: "run", namespace: "agents" };
+  await respond(serving, ["a"], { tools, tool_choice, input: [output[0]] });
+  const { request } = serving.models[0]!.requests[1]!;
+  assert.deepEqual(request.tools?.map((one) => one.function?.name), ["run", "agents__run"]);
+  assert.match(JSON.stringify(request.messages), /"name":"agents__run"/);
+  assert.deepEqual(request.tool_choice, { type: "function", function: { name: "agents__run" } });
+});
+
+test("responses: hosted tools are left out, and allowed tools can name a namespace", async () => {
+  await using serving = await Serving.start(1);
+  const hosted = { tools: [{ type: "web_search" }], tool_choice: "auto" };
+  assert.deepEqual((await respond(serving, ["a"], hosted)).tools, []);
+  const tools = [tool("f"), namespace("n", tool("f"), tool("g"))];
+  const tool_choice = { type: "allowed_tools", tools: [{ type: "namespace", name: "n" }] };
+  await respond(serving, ["a"], { tools, tool_choice });
+  const [first, second] = serving.models[0]!.requests.map(({ request }) => request);
+  assert.deepEqual([first!.tools, first!.tool_choice], [undefined, undefined]);
+  assert.deepEqual(second!.tools?.map((one) => one.function?.name), ["n__f", "n__g"]);
+});
+
+test("responses: only the leading system messages become one, and they keep their images", async () => {
+  await using serving = await Serving.start(1);
+  const input = [
+    { role: "system", content: "a" },
+    { role: "developer", content: [{ type: "input_image", image_url: "data:," }] },
+    { role: "user", content: "b" },
+    { role: "developer", content: "c" },
+  ];
+  await respond(serving, ["a"], { input });
+  const image = { type: "image_url", image_url: { url: "data:," } };
+  assert.deepEqual(serving.models[0]!.requests[0]!.request.messages, [
+    { role: "system", content: [{ type: "text", text: "a" }, image] },
+    { role: "user", content: "b" },
+    { role: "system", content: "c" },
+  ]);
+});
+
+test("responses: every response has the fields that Open Responses requires", async () => {
+  await using serving = await Serving.start(1);
+  const numbers = "created_at temperature top_p presence_penalty frequency_penalty top_logprobs";
+  const others = "id object completed_at status incomplete_details model previous_response_id " +
+    "instructions output error tools tool_choice truncation parallel_tool_calls text reasoning " +
+    "usage max_output_tokens max_tool_calls store background service_tier metadata " +
+    "safety_identifier prompt_cache_key";
+  const fields = { tools: [tool("f")], reasoning: {}, text: { verbosity: "low" }, top_p: 0.5 };
+  const whole = await respond(serving, ["a"], fields);
+  const events = await respond(serving, ["a", "<bug>"], { ...fields, stream: true });
+  for (const response of [whole, events[0].response, events.at(-1).response]) {
+    for (const name of numbers.split(" ")) assert.equal(typeof response[name], "number", name);
+    for (const name of others.split(" ")) assert.ok(name in response, name);
+    assert.equal(response.completed_at >= response.created_at, response === whole);
+    assert.deepEqual([response.tools, response.reasoning, response.text, response.top_p], [
+      [{ ...tool("f"), description: null, parameters: null, strict: null }],
+      { effort: null, summary: null },
+      { verbosity: "low", format: { type: "text" } },
+      0.5,
+    ]);
   }
 });

@@ -25,6 +25,11 @@ export const model: Command = {
       value: "path",
       help: "The file with the server's key; or set PULSING_UPSTREAM_KEY",
     },
+    slots: {
+      value: "n",
+      help: "Requests that the server works on at once; default what llama.cpp tells, else 64",
+    },
+    as: { value: "id", help: "Offer the server's only model under this id" },
     addr: {
       value: "address",
       help:
@@ -36,20 +41,23 @@ export const model: Command = {
     "Add llama.cpp to the router of this machine": "model http://127.0.0.1:8080/v1",
     "Add vLLM to a router elsewhere":
       "model http://127.0.0.1:8000/v1 --seed 10.0.0.1:7700 --passphrase-file secret",
-    "Add all models of Ollama": "model http://127.0.0.1:11434/v1",
+    "Add all models of Ollama, which answers one request at a time":
+      "model http://127.0.0.1:11434/v1 --slots 1",
   },
   async run(invocation) {
-    const { words: [url = ""], output, terminal: { signal } } = invocation;
+    const { args, words: [url = ""], output, terminal: { signal } } = invocation;
     const [apiKey, another] = await apiKeys(invocation, "PULSING_UPSTREAM_KEY");
     if (another !== undefined) {
       throw new CommandError("usage", "Cannot read the server's API key: expected one line");
     }
+    const slots = args.has("slots") ? args.integer("slots", 1) : undefined;
+    const server = { url, apiKey, slots, as: args.text("as") };
     const { serveUpstream } = await loadOutsideCalls(() => import("../../openai/mod.ts"));
     await serveUntilSignal(invocation, await nodeOptions(invocation), async (system) => {
       const onChange = (status: UpstreamStatus) => {
         void output.result({ addr: system.addr, ...status }, () => [lineOf(status)]);
       };
-      await serveUpstream({ url, apiKey, system, onChange, signal }); // it ends with the system
+      await serveUpstream({ ...server, system, onChange, signal }); // it ends with the system
     });
   },
 };

@@ -18,6 +18,13 @@ import { toned } from "../text/style.ts";
 const ONE_USER = "Warning: without keys, --max-requests-per-user bounds all clients together. " +
   "Set --api-key-file, with one key for each user.";
 
+/** The limits that flags set. Their defaults depend on the other options, so the app has them. */
+const TIME_FLAGS = {
+  queueTimeoutMs: "queue-timeout",
+  firstTokenTimeoutMs: "first-token-timeout",
+  idleTimeoutMs: "idle-timeout",
+};
+
 export const router: Command = {
   name: "router",
   usage: "",
@@ -33,11 +40,14 @@ export const router: Command = {
     },
     "max-requests-per-instance": {
       value: "n",
-      help: "Open requests for each model of a server; default 64",
+      help: "Open requests for each model of a server, in place of slots and the queue",
     },
     "max-requests-per-user": { value: "n", help: "Open requests for each key; default no limit" },
-    "prefix-affinity": { help: "Keep a conversation on the server that has it in its cache" },
-    "first-token-timeout": { value: "time", help: "Then the next server is tried; default 2m" },
+    "queue-timeout": { value: "time", help: "The wait for a free slot, then 429; default 10m" },
+    "first-token-timeout": { value: "time", help: "Then the next server is tried; default 10m" },
+    "idle-timeout": { value: "time", help: "The longest pause within an answer; default 10m" },
+    cors: { value: "origin", help: "A web page that may use the API, or *; can be repeated" },
+    "prefix-affinity": { help: "Deprecated: conversations always stay with their cache" },
     ...SERVING_FLAGS,
   },
   examples: {
@@ -86,15 +96,17 @@ export function warningsFor(
 }
 
 function appOptions(args: Arguments, keys: readonly string[]): OpenaiOptions<string> {
+  const times = Object.entries(TIME_FLAGS).filter(([, flag]) => args.has(flag))
+    .map(([limit, flag]) => [limit, args.durationMs(flag, Infinity)]);
+  const maxRequestsPerInstance = args.integer("max-requests-per-instance", Infinity);
+  const origins = args.all("cors");
   return {
-    discover: {
-      maxRequestsPerInstance: args.integer("max-requests-per-instance", 64),
-      prefixAffinity: args.has("prefix-affinity"),
-    },
+    discover: maxRequestsPerInstance === Infinity || { maxRequestsPerInstance },
     limits: {
       maxRequestsPerUser: args.integer("max-requests-per-user", Infinity),
-      firstTokenTimeoutMs: args.durationMs("first-token-timeout", 120_000),
+      ...Object.fromEntries(times),
     },
+    ...origins.length > 0 && { cors: { origin: origins.includes("*") ? "*" : origins } },
     ...keys.length > 0 && { identify: (request: Request) => userOf(request, keys) },
   };
 }

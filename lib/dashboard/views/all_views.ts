@@ -7,6 +7,7 @@ import { actors } from "./actors.ts";
 import { calls } from "./calls.ts";
 import { entities } from "./entities.ts";
 import { log } from "./log.ts";
+import { models } from "./models.ts";
 import { overview } from "./overview.ts";
 import { queues } from "./queues.ts";
 import { workflows } from "./workflows.ts";
@@ -19,5 +20,6 @@ export const VIEWS: Readonly<Record<Place["view"], View>> = {
   queues,
   entities,
   workflows,
+  models,
   log,
 };

@@ -5,8 +5,9 @@
  */
 
 import { invalidField } from "../api_error.ts";
-import type { ChatMessage, ContentPart } from "../model.ts";
+import { type ChatMessage, type ContentPart, messageText } from "../model.ts";
 import { type Fields, isAbsent, isFields, isText } from "../type_guards.ts";
+import { joinedName } from "./response_tools.ts";
 
 /** Returns the item that an `item_reference` names, or throws. */
 export type ItemResolver = (id: string, param: string) => Fields;
@@ -44,6 +45,19 @@ export function messagesOf(input: readonly unknown[], resolve: ItemResolver): Ch
   return messages;
 }
 
+/** Joins the leading system messages, since many chat templates allow only one. */
+export function withOneSystemMessage(messages: readonly ChatMessage[]): readonly ChatMessage[] {
+  const firstOther = messages.findIndex(({ role }) => role !== "system");
+  const leading = firstOther < 0 ? messages : messages.slice(0, firstOther);
+  if (leading.length < 2) return messages;
+  const parts = leading.flatMap(({ content }): readonly ContentPart[] =>
+    isText(content) ? [{ type: "text", text: content }] : content ?? []
+  );
+  const isPlain = parts.every(({ type }) => type === "text");
+  const content = isPlain ? leading.map(messageText).join("\n\n") : parts;
+  return [{ role: "system", content }, ...messages.slice(leading.length)];
+}
+
 /** Text that a tool call or reasoning has interrupted is still one turn. Two plain texts are two. */
 function isNextTurn(item: Fields, { content, tool_calls, reasoning_content }: Turn): boolean {
   return item["type"] === "message" && Boolean(content) && !tool_calls && !reasoning_content;
@@ -70,7 +84,7 @@ function clientMessageOf(item: Fields, param: string): ChatMessage | undefined {
 function addToTurn(turn: Turn, item: Fields, param: string): void {
   if (item["type"] === "function_call") {
     const called = {
-      name: textOf(item, "name", param),
+      name: joinedName(textOf(item, "name", param), item["namespace"]),
       arguments: textOf(item, "arguments", param),
     };
     const id = textOf(item, "call_id", param);

@@ -5,6 +5,7 @@
  */
 
 import type { Fields } from "../type_guards.ts";
+import type { FunctionName } from "./response_tools.ts";
 
 /** Sends an event of one item. The id and the index of the item are added to its fields. */
 export type Emit = (type: string, fields: Fields) => void;
@@ -74,11 +75,11 @@ export function textItem(source: TextKind, id: string, emit: Emit): OpenItem {
 
 /** An item with one call of a function. */
 export function callItem(
-  { index, id: call_id, name }: { index: number; id: string; name: string },
+  { index, id: call_id, called }: { index: number; id: string; called: FunctionName },
   id: string,
   emit: Emit,
 ): OpenItem {
-  const empty = { id: `fc_${id}`, type: "function_call", call_id, name, arguments: "" };
+  const empty = { id: `fc_${id}`, type: "function_call", call_id, ...called, arguments: "" };
   let json = "";
   return {
     source: index,
@@ -88,7 +89,7 @@ export function callItem(
       json += delta;
       emit("function_call_arguments.delta", { delta });
     },
-    end: () => emit("function_call_arguments.done", { name, arguments: json }),
+    end: () => emit("function_call_arguments.done", { name: called.name, arguments: json }),
     written: () => ({ ...empty, arguments: json }),
   };
 }

@@ -5,10 +5,11 @@
  */
 
 import type { HttpError } from "../../http/http_error.ts";
+import type { Clock } from "../../world/clock.ts";
 import { errorBody, invalidAnswer } from "../api_error.ts";
 import type { StreamFormat, WholeFormat } from "../chat.ts";
 import { event } from "../chunks.ts";
-import type { Completion, CompletionHead, Piece } from "../completion_pieces.ts";
+import { charsOf, type Completion, type CompletionHead, type Piece } from "../completion_pieces.ts";
 import type { Usage } from "../model.ts";
 import type { ToolCallPiece } from "../tool_calls.ts";
 import { type Fields, isFields, isText } from "../type_guards.ts";
@@ -28,6 +29,7 @@ export interface ResponseParts {
   readonly head: CompletionHead;
   /** Also bounds a stream, whose last events repeat the whole answer. */
   readonly maxChars: number;
+  readonly clock: Clock;
   newId(): string;
   /** Gets each item when it has ended, before the client does. */
   onItem(item: Item): void;
@@ -62,7 +64,7 @@ export class ResponseAnswer implements StreamFormat, WholeFormat {
   /** @throws {HttpError} 500: the answer is too long, or a tool call goes on after its end. */
   add(piece: Piece): void {
     const { maxChars } = this.#parts;
-    this.#chars += JSON.stringify(piece).length;
+    this.#chars += charsOf(piece);
     if (this.#chars > maxChars) throw invalidAnswer(`it exceeds maxAnswerChars of ${maxChars}`);
     const { reasoning_content, reasoning, content, refusal, tool_calls = [] } = piece.delta;
     const logprobs = isFields(piece.logprobs) && piece.logprobs["content"];
@@ -82,7 +84,10 @@ export class ResponseAnswer implements StreamFormat, WholeFormat {
     }
     this.#endItem(status);
     const incomplete_details = reason === undefined ? null : { reason };
-    return this.#response(status, { incomplete_details, usage: usageOf(usage) });
+    const completed_at = reason === undefined
+      ? Math.floor(this.#parts.clock.wallTime() / 1_000)
+      : null;
+    return this.#response(status, { completed_at, incomplete_details, usage: usageOf(usage) });
   }
 
   opening(): string {
@@ -126,7 +131,8 @@ export class ResponseAnswer implements StreamFormat, WholeFormat {
 
   #addCall({ index, id, function: { name, arguments: json } }: ToolCallPiece): void {
     if (id !== undefined && name !== undefined) {
-      this.#beginItem(callItem({ index, id, name }, this.#parts.newId(), this.#emit));
+      const called = this.#parts.request.functions.get(name) ?? { name };
+      this.#beginItem(callItem({ index, id, called }, this.#parts.newId(), this.#emit));
     }
     if (json === "") return;
     if (this.#open?.source !== index) {
@@ -175,7 +181,7 @@ export class ResponseAnswer implements StreamFormat, WholeFormat {
     const { head: { id, created, model }, request } = this.#parts;
     return {
       ...{ id, object: "response", created_at: created, model, status, output: this.#output },
-      ...{ error: null, incomplete_details: null, usage: null, ...fields },
+      ...{ completed_at: null, error: null, incomplete_details: null, usage: null, ...fields },
       ...{ ...request.echo, previous_response_id: null, store: false },
     };
   }

@@ -6,16 +6,26 @@
 
 import { HttpError, overLimit } from "../../http/http_error.ts";
 import { invalidField } from "../api_error.ts";
-import type { ChatRequest, ChatTool } from "../model.ts";
+import type { ChatRequest } from "../model.ts";
 import { BOOLEAN, chatRequestOf, checked, MODEL, POSITIVE, type Rules } from "../requests.ts";
-import { type Fields, isAbsent, isFields, isListOf, isText } from "../type_guards.ts";
-import { type ItemResolver, messagesOf } from "./input_messages.ts";
+import {
+  type Fields,
+  isAbsent,
+  isFields,
+  isListOf,
+  isText,
+  withoutAbsent,
+} from "../type_guards.ts";
+import { type ItemResolver, messagesOf, withOneSystemMessage } from "./input_messages.ts";
+import { type ResponseTools, responseToolsOf } from "./response_tools.ts";
 
 /** A checked request for a response. */
 export interface ResponseRequest {
   readonly chat: ChatRequest;
   /** The settings that a response repeats. */
   readonly echo: Fields;
+  /** The functions of the client, by the names that the model sees. */
+  readonly functions: ResponseTools["names"];
   /** Whether the client may refer to the items of the answer later. */
   readonly isCached: boolean;
 }
@@ -69,17 +79,23 @@ const OWN_FIELDS: ReadonlySet<string> = new Set([
   ...["truncation", "max_tool_calls", "context_management"],
 ]);
 
+/** What a response says of settings that the client has left out. The model has its own defaults. */
 const ECHO_DEFAULTS: Fields = {
+  background: false,
+  frequency_penalty: 0,
   instructions: null,
   max_output_tokens: null,
+  max_tool_calls: null,
   metadata: {},
   parallel_tool_calls: true,
-  reasoning: null,
-  temperature: null,
-  text: { format: { type: "text" } },
-  tool_choice: "auto",
-  tools: [],
-  top_p: null,
+  presence_penalty: 0,
+  prompt_cache_key: null,
+  safety_identifier: null,
+  service_tier: "default",
+  temperature: 1,
+  top_logprobs: 0,
+  top_p: 1,
+  truncation: "disabled",
 };
 
 /**
@@ -91,14 +107,17 @@ export function responseRequestOf(body: unknown, earlier: EarlierItems): Respons
   const fields = checked(body, RULES);
   const { input, instructions } = fields;
   const items = Array.isArray(input) ? input : [{ role: "user", content: input }];
-  const system = instructions ? [{ role: "system", content: instructions }] : [];
+  const system = isText(instructions) && instructions !== ""
+    ? [{ role: "system", content: instructions }]
+    : [];
+  const tools = responseToolsOf(fields);
   const chat = chatRequestOf({
     ...Object.fromEntries(Object.entries(fields).filter(([name]) => !OWN_FIELDS.has(name))),
-    ...withoutAbsent({ ...settingsOf(fields), ...toolSettingsOf(fields) }),
-    messages: [...system, ...messagesOf(items, resolverOf(earlier))],
+    ...withoutAbsent({ ...settingsOf(fields), ...tools.settings }),
+    messages: withOneSystemMessage([...system, ...messagesOf(items, resolverOf(earlier))]),
   });
-  const echo = Object.entries(ECHO_DEFAULTS).map(([name, usual]) => [name, fields[name] ?? usual]);
-  return { chat, echo: Object.fromEntries(echo), isCached: fields["store"] !== false };
+  const isCached = fields["store"] !== false;
+  return { chat, echo: echoOf(fields, tools), functions: tools.names, isCached };
 }
 
 function settingsOf(fields: Fields): Fields {
@@ -128,32 +147,25 @@ function responseFormatOf(format: unknown): Fields | undefined {
   );
 }
 
-/** Engines refuse the settings of tools in a request that has no tools. */
-function toolSettingsOf(
-  { tools: given, tool_choice: choice, parallel_tool_calls }: Fields,
-): Fields {
-  let tools = Array.isArray(given) ? given.map(chatToolOf) : [];
-  let tool_choice = choice;
-  if (isFields(choice) && choice["type"] === "function" && isText(choice["name"])) {
-    tool_choice = { type: "function", function: { name: choice["name"] } };
-  } else if (isFields(choice) && choice["type"] === "allowed_tools") {
-    const allowed = new Set([choice["tools"]].flat().filter(isFields).map(({ name }) => name));
-    tools = tools.filter((tool) => allowed.has(tool.function?.name));
-    tool_choice = choice["mode"];
-  } else if (!isText(choice ?? "")) {
-    throw invalidField("tool_choice", '"auto", "none", "required", a function or allowed tools');
-  }
-  return tools.length > 0 ? { tools, tool_choice, parallel_tool_calls } : {};
-}
-
-function chatToolOf({ type, name, description, parameters, strict }: Fields, at: number): ChatTool {
-  if (type !== "function") {
-    const expected = '"function", since hosted tools such as web search are not supported; ' +
-      "remove the tool from the client, or give it a function tool that does the same";
-    throw invalidField(`tools[${at}].type`, expected);
-  }
-  if (!isText(name)) throw invalidField(`tools[${at}].name`, "a string");
-  return { type, function: { name, ...withoutAbsent({ description, parameters, strict }) } };
+/** The settings that a response repeats, with all fields that Open Responses requires. */
+function echoOf(fields: Fields, tools: ResponseTools): Fields {
+  const { text, reasoning, tool_choice: choice } = fields;
+  const given = Object.entries(ECHO_DEFAULTS).map(([name, usual]) => [name, fields[name] ?? usual]);
+  const { format, ...style }: Fields = isFields(text) ? withoutAbsent(text) : {};
+  const hasSchema = isFields(format) && format["type"] === "json_schema";
+  const isAllowedTools = isFields(choice) && choice["type"] === "allowed_tools";
+  return {
+    ...Object.fromEntries(given),
+    tools: tools.echo,
+    tool_choice: isAllowedTools ? { mode: "auto", ...choice } : choice ?? "auto",
+    reasoning: isFields(reasoning) ? { effort: null, summary: null, ...reasoning } : null,
+    text: {
+      ...style,
+      format: hasSchema
+        ? { description: null, strict: false, ...withoutAbsent(format) }
+        : format ?? { type: "text" },
+    },
+  };
 }
 
 function resolverOf(earlier: EarlierItems): ItemResolver {
@@ -173,8 +185,4 @@ function unknownItem(id: string, param: string): HttpError {
     "providerOptions: { openai: { store: false } }";
   const fields = { code: "item_not_found", details: { param } };
   return new HttpError(400, "invalid-message", message, fields);
-}
-
-function withoutAbsent(fields: Fields): Fields {
-  return Object.fromEntries(Object.entries(fields).filter(([, value]) => !isAbsent(value)));
 }

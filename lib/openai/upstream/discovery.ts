@@ -4,9 +4,8 @@
  * @module
  */
 
-import type { ActorPath } from "../../address.ts";
 import type { ActorSystem, NamedActor } from "../../system/actor_system.ts";
-import type { ModelInstances, PathsOf } from "../model_instances.ts";
+import type { ModelSource, RoutedModel, Routing } from "../routed_model.ts";
 import { offersIn } from "./offer_format.ts";
 
 /** Models that are remembered without an offer. Requests for them get 503 instead of 404. */
@@ -14,35 +13,37 @@ const MAX_ABSENT_MODELS = 1_024;
 
 /** Reads the offers from the names of the cluster, so it needs no task and no message. */
 export class Discovery {
-  readonly #make: (id: string, pathsOf: PathsOf) => ModelInstances;
+  readonly #system: ActorSystem;
+  readonly #routing: Routing;
   /** In the order in which they were last seen. */
-  readonly #models = new Map<string, ModelInstances>();
+  readonly #models = new Map<string, RoutedModel>();
   #actors: readonly NamedActor[] | undefined;
-  #offers: ReadonlyMap<string, readonly ActorPath[]> = new Map();
+  #offers: ReadonlyMap<string, readonly ModelSource[]> = new Map();
 
-  constructor(make: (id: string, pathsOf: PathsOf) => ModelInstances) {
-    this.#make = make;
+  constructor(system: ActorSystem, routing: Routing) {
+    this.#system = system;
+    this.#routing = routing;
   }
 
   /** A model that is offered, or was offered at an earlier request. */
-  find(id: string, system: ActorSystem): ModelInstances | undefined {
-    this.#update(system);
+  find(id: string): RoutedModel | undefined {
+    this.#update();
     return this.#models.get(id);
   }
 
   /** The models that are offered now, sorted by id. */
-  offered(system: ActorSystem): readonly ModelInstances[] {
-    return [...this.#update(system).keys()].sort().flatMap((id) => this.#models.get(id) ?? []);
+  offered(): readonly RoutedModel[] {
+    return [...this.#update().keys()].sort().flatMap((id) => this.#models.get(id) ?? []);
   }
 
-  #update(system: ActorSystem): ReadonlyMap<string, readonly ActorPath[]> {
-    const actors = system.allNamedActors(); // the same array until something changes
+  #update(): ReadonlyMap<string, readonly ModelSource[]> {
+    const actors = this.#system.allNamedActors(); // the same array until something changes
     if (actors === this.#actors) return this.#offers;
     this.#actors = actors;
     this.#offers = offersIn(actors);
     for (const id of this.#offers.keys()) {
       const model = this.#models.get(id) ??
-        this.#make(id, (system) => this.#update(system).get(id) ?? []);
+        { ...this.#routing, name: id, sources: () => this.#update().get(id) ?? [] };
       this.#models.delete(id);
       this.#models.set(id, model);
     }

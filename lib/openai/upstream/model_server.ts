@@ -6,11 +6,24 @@
 
 import { asError } from "../../errors.ts";
 import { type DirectAnswer, sendDirectly } from "../../world/direct_request.ts";
+import type { ForwardedPiece, ForwardedRequest } from "../forwarded_routes.ts";
 import type { ChatDelta, ChatRequest, Embeddings, EmbedOptions } from "../model.ts";
 import { type Fields, isText } from "../type_guards.ts";
+import { forwardedUsage, isFinal } from "./forwarded_dialect.ts";
 import { ROUTER_HEADER } from "./offer_format.ts";
-import { chatBody, deltaIn, embeddingsIn, modelIdsIn, ownerIn } from "./server_dialect.ts";
-import { eventReader } from "./server_events.ts";
+import {
+  chatBody,
+  checkedChunk,
+  deltaIn,
+  embeddingsIn,
+  type ListedModel,
+  modelsIn,
+  ownerIn,
+  propertiesIn,
+  type ServerProperties,
+  streamBody,
+} from "./server_dialect.ts";
+import { eventReader, eventText } from "./server_events.ts";
 import { broken, reported, unavailable } from "./server_failure.ts";
 
 /** Enough for 2 048 vectors of 4 096 numbers. */
@@ -19,6 +32,23 @@ const MAX_JSON_CHARS = 268_435_456;
 const MAX_ERROR_CHARS = 65_536;
 
 const NOT_CONNECTED = /ECONNREFUSED|UNREACH|ENOTFOUND|EAI_AGAIN/;
+
+/** The reason of a server that refuses a request only because it asks for a stream. */
+const NO_STREAM = /\bstream(ing)?\b/i;
+
+/** What a server lists. */
+export interface Listing {
+  readonly models: readonly ListedModel[];
+  /** The id of its node, if it is a router. */
+  readonly routerId: unknown;
+}
+
+/** A request to a server. With a body it is a POST. */
+interface Sent {
+  readonly body?: Fields;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly signal: AbortSignal;
+}
 
 /** A method that fails throws a failure of `server_failure.ts`, or the reason of its signal. */
 export class ModelServer {
@@ -29,18 +59,31 @@ export class ModelServer {
   readonly #apiKey: string | undefined;
   /** What kind of server it said it is, at the last check. */
   #owner: unknown;
+  #properties: ServerProperties = {};
 
   constructor(url: string, apiKey: string | undefined) {
     this.url = url;
     this.#apiKey = apiKey;
   }
 
-  /** The ids of the models that it serves now, and the id of its node if it is a router. */
-  async models(signal: AbortSignal): Promise<{ ids: readonly string[]; routerId: unknown }> {
-    const response = await this.#send("models", undefined, signal);
+  /** The models that it serves now. */
+  async models(signal: AbortSignal): Promise<Listing> {
+    const response = await this.#send(`${this.url}/models`, { signal });
     const list = await this.#json(response, signal);
     this.#owner = ownerIn(list);
-    return { ids: modelIdsIn(list), routerId: response.headers[ROUTER_HEADER] };
+    return { models: modelsIn(list), routerId: response.headers[ROUTER_HEADER] };
+  }
+
+  /** What llama.cpp tells about its slots. If it does not answer, what it told last. Never rejects. */
+  async properties(signal: AbortSignal): Promise<ServerProperties> {
+    if (this.#owner !== "llamacpp") return {};
+    try {
+      const response = await this.#send(`${this.url.replace(/\/v1$/, "")}/props`, { signal });
+      this.#properties = propertiesIn(await this.#json(response, signal));
+    } catch {
+      // A proxy in front of the server may pass only the API.
+    }
+    return this.#properties;
   }
 
   /**
@@ -51,7 +94,7 @@ export class ModelServer {
   async refusesKey(signal: AbortSignal): Promise<boolean> {
     if (this.#owner !== "llamacpp") return false;
     try {
-      const response = await this.#request("chat/completions", undefined, signal);
+      const response = await this.#request(`${this.url}/chat/completions`, { signal });
       await this.#text(response, MAX_ERROR_CHARS, signal);
       return response.statusCode === 401;
     } catch {
@@ -65,23 +108,34 @@ export class ModelServer {
     signal: AbortSignal,
   ): Promise<Embeddings> {
     const body = { ...options, input, encoding_format: "float" };
-    return embeddingsIn(await this.#json(await this.#send("embeddings", body, signal), signal));
+    const response = await this.#send(`${this.url}/embeddings`, { body, signal });
+    return embeddingsIn(await this.#json(response, signal));
   }
 
   /** Streams an answer, and throws unless it is complete. Leaving the loop ends the request. */
-  async *chat(model: string, request: ChatRequest, signal: AbortSignal): AsyncGenerator<ChatDelta> {
-    const body = chatBody(model, request, this.#owner);
-    const response = await this.#send("chat/completions", body, signal);
+  async *chat(
+    model: string,
+    request: ChatRequest,
+    { hasExtras, signal }: { readonly hasExtras: boolean; readonly signal: AbortSignal },
+  ): AsyncGenerator<ChatDelta> {
+    const wanted = { hasExtras, hasAllTimings: request["timings_per_token"] === true };
+    const { response, isWhole } = await this.#openChat(model, request, signal);
+    if (isWhole) {
+      const text = await this.#wholeText(response, signal);
+      const delta = deltaIn(this.#parsedAnswer(text), wanted);
+      if (!delta.finish_reason) throw broken("its answer has no finish reason");
+      yield delta;
+      return;
+    }
     const eventsIn = eventReader();
     let isComplete = false;
     for await (const text of this.#texts(response, signal)) {
-      for (const data of eventsIn(text)) {
+      for (const { data } of eventsIn(text)) {
         if (data === "[DONE]") {
           if (isComplete) return;
           continue;
         }
-        const chunk = parsed(data);
-        const delta = deltaIn(data.includes('"error"') ? this.#withoutKey(chunk) : chunk);
+        const delta = deltaIn(this.#parsedAnswer(data), wanted);
         isComplete ||= Boolean(delta.finish_reason);
         yield delta;
       }
@@ -90,27 +144,86 @@ export class ModelServer {
     if (!isComplete) throw broken("its answer ended without a finish reason");
   }
 
+  /** Sends a request as it is, and yields the server's events or its whole answer. */
+  async *forward(
+    { route, body, headers }: ForwardedRequest,
+    { isStream, signal }: { readonly isStream: boolean; readonly signal: AbortSignal },
+  ): AsyncGenerator<ForwardedPiece> {
+    const response = await this.#send(`${this.url}/${route}`, { body, headers, signal });
+    if (!isStream) {
+      const text = await this.#wholeText(response, signal);
+      const answer = this.#parsedAnswer(text);
+      // Some servers answer a ranking with a bare list.
+      const usage = Array.isArray(answer) ? undefined : forwardedUsage(route, checkedChunk(answer));
+      yield { text, usage };
+      return;
+    }
+    const eventsIn = eventReader();
+    let isComplete = false;
+    for await (const text of this.#texts(response, signal)) {
+      for (const event of eventsIn(text)) {
+        if (event.data === "[DONE]") {
+          if (!isComplete) continue;
+          yield { text: eventText(event) };
+          return;
+        }
+        const fields = this.#parsedAnswer(event.data);
+        if (event.event === "error") throw reported(undefined, this.#withoutKey(fields));
+        const chunk = checkedChunk(fields);
+        isComplete ||= isFinal(route, chunk);
+        yield { text: eventText(event), usage: forwardedUsage(route, chunk) };
+      }
+    }
+    if (!isComplete) throw broken("its answer ended without a finish reason");
+  }
+
+  /** Asks for a stream. If the server refuses that and the client needs none, asks without. */
+  async #openChat(
+    model: string,
+    request: ChatRequest,
+    signal: AbortSignal,
+  ): Promise<{ response: DirectAnswer; isWhole: boolean }> {
+    const url = `${this.url}/chat/completions`;
+    try {
+      const body = streamBody(model, request, this.#owner);
+      return { response: await this.#send(url, { body, signal }), isWhole: false };
+    } catch (error) {
+      if (request.stream || !NO_STREAM.test(asError(error).message)) throw error;
+      const response = await this.#send(url, { body: chatBody(model, request), signal });
+      return { response, isWhole: true };
+    }
+  }
+
+  #parsedAnswer(text: string): unknown {
+    const answer = parsed(text);
+    return text.includes('"error"') ? this.#withoutKey(answer) : answer;
+  }
+
   async #json(response: DirectAnswer, signal: AbortSignal): Promise<unknown> {
+    return parsed(await this.#wholeText(response, signal));
+  }
+
+  async #wholeText(response: DirectAnswer, signal: AbortSignal): Promise<string> {
     const text = await this.#text(response, MAX_JSON_CHARS, signal);
-    if (text.length <= MAX_JSON_CHARS) return parsed(text);
+    if (text.length <= MAX_JSON_CHARS) return text;
     throw broken(`its answer exceeds ${MAX_JSON_CHARS} characters`);
   }
 
-  async #send(path: string, json: Fields | undefined, signal: AbortSignal): Promise<DirectAnswer> {
-    const response = await this.#request(path, json, signal);
+  async #send(url: string, sent: Sent): Promise<DirectAnswer> {
+    const response = await this.#request(url, sent);
     const { statusCode = 500 } = response;
     if (statusCode < 300) return response;
-    const text = await this.#text(response, MAX_ERROR_CHARS, signal);
+    const text = await this.#text(response, MAX_ERROR_CHARS, sent.signal);
     throw reported(statusCode, this.#withoutKey(parsed(text)));
   }
 
-  #request(path: string, json: Fields | undefined, signal: AbortSignal): Promise<DirectAnswer> {
+  #request(url: string, { body, headers: given, signal }: Sent): Promise<DirectAnswer> {
     const headers = {
+      ...given,
       "content-type": "application/json",
       ...this.#apiKey !== undefined && { authorization: `Bearer ${this.#apiKey}` },
     };
-    const body = json && JSON.stringify(json);
-    return sendDirectly(`${this.url}/${path}`, { headers, body, signal })
+    return sendDirectly(url, { headers, body: body && JSON.stringify(body), signal })
       .catch((error) => Promise.reject(this.#lost(error, signal)));
   }
 

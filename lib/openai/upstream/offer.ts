@@ -9,11 +9,18 @@ import type { ActorSystem } from "../../system/actor_system.ts";
 import { hostOf } from "../../system/services/service_host.ts";
 import { endsWithin } from "../../world/clock.ts";
 import { randomId } from "../../world/random.ts";
+import {
+  FORWARDED_HEADERS,
+  FORWARDED_ROUTES,
+  type ForwardedPiece,
+  type ForwardedRequest,
+} from "../forwarded_routes.ts";
 import type { ChatDelta, ChatRequest, Embeddings, EmbedOptions } from "../model.ts";
+import type { ServerFacts } from "../routed_model.ts";
 import type { ModelServer } from "./model_server.ts";
 import { offerMetadata, offerPath } from "./offer_format.ts";
 import { hasOutput } from "./server_dialect.ts";
-import { unavailable } from "./server_failure.ts";
+import { withdrawn } from "./server_failure.ts";
 
 /** What the offers of one server share. */
 export interface OfferHost {
@@ -21,6 +28,15 @@ export interface OfferHost {
   readonly server: ModelServer;
   /** Called when a request has failed, unless its caller gave it up. */
   onFailure(model: string, error: unknown): void;
+}
+
+/** What is offered. An offer whose terms change is replaced. */
+export interface OfferTerms {
+  /** The public id of the model. */
+  readonly id: string;
+  /** The server's id for it. */
+  readonly listedId: string;
+  readonly server: ServerFacts;
 }
 
 interface OpenRequest {
@@ -36,17 +52,17 @@ interface OpenRequest {
  * actor stops after the last running one.
  */
 export class Offer {
-  readonly id: string;
+  readonly terms: OfferTerms;
   readonly #host: OfferHost;
   readonly #path: string;
   readonly #requests = new Set<OpenRequest>();
   readonly #idle = Promise.withResolvers<void>();
   #isWithdrawn = false;
 
-  constructor(id: string, host: OfferHost) {
-    this.id = id;
+  constructor(terms: OfferTerms, host: OfferHost) {
+    this.terms = terms;
     this.#host = host;
-    this.#path = offerPath(id, randomId(hostOf(host.system).random));
+    this.#path = offerPath(terms.id, randomId(hostOf(host.system).random));
   }
 
   async start(): Promise<void> {
@@ -72,12 +88,48 @@ export class Offer {
     for (const { end, hasBegun } of this.#requests) if (!hasBegun) end.abort(reason);
   }
 
-  async *chat(request: ChatRequest, signal: AbortSignal): AsyncGenerator<ChatDelta> {
+  async *chat(
+    request: ChatRequest,
+    hasExtras: boolean,
+    signal: AbortSignal,
+  ): AsyncGenerator<ChatDelta> {
     const open = this.#open(signal);
     try {
-      for await (const delta of this.#host.server.chat(this.id, request, open.signal)) {
+      const options = { hasExtras, signal: open.signal };
+      for await (const delta of this.#host.server.chat(this.terms.listedId, request, options)) {
         open.hasBegun ||= hasOutput(delta);
         yield delta;
+      }
+    } catch (error) {
+      throw this.#failed(open, error);
+    } finally {
+      this.#end(open);
+    }
+  }
+
+  async *forward(
+    { route, body, headers }: ForwardedRequest,
+    isStream: boolean,
+    signal: AbortSignal,
+  ): AsyncGenerator<ForwardedPiece> {
+    // Every node can call this, so the router's checks of the route and the headers do not suffice.
+    if (!FORWARDED_ROUTES.includes(route)) {
+      throw new TypeError(`Cannot forward "${route}": expected ${FORWARDED_ROUTES.join(", ")}`);
+    }
+    const allowed = Object.entries(headers).filter(([name]) =>
+      FORWARDED_HEADERS.some((one) => one === name)
+    );
+    const request = {
+      route,
+      body: { ...body, model: this.terms.listedId },
+      headers: Object.fromEntries(allowed),
+    };
+    const open = this.#open(signal);
+    try {
+      const options = { isStream, signal: open.signal };
+      for await (const piece of this.#host.server.forward(request, options)) {
+        open.hasBegun = true;
+        yield piece;
       }
     } catch (error) {
       throw this.#failed(open, error);
@@ -93,7 +145,8 @@ export class Offer {
   ): Promise<Embeddings> {
     const open = this.#open(signal);
     try {
-      return await this.#host.server.embed(texts, { ...options, model: this.id }, open.signal);
+      const model = this.terms.listedId;
+      return await this.#host.server.embed(texts, { ...options, model }, open.signal);
     } catch (error) {
       throw this.#failed(open, error);
     } finally {
@@ -102,7 +155,7 @@ export class Offer {
   }
 
   #open(signal: AbortSignal): OpenRequest {
-    if (this.#isWithdrawn) throw unavailable("the model is withdrawn");
+    if (this.#isWithdrawn) throw withdrawn();
     const end = new AbortController();
     const request = { end, signal: AbortSignal.any([signal, end.signal]), hasBegun: false };
     this.#requests.add(request);
@@ -110,7 +163,7 @@ export class Offer {
   }
 
   #failed({ signal }: OpenRequest, error: unknown): unknown {
-    if (!signal.aborted) this.#host.onFailure(this.id, error);
+    if (!signal.aborted) this.#host.onFailure(this.terms.id, error);
     return error;
   }
 
@@ -131,8 +184,16 @@ class UpstreamModel {
     this.#offer = offer;
   }
 
-  chat(request: ChatRequest): AsyncGenerator<ChatDelta> {
-    return this.#offer.chat(request, currentContext().signal);
+  /** @param options Routers of version 0.2 pass none. */
+  chat(request: ChatRequest, options?: { readonly hasExtras: boolean }): AsyncGenerator<ChatDelta> {
+    return this.#offer.chat(request, options?.hasExtras === true, currentContext().signal);
+  }
+
+  forward(
+    request: ForwardedRequest,
+    { isStream }: { readonly isStream: boolean },
+  ): AsyncGenerator<ForwardedPiece> {
+    return this.#offer.forward(request, isStream, currentContext().signal);
   }
 
   embed(texts: readonly string[], options: EmbedOptions): Promise<Embeddings> {
@@ -140,6 +201,7 @@ class UpstreamModel {
   }
 
   metadata(): Record<string, string> {
-    return offerMetadata(this.#offer.id);
+    const { id, server } = this.#offer.terms;
+    return offerMetadata(id, server);
   }
 }

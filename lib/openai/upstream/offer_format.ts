@@ -2,13 +2,17 @@
  * How the offer of a model appears among the names of a cluster.
  *
  * Each offer is an actor with a name of its own, so one node can front several servers of the same
- * model. A name cannot hold every id, so the id is in the actor's metadata.
+ * model. A name cannot hold every id, so the id is in the actor's metadata, beside the facts
+ * about its server.
  *
  * @module
  */
 
+import { MAX_TEXT } from "../../actor/metadata.ts";
 import type { ActorPath } from "../../address.ts";
 import type { NamedActor } from "../../system/actor_system.ts";
+import type { ModelSource, ServerFacts } from "../routed_model.ts";
+import { isCount } from "../type_guards.ts";
 
 /** The longest id that is offered. It fits the metadata of an actor. */
 export const MAX_ID_LENGTH = 2_048;
@@ -27,18 +31,43 @@ export function offerPath(id: string, unique: string): ActorPath {
 }
 
 /** The metadata of an offer. A long id continues in `model1`, `model2` and so on. */
-export function offerMetadata(id: string): Record<string, string> {
-  return Object.fromEntries((id.match(ID_PIECE) ?? []).map((piece, at) => [keyAt(at), piece]));
+export function offerMetadata(id: string, server: ServerFacts): Record<string, string> {
+  const pieces = (id.match(ID_PIECE) ?? []).map((piece, at) => [keyAt(at), piece]);
+  return {
+    ...Object.fromEntries(pieces),
+    server: server.name.slice(0, MAX_TEXT),
+    ...server.slots !== undefined && { slots: `${server.slots}` },
+    ...server.contextLength !== undefined && { context: `${server.contextLength}` },
+  };
 }
 
-/** The names of all offers, by the id of their model. */
-export function offersIn(actors: readonly NamedActor[]): ReadonlyMap<string, readonly ActorPath[]> {
-  const offers = new Map<string, ActorPath[]>();
+/** All offers, by the id of their model. */
+export function offersIn(
+  actors: readonly NamedActor[],
+): ReadonlyMap<string, readonly ModelSource[]> {
+  const offers = new Map<string, ModelSource[]>();
   for (const { path, instances: [first] } of actors) {
-    const id = first !== undefined && path.startsWith(NAMESPACE) ? idIn(first.metadata) : "";
-    if (id !== "") offers.set(id, [...offers.get(id) ?? [], path]);
+    if (first === undefined || !path.startsWith(NAMESPACE)) continue;
+    const id = idIn(first.metadata);
+    const offer = { path, server: serverIn(first.metadata) };
+    if (id !== "") offers.set(id, [...offers.get(id) ?? [], offer]);
   }
   return offers;
+}
+
+/** Reads a count that a server or an offer gives; `undefined` unless it is 1 or more. */
+export function positiveCount(value: unknown): number | undefined {
+  return isCount(value) && value > 0 ? value : undefined;
+}
+
+function serverIn(metadata: Readonly<Record<string, string>>): ServerFacts | undefined {
+  const { server: name, slots, context } = metadata;
+  if (name === undefined) return undefined;
+  return {
+    name,
+    slots: positiveCount(Number(slots)),
+    contextLength: positiveCount(Number(context)),
+  };
 }
 
 function idIn(metadata: Readonly<Record<string, string>>): string {

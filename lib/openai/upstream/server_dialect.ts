@@ -4,21 +4,62 @@
  * @module
  */
 
+import { EXTRAS } from "../extras.ts";
 import type { ChatDelta, ChatMessage, ChatRequest, Embeddings, Usage } from "../model.ts";
 import { type Fields, isAbsent, isCount, isFields, isListOf, isText } from "../type_guards.ts";
-import { MAX_ID_LENGTH } from "./offer_format.ts";
+import { MAX_ID_LENGTH, positiveCount } from "./offer_format.ts";
 import { broken, reported } from "./server_failure.ts";
 
 /** Each model is an actor, whose name all nodes learn. */
 const MAX_MODELS = 1_024;
 
-/** The ids in an answer of `/models`. Ollama has `null` as the list while it has no model. */
-export function modelIdsIn(body: unknown): readonly string[] {
+/** The fields of a chunk that the router writes itself. All others are extras. */
+const CHUNK_FIELDS = new Set(["id", "object", "created", "model", "choices", "usage"]);
+
+/** The same for a choice. */
+const CHOICE_FIELDS = new Set(["index", "delta", "message", "logprobs", "finish_reason"]);
+
+/** The fields of a delta that a server may send before it generates. */
+const NO_OUTPUT = new Set(["role", "usage", EXTRAS]);
+
+/** A model that a server lists. */
+export interface ListedModel {
+  readonly id: string;
+  readonly contextLength: number | undefined;
+}
+
+/** What a server tells about itself. */
+export interface ServerProperties {
+  readonly slots?: number | undefined;
+  readonly contextLength?: number | undefined;
+}
+
+/** What the router and its client want besides the delta of a chunk. */
+export interface Wanted {
+  readonly hasExtras: boolean;
+  /** Whether the client itself has asked llama.cpp for the timings of each token. */
+  readonly hasAllTimings: boolean;
+}
+
+/** The models in an answer of `/models`. Ollama has `null` as the list while it has no model. */
+export function modelsIn(body: unknown): readonly ListedModel[] {
   const list = isFields(body) && body["data"] !== undefined ? body["data"] ?? [] : undefined;
   if (!Array.isArray(list)) throw broken("its answer is no list of models; check the URL");
-  const ids = new Set(list.map((model) => isFields(model) ? model["id"] : undefined));
-  if (ids.size > MAX_MODELS) throw broken(`it lists more than ${MAX_MODELS} models`);
-  return [...ids].filter(isText).filter((id) => id !== "" && id.length <= MAX_ID_LENGTH);
+  const models = new Map<string, ListedModel>();
+  for (const { id, max_model_len, context_length, meta } of list.filter(isFields)) {
+    if (!isText(id) || id === "" || id.length > MAX_ID_LENGTH) continue;
+    const length = max_model_len ?? context_length ?? (isFields(meta) && meta["n_ctx"]);
+    models.set(id, { id, contextLength: positiveCount(length) });
+  }
+  if (models.size > MAX_MODELS) throw broken(`it lists more than ${MAX_MODELS} models`);
+  return [...models.values()];
+}
+
+/** The slots, and the context of each, in llama.cpp's answer of `/props`. */
+export function propertiesIn(body: unknown): ServerProperties {
+  const { total_slots, default_generation_settings: slot }: Fields = isFields(body) ? body : {};
+  const contextLength = positiveCount(isFields(slot) && slot["n_ctx"]);
+  return { slots: positiveCount(total_slots), contextLength };
 }
 
 /** Who owns the models in an answer of `/models`. vLLM and llama.cpp name themselves there. */
@@ -28,17 +69,14 @@ export function ownerIn(body: unknown): unknown {
 }
 
 /**
- * Always asks for a stream: only there can the router tell a slow answer from a stuck one.
+ * Asks for a stream: only there can the router distinguish a slow answer from a stuck one.
  *
  * vLLM and llama.cpp are asked for counts with each token, so that an answer that is cut off has
  * them too. Other servers may refuse those fields.
  */
-export function chatBody(model: string, request: ChatRequest, owner: unknown): Fields {
+export function streamBody(model: string, request: ChatRequest, owner: unknown): Fields {
   return {
-    ...request,
-    model,
-    messages: request.messages.map(withoutNulls).map(withBothReasonings),
-    max_tokens: request.max_completion_tokens ?? request["max_tokens"], // Ollama reads only this
+    ...chatBody(model, request),
     stream: true,
     stream_options: {
       ...request.stream_options,
@@ -46,6 +84,16 @@ export function chatBody(model: string, request: ChatRequest, owner: unknown): F
       ...owner === "vllm" && { continuous_usage_stats: true },
     },
     ...owner === "llamacpp" && { timings_per_token: true },
+  };
+}
+
+/** The request as the client has made it, in a form that all three servers read. */
+export function chatBody(model: string, request: ChatRequest): Fields {
+  return {
+    ...request,
+    model,
+    messages: request.messages.map(withoutNulls).map(withBothReasonings),
+    max_tokens: request.max_completion_tokens ?? request["max_tokens"], // Ollama reads only this
   };
 }
 
@@ -61,27 +109,62 @@ function withBothReasonings(message: ChatMessage): ChatMessage {
   return isText(text) ? { reasoning: text, reasoning_content: text, ...message } : message;
 }
 
-/** Reads one chunk of a stream. The router checks the fields of the delta. */
-export function deltaIn(chunk: unknown): ChatDelta {
-  if (!isFields(chunk)) throw broken("it sent an event that is no JSON object");
-  if (!isAbsent(chunk["error"]) || chunk["object"] === "error") throw reported(undefined, chunk);
-  const { choices } = chunk;
+/** Reads one chunk of a stream, or a whole answer. The router checks the fields of the delta. */
+export function deltaIn(given: unknown, wanted: Wanted): ChatDelta {
+  const chunk = checkedChunk(given);
   const usage = chunk["usage"] ?? usageIn(chunk["timings"]);
-  const choice: unknown = Array.isArray(choices) ? choices[0] : undefined;
-  const { delta, logprobs, finish_reason } = isFields(choice) ? choice : {} as Fields; // all absent
-  // vLLM ends an answer like this when its engine gives it up.
-  if (finish_reason === "abort" || finish_reason === "error") {
-    throw broken(`it ended the answer with "${finish_reason}"`);
-  }
+  const [choice = {}] = choicesIn(chunk);
+  const { message, delta = message, logprobs, finish_reason } = choice;
   const fields: Record<string, unknown> = isFields(delta) ? { ...delta } : {};
   if (!isAbsent(logprobs)) fields["logprobs"] = logprobs;
   if (!isAbsent(finish_reason)) fields["finish_reason"] = finish_reason;
   if (!isAbsent(usage)) fields["usage"] = usage;
+  if (!wanted.hasExtras) return fields;
+  const isEnd = isAbsent(delta) || !isAbsent(finish_reason);
+  const unwanted = isEnd || wanted.hasAllTimings ? undefined : "timings";
+  const extras = {
+    chunk: otherFields(chunk, CHUNK_FIELDS, unwanted),
+    choice: otherFields(choice, CHOICE_FIELDS, undefined),
+  };
+  if (extras.chunk !== undefined || extras.choice !== undefined) fields[EXTRAS] = extras;
   return fields;
 }
 
+/** Throws the failure that a chunk reports. */
+export function checkedChunk(chunk: unknown): Fields {
+  if (!isFields(chunk)) throw broken("it sent an event that is no JSON object");
+  if (!isAbsent(chunk["error"]) || chunk["object"] === "error") throw reported(undefined, chunk);
+  for (const { finish_reason: reason } of choicesIn(chunk)) {
+    // vLLM ends an answer like this when its engine gives it up.
+    if (reason === "abort" || reason === "error") {
+      throw broken(`it ended the answer with "${reason}"`);
+    }
+  }
+  return chunk;
+}
+
+/** The choices of a chunk; none for the chunk with the token counts. */
+export function choicesIn({ choices }: Fields): readonly Fields[] {
+  return Array.isArray(choices) ? choices.filter(isFields) : [];
+}
+
+/** The fields that are set and not known; `undefined` if there is none, as in most chunks. */
+function otherFields(
+  fields: Fields,
+  known: ReadonlySet<string>,
+  unwanted: string | undefined,
+): Fields | undefined {
+  let others: Record<string, unknown> | undefined;
+  for (const name in fields) {
+    if (known.has(name) || name === unwanted || isAbsent(fields[name])) continue;
+    others ??= {};
+    others[name] = fields[name];
+  }
+  return others;
+}
+
 /** The counts so far in llama.cpp's `timings`, whose `prompt_n` leaves out the cached tokens. */
-function usageIn(timings: unknown): Usage | undefined {
+export function usageIn(timings: unknown): Usage | undefined {
   const { prompt_n, cache_n = 0, predicted_n }: Fields = isFields(timings) ? timings : {};
   if (!isCount(prompt_n) || !isCount(cache_n) || !isCount(predicted_n)) return undefined;
   return {
@@ -92,8 +175,10 @@ function usageIn(timings: unknown): Usage | undefined {
 }
 
 /** Whether a delta has more than the role, which servers send before they generate. */
-export function hasOutput({ role: _, usage: __, ...fields }: ChatDelta): boolean {
-  return Object.values(fields).some((value) => !isAbsent(value) && value !== "");
+export function hasOutput(delta: ChatDelta): boolean {
+  return Object.entries(delta).some(([name, value]) =>
+    !NO_OUTPUT.has(name) && !isAbsent(value) && value !== ""
+  );
 }
 
 /** Reads an answer of `/embeddings`, whose vectors may be in any order. */

@@ -14,22 +14,33 @@ const CODE = "upstream-failure";
 export const KEY_ADVICE =
   'pass its key as "apiKey", or to "pulsing model" with --api-key-file or PULSING_UPSTREAM_KEY';
 
-/** Mistakes of a request that llama.cpp answers with 500. */
+/** Mistakes of a request that llama.cpp or Ollama answer with 500. */
 const WRONG_REQUEST = [
   /^\w+ input is not supported/,
   /^input .*is too large to process/,
   /^Failed to parse (messages|tools|tool call arguments)/,
   /^Cannot use both json_schema and grammar/,
+  /\bJinja Exception: /,
+  /^invalid JSON schema in format/,
+  /^invalid format: /,
+  /^failed to process inputs: /,
+  /^this model (is missing data required for image input|does not support )/i,
+  /^(the )?input (length )?exceeds (the |maximum )context length/,
 ];
+
+/** How llama.cpp, vLLM and Ollama say that a prompt does not fit. */
+const TOO_LONG = /exceeds? .*context (size|length)|maximum (context|model) length/;
 
 /** A failure of a model server, at the router. */
 export class UpstreamError extends HttpError {
   /** Whether the server may have worked on the request. */
   readonly hasRun: boolean;
+  /** Whether only its offer has refused the request, so that the server is not to blame. */
+  readonly isWithdrawn: boolean;
   /** The server's own error object, if the client gets it. */
   readonly relayed: Fields | undefined;
 
-  constructor(cause: Error, { status, hasRun, error }: Fields) {
+  constructor(cause: Error, { status, hasRun, isWithdrawn, error }: Fields) {
     const relayed = isFields(error) ? error : undefined;
     const known = isCount(status) && status >= 400 && status < 600 ? status : 502;
     const [kind, message] = relayed !== undefined
@@ -39,6 +50,7 @@ export class UpstreamError extends HttpError {
       : ["actor-error", "Cannot finish the answer: the model's server failed"] as const;
     super(known, kind, message, { ...relayed === undefined && { cause } });
     this.hasRun = hasRun === true;
+    this.isWithdrawn = isWithdrawn === true;
     this.relayed = relayed;
   }
 }
@@ -49,9 +61,20 @@ export function fromUpstream(thrown: unknown): unknown {
   return isOurs && isFields(thrown.details) ? new UpstreamError(thrown, thrown.details) : thrown;
 }
 
+/** At the router: whether a server has refused a request because its context is too small. */
+export function isTooLong(error: unknown): boolean {
+  if (!(error instanceof UpstreamError) || error.status !== 400) return false;
+  return error.relayed?.["type"] === "exceed_context_size_error" || TOO_LONG.test(error.message);
+}
+
 /** 503: the server has not taken the request. */
 export function unavailable(why: string): Error {
   return failure(why, { status: 503 });
+}
+
+/** 503: the offer takes no more requests. */
+export function withdrawn(): Error {
+  return failure("the model is withdrawn", { status: 503, isWithdrawn: true });
 }
 
 /** 502: the server has failed, perhaps because of this request. */

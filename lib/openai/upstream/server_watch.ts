@@ -9,7 +9,7 @@ import { hostOf, type ServiceHost } from "../../system/services/service_host.ts"
 import { sleep } from "../../world/clock.ts";
 import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
 import { ModelServer } from "./model_server.ts";
-import { Offer, type OfferHost } from "./offer.ts";
+import { Offer, type OfferHost, type OfferTerms } from "./offer.ts";
 import { isRelayed, KEY_ADVICE, unavailable } from "./server_failure.ts";
 import type { Upstream, UpstreamSettings, UpstreamStatus } from "./upstream_options.ts";
 
@@ -19,6 +19,12 @@ const LEAST_PAUSE_MS = 50;
 const NO_LIST = `Cannot list the server's models (check the URL, which usually ends in "/v1")`;
 const OWN_ROUTER = "Cannot offer the models of this cluster's own router: requests would go in a " +
   "circle; use the URL of the model server, and the router's address as a seed";
+
+/** The result of one check. */
+interface Findings {
+  readonly offers: readonly OfferTerms[];
+  readonly problem?: string;
+}
 
 /** Checks the server at intervals, and soon after each failed request. */
 export class ServerWatch implements Upstream {
@@ -106,18 +112,20 @@ export class ServerWatch implements Upstream {
     const found = await this.#ask(signal);
     signal.throwIfAborted();
     if (found === undefined) return;
-    for (const id of this.models) if (!found.models.includes(id)) this.#withdraw(id);
-    for (const id of found.models) {
-      if (this.#offers.has(id)) continue;
-      const offer = new Offer(id, this.#offerHost);
+    const ids = new Set(found.offers.map(({ id }) => id));
+    for (const id of this.models) if (!ids.has(id)) this.#withdraw(id);
+    for (const terms of found.offers) {
+      if (JSON.stringify(terms) === JSON.stringify(this.#offers.get(terms.id)?.terms)) continue;
+      const offer = new Offer(terms, this.#offerHost);
       await offer.start();
-      this.#offers.set(id, offer);
+      this.#withdraw(terms.id);
+      this.#offers.set(terms.id, offer);
     }
     this.#report({ models: this.models, problem: found.problem });
   }
 
   /** `undefined` if the server is too busy to answer the check, but still sends other answers. */
-  async #ask(signal: AbortSignal): Promise<UpstreamStatus | undefined> {
+  async #ask(signal: AbortSignal): Promise<Findings | undefined> {
     const { server } = this.#offerHost;
     const { checkTimeoutMs } = this.#settings;
     const { progress } = server;
@@ -134,24 +142,36 @@ export class ServerWatch implements Upstream {
       }
       const { message } = asError(error);
       const problem = isRelayed(error) ? `${NO_LIST}: ${message}` : message;
-      return { models: [], problem: problem.slice(0, 1_000) };
+      return { offers: [], problem: problem.slice(0, 1_000) };
     } finally {
       timer.cancel();
     }
   }
 
-  async #list(signal: AbortSignal): Promise<UpstreamStatus> {
+  async #list(signal: AbortSignal): Promise<Findings> {
     const { system, server } = this.#offerHost;
-    const { ids, routerId } = await server.models(signal);
+    const { as: alias, slots } = this.#settings;
+    const { models, routerId } = await server.models(signal);
     if (system.members().some(({ nodeId }) => nodeId === routerId)) {
-      return { models: [], problem: OWN_ROUTER };
+      return { offers: [], problem: OWN_ROUTER };
     }
-    if (ids.length === 0) return { models: [], problem: "The server lists no model" };
+    if (models.length === 0) return { offers: [], problem: "The server lists no model" };
+    if (alias !== undefined && models.length > 1) {
+      const why = `the server lists ${models.length} models, and "as" needs exactly one`;
+      return { offers: [], problem: `Cannot offer a model as "${alias}": ${why}` };
+    }
     if (this.#offers.size === 0 && await server.refusesKey(signal)) {
       const text = `the model server will refuse all requests with 401; ${KEY_ADVICE}`;
       this.#warnings.warn("key", text, { url: server.url });
     }
-    return { models: ids, problem: undefined };
+    const told = await server.properties(signal);
+    const name = server.url.replace(/^https?:\/\/|\/v1$/g, "");
+    const offers = models.map(({ id, contextLength = told.contextLength }) => ({
+      id: alias ?? id,
+      listedId: id,
+      server: { name, slots: slots ?? told.slots, contextLength },
+    }));
+    return { offers };
   }
 
   #withdraw(id: string): void {

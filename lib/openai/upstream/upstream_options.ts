@@ -9,6 +9,7 @@ import {
   abortSignal,
   callback,
   check,
+  integer,
   isText,
   type OptionTable,
   positive,
@@ -19,6 +20,7 @@ import {
 } from "../../options.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { getSystem } from "../../system/global.ts";
+import { MAX_ID_LENGTH } from "./offer_format.ts";
 
 /** Options of `serveUpstream`. */
 export interface UpstreamOptions {
@@ -26,6 +28,20 @@ export interface UpstreamOptions {
   readonly url: string | URL;
   /** The server's key. It is sent to that server as a bearer token, and nowhere else. */
   readonly apiKey?: string | undefined;
+  /**
+   * How many requests the server works on at once, for all its models together. Routers keep
+   * further ones in their queue, and send them to the first server that has a free slot.
+   *
+   * @default what the server tells, as llama.cpp does; otherwise 64
+   */
+  readonly slots?: number | undefined;
+  /**
+   * The id under which the server's only model is offered, so that servers with different ids form
+   * one pool. Nothing is offered while the server lists several models.
+   *
+   * @default the server's id
+   */
+  readonly as?: string | undefined;
   /**
    * The node that offers the models.
    *
@@ -84,6 +100,8 @@ const BASE_URL = 'an http or https URL such as "http://127.0.0.1:8080/v1", ' +
 const UPSTREAM_OPTIONS = {
   url: required(secret(check(BASE_URL, isBaseUrl))),
   apiKey: secret(check("visible ASCII characters, without spaces", isKey)),
+  slots: integer(1),
+  as: check(`an id of 1 to ${MAX_ID_LENGTH} characters`, isId),
   system: APP_OPTIONS.system,
   checkIntervalMs: withDefault(positive, 2_000),
   checkTimeoutMs: withDefault(positive, 10_000),
@@ -111,6 +129,10 @@ function isBaseUrl(value: unknown): boolean {
   const url = isText(value) || value instanceof URL ? URL.parse(`${value}`) : null;
   return url !== null && /^https?:$/.test(url.protocol) &&
     url.username + url.password + url.search === "";
+}
+
+function isId(value: unknown): boolean {
+  return isText(value) && value !== "" && value.length <= MAX_ID_LENGTH;
 }
 
 function isKey(value: unknown): boolean {

@@ -22,7 +22,7 @@ import { inRoom, type Logger, type LogRoom } from "../../world/logger.ts";
 import type { Random } from "../../world/random.ts";
 import type { LocalNode } from "../node/local_node.ts";
 import type { RefTable } from "../node/ref_table.ts";
-import type { ServiceFigures } from "../node_report.ts";
+import type { NodeReport, ServiceFigures } from "../node_report.ts";
 import type { SystemOptions } from "../options/system_options.ts";
 
 export type { ObservedWork } from "../../actor/call_observer.ts";
@@ -58,7 +58,7 @@ export type ShutdownPhase =
 export type ShutdownTask = (timeoutMs: number) => Promise<unknown> | undefined;
 
 /** Reads figures from memory, for each report and each scrape. */
-export type ReadFigures = () => Partial<ServiceFigures>;
+export type ReadFigures = () => Partial<ServiceFigures> & Pick<NodeReport, "models">;
 
 /** A job or a step at one moment, for the list of what is running. */
 export interface RunningWork {
@@ -105,9 +105,11 @@ export class ServiceHost {
   readonly refs: RefTable;
   readonly cluster: Pick<
     Cluster,
-    "members" | "reachable" | "standing" | "names" | "revision" | "onChange" | "until"
+    "members" | "isAlive" | "reachable" | "standing" | "names" | "revision" | "onChange" | "until"
   >;
   readonly clock: Clock;
+  /** When the system started, on that clock. */
+  readonly startedAt: number;
   readonly random: Random;
   readonly logger: Logger;
   readonly limits: Limits;
@@ -138,6 +140,7 @@ export class ServiceHost {
     this.refs = parts.refs;
     this.cluster = parts.cluster;
     this.clock = node.clock;
+    this.startedAt = root?.startedAt ?? node.clock.now();
     this.random = parts.random;
     this.logger = parts.logger;
     this.limits = node.limits;

@@ -1,6 +1,12 @@
 /** Chooses the queues, topics and classes of entities that fit into a report, and counts the rest. */
 
-import type { NodeReport, QueueFigures, ReportQuery, ServiceFigures } from "../node_report.ts";
+import type {
+  ModelFigures,
+  NodeReport,
+  QueueFigures,
+  ReportQuery,
+  ServiceFigures,
+} from "../node_report.ts";
 
 const DEFAULT_NAMES = 200;
 
@@ -15,13 +21,13 @@ interface Named {
  * Lists the services that fit: an exact match of the query first, then those with failed jobs, then
  * those that lag.
  *
- * @param maxBytes The room for each of the three lists.
+ * @param maxBytes The room for each of the lists.
  */
 export function listServices(
-  all: ServiceFigures,
+  all: ServiceFigures & Pick<NodeReport, "models">,
   { names = DEFAULT_NAMES, service = "" }: ReportQuery,
   maxBytes: number,
-): ServiceFigures & Required<Pick<NodeReport, "omitted">> {
+): ServiceFigures & Required<Pick<NodeReport, "omitted">> & Pick<NodeReport, "models"> {
   const matching = <T extends Named>(items: readonly T[]) =>
     items.filter(({ name }) => name.includes(service))
       .sort((one, other) => Number(other.name === service) - Number(one.name === service));
@@ -48,7 +54,18 @@ export function listServices(
     topics: topics.length - listed.topics.length,
     entities: entities.length - listed.entities.length,
   };
-  return { ...listed, omitted };
+  const models = busiestModels(matching(all.models ?? []), maxBytes);
+  return { ...listed, omitted, ...models.length > 0 && { models } };
+}
+
+function busiestModels(models: readonly ModelFigures[], maxBytes: number): ModelFigures[] {
+  const load = ({ queued, servers }: ModelFigures) =>
+    servers.reduce((sum, { running }) => sum + running, queued);
+  let bytes = 0;
+  return models.toSorted((one, other) => load(other) - load(one)).filter((model) => {
+    bytes += 3 * JSON.stringify(model).length;
+    return bytes <= maxBytes;
+  });
 }
 
 /** Sorts queues or groups by their failed jobs, then by their lag. */

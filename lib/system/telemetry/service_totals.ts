@@ -1,14 +1,19 @@
 /** Adds up what the buckets, brokers and entity hosts of a node report. */
 
-import type { ServiceFigures } from "../node_report.ts";
+import type { ModelFigures, ServiceFigures } from "../node_report.ts";
 import type { ReadFigures } from "../services/service_host.ts";
 
 interface Named {
   readonly name: string;
 }
 
+/** The figures of all services of a node. */
+export interface AllFigures extends ServiceFigures {
+  readonly models: readonly ModelFigures[];
+}
+
 /** Reads all sources. The result has one entry for each name, in the order of first appearance. */
-export function readFigures(sources: Iterable<ReadFigures>): ServiceFigures {
+export function readFigures(sources: Iterable<ReadFigures>): AllFigures {
   const all = [...sources].map((read) => read());
   const queues = all.flatMap(({ queues = [] }) => queues);
   return {
@@ -18,6 +23,10 @@ export function readFigures(sources: Iterable<ReadFigures>): ServiceFigures {
     })),
     topics: byName(all.flatMap(({ topics = [] }) => topics)).map(sum),
     entities: byName(all.flatMap(({ entities = [] }) => entities)).map(sum),
+    models: byName(all.flatMap(({ models = [] }) => models)).map((parts) => ({
+      ...sum(parts),
+      servers: parts.flatMap(({ servers }) => servers),
+    })),
   };
 }
 

@@ -3,15 +3,16 @@
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { Member } from "../../cluster/membership/member.ts";
 import type { ProcessUsage } from "../../world/process_usage.ts";
-import type { LinkReport, NodeMetrics, ServiceFigures } from "../node_report.ts";
+import type { LinkReport, ModelServerFigures, NodeMetrics } from "../node_report.ts";
 import { isRuntimeActor } from "../services/runtime_actor_marks.ts";
 import { Family, type Labels, type Metric, type Reading } from "./metric.ts";
+import type { AllFigures } from "./service_totals.ts";
 
 /** The actors of one class. */
 export type ClassState = Record<"actors" | "waiting" | "longest" | "running" | "streams", number>;
 
 /** What the metrics are read from. */
-export interface NodeState extends ServiceFigures {
+export interface NodeState extends AllFigures {
   readonly counters: NodeMetrics;
   readonly classes: ReadonlyMap<string, ClassState>;
   readonly members: readonly Member[];
@@ -30,6 +31,7 @@ export interface StateMetric extends Metric {
 }
 
 const DESTINATION = "messaging.destination.name";
+const MODEL = "gen_ai.request.model";
 const STATUSES = ["alive", "suspect", "dead", "left"] as const;
 
 /** All metrics of this kind. */
@@ -69,6 +71,33 @@ export const STATE_METRICS: readonly StateMetric[] = [
   counter("jobs.dropped", "Unfinished jobs that retention has deleted.", byQueue("dropped")),
   gauge("topic.readers", "Readers of the topics whose broker is on this node.", byTopic),
   gauge("entities.awake", "Entities in memory.", byEntity),
+  gauge("model.queued", "Requests that wait in this router for a slot.", byModel),
+  gauge("model.running", "Slots that a model uses at a server.", byInstance((one) => one.running)),
+  counter("model.answers", "Answers that have begun.", byInstance((one) => one.answers)),
+  {
+    ...counter(
+      "model.first_token",
+      "The sum of their times to the first token.",
+      byInstance((one) => one.firstTokenTotalMs / 1_000),
+    ),
+    unit: "s",
+  },
+  counter("model.prompt_tokens", "Tokens of prompts.", byInstance((one) => one.promptTokens)),
+  counter(
+    "model.cached_tokens",
+    "Tokens of prompts that were in the server's cache.",
+    byInstance((one) => one.cachedTokens),
+  ),
+  gauge(
+    "model_server.slots",
+    "Requests that a server takes at once.",
+    byServer((one) => one.slots),
+  ),
+  gauge(
+    "model_server.set_aside",
+    "Whether a server comes last because it has failed.",
+    byServer((one) => Number(one.isSetAside)),
+  ),
   {
     name: "process.memory.usage",
     prometheusName: "process_resident_memory_bytes",
@@ -178,4 +207,28 @@ function byTopic({ topics }: NodeState): ReturnType<Read> {
 
 function byEntity({ entities }: NodeState): ReturnType<Read> {
   return entities.map(({ name, awake }) => [{ class: name }, awake]);
+}
+
+function byModel({ models }: NodeState): ReturnType<Read> {
+  return models.map(({ name, queued }) => [{ [MODEL]: name }, queued]);
+}
+
+function byInstance(read: (instance: ModelServerFigures) => number): Read {
+  return ({ models }) =>
+    models.flatMap(({ name, servers }) =>
+      servers.map((one) => [{ [MODEL]: name, ...serverLabels(one) }, read(one)] as const)
+    );
+}
+
+/** Reads each server once, however many models it has. */
+function byServer(read: (instance: ModelServerFigures) => number): Read {
+  return ({ models }) => {
+    const all = models.flatMap(({ servers }) => servers);
+    const distinct = new Map(all.map((one) => [`${one.nodeId} ${one.server}`, one]));
+    return [...distinct.values()].map((one) => [serverLabels(one), read(one)]);
+  };
+}
+
+function serverLabels({ nodeId, server }: ModelServerFigures): Labels {
+  return { server, "server.node": nodeId };
 }

@@ -182,7 +182,7 @@ test("upstream: a server's 4xx reaches the client as it is, and is not tried aga
   assert.equal(servers.flatMap(({ posts }) => posts).length, cases.length);
 });
 
-test("upstream: a request that llama.cpp refuses with 500 is no failure of the server", async () => {
+test("upstream: a request that llama.cpp or Ollama refuses with 500 is no failure of the server", async () => {
   await using fronting = await Fronting.start();
   const servers = [(await fronting.add()).server, (await fronting.add()).server];
   const messages = [
@@ -193,6 +193,12 @@ test("upstream: a request that llama.cpp refuses with 500 is no failure of the s
     'Failed to parse tools: Unsupported tool type: {"type":"custom"}',
     "Failed to parse messages: [json.exception.out_of_range.403] key 'text' not found",
     "Cannot use both json_schema and grammar",
+    "While executing CallExpression: Error: Jinja Exception: Roles must alternate",
+    "invalid JSON schema in format",
+    'invalid format: "x"; expected "json" or a valid JSON Schema object',
+    "failed to process inputs: image: unknown format",
+    "this model is missing data required for image input",
+    "the input length exceeds the context length",
   ];
   for (const message of messages) {
     for (const server of servers) {

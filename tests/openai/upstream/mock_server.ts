@@ -84,6 +84,7 @@ export class MockServer implements AsyncDisposable {
     this.posts.push(exchange);
     this.onPost(exchange);
   }).on("connection", (socket) => {
+    socket.setMaxListeners(0); // each request on a connection adds one
     this.#sockets.add(socket.once("close", () => this.#sockets.delete(socket)));
   });
 

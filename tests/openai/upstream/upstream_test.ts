@@ -97,12 +97,12 @@ test("upstream: a request that a server has not begun goes to another", async ()
     assert.equal(await fronting.ask(), alone);
   }
   assert.equal(server.posts.length, refusals.length);
-  await fronting.add();
   for (const [onPost] of refusals) {
-    server.onPost = onPost;
-    const count = server.posts.length;
-    for (const _ of [1, 2, 3]) assert.equal(await fronting.ask(), "hello[DONE]");
-    assert.ok(server.posts.length > count);
+    await using fronting = await Fronting.start();
+    const { server } = await fronting.add({ onPost });
+    await fronting.add();
+    for (const _ of [1, 2]) assert.equal(await fronting.ask(), "hello[DONE]");
+    assert.ok(server.posts.length > 0);
   }
 });
 
@@ -263,6 +263,7 @@ test("serveUpstream and discover refuse wrong options, and repeat no secret", as
       { url, apiKey: "s3cret\n" },
       { url, apiKey: "" },
       { url, key: "s3cret" },
+      { url, as: "" },
     ]
   ) {
     await assert.rejects(

@@ -1,0 +1,41 @@
+/**
+ * The routes that go to a model server as they are, and what an offer yields for them.
+ *
+ * @module
+ */
+
+import type { Usage } from "./model.ts";
+import type { Fields } from "./type_guards.ts";
+
+/** The paths below a server's base URL. No other route of a server can be reached. */
+export const FORWARDED_ROUTES = [
+  "completions",
+  "messages",
+  "messages/count_tokens",
+  "rerank",
+] as const;
+
+/** The only headers of a client that reach a server. */
+export const FORWARDED_HEADERS = ["anthropic-version", "anthropic-beta"] as const;
+
+/** One of {@link FORWARDED_ROUTES}. */
+export type ForwardedRoute = typeof FORWARDED_ROUTES[number];
+
+/** A request on its way from a router to a server. */
+export interface ForwardedRequest {
+  readonly route: ForwardedRoute;
+  readonly body: Fields;
+  readonly headers: Readonly<Record<string, string>>;
+}
+
+/** One event of a stream, or the JSON of a whole answer. */
+export interface ForwardedPiece {
+  readonly text: string;
+  /** The token counts that it has, under the names of chat completions. */
+  readonly usage?: Usage | undefined;
+}
+
+/** Whether a path belongs to Anthropic's API, whose errors have another form. */
+export function isAnthropic(path: string): boolean {
+  return /(?:^|\/)messages(?:\/count_tokens)?$/.test(path);
+}

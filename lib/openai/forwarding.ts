@@ -1,0 +1,120 @@
+/**
+ * Passes a request to a model server, and its answer back, without translating either.
+ *
+ * @module
+ */
+
+import type { HttpError } from "../http/http_error.ts";
+import { anthropicErrorBody, errorBody, invalidAnswer, invalidField } from "./api_error.ts";
+import type { Attempt } from "./attempt.ts";
+import { event } from "./chunks.ts";
+import { isUsage } from "./delta_checks.ts";
+import type { EventStream } from "./event_stream.ts";
+import {
+  FORWARDED_HEADERS,
+  type ForwardedRequest,
+  type ForwardedRoute,
+  isAnthropic,
+} from "./forwarded_routes.ts";
+import type { Usage } from "./model.ts";
+import type { Order } from "./orders.ts";
+import { BOOLEAN, checked, MODEL } from "./requests.ts";
+import { type FullUsage, fullUsage, type ServedRequest } from "./served_request.ts";
+import { streamedResponse } from "./streamed_response.ts";
+import { isFields, isText } from "./type_guards.ts";
+
+/** Reads a request to a forwarded route. The server checks all fields but `model` and `stream`. */
+export function forwardedOrder(route: ForwardedRoute, given: unknown, { headers }: Request): Order {
+  const body = checked(given, { model: MODEL, stream: BOOLEAN });
+  const sent = FORWARDED_HEADERS.filter((name) => headers.has(name));
+  const request = {
+    route,
+    body,
+    headers: Object.fromEntries(sent.map((name) => [name, headers.get(name) ?? ""])),
+  };
+  const answer = (served: ServedRequest) => {
+    if (!served.routed.model.isDiscovered) {
+      throw invalidField("model", "the model of a model server; an actor lacks this route");
+    }
+    return new ForwardedAnswer(served, request).response();
+  };
+  return { model: String(body["model"]), answer };
+}
+
+/** The answer to one request, with its token counts so far. */
+class ForwardedAnswer {
+  readonly #served: ServedRequest;
+  readonly #request: ForwardedRequest;
+  /** Whether the route makes the model write. The others have no stream and no conversation. */
+  readonly #generates: boolean;
+  readonly #isStream: boolean;
+  #first = "";
+  #events = 0;
+  #usage: Usage = {};
+
+  constructor(served: ServedRequest, request: ForwardedRequest) {
+    this.#served = served;
+    this.#request = request;
+    this.#generates = request.route === "completions" || request.route === "messages";
+    this.#isStream = this.#generates && request.body["stream"] === true;
+  }
+
+  get usage(): FullUsage {
+    return fullUsage(this.#usage, this.#events);
+  }
+
+  async response(): Promise<Response> {
+    const served = this.#served;
+    const beginning = served.routed.start({
+      method: "forward",
+      args: [this.#request, { isStream: this.#isStream }],
+      prompt: this.#generates ? this.#request.body : undefined,
+      begin: (attempt) => this.#begin(attempt),
+    });
+    if (this.#isStream) {
+      return await streamedResponse(served, beginning, (stream) => this.#pump(beginning, stream));
+    }
+    await beginning;
+    served.end("complete");
+    return new Response(this.#first, { headers: { "content-type": "application/json" } });
+  }
+
+  async #begin(attempt: Attempt): Promise<Attempt> {
+    await this.#served.countWith(this, () =>
+      attempt.read((item) => {
+        this.#first = this.#take(item, attempt);
+        return !this.#isStream;
+      }));
+    return attempt;
+  }
+
+  /** Writes all events, and ends the request. Never rejects. */
+  async #pump(beginning: Promise<Attempt>, stream: EventStream): Promise<void> {
+    try {
+      const attempt = await beginning;
+      if (!stream.write(this.#first)) await stream.wanted();
+      const write = (item: unknown) => stream.write(this.#take(item, attempt));
+      while (!await attempt.read(write)) await stream.wanted();
+      stream.close("");
+      this.#served.end("complete");
+    } catch (error) {
+      stream.close(this.#failure(this.#served.fail(error)));
+    }
+  }
+
+  /** Counts a piece, and returns its text. */
+  #take(item: unknown, attempt: Attempt): string {
+    if (!isFields(item) || !isText(item["text"])) throw invalidAnswer("a piece has no text");
+    if (isUsage(item["usage"])) this.#usage = { ...this.#usage, ...item["usage"] };
+    if (this.#isStream) {
+      this.#events++;
+      attempt.noteProgress();
+    }
+    return item["text"];
+  }
+
+  #failure(error: HttpError): string {
+    if (!isAnthropic(this.#request.route)) return event(errorBody(error));
+    return `event: error\n${event(anthropicErrorBody(error))}`;
+  }
+}

@@ -1,0 +1,119 @@
+/**
+ * Translates the tools of a request for a response into those of a chat.
+ *
+ * A chat knows only functions. So a function in a namespace gets a joined name, and hosted tools
+ * such as web search, which no model server runs, are left out.
+ *
+ * @module
+ */
+
+import { invalidField } from "../api_error.ts";
+import type { ChatTool } from "../model.ts";
+import { type Fields, isAbsent, isFields, isText, withoutAbsent } from "../type_guards.ts";
+
+const NO_HOSTED = "a function tool, since hosted tools such as web search are not supported";
+
+/** A function as the client knows it. */
+export interface FunctionName {
+  readonly name: string;
+  readonly namespace?: string;
+}
+
+/** The tools of one request. */
+export interface ResponseTools {
+  /** `tools`, `tool_choice` and `parallel_tool_calls` for the chat. */
+  readonly settings: Fields;
+  /** The tools that the model can use, as a response lists them. */
+  readonly echo: readonly Fields[];
+  /** The functions by the names that the model sees. */
+  readonly names: ReadonlyMap<string, FunctionName>;
+}
+
+/** The name under which the model sees the function that a tool, a choice or a call names. */
+export function joinedName(name: string, namespace: unknown): string {
+  return isText(namespace) && namespace !== "" ? `${namespace}__${name}` : name;
+}
+
+/** @throws {HttpError} 400: a tool is malformed, or `tool_choice` demands a hosted one. */
+export function responseToolsOf(fields: Fields): ResponseTools {
+  const given = Array.isArray(fields["tools"]) ? fields["tools"].filter(isFields) : [];
+  const names = new Map<string, FunctionName>();
+  const functions = given.flatMap((tool, at) => functionsIn(tool, `tools[${at}]`));
+  for (const { tool, known, param } of functions) {
+    const other = names.get(tool.function.name);
+    if (other !== undefined && other.namespace !== known.namespace) {
+      throw invalidField(
+        `${param}.name`,
+        `a name other than "${tool.function.name}", which is taken`,
+      );
+    }
+    names.set(tool.function.name, known);
+  }
+  const { tools, tool_choice } = chosen(functions.map(({ tool }) => tool), fields["tool_choice"]);
+  if (tool_choice === "required" && tools.length === 0 && given.length > 0) {
+    throw invalidField("tool_choice", NO_HOSTED);
+  }
+  const { parallel_tool_calls } = fields;
+  // Engines refuse the settings of tools in a request that has no tools.
+  const settings = tools.length > 0 ? { tools, tool_choice, parallel_tool_calls } : {};
+  return { settings, echo: given.flatMap(echoOf), names };
+}
+
+interface OfferedFunction {
+  readonly tool: Required<ChatTool>;
+  readonly known: FunctionName;
+  readonly param: string;
+}
+
+function functionsIn(tool: Fields, param: string, group?: Fields): OfferedFunction[] {
+  const { type, name, description = group?.["description"], parameters, strict, tools } = tool;
+  if (!isText(type) || type === "custom") {
+    throw invalidField(`${param}.type`, '"function" or "namespace"; give the tool a JSON schema');
+  }
+  if (type !== "function" && type !== "namespace") return [];
+  if (!isText(name)) throw invalidField(`${param}.name`, "a string");
+  if (type === "namespace") {
+    if (group !== undefined || !Array.isArray(tools) || !tools.every(isFields)) {
+      throw invalidField(`${param}.tools`, "a list of functions");
+    }
+    return tools.flatMap((inner, at) => functionsIn(inner, `${param}.tools[${at}]`, tool));
+  }
+  const namespace = group?.["name"];
+  const details = withoutAbsent({ description, parameters, strict });
+  return [{
+    tool: { type, function: { name: joinedName(name, namespace), ...details } },
+    known: isText(namespace) ? { name, namespace } : { name },
+    param,
+  }];
+}
+
+function chosen(
+  tools: readonly Required<ChatTool>[],
+  choice: unknown,
+): { tools: readonly ChatTool[]; tool_choice: unknown } {
+  if (isAbsent(choice) || isText(choice)) return { tools, tool_choice: choice };
+  const { type, name, namespace, mode, tools: listed }: Fields = isFields(choice) ? choice : {};
+  if (type === "function" && isText(name)) {
+    return { tools, tool_choice: { type, function: { name: joinedName(name, namespace) } } };
+  }
+  if (type !== "allowed_tools") {
+    const expected = '"auto", "none", "required", a function or allowed tools; ' +
+      "hosted tools such as web search are not supported";
+    throw invalidField("tool_choice", expected);
+  }
+  const allowed = [listed].flat().filter(isFields);
+  const isAllowed = (joined: string) =>
+    allowed.some(({ type, name, namespace }) =>
+      type === "namespace"
+        ? joined.startsWith(joinedName("", name))
+        : isText(name) && joined === joinedName(name, namespace)
+    );
+  return { tools: tools.filter((tool) => isAllowed(tool.function.name)), tool_choice: mode };
+}
+
+/** The specification wants every field of a function, with `null` for those that are not set. */
+function echoOf(tool: Fields): Fields[] {
+  if (tool["type"] === "namespace") return [tool];
+  if (tool["type"] !== "function") return [];
+  return [{ description: null, parameters: null, strict: null, ...tool }];
+}

@@ -1,0 +1,43 @@
+/**
+ * A model as a router sees it: its settings, and the names of its instances.
+ *
+ * @module
+ */
+
+import type { ActorPath } from "../address.ts";
+import type { OpenaiLimits } from "./options.ts";
+
+/** What an offer says about its model server. Nodes of version 0.2 say nothing. */
+export interface ServerFacts {
+  /** The server's URL without its scheme. With the id of the node, it identifies the server. */
+  readonly name: string;
+  /** How many requests it works on at once, if that is known. */
+  readonly slots: number | undefined;
+  /** How many tokens a request for this model may have there, if that is known. */
+  readonly contextLength: number | undefined;
+}
+
+/** An actor name under which a model has instances. */
+export interface ModelSource {
+  readonly path: ActorPath;
+  readonly server?: ServerFacts | undefined;
+}
+
+/** How the requests for a model are routed. */
+export interface Routing {
+  /** Whether its instances are offers of `serveUpstream`. */
+  readonly isDiscovered: boolean;
+  /** `undefined` if only the slots of its servers bound its requests. */
+  readonly maxRequestsPerInstance: number | undefined;
+  /** Whether a conversation returns to the instance of its last turn. */
+  readonly hasAffinity: boolean;
+  readonly limits: OpenaiLimits;
+}
+
+/** A configured or a discovered model. */
+export interface RoutedModel extends Routing {
+  /** Its public name. */
+  readonly name: string;
+  /** Where its instances are now. */
+  sources(): readonly ModelSource[];
+}

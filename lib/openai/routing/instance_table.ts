@@ -1,0 +1,67 @@
+/** The instances of all models of a router, kept equal to the names of the cluster. */
+
+import type { ActorRef } from "../../actor/actor_ref.ts";
+import type { ActorPath } from "../../address.ts";
+import type { ActorSystem } from "../../system/actor_system.ts";
+import { hostOf } from "../../system/services/service_host.ts";
+import { DEFAULT_SLOTS } from "../options.ts";
+import type { ModelSource, RoutedModel } from "../routed_model.ts";
+import { Instance } from "./instance.ts";
+import { Server } from "./server.ts";
+
+/** Instances of the same server share one {@link Server}. What has left is forgotten. */
+export class InstanceTable {
+  readonly #system: ActorSystem;
+  readonly #models: () => readonly RoutedModel[];
+  #instances: ReadonlyMap<string, readonly Instance[]> = new Map();
+  readonly #servers = new Map<string, Server>();
+  #revision: number | undefined;
+
+  /** @param models Returns the models that the router serves now. */
+  constructor(system: ActorSystem, models: () => readonly RoutedModel[]) {
+    this.#system = system;
+    this.#models = models;
+  }
+
+  /** The instances by the name of their model. */
+  get all(): ReadonlyMap<string, readonly Instance[]> {
+    const { revision } = hostOf(this.#system).cluster;
+    if (revision !== this.#revision) this.#update();
+    this.#revision = revision;
+    return this.#instances;
+  }
+
+  #update(): void {
+    this.#instances = new Map(this.#models().map((model) => [model.name, this.#find(model)]));
+    const used = new Set([...this.#instances.values()].flat().map(({ server }) => server));
+    for (const [key, server] of this.#servers) {
+      if (server.open === 0 && !used.has(server)) this.#servers.delete(key);
+    }
+  }
+
+  #find(model: RoutedModel): Instance[] {
+    const known = new Map(this.#instances.get(model.name)?.map((one) => [one.ref.actorId, one]));
+    return model.sources().flatMap((source) =>
+      this.#actorsAt(source.path).map((ref) =>
+        known.get(ref.actorId) ?? this.#newInstance(ref, source, model)
+      )
+    );
+  }
+
+  /** The same as `system.resolving().list`, but in this turn: a free slot is passed on at once. */
+  #actorsAt(path: ActorPath): ActorRef[] {
+    const { node, cluster, refs } = hostOf(this.#system);
+    const own = node.privateCellAt(path);
+    return (own === undefined ? cluster.names.instances(path) : [own]).map((one) =>
+      refs.refTo(one)
+    );
+  }
+
+  #newInstance(ref: ActorRef, { server: facts }: ModelSource, model: RoutedModel): Instance {
+    const key = facts === undefined ? ref.actorId : `${ref.nodeId} ${facts.name}`;
+    const server = this.#servers.get(key) ?? new Server(key);
+    this.#servers.set(key, server);
+    const slots = facts?.slots ?? model.maxRequestsPerInstance ?? DEFAULT_SLOTS;
+    return new Instance(ref, { server, facts, slots });
+  }
+}

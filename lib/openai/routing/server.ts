@@ -1,0 +1,59 @@
+/** The load and the health of one server, as one router has seen them. */
+
+import { backoffMs } from "../../world/backoff.ts";
+
+/** Failures in a row that set a server aside. A single one may be the fault of its request. */
+const FAILURES_IN_A_ROW = 2;
+
+/** How long a server is set aside at first. The time doubles each time that it fails again. */
+const FIRST_PAUSE_MS = 5_000;
+
+/** The longest that a server is set aside. */
+const LONGEST_PAUSE_MS = 300_000;
+
+/** A model server with all its models, or an actor that is a model. */
+export class Server {
+  readonly key: string;
+  /** The slots that this router's requests have taken. */
+  open = 0;
+  /** Higher for a server that got a request more recently. */
+  lastTurn = 0;
+  #failures = 0;
+  #pauses = 0;
+  #pausedUntil = -Infinity;
+
+  constructor(key: string) {
+    this.key = key;
+  }
+
+  /** Whether it comes last. After its pause it gets one request at a time, until one succeeds. */
+  isSetAside(now: number): boolean {
+    return this.#pauses > 0 && (now < this.#pausedUntil || this.open > 0);
+  }
+
+  /** Counts a request that it has failed. */
+  noteFailure(now: number): void {
+    this.#failures++;
+    if (this.#failures >= FAILURES_IN_A_ROW) this.#pause(now, 0);
+  }
+
+  /** Sets it aside at once, for at least as long as it has kept a request waiting. */
+  noteTimeout(now: number, waitedMs: number): void {
+    this.#failures = FAILURES_IN_A_ROW;
+    this.#pause(now, waitedMs);
+  }
+
+  /** Forgets its failures, after a complete answer. */
+  noteSuccess(): void {
+    this.#failures = 0;
+    this.#pauses = 0;
+    this.#pausedUntil = -Infinity;
+  }
+
+  #pause(now: number, leastMs: number): void {
+    if (now < this.#pausedUntil) return; // requests that fail together count once
+    const usualMs = backoffMs(FIRST_PAUSE_MS, LONGEST_PAUSE_MS, this.#pauses);
+    this.#pausedUntil = now + Math.max(usualMs, Math.min(leastMs, LONGEST_PAUSE_MS));
+    this.#pauses++;
+  }
+}
