@@ -62,6 +62,7 @@ const CHECKS: NamedCommands = {
     "tests/openai/real/run.ts",
     "real llama.cpp servers, and the chat example's model",
   ),
+  codex: script("tests/openai/codex/run.ts", "the real Codex CLI against a router"),
   sdks: script("tests/openai/sdks/run.ts", "the SDKs for the OpenAI API against a router"),
   install: script("tests/install/run.ts", "every way to install the package, and every part"),
   released: script("tests/released/run.ts", "the tests of the releases, with the current code"),

@@ -13,6 +13,7 @@ import { fileURLToPath } from "node:url";
 import { temporaryFolder } from "../../tests/temporary_folder.ts";
 import { bunCommand } from "../../tests/tools/bun_command.ts";
 import { readArguments, runTool, UsageError } from "../../tests/tools/command_line.ts";
+import { inNamespace } from "../../tests/tools/network_namespace.ts";
 import { requestedRounds } from "../harness.ts";
 import { requestedRuntimes } from "../runtimes.ts";
 import { median } from "./commands.ts";
@@ -77,14 +78,6 @@ await runTool(async (args) => {
   }
   return 0;
 });
-
-/** Runs a command with only a loopback. Returns its code, or `undefined` if there is no such way. */
-function inNamespace(command: readonly string[]): number | undefined {
-  const user = process.getuid?.() === 0 ? [] : ["--map-current-user", "--keep-caps"];
-  const enter = [...user, "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"];
-  if (spawnSync("unshare", [...enter, "true"]).status !== 0) return undefined;
-  return spawnSync("unshare", [...enter, ...command], { stdio: "inherit" }).status ?? 1;
-}
 
 async function steps({ stage, runtimes, rounds }: Setting): Promise<void> {
   const peers = await startPeers(stage);

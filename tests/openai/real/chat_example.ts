@@ -34,7 +34,7 @@ export async function checkChatExample(
   });
   const url = await eventually(() => /^Chat: (.*)/m.exec(output)?.[1], { timeoutMs: 600_000 });
   const fallback = /^.*(?:Cannot install|serves samples instead).*/m.exec(output)?.[0];
-  if (fallback !== undefined) throw new (model ? Error : Missing)(fallback);
+  if (fallback !== undefined) throw new (model ? Error : Missing)(`${fallback}; see --onnx`);
   const post = async (path: string, body: object) =>
     await (await fetch(`${url}v1/${path}`, { method: "POST", body: JSON.stringify(body) })).json();
 

@@ -12,21 +12,24 @@ import { mkdir, rename, writeFile } from "node:fs/promises";
 import { homedir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
+import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { printedBy } from "../../../lib/testing/processes/child_process.ts";
 import { eventually } from "../../harness.ts";
+import { installForPython } from "../sdks/installation.ts";
 
 const CACHE = join(process.env.XDG_CACHE_HOME || join(homedir(), ".cache"), "pulsing-test-models");
 const HUB = process.env.HF_ENDPOINT || "https://huggingface.co";
 const REPOSITORY = "bartowski/SmolLM2-135M-Instruct-GGUF";
 const FILE = "SmolLM2-135M-Instruct-Q8_0.gguf";
+const ORIGINAL = "HuggingFaceTB/SmolLM2-135M-Instruct";
 const FETCH_MS = 300_000;
 
 /** The id under which the servers list the model. It is no valid name of an actor. */
 export const MODEL = "HuggingFaceTB/SmolLM2-135M:q8_0";
 export const SERVER_KEY = "key-of-the-llama-servers";
 
-/** Downloads the model once, and returns its path. */
+/** Downloads the model once, and returns its path. Some mirrors have only the original weights. */
 export async function downloadModel(): Promise<string> {
   const path = join(CACHE, FILE);
   if (existsSync(path)) return path;
@@ -34,11 +37,18 @@ export async function downloadModel(): Promise<string> {
   const signal = AbortSignal.timeout(FETCH_MS);
   const response = await fetch(`${HUB}/${REPOSITORY}/resolve/main/${FILE}`, { signal });
   const bytes = await response.bytes();
-  if (!response.ok) throw new Error(`the download of ${FILE} got status ${response.status}`);
   await mkdir(CACHE, { recursive: true });
-  await writeFile(`${path}.part`, bytes);
+  if (response.ok) await writeFile(`${path}.part`, bytes);
+  else await convertModel(`${path}.part`);
   await rename(`${path}.part`, path);
   return path;
+}
+
+async function convertModel(path: string): Promise<void> {
+  console.log(`The hub does not have it; converting ${ORIGINAL}`);
+  const script = fileURLToPath(new URL("to_gguf.py", import.meta.url));
+  const options = { timeout: FETCH_MS, env: { ...process.env, HF_HUB_DISABLE_TELEMETRY: "1" } };
+  await promisify(execFile)(await installForPython("gguf"), [script, ORIGINAL, path], options);
 }
 
 /** Returns `llama-server` of the `PATH`, or installs conda-forge's once. */

@@ -17,7 +17,8 @@ import { checkCommands, type Step } from "./three_commands.ts";
 const HELP =
   `deno task check models [--short] [--only PART] [--gguf FILE] [--server FILE] [--onnx FOLDER]
 
-Runs the commands of docs/model_servers.md with two llama.cpp servers and kills one under load.
+Runs the commands of docs/model_servers.md with two llama.cpp servers: with the SDKs of OpenAI and
+Anthropic, with interleaved conversations, and with a server that is killed under load.
 Then it runs the chat example with its model. Both run on Deno and on Bun. A part whose program or
 model cannot be fetched prints SKIP.
 
@@ -35,7 +36,7 @@ const step: Step = async (name, run) => {
     counts.passed++;
     console.log(`OK    ${name}${result ? `: ${JSON.stringify(result)}` : ""}`);
   } catch (error) {
-    if (error instanceof Missing) return skip(name, `${error.message}; see --onnx`);
+    if (error instanceof Missing) return skip(name, error.message);
     counts.failed++;
     console.log(`FAIL  ${name}:`, error);
   }

@@ -11,7 +11,9 @@ import type { Runtime } from "../../../lib/testing/processes/child_process.ts";
 import { asProcess } from "../../cli/running_command.ts";
 import { eventually } from "../../harness.ts";
 import { freeAddress } from "../../transports/loopback.ts";
+import { checkAnthropic } from "./anthropic_client.ts";
 import { type LlamaServer, MODEL, SERVER_KEY } from "./llama.ts";
+import { checkPromptCache } from "./prompt_cache.ts";
 
 /** Runs one step. Its result is printed beside the name. */
 export type Step = (name: string, run: () => Promise<string | void>) => Promise<void>;
@@ -75,6 +77,12 @@ export async function checkCommands(
     "a schema shapes the answer, and the server's refusals pass",
     () => checkFields(client),
   );
+  await step("text completions, timings and the context length pass", () => checkExtras(client));
+  await step(
+    "Anthropic's SDK gets an answer",
+    () => checkAnthropic(addr, VARIABLES.PULSING_API_KEY),
+  );
+  await step("conversations stay with their cache", () => checkPromptCache(client, servers));
   await step("a client that leaves frees the server", async () => {
     const stream = await longAnswer(client, 1_900);
     const isBusy = async () => await servers[0].isBusy() || await servers[1].isBusy();
@@ -158,7 +166,25 @@ async function checkFields(client: OpenAI): Promise<void> {
   });
 }
 
-/** Each server writes one answer and has another one waiting when the victim is killed. */
+async function checkExtras(client: OpenAI): Promise<void> {
+  assert.equal(Object(await client.models.retrieve(MODEL)).context_length, 2_048);
+  const request = {
+    model: MODEL,
+    prompt: "The capital of France is",
+    max_tokens: 6,
+    temperature: 0,
+  };
+  const chunks = await Array.fromAsync(
+    await client.completions.create({ ...request, stream: true }),
+  );
+  assert.match(chunks.map(({ choices }) => choices[0]?.text).join(""), /Paris/);
+  const tools = [{ type: "function" as const, function: { name: "time", parameters: {} } }];
+  const answer = await client.chat.completions.create({ ...QUESTION, tools, logprobs: true });
+  assert.ok(answer.choices[0]!.logprobs!.content!.length > 0);
+  assert.equal(Object(answer).timings.predicted_n, answer.usage!.completion_tokens);
+}
+
+/** Each server writes one answer, and two more wait in the router, when the victim is killed. */
 async function killUnderLoad(client: OpenAI, victim: LlamaServer): Promise<string> {
   const answers: { pieces: number; end?: string }[] = [];
   let killed: Promise<void> | undefined;

@@ -22,24 +22,28 @@ const NPM = [
   "zod@4.6.7",
 ];
 
-const PIP: Readonly<Record<"openai" | "langchain", readonly string[]>> = {
+type PythonPackages = "openai" | "langchain" | "gguf" | "vllmRouter";
+
+const PIP: Readonly<Record<PythonPackages, readonly string[]>> = {
   openai: ["openai==3.76.1"],
   langchain: ["openai==3.76.1", "langchain-core==1.9.6", "langchain-openai==1.8.11"],
+  gguf: ["gguf==0.19.0", "huggingface_hub==2.8.0"],
+  vllmRouter: ["vllm-router==0.1.17"],
 };
 
 const TIMEOUT_MS = 300_000;
 
-/** Returns a folder whose `node_modules` has the SDKs. Rejects if they cannot be installed. */
-export function installForJavascript(): Promise<string> {
-  return installOnce(NPM, async (folder) => {
+/** Returns a folder whose `node_modules` has the packages. Rejects if they cannot be installed. */
+export function installForJavascript(packages: readonly string[] = NPM): Promise<string> {
+  return installOnce(packages, async (folder) => {
     writeFileSync(join(folder, "package.json"), '{ "private": true, "type": "module" }');
     const quiet = ["--no-audit", "--no-fund", "--no-update-notifier", "--loglevel=error"];
-    await run("npm", ["install", "--prefix", folder, "--ignore-scripts", ...quiet, ...NPM]);
+    await run("npm", ["install", "--prefix", folder, "--ignore-scripts", ...quiet, ...packages]);
   });
 }
 
 /** Returns an interpreter that has the SDKs. Rejects if they cannot be installed. */
-export async function installForPython(set: keyof typeof PIP): Promise<string> {
+export async function installForPython(set: PythonPackages): Promise<string> {
   const pythonIn = (folder: string) => join(folder, "bin", "python");
   const folder = await installOnce(PIP[set], async (folder) => {
     await run("python3", ["-m", "venv", "--clear", folder]);
