@@ -29,6 +29,7 @@ const BENCHES: NamedCommands = {
   drain: script("bench/drain/run.ts", "putting and draining jobs, beside graphile-worker"),
   growth: script("bench/entity_growth.ts", "appends, wakes and backups at a million messages"),
   workflows: script("bench/workflows/run.ts", "steps, output and memory, beside Restate and DBOS"),
+  router: script("bench/router/run.ts", "the choice of a model server, beside vllm-router"),
   telemetry: {
     ...script("bench/telemetry_costs.ts", "a scrape, a report, and the measuring of calls"),
     isPlain: true,
