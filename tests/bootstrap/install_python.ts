@@ -1,5 +1,5 @@
 /**
- * Installs the Python packages that tests of Ray and torchrun need, once, in a folder of the user's
+ * Installs the Python packages that tests, checks and benches need, once, in a folder of the user's
  * cache, and says which there are.
  *
  * ```sh
@@ -27,7 +27,7 @@ import {
 } from "./python.ts";
 
 /** Time for all of it, in milliseconds. */
-const TIMEOUT_MS = 300_000;
+const TIMEOUT_MS = 480_000;
 /** Prints what torch needs of CUDA, which it loads also where there is none. */
 const LIBRARIES = `
 import importlib.metadata
@@ -43,11 +43,21 @@ const INSTALLERS: Readonly<Record<PythonPackage, (version: string) => void>> = {
     if (!pip("--no-deps", `torch==${version}`, "typing_extensions")) return;
     pip(...run(PYTHON, ["-c", LIBRARIES]).output.trim().split("\n"));
   },
+  numpy: (version) => void pip(`numpy==${version}`, "pydantic"),
+  "sentence-transformers": (version) => {
+    // Without its own list of dependencies, which would bring all of those of torch.
+    if (!pip("transformers==5.27.1", "scikit-learn", "sympy", "networkx", "jinja2")) return;
+    pip("--no-deps", `sentence-transformers==${version}`);
+  },
+  fastapi: (version) => void pip(`fastapi==${version}`, "uvicorn", "uvloop", "httptools"),
+  uv: (version) => void pip(`uv==${version}`),
+  ruff: (version) => void pip(`ruff==${version}`),
+  mypy: (version) => void pip(`mypy==${version}`),
 };
 
 const began = performance.now();
 if (IS_OWN_PYTHON && !existsSync(PYTHON)) run("python3", ["-m", "venv", "--clear", PYTHON_FOLDER]);
-for (const name of ["ray", "torch"] as const) {
+for (const name of Object.keys(INSTALLERS) as PythonPackage[]) { // it has exactly these keys
   const version = PYTHON_VERSIONS[name];
   if (!canImport(name)) INSTALLERS[name](version);
   const state = canImport(name) ? "is there" : "IS MISSING, its tests are skipped";

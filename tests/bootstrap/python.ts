@@ -1,5 +1,5 @@
 /**
- * The Python that tests of Ray and torchrun need, where there is one.
+ * The Python with the packages that some tests need, where there is one.
  *
  * `deno task install:python` installs it; without it those tests are skipped, and say so.
  *
@@ -14,24 +14,44 @@ import process from "node:process";
 import { skip, test, type TestOptions } from "../harness.ts";
 
 /** A package that tests need, with a version that is known to do. */
-export type PythonPackage = "ray" | "torch";
+export type PythonPackage =
+  | "ray"
+  | "torch"
+  | "numpy"
+  | "sentence-transformers"
+  | "fastapi"
+  | "uv"
+  | "ruff"
+  | "mypy";
 
 /** The versions that are installed. */
 export const PYTHON_VERSIONS: Readonly<Record<PythonPackage, string>> = {
   ray: "2.58.0",
   torch: "2.13.0",
+  numpy: "2.4.6",
+  "sentence-transformers": "6.3.0",
+  fastapi: "0.168.5",
+  uv: "0.13.15",
+  ruff: "0.17.8",
+  mypy: "2.5.0",
 };
 
 /** The modules that the processes of tests start from. */
 const USED_MODULES: Readonly<Record<PythonPackage, string>> = {
   ray: "ray, ray._private.log_monitor, ray.autoscaler._private.monitor",
   torch: "torch.distributed.run",
+  numpy: "numpy, pydantic",
+  "sentence-transformers": "sentence_transformers",
+  fastapi: "fastapi, uvicorn, uvloop, httptools",
+  uv: "uv",
+  ruff: "ruff",
+  mypy: "mypy.main",
 };
 
 /** Where the packages are installed, once for all checkouts. */
 export const PYTHON_FOLDER: string = join(
   process.env.XDG_CACHE_HOME ?? join(homedir(), ".cache"),
-  `pulsing-test-python-${Object.values(PYTHON_VERSIONS).join("-")}`,
+  `pulsing-test-python-${PYTHON_VERSIONS.ray}-${PYTHON_VERSIONS.torch}`,
 );
 
 /** The interpreter: that of `PULSING_TEST_PYTHON`, else the one that was installed. */
@@ -76,6 +96,24 @@ export function pythonTest(
 ): void {
   const isThere = known.get(name) ?? canImport(name);
   known.set(name, isThere);
-  if (isThere) test(title, () => body(PYTHON), { needs: ["sh"], ...options });
-  else skip(title, `${PYTHON} cannot import ${name}, "deno task install:python" installs it`);
+  if (!isThere) {
+    skip(title, `${PYTHON} cannot import ${name}, "deno task install:python" installs it`);
+  } else if (name === "ray" && !canIsolate()) {
+    skip(title, "Ray needs a network namespace here: Linux, unshare and ip");
+  } else test(title, () => body(PYTHON), { needs: ["sh"], ...options });
+}
+
+/**
+ * A command that runs in a network namespace with only the loopback.
+ *
+ * Ray must run there. When it starts, it asks the metadata addresses of three clouds, even with its
+ * statistics turned off.
+ */
+export function isolated(command: readonly string[]): [string, string[]] {
+  const script = 'PATH="$PATH:/usr/sbin:/sbin" ip link set lo up && exec "$@"';
+  return ["unshare", ["--map-root-user", "--net", "sh", "-c", script, "sh", ...command]];
+}
+
+function canIsolate(): boolean {
+  return spawnSync(...isolated(["true"]), { stdio: "ignore" }).status === 0;
 }

@@ -18,7 +18,7 @@ import {
 import { FakeGcs } from "../bootstrap/fake_gcs.ts";
 import { runtime, test } from "../harness.ts";
 import { repetitions } from "../test_length.ts";
-import { pythonTest } from "../bootstrap/python.ts";
+import { isolated, pythonTest } from "../bootstrap/python.ts";
 
 interface Ready {
   readonly nodeId: string;
@@ -71,7 +71,7 @@ function runPython(
 ): Promise<string> {
   const options = { env: { ...process.env, ...variables }, timeout: TIMEOUT_MS };
   return new Promise((resolve, reject) => {
-    execFile(python, args, options, (error, stdout, stderr) => {
+    execFile(...isolated([python, ...args]), options, (error, stdout, stderr) => {
       if (error === null) resolve(stdout);
       else reject(new Error(`${args[0]} failed: ${stderr}`, { cause: error }));
     });
