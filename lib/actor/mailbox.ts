@@ -55,6 +55,11 @@ export class Mailbox {
     return this.#length;
   }
 
+  /** The oldest envelope. */
+  get first(): Envelope | undefined {
+    return this.#slots[this.#head];
+  }
+
   /** Whether the sender of the next envelope has to wait. */
   get isFull(): boolean {
     return this.#length >= this.#capacity;

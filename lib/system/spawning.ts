@@ -15,9 +15,15 @@ import {
   type SpawnCellOptions,
   type SpawnOptions,
 } from "../actor/spawn_options.ts";
+import { LateModule } from "../world/late_module.ts";
 import type { LocalNode } from "./node/local_node.ts";
 import { isDeclaredRuntimeActor } from "./services/runtime_actor_marks.ts";
 import { MountedBody } from "./mounted_body.ts";
+
+/** The code of the option `batch`. */
+export const batchCode: LateModule<typeof import("../actor/cell/batch_body.ts")> = new LateModule(
+  () => import("../actor/cell/batch_body.ts"),
+);
 
 /** Spawn options for an actor of any class. */
 export type AnyClassSpawnOptions = ClassSpawnOptions<readonly unknown[]>;
@@ -60,11 +66,16 @@ export class Spawning {
     parent?: ActorCell,
     actorId?: ActorId,
   ): ActorCell | Promise<ActorCell> {
+    const { batch } = definition.options;
+    if (batch !== undefined && batchCode.loaded === undefined) {
+      return batchCode.load().then(() => this.ofClass(definition, options, parent, actorId));
+    }
     const { args = NO_ARGUMENTS } = options;
     const concurrency = options.concurrency ?? definition.options.concurrency;
     const makeBody = () => {
       const instance = construct(definition.cls, args);
-      return new ClassBody(instance, definition.methods, concurrency === "sequential");
+      const body = new ClassBody(instance, definition.methods, concurrency === "sequential");
+      return batch && batchCode.loaded ? new batchCode.loaded.BatchBody(body, batch) : body;
     };
     const cellOptions = this.#evenLate(definition.cls, cellOptionsOf(options, definition));
     const started = this.#node.spawn(

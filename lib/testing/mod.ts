@@ -52,11 +52,14 @@
  */
 
 import "../../mod.ts"; // registers queues, topics and workers, which the nodes would lack otherwise
+import * as batching from "../actor/cell/batch_body.ts";
 import * as network from "../system/network/cluster_network.ts";
 import { networkCode } from "../system/network/network_choice.ts";
+import { batchCode } from "../system/spawning.ts";
 
 // A node that starts on a manual clock must not wait for an import, which takes real time.
 networkCode.loaded = network;
+batchCode.loaded = batching;
 
 export { ManualClock, type ManualClockOptions } from "./time/manual_clock.ts";
 export { TestCluster } from "./test_cluster.ts";

@@ -22,6 +22,20 @@ import {
   replacementOf,
 } from "../classes/methods.ts";
 
+/**
+ * The process in which the object of an actor lives, if that is not the node's.
+ *
+ * @category Monitoring
+ */
+export interface ActorProcess {
+  /** Name and version, such as `Python 3.12.1`. */
+  readonly runtime: string;
+  /** The id of the process, on the machine of the node. */
+  readonly pid: number;
+  /** Its memory in RAM. Known only on Linux, and on Deno only with all permissions. */
+  readonly residentBytes?: number;
+}
+
 /** The user's object in the form in which {@link ActorRunner} calls it. */
 export interface ActorBody {
   /** The hooks. They are called with the user's object as `this`. */
@@ -32,6 +46,12 @@ export interface ActorBody {
   readonly isSequential: boolean;
   /** Set when the user's object lives in a worker: `onStop` also waits there for running calls. */
   readonly isInWorker?: true;
+  /** Whether all messages stay in the mailbox for now. The cell must be woken when that ends. */
+  readonly isBusy?: boolean;
+  /** Set when the user's object lives in another process. */
+  readonly process?: ActorProcess | undefined;
+  /** Whether the restart policy hears of an error of a call. Absent: of all. */
+  isFailure?(error: unknown): boolean;
   /**
    * Finds the method for a message. It may convert the message for that method.
    *

@@ -147,6 +147,11 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
     return this.#mailbox.peek();
   }
 
+  /** The message that is handled next. */
+  get nextQueued(): Envelope | undefined {
+    return this.#mailbox.first;
+  }
+
   /** Messages that are not finished: waiting ones, running ones, and calls with an open stream. */
   get inFlight(): number {
     return this.#mailbox.length + this.#runner.runningCalls;
@@ -400,7 +405,7 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
   }
 
   /**
-   * Handles the end of the user's object when it lives in a worker.
+   * Handles the end of the user's object when it lives in a worker or in another process.
    *
    * @param reason Why it ended; `"node-lost"` counts as a failure for the restart policy.
    * @param error What it failed with; when it was lost, running calls fail with this error.

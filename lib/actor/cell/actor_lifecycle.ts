@@ -170,7 +170,7 @@ export class ActorLifecycle {
   }
 
   /**
-   * Handles the end of the user's object when it lives in a worker.
+   * Handles the end of the user's object when it lives in a worker or in another process.
    *
    * Does nothing unless the actor is running. A start or stop in progress notices the end by
    * itself.

@@ -19,7 +19,7 @@ import type { Terminated } from "../termination_notice.ts";
 import { DelayedTimers } from "../delayed_calls.ts";
 import { Mailbox } from "../mailbox.ts";
 import { isStream, iteratorOf, ReplyStream } from "../reply_stream.ts";
-import type { ActorBody } from "./actor_body.ts";
+import type { ActorBody, ActorProcess } from "./actor_body.ts";
 import type { ActorCell } from "./actor_cell.ts";
 import { closeLateStream, failCall, isCallersError, logLateFailure } from "./call_failure.ts";
 import { LocalStream } from "./local_stream.ts";
@@ -59,6 +59,11 @@ export class ActorRunner {
     return this.#body?.isInWorker === true;
   }
 
+  /** The process of the user's object, if that is not the node's. */
+  get process(): ActorProcess | undefined {
+    return this.#body?.process;
+  }
+
   /** Whether the next message waits until the current one is answered. */
   get isSequential(): boolean {
     return this.#body?.isSequential ?? false;
@@ -66,7 +71,7 @@ export class ActorRunner {
 
   /** Whether the next message has to wait. */
   get isBusy(): boolean {
-    if (this.#isHeld) return true;
+    if (this.#isHeld || this.#body?.isBusy === true) return true;
     const running = this.runningCalls;
     return running > 0 && (this.isSequential || running >= this.cell.node.limits.runningCalls);
   }
@@ -247,6 +252,7 @@ export class ActorRunner {
   /** Reports an error of the user's code. The restart policy decides what follows. */
   failed(envelope: Envelope, error: unknown): void {
     if (this.#body === undefined || isCallersError(envelope, error)) return;
+    if (this.#body.isFailure?.(error) === false) return;
     const previous = enterTurn(envelope); // so that the log has the trace of an async call too
     try {
       this.cell.failed(error);

@@ -5,12 +5,13 @@ import {
   check,
   checkOptions,
   integer,
+  isObject,
   isText,
   oneOf,
   type OptionTable,
 } from "../../options.ts";
 import type { MailboxOverflow } from "../mailbox.ts";
-import { methodsOf, type MethodTable } from "./methods.ts";
+import { type MethodForm, methodsOf, type MethodTable } from "./methods.ts";
 import type { ActorClass } from "./proxy.ts";
 import {
   resolveSupervision,
@@ -30,11 +31,35 @@ export type Concurrency =
   | "sequential";
 
 /**
+ * How the calls of one method are joined.
+ *
+ * @category Actors
+ */
+export interface BatchOptions {
+  /** The most items in one batch. A call with more runs alone, and is not split. */
+  readonly maxItems: number;
+}
+
+/**
  * The options of an actor class, which apply to all its actors.
  *
  * @category Actors
  */
 export interface ClassOptions extends SupervisionOptions {
+  /**
+   * The methods whose calls are joined, such as `{ embed: { maxItems: 32 } }`.
+   *
+   * Such a method takes an array as its first argument, and returns a list of the same length.
+   * Calls that wait next to each other in the mailbox, with equal further arguments, run as one call
+   * with their arrays joined. Nothing waits for a batch to fill, and other messages wait while one
+   * runs.
+   *
+   * If a batch throws, each of its calls runs again alone, so the method must be safe to repeat.
+   * Its context has no caller, user or headers.
+   *
+   * @default none
+   */
+  readonly batch?: Readonly<Record<string, BatchOptions>>;
   /**
    * Whether async methods of one actor may overlap.
    *
@@ -84,6 +109,10 @@ export interface RemoteClassDefinition {
 
 /** The checks of the options of a class. A spawn shares most of them. */
 export const CLASS_OPTIONS: OptionTable<ClassOptions> = {
+  batch: check(
+    "options by method, such as { embed: { maxItems: 32 } }",
+    (batch) => isObject(batch) && Object.values(batch).every(isBatchOptions),
+  ),
   concurrency: oneOf("interleaved", "sequential"),
   mailboxCapacity: integer(1),
   mailboxOverflow: oneOf("wait", "reject", "drop-oldest"),
@@ -153,6 +182,32 @@ export function checkNameConflict({ name, cls }: RemoteClassDefinition, module?:
   );
 }
 
+/**
+ * Checks the names in the option `batch`.
+ *
+ * @param formOf How a method is declared; `undefined` if the class has none of that name.
+ * @throws {TypeError} A name is not that of a method, or is that of a generator.
+ */
+export function checkBatch(
+  className: string,
+  batch: ClassOptions["batch"],
+  formOf: (method: string) => MethodForm | undefined,
+): void {
+  for (const method of Object.keys(batch ?? {})) {
+    const form = formOf(method);
+    if (form === "plain" || form === "async") continue;
+    const what = form === undefined ? "is not a public method" : "is a generator";
+    throw new TypeError(
+      `Cannot make actor class "${className}": "${method}" in the option "batch" ${what}`,
+    );
+  }
+}
+
+function isBatchOptions(options: unknown): boolean {
+  if (!isObject(options) || Object.keys(options).length !== 1) return false;
+  return integer(1).accepts(options.maxItems);
+}
+
 /** The key in {@link byModule}. It is unique, because a URL contains no spaces. */
 function moduleKey(name: string, module: string): string {
   return `${module} ${name}`;
@@ -163,6 +218,7 @@ function describeClass(cls: ActorClass, options: ClassOptions): RemoteClassDefin
   const { name = cls.name, ...common } = options;
   resolveSupervision(common);
   const methods = methodsOf(cls);
+  checkBatch(cls.name, options.batch, (method) => methods.get(method)?.form);
   const definition = { name, cls, methods, options: common };
   definitions.set(cls, definition);
   return definition;

@@ -35,7 +35,7 @@ import {
 import { WorkerRoutes } from "../../worker/worker_routes.ts";
 import { newActorId, workerIdIn } from "../../worker/worker_id.ts";
 import type { PeerSide, WorkerHost, WorkerSettings } from "../../contracts/worker_thread.ts";
-import type { AnyClassSpawnOptions } from "../spawning.ts";
+import { type AnyClassSpawnOptions, batchCode } from "../spawning.ts";
 import { ThreadShutdown } from "../thread_shutdown.ts";
 import { threadHost } from "./thread_link_host.ts";
 import type { OtherThreads, ThreadParts, WorkerCounts } from "./other_threads.ts";
@@ -278,6 +278,7 @@ export class ParentNode implements OtherThreads {
     { className, module, options }: SpawnOrder,
   ): Promise<Metadata> {
     const definition = await this.#imported(className, module);
+    if (definition.options.batch !== undefined) await batchCode.load(); // a kill must find its cell
     if (this.#observing !== undefined) await this.#observing;
     const signal = currentEnvelope()?.signal;
     signal?.throwIfAborted(); // the caller may have given up during the import
