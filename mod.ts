@@ -44,6 +44,7 @@
 import { loadOutsideCalls } from "./lib/world/async_scope.ts";
 import { setWorkerLauncher } from "./lib/system/workers/default_launcher.ts";
 import { setNamedTransports } from "./lib/system/options/named_transports.ts";
+import { setPythonLoader } from "./lib/system/remote.ts";
 import { setServiceLoaders } from "./lib/system/services/lazy_services.ts";
 import { tcp } from "./transports/tcp.ts";
 import { websocket } from "./transports/websocket.ts";
@@ -56,6 +57,9 @@ setServiceLoaders(
 );
 setWorkerLauncher(async () =>
   (await loadOutsideCalls(() => import("./transports/threads/worker_launch.ts"))).workerLauncher()
+);
+setPythonLoader(async () =>
+  (await loadOutsideCalls(() => import("./lib/python/python_actor.ts"))).spawnPython
 );
 
 // The first six functions to know.
@@ -134,6 +138,10 @@ export type {
   Workflows,
 } from "./lib/workflow/workflow_types.ts";
 
+// Classes in Python.
+export { python } from "./lib/system/remote.ts";
+export type { PythonClass, PythonOptions, PythonSpawnOptions } from "./lib/system/python_class.ts";
+
 // Errors.
 export {
   type ErrorClassName,
@@ -181,7 +189,7 @@ export type {
   RemoteSpawnOptions,
   RemoteStatics,
 } from "./lib/system/remote.ts";
-export type { ClassOptions, Concurrency } from "./lib/actor/classes/remote_class.ts";
+export type { BatchOptions, ClassOptions, Concurrency } from "./lib/actor/classes/remote_class.ts";
 export type { ClassSpawnOptions, SpawnArguments, SpawnOptions } from "./lib/actor/spawn_options.ts";
 export type { RestartPolicy, SupervisionOptions } from "./lib/actor/supervision.ts";
 export type { MailboxOverflow } from "./lib/actor/mailbox.ts";
@@ -333,6 +341,7 @@ export type {
   RunningReport,
 } from "./lib/system/diagnostic_reports.ts";
 export type { ByteCounters } from "./lib/link/sent_byte_counters.ts";
+export type { ActorProcess } from "./lib/actor/cell/actor_body.ts";
 export type { CellState } from "./lib/actor/cell/actor_lifecycle.ts";
 export type { Interceptor, NextCall } from "./lib/actor/calls/interceptors.ts";
 export type { CallChanges, InterceptedCall } from "./lib/actor/calls/intercepted_call.ts";

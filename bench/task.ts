@@ -30,6 +30,7 @@ const BENCHES: NamedCommands = {
   growth: script("bench/entity_growth.ts", "appends, wakes and backups at a million messages"),
   workflows: script("bench/workflows/run.ts", "steps, output and memory, beside Restate and DBOS"),
   router: script("bench/router/run.ts", "the choice of a model server, beside vllm-router"),
+  python: script("bench/python/run.ts", "an actor in Python beside FastAPI, and batching"),
   telemetry: {
     ...script("bench/telemetry_costs.ts", "a scrape, a report, and the measuring of calls"),
     isPlain: true,

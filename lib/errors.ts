@@ -30,7 +30,7 @@
  * | `"actor-stopped"`        | the actor has ended                                          |
  * | `"call-interrupted"`     | the actor ended or restarted during the call                 |
  * | `"call-cycle"`           | the actor waits for the answer to this same call             |
- * | `"spawn-failed"`         | a worker could not start, or could not import the class      |
+ * | `"spawn-failed"`         | a worker or Python could not start, or import the class      |
  * | `"class-not-registered"` | the other node or the worker does not know the class         |
  * | `"method-not-found"`     | the actor has no public method of this name                  |
  * | `"invalid-message"`      | an actor of a class got a message that is not a method call  |
@@ -38,7 +38,7 @@
  * | `"limit-exceeded"`       | a bound was reached; the message names it                    |
  * | `"node-not-found"`       | the node is not a reachable member                           |
  * | `"node-unreachable"`     | there is no link to the node; nothing was sent               |
- * | `"node-lost"`            | the link or the worker was lost; the call may have run       |
+ * | `"node-lost"`            | the link, worker or process was lost; the call may have run  |
  * | `"no-instance"`          | no actor has the name now                                    |
  * | `"join-failed"`          | no seed answered in time, or the head did not                |
  * | `"listen-failed"`        | the node cannot listen on its address                        |

@@ -56,6 +56,10 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
       "lib/entity/workflow_support.ts",
     ],
   ],
+  "lib/python": [
+    ...["lib", "lib/world", "lib/actor", "lib/link", "lib/worker", "lib/system"],
+    ...["transports/sockets/socket_connection.ts", "mod.ts"], // the child node is a program
+  ],
   "lib/bootstrap": ["lib", "lib/world", "lib/system"],
   "lib/client": [
     "lib",
@@ -253,7 +257,7 @@ const PACKAGES: Readonly<Record<string, string | readonly string[]>> = {
  * the sockets, the files of queues and entities, and both ends of a process.
  */
 const WORLD_READERS =
-  /^(?:lib\/world\/|transports\/|lib\/(?:cli\/(?:arguments|machine\/\w+)|http\/body_stream|link\/handshake\/crypto_primitives|testing\/(?:processes\/(?:child|parent)_process|machine\/(?:globals|outside_world|global_patching|timers)|series\/(?:rejections|test_process)|time\/real_time)|bootstrap\/ray\/(?:http2_connection|read_text)|nats\/transport|postgres\/driver|(?:queue\/)?sqlite\/files|sqlite\/(?:file_locks|(?:guarded_)?connection)|entity\/storage\/sqlite\/(?:file|write_counter))\.ts$)/;
+  /^(?:lib\/world\/|transports\/|lib\/(?:cli\/(?:arguments|machine\/\w+)|http\/body_stream|link\/handshake\/crypto_primitives|testing\/(?:processes\/(?:child|parent)_process|machine\/(?:globals|outside_world|global_patching|timers)|series\/(?:rejections|test_process)|time\/real_time)|bootstrap\/ray\/(?:http2_connection|read_text)|python\/(?:python_process|child_node|socket_line)|nats\/transport|postgres\/driver|(?:queue\/)?sqlite\/files|sqlite\/(?:file_locks|(?:guarded_)?connection)|entity\/storage\/sqlite\/(?:file|write_counter))\.ts$)/;
 
 /**
  * What a room loads only when it is used: whoever simulates starts no process, who has no
@@ -261,7 +265,7 @@ const WORLD_READERS =
  * queue in memory no database. Most programs use neither queues nor topics.
  */
 const LOADED_LATE: Readonly<Record<string, RegExp>> = {
-  "mod.ts": /^lib\/(?:queue|topic)\/system_\w+\.ts$/,
+  "mod.ts": /^lib\/(?:(?:queue|topic)\/system_\w+|python\/\w+)\.ts$/,
   "lib/entity":
     /^lib\/(?:(?:entity\/storage\/)?(?:sqlite|nats|postgres)\/\w+|entity\/(?:node_entities|workflow_support))\.ts$/,
   "lib/workflow": /^lib\/workflow\/(?!workflow(?:_types)?\.ts$)/,

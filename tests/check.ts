@@ -55,6 +55,10 @@ const CHECKS: NamedCommands = {
   networks: script("tests/networks/run.ts", "NAT, cuts and proxies; needs Linux and root"),
   operations: script("tests/telemetry/run.ts", "OTLP, a real Prometheus, and a rolling update"),
   python: script("tests/openai/python_requests.ts", "Python's openai package on every runtime"),
+  "python-actors": script(
+    "tests/python/run.ts",
+    "ruff, mypy, the oldest and newest Python, pip, uv and a real model",
+  ),
   browser: script("tests/browser/run.ts", "the client and the live page in Chromium"),
   agent: script("tests/agent/run.ts", "the agent example in Chromium, with MCP and Python"),
   cli: script("tests/cli/run.ts", "the command line as processes, in a pipe and in tmux"),

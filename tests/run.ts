@@ -34,7 +34,7 @@ import { readCommandLine, runTool, UsageError } from "./tools/command_line.ts";
 const HELP = `deno task test [deno] [bun] [node] [FOLDER|FILE...] [--long] [--help]
 
   deno, bun  the tests on this runtime; both if none is named
-  node       the tests of the gateway, the client, the node's port and the OpenAI router on Node
+  node       the tests of the gateway, the client, the node's port, the OpenAI router and Python on Node
   FOLDER     only the tests in this folder of tests/, such as entity or queue/unit
   FILE       only this test file, such as tests/lib/address_test.ts
   --long     the long form of the stress tests`;
@@ -43,7 +43,7 @@ const OPTIONS = { long: { type: "boolean" }, help: { type: "boolean", short: "h"
 
 /** The test files that also run on Node. */
 const ON_NODE =
-  /^tests\/(?:gateway\/|transports\/(?:http_handler|hand_over)_|openai\/(?:official_client_|upstream\/))/;
+  /^tests\/(?:gateway\/|python\/|transports\/(?:http_handler|hand_over)_|openai\/(?:official_client_|upstream\/))/;
 
 /** Processes that run tests at the same time: more than two, as most of their time they wait. */
 const PROCESSES = 6;

@@ -42,11 +42,18 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: ${{ env.NODE_VERSION }}
+      - uses: actions/setup-python@v6
+        with:
+          python-version: | # the newest, the oldest, and the default for Ray and torch
+            3.14
+            3.10
+            3.12
       - name: Run all required checks
         if: runner.os == 'Linux'
         run: |
           sudo apt-get update
           sudo apt-get install -y --no-install-recommends nats-server
+          sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0 # for Ray's namespace
           .ci/run
       - name: Run the tests
         if: runner.os != 'Linux'
@@ -60,6 +67,7 @@ jobs:
           deno task check browser
           deno task check released
           deno task check matrix
+          deno task check python-actors
 
   publish:
     if: startsWith(github.ref, 'refs/tags/v')

@@ -1,7 +1,7 @@
 """Starts a Deno and a Bun node inside Ray actors, then a program that calls them.
 
-    pip install ray==2.58.0
-    python examples/ray/main.py
+pip install ray==2.58.0
+python examples/ray/main.py
 """
 
 import os

@@ -3,6 +3,7 @@
 import { DEFAULT_NAMESPACE, type NodeId, SYSTEM_NAMESPACE } from "../address.ts";
 import type { ActorReport, ActorStatus, ReportQuery } from "../system/node_report.ts";
 import { loadOf } from "../system/telemetry/actor_load.ts";
+import { bytes } from "./number_formats.ts";
 
 /** An actor and its node. Nodes of version 0.1 measure no calls. */
 export type ActorRow = ActorStatus & Partial<ActorReport> & {
@@ -37,6 +38,13 @@ const FIGURES: Readonly<Record<ActorSort, (actor: ActorRow) => number | undefine
   errors: (actor) => actor.errorsPerSecond,
   restarts: (actor) => actor.restarts,
 };
+
+/** The process of an actor in Python, such as "Python 3.12.1, pid 4711, 480 MB". */
+export function processText({ process: own }: ActorRow): string | undefined {
+  if (own === undefined) return undefined;
+  const memory = own.residentBytes === undefined ? [] : [bytes(own.residentBytes)];
+  return [own.runtime, `pid ${own.pid}`, ...memory].join(", ");
+}
 
 /** Sorts by a figure, the highest first, and then by name. */
 export function sortActors(actors: readonly ActorRow[], sort: ActorSort = "load"): ActorRow[] {

@@ -7,6 +7,7 @@
  * @module
  */
 
+import type { ActorProcess } from "../actor/cell/actor_body.ts";
 import type { CellState } from "../actor/cell/actor_lifecycle.ts";
 import type { ActorId, ActorPath, NodeId } from "../address.ts";
 import type { ByteCounters } from "../link/sent_byte_counters.ts";
@@ -41,6 +42,8 @@ export interface ActorStatus {
   readonly ageMs: number;
   /** The latest failure of one of its calls or streams. It outlasts restarts. */
   readonly lastError?: ErrorReport;
+  /** The process of an actor in Python; absent for others, and while it starts. */
+  readonly process?: ActorProcess;
 }
 
 /**

@@ -1,10 +1,20 @@
-/** `remote`, which declares a class as an actor class. */
+/** `remote` and `python`, which declare a class as an actor class. */
 
-import type { ActorClass, ActorProxy } from "../actor/classes/proxy.ts";
-import { type ClassOptions, defineClass } from "../actor/classes/remote_class.ts";
+import type { ActorRef } from "../actor/actor_ref.ts";
+import { observeWait } from "../actor/calls/await_detection.ts";
+import { type ActorClass, type ActorProxy, standInProxy } from "../actor/classes/proxy.ts";
+import { CLASS_OPTIONS, type ClassOptions, defineClass } from "../actor/classes/remote_class.ts";
 import type { ClassSpawnOptions, SpawnArguments } from "../actor/spawn_options.ts";
+import { resolveSupervision } from "../actor/supervision.ts";
+import { check, checkArgument, checkOptions, isText, nonEmptyText } from "../options.ts";
 import type { ActorSystem } from "./actor_system.ts";
 import { getSystem } from "./global.ts";
+import type {
+  PythonClass,
+  PythonDeclaration,
+  PythonOptions,
+  PythonSpawnOptions,
+} from "./python_class.ts";
 import type { ResolveOptions } from "./resolving/resolve_arguments.ts";
 
 /**
@@ -167,3 +177,83 @@ const STATICS = {
     return (await (system ?? getSystem()).resolve(name, options)).asType(this);
   },
 };
+
+type SpawnPython = (
+  system: ActorSystem,
+  declaration: PythonDeclaration,
+  options: PythonSpawnOptions<readonly unknown[]>,
+) => Promise<ActorRef>;
+
+let loadPython: () => Promise<SpawnPython>;
+
+/** Sets how the code for Python actors is loaded; called once by `mod.ts`. */
+export function setPythonLoader(load: typeof loadPython): void {
+  loadPython = load;
+}
+
+/**
+ * Declares a class in a Python file as an actor class. Each of its actors gets a Python process.
+ *
+ * The class is an ordinary one, and nothing of this package has to be installed for Python. It
+ * needs Python 3.10 or later, on Linux or macOS. Nothing is started or read before `spawn`.
+ *
+ * A `def` runs alone while other calls wait in the mailbox. `async def` methods overlap, and
+ * generators are streams. Names that start with `_` are private, as are the hooks `on_start` and
+ * `on_stop`. If the process dies, running calls fail with `"node-lost"`, and the restart policy
+ * applies.
+ *
+ * @typeParam T The methods of the class. They are not checked against the file.
+ * @typeParam A The arguments of `__init__`.
+ * @param file Its URL, or its path.
+ * @param className The name of the class in the file.
+ * @param options The interpreter, and options for all actors of the class.
+ * @throws {TypeError} An argument or an option is invalid.
+ * @category Python
+ *
+ * @example Call a class of Python
+ * ```ts ignore
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * interface Api {
+ *   embed(texts: string[]): Float32Array[];
+ * }
+ * const file = new URL("./embed.py", import.meta.url);
+ * const Embedder = pul.python<Api, [model: string]>(file, "Embedder", {
+ *   batch: { embed: { maxItems: 32 } },
+ * });
+ * await using system = await pul.actorSystem();
+ * const embedder = await Embedder.spawn({ system, args: ["all-MiniLM-L6-v2"] });
+ * assert.equal((await embedder.embed(["hello"]))[0]?.length, 384);
+ * ```
+ */
+export function python<
+  // deno-lint-ignore no-explicit-any -- without a type, any name is a method with any result
+  T = Record<string, (...args: any[]) => any>,
+  A extends readonly unknown[] = unknown[],
+>(file: string | URL, className: string, options: PythonOptions = {}): PythonClass<T, A> {
+  const isFile = (value: unknown) => value instanceof URL || nonEmptyText.accepts(value);
+  checkArgument("file", file, check("a URL or a path", isFile));
+  checkArgument("className", className, nonEmptyText);
+  const { module: _, ...table } = CLASS_OPTIONS;
+  const interpreter = check("a path, or a command as a list of texts", isCommand);
+  checkOptions(`Python class "${className}"`, options, { ...table, python: interpreter });
+  resolveSupervision(options);
+  const declaration = { file, className, options };
+  const proxyOf = (ref: ActorRef) => standInProxy(ref) as ActorProxy<T>; // it has every method
+  return {
+    spawn: (spawnOptions: PythonSpawnOptions<A> = {}) =>
+      observeWait(async () => {
+        const system = spawnOptions.system ?? getSystem();
+        const spawnPython = await loadPython();
+        return proxyOf(await spawnPython(system, declaration, spawnOptions));
+      }),
+    resolve: async (name, { system, ...wait } = {}) =>
+      proxyOf(await (system ?? getSystem()).resolve(name, wait)),
+  };
+}
+
+function isCommand(value: unknown): boolean {
+  const words: unknown[] = [value].flat();
+  return nonEmptyText.accepts(words[0]) && words.every(isText);
+}

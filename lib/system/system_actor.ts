@@ -247,6 +247,7 @@ export function statusOf(cell: ActorCell, now: number): ActorStatus {
   const { actorId, path, className, state, mailboxLength, inFlight, totalRestarts, spawnedAt } =
     cell;
   const lastError = lastErrorOf(cell);
+  const { process: ownProcess } = cell.runner;
   return {
     actorId,
     state,
@@ -258,6 +259,7 @@ export function statusOf(cell: ActorCell, now: number): ActorStatus {
     ...(cell.entity !== undefined && { entity: cell.label }),
     ...(className !== undefined && { className }),
     ...(lastError !== undefined && { lastError }),
+    ...(ownProcess !== undefined && { process: ownProcess }),
   };
 }
 

@@ -19,6 +19,7 @@ export type Permission =
   | { readonly name: "env"; readonly variable?: string }
   | { readonly name: "net"; readonly host: string }
   | { readonly name: "read" | "write"; readonly path: string }
+  | { readonly name: "run"; readonly command?: string }
   | { readonly name: "sys"; readonly kind: string };
 
 type Permissions = Record<"querySync" | "requestSync", (wanted: Permission) => { state: string }>;

@@ -24,6 +24,8 @@ export interface Place extends AsyncDisposable {
   readonly system: pul.ActorSystem;
   /** Where the caller's system spawns the actors that are called. */
   readonly placement: NonNullable<pul.ClassSpawnOptions<[]>["placement"]>;
+  /** Spawns the actor that stands for a class, if that is not the class itself. */
+  spawnTwin?(cls: ActorClass, options: object): Promise<ActorProxy<object>>;
 }
 
 /** One thing that is done, the same over every distance. */
@@ -61,6 +63,11 @@ export class Scene implements AsyncDisposable {
     cls: C,
     options: pul.ClassSpawnOptions<ConstructorParameters<C>> = {},
   ): Promise<ActorProxy<InstanceType<C>>> {
+    const twin = await this.#place.spawnTwin?.(cls, options);
+    if (twin !== undefined) {
+      this.#far.push(twin.$ref);
+      return twin as ActorProxy<InstanceType<C>>; // it has the methods that the cases use
+    }
     const { placement } = this.#place;
     const { $ref } = await this.system.spawnClass<ActorClass>(cls, { ...options, placement });
     this.#far.push($ref);

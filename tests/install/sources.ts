@@ -23,7 +23,7 @@ export const NODE: string = (await runtimeCommand("node")).command;
 export type Source = "jsr" | "tarball" | "git" | "path";
 
 /** What of a checkout matters to an install, besides the published files. */
-const OTHER_FILES = ["package.json", "deno.lock", ".gitignore", ".ci"];
+const OTHER_FILES = ["package.json", "deno.lock", ".gitignore", ".ci", "pyproject.toml"];
 
 /** Makes each source and each install once, when it is first needed. */
 export class Sources implements AsyncDisposable {
@@ -92,6 +92,11 @@ export class Sources implements AsyncDisposable {
     else await project.run("npm", "install", "--install-links");
     this.#installs.set(key, project);
     return project;
+  }
+
+  /** The URL of a new repository with the working tree. */
+  gitUrl(): Promise<string> {
+    return this.#make("git");
   }
 
   [Symbol.asyncDispose](): Promise<void> {

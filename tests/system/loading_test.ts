@@ -22,6 +22,7 @@ const USED: Readonly<Record<string, string>> = {
 const PARTS: readonly (readonly [modules: RegExp, loadedBy?: string])[] = [
   [/^lib\/workflow\/(?!workflow\.ts)/],
   [/^lib\/(?:\w+\/)*(?:postgres|sqlite|nats)\//],
+  [/^lib\/(?:python\/|actor\/cell\/batch_body|system\/python_class)/],
   [/^node_modules\//], // among them the driver of PostgreSQL, and the library for cron
   [/^lib\/(?:survey|dashboard|cli|system\/telemetry)\//],
   [/^lib\/(?:gateway|client|http|openai|testing)\//],

@@ -209,9 +209,12 @@ inspectAsString(ProxyBase.prototype);
 class AnyProxyBase extends ProxyBase {
   override $with(options: CallOptions): ProxyBase {
     // The result is an ES proxy, which its type does not show.
-    return anyProxy(this.$ref, mergedOptions(this, options)) as unknown as ProxyBase;
+    return answeringAllNames(super.$with(options)) as unknown as ProxyBase;
   }
 }
+
+/** The target of the ES proxy for a class that has types here, but no code. */
+class StandInProxyBase extends AnyProxyBase {}
 
 showAs(AnyProxyBase.prototype, "ActorProxy");
 
@@ -245,7 +248,18 @@ export function typedProxy<C extends ActorClass>(
  * @param options The options of all calls through the proxy.
  */
 export function anyProxy(ref: ActorRef, options?: CallOptions): AnyProxy {
-  const base = new AnyProxyBase(ref, options);
+  return answeringAllNames(new AnyProxyBase(ref, options));
+}
+
+/** Makes an untyped proxy that can stand for a typed one: each call has the methods of a stream. */
+export function standInProxy(ref: ActorRef): AnyProxy {
+  return answeringAllNames(new StandInProxyBase(ref));
+}
+
+function answeringAllNames(base: AnyProxyBase): AnyProxy {
+  const { $ref: ref, [OPTIONS]: options } = base;
+  const isStandIn = base instanceof StandInProxyBase || ref.target.entityKey !== undefined;
+  const adapt = isStandIn ? makeStreamLike : makeIterable;
   const get = (target: ProxyBase, name: string | symbol): unknown => {
     if (ref.target.entityKey !== undefined && name === CHANGES) {
       return () => new StreamCall(ref.target, name, [], options);
@@ -259,7 +273,7 @@ export function anyProxy(ref: ActorRef, options?: CallOptions): AnyProxy {
       return isMethod ? operation.bind(target) : operation;
     }
     if (isForTools(name)) return undefined;
-    return name[0] === "_" ? privateMember(name) : anyMethod(ref.target, name, options);
+    return name[0] === "_" ? privateMember(name) : anyMethod(ref.target, name, options, adapt);
   };
   return new Proxy(base, { get }) as unknown as AnyProxy; // `get` answers every name
 }
@@ -326,8 +340,12 @@ function mergedOptions(proxy: ProxyBase, options: CallOptions): CallOptions {
   return { ...proxy[OPTIONS], ...options };
 }
 
-function anyMethod(target: ActorTarget, name: string, options?: CallOptions): unknown {
-  const adapt = target.entityKey === undefined ? makeIterable : makeStreamLike;
+function anyMethod(
+  target: ActorTarget,
+  name: string,
+  options: CallOptions | undefined,
+  adapt: (reply: Promise<unknown>) => AnyCall,
+): unknown {
   const call = (...args: unknown[]) => adapt(target.ask(name, args, options));
   // Called only when the method itself is awaited without a call, which reads the attribute.
   const then: PromiseLike<unknown>["then"] = (onValue, onError) =>

@@ -10,7 +10,7 @@ import {
   sortActors,
 } from "../../survey/actor_rows.ts";
 import { runningGap } from "../../survey/causes.ts";
-import { age, sum } from "../../survey/number_formats.ts";
+import { age, bytes, sum } from "../../survey/number_formats.ts";
 import { coreOf, findNode } from "../../survey/node_lookup.ts";
 import { gapIn } from "../../survey/snapshot.ts";
 import { Survey } from "../../survey/survey.ts";
@@ -48,6 +48,12 @@ const COLUMNS: readonly Column<ActorRow>[] = [
   { title: "STATE", rank: 6, cell: ({ state }) => state },
 ];
 
+/** Shown only if an actor has a process of its own. */
+const PROCESS_COLUMNS: readonly Column<ActorRow>[] = [
+  { title: "PID", rank: 4, isNumber: true, cell: (row) => `${row.process?.pid ?? "–"}` },
+  figure("MEMORY", 3, (row) => row.process?.residentBytes, bytes),
+];
+
 export const actors: Command = {
   name: "actors",
   usage: "[name]",
@@ -82,7 +88,10 @@ export const actors: Command = {
     const rows = sortActors(found, sort).slice(0, limit);
     const errors = errorLines(rows, clock.wallTime());
     const older = errors.length - SHOWN_ERRORS;
-    const columns = isPlain ? COLUMNS : [...ACTOR_COLUMNS, ...ACTOR_RATES];
+    const columns = [
+      ...isPlain ? COLUMNS : [...ACTOR_COLUMNS, ...ACTOR_RATES],
+      ...rows.some((row) => row.process !== undefined) ? PROCESS_COLUMNS : [],
+    ];
     await output.result(rows, (width) => [
       ...rows.length > 0 ? table(columns, rows, width) : [["No actors."]],
       ...errors.length > 0 ? [[], ...errors.slice(0, SHOWN_ERRORS)] : [],

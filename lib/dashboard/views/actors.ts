@@ -1,6 +1,12 @@
 /** The list of actors. The nodes search and sort, so its cost hardly depends on their number. */
 
-import { actorName, type ActorRow, type ActorSort, labelOf } from "../../survey/actor_rows.ts";
+import {
+  actorName,
+  type ActorRow,
+  type ActorSort,
+  labelOf,
+  processText,
+} from "../../survey/actor_rows.ts";
 import { count, duration, percent, shortId } from "../../survey/number_formats.ts";
 import { HOT } from "../../system/telemetry/actor_load.ts";
 import { markup } from "../page/html.ts";
@@ -53,6 +59,7 @@ export function actorColumns(place?: Place): readonly Column<ActorRow>[] {
           ]),
           state !== "running" && toned("badge warn", state),
           isInWorker && toned("badge dim", "worker"),
+          actor.process && markup`<small class="dim">${processText(actor)}</small>`,
           lastError &&
           markup`<small title="${lastError.text}">${time(lastError.at)} ${lastError.text}</small>`,
         ];

@@ -40,7 +40,9 @@ class Chat:
 
     def ask(self, history: list, is_streamed: bool, **more) -> list[str]:
         if not is_streamed:
-            history.append(self.api.create(model=MODEL, messages=history, **more).choices[0].message)
+            history.append(
+                self.api.create(model=MODEL, messages=history, **more).choices[0].message
+            )
             return [history[-1].content]
         with self.api.stream(model=MODEL, messages=history, **more) as stream:
             pieces = [event.delta for event in stream if event.type == "content.delta"]
@@ -50,7 +52,11 @@ class Chat:
     def results(self, history: list) -> list:
         calls = [(call.id, call.function) for call in history[-1].tool_calls]
         return [
-            {"role": "tool", "tool_call_id": id, "content": run_tool(f.name, json.loads(f.arguments))}
+            {
+                "role": "tool",
+                "tool_call_id": id,
+                "content": run_tool(f.name, json.loads(f.arguments)),
+            }
             for id, f in calls
         ]
 
@@ -102,7 +108,11 @@ class LangChain:
 
     def results(self, history: list) -> list:
         return [
-            {"role": "tool", "tool_call_id": call["id"], "content": run_tool(call["name"], call["args"])}
+            {
+                "role": "tool",
+                "tool_call_id": call["id"],
+                "content": run_tool(call["name"], call["args"]),
+            }
             for call in history[-1].tool_calls
         ]
 

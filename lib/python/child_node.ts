@@ -1,0 +1,86 @@
+/**
+ * The node that `init` and `bootstrap` of the Python package start as a child process.
+ *
+ * ```text
+ * Python ── { init: options } or { bootstrap: options } ──► this process
+ *        ◄── { limits, addr } or { error } ──
+ *        ◄══ the link ══►                                   when it ends, the node shuts down
+ * ```
+ *
+ * Its argument is the path of the socket on which Python listens.
+ *
+ * @module
+ */
+
+import { connect } from "node:net";
+import process from "node:process";
+import * as pul from "../../mod.ts";
+import { SocketConnection } from "../../transports/sockets/socket_connection.ts";
+import { runAcrossTurns } from "../actor/current_call.ts";
+import { cellOptionsOf } from "../actor/spawn_options.ts";
+import { asError } from "../errors.ts";
+import { hostOf } from "../system/services/service_host.ts";
+import { PythonBody, type PythonObject } from "./python_body.ts";
+import { limitsForPython, linkPython } from "./python_link.ts";
+import { describeProcess } from "./python_process.ts";
+import { readLine } from "./socket_line.ts";
+
+/** The first line of Python; see `_child_node.py`. */
+interface Request {
+  readonly pid: number;
+  readonly version: string;
+  readonly init?: pul.InitOptions;
+  readonly bootstrap?: pul.BootstrapOptions;
+}
+
+const socket = connect(process.argv[2] ?? "");
+const connection = new SocketConnection(socket, { remoteAddress: "Python" });
+const line = await readLine(socket);
+if (line === undefined) process.exit(1);
+const request: Request = JSON.parse(line);
+socket.once("close", () => pul.shutdown().finally(() => process.exit()));
+socket.resume(); // to notice it if the program ends while the node joins
+try {
+  serve(await join(request), request);
+} catch (thrown) {
+  const { message } = asError(thrown);
+  const { kind = "system", retryable = false } = pul.isPulsingError(thrown) ? thrown : {};
+  socket.end(`${JSON.stringify({ error: { message, kind, retryable } })}\n`);
+}
+
+async function join({ init, bootstrap }: Request): Promise<pul.ActorSystem> {
+  if (bootstrap === undefined) return await pul.init(init);
+  if (await pul.bootstrap(bootstrap)) return pul.getSystem();
+  throw pul.bootstrap.lastReport?.error ??
+    new pul.PulsingTimeoutError("bootstrap", bootstrap.waitTimeoutMs);
+}
+
+function serve(system: pul.ActorSystem, { pid, version }: Request): void {
+  const { node } = hostOf(system);
+  socket.write(`${JSON.stringify({ limits: limitsForPython(node.limits), addr: system.addr })}\n`);
+  const methods = {
+    async mount(path: string, className: string, forms: PythonObject["forms"], isPublic: boolean) {
+      const body = new PythonBody({}, { isSequential: false });
+      body.attach({
+        link,
+        target: path,
+        forms,
+        isEnding: () => false,
+        describeProcess: () => describeProcess(pid, version),
+      });
+      const options = cellOptionsOf({ name: path, public: isPublic }, undefined);
+      await node.spawn(() => body, { ...options, className });
+    },
+    // Not a stop, which would wait for calls that the thread that asks may have to finish.
+    unmount: (path: string) => system.kill(path),
+    shutdown: () => runAcrossTurns(undefined, pul.shutdown),
+  };
+  const peerName = "the Python program";
+  const link = linkPython({
+    system,
+    connection,
+    peerName,
+    methods,
+    onDown: () => socket.destroy(),
+  });
+}

@@ -1,0 +1,223 @@
+"""Runs the calls that arrive for a Python object."""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+import inspect
+import json
+import logging
+from collections.abc import AsyncIterable, Callable, Iterator
+from typing import TYPE_CHECKING, Any, Final
+
+from ._encoder import encode, encode_stream
+from ._errors import PulsingError, failure_record
+from ._streams import Producer
+from ._wire import Kind, varint
+
+if TYPE_CHECKING:
+    from ._link import Link
+
+USER_HEADER: Final = ":user"
+TRACESTATE_HEADER: Final = "pulsing-tracestate"
+
+_HIDDEN_HEADERS: Final = (USER_HEADER, TRACESTATE_HEADER, ":observed")
+_HOOKS: Final = ("on_start", "on_stop")
+# Results of these types are neither awaited nor iterated. Looking them up is the fastest test.
+_PLAIN_TYPES: Final = frozenset({type(None), bool, int, float, str, bytes, list, dict, tuple})
+
+current_call: contextvars.ContextVar[IncomingCall] = contextvars.ContextVar("pulsing call")
+
+
+class Context:
+    """What a method knows about the call that it handles."""
+
+    def __init__(self, call: IncomingCall) -> None:
+        self._call = call
+
+    @property
+    def cancelled(self) -> bool:
+        """Whether the caller has given up. A `def` that computes for long should look at this."""
+        link = self._call.link
+        if link.is_on_thread:
+            link.connection.poll()
+        return self._call.is_cancelled
+
+    @property
+    def user(self) -> Any:
+        """The user that a gateway has identified; `None` if no client began the call."""
+        return json.loads(self._call.headers.get(USER_HEADER, "null"))
+
+    @property
+    def headers(self) -> dict[str, str]:
+        """The headers that the caller has sent."""
+        headers = self._call.headers
+        return {name: text for name, text in headers.items() if name not in _HIDDEN_HEADERS}
+
+
+def context() -> Context:
+    """Returns the context of the running method."""
+    call = current_call.get(None)
+    if call is None:
+        raise PulsingError(
+            "Cannot get the actor context: the running code was not called by an actor's method",
+            "unsupported",
+        )
+    return Context(call)
+
+
+class Process:
+    """What the node asks of the process itself."""
+
+    def idle(self) -> None:
+        """Is answered when the `def` before it has returned."""
+
+
+class ServedObject:
+    """An object whose public methods can be called."""
+
+    def __init__(self, instance: object, label: str | None = None) -> None:
+        self.instance = instance
+        # The path or id of the actor, for errors.
+        self.label = label
+        # How each method is declared: "plain", "async" or "stream".
+        self.forms: dict[str, str] = {}
+        for name in dir(type(instance)):
+            if name.startswith("_") or name in _HOOKS:
+                continue
+            member = inspect.getattr_static(type(instance), name, None)  # runs no property
+            if isinstance(member, (staticmethod, classmethod)):
+                member = member.__func__
+            if callable(member) and not isinstance(member, type):
+                self.forms[name] = _form_of(member)
+
+
+def _form_of(function: Callable[..., Any]) -> str:
+    for layer in (function, inspect.unwrap(function)):
+        if inspect.iscoroutinefunction(layer):
+            return "async"
+        if inspect.isgeneratorfunction(layer) or inspect.isasyncgenfunction(layer):
+            return "stream"
+    return "plain"
+
+
+class IncomingCall:
+    """One call, from its arrival to its answer or to the end of its stream."""
+
+    def __init__(self, link: Link, call_id: int) -> None:
+        self.link = link
+        self.id = call_id
+        # On the clock of the loop; `None` without a deadline, and after the answer.
+        self.deadline: float | None = None
+        self.trace = b""
+        # The actors that wait for the answer, as the field of a call; empty after the answer.
+        self.waiting = b""
+        self.headers: dict[str, str] = {}
+        self.is_cancelled = False
+        self._label: str | None = None
+        self._task: asyncio.Task[None] | None = None
+
+    def start(self, served: ServedObject, method: str, args: list[Any]) -> None:
+        """Both kinds of methods start through the one queue of the loop, and so in their order."""
+        self._label = served.label
+        variables = self.link.variables.copy()
+        if served.forms[method] == "plain":
+            self.link.loop.call_soon(self._run, served.instance, method, args, context=variables)
+        else:
+            variables.run(self._start_task, self._run_async(served.instance, method, args))
+
+    def cancel(self) -> None:
+        self.is_cancelled = True
+        self._finish()
+        if self._task is not None:
+            self._task.cancel()
+
+    def fail(self, error: BaseException) -> None:
+        self._finish()
+        self._send_error(Kind.FAILURE, varint(self.id), error)
+
+    def _run(self, instance: object, method: str, args: list[Any]) -> None:
+        self.link.connection.poll()
+        if self.is_cancelled:
+            return
+        current_call.set(self)
+        try:
+            result = getattr(instance, method)(*args)
+            if _is_plain(result):
+                self._reply(encode(result, self.link.limits))
+            else:
+                self._start_task(self._complete(result))
+        except (Exception, asyncio.CancelledError) as error:
+            self.fail(error)
+
+    async def _run_async(self, instance: object, method: str, args: list[Any]) -> None:
+        self.link.connection.poll()
+        if self.is_cancelled:
+            return
+        current_call.set(self)
+        try:
+            result = getattr(instance, method)(*args)
+        except Exception as error:
+            self.fail(error)
+        else:
+            await self._complete(result)
+
+    async def _complete(self, result: Any) -> None:
+        try:
+            while type(result) not in _PLAIN_TYPES and inspect.isawaitable(result):
+                result = await result
+            if _is_plain(result):
+                self._reply(encode(result, self.link.limits))
+            elif not self.is_cancelled:
+                await self._stream(result)
+        except (Exception, asyncio.CancelledError) as error:
+            self.fail(error)
+
+    async def _stream(self, source: Any) -> None:
+        link = self.link
+        stream_id = link.next_id()
+        producer = Producer(link, stream_id, self)
+        link.producers[stream_id] = producer
+        try:
+            self._reply(encode_stream(stream_id))
+            await producer.send_all(source)
+            link.connection.send(Kind.END, producer.head)
+        except (Exception, asyncio.CancelledError) as error:
+            self._send_error(Kind.FAULT, producer.head, error)
+        finally:
+            link.producers.pop(stream_id, None)
+
+    def _start_task(self, coroutine: Any) -> None:
+        # Not `create_task`: the loop of a program may start tasks at once, ahead of earlier calls.
+        self._task = asyncio.Task(coroutine, loop=self.link.loop)
+        self.link.tasks.add(self._task)
+        self._task.add_done_callback(self._forget_task)
+
+    def _forget_task(self, task: asyncio.Task[None]) -> None:
+        self.link.tasks.discard(task)
+        self._task = None
+
+    def _reply(self, segments: list[Any]) -> None:
+        self._finish()
+        if not self.is_cancelled:
+            self.link.connection.send(Kind.REPLY, varint(self.id), segments)
+
+    def _send_error(self, kind: int, head: bytes, error: BaseException) -> None:
+        if self.is_cancelled:
+            if not isinstance(error, asyncio.CancelledError):
+                logger = logging.getLogger("pulsing")
+                logger.warning("a call failed after it was given up", exc_info=error)
+            return
+        self.link.send_error(kind, head, failure_record(error, self._label))
+
+    def _finish(self) -> None:
+        self.link.calls.pop(self.id, None)
+        self.deadline = None
+        self.waiting = b""
+
+
+def _is_plain(result: Any) -> bool:
+    """Whether a result is sent as it is: it is neither awaited nor a stream."""
+    if type(result) in _PLAIN_TYPES:
+        return True
+    return not inspect.isawaitable(result) and not isinstance(result, (Iterator, AsyncIterable))

@@ -1,0 +1,102 @@
+"""Starts a node as a child process of a Python program."""
+
+import json
+import os
+import platform
+import select
+import shlex
+import socket
+import subprocess
+import tempfile
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+from ._errors import PulsingError
+from ._wire import Limits
+
+# Seconds between two looks at whether the process has ended before it has connected.
+_CHECK_INTERVAL: Final = 0.1
+_ADVICE: Final = 'install Deno, or name a runtime in PULSING_COMMAND, such as "bun"'
+
+
+class ChildNode(NamedTuple):
+    """A node that has joined its cluster. It shuts down when the socket closes."""
+
+    process: "subprocess.Popen[bytes]"
+    sock: socket.socket
+    limits: Limits
+    addr: str | None
+
+
+def start_node(request: dict[str, Any], variables: dict[str, str]) -> ChildNode:
+    """Blocks until the node has done what `request` says; see `lib/python/child_node.ts`."""
+    # A socket with a path also reaches a runtime behind a wrapper such as npx.
+    with (
+        tempfile.TemporaryDirectory(prefix="pulsing-") as folder,
+        socket.socket(socket.AF_UNIX) as listener,
+    ):
+        path = os.path.join(folder, "link")
+        listener.bind(path)
+        listener.listen()
+        command = _command(path)
+        try:
+            process = subprocess.Popen(
+                command,
+                stdin=subprocess.DEVNULL,
+                env=os.environ | variables,
+                start_new_session=True,  # Ctrl-C is for the program, which may still need its node
+            )
+        except OSError as error:
+            raise _failed(f'"{command[0]}" cannot be run: {error.strerror}; {_ADVICE}') from error
+        try:
+            return _connect(process, listener, request)
+        except BaseException:
+            process.kill()
+            process.wait()
+            raise
+
+
+def _connect(
+    process: "subprocess.Popen[bytes]", listener: socket.socket, request: dict[str, Any]
+) -> ChildNode:
+    poller = select.poll()
+    poller.register(listener, select.POLLIN)
+    while not poller.poll(_CHECK_INTERVAL * 1_000):
+        if process.poll() is not None:
+            raise _failed(f"its runtime exited with code {process.returncode}; {_ADVICE}")
+    sock, _ = listener.accept()
+    try:
+        sock.settimeout(None)
+        process_facts = {"pid": os.getpid(), "version": platform.python_version()}
+        sock.sendall(json.dumps(request | process_facts).encode() + b"\n")
+        with sock.makefile("rb") as lines:  # nothing follows the line until Python asks
+            line = lines.readline()
+        if not line:
+            raise _failed(f"its runtime exited with code {process.wait()}")
+        answer = json.loads(line)
+        if "error" in answer:
+            raise PulsingError(**answer["error"])
+        return ChildNode(process, sock, Limits(**answer["limits"]), answer.get("addr"))
+    except BaseException:
+        sock.close()
+        raise
+
+
+def _command(socket_path: str) -> list[str]:
+    package = Path(__file__).parent
+    root = package / "node" if (package / "node").is_dir() else package.parents[2]  # a checkout
+    runtime = shlex.split(os.environ.get("PULSING_COMMAND", "")) or ["deno"]
+    name = os.path.basename(runtime[-1]).partition("@")[0]
+    if name in ("bun", "bun.exe"):
+        options = ["run", "--install=fallback"]
+    elif name == "node":
+        options = []
+    else:
+        # The npm packages go into Deno's cache, since the folder of this package may be read-only.
+        options = ["run", "-A", "-q", "--no-lock", "--node-modules-dir=none"]
+        options += ["--config", str(root / "deno.json")]
+    return [*runtime, *options, str(root / "lib" / "python" / "child_node.ts"), socket_path]
+
+
+def _failed(why: str) -> PulsingError:
+    return PulsingError(f"Cannot start a node: {why}", "spawn-failed")

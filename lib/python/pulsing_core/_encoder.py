@@ -1,0 +1,222 @@
+"""Encodes values as MessagePack with the extensions of the protocol."""
+
+import dataclasses
+import struct
+import sys
+from collections.abc import Collection, Mapping
+from datetime import datetime, timedelta, timezone
+from typing import Any, Final
+
+from ._arrays import UINT8_VIEW, Array, array_of
+from ._errors import ErrorRecord, PulsingError, error_record, not_encodable
+from ._wire import MAX_BIGINT_BYTES, MAX_SAFE_INTEGER, Ext, Limits, Reference
+
+EPOCH: Final = datetime(1970, 1, 1, tzinfo=timezone.utc)
+
+# Further large buffers are copied into the body.
+_MAX_BUFFERS_BESIDE: Final = 4_096
+# Stands for `undefined` in the lists of extensions, where `null` is not allowed.
+_UNDEFINED: Final = object()
+_TAGGED_INT: Final = struct.Struct(">Bi").pack
+_TAGGED_LENGTH: Final = struct.Struct(">BI").pack
+_TAGGED_FLOAT: Final = struct.Struct(">Bd").pack
+_FLOAT_EXT: Final = struct.Struct(">BBd").pack
+
+
+def encode(value: Any, limits: Limits) -> list[Any]:
+    """Returns the body, followed by the buffers that travel beside it.
+
+    Those buffers are the memory of the value. They must be sent before other code can change it.
+    Raises a `PulsingError` of the kind "not-encodable".
+    """
+    encoder = _Encoder(limits)
+    try:
+        encoder.value(value, 0)
+    except PulsingError:
+        raise
+    except Exception as error:  # of the value's own code, or of the interpreter's recursion limit
+        raise not_encodable(f"{type(error).__name__}: {error}") from error
+    if sum(map(len, encoder.segments)) > limits.max_message_bytes:
+        raise not_encodable('it is larger than the limit "maxMessageBytes"')
+    return encoder.segments
+
+
+def encode_stream(stream_id: int) -> list[Any]:
+    """The body of an answer that opens a stream."""
+    return [_FLOAT_EXT(0xD7, Ext.STREAM, stream_id)]
+
+
+class _Encoder:
+    """Writes one value. Objects are numbered as they begin, for back-references."""
+
+    __slots__ = ("_count", "_limits", "_out", "_seen", "segments")
+
+    def __init__(self, limits: Limits) -> None:
+        self._limits = limits
+        self._out = bytearray()
+        self.segments: list[Any] = [self._out]
+        self._count = 0
+        # The number of each mutable object, and the object, so that its id is not used again.
+        self._seen: dict[int, tuple[int, Any]] = {}
+
+    def value(self, value: Any, depth: int) -> None:
+        if isinstance(value, str):
+            self._text(value)
+        elif value is None:
+            self._out.append(0xC0)
+        elif isinstance(value, bool):
+            self._out.append(0xC3 if value else 0xC2)
+        elif isinstance(value, int):
+            self._integer(value)
+        elif isinstance(value, float):
+            self._out += _TAGGED_FLOAT(0xCB, value)
+        elif id(value) in self._seen:
+            self._out += _FLOAT_EXT(0xD7, Ext.BACK, self._seen[id(value)][0])
+        elif isinstance(value, (list, tuple)):
+            self._number(value)
+            self._items(value, depth)
+        elif type(value) is dict:
+            self._number(value)
+            self._mapping(value, depth)
+        else:
+            self._other(value, depth)
+
+    def _other(self, value: Any, depth: int) -> None:
+        numpy = sys.modules.get("numpy")
+        if value is _UNDEFINED:
+            self._out += bytes([0xD4, Ext.UNDEFINED, 0])
+            return
+        if numpy is not None and isinstance(value, numpy.generic):
+            item = value.item()
+            if not isinstance(item, numpy.generic):  # a long double stays what it is
+                self.value(item, depth)
+                return
+        self._number(value)
+        if isinstance(value, ErrorRecord):
+            self._list_ext(Ext.ERROR, [dict(value)], depth)
+        elif isinstance(value, Mapping):
+            self._mapping(value, depth)
+        elif isinstance(value, (set, frozenset)):
+            self._list_ext(Ext.SET, value, depth)
+        elif isinstance(value, datetime):
+            since = value.astimezone(timezone.utc) - EPOCH
+            self._out += _FLOAT_EXT(0xD7, Ext.DATE, since // timedelta(milliseconds=1))
+        elif isinstance(value, Reference):
+            fields = [_UNDEFINED if field is None else field for field in value._fields]
+            self._list_ext(Ext.REFERENCE, fields, depth)
+        elif isinstance(value, BaseException):
+            self._list_ext(Ext.ERROR, [dict(error_record(value))], depth)
+        elif isinstance(value, _Buffer):
+            self._buffer(value.view, value.data)
+        elif (record := _record_of(value)) is not None:
+            self._mapping(record, depth)
+        elif (array := array_of(value)) is not None:
+            self._array(array, depth)
+        else:
+            raise not_encodable(f'the type "{type(value).__name__}" cannot be sent')
+
+    def _number(self, value: Any) -> None:
+        if self._count >= self._limits.max_message_objects:
+            raise not_encodable('it has more objects than the limit "maxMessageObjects"')
+        # Python shares equal constants, which must not become one mutable object in JavaScript.
+        if not isinstance(value, (tuple, bytes, frozenset, datetime)):
+            self._seen[id(value)] = (self._count, value)
+        self._count += 1
+
+    def _text(self, text: str) -> None:
+        try:
+            data = text.encode()
+        except UnicodeEncodeError:  # half a character becomes U+FFFD, as in JavaScript
+            data = text.encode("utf-16", "surrogatepass").decode("utf-16", "replace").encode()
+        if len(data) < 32:
+            self._out.append(0xA0 | len(data))
+        else:
+            self._out += _TAGGED_LENGTH(0xDB, len(data))
+        self._out += data
+
+    def _integer(self, number: int) -> None:
+        if -32 <= number < 0x80:
+            self._out.append(number & 0xFF)
+        elif -(2**31) <= number < 2**31:
+            self._out += _TAGGED_INT(0xD2, number)
+        elif abs(number) <= MAX_SAFE_INTEGER:
+            self._out += _TAGGED_FLOAT(0xCB, number)
+        else:
+            length = (number.bit_length() + 7) // 8
+            if length >= MAX_BIGINT_BYTES:
+                raise not_encodable("an integer is too long")
+            self._out += _TAGGED_LENGTH(0xC9, length + 1) + bytes([Ext.BIGINT, number < 0])
+            self._out += abs(number).to_bytes(length, "big")
+
+    def _begin(self, short_tag: int, long_tag: int, length: int, depth: int) -> None:
+        if depth >= self._limits.max_depth:
+            raise not_encodable('it is nested deeper than the limit "maxDepth"')
+        if length < 16:
+            self._out.append(short_tag | length)
+        else:
+            self._out += _TAGGED_LENGTH(long_tag, length)
+
+    def _items(self, items: Collection[Any], depth: int) -> None:
+        self._begin(0x90, 0xDD, len(items), depth)
+        for item in items:
+            self.value(item, depth + 1)
+
+    def _mapping(self, mapping: Mapping[Any, Any], depth: int) -> None:
+        if not all(isinstance(key, str) for key in mapping):
+            self._list_ext(Ext.MAP, [part for entry in mapping.items() for part in entry], depth)
+            return
+        if "__proto__" in mapping:
+            raise not_encodable('a key is "__proto__"')
+        self._begin(0x80, 0xDF, len(mapping), depth)
+        for key, item in mapping.items():
+            self._text(key)
+            self.value(item, depth + 1)
+
+    def _list_ext(self, ext: int, items: Collection[Any], depth: int) -> None:
+        out = self._out
+        out += bytes([0xC9, 0, 0, 0, 0, ext])
+        start = len(out)
+        self._begin(0x90, 0xDD, len(items), depth)
+        for item in items:
+            self.value(item, depth + 1)
+        struct.pack_into(">I", out, start - 5, len(out) - start)
+
+    def _array(self, array: Array, depth: int) -> None:
+        if array.is_typed_array:
+            self._buffer(array.view, array.data)
+            return
+        buffers = [_Buffer(array.view, array.data)]
+        fields = [1, buffers, array.dtype, array.shape, _UNDEFINED, _UNDEFINED, _UNDEFINED]
+        self._list_ext(Ext.DESCRIPTOR, fields, depth)
+
+    def _buffer(self, view: int, data: memoryview) -> None:
+        index = len(self.segments) - 1
+        if len(data) > self._limits.max_message_bytes:
+            raise not_encodable('it is larger than the limit "maxMessageBytes"')
+        if len(data) >= self._limits.chunk_threshold_bytes and index < _MAX_BUFFERS_BESIDE:
+            self._out += struct.pack(">BBBBII", 0xC7, 9, Ext.BESIDE, view, index, len(data))
+            self.segments.append(data)
+            return
+        if view == UINT8_VIEW:
+            self._out += _TAGGED_LENGTH(0xC6, len(data))
+        else:
+            self._out += _TAGGED_LENGTH(0xC9, len(data) + 1) + bytes([Ext.BUFFER, view])
+        self._out += data
+
+
+@dataclasses.dataclass
+class _Buffer:
+    """The bytes inside a descriptor."""
+
+    view: int
+    data: memoryview
+
+
+def _record_of(value: Any) -> dict[str, Any] | None:
+    """The fields of a dataclass or of a pydantic model."""
+    if dataclasses.is_dataclass(value) and not isinstance(value, type):
+        return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
+    pydantic = sys.modules.get("pydantic")
+    if pydantic is not None and isinstance(value, pydantic.BaseModel):
+        return dict(value.model_dump())
+    return None

@@ -1,0 +1,204 @@
+/**
+ * An actor of a Python class. Its cell is on the node, and each of its objects has a process.
+ *
+ * ```text
+ * caller ──► cell on the node ──► [BatchBody] ──► PythonBody ══ link ══► the object in Python
+ * ```
+ *
+ * The cell has the name, the mailbox and the restart policy, as that of any actor.
+ *
+ * @module
+ */
+
+import type { ActorHooks } from "../actor/actor_interfaces.ts";
+import type { ActorRef } from "../actor/actor_ref.ts";
+import type { ActorBody } from "../actor/cell/actor_body.ts";
+import type { ActorCell } from "../actor/cell/actor_cell.ts";
+import { BatchBody } from "../actor/cell/batch_body.ts";
+import { checkBatch } from "../actor/classes/remote_class.ts";
+import { runAcrossTurns } from "../actor/current_call.ts";
+import { cellOptionsOf } from "../actor/spawn_options.ts";
+import type { TerminationReason } from "../actor/termination_notice.ts";
+import { asError, isPulsingError, PulsingRuntimeError } from "../errors.ts";
+import type { Link } from "../link/link.ts";
+import { check, checkOption, isObject, isText } from "../options.ts";
+import type { ActorSystem } from "../system/actor_system.ts";
+import type { PythonDeclaration, PythonSpawnOptions } from "../system/python_class.ts";
+import { hostOf } from "../system/services/service_host.ts";
+import { endsWithin } from "../world/clock.ts";
+import { PROCESS, PythonBody, type PythonObject, withoutLastUndefined } from "./python_body.ts";
+import { linkPython } from "./python_link.ts";
+import { PythonProcess } from "./python_process.ts";
+
+const VARIABLES = check(
+  "texts by name",
+  (env) => env === undefined || isObject(env) && Object.values(env).every(isText),
+);
+
+/** What the objects of one actor have in common. */
+interface Actor {
+  readonly system: ActorSystem;
+  readonly declaration: PythonDeclaration;
+  readonly options: PythonSpawnOptions<readonly unknown[]>;
+  /** The latest process. */
+  process: PythonProcess | undefined;
+  /** Why the first start has failed, if no restart can help. */
+  spawnFailure: Error | undefined;
+}
+
+/** Implements `PythonClass.spawn`. */
+export async function spawnPython(
+  system: ActorSystem,
+  declaration: PythonDeclaration,
+  options: PythonSpawnOptions<readonly unknown[]>,
+): Promise<ActorRef> {
+  const { env, system: _, ...common } = options;
+  checkOption("spawn", "env", env, VARIABLES);
+  if ("placement" in common && (common.placement ?? "local") !== "local") {
+    throw new TypeError(
+      'Cannot spawn a Python class with "placement": its process starts on the node that spawns it',
+    );
+  }
+  const { name = declaration.className, ...classOptions } = declaration.options;
+  const cellOptions = cellOptionsOf(common, { name, options: classOptions });
+  const actor: Actor = {
+    system,
+    declaration,
+    options,
+    process: undefined,
+    spawnFailure: undefined,
+  };
+  try {
+    return (await hostOf(system).node.spawn(() => new Instance(actor).body, cellOptions)).ref;
+  } catch (error) {
+    await actor.process?.exited; // the end of the cell has killed it
+    throw actor.spawnFailure ?? error;
+  }
+}
+
+/** One object of an actor, from the start of its process to the end. */
+class Instance {
+  readonly body: ActorBody;
+  readonly #actor: Actor;
+  readonly #python: PythonBody;
+  #link: Link | undefined = undefined;
+  #isStopping = false;
+  /** Resolves when the process has ended, and all that it has sent was read. */
+  readonly #ended = Promise.withResolvers<string>();
+
+  constructor(actor: Actor) {
+    const { batch, concurrency } = actor.declaration.options;
+    const hooks: ActorHooks = {
+      onStart: (id, { signal }) => {
+        const cell = hostOf(actor.system).node.cellWithId(id) as ActorCell; // it is starting
+        // Outside of the hook, or all that the socket delivers would run in its context.
+        return runAcrossTurns(undefined, () => this.#start(cell, signal));
+      },
+      onStop: (reason) => this.#stop(reason),
+    };
+    const isSequential = (actor.options.concurrency ?? concurrency) === "sequential";
+    this.#actor = actor;
+    this.#python = new PythonBody(hooks, { isSequential });
+    this.body = batch === undefined ? this.#python : new BatchBody(this.#python, batch);
+  }
+
+  /** @param signal Aborts when the object ends, for whatever reason. */
+  async #start(cell: ActorCell, signal: AbortSignal): Promise<void> {
+    const actor = this.#actor;
+    const { clock, limits } = cell.node;
+    try {
+      await actor.process?.exited; // it may hold the memory of a GPU
+      signal.throwIfAborted();
+      const { declaration, options: { env } } = actor;
+      const child = new PythonProcess({ declaration, env, clock, limits });
+      actor.process = child;
+      signal.addEventListener("abort", () => this.#kill(child), { once: true });
+      this.#python.attach(await this.#makeObject(cell, child));
+    } catch (error) {
+      actor.process?.kill();
+      if (cell.state === "starting" && isPulsingError(error, "spawn-failed")) {
+        actor.spawnFailure = error;
+        cell.kill(); // also with a restart policy
+      }
+      throw error;
+    }
+  }
+
+  async #makeObject(cell: ActorCell, child: PythonProcess): Promise<PythonObject> {
+    const { system, declaration: { className, options: { batch } }, options } = this.#actor;
+    const connection = await child.connect((how) => this.#onEnd(cell, how));
+    const link = linkPython({
+      system,
+      connection,
+      peerName: peerNameOf(cell),
+      caller: cell,
+      onDown: () => child.kill(), // one side has broken the protocol, or it has ended already
+    });
+    this.#link = link;
+    const payload = [cell.label, withoutLastUndefined(options.args ?? [])];
+    const answer = await link.ask({ target: PROCESS, method: "start", payload }).catch(
+      async (error) => {
+        throw link.isUp ? error : child.endedEarly(await this.#ended.promise);
+      },
+    );
+    const forms = answer as PythonObject["forms"]; // of `_Control.start`
+    try {
+      checkBatch(className, batch, (name) => Object.hasOwn(forms, name) ? forms[name] : undefined);
+    } catch (error) {
+      throw child.failure(asError(error).message.replace(/^Cannot [^:]*: /, ""));
+    }
+    return {
+      link,
+      target: "actor",
+      forms,
+      isEnding: () => child.isClosing,
+      describeProcess: () => child.describe(),
+    };
+  }
+
+  /** Runs `on_stop`, and waits for the exit. If that takes too long, the cell ends the object. */
+  async #stop(reason: TerminationReason): Promise<void> {
+    const link = this.#link;
+    this.#isStopping = true;
+    try {
+      // After a stop, a `def` that still runs has had its time.
+      if (this.#python.isInDef && reason !== "failed") this.#actor.process?.kill();
+      else if (link?.isUp) await link.ask({ target: PROCESS, method: "stop", payload: [] });
+    } finally {
+      await this.#ended.promise;
+    }
+  }
+
+  /** A shutdown that follows waits for the exit. */
+  #kill(child: PythonProcess): void {
+    const host = hostOf(this.#actor.system);
+    const ended = this.#link === undefined ? child.exited : this.#ended.promise;
+    const task = host.onShutdown("finish", (timeoutMs) => endsWithin(host.clock, ended, timeoutMs));
+    void ended.then(() => task[Symbol.dispose]());
+    child.kill();
+  }
+
+  #onEnd(cell: ActorCell, how: string): void {
+    const { label, nodeId, node } = cell;
+    const error = new PulsingRuntimeError(
+      `Cannot reach actor "${label}": its Python process ${how}`,
+      { kind: "node-lost", retryable: true, actor: label, nodeId },
+    );
+    const report = () => {
+      if (this.#isStopping || cell.hooks !== this.body.hooks) return;
+      if (cell.state === "running" && !cell.lifecycle.canRestart) {
+        node.logger.error("an actor's Python process has ended", { actor: label, error });
+      }
+      cell.endedInWorker("node-lost", error);
+    };
+    // Before the link ends, so that running calls get this error and not that of the link.
+    if (cell.state === "running") report();
+    else node.clock.defer(report); // its start may just have succeeded
+    this.#link?.abort(new Error(`Cannot use link to ${peerNameOf(cell)}: it ${how}`));
+    this.#ended.resolve(how);
+  }
+}
+
+function peerNameOf({ label }: ActorCell): string {
+  return `the Python process of "${label}"`;
+}

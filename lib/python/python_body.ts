@@ -1,0 +1,142 @@
+/** The body of an actor whose object is in a Python process. */
+
+import type { ActorHooks } from "../actor/actor_interfaces.ts";
+import type { Envelope } from "../actor/calls/envelope.ts";
+import { LocalAsk } from "../actor/calls/local_ask.ts";
+import { Refusal } from "../actor/calls/refusal.ts";
+import { type ActorBody, type ActorProcess, ClassBody } from "../actor/cell/actor_body.ts";
+import type { ActorCell } from "../actor/cell/actor_cell.ts";
+import type { Method, MethodForm } from "../actor/classes/methods.ts";
+import { runAcrossTurns } from "../actor/current_call.ts";
+import { isPulsingError } from "../errors.ts";
+import type { Link } from "../link/link.ts";
+
+/** The target in Python that stands for the process itself. */
+export const PROCESS = "process";
+
+/** Where an object is, and what it has. */
+export interface PythonObject {
+  readonly link: Link;
+  /** What Python calls the object. */
+  readonly target: string;
+  /** How each public method is declared. A `def` is `"plain"`. */
+  readonly forms: Readonly<Record<string, MethodForm>>;
+  /** Whether the process is about to end, so that messages should stay in the mailbox. */
+  isEnding(): boolean;
+  describeProcess(): ActorProcess;
+}
+
+/**
+ * Relays the calls of its cell to a Python object.
+ *
+ * While a `def` runs, other messages stay in the mailbox. So an error or a crash does not cost the
+ * calls that wait. Calls of `async def` methods are all sent at once.
+ */
+export class PythonBody implements ActorBody {
+  readonly hooks: ActorHooks;
+  readonly isSequential: boolean;
+  #object: PythonObject | undefined = undefined;
+  /** Finds methods, and refuses other names, as for a class in TypeScript. */
+  #names = new ClassBody({}, new Map(), false);
+  #isInDef = false;
+  #isWaitingForRoom = false;
+
+  constructor(hooks: ActorHooks, options: { readonly isSequential: boolean }) {
+    this.hooks = hooks;
+    this.isSequential = options.isSequential;
+  }
+
+  /** Sets the object, before the first message. */
+  attach(object: PythonObject): void {
+    const methods = Object.entries(object.forms).map(([name, form]) => ({ name, form, body }));
+    const table = new Map(methods.map((method) => [method.name, method]));
+    this.#object = object;
+    this.#names = new ClassBody(Object.create(null), table, false);
+  }
+
+  /** Whether Python runs a `def`, and so reads nothing. */
+  get isInDef(): boolean {
+    return this.#isInDef;
+  }
+
+  get isBusy(): boolean {
+    return this.#isInDef || this.#isWaitingForRoom || this.#object?.isEnding() === true;
+  }
+
+  get process(): ActorProcess | undefined {
+    return this.#object?.describeProcess();
+  }
+
+  /** As between nodes, a value that cannot cross fails only its own call. */
+  isFailure(error: unknown): boolean {
+    if (Refusal.errorOf(error) !== undefined) return false;
+    return !isPulsingError(error, "not-encodable") && !isPulsingError(error, "not-decodable");
+  }
+
+  lookup(envelope: Envelope): Method {
+    return this.#names.lookup(envelope);
+  }
+
+  run(method: Method, envelope: Envelope): unknown {
+    if (method.body !== body) return this.#names.run(method, envelope); // such as `$methods`
+    const { link, target } = this.#object as PythonObject; // attached before the first message
+    const cell = envelope.cell as ActorCell; // only cells handle messages
+    const answer = link.relay(target, this.#relayed(envelope), cell.path);
+    if (link.isCongested && !this.#isWaitingForRoom) this.#waitForRoom(link, cell);
+    return method.form === "plain" ? this.#holdMailbox(answer, link, envelope) : answer;
+  }
+
+  unwrap(_envelope: Envelope, result: object): unknown {
+    return result;
+  }
+
+  /** The message to send. Most are sent as they are. */
+  #relayed(envelope: Envelope): Envelope {
+    const args = envelope.payload as unknown[]; // a method call has an array of arguments
+    const hasDefaults = args.length > 0 && args.at(-1) === undefined;
+    if (envelope.wantsReply && !this.isSequential && !hasDefaults) return envelope;
+    // An ask, so that the end and the error of a tell are known too. It comes from the message, so
+    // that a sequential actor is among those that wait, which reveals call cycles.
+    const ask = new LocalAsk(envelope.method, withoutLastUndefined(args));
+    ask.sentDuring(envelope);
+    ask.headers = envelope.headers;
+    ask.deadline = envelope.deadline;
+    envelope.whenCancelled((reason) => ask.cancel(reason));
+    return ask;
+  }
+
+  async #holdMailbox(answer: Promise<unknown>, link: Link, envelope: Envelope): Promise<unknown> {
+    this.#isInDef = true;
+    try {
+      return await answer;
+    } catch (error) {
+      // A `def` that was given up runs on, and its answer is not sent.
+      if (envelope.isCancelled) await whenIdle(link);
+      throw error;
+    } finally {
+      this.#isInDef = false; // the end of the call wakes the cell
+    }
+  }
+
+  #waitForRoom(link: Link, cell: ActorCell): void {
+    this.#isWaitingForRoom = true;
+    link.whenRoom(() => {
+      this.#isWaitingForRoom = false;
+      cell.wake();
+    });
+  }
+}
+
+/** Leaves out the last arguments that are `undefined`, so that Python uses its defaults. */
+export function withoutLastUndefined(args: readonly unknown[]): unknown[] {
+  return args.slice(0, args.findLastIndex((value) => value !== undefined) + 1);
+}
+
+/** Resolves when Python has finished the `def` that it runs, or the link has ended. */
+async function whenIdle(link: Link): Promise<void> {
+  const ask = () => link.ask({ target: PROCESS, method: "idle", payload: [] });
+  await runAcrossTurns(undefined, ask).catch(() => {});
+}
+
+/** Stands for the code of each method, which is in Python. */
+function body(): void {}

@@ -1,0 +1,258 @@
+/**
+ * The process of a Python actor: starts it, and makes sure that nothing of it is left.
+ *
+ * ```text
+ * descriptor 0      the lifeline: when it closes, Linux kills the process group
+ * descriptors 1, 2  those of the node
+ * descriptor 3      ◄── "pid version executable"    ──► the package and the limits    ◄══► the link
+ * ```
+ *
+ * @module
+ */
+
+import { Buffer } from "node:buffer";
+import { type ChildProcess, spawn } from "node:child_process";
+import { existsSync, readFileSync } from "node:fs";
+import { resolve } from "node:path";
+import process from "node:process";
+import type { Duplex } from "node:stream";
+import { fileURLToPath } from "node:url";
+import { SocketConnection } from "../../transports/sockets/socket_connection.ts";
+import type { ActorProcess } from "../actor/cell/actor_body.ts";
+import type { Connection, ConnectionHandler } from "../contracts/transport.ts";
+import { asError, PulsingRuntimeError } from "../errors.ts";
+import type { Limits } from "../limits.ts";
+import type { PythonDeclaration } from "../system/python_class.ts";
+import { type Clock, endsWithin } from "../world/clock.ts";
+import { systemEnvironment } from "../world/environment.ts";
+import { isBefore, isGranted } from "../world/runtime.ts";
+import { chooseInterpreter, type Interpreter } from "./interpreter.ts";
+import { limitsForPython } from "./python_link.ts";
+import { BOOT, PACKAGE } from "./python_sources.ts";
+import { readLine } from "./socket_line.ts";
+
+const OLDEST_PYTHON = "3.10";
+
+/** The script is in a variable, so that `ps` shows a short command with the file and the class. */
+const RUN_BOOT = "import os; exec(os.environ.pop('PULSING_BOOT'))";
+
+/** How long the exit of the process and the end of its socket may be apart, in milliseconds. */
+const EXIT_GRACE_MS = 1_000;
+
+const OTHER_INTERPRETER = 'choose another with the option "python" or PULSING_PYTHON';
+
+/** What a process is started with. */
+export interface ProcessPlan {
+  readonly declaration: PythonDeclaration;
+  readonly env: Readonly<Record<string, string>> | undefined;
+  readonly clock: Clock;
+  readonly limits: Limits;
+}
+
+/** One Python process with its process group. */
+export class PythonProcess {
+  /** Resolves with how the process has ended, such as "exited with code 1". */
+  readonly exited: Promise<string>;
+  readonly #plan: ProcessPlan;
+  readonly #interpreter: Interpreter;
+  readonly #child: ChildProcess;
+  /** With a wrapper such as `uv run`, this is not the pid of the child. */
+  #pid = 0;
+  #version = "";
+  #spawnError: Error | undefined = undefined;
+  #isKilled = false;
+  #isClosing = false;
+
+  /** @throws {PulsingRuntimeError} Kind `"spawn-failed"`. */
+  constructor(plan: ProcessPlan) {
+    const { declaration: { className, options }, env } = plan;
+    this.#plan = plan;
+    const file = this.#checkedPath();
+    const exists = (path: string) => isGranted({ name: "read", path }) && existsSync(path);
+    const search = { option: options.python, file, environment: systemEnvironment, exists };
+    this.#interpreter = chooseInterpreter(search);
+    const [program = "", ...args] = this.#interpreter.command;
+    try {
+      this.#child = spawn(program, [...args, "-u", "-c", RUN_BOOT, file, className], {
+        stdio: ["pipe", "inherit", "inherit", "pipe"],
+        detached: true, // a group of its own, which also has the children of the process
+        env: { ...process.env, ...env, PULSING_BOOT: BOOT },
+      });
+    } catch (error) {
+      throw this.#cannotRun(asError(error));
+    }
+    this.exited = new Promise((resolve) => {
+      this.#child.on("error", (error) => {
+        if (this.#child.pid !== undefined) return; // a failed kill: the exit is still to come
+        this.#spawnError = error;
+        resolve("did not start");
+      });
+      this.#child.on("exit", (code, signal) => {
+        this.kill(); // its children
+        resolve(signal === null ? `exited with code ${code}` : `was ended by ${signal}`);
+      });
+    });
+  }
+
+  /** Whether the socket has ended, so that no call would arrive. */
+  get isClosing(): boolean {
+    return this.#isClosing;
+  }
+
+  describe(): ActorProcess {
+    return describeProcess(this.#pid, this.#version);
+  }
+
+  /**
+   * Waits until Python runs, and sends it the package.
+   *
+   * @param onEnd Called with how the process has ended, after all that it has sent. The connection
+   * does not report its own end, because at that moment the exit code is not known.
+   * @throws {PulsingRuntimeError} Kind `"spawn-failed"`.
+   */
+  async connect(onEnd: (how: string) => void): Promise<Connection> {
+    const { clock, limits } = this.#plan;
+    const socket = this.#child.stdio?.[3] as Duplex | undefined; // a "pipe" is a socket
+    this.#child.stdin?.on("error", () => {}); // the exit reports it
+    const connection = socket && new HeldConnection(socket);
+    const line = socket && await Promise.race([readLine(socket), this.#exitedBefore()]);
+    if (socket === undefined || connection === undefined || line === undefined) {
+      socket?.destroy();
+      throw await this.#notStarted();
+    }
+    const [pid, version = "", ...executable] = line.split(" ");
+    this.#pid = Number(pid);
+    this.#version = version;
+    if (isBefore(version, OLDEST_PYTHON)) {
+      socket.destroy();
+      const found = `"${executable.join(" ")}" (${this.#interpreter.origin}) is Python ${version}`;
+      throw this.failure(`${found}, and ${OLDEST_PYTHON} or later is needed; ${OTHER_INTERPRETER}`);
+    }
+    const setup = Buffer.from(JSON.stringify({ files: PACKAGE, limits: limitsForPython(limits) }));
+    const length = Buffer.alloc(4);
+    length.writeUInt32BE(setup.length);
+    socket.write(Buffer.concat([length, setup]));
+    void Promise.race([connection.ended, this.exited]).then(async () => {
+      this.#isClosing = true;
+      await endsWithin(clock, Promise.all([connection.ended, this.exited]), EXIT_GRACE_MS);
+      this.kill();
+      onEnd(await this.exited);
+    });
+    return connection;
+  }
+
+  /** Ends the process and its group at once. */
+  kill(): void {
+    const { pid, stdin } = this.#child;
+    if (this.#isKilled || pid === undefined) return; // later, another process may have the pid
+    this.#isKilled = true;
+    stdin?.destroy();
+    try {
+      // With a list of programs in --allow-run, Deno lets a process signal only its own children.
+      if (isGranted({ name: "run" })) process.kill(-pid, "SIGKILL");
+      else this.#child.kill("SIGKILL");
+    } catch {
+      // The group is empty.
+    }
+  }
+
+  /** The error for a start that has failed. */
+  failure(why: string, cause?: Error): PulsingRuntimeError {
+    const { className } = this.#plan.declaration;
+    return new PulsingRuntimeError(`Cannot start Python class "${className}": ${why}`, {
+      kind: "spawn-failed",
+      ...(cause !== undefined && { cause }),
+    });
+  }
+
+  /** The error for a process that has ended during its start. */
+  endedEarly(how: string): PulsingRuntimeError {
+    const { command, origin } = this.#interpreter;
+    return this.failure(`"${command.join(" ")}" (${origin}) ${how}, see its output`);
+  }
+
+  #checkedPath(): string {
+    const { file } = this.#plan.declaration;
+    if (process.platform === "win32") throw this.failure("it needs Linux or macOS, use WSL");
+    if (!isGranted({ name: "env" })) {
+      throw this.failure("Deno does not pass variables on to Python, run again with --allow-env");
+    }
+    const isUrl = typeof file !== "string" || /^\w+:\/\//.test(file);
+    if (isUrl && new URL(file).protocol !== "file:") {
+      throw this.failure(`"${file}" is not a file on this machine`);
+    }
+    const path = isUrl ? fileURLToPath(file) : file;
+    if (!isGranted({ name: "read", path })) {
+      throw this.failure(`Deno allows no read access to "${path}", run again with --allow-read`);
+    }
+    return resolve(path);
+  }
+
+  /** Resolves after the exit, when the socket has had the time to deliver a line. */
+  async #exitedBefore(): Promise<undefined> {
+    await this.exited;
+    const socket = this.#child.stdio?.[3];
+    if (this.#spawnError !== undefined || !socket || socket.destroyed) return undefined;
+    const closed = new Promise((resolve) => socket.once("close", resolve));
+    await endsWithin(this.#plan.clock, closed, EXIT_GRACE_MS);
+    return undefined;
+  }
+
+  async #notStarted(): Promise<PulsingRuntimeError> {
+    await endsWithin(this.#plan.clock, this.exited, EXIT_GRACE_MS);
+    this.kill();
+    const how = await this.exited;
+    return this.#spawnError === undefined
+      ? this.endedEarly(how)
+      : this.#cannotRun(this.#spawnError);
+  }
+
+  #cannotRun(error: Error): PulsingRuntimeError {
+    const { command: [program = ""], origin } = this.#interpreter;
+    const found = `"${program}" (${origin})`;
+    if (Reflect.get(error, "code") === "ENOENT") {
+      const advice = `install Python ${OLDEST_PYTHON} or later, or ${OTHER_INTERPRETER}`;
+      return this.failure(`there is no interpreter ${found}; ${advice}`, error);
+    }
+    if (!isGranted({ name: "run", command: program })) {
+      return this.failure(`Deno does not allow it to run ${found}, run again with --allow-run`);
+    }
+    return this.failure(`${found} cannot be run: ${error.message}`, error);
+  }
+}
+
+/** A Python process as reports show it. Only Linux tells the memory of another process cheaply. */
+export function describeProcess(pid: number, version: string): ActorProcess {
+  const runtime = `Python ${version}`;
+  const path = `/proc/${pid}/status`;
+  try {
+    const status = isGranted({ name: "read", path }) ? readFileSync(path, "utf8") : "";
+    const kibibytes = /^VmRSS:\s*(\d+)/m.exec(status)?.[1];
+    return { runtime, pid, ...(kibibytes && { residentBytes: 1_024 * Number(kibibytes) }) };
+  } catch {
+    return { runtime, pid };
+  }
+}
+
+/** A connection that keeps its end from the link. */
+class HeldConnection extends SocketConnection {
+  /** Resolves when the socket has ended, and all that it had was read. */
+  readonly ended: Promise<void>;
+
+  constructor(socket: Duplex) {
+    super(socket, { remoteAddress: "Python" });
+    this.ended = new Promise((resolve) => {
+      socket.once("end", resolve);
+      socket.once("close", () => resolve());
+    });
+  }
+
+  override start(handler: ConnectionHandler, highWaterBytes?: number): void {
+    super.start({
+      onBytes: (bytes) => handler.onBytes(bytes),
+      onHanded: () => {},
+      onDrain: () => handler.onDrain(),
+      onClose: () => {},
+    }, highWaterBytes);
+  }
+}

@@ -1,0 +1,33 @@
+"""The package of this checkout with a link to no node, for the vectors and the fuzzer."""
+
+import json
+import socket
+import sys
+from pathlib import Path
+
+ROOT = Path(__file__).parents[2]
+sys.path.insert(0, str(ROOT / "lib" / "python"))
+
+from pulsing_core._link import Link  # noqa: E402
+from pulsing_core._wire import Limits  # noqa: E402
+
+LIMITS = Limits(
+    max_depth=256,
+    max_message_objects=10_000,
+    max_message_bytes=1_000_000,
+    chunk_threshold_bytes=65_536,
+    chunk_bytes=65_536,
+    stream_window_items=16,
+    stream_window_bytes=65_536,
+)
+
+
+def vectors(name):
+    hexes = json.loads((ROOT / "tests" / "vectors" / f"{name}.json").read_text())
+    return {what: bytes.fromhex(text) for what, text in hexes.items()}
+
+
+def bare_link():
+    """A link, and the node's end of its socket."""
+    ours, theirs = socket.socketpair()
+    return Link(ours, LIMITS), theirs

@@ -1,0 +1,47 @@
+/**
+ * Tests that need only Python itself: `PULSING_PYTHON`, or `python3`.
+ *
+ * @module
+ */
+
+import { spawnSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+import process from "node:process";
+import * as pul from "../../mod.ts";
+import { skip, test, type TestOptions } from "../harness.ts";
+
+const NAMED = process.env.PULSING_PYTHON ?? "python3";
+const PROBE = "import sys; assert sys.version_info >= (3, 10); print(sys.executable)";
+const probe = spawnSync(NAMED, ["-c", PROBE], { encoding: "utf8" });
+const isThere = probe.status === 0;
+
+/** The interpreter itself. A shim such as that of pyenv would add 100 ms to each start. */
+export const PYTHON: string = isThere ? probe.stdout.trim() : NAMED;
+
+/** Registers a test; without Python it is skipped with the reason. */
+export function plainPythonTest(
+  name: string,
+  body: () => Promise<void>,
+  options?: TestOptions,
+): void {
+  if (isThere) test(name, body, { needs: ["POSIX signals"], ...options });
+  else skip(name, `"${PYTHON}" is not Python 3.10 or later`);
+}
+
+/** Declares a class of `actors.py`. */
+export function actorClass(
+  name: string,
+  options: pul.PythonOptions = {},
+): pul.PythonClass<Record<string, pul.AnyProxy[string]>, unknown[]> {
+  return pul.python(new URL("actors.py", import.meta.url), name, { python: PYTHON, ...options });
+}
+
+/** Whether a process runs. One that has ended and waits for its parent does not. */
+export function isAlive(pid: number): boolean {
+  try {
+    process.kill(pid, 0);
+    return process.platform !== "linux" || !/\) Z /.test(readFileSync(`/proc/${pid}/stat`, "utf8"));
+  } catch {
+    return false;
+  }
+}

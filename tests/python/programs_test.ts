@@ -1,0 +1,127 @@
+/** Python programs that join a cluster by themselves: alone, in Ray and in torchrun. */
+
+import assert from "node:assert/strict";
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { delimiter, dirname } from "node:path";
+import process from "node:process";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+import { ownRuntime, runtimeCommand } from "../../lib/testing/processes/child_process.ts";
+import * as pul from "../../mod.ts";
+import { isolated, pythonTest } from "../bootstrap/python.ts";
+import { eventually } from "../harness.ts";
+import { shellLine } from "../tools/shell_line.ts";
+import { plainPythonTest, PYTHON } from "./interpreter.ts";
+
+const PASSPHRASE = "long enough to be no word";
+const pathOf = (name: string) => fileURLToPath(new URL(name, import.meta.url));
+const run = promisify(execFile);
+
+/** The nodes of the programs run on the runtime of the test. */
+const VARIABLES = {
+  ...process.env,
+  PYTHONPATH: pathOf("../../lib/python"),
+  PULSING_COMMAND: shellLine([process.execPath]),
+  PULSING_LOG: "error",
+};
+
+/** Ray and torchrun are slow to start, and do not depend on the runtime of the test. */
+const onceWith = ownRuntime === "deno" ? pythonTest : () => {};
+
+class Agent {
+  readonly asked: string[] = [];
+  ask(text: string): string {
+    this.asked.push(text);
+    return text.toUpperCase();
+  }
+  *reply(text: string): Generator<string> {
+    yield* text.split(" ");
+  }
+  async wait(): Promise<void> {
+    await once(pul.context().signal, "abort");
+    this.asked.push("given up");
+  }
+  async train(): Promise<unknown> {
+    const trainer = (await pul.context().system.resolve("trainer", { timeoutMs: 30_000 })).asAny();
+    return [await trainer.step(1), await Array.fromAsync(trainer.losses())];
+  }
+}
+
+for (const [ending, how] of [["shutdown", "at shutdown"], ["wait", "after kill -9"]] as const) {
+  plainPythonTest(
+    `a Python program mounts and calls actors, and its node leaves ${how}`,
+    async () => {
+      const options = { addr: "127.0.0.1:0", passphrase: PASSPHRASE, logger: pul.silentLogger };
+      await using system = await pul.actorSystem(options);
+      const agent = new Agent();
+      system.mount(agent, { name: "agent" });
+      const args = [pathOf("program.py"), system.addr!, PASSPHRASE, ending];
+      const program = spawn(PYTHON, args, { env: VARIABLES, stdio: ["ignore", "pipe", "inherit"] });
+      const closed = once(program, "close"); // also waits for the node, which has the same output
+      await Promise.race([once(program.stdout, "data"), closed]);
+      if (ending === "wait") program.kill("SIGKILL");
+      assert.deepEqual(await closed, ending === "wait" ? [null, "SIGKILL"] : [0, null]);
+      assert.deepEqual(agent.asked.filter((text) => text !== "given up"), ["hello"]);
+      await eventually(() => system.members().some(({ status }) => status === "left"));
+    },
+  );
+}
+
+plainPythonTest("a Python program learns why its node does not start", async () => {
+  const attempt = async (code: string, variables: object = {}) => {
+    const args = ["-c", `import asyncio, pulsing_core as pul; ${code}`];
+    const options = { env: { ...VARIABLES, ...variables } };
+    const { stdout, stderr } = await run(PYTHON, args, options).catch((error) => error);
+    return stdout + stderr;
+  };
+  const init = "asyncio.run(pul.init())";
+  assert.match(await attempt(init, { PULSING_COMMAND: "/no/deno" }), /cannot be run.*install Deno/);
+  assert.match(await attempt(init, { PULSING_COMMAND: "false" }), /exited with code 1/);
+  assert.match(await attempt('asyncio.run(pul.init("nonsense"))'), /PulsingError: .*"nonsense"/);
+  assert.match(await attempt("print(pul.bootstrap())"), /^False\n.*neither Ray nor torchrun/);
+});
+
+/** Variables with which Deno has the packages of the node in its cache, and is on the path. */
+async function withoutNetwork(python: string): Promise<{ env: NodeJS.ProcessEnv }> {
+  const env = { ...VARIABLES, PATH: dirname(process.execPath) + delimiter + process.env.PATH };
+  await run(python, ["-c", "import asyncio, pulsing_core; asyncio.run(pulsing_core.init())"], {
+    env,
+  });
+  return { env };
+}
+
+onceWith(
+  "ray",
+  "two Ray actors mount themselves, and call each other and TypeScript",
+  async (python) => {
+    const command = isolated([python, pathOf("../../examples/ray/mounted.py")]);
+    const { stdout } = await run(...command, await withoutNetwork(python));
+    const lines = [
+      "bob got hello",
+      "ann got hello",
+      "TypeScript got hello",
+      "TypeScript got hello",
+    ];
+    assert.deepEqual(stdout.split("\n").filter((line) => line.includes("got")), lines);
+  },
+);
+
+onceWith(
+  "torch",
+  "two ranks of torchrun mount objects, and call each other and TypeScript",
+  async (python) => {
+    const { command, args } = await runtimeCommand("bun");
+    const torchrun = ["-m", "torch.distributed.run", "--nproc-per-node=3", "--no-python"];
+    const inPython = shellLine([python, pathOf("ranks.py")]);
+    const inTypeScript = shellLine([command, ...args, pathOf("rank_script.ts")]);
+    const choice = `if [ $RANK = 2 ]; then exec ${inTypeScript}; else exec ${inPython}; fi`;
+    const { stdout } = await run(python, [...torchrun, "sh", "-c", choice], { env: VARIABLES });
+    assert.deepEqual(stdout.trim().split("\n").sort(), [
+      "rank 0 greets TypeScript",
+      "rank 0 greets rank 1",
+      "rank 1 greets TypeScript",
+      "rank 1 greets rank 0",
+    ]);
+  },
+);
