@@ -3,6 +3,7 @@
 import { readFileSync } from "node:fs";
 import * as pul from "@pulsing/core";
 import { bundlePage } from "./bundle.ts";
+import { startEmbedder } from "./embeddings.ts";
 import { serveMcp } from "./mcp.ts";
 import { app } from "./server.ts";
 import { flags } from "./settings.ts";
@@ -24,6 +25,7 @@ const { addr } = await pul.init({
   http: app.fetch,
   shutdownOnSignal: true,
 });
+await startEmbedder();
 await embedDocuments();
 console.log(`Chat: http://${addr}/`);
 console.log(`MCP:  http://${addr}/mcp`);

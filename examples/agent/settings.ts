@@ -13,6 +13,8 @@ const HELP = `deno task agent [--port N] [--join HOST:PORT] [--model-url URL --m
                           without it, a script answers
   --model NAME            the model on that server
   --embedding-model NAME  its model for documents; without it, documents are found by their words
+  --python-embeddings     embed documents with all-MiniLM-L6-v2 in Python; it needs
+                          pip install sentence-transformers
 
   MODEL_API_KEY           the key for that server
   AGENT_STORAGE           a folder for SQLite (default agent_storage), or a postgresql:// or
@@ -27,6 +29,7 @@ function readFlags() {
         "model-url": { type: "string" },
         "model": { type: "string", default: "default" },
         "embedding-model": { type: "string" },
+        "python-embeddings": { type: "boolean" },
         "help": { type: "boolean", short: "h" },
       },
     }).values;

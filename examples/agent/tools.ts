@@ -1,9 +1,10 @@
 /** The tools of the agent, and the documents that they search. Jobs embed the documents. */
 
 import * as pul from "@pulsing/core";
-import { cosineSimilarity, embed } from "ai";
+import { cosineSimilarity } from "ai";
 import { z } from "zod";
-import { embeddingModel, storage } from "./settings.ts";
+import { modelId, vectorOf } from "./embeddings.ts";
+import { storage } from "./settings.ts";
 
 export interface Tool {
   description: string;
@@ -35,8 +36,7 @@ const Library = pul.entity(
 );
 
 // The vectors of two models cannot be compared, so each model has its own library.
-const libraryOf = (user: string) => Library.at([user, embeddingModel.modelId]);
-const vectorOf = async (value: string) => (await embed({ model: embeddingModel, value })).embedding;
+const libraryOf = (user: string) => Library.at([user, modelId]);
 
 export function embedDocuments() {
   return pul.queue.work<Document>("documents", async ({ id, user, text }) => {
