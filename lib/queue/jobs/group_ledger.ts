@@ -28,6 +28,7 @@ import {
   progressRows,
   type Step,
 } from "./group_rows.ts";
+import { DueTurns } from "./due_turns.ts";
 import { decideFate } from "./job_decision.ts";
 import { type JobStore, writeState } from "./job_store.ts";
 import { RecordCache } from "./record_cache.ts";
@@ -50,6 +51,7 @@ export class GroupLedger {
    */
   readonly #ahead: RecordCache;
   readonly #behind: RecordCache;
+  readonly #turns = new DueTurns();
   #progress: Progress;
   #dueAt: number;
 
@@ -217,7 +219,7 @@ export class GroupLedger {
     return jobs;
   }
 
-  /** Offers due jobs, then new ones, until one is refused. */
+  /** Offers due jobs and new ones in their turns, until one is refused. */
   async #offer(
     step: Step,
     { limit, now }: { readonly limit: number; readonly now: number },
@@ -225,23 +227,34 @@ export class GroupLedger {
   ): Promise<void> {
     const { log, labels } = this.#store;
     const { progress } = step;
-    const due = this.#dueAt > now ? [] : this.rows.due(now, limit);
-    for (const job of due) {
-      const record = await this.#recordOf(job);
-      if (record !== undefined && !accept(job, record)) return;
-      this.rows.removePending(step, job);
-    }
+    const due = this.#dueAt > now ? [] : this.rows.due(now, limit).reverse();
     const end = Math.min(log.end, progress.next + MAX_SCANNED);
     const labelOf = labels.scan(limit);
-    for (let left = limit - due.length; left > 0 && progress.next < end; progress.next++) {
+    for (let left = limit; left > 0;) {
+      const job = due.at(-1);
+      const hasNew = progress.next < end;
+      if (job !== undefined && !this.#turns.mustWait(job.dueAt, now, { hasNew })) {
+        const record = await this.#recordOf(job);
+        if (record !== undefined && !accept(job, record)) return;
+        this.rows.removePending(step, job);
+        this.#turns.onStart("due");
+        due.pop();
+        left--;
+        continue;
+      }
+      if (!hasNew) return;
       const record = this.#ahead.at(progress.next) ?? await this.#ahead.from(progress.next);
       progress.next = record?.offset ?? log.end;
-      if (record === undefined) return;
+      if (record === undefined) continue;
       const { offset, bytes, putAt } = record;
       const { dueAt = 0, jobId, traceparent } = labelOf(offset) ?? {};
       if (dueAt > now) this.rows.addPending(step, { offset, attempt: 0, dueAt });
-      else if (accept({ offset, attempt: 0 }, { offset, bytes, putAt, jobId, traceparent })) left--;
-      else return;
+      else {
+        if (!accept({ offset, attempt: 0 }, { offset, bytes, putAt, jobId, traceparent })) return;
+        this.#turns.onStart("new");
+        left--;
+      }
+      progress.next++;
     }
   }
 
