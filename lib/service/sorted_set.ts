@@ -11,9 +11,15 @@ export class SortedSet<T> {
   /** No chunk is empty. */
   readonly #chunks: T[][] = [];
 
-  /** @param compare Orders the items, as for `Array.prototype.sort`. */
-  constructor(compare: (one: T, other: T) => number) {
+  /**
+   * @param compare Orders the items, as for `Array.prototype.sort`.
+   * @param sorted The first items, in that order and without repetitions.
+   */
+  constructor(compare: (one: T, other: T) => number, sorted: readonly T[] = []) {
     this.#compare = compare;
+    for (let at = 0; at < sorted.length; at += MAX_CHUNK / 2) {
+      this.#chunks.push(sorted.slice(at, at + MAX_CHUNK / 2));
+    }
   }
 
   /** Adds an item, unless the set has an equal one. */

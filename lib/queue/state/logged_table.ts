@@ -59,8 +59,7 @@ export class LoggedTable implements StateTable {
       }
       text += decoder.decode(bytes.subarray(1), { stream: !(flags & LAST) });
       if (!(flags & LAST)) continue;
-      const changes: [string, string | null][] = JSON.parse(text);
-      this.#rows.write(new Map(changes.map(([key, value]) => [key, value ?? undefined])));
+      this.#rows.load(JSON.parse(text));
     }
   }
 

@@ -7,10 +7,17 @@ import { LAST_KEY } from "./typed_rows.ts";
 /** Roughly what a row costs beside its characters. */
 const ROW_BYTES = 96;
 
-/** Keeps values in a map, and their keys in a sorted set. */
+/** The rows whose keys have the same first character. */
+interface Section {
+  readonly values: Map<string, string>;
+  /** Absent from a `load` until the first range. Most rows are ids, which are only looked up. */
+  keys: SortedSet<string> | undefined;
+}
+
+/** Keeps values in maps, and their keys in sorted sets. */
 export class MemoryTable implements StateTable {
-  readonly #values = new Map<string, string>();
-  readonly #keys = new SortedSet(compareKeys);
+  /** By the code of the first character, which is ASCII. */
+  readonly #sections: (Section | undefined)[] = [];
   #bytes = 0;
 
   /** Roughly the memory that it takes. */
@@ -19,14 +26,19 @@ export class MemoryTable implements StateTable {
   }
 
   get(key: string): string | undefined {
-    return this.#values.get(key);
+    return this.#sections[sectionOf(key)]?.values.get(key);
   }
 
   range(from: string, to: string, limit: number): TableRow[] {
     const rows: TableRow[] = [];
-    for (const key of this.#keys.from(from)) {
-      if (key >= to || rows.length >= limit) break;
-      rows.push([key, this.#values.get(key) ?? ""]);
+    for (let code = sectionOf(from); code <= sectionOf(to) && rows.length < limit; code++) {
+      const section = this.#sections[code];
+      if (section === undefined) continue;
+      section.keys ??= new SortedSet(compareKeys, [...section.values.keys()].sort());
+      for (const key of section.keys.from(from)) {
+        if (key >= to || rows.length >= limit) break;
+        rows.push([key, section.values.get(key) ?? ""]);
+      }
     }
     return rows;
   }
@@ -43,15 +55,36 @@ export class MemoryTable implements StateTable {
   }
 
   write(changes: TableChanges): void {
+    for (const [key, value] of changes) this.#set(this.#sectionFor(key), key, value);
+  }
+
+  /** Like `write`, for very many changes: the keys are sorted only when a range needs them. */
+  load(changes: Iterable<readonly [key: string, value: string | null]>): void {
     for (const [key, value] of changes) {
-      const old = this.#values.get(key);
-      this.#bytes += costOf(key, value) - costOf(key, old);
-      if (value !== undefined) {
-        this.#values.set(key, value);
-        if (old === undefined) this.#keys.add(key);
-      } else if (this.#values.delete(key)) this.#keys.delete(key);
+      const section = this.#sectionFor(key);
+      section.keys = undefined;
+      this.#set(section, key, value ?? undefined);
     }
   }
+
+  #sectionFor(key: string): Section {
+    const code = sectionOf(key);
+    this.#sections[code] ??= { values: new Map(), keys: new SortedSet(compareKeys) };
+    return this.#sections[code];
+  }
+
+  #set({ values, keys }: Section, key: string, value: string | undefined): void {
+    const old = values.get(key);
+    this.#bytes += costOf(key, value) - costOf(key, old);
+    if (value !== undefined) {
+      values.set(key, value);
+      if (old === undefined) keys?.add(key);
+    } else if (values.delete(key)) keys?.delete(key);
+  }
+}
+
+function sectionOf(key: string): number {
+  return key.charCodeAt(0) || 0;
 }
 
 function costOf(key: string, value: string | undefined): number {
