@@ -42,10 +42,12 @@
  */
 
 import { loadOutsideCalls } from "./lib/world/async_scope.ts";
+import { LateModule } from "./lib/world/late_module.ts";
 import { setWorkerLauncher } from "./lib/system/workers/default_launcher.ts";
 import { setNamedTransports } from "./lib/system/options/named_transports.ts";
 import { setPythonLoader } from "./lib/system/remote.ts";
-import { setServiceLoaders } from "./lib/system/services/lazy_services.ts";
+import { setDiscoveryLoader } from "./lib/system/options/discovery_options.ts";
+import { setRunDelivery, setServiceLoaders } from "./lib/system/services/lazy_services.ts";
 import { tcp } from "./transports/tcp.ts";
 import { websocket } from "./transports/websocket.ts";
 
@@ -55,6 +57,12 @@ setServiceLoaders(
   async () => (await loadOutsideCalls(() => import("./lib/queue/system_queues.ts"))).queuesOf,
   async () => (await loadOutsideCalls(() => import("./lib/topic/system_topics.ts"))).topicsOf,
 );
+setDiscoveryLoader(async (discovery, cluster) => {
+  const code = await loadOutsideCalls(() => import("./lib/bootstrap/discovery.ts"));
+  return code.databaseMeetingPoint(discovery, cluster);
+});
+const runRequests = new LateModule(() => import("./lib/workflow/stored_requests.ts"));
+setRunDelivery(async (...request) => await (await runRequests.load()).deliverToRun(...request));
 setWorkerLauncher(async () =>
   (await loadOutsideCalls(() => import("./transports/threads/worker_launch.ts"))).workerLauncher()
 );
@@ -169,6 +177,7 @@ export type {
   SocketEvents,
 } from "./lib/contracts/http_handler.ts";
 export type { HttpHandler, InitOptions } from "./lib/system/options/init_options.ts";
+export type { Discovery } from "./lib/system/options/discovery_options.ts";
 export type { TransportName } from "./lib/system/options/named_transports.ts";
 export { DEFAULT_LIMITS, type Limits } from "./lib/limits.ts";
 export type { ClusterPreset, ClusterSettings, GossipOptions } from "./lib/cluster/settings.ts";
@@ -390,6 +399,7 @@ export {
 export type { BufferLayout, DType } from "./lib/wire/tensor_layout.ts";
 
 // Storage backends for queues.
+export type { RequestHandler, StoredRequest } from "./lib/contracts/stored_requests.ts";
 export { listBackends, registerBackend } from "./lib/queue/backends.ts";
 export type {
   Backend,

@@ -60,7 +60,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     ...["lib", "lib/world", "lib/actor", "lib/link", "lib/worker", "lib/system"],
     ...["transports/sockets/socket_connection.ts", "mod.ts"], // the child node is a program
   ],
-  "lib/bootstrap": ["lib", "lib/world", "lib/system"],
+  "lib/bootstrap": ["lib", "lib/world", "lib/system", "lib/postgres"],
   "lib/client": [
     "lib",
     "lib/world",
@@ -100,6 +100,8 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "transports/port/listener.ts",
   ],
   "lib/cli": [
+    ...["lib/postgres", "lib/entity/storage/postgres/tables.ts", "lib/queue/postgres/tables.ts"],
+    "lib/bootstrap/discovery.ts",
     ...["lib/entity/entity.ts", "lib/entity/backup/entity_management.ts"],
     ...["lib", "lib/world", "lib/actor", "lib/system", "lib/survey"],
     ...[
@@ -275,7 +277,7 @@ const LOADED_LATE: Readonly<Record<string, RegExp>> = {
   "lib/queue": /^lib\/(?:queue\/)?(?:sqlite|nats|postgres)\/\w+\.ts$/,
   "lib/system":
     /^lib\/(?:link\/handshake\/passphrase|world\/termination|system\/telemetry\/\w+)\.ts$/,
-  "lib/bootstrap": /^lib\/bootstrap\/(?:ray\/ray|torchrun\/torchrun)\.ts$/,
+  "lib/bootstrap": /^lib\/bootstrap\/(?:ray\/ray|torchrun\/torchrun|discovery)\.ts$/,
   "transports":
     /^transports\/(?:sockets\/(?:certificates|tls)|port\/web\w+|websockets\/websocket_\w+)\.ts$/,
   "lib/testing":

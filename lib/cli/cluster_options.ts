@@ -6,6 +6,7 @@ import { looksLikeUrl } from "../node_url.ts";
 import { TRANSPORT_NAMES } from "../system/options/named_transports.ts";
 import type { InitOptions } from "../system/options/init_options.ts";
 import { seedsIn, variableOptions } from "../system/options/environment_options.ts";
+import { loadOutsideCalls } from "../world/async_scope.ts";
 import { consoleLogger } from "../world/logger.ts";
 import { decodeText } from "../world/text_decoding.ts";
 import type { Arguments, Flags } from "./arguments.ts";
@@ -24,6 +25,10 @@ export const COMMON_FLAGS: Flags = {
     value: "address",
     short: "s",
     help: `A node; default PULSING_SEEDS, else ${DEFAULT_ADDRESS}`,
+  },
+  discovery: {
+    value: "url",
+    help: "The PostgreSQL database that lists the nodes; or set PULSING_DISCOVERY",
   },
   head: { value: "address", help: "The head, in a cluster that has one" },
   cluster: { value: "name", help: "The name of the cluster, if its nodes set one" },
@@ -48,6 +53,8 @@ export async function clusterOptions(args: Arguments, terminal: Terminal): Promi
   );
   const named = args.all("seed").flatMap(seedsIn);
   const seeds = named.length > 0 || headAddr !== undefined ? named : [...variables.seeds ?? []];
+  const discovery = args.text("discovery") ??
+    (headAddr === undefined ? variables.discovery : undefined);
   const passphrase = file === undefined
     ? variables.passphrase
     : await readSecret("passphrase", file, terminal);
@@ -56,8 +63,9 @@ export async function clusterOptions(args: Arguments, terminal: Terminal): Promi
     environment,
     clock,
     transport: args.choice("transport", TRANSPORT_NAMES) ?? (hasUrl ? "websocket" : "tcp"),
-    joinTimeoutMs: args.durationMs("timeout", DEFAULT_TIMEOUT_MS),
+    joinTimeoutMs: args.durationMs("timeout", variables.joinTimeoutMs ?? DEFAULT_TIMEOUT_MS),
     ...(seeds.length > 0 && { seeds }),
+    ...(discovery !== undefined && { discovery }),
     ...(headAddr !== undefined && { headAddr }),
     ...(cluster !== undefined && { cluster }),
     ...(passphrase !== undefined && { passphrase }),
@@ -65,15 +73,25 @@ export async function clusterOptions(args: Arguments, terminal: Terminal): Promi
   };
 }
 
-/** Without seeds, a visitor looks for the node of its own machine or container. */
+/** Without seeds or discovery, a visitor looks for the node of its own machine or container. */
 export async function visitorOptions(args: Arguments, terminal: Terminal): Promise<InitOptions> {
-  const options = {
+  const { discovery, ...options } = {
     logger: consoleLogger("silent"),
     telemetry: false, // in a pod, the command would report under the name of the service
     limits: { shutdownTimeoutMs: 1_000 }, // a frozen node must not hold up the prompt
     ...await clusterOptions(args, terminal),
   };
   if (options.seeds !== undefined || options.headAddr !== undefined) return options;
+  if (discovery !== undefined) {
+    const { discoverSeeds } = await loadOutsideCalls(() => import("../bootstrap/discovery.ts"));
+    const node = { nodeId: "", clock: terminal.clock, logger: options.logger };
+    const seeds = await discoverSeeds(discovery, options.cluster ?? "pulsing", node);
+    if (seeds.length > 0) return { ...options, seeds };
+    throw new CommandError(
+      "unreachable",
+      "Cannot find the cluster: the database lists no node of it",
+    );
+  }
   const { addr = DEFAULT_ADDRESS } = variableOptions(terminal.environment);
   const { host, port } = parseHostPort(withListenHost(addr));
   const seed = formatHostPort({ host: isWildcardHost(host) ? "localhost" : host, port });

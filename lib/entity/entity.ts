@@ -127,8 +127,10 @@ export function entity(cls: EntityClass | string, options: EntityOptions = {}): 
   const { name, methods, system } = definition;
   // Synchronous once the code is loaded, so that no later call reaches an earlier class of this
   // name.
-  const host = async (node: ServiceHost) =>
+  const host = async (node: ServiceHost) => {
+    using _notReady = definition.backend === "memory" ? undefined : node.addOpeningStorage();
     (code.loaded ?? await code.load()).host(node, definition);
+  };
   const hosting = onEachNode((node) => (system ?? node.system) === node.system && host(node));
   if (system !== undefined) hosting[Symbol.dispose](); // systems that start later do not host it
   const management = Object.entries(managementOf(name, (given) => servicesOf(given, system)))

@@ -11,9 +11,10 @@
 import { Backoff } from "../world/backoff.ts";
 import { type Clock, sleep } from "../world/clock.ts";
 import type { Connection } from "./connection.ts";
-import { codeOf, isPassing, Problem, RequestFailure, STANDBY } from "./failure.ts";
+import { codeOf, isFromProxy, isPassing, Problem, RequestFailure, STANDBY } from "./failure.ts";
 import type { PostgresOptions } from "./options.ts";
 import { closed, Pool, type PostgresNode } from "./pool.ts";
+import { SERVER_ID, type ServerHistory } from "./server_history.ts";
 import type { Result, Row, Statement } from "./statement.ts";
 
 /** The pause before the first retry. */
@@ -23,6 +24,19 @@ const LAST_RETRY_MS = 500;
 
 const BEGIN: Statement = ["BEGIN ISOLATION LEVEL READ COMMITTED"];
 const COMMIT: Statement = ["COMMIT"];
+
+/** Planner settings that make every statement use an index, even with outdated statistics. */
+export const INDEXES_ONLY: Readonly<Record<string, string>> = Object.fromEntries(
+  [
+    "enable_seqscan",
+    "enable_bitmapscan",
+    "enable_hashjoin",
+    "enable_mergejoin",
+    "enable_sort",
+    "jit",
+  ]
+    .map((name) => [name, "off"]),
+);
 
 /** What a write has returned. */
 export interface Written {
@@ -76,8 +90,20 @@ export class PostgresClient {
     const idle = set("idle_in_transaction_session_timeout", Math.ceil(requestTimeoutMs / 3));
     const durable = `CASE current_setting('synchronous_commit')
       WHEN 'off' THEN ${set("synchronous_commit", "on")} END`;
-    this.#beforeRead = [`SELECT pg_is_in_recovery() AS standby, ${settings}`];
-    this.#beforeWrite = [`SELECT ${settings} || ${idle}, ${durable}`];
+    this.#beforeRead = [
+      `SELECT ${SERVER_ID} AS server, pg_is_in_recovery() AS standby, ${settings}`,
+    ];
+    this.#beforeWrite = [`SELECT ${SERVER_ID} AS server, ${settings} || ${idle}, ${durable}`];
+  }
+
+  /** What the node knows about the servers that have answered it. */
+  get history(): ServerHistory {
+    return this.#pool.history;
+  }
+
+  /** See {@link Connection.localHost}. */
+  get localHost(): string | undefined {
+    return this.#pool.localHost;
   }
 
   /**
@@ -87,8 +113,11 @@ export class PostgresClient {
    */
   read<R = Row>(statement: Statement, since?: number): Promise<readonly R[]> {
     return this.#retrying(since, async (connection) => {
+      const { all, replicated } = this.#pool.cancelledCommits;
+      if (replicated < all) await this.#replicate(connection);
       const [settings, result] = await connection.send([this.#beforeRead, statement]);
       if (settings?.rows[0]?.["standby"]) throw new Problem("passing", STANDBY);
+      this.#noteAnswer(settings);
       return result?.rows as readonly R[]; // the caller knows its columns
     });
   }
@@ -108,6 +137,7 @@ export class PostgresClient {
       const isRepeat = attempts.mayHaveCommitted;
       const all = typeof statements === "function" ? statements(isRepeat) : statements;
       const results = await commit(connection, attempts, [BEGIN, this.#beforeWrite], all);
+      this.#noteAnswer(results[1]);
       return { results: results.slice(2, -1), isRepeat };
     });
   }
@@ -139,6 +169,35 @@ export class PostgresClient {
     await this.#pool.leave();
   }
 
+  /**
+   * Waits until the synchronous standby has the commits that were cancelled. They are visible on the
+   * primary already, and an answer that was read from them would confirm them.
+   *
+   * Only a commit that has written something waits, so this one adds a row and removes it.
+   */
+  async #replicate(connection: Connection): Promise<void> {
+    const cancelled = this.#pool.cancelledCommits;
+    const { all } = cancelled;
+    const table = `${this.options.schema}.table_versions`;
+    await commit(connection, { mayHaveCommitted: false }, [BEGIN, this.#beforeWrite], [
+      [`INSERT INTO ${table} VALUES (pg_current_xact_id()::text, 0)`],
+      [`DELETE FROM ${table} WHERE part = pg_current_xact_id()::text`],
+    ]).catch((error) => {
+      if (!codeOf(error).startsWith("42")) throw error; // the table is missing, or not for this role
+    });
+    cancelled.replicated = Math.max(cancelled.replicated, all);
+  }
+
+  #noteAnswer(settings: Result | undefined): void {
+    const { history } = this.#pool;
+    const check = history.noteAnswer(String(settings?.rows[0]?.["server"]));
+    if (check === undefined) return;
+    const report = (lost: readonly Row[]) => {
+      if (lost.length > 0) history.reportLoss();
+    };
+    this.read(check).then(report, () => {}); // the pool logs an outage
+  }
+
   async #retrying<T>(
     since: number | undefined,
     request: (connection: Connection, attempts: Attempts) => Promise<T>,
@@ -149,6 +208,7 @@ export class PostgresClient {
     const attempts = { mayHaveCommitted: false };
     const once = (connection: Connection) =>
       request(connection, attempts).catch((error) => {
+        if (connection.wasCancelled && attempts.mayHaveCommitted) this.#pool.cancelledCommits.all++;
         // After a failover, the same name may lead a new connection to the primary.
         if (isPassing(error) && !codeOf(error).startsWith("40")) connection.destroy();
         throw error;
@@ -182,6 +242,7 @@ async function commit(
   try {
     return await connection.send([...opening, ...statements, COMMIT], opening.length);
   } catch (error) {
+    if (isFromProxy(error)) connection.destroy(); // the session behind it may be another one by now
     await rollBack(connection);
     attempts.mayHaveCommitted ||= !connection.isOpen;
     throw error;

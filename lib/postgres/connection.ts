@@ -1,7 +1,7 @@
 /** One connection. It sends several statements in one round trip, and never waits without bound. */
 
-import { type Clock, endsWithin, type Timer } from "../world/clock.ts";
-import { type Driver, loadDriver, logIn, type Wire } from "./driver.ts";
+import { abortAfter, type Clock, endsWithin, type Timer } from "../world/clock.ts";
+import { cancelStatement, type Driver, loadDriver, logIn, type Wire } from "./driver.ts";
 import { Problem } from "./failure.ts";
 import type { PoolOptions, Server } from "./options.ts";
 import { decoderOf, encodeValue, type Result, type Row, type Statement } from "./statement.ts";
@@ -15,6 +15,8 @@ const BYTES_PER_MS = 1_000;
 const PROGRESS_BYTES = 4_096;
 /** How long the server may take to close its side. */
 const GOODBYE_MS = 500;
+/** The function of the server that warns when a commit no longer waits for its standby. */
+const STANDBY_WAIT = "SyncRepWaitForLSN";
 /**
  * Statements whose values can be sent early. They take their snapshot when they run, whereas a
  * query takes it when it gets its values.
@@ -29,6 +31,11 @@ export class Connection {
   readonly #timeoutMs: number;
   #isOpen = true;
   #receivedBytes = 0;
+  #wasCancelled = false;
+  /** Ends the request to cancel, while one is on its way. */
+  #cancelling: AbortController | undefined = undefined;
+  /** Fails the running request. */
+  #reject: (error: unknown) => void = () => {};
 
   /** Use {@link Connection.open}. */
   constructor(server: Server, driver: Driver, clock: Clock, timeoutMs: number) {
@@ -39,6 +46,13 @@ export class Connection {
     driver.on("error", () => this.destroy());
     driver.on("end", () => {
       this.#isOpen = false;
+    });
+    driver.on("notice", ({ routine }) => {
+      if (routine !== STANDBY_WAIT) return;
+      // The server would go on to report success for a commit that its standby may lack.
+      this.#wasCancelled = true;
+      this.#reject(new Problem("passing", "has stopped waiting for its synchronous standby"));
+      this.destroy();
     });
     driver.connection.stream.on("data", ({ length }) => {
       this.#receivedBytes += length;
@@ -85,15 +99,26 @@ export class Connection {
     return this.#isOpen;
   }
 
+  /** Whether its last request was cancelled. A commit may then be visible without being replicated. */
+  get wasCancelled(): boolean {
+    return this.#wasCancelled;
+  }
+
+  /** The IP address of this machine on the way to the server; `undefined` on a Unix socket. */
+  get localHost(): string | undefined {
+    return this.#driver.connection.stream.localAddress;
+  }
+
   /**
-   * Runs statements in order, up to the first that fails. If the server is silent, the connection
-   * ends.
+   * Runs statements in order, up to the first that fails. If the server is silent, the request is
+   * cancelled and the connection ends.
    *
    * @param bindAt The values of all changing statements from this index on are sent before that
    * statement runs.
    */
   send(statements: readonly Statement[], bindAt: number = Infinity): Promise<Result[]> {
     const { promise, resolve, reject } = Promise.withResolvers<Result[]>();
+    this.#reject = reject;
     const messages = statements.map(([text, ...values]) => ({
       text,
       values: values.map(encodeValue),
@@ -112,7 +137,7 @@ export class Connection {
           return;
         }
         reject(silence(this.#timeoutMs));
-        this.destroy();
+        void this.#cancel();
       }, ms);
     let timer = watch(this.#timeoutMs + bytes / BYTES_PER_MS);
     this.#driver.query({
@@ -141,12 +166,34 @@ export class Connection {
   /** Ends the connection at once. The server rolls back what was not committed. */
   destroy(): void {
     this.#isOpen = false;
-    this.#driver.connection.stream.destroy();
+    if (this.#cancelling === undefined) this.#driver.connection.stream.destroy();
   }
 
   /** Closes the connection properly, so that the server logs no error. */
   async close(): Promise<void> {
     if (this.#isOpen) await endsWithin(this.#clock, this.#driver.end(), GOODBYE_MS);
+    this.#cancelling?.abort();
+    this.destroy();
+  }
+
+  /** Whether a request to cancel is still on its way, so that the socket has to stay. */
+  get isCancelling(): boolean {
+    return this.#cancelling !== undefined;
+  }
+
+  /**
+   * Cancels the running request, and then ends the connection.
+   *
+   * A session that waits for a standby does not notice that its client is gone, and would stay.
+   * PgBouncer passes the request on only while the client is connected.
+   */
+  async #cancel(): Promise<void> {
+    this.#isOpen = false;
+    this.#wasCancelled = true;
+    this.#cancelling = new AbortController();
+    using limit = abortAfter(this.#clock, this.#timeoutMs, [this.#cancelling.signal]);
+    await cancelStatement(this.server, this.#driver, limit.signal).catch(() => {}); // it is only a try
+    this.#cancelling = undefined;
     this.destroy();
   }
 }

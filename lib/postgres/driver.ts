@@ -7,14 +7,17 @@
  */
 
 import { readFile } from "node:fs/promises";
+import { connect } from "node:net";
 import { asError } from "../errors.ts";
 import { LateModule } from "../world/late_module.ts";
 import { codeOf, Problem } from "./failure.ts";
-import type { Pem, PoolOptions, Server, TlsSettings } from "./options.ts";
+import type { Password, Pem, PoolOptions, Server, TlsSettings } from "./options.ts";
 
 /** The parts of the driver's socket and protocol that are used here. */
 export interface Wire {
   readonly stream: {
+    readonly localAddress?: string | undefined;
+    readonly remoteAddress?: string | undefined;
     cork(): void;
     uncork(): void;
     destroy(): void;
@@ -41,10 +44,14 @@ export interface Submittable {
 /** The parts of the driver's `Client` that are used here. */
 export interface Driver {
   readonly connection: Wire;
+  /** With `secretKey`, it names the session in a request to cancel. */
+  readonly processID: number;
+  readonly secretKey: number;
   connect(): Promise<unknown>;
   query(request: Submittable): void;
   end(): Promise<void>;
   on(event: "error" | "end", listener: (error?: Error) => void): void;
+  on(event: "notice", listener: (notice: { routine?: string }) => void): void;
 }
 
 // @ts-ignore -- the package has no types
@@ -54,6 +61,8 @@ const library: LateModule<unknown> = new LateModule(() => import("pg"));
 const KEEP_ALIVE_MS = 30_000;
 /** The login mechanism with channel binding. */
 const BOUND_LOGIN = "SCRAM-SHA-256-PLUS";
+/** The code of the message that cancels a statement. */
+const CANCEL_REQUEST = 80_877_102;
 
 /** Loads the driver. Call it before a login's timeout starts. */
 export async function loadDriver(): Promise<new (config: object) => Driver> {
@@ -73,9 +82,10 @@ export async function loadDriver(): Promise<new (config: object) => Driver> {
  */
 export async function logIn(
   server: Server,
-  options: PoolOptions,
+  given: PoolOptions,
   onDial: (driver: Driver) => void,
 ): Promise<Driver> {
+  const options = { ...given, password: await passwordOf(given.password) };
   const { mode, negotiation } = options.tls;
   const plain = () => dial(server, options, false, onDial);
   if (mode === "disable" || server.host.startsWith("/")) return await plain();
@@ -93,13 +103,53 @@ export async function logIn(
   }
 }
 
+/**
+ * Asks the server, on a connection of its own, to cancel the running statement of a session.
+ *
+ * @param signal Ends the attempt.
+ * @returns Resolves when the server has taken the request, or the attempt has ended.
+ */
+export async function cancelStatement(
+  { host, port }: Server,
+  { processID, secretKey, connection }: Driver,
+  signal: AbortSignal,
+): Promise<void> {
+  const message = new DataView(new ArrayBuffer(16));
+  const fields = [message.byteLength, CANCEL_REQUEST, processID, secretKey];
+  fields.forEach((field, index) => message.setInt32(4 * index, field));
+  // By now the host name may lead to another server.
+  const socket = host.startsWith("/")
+    ? connect(`${host}/.s.PGSQL.${port}`)
+    : connect(port, connection.stream.remoteAddress ?? host);
+  signal.addEventListener("abort", () => socket.destroy());
+  socket.on("error", () => {}); // it closes next
+  socket.resume();
+  socket.write(new Uint8Array(message.buffer));
+  await new Promise((resolve) => socket.once("close", resolve));
+}
+
+async function passwordOf(password: Password | undefined): Promise<string | undefined> {
+  if (typeof password !== "function") return password;
+  let result: unknown;
+  try {
+    result = await password();
+  } catch (error) {
+    throw new Problem(
+      "passing",
+      `needs a password, but "password" throws "${asError(error).message}"`,
+    );
+  }
+  if (typeof result === "string") return result;
+  throw new Problem("final", 'needs a password, make the function "password" return a text');
+}
+
 function lacksTls(error: unknown): boolean {
   return /does not support SSL/.test(asError(error).message);
 }
 
 async function dial(
   server: Server,
-  options: PoolOptions,
+  options: PoolOptions & { readonly password: string | undefined },
   ssl: object | false,
   onDial: (driver: Driver) => void,
 ): Promise<Driver> {

@@ -45,12 +45,11 @@ export class RequestFailure extends Error {
 /** The problem of a server that is a standby. */
 export const STANDBY = "is a read-only standby, point the URL at the primary";
 const CROWDED =
-  /^53300|^08P01 .*(?:no more connections|max_client_conn|too many|slots are reserved)/;
-const MANUAL = "see docs/postgres.md";
+  /^53300|^08P01 .*(?:no more connections|max_client_conn|too many|slots are reserved)|^proxy .*max ?client/i;
 
 /**
  * Known failures. A pattern is matched against the SQLSTATE or system code, a space, and the
- * message.
+ * message. The code of an error that {@link isFromProxy} is `proxy`.
  */
 const CAUSES: readonly (readonly [RegExp, Course, string])[] = [
   [/--allow-/, "final", "is out of reach, give Deno --allow-net and --allow-env"],
@@ -74,7 +73,7 @@ const CAUSES: readonly (readonly [RegExp, Course, string])[] = [
   [/^40(?:001|P01)/, "passing", "has undone a transaction in favour of another one"],
   [/^57P0[1235]|^25P0[34]/, "passing", "is restarting, or has ended the connection"],
   [
-    /^28|^08P01 .*(?:authentication failed|no such user|SSL required)|SASL/,
+    /^28|^(?:08P01|proxy) .*(?:authentication failed|no such user|user not found|SSL required)|SASL/,
     "final",
     'refuses the login, check the user, the password and "sslmode"',
   ],
@@ -84,7 +83,9 @@ const CAUSES: readonly (readonly [RegExp, Course, string])[] = [
     "has no such database, create it or correct the URL",
   ],
   [/^08P01 unsupported startup/, "final", 'refuses a setting, remove "options" from the URL'],
-  [/^42501/, "final", `denies the role a privilege, grant it (${MANUAL})`],
+  [/^proxy .*(?:quota|disabled|not allowed)/, "lasting", "is refused by its provider"],
+  [/^proxy /, "passing", "cannot be reached by the proxy in front of it"],
+  [/^42501/, "final", 'denies the role a privilege, grant those that "pulsing sql --role" prints'],
   [/^42P07/, "final", 'has a table of another program in the schema, choose another "schema"'],
   [
     /^42P01|^3F000|^42703/,
@@ -119,6 +120,19 @@ export function isPassing(thrown: unknown): boolean {
 /** Whether the server, or PgBouncer, has refused a connection as one too many. */
 export function isCrowded(thrown: unknown): boolean {
   return CROWDED.test(saidBy(reasonOf(thrown)));
+}
+
+/**
+ * Whether a proxy has made an error, as those of Neon and Supabase do. They use the code for internal
+ * errors, but unlike the server they name no function of its source code.
+ */
+export function isFromProxy(thrown: unknown): boolean {
+  return codeOf(thrown) === "XX000" && !Object(reasonOf(thrown)).routine;
+}
+
+/** Whether the server has refused the user or the password. */
+export function isLoginRefused(thrown: unknown): boolean {
+  return diagnose(thrown).state.startsWith("refuses the login");
 }
 
 /** Whether a transaction has waited too long for a lock, and certainly changed nothing. */
@@ -165,7 +179,7 @@ function reasonOf(thrown: unknown): unknown {
 }
 
 function saidBy(reason: unknown): string {
-  return `${codeOf(reason)} ${asError(reason).message}`;
+  return `${isFromProxy(reason) ? "proxy" : codeOf(reason)} ${asError(reason).message}`;
 }
 
 function diagnose(thrown: unknown): { course: Course; state: string } {

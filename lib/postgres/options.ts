@@ -26,8 +26,14 @@ const SCHEMA = check<string>(
     isText(one) && /^[^\0]+$/.test(one) && one.isWellFormed() && bytesOfName(one).length < 64,
 );
 
+const PASSWORD = check<Password>(
+  "a text or a function",
+  (one) => isText(one) || typeof one === "function",
+);
+
 const OPTIONS = {
   url: secret(text),
+  password: secret(PASSWORD),
   schema: withDefault(SCHEMA, "pulsing"),
   tls: secret(object),
   maxConnections: withDefault(integer(1), 4),
@@ -73,6 +79,9 @@ const MODE_ALIASES = new Map([
   ...["false", "0"].map((alias) => [alias, "disable"] as const),
 ]);
 
+/** A password, or a function that returns the one for a new connection. */
+export type Password = string | (() => string | Promise<string>);
+
 /** A server. A `host` that begins with "/" is the folder of a Unix socket. */
 export interface Server {
   readonly host: string;
@@ -99,7 +108,7 @@ export interface PoolOptions {
   /** They are tried in turn, until one is the primary. */
   readonly servers: readonly Server[];
   readonly user: string;
-  readonly password: string | undefined;
+  readonly password: Password | undefined;
   readonly database: string;
   readonly applicationName: string;
   /** Command-line options for the server's process. */
@@ -135,7 +144,7 @@ export function postgresOptions(
   options: Readonly<Record<string, unknown>>,
   environment: Environment = systemEnvironment,
 ): PostgresOptions {
-  const { url, schema, tls, retryForMs, ...limits } = readOptions(WHAT, options, OPTIONS);
+  const { url, password, schema, tls, retryForMs, ...limits } = readOptions(WHAT, options, OPTIONS);
   const given = url === undefined ? new Map<string, string>() : knownSettingsIn(url);
   const setting: Setting = (name) =>
     given.get(name) ?? (environment.get(VARIABLES[name]) || undefined);
@@ -144,7 +153,7 @@ export function postgresOptions(
   const pool = {
     servers: serversOf(setting),
     user,
-    password: setting("password"),
+    password: (password as Password | undefined) ?? setting("password"), // checked above
     database: setting("dbname") ?? user,
     applicationName: setting("application_name") ?? "pulsing",
     serverOptions: setting("options"),
@@ -156,6 +165,14 @@ export function postgresOptions(
   );
   const address = `${hosts.join()}/${pool.database}`;
   return { pool, address, schema: quoted(schema), schemaName: schema, retryForMs };
+}
+
+/** Names the schema and the database of some options. The way to the server is left out. */
+export function postgresPlace(
+  { maxBytes: _, ...options }: Readonly<Record<string, unknown>>,
+): string {
+  const { schemaName, pool } = postgresOptions(options);
+  return `schema "${schemaName}" of database "${pool.database}"`;
 }
 
 function knownSettingsIn(url: string): Map<string, string> {

@@ -6,6 +6,7 @@ import type { Logger } from "../world/logger.ts";
 import { Connection } from "./connection.ts";
 import { isCrowded, isPassing, postgresFailure, Problem } from "./failure.ts";
 import type { PoolOptions, PostgresOptions } from "./options.ts";
+import { ServerHistory } from "./server_history.ts";
 
 /** The node that owns connections. */
 export interface PostgresNode {
@@ -14,6 +15,8 @@ export interface PostgresNode {
   readonly logger: Logger;
   /** Once it has aborted, a client tries each request only once. */
   readonly signal?: AbortSignal | undefined;
+  /** Whether another node is a member of its cluster. */
+  isMember?(nodeId: NodeId): boolean;
 }
 
 /** How long the pool does not grow after the server has refused a connection as one too many. */
@@ -25,6 +28,11 @@ const pools = new Map<string, Pool>();
 export class Pool {
   /** Whether any connection has ever succeeded. Until then, the options may simply be wrong. */
   hasConnected = false;
+  /** See {@link Connection.localHost}. It is that of the newest connection. */
+  localHost: string | undefined = undefined;
+  /** How many commits were cancelled, and how many of those a later commit has replicated. */
+  readonly cancelledCommits = { all: 0, replicated: 0 };
+  readonly history: ServerHistory;
   readonly #key: string;
   readonly #options: PoolOptions;
   readonly #address: string;
@@ -47,11 +55,25 @@ export class Pool {
     this.#options = pool;
     this.#address = address;
     this.#node = node;
+    this.history = new ServerHistory(address, node.logger);
+  }
+
+  /**
+   * Returns the options with the password that this node itself has for the same user and database,
+   * if it has one.
+   */
+  static withOwnPassword(options: PostgresOptions, { nodeId }: PostgresNode): PostgresOptions {
+    const own = [...pools.values()].find((pool) =>
+      pool.#node.nodeId === nodeId && pool.#address === options.address &&
+      pool.#options.user === options.pool.user && pool.hasConnected
+    );
+    if (own === undefined) return options;
+    return { ...options, pool: { ...options.pool, password: own.#options.password } };
   }
 
   /** Returns the pool of a node for these options. Each call needs one `leave`. */
   static join(options: PostgresOptions, node: PostgresNode): Pool {
-    const key = JSON.stringify([node.nodeId, options.pool]);
+    const key = keyOf([node.nodeId, options.pool]);
     const pool = pools.get(key) ?? new Pool(key, options, node);
     pools.set(key, pool);
     pool.#users++;
@@ -121,7 +143,9 @@ export class Pool {
     this.#closed.signal.throwIfAborted();
     for (let one = this.#idle.pop(); one !== undefined; one = this.#idle.pop()) {
       if (one.isOpen) return one;
-      this.#connections.delete(one);
+    }
+    for (const one of this.#connections) {
+      if (!one.isOpen && !one.isCancelling) this.#connections.delete(one);
     }
     return undefined;
   }
@@ -140,6 +164,7 @@ export class Pool {
         this.#connections.add(connection);
         this.#serverIndex = servers.indexOf(server);
         this.hasConnected = true;
+        this.localHost = connection.localHost;
         return connection;
       } catch (error) {
         if (!isPassing(error)) throw error;
@@ -167,6 +192,14 @@ export class Pool {
     const { address, state: reason } = postgresFailure(this.#address, error);
     this.#node.logger.warn("no connection to PostgreSQL", { address, reason });
   }
+}
+
+/**
+ * Turns options into a key. All functions count as equal: they return the password of one user, and
+ * each declaration may have its own copy.
+ */
+export function keyOf(options: unknown): string {
+  return JSON.stringify(options, (_, value) => typeof value === "function" ? true : value);
 }
 
 /** The error for the requests of a storage that is closed. */

@@ -3,7 +3,8 @@
 import { fromHex } from "../world/hex.ts";
 import { toNodeBuffer } from "../world/node_buffer.ts";
 
-type Scalar = string | number | boolean | Uint8Array | null | undefined;
+/** A parameter that is no list. */
+export type Scalar = string | number | boolean | Uint8Array | null | undefined;
 
 /** A parameter. A list is an array of one type, such as `$1::bytea[]` or `$2::int8[]`. */
 export type Value = Scalar | readonly Scalar[];

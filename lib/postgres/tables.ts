@@ -2,20 +2,27 @@
 
 import type { PostgresClient, Send } from "./client.ts";
 import { codeOf, Problem } from "./failure.ts";
-import { bytesOfName } from "./names.ts";
+import { bytesOfName, quoted } from "./names.ts";
 import type { PostgresOptions } from "./options.ts";
 import type { Row, Statement } from "./statement.ts";
 
-/** The tables of one part. */
+/**
+ * The tables of one part.
+ *
+ * A node refuses a later version than it knows. So what earlier releases must be able to run beside
+ * goes into a new part.
+ */
 export interface Tables {
   /** Its row in the table of versions, such as `"entities"`. */
   readonly part: string;
   /** For each version from 1 on, the statements that lead to it. `schema` is in quotes. */
-  versions(schema: string): readonly (readonly string[])[];
+  readonly versions: (schema: string) => readonly (readonly string[])[];
 }
 
 /** The advisory lock under which tables are made. It is "puls" in ASCII. */
 const LOCK = 0x70756c73;
+
+const VERSION_COLUMNS = "(part text PRIMARY KEY, version integer NOT NULL)";
 
 /** The catalogue is read as a table: its caches may not yet show what another node has just made. */
 const FIND = `SELECT c.oid IS NOT NULL AS "hasVersions" FROM pg_namespace n
@@ -42,10 +49,58 @@ export async function ensureTables(client: PostgresClient, tables: Tables): Prom
       throw new Problem(
         "final",
         `does not let the role "${options.pool.user}" create the tables of ${tables.part} in the ` +
-          `schema ${options.schema}, have an administrator run the SQL in docs/postgres.md`,
+          `schema ${options.schema}, have an administrator run the output of "${
+            commandFor(options)
+          }"`,
       );
     });
   });
+}
+
+/**
+ * Makes a script that brings all parts to their newest version. It may be run on a database in any
+ * state, also while nodes use it.
+ *
+ * @param role Gets the privileges that nodes need.
+ */
+export function tablesScript(parts: readonly Tables[], schemaName: string, role?: string): string {
+  const schema = quoted(schemaName);
+  const table = `${schema}.table_versions`;
+  const steps = parts.flatMap(({ part, versions }) =>
+    versions(schema).map((statements, index) =>
+      [
+        "DO $version$ BEGIN",
+        `IF EXISTS (SELECT FROM ${table} WHERE part = '${part}' AND version > ${index}) THEN RETURN; END IF;`,
+        ...statements.map((statement) => `${statement};`),
+        `${versionInto(table, `'${part}'`, `${index + 1}`)};`,
+        "END $version$",
+      ].join("\n")
+    )
+  );
+  const grants = role === undefined ? [] : [
+    `GRANT USAGE ON SCHEMA ${schema}`,
+    `GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA ${schema}`,
+    `GRANT SELECT, UPDATE ON ALL SEQUENCES IN SCHEMA ${schema}`,
+    `GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA ${schema}`,
+  ].map((grant) => `${grant} TO ${quoted(role)}`);
+  return [
+    "BEGIN",
+    `SELECT pg_advisory_xact_lock(${LOCK})`,
+    `CREATE SCHEMA IF NOT EXISTS ${schema}`,
+    `CREATE TABLE IF NOT EXISTS ${table} ${VERSION_COLUMNS}`,
+    ...steps,
+    ...grants,
+    "COMMIT",
+  ].map((statement) => `${statement};\n`).join("\n");
+}
+
+/** The command that prints {@link tablesScript} for some options. */
+function commandFor({ schemaName, pool: { user } }: PostgresOptions): string {
+  return `pulsing sql --schema ${schemaName} --role ${user}`;
+}
+
+function versionInto(table: string, part: string, version: string): string {
+  return `INSERT INTO ${table} VALUES (${part}, ${version}) ON CONFLICT (part) DO UPDATE SET version = ${version}`;
 }
 
 /** The statements that are still to be run. */
@@ -70,12 +125,9 @@ async function missing(
   // "IF NOT EXISTS" would need the privilege to create, even for what already exists.
   const sql = [
     ...(found ? [] : [`CREATE SCHEMA ${schema}`]),
-    ...(found?.["hasVersions"]
-      ? []
-      : [`CREATE TABLE ${table} (part text PRIMARY KEY, version integer NOT NULL)`]),
+    ...(found?.["hasVersions"] ? [] : [`CREATE TABLE ${table} ${VERSION_COLUMNS}`]),
     ...versions.slice(version).flat(),
   ];
-  const record =
-    `INSERT INTO ${table} VALUES ($1, $2) ON CONFLICT (part) DO UPDATE SET version = $2`;
+  const record = versionInto(table, "$1", "$2");
   return [...sql.map((one): Statement => [one]), [record, tables.part, versions.length]];
 }

@@ -40,6 +40,17 @@ export async function backendNamed(name: string): Promise<Backend> {
   );
 }
 
+/** Names the part of a server in which options keep their records; `undefined` without a server. */
+export async function placeOf(
+  backend: string,
+  options: Readonly<Record<string, unknown>>,
+): Promise<string | undefined> {
+  if (registeredBackend(backend) !== undefined) return undefined;
+  if (backend === "nats") return `the streams with prefix "${options["prefix"] ?? "pulsing"}"`;
+  if (backend !== "postgres") return undefined;
+  return (await loadOutsideCalls(() => import("../postgres/options.ts"))).postgresPlace(options);
+}
+
 /** Makes the folder of a queue in files absolute: each node may run in a different folder. */
 export async function withStorageFolder(requested: QueueDefinition): Promise<QueueDefinition> {
   if (requested.backend !== "sqlite") return requested;

@@ -1,6 +1,7 @@
 /** The open log of a bucket: runs the calls of all its users on one storage, one at a time. */
 
 import type { NodeId } from "../address.ts";
+import type { RequestHandler } from "../contracts/stored_requests.ts";
 import { isPulsingError, type PulsingError } from "../errors.ts";
 import { headerOf } from "./batch_header.ts";
 import type { BucketName } from "./bucket_name.ts";
@@ -18,6 +19,9 @@ import { Mutex } from "./mutex.ts";
 import { BucketState } from "./state/bucket_state.ts";
 import { NO_UPKEEP, storageError } from "./storage_error.ts";
 import { batchesOf, findBatch, PART_LIMITS } from "./batch_scan.ts";
+
+/** The id of every log that outlives its node. */
+export const LASTING = "lasting";
 
 /** What a log needs. */
 export interface BucketLogOptions {
@@ -58,6 +62,8 @@ export class KnownBatches {
 export class BucketLog {
   readonly id: string;
   readonly state: BucketState;
+  /** Where the log ended when it was opened. */
+  readonly openedEnd: number;
   /** Notified when records are appended or jobs are due, and when the log is closed. */
   readonly newRecords: Notifier = new Notifier();
   /** Notified when a group commits, since that may free space, and when the log is closed. */
@@ -78,6 +84,7 @@ export class BucketLog {
 
   constructor({ id, name, nodeId, storage, state, maxMessageBytes }: BucketLogOptions) {
     this.id = id;
+    this.openedEnd = storage.end;
     this.state = state ?? new BucketState(storage);
     this.#name = name;
     this.#nodeId = nodeId;
@@ -108,6 +115,11 @@ export class BucketLog {
   /** Whether {@link BucketLog.upkeep} can be used. */
   get canDelete(): boolean {
     return this.#storage.upkeep !== undefined;
+  }
+
+  /** Whether {@link BucketLog.confirm} checks anything. */
+  get canConfirm(): boolean {
+    return this.#storage.confirm !== undefined;
   }
 
   /** The offset that the next record gets. */
@@ -170,6 +182,17 @@ export class BucketLog {
     return offset >= this.end
       ? []
       : this.use(() => this.#storage.read(offset, this.#fitting(limits)));
+  }
+
+  /** See {@link BucketStorage.confirm}. */
+  async confirm(): Promise<void> {
+    await this.use((storage) => storage.confirm?.());
+  }
+
+  /** See {@link BucketStorage.takeRequests}. It ends when the log is closed. */
+  takeRequests(handler: RequestHandler): void {
+    const requests = this.ended.aborted ? undefined : this.#storage.takeRequests?.(handler);
+    if (requests) this.ended.addEventListener("abort", () => requests[Symbol.dispose]());
   }
 
   /** Makes everything durable that was appended before. */

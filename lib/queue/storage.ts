@@ -12,6 +12,7 @@
  */
 
 import type { NodeId } from "../address.ts";
+import type { RequestHandler } from "../contracts/stored_requests.ts";
 import type { Clock } from "../world/clock.ts";
 import type { Logger } from "../world/logger.ts";
 
@@ -112,6 +113,18 @@ export interface BucketStorage {
    * volatile.
    */
   openStateTable?(): StateTable | Promise<StateTable>;
+  /**
+   * Checks that the storage still has all that this node has written, before the node answers from
+   * memory. Needed if it can lose writes while it is open, as a server does in a failover.
+   *
+   * @throws {PulsingRuntimeError} kind `"not-owner"`: it has less, or another node has opened the bucket.
+   */
+  confirm?(): void | Promise<void>;
+  /**
+   * Passes the jobs that other programs leave in the storage to a handler, until the result is
+   * disposed. Only called for bucket 0.
+   */
+  takeRequests?(handler: RequestHandler): Disposable;
 }
 
 /**
@@ -224,12 +237,16 @@ export interface BucketOpening {
    * may only be taken over if that node does not hold it any more.
    */
   isGone(nodeId: NodeId): boolean;
+  /** Whether another node is a member of its cluster now. */
+  isMember?(nodeId: NodeId): boolean;
   /** The folder that the user named. */
   readonly storagePath: string | undefined;
   /** When an appended batch must be durable: once `flush` resolves, or once `append` does. */
   readonly durability: "flush" | "always";
   /** The options that the user passed for this backend. */
   readonly backendOptions: Readonly<Record<string, unknown>>;
+  /** Set if this node has no `backendOptions` for the queue. Those of another one lack its functions. */
+  readonly areOptionsBorrowed?: true;
   /** The clock of the node. Use no other one: in a simulation time does not pass by itself. */
   readonly clock: Clock;
   /** The log of the node, for failures that no caller is told of. */

@@ -37,7 +37,7 @@ export class NodeLifecycle {
     const isScraped = metricsToken !== undefined && addr !== undefined;
     if (telemetry || isScraped) (await this.#parts.monitor()).startMetrics();
     if (!this.hasNodesToJoin) this.#readiness = "ready"; // nobody can ask before it listens
-    await this.#parts.network.listen(() => this.#readiness);
+    await this.#parts.network.listen(() => this.#reportedReadiness());
     this.#logIfReady();
   }
 
@@ -56,8 +56,8 @@ export class NodeLifecycle {
 
   /** Whether the options name other nodes, or a way to find them. */
   get hasNodesToJoin(): boolean {
-    const { seeds, headAddr, meetingPoint } = this.#options;
-    return seeds.length > 0 || headAddr !== undefined || meetingPoint !== undefined;
+    const { seeds, headAddr, meetingPoint, discovery } = this.#options;
+    return seeds.length > 0 || (headAddr ?? meetingPoint ?? discovery) !== undefined;
   }
 
   /**
@@ -94,6 +94,11 @@ export class NodeLifecycle {
     await network.close(deadline.linksMs);
     await this.#parts.closeMonitor();
     this.#lastWork?.[Symbol.dispose]();
+  }
+
+  #reportedReadiness(): Readiness {
+    const isOpening = this.#readiness === "ready" && this.#parts.services.isOpeningStorage;
+    return isOpening ? "opening storage" : this.#readiness;
   }
 
   #logIfReady(): void {

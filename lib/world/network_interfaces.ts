@@ -19,3 +19,14 @@ export function ipv4Beside(ipv6: string): string | undefined {
     return undefined; // some sandboxes forbid the system call
   }
 }
+
+/** The first IPv4 address of this machine that is no loopback; `undefined` if none can be read. */
+export function externalHost(): string | undefined {
+  if (!isGranted({ name: "sys", kind: "networkInterfaces" })) return undefined;
+  try {
+    const all = Object.values(process.getBuiltinModule("node:os").networkInterfaces()).flat();
+    return all.find((one) => one?.family === "IPv4" && !one.internal)?.address;
+  } catch {
+    return undefined; // some sandboxes forbid the system call
+  }
+}

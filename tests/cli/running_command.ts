@@ -37,6 +37,12 @@ export class RunningCommand implements AsyncDisposable {
     return this.stdout.split("\n").slice(0, -1).map((line) => JSON.parse(line));
   }
 
+  /** Waits for the exit code 0, and returns what was printed. */
+  async text(): Promise<string> {
+    assert.equal(await this.code, 0, this.stdout + this.stderr);
+    return this.stdout;
+  }
+
   /** Waits for an exit code, and returns the printed error. */
   async error(code: number): Promise<Json> {
     await this.values(code);

@@ -1,14 +1,13 @@
 /** Getting in: passwords, TLS, roles, and the making of tables. */
 
 import assert from "node:assert/strict";
-import { readFileSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { rootCertificates } from "node:tls";
-import { ENTITY_TABLES } from "../../lib/entity/storage/postgres/tables.ts";
 import { PostgresClient } from "../../lib/postgres/client.ts";
 import { postgresOptions } from "../../lib/postgres/options.ts";
-import { ensureTables, type Tables } from "../../lib/postgres/tables.ts";
-import { QUEUE_TABLES } from "../../lib/queue/postgres/tables.ts";
+import { ensureTables } from "../../lib/postgres/tables.ts";
 import * as pul from "../../mod.ts";
+import { inThisProcess } from "../cli/running_command.ts";
 import { eventually } from "../harness.ts";
 import { LOCALHOST } from "../nats/localhost_certificate.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
@@ -16,7 +15,6 @@ import { freeAddress } from "../transports/loopback.ts";
 import { PASSWORD, PgBouncerProcess, PostgresProcess, urlOf } from "./server.ts";
 import { fails, record, serverTest as test, Storages } from "./storages.ts";
 
-const ALL_TABLES: readonly Tables[] = [ENTITY_TABLES, QUEUE_TABLES];
 const NODE = { nodeId: "node", clock: pul.systemClock, logger: pul.silentLogger };
 
 test("postgres: a wrong address, password or database is named at once", async () => {
@@ -132,7 +130,7 @@ test("postgres: tables of an earlier version are brought up to date", async () =
   }
 });
 
-test("postgres: a role that may not create tables is told so, and works after the manual's SQL", async () => {
+test("postgres: a role that may not create tables is told so, and works after the printed SQL", async () => {
   await using server = await PostgresProcess.start();
   await using storages = new Storages();
   await server.sql(
@@ -142,16 +140,11 @@ test("postgres: a role that may not create tables is told so, and works after th
   const url = urlOf(server.address, "app", "x");
   await fails(
     storages.open({ url }),
-    /not let the role "app" create the tables.*docs\/postgres\.md/,
+    /not let the role "app" create the tables.*pulsing sql/,
     false,
   );
 
-  const page = readFileSync(new URL("../../docs/postgres.md", import.meta.url), "utf8");
-  const [, sql = ""] = /```sql\n(CREATE SCHEMA pulsing;.*?)```/s.exec(page) ?? [];
-  const bare = (text: string) => text.replace(/\s+/g, "");
-  for (const statement of ALL_TABLES.flatMap((tables) => tables.versions("pulsing").flat())) {
-    assert.ok(bare(sql).includes(bare(statement)), `the manual lacks ${statement}`);
-  }
+  const sql = await inThisProcess({})("sql --role app").text();
   await server.psql(sql);
   const storage = await storages.open({ url });
   const changes = [{

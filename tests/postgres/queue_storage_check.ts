@@ -79,10 +79,13 @@ test("of nodes that open a new database at once, one gets the bucket", async ({ 
 
 test("a node keeps a bucket only while it sends heartbeats", async ({ open, server }) => {
   const opening = { backendOptions: { url: server.url, requestTimeoutMs: 120_000 } };
-  const timers: (() => void)[] = [];
-  // Renewals run when the test says so; they are the only timers of this length.
-  const setTimer: typeof systemClock.setTimer = (callback, ms) =>
-    ms === 150_000 ? (timers.push(callback), { cancel() {} }) : systemClock.setTimer(callback, ms);
+  let heartbeats: "running" | "stopping" | "stopped" = "running";
+  // No other timer of an idle bucket is this short.
+  const setTimer: typeof systemClock.setTimer = (callback, ms) => {
+    if (heartbeats !== "stopping" || ms > 1_000) return systemClock.setTimer(callback, ms);
+    heartbeats = "stopped";
+    return { cancel() {} };
+  };
   await using opener = new Opener({
     backend: (opening) => openPostgresBucket(opening, 600_000),
     opening: { ...opening, clock: { ...systemClock, setTimer } },
@@ -93,9 +96,11 @@ test("a node keeps a bucket only while it sends heartbeats", async ({ open, serv
   await open({}, { nodeId: OTHER, bucketId: 1 });
   const expire = () => server.sql("UPDATE pulsing.queue_holders SET held_until = now()");
   await expire();
-  timers.pop()!();
-  await eventually(() => timers.length === 1);
+  const held = "SELECT FROM pulsing.queue_holders WHERE held_until > now() + interval '5 min'";
+  await eventually(async () => (await server.sql(held)).length > 0, { timeoutMs: 120_000 });
   await refusal("storage-in-use", ["shut it down"], () => open({}, { nodeId: OTHER }));
+  heartbeats = "stopping";
+  await eventually(() => heartbeats === "stopped", { timeoutMs: 120_000 });
   await expire();
   await open({}, { nodeId: OTHER });
   await assert.rejects(async () => await holder.commit("g", 1), isNotOwner);

@@ -82,7 +82,7 @@ test("a role needs no right to create the tables once they exist", async ({ serv
   await server.sql("CREATE ROLE app LOGIN PASSWORD 'app'");
   const options = storedAt(urlOf(server.address, "app", "app"));
   await using system = await pul.actorSystem();
-  await refusal("storage-failed", ["docs/postgres.md"], () => system.queue.write("q", options));
+  await refusal("storage-failed", ["pulsing sql"], () => system.queue.write("q", options));
   await system.queue.write("first", storedAt(server.url));
   await server.sql(
     "GRANT USAGE ON SCHEMA pulsing TO app",

@@ -43,6 +43,9 @@ const STEPS: readonly Step[] = [
   step("short", "queue --backend postgres --pgbouncer --seconds 5 --nodes 2 --seed 170012"),
   step("long", "queue --backend postgres --seconds 40"),
   step("long", "queue --backend postgres --seconds 40 --pgbouncer --seed 2"),
+  step("long", "entities --backend postgres --seconds 40 --failover"),
+  step("long", "workflows --backend postgres --seconds 40 --failover"),
+  step("long", "queue --backend postgres --seconds 40 --failover"),
   step("long", "agent --storage postgres --short"),
 ];
 

@@ -231,6 +231,29 @@ export class PostgresProcess extends Listener {
     ]);
   }
 
+  /** Starts a primary from a physical copy, as a snapshot or a promoted standby that lags is. */
+  async copy(): Promise<PostgresProcess> {
+    const copy = new PostgresProcess(await temporaryFolder(), await freePort());
+    return await copy.#begin({}, [
+      `${programs}/pg_basebackup`,
+      "-N",
+      "-cfast",
+      "-d",
+      this.url,
+      "-D",
+    ]);
+  }
+
+  /** Makes its commits wait for any standby, or for none. */
+  async waitForStandby(waits: "always" | "never"): Promise<void> {
+    const names = waits === "always" ? "*" : "";
+    await this.psql(
+      `ALTER SYSTEM SET synchronous_standby_names = '${names}'; SELECT pg_reload_conf()`,
+    );
+    // The checkpointer passes the setting on to the sessions.
+    await this.psql("CHECKPOINT");
+  }
+
   /** Writes a file that only the server may read, such as a key, and returns its path. */
   async file(name: string, text: string): Promise<string> {
     const path = join(this.data, name);

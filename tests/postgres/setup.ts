@@ -1,6 +1,8 @@
 /** A PostgreSQL server, with or without PgBouncer in front of it, and their faults. */
 
 import { sleep, systemClock } from "../../lib/world/clock.ts";
+import { eventually } from "../harness.ts";
+import { Endpoint } from "./endpoint.ts";
 import { PgBouncerProcess, PostgresProcess } from "./server.ts";
 
 /** How long everything runs between two faults. */
@@ -8,6 +10,59 @@ const CALM_MS = 2_500;
 const DOWN_MS = 500;
 /** Longer than a client waits for an answer. */
 const FREEZE_MS = 11_000;
+
+/** What the checks choose with their flags. */
+export interface SetupChoice {
+  readonly pgbouncer?: boolean | undefined;
+  readonly failover?: boolean | undefined;
+}
+
+/** Starts the servers of a check. */
+export function startSetup(choice: SetupChoice): Promise<PostgresSetup | FailoverSetup> {
+  return choice.failover ? FailoverSetup.start() : PostgresSetup.start(choice);
+}
+
+/** A primary behind an endpoint. Its one fault is a failover to a synchronous standby. */
+class FailoverSetup implements AsyncDisposable {
+  readonly #endpoint: Endpoint;
+  #primary: PostgresProcess;
+
+  constructor(primary: PostgresProcess, endpoint: Endpoint) {
+    this.#primary = primary;
+    this.#endpoint = endpoint;
+  }
+
+  static async start(): Promise<FailoverSetup> {
+    const primary = await PostgresProcess.start();
+    return new FailoverSetup(primary, await Endpoint.to(primary));
+  }
+
+  get backendOptions(): { url: string } {
+    return { url: this.#endpoint.url };
+  }
+
+  async rollFaults(signal: AbortSignal, onFault: (name: string) => void): Promise<void> {
+    while (!signal.aborted) {
+      await using old = this.#primary;
+      const standby = await old.standby();
+      this.#primary = standby;
+      await old.waitForStandby("always");
+      const inSync = "SELECT FROM pg_stat_replication WHERE sync_state = 'sync'";
+      await eventually(async () => (await old.sql(inSync)).length > 0, { timeoutMs: 120_000 });
+      await old.sql("CREATE TABLE caught_up ()", "DROP TABLE caught_up");
+      await sleep(systemClock, CALM_MS, signal).catch(() => {}); // it ends early
+      onFault("failover of PostgreSQL");
+      await old.kill();
+      this.#endpoint.leadTo(standby);
+      await standby.psql("SELECT pg_promote()");
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#endpoint[Symbol.asyncDispose]();
+    await this.#primary[Symbol.asyncDispose]();
+  }
+}
 
 export class PostgresSetup implements AsyncDisposable {
   readonly server: PostgresProcess;
@@ -18,7 +73,7 @@ export class PostgresSetup implements AsyncDisposable {
     this.bouncer = bouncer;
   }
 
-  static async start({ pgbouncer }: { pgbouncer?: boolean | undefined }): Promise<PostgresSetup> {
+  static async start({ pgbouncer }: SetupChoice): Promise<PostgresSetup> {
     // With this default a kill would lose commits, unless the backend overrides it.
     const server = await PostgresProcess.start({ synchronous_commit: "off" });
     try {

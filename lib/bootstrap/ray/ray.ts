@@ -22,7 +22,9 @@ import { SharedStart } from "../shared_start.ts";
  * @category Launchers
  */
 export interface RayOptions
-  extends RayHeadOptions, Omit<InitOptions, "seeds" | "isHeadNode" | "headAddr" | "meetingPoint"> {
+  extends
+    RayHeadOptions,
+    Omit<InitOptions, "seeds" | "discovery" | "isHeadNode" | "headAddr" | "meetingPoint"> {
   /**
    * Cancels the call, which then rejects with the signal's reason.
    *

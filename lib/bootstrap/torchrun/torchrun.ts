@@ -16,7 +16,7 @@ import { readTorchrunSettings, type TorchrunSettings } from "./settings.ts";
  * Options of {@link startInsideTorchrun}: those of `init` that do not tell how to find other nodes.
  */
 export interface TorchrunOptions
-  extends Omit<InitOptions, "seeds" | "isHeadNode" | "headAddr" | "meetingPoint"> {
+  extends Omit<InitOptions, "seeds" | "discovery" | "isHeadNode" | "headAddr" | "meetingPoint"> {
   /**
    * Cancels the call, which then rejects with the signal's reason.
    *

@@ -12,6 +12,7 @@ import { entity } from "./entity.ts";
 import { queue } from "./queue.ts";
 import { router } from "./router.ts";
 import { run } from "./run.ts";
+import { sql } from "./sql.ts";
 import { status } from "./status.ts";
 import { top } from "./top.ts";
 import { topic } from "./topic.ts";
@@ -33,4 +34,5 @@ export const COMMANDS: readonly Command[] = [
   router,
   model,
   bench,
+  sql,
 ];

@@ -64,7 +64,7 @@ export const model: Command = {
 
 async function nodeOptions(invocation: Invocation): Promise<InitOptions> {
   const options = await clusterOptions(invocation.args, invocation.terminal);
-  const { headAddr, seeds = headAddr === undefined ? [DEFAULT_ADDRESS] : [] } = options;
+  const { headAddr, discovery, seeds = headAddr ?? discovery ? [] : [DEFAULT_ADDRESS] } = options;
   const usual = [...seeds, headAddr ?? DEFAULT_ADDRESS].every(isLocal)
     ? "127.0.0.1:0"
     : "0.0.0.0:0";

@@ -82,8 +82,15 @@ async function host(invocation: Invocation): Promise<void> {
 async function nodeOptions(invocation: Invocation): Promise<InitOptions> {
   const { args, terminal } = invocation;
   const options = await clusterOptions(args, terminal);
-  const usual = options.seeds || options.headAddr ? "127.0.0.1:0" : DEFAULT_ADDRESS;
-  return { ...options, ...addressOptions(invocation, usual), sendStacks: !args.has("no-stacks") };
+  const usual = options.seeds || options.discovery || options.headAddr
+    ? "127.0.0.1:0"
+    : DEFAULT_ADDRESS;
+  return {
+    ...options,
+    ...addressOptions(invocation, usual),
+    sendStacks: !args.has("no-stacks"),
+    shutdownOnSignal: false, // the command handles the signals, whatever the variable says
+  };
 }
 
 async function watch({ words, output, terminal: { clock, signal } }: Invocation): Promise<void> {

@@ -24,6 +24,8 @@ const MAX_BACKOFFS = 16_384;
 
 /** The alarms of one host, at most one for each key. */
 export class Alarms {
+  /** How many scans were called for since the storage last answered one. */
+  unansweredScans = 0;
   readonly #host: EntityHost;
   readonly #set = new Map<string, Timer>();
   readonly #ringing = new Set<string>();
@@ -42,6 +44,7 @@ export class Alarms {
 
   /** Sets alarms for the stored timers that are due soon. Never rejects. */
   async scan(): Promise<void> {
+    this.unansweredScans++;
     if (this.#isScanning || this.#isClosed) return;
     const { storage, services: { node } } = this.#host;
     this.#isScanning = true;
@@ -51,6 +54,7 @@ export class Alarms {
         if (!this.#set.has(key)) this.#arm(key, dueAt);
         if (this.#isBehind || this.#isClosed) break;
       }
+      this.unansweredScans = 0;
     } catch (error) {
       if (!this.#isClosed) this.#host.warn("the timers of entities cannot be read", { error });
     }

@@ -19,6 +19,7 @@ import { MapField } from "../instance/collections/map_field.ts";
 import { WriteHolds } from "../instance/write_holds.ts";
 import { MemoryStorage } from "../storage/memory_storage.ts";
 import type { KnownHost, KnownHosts } from "../ownership/known_hosts.ts";
+import { isAloneInOutage } from "../ownership/storage_outage.ts";
 import { RecordCodec, type RecordContent } from "../storage/record_codec.ts";
 import type { EntityStorage } from "../storage/entity_storage.ts";
 import { earliest } from "../timer_schedule.ts";
@@ -38,6 +39,8 @@ const TICK_MS = 1_000;
 const FIRST_SWEEP_MS = 60_000;
 /** The time between later sweeps. */
 const SWEEP_MS = 3_600_000;
+/** After this many scans without an answer, the host checks whether others reach the storage. */
+const MAX_UNANSWERED_SCANS = 3;
 /** A state above this size gets a warning, since each change writes all of it. */
 const LARGE_STATE_BYTES = 262_144;
 
@@ -62,6 +65,8 @@ export class EntityHost implements EntityHome, BackupHost {
   readonly counts = { wakes: 0, writes: 0, conflicts: 0 };
   isLeaving = false;
   finishSideWork: (() => Promise<void>) | undefined = undefined;
+  /** Called when this host alone cannot reach the storage. */
+  onOutage: (() => void) | undefined = undefined;
   readonly #alarms = new Alarms(this);
   readonly #closed = new AbortController();
   readonly #warnings: RateLimitedWarnings;
@@ -70,6 +75,7 @@ export class EntityHost implements EntityHome, BackupHost {
   #seenOwners: readonly KnownHost[] = [];
   #tick: Timer | undefined = undefined;
   #sweepAt: number;
+  #isProbing = false;
 
   constructor(
     services: ServiceHost,
@@ -307,9 +313,17 @@ export class EntityHost implements EntityHome, BackupHost {
     return refusal ?? notHere(this.definition.name, this.services.nodeId);
   }
 
+  async #probeStorage(): Promise<void> {
+    if (this.#isProbing || this.isLeaving) return;
+    this.#isProbing = true;
+    if (await isAloneInOutage(this.storage, this.owners, this.closed)) this.onOutage?.();
+    this.#isProbing = false;
+  }
+
   #onTick(): void {
     const { clock, nodeId } = this.services;
     this.#tick = clock.setTimer(() => this.#onTick(), TICK_MS);
+    if (this.#alarms.unansweredScans >= MAX_UNANSWERED_SCANS) void this.#probeStorage();
     void this.#alarms.scan();
     this.watchers.sweep();
     this.mover?.sweep();

@@ -2,11 +2,13 @@
  * The life of a host: it opens the storage, takes keys, hands them over, and closes.
  *
  * A node announces its host only when the storage is open, so a node that cannot reach it gets no keys.
+ * A host that alone loses its storage ends, and the node begins again by opening it.
  *
  * @module
  */
 
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
+import { deliverToRun } from "../../system/services/lazy_services.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { EntityFigures } from "../../system/node_report.ts";
 import { runInBackground } from "../../service/run_outside_call.ts";
@@ -15,6 +17,7 @@ import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
 import { backendOf } from "../storage/backends.ts";
 import type { EntityDefinition } from "../entity_types.ts";
 import { storageFailed } from "../errors.ts";
+import { WORKFLOW_PREFIX } from "../key.ts";
 import { MemoryStorage } from "../storage/memory_storage.ts";
 import type { EntityStorage } from "../storage/entity_storage.ts";
 import { Backoff } from "../../world/backoff.ts";
@@ -33,7 +36,9 @@ export class HostLifecycle {
   readonly #router: HostRouter;
   readonly #leaving = new AbortController();
   readonly #registrations: Disposable[] = [];
-  readonly #started: Promise<void>;
+  #started: Promise<void>;
+  /** Keeps the node from being ready until it has reached the storage once. */
+  readonly #notReady: Disposable | undefined;
   /** The records of the backend `"memory"`, which a later declaration of the class takes over. */
   readonly #memory: MemoryStorage | undefined;
   #host: EntityHost | undefined = undefined;
@@ -51,6 +56,7 @@ export class HostLifecycle {
     this.definition = definition;
     this.#router = router;
     this.#registrations.push(services.onShutdown("finish", () => this.#leave()));
+    this.#notReady = definition.backend === "memory" ? undefined : services.addOpeningStorage();
     const kept = earlier === undefined || earlier.#closing ? undefined : earlier.#memory;
     this.#memory = definition.backend === "memory" ? kept ?? new MemoryStorage() : undefined;
     router.owners.exit(); // no later call may run the earlier class
@@ -90,11 +96,15 @@ export class HostLifecycle {
     owners.isOpening = true;
     const storage = await this.#openStorage().finally(() => {
       owners.isOpening = false;
+      this.#notReady?.[Symbol.dispose]();
     });
     if (storage === undefined || this.#leaving.signal.aborted) return await this.#end(storage);
     const { ended, logger } = this.#services;
     const host = new EntityHost(this.#services, this.definition, this.#router, storage);
     this.#host = host;
+    host.onOutage = () => {
+      if (!this.#leaving.signal.aborted) this.#started = this.#restart(host);
+    };
     const closeHost = () => {
       void host.close();
     };
@@ -107,16 +117,42 @@ export class HostLifecycle {
     try {
       this.#actor = await spawnHostActor(host, () => this.#end(storage));
       if (!host.closed.aborted) host.open();
+      this.#takeRequests(host);
     } catch (error) {
       logger.error("entities cannot run on this node", { entity: this.definition.name, error });
       await this.#end(storage);
     }
   }
 
+  /** Ends the host without waiting for its calls, which cannot store anything. */
+  async #restart(host: EntityHost): Promise<void> {
+    host.warn("this node gives its keys to others: it alone cannot reach the storage", {});
+    void host.close();
+    await this.#actor?.stop();
+    this.#host = undefined;
+    this.#registrations.push(this.#services.onShutdown("finish", () => this.#leave()));
+    await this.#start(undefined);
+  }
+
+  /** Carries out what other programs leave in the storage, if the class is that of a workflow. */
+  #takeRequests({ storage, closed }: EntityHost): void {
+    const { name } = this.definition;
+    if (!name.startsWith(WORKFLOW_PREFIX) || storage.takeRequests === undefined) return;
+    const ended = AbortSignal.any([closed, this.#leaving.signal]);
+    if (ended.aborted) return;
+    const workflow = name.slice(WORKFLOW_PREFIX.length);
+    const requests = storage.takeRequests(
+      workflow,
+      (request) => deliverToRun(this.#services, workflow, request),
+    );
+    ended.addEventListener("abort", () => requests[Symbol.dispose]());
+  }
+
   async #openStorage(): Promise<EntityStorage | undefined> {
     const { name, backend, storagePath, backendOptions } = this.definition;
     const { clock, random, logger, nodeId } = this.#services;
-    const opening = { name, storagePath, backendOptions, nodeId, clock, random, logger };
+    const isMember = (other: string) => this.#services.isMember(other);
+    const opening = { name, storagePath, backendOptions, nodeId, isMember, clock, random, logger };
     const warnings = new RateLimitedWarnings(clock, logger);
     const { signal } = this.#leaving;
     this.#router.owners.failure = undefined;
@@ -128,6 +164,7 @@ export class HostLifecycle {
         else if (storage === undefined) {
           const open = await backendOf(backend);
           storage = checked(await open(opening));
+          this.#notReady?.[Symbol.dispose]();
         }
         if (storage) await this.#router.owners.storage.prepare(this.definition, storage);
         this.#router.owners.failure = undefined;

@@ -20,7 +20,7 @@ import { claimIn, claimText, type StorageClaim } from "./storage_claim.ts";
 export const CLAIMS_PATH = "system/entity-storages";
 
 /** How long a member may take to answer. A new host waits for it. */
-const ANSWER_MS = 1_000;
+export const ANSWER_MS = 1_000;
 
 /** What a node knows about one class. */
 export interface ClaimReport {
@@ -29,17 +29,19 @@ export interface ClaimReport {
   readonly machine: string | undefined;
 }
 
+type Reporter = () => Promise<ClaimReport>;
+
 /** Asks and answers for one node. Its actor starts when the node first knows a storage. */
 export class ClaimExchange {
   readonly #services: ServiceHost;
-  readonly #classes = new Map<string, () => ClaimReport>();
+  readonly #classes = new Map<string, Reporter>();
 
   constructor(services: ServiceHost) {
     this.#services = services;
   }
 
   /** Answers for a class from now on. */
-  add(name: string, report: () => ClaimReport): void {
+  add(name: string, report: Reporter): void {
     this.#classes.set(name, report);
     if (this.#classes.size > 1) return;
     const actor = runtimeActor(new ClaimsActor(this.#classes));
@@ -72,14 +74,14 @@ export class ClaimExchange {
 }
 
 class ClaimsActor {
-  readonly #classes: ReadonlyMap<string, () => ClaimReport>;
+  readonly #classes: ReadonlyMap<string, Reporter>;
 
-  constructor(classes: ReadonlyMap<string, () => ClaimReport>) {
+  constructor(classes: ReadonlyMap<string, Reporter>) {
     this.#classes = classes;
   }
 
-  known(name: string): [claim: string, machine: string | undefined] {
-    const { claim, machine } = this.#classes.get(name)?.() ?? {};
+  async known(name: string): Promise<[claim: string, machine: string | undefined]> {
+    const { claim, machine } = await this.#classes.get(name)?.() ?? {};
     return [claimText(claim), machine];
   }
 }

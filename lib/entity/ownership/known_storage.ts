@@ -8,9 +8,10 @@ import type { Metadata } from "../../actor/metadata.ts";
 import type { NodeId } from "../../address.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
+import { endsWithin } from "../../world/clock.ts";
 import type { EntityDefinition } from "../entity_types.ts";
 import { hashOf } from "../hash.ts";
-import type { EntityStorage } from "../storage/entity_storage.ts";
+import type { EntityStorage, StoragePlace } from "../storage/entity_storage.ts";
 import {
   claimIn,
   claimText,
@@ -20,7 +21,7 @@ import {
   storageName,
   strongest,
 } from "./storage_claim.ts";
-import { ClaimExchange, CLAIMS_PATH } from "./claim_exchange.ts";
+import { ANSWER_MS, ClaimExchange, CLAIMS_PATH } from "./claim_exchange.ts";
 
 /** What a host announces about storages. */
 export interface Claimant {
@@ -46,7 +47,7 @@ export class KnownStorage {
   /** The strongest claim for a persistent storage that this node has heard. */
   #known: StorageClaim | undefined = undefined;
   #own: StorageClaim | undefined = undefined;
-  #machine = "";
+  #place: StoragePlace | undefined = undefined;
   /** Whether this node's host has the right storage; `undefined` if the node has no host. */
   #isRight: boolean | undefined = undefined;
   #hasServed = false;
@@ -106,12 +107,16 @@ export class KnownStorage {
     storage: EntityStorage,
   ): Promise<void> {
     const { services: { clock, cluster }, name } = this.#hosts;
-    const { disk = "", machine = "" } = storage.place ?? {};
-    const members = cluster.reachable();
-    const serving = await this.#ask(members);
+    const { place } = storage;
+    const disk = place?.disk ?? "";
+    const before = place?.currentMachine && await place.currentMachine();
+    const serving = await this.#ask(cluster.reachable());
+    // A failover while the others were asked must not make the new primary look like a copy.
+    const machine = (place?.currentMachine ? await place.currentMachine() : place?.machine) ?? "";
     const { others } = this.#hosts;
     const best = this.#strongestWith(others);
-    const isClone = machine !== "" && serving.some((host) => ![machine, ""].includes(host.machine));
+    const isClone = machine !== "" &&
+      serving.some((host) => ![machine, before, ""].includes(host.machine));
     // A snapshot of a disk keeps even the inodes, so only the machine shows that it is a copy.
     const own = {
       storage: storageName(typeof backend === "string" ? backend : "custom", storage.id ?? ""),
@@ -119,7 +124,7 @@ export class KnownStorage {
       generation: 0,
       since: Math.max(clock.wallTime(), (best?.since ?? 0) + 1),
     };
-    this.#machine = machine;
+    this.#place = place;
     this.#own = own;
     if (best === undefined) return;
     if (isSameStorage(own, best)) this.#own = { ...best, disk: own.disk };
@@ -168,11 +173,19 @@ export class KnownStorage {
     const { services, name } = this.#hosts;
     // Reading `others` selects the hosts again, so an idle node also learns of an adoption.
     services.cluster.onChange(() => this.#hosts.others);
-    const report = () => ({
+    const report = async () => ({
       claim: this.#known,
-      machine: this.#isRight ? this.#machine : undefined,
+      machine: this.#isRight ? await this.#machine() : undefined,
     });
     services.service(ClaimExchange).add(name, report);
+  }
+
+  /** The machine of this node's storage; empty if that is unknown, or does not answer in time. */
+  async #machine(): Promise<string> {
+    const place = this.#place;
+    if (place?.currentMachine === undefined) return place?.machine ?? "";
+    const current = place.currentMachine().catch(() => "");
+    return await endsWithin(this.#hosts.services.clock, current, 0.75 * ANSWER_MS) ? current : "";
   }
 }
 

@@ -12,6 +12,7 @@
  */
 
 import type { NodeId } from "../../address.ts";
+import type { RequestHandler } from "../../contracts/stored_requests.ts";
 import type { Clock } from "../../world/clock.ts";
 import type { Logger } from "../../world/logger.ts";
 import type { Random } from "../../world/random.ts";
@@ -117,6 +118,8 @@ export interface StoragePlace {
   readonly disk: string;
   /** The same for all nodes that can have the storage open at one time, if that is known. */
   readonly machine?: string | undefined;
+  /** Asks for the `machine` of a storage that can move to another one while it is open. */
+  currentMachine?(): Promise<string>;
 }
 
 /**
@@ -234,6 +237,11 @@ export interface EntityStorage {
    * stored or deleted meanwhile may or may not be listed.
    */
   keys?(prefix: string, after?: string): Iterable<string> | AsyncIterable<string>;
+  /**
+   * Passes the requests that other programs leave in the storage for a workflow to a handler, until
+   * the result is disposed. Those of one run are passed one at a time, in their order.
+   */
+  takeRequests?(workflow: string, handler: RequestHandler): Disposable;
 }
 
 /**
@@ -250,6 +258,8 @@ export interface EntityOpening {
   readonly backendOptions: Readonly<Record<string, unknown>>;
   /** The node that opens the storage. */
   readonly nodeId: NodeId;
+  /** Whether another node is a member of its cluster now. */
+  isMember?(nodeId: NodeId): boolean;
   /** The clock of the node. */
   readonly clock: Clock;
   /** The random numbers of the node. */

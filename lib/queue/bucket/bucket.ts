@@ -142,17 +142,19 @@ class Bucket {
    * Returns the batches from an offset on.
    *
    * @param wait Whether to wait until there is one, or the caller gives up.
+   * @param opening The opening of the log to which the offset belongs.
    */
   read(
     offset: number,
     limits: ReadLimits,
     wait: boolean,
+    opening?: number,
   ): readonly StoredBatch[] | Promise<readonly StoredBatch[]> {
-    const { log, idleness } = this.#served;
+    const { log, idleness } = this.#ownership.ownedSince(opening).served;
     idleness.touch();
     return !wait || Math.max(offset, log.start) < log.end
       ? log.read(offset, limits)
-      : this.#readLater(offset, limits);
+      : this.#readLater(offset, limits, opening);
   }
 
   /** Makes everything durable that was put before. */
@@ -195,8 +197,8 @@ class Bucket {
   }
 
   /** Stores how far a group has read; `false` if another reader has the bucket by now. */
-  async commit(group: string, grant: number, offset: number): Promise<boolean> {
-    this.#served.jobs.tidySoon();
+  async commit(group: string, grant: number, offset: number, opening?: number): Promise<boolean> {
+    this.#ownership.ownedSince(opening).served.jobs.tidySoon();
     return await (await this.#served.groups.open(group)).commit(grant, offset);
   }
 
@@ -252,10 +254,14 @@ class Bucket {
     return part;
   }
 
-  async #readLater(offset: number, limits: ReadLimits): Promise<readonly StoredBatch[]> {
+  async #readLater(
+    offset: number,
+    limits: ReadLimits,
+    opening: number | undefined,
+  ): Promise<readonly StoredBatch[]> {
     const signal = this.#signal();
     for (;;) {
-      const { log } = this.#ownership.owned;
+      const { log } = this.#ownership.ownedSince(opening);
       if (Math.max(offset, log.start) < log.end || signal.aborted) {
         return await log.read(offset, limits);
       }

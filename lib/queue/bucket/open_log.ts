@@ -4,9 +4,10 @@ import { randomId } from "../../world/random.ts";
 import { isGone } from "../../service/key_owners.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { backendNamed } from "../backend_loading.ts";
-import { BucketLog, isVolatile } from "../bucket_log.ts";
+import { BucketLog, isVolatile, LASTING } from "../bucket_log.ts";
 import { type BucketName, STATE_SUFFIX } from "../bucket_name.ts";
 import { type FullDefinition, NUM_BUCKETS, type QueueDefinition } from "../definition.ts";
+import { OwnOptions, withPlainOptions } from "../own_options.ts";
 import { BucketState } from "../state/bucket_state.ts";
 import type { BucketOpening, BucketStorage } from "../storage.ts";
 import type { BucketPart } from "./takeover.ts";
@@ -17,9 +18,6 @@ export interface OpenBucket {
   readonly definition: FullDefinition;
 }
 
-/** The id of every log that outlives its node: its offsets never become invalid. */
-const LASTING = "lasting";
-
 /**
  * Opens a log.
  *
@@ -28,18 +26,22 @@ const LASTING = "lasting";
 export async function openLog(
   host: ServiceHost,
   name: BucketName,
-  definition: FullDefinition,
+  given: FullDefinition,
   former?: BucketPart,
 ): Promise<OpenBucket> {
   const { clock, random, logger, ended, limits: { maxMessageBytes } } = host;
-  const open = await backendNamed(definition.backend);
+  const open = await backendNamed(given.backend);
+  const own = await host.service(OwnOptions).of(name.queue, given);
+  const definition = withPlainOptions(given, own);
   const opening: BucketOpening = {
     ...name,
     nodeId: host.nodeId,
     isGone: (nodeId) => isGone(host, nodeId),
+    isMember: (nodeId) => host.isMember(nodeId),
     storagePath: definition.storagePath,
     durability: definition.durability ?? "flush",
-    backendOptions: definition.backendOptions ?? {},
+    backendOptions: own ?? definition.backendOptions ?? {},
+    ...(own === undefined && { areOptionsBorrowed: true }),
     clock,
     logger,
     signal: ended,

@@ -17,6 +17,10 @@ export interface Attachment {
   readonly logId: string;
   /** The offset that the next record gets. */
   readonly end: number;
+  /** Changes when the actor opens the log again. Absent if the owner is of version 0.2.0 or older. */
+  readonly opening?: number;
+  /** Where the log ended at that opening. Records from here on may have replaced lost ones. */
+  readonly openedEnd?: number;
   /** Up to which size puts may be merged, if the storage has a limit. */
   readonly maxBatchBytes?: number | undefined;
   /** Differs from before if the bucket was removed and created again. */
@@ -33,13 +37,15 @@ const FEATURES = { hasJobs: true, hasRateLimits: true } as const;
 export const UNKNOWN_QUEUE: Attachment = { definition: {}, logId: "", end: 0, ...FEATURES };
 
 /** The answer of an open bucket. */
-export function attachmentOf({ definition, log, served }: OwnedBucket): Attachment {
-  const { id: logId, end, maxBatchBytes } = log;
+export function attachmentOf({ definition, log, served, opening }: OwnedBucket): Attachment {
+  const { id: logId, end, openedEnd, maxBatchBytes } = log;
   const { generation, retention } = served;
   return {
     definition: { ...definition, ...(retention && { retention }) },
     logId,
     end,
+    opening,
+    openedEnd,
     maxBatchBytes,
     generation,
     ...FEATURES,

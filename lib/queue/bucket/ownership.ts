@@ -28,6 +28,7 @@
 import type { NodeId } from "../../address.ts";
 import { otherOwners, possibleOwners } from "../../service/key_owners.ts";
 import { runInBackground } from "../../service/run_outside_call.ts";
+import { endsWithin } from "../../world/clock.ts";
 import { KnownBatches, type LogPart } from "../bucket_log.ts";
 import type { BucketName } from "../bucket_name.ts";
 import { isComplete, isEnoughToOpen, type QueueDefinition, withMissing } from "../definition.ts";
@@ -51,9 +52,14 @@ const NO_RECORDS: LogPart = { start: 0, batches: [], groups: [] };
 
 const STATE_PART_BYTES = 1_048_576;
 
+/** How long a handover waits for the storage to confirm where the log ends. */
+const CONFIRM_MS = 2_000;
+
 /** An open bucket with its groups and jobs. */
 export interface OwnedBucket extends OpenBucket {
   readonly served: ServedBucket;
+  /** How many times this actor has opened the log. */
+  readonly opening: number;
 }
 
 /** What one node has of one bucket. */
@@ -64,6 +70,9 @@ export class Ownership {
   readonly #onIdle: ServedBucket["onIdle"];
   #open: OwnedBucket | undefined = undefined;
   #opening: Promise<OpenBucket> | undefined = undefined;
+  #openings = 0;
+  /** The log that was last dropped, to detect that its storage has lost records. */
+  #dropped: { readonly end: number; readonly generation: number | undefined } | undefined;
   /** The node that has received the whole bucket from this one, until it confirms that. */
   #successor: NodeId | undefined = undefined;
   /** Runs one definition at a time: a second handle must see what the first one defined. */
@@ -97,6 +106,18 @@ export class Ownership {
     const { open } = this;
     if (open?.log.isOpen) return open;
     throw notOwner(this.#name, this.#successor ?? this.#owner);
+  }
+
+  /**
+   * Like {@link Ownership.owned}, for a reader whose offsets are those of a certain opening.
+   *
+   * @throws {PulsingRuntimeError} kind `"not-owner"`, also if the log was opened again since. It may
+   * have lost records, so the reader must attach again and check its position.
+   */
+  ownedSince(opening: number | undefined): OwnedBucket {
+    const { owned } = this;
+    if (opening === undefined || opening === owned.opening) return owned;
+    throw notOwner(this.#name, this.#host.nodeId);
   }
 
   /** Decides what to do with the bucket. If the successor is gone, this node serves again. */
@@ -179,6 +200,15 @@ export class Ownership {
    * @returns `undefined` when the bucket is not open here, or the new owner has everything.
    */
   async handOver(to: NodeId, from: number, fromKey?: string): Promise<BucketPart | undefined> {
+    const log = this.open?.log;
+    if (log?.isOpen && log.canConfirm && this.#owner === to) {
+      // If records were lost, this drops the log. The new owner would refuse a storage without them.
+      await endsWithin(this.#host.clock, log.confirm().catch(() => {}), CONFIRM_MS);
+    }
+    return await this.#nextPart(to, from, fromKey);
+  }
+
+  async #nextPart(to: NodeId, from: number, fromKey?: string): Promise<BucketPart | undefined> {
     const { open } = this;
     if (this.#opening !== undefined || this.#owner !== to) {
       throw notOwner(this.#name, this.#host.nodeId);
@@ -241,6 +271,10 @@ export class Ownership {
 
   /** Forgets a log that another node continues. */
   #drop(): void {
+    const { log, served } = this.#open ?? {};
+    this.#dropped = log && !log.volatile
+      ? { end: log.end, generation: served?.generation }
+      : undefined;
     this.#open?.log.close().catch(() => {}); // closing fails if the storage refuses this node
     this.#open = undefined;
   }
@@ -282,12 +316,25 @@ export class Ownership {
       const complete = await withStoredDefinition(opened, this.#name, requested);
       const served = new ServedBucket(this.#host, this.#name, opened.log, this.#onIdle);
       await served.resume();
-      this.#open = { ...opened, definition: complete, served };
+      this.#openings++;
+      this.#open = { ...opened, definition: complete, served, opening: this.#openings };
+      this.#warnOfLoss(this.#open);
       return this.#open;
     } catch (error) {
       await opened.log.close();
       throw error;
     }
+  }
+
+  /** PostgreSQL has a warning of its own, one for all buckets and entities. */
+  #warnOfLoss({ definition, log, served }: OwnedBucket): void {
+    const { end = 0, generation } = this.#dropped ?? {};
+    this.#dropped = undefined;
+    if (end <= log.end || generation !== served.generation || definition.backend === "postgres") {
+      return;
+    }
+    const fields = { ...this.#name, records: end - log.end };
+    this.#host.logger.warn("the storage of a queue has lost confirmed writes", fields);
   }
 
   async *#partsOfOthers(): AsyncGenerator<readonly [NodeId, BucketPart], void> {

@@ -4,7 +4,7 @@ import type { QueueRetention } from "../../contracts/queue_options.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { BucketLog } from "../bucket_log.ts";
 import type { BucketName } from "../bucket_name.ts";
-import { grantKeyOf } from "../group_offsets.ts";
+import { committedOffsets, grantKeyOf } from "../group_offsets.ts";
 import { BucketGroups } from "../groups/bucket_groups.ts";
 import { GroupShares } from "../groups/group_shares.ts";
 import { BucketJobs } from "../jobs/bucket_jobs.ts";
@@ -14,6 +14,7 @@ import type { Removal } from "../upkeep/queue_removal.ts";
 import { retentionIn, storeRetention } from "../upkeep/stored_retention.ts";
 import { startSweeper } from "../upkeep/sweeper.ts";
 import { figuresOf } from "./bucket_stats.ts";
+import { jobRequestHandler } from "./requested_jobs.ts";
 
 /** The metadata that distinguishes a bucket from a removed one of the same name. */
 const GENERATION = "$generation";
@@ -72,12 +73,14 @@ export class ServedBucket {
   /** Continues with what is stored. */
   async resume(): Promise<void> {
     const { log } = this;
+    await this.#rewindGroups();
     await this.jobs.resume();
     if (log.canDelete && log.volatile === undefined) {
       if (!log.commits.has(GENERATION)) await log.commit(GENERATION, this.host.random.next());
       this.#generation = log.commits.get(GENERATION);
     }
     this.#sweep();
+    if (this.name.bucketId === 0) log.takeRequests(jobRequestHandler(this.host, this.name.queue));
   }
 
   /** Replaces the retention. */
@@ -120,6 +123,14 @@ export class ServedBucket {
       log.newCommits.notify();
       return true;
     });
+  }
+
+  /** Moves groups back to the end of a log that has lost its last records, or they would skip new ones. */
+  async #rewindGroups(): Promise<void> {
+    const { log } = this;
+    if (log.volatile !== undefined) return;
+    const ahead = committedOffsets(log.commits).filter(([, offset]) => offset > log.end);
+    for (const [group] of ahead) await log.commit(group, log.end);
   }
 
   /** Starts a sweeper for the stored retention, unless one is running with the same rules. */

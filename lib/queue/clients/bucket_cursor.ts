@@ -5,7 +5,10 @@ import { MAX_FETCHED_BYTES, MAX_FETCHED_RECORDS } from "../../fixed_limits.ts";
 import { runInBackground } from "../../service/run_outside_call.ts";
 import { readRecords } from "../../service/encoded_records.ts";
 import { HEADER_BYTES } from "../batch_header.ts";
+import { ONE_BATCH } from "../batch_scan.ts";
+import { LASTING } from "../bucket_log.ts";
 import type { BucketClient, FoundBucket } from "./bucket_client.ts";
+import { ReadTrail } from "./read_trail.ts";
 import type { ReadLimits, StoredBatch } from "../storage.ts";
 
 const FETCH_LIMITS: ReadLimits = { records: MAX_FETCHED_RECORDS, bytes: MAX_FETCHED_BYTES };
@@ -30,7 +33,12 @@ interface Run {
 export class BucketCursor {
   /** Called when records were fetched. */
   onFilled: (() => void) | undefined = undefined;
+  /** How many times it has gone back because the log had lost records. */
+  rewinds = 0;
   readonly #client: BucketClient;
+  readonly #trail = new ReadTrail();
+  /** The bucket for which the position is known to be valid. */
+  #checked: FoundBucket | undefined = undefined;
   /** The offset of the next record to give out. */
   #offset: number;
   /** The offset behind the last fetched record. */
@@ -72,6 +80,7 @@ export class BucketCursor {
 
   /** Continues with the record at an offset. */
   seek(offset: number): void {
+    this.#trail.cut(offset);
     this.#moves++;
     this.#polling = undefined;
     this.#offset = offset;
@@ -130,10 +139,10 @@ export class BucketCursor {
     const { queue, bucketId } = this.#client.name;
     await this.#client.run({
       call: async (bucket) => {
-        this.#follow(bucket);
+        if (bucket !== this.#checked) await this.follow(bucket);
         const moves = this.#moves;
         const actor = signal === undefined ? bucket.actor : bucket.actor.$with({ signal });
-        const batches = await actor.read(this.#fetched, FETCH_LIMITS, wait);
+        const batches = await actor.read(this.#fetched, FETCH_LIMITS, wait, bucket.opening);
         if (moves === this.#moves) this.#accept(batches);
       },
       operation: `read bucket ${bucketId} of queue "${queue}"`,
@@ -142,10 +151,30 @@ export class BucketCursor {
     });
   }
 
-  /** Starts over at offset 0 if the log has changed: the old records were lost with their node. */
-  #follow({ logId }: FoundBucket): void {
+  /**
+   * Checks the position at a bucket that was found anew. It starts over if the log is another one, and
+   * goes back to where the log has lost records.
+   */
+  async follow(bucket: FoundBucket): Promise<void> {
+    const { logId, actor, opening, end, openedEnd } = bucket;
     if (this.#logId !== undefined && this.#logId !== logId) this.seek(0);
     this.#logId = logId;
+    const batchAt = async (offset: number) =>
+      (await actor.read(offset, ONE_BATCH, false, opening))[0];
+    while (logId.startsWith(LASTING) && bucket !== this.#checked) {
+      const moves = this.#moves;
+      const lostFrom = await this.#trail.lostFrom({ end, openedEnd, batchAt });
+      if (moves !== this.#moves) continue;
+      if (lostFrom === undefined) break;
+      this.rewind(Math.min(lostFrom, this.#offset));
+    }
+    this.#checked = bucket;
+  }
+
+  /** Goes back to an offset, because the log has lost what came after it. */
+  rewind(offset: number): void {
+    this.rewinds++;
+    this.seek(offset);
   }
 
   /** Adds fetched batches. Fetches at the same time may return the same ones, which are ignored. */
@@ -154,6 +183,7 @@ export class BucketCursor {
       const end = batch.offset + batch.count;
       if (end <= this.#fetched) continue;
       this.#batches.push(batch);
+      this.#trail.add(batch);
       this.#available += end - Math.max(batch.offset, this.#fetched);
       this.#fetched = end;
       this.onFilled?.();

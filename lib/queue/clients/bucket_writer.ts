@@ -68,6 +68,8 @@ export class BucketWriter {
   /** The lowest offset at which the current batch can be, and the log for which that holds. */
   #earliest = 0;
   #logId: string | undefined = undefined;
+  /** A log that is opened again may have lost its last records. */
+  #openedEnd = 0;
 
   constructor(client: BucketClient, options: BucketWriterOptions) {
     this.#client = client;
@@ -250,10 +252,12 @@ export class BucketWriter {
   }
 
   /** The lowest offset at which the next batch can be. In another log than before that is 0. */
-  #earliestIn({ logId, end }: FoundBucket): number {
+  #earliestIn({ logId, end, openedEnd = end }: FoundBucket): number {
     if (this.#logId === undefined) this.#earliest = end;
     else if (this.#logId !== logId) this.#earliest = 0;
+    else if (openedEnd !== this.#openedEnd) this.#earliest = Math.min(this.#earliest, openedEnd);
     this.#logId = logId;
+    this.#openedEnd = openedEnd;
     return this.#earliest;
   }
 

@@ -36,6 +36,8 @@ interface HeldBucket {
   readonly cursor: BucketCursor;
   /** How far the group has committed. */
   committed: number;
+  /** How far it had committed when the reader last joined the bucket. */
+  committedAtJoin?: number;
   /** Whether the bucket must be given back: its records are not given out any more. */
   isRecalled: boolean;
 }
@@ -64,7 +66,7 @@ export class GroupBuckets implements ReaderBuckets {
     this.#seats = new GroupSeats({
       ...options,
       ended: this.#ended,
-      grantOf: (bucketId) => this.#held.get(bucketId)?.grant,
+      grantOf: (bucketId) => this.#rejoin(bucketId),
       onUpdate: (bucketId, update) => this.#accept(bucketId, update),
       onShare: () => this.#leaveSurplus(),
     });
@@ -169,13 +171,25 @@ export class GroupBuckets implements ReaderBuckets {
     this.#seats.leave(bucketId);
   }
 
+  /** Returns the grant with which to join a bucket again. */
+  #rejoin(bucketId: number): number | undefined {
+    const held = this.#held.get(bucketId);
+    if (held !== undefined) held.committedAtJoin = held.committed;
+    return held?.grant;
+  }
+
   #accept(bucketId: number, { kind, grant, offset }: GroupUpdate): void {
     const held = this.#held.get(bucketId);
     switch (kind) {
       case "waiting":
         break; // a bucket that it had may be confirmed next
       case "kept":
-        if (held !== undefined) held.isRecalled = false;
+        if (held === undefined) break;
+        held.isRecalled = false;
+        if (offset >= (held.committedAtJoin ?? 0)) break;
+        held.committedAtJoin = offset;
+        held.committed = offset; // the storage has lost commits, and perhaps records
+        held.cursor.rewind(Math.min(offset, held.cursor.offset));
         break;
       case "granted": {
         this.#drop(bucketId);
@@ -222,15 +236,20 @@ export class GroupBuckets implements ReaderBuckets {
 
   async #commit(bucketId: number, held: HeldBucket): Promise<void> {
     const { handle, group } = this.#options;
-    const { offset } = held.cursor;
+    const { cursor, cursor: { offset, rewinds } } = held;
     if (offset === held.committed) return;
     const isDone = await handle.bucket(bucketId).run({
-      call: ({ actor }) => actor.commit(group, held.grant, offset),
+      call: async (bucket) => {
+        await cursor.follow(bucket);
+        // After a rewind, the offset would also commit new records that nobody has read.
+        return cursor.rewinds !== rewinds ||
+          await bucket.actor.commit(group, held.grant, offset, bucket.opening);
+      },
       operation: `commit bucket ${bucketId} of queue "${handle.queue}"`,
       timeoutMs: DEFAULT_TIMEOUT_MS,
     });
-    if (isDone) held.committed = offset;
-    else if (this.#held.get(bucketId) === held) this.#drop(bucketId);
+    if (isDone && cursor.rewinds === rewinds) held.committed = offset;
+    if (!isDone && this.#held.get(bucketId) === held) this.#drop(bucketId);
     if (isDone && held.isRecalled) this.#giveBack(bucketId, held.grant);
     if (this.#surplus.has(bucketId)) this.#leaveSurplus();
     this.#changed();

@@ -8,6 +8,7 @@ import { WAIT_OPTIONS } from "../../system/services/waiting.ts";
 import { BucketClient, type FoundBucket, type KnownQueue } from "./bucket_client.ts";
 import { checkAgreement, type QueueDefinition, withMissing } from "../definition.ts";
 import { checkOptions } from "../../options.ts";
+import { checkPlace, OwnOptions, withPlainOptions } from "../own_options.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
 import { queueStatsOf } from "./queue_stats.ts";
 
@@ -17,12 +18,15 @@ export class QueueHandle implements KnownQueue {
   readonly #host: ServiceHost;
   readonly #clients: BucketClient[] = [];
   #definition: QueueDefinition;
+  /** What was requested, with its functions, until the queue is first opened. */
+  #requested: QueueDefinition | undefined;
 
   /** @param requested What the writer or reader requests for the queue. */
   constructor(host: ServiceHost, queue: string, requested: QueueDefinition) {
     this.#host = host;
     this.queue = queue;
-    this.#definition = requested;
+    this.#definition = withPlainOptions(requested);
+    this.#requested = requested;
   }
 
   get definition(): QueueDefinition {
@@ -45,9 +49,16 @@ export class QueueHandle implements KnownQueue {
   async open(signal?: AbortSignal): Promise<FoundBucket> {
     const call = (bucket: FoundBucket) => Promise.resolve(bucket);
     const operation = `open queue "${this.queue}"`;
+    const requested = this.#requested ?? {};
+    this.#requested = undefined;
+    const undo = this.#host.service(OwnOptions).set(this.queue, requested);
     try {
-      return await this.bucket(0).run({ call, operation, timeoutMs: DEFAULT_TIMEOUT_MS, signal });
+      const timeoutMs = DEFAULT_TIMEOUT_MS;
+      const bucket = await this.bucket(0).run({ call, operation, timeoutMs, signal });
+      await checkPlace(this.queue, bucket.definition, requested);
+      return bucket;
     } catch (error) {
+      undo();
       throw asMisuse(error);
     }
   }

@@ -76,7 +76,10 @@ async function putOnce(
     fresh.push(label);
     return offset;
   });
-  if (fresh.length === 0) return offsets;
+  if (fresh.length === 0) {
+    await store.storage.confirm?.(); // a failover may have lost these jobs
+    return offsets;
+  }
   const kept = fresh.length === labels.length ? bytes : withOnly(bytes, fresh);
   await append(
     store,

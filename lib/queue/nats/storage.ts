@@ -152,6 +152,12 @@ class NatsStorage implements BucketStorage {
     return this.#committed.get(group) ?? 0;
   }
 
+  confirm(): Promise<void> {
+    return this.#try("check", async () => {
+      if (!await this.#claim.log.isCurrent()) throw storageError("check", this.#opening, NOT_OWNER);
+    });
+  }
+
   close(): Promise<void> {
     const commits = this.#isDestroyed ? undefined : encodeCommits(this.#committed);
     this.#closing ??= this.#claim.release(commits).then(() => this.#client.close());

@@ -95,6 +95,12 @@ export class SubjectWriter {
     return last.sequence > this.#last.sequence && last.writer !== this.#writer;
   }
 
+  /** Asks the server whether the last known message is still its last one. */
+  async isCurrent(): Promise<boolean> {
+    const last = (await this.stream.run(() => this.stream.last()))?.entry ?? NO_ENTRY;
+    return last.writer === this.#last.writer && last.turn >= this.#last.turn;
+  }
+
   /**
    * Adds a message after the last known one.
    *

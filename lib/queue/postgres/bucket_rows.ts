@@ -60,7 +60,7 @@ export class BucketRows {
     const write = { id: this.#id, claim: this.#claim, writes: this.#writes + 1, ...change };
     const outcome = await this.#holder.commits.add(write);
     if (outcome instanceof RequestFailure) throw outcome;
-    if (outcome === "stored") this.#writes++;
+    if (outcome === "stored") this.#countWrite();
     return outcome;
   }
 
@@ -83,7 +83,7 @@ export class BucketRows {
       size,
     )]);
     if (result?.count !== 1) return false;
-    this.#writes++;
+    this.#countWrite();
     return true;
   }
 
@@ -95,6 +95,7 @@ export class BucketRows {
       ),
       [`SELECT id FROM ${this.#buckets} WHERE id = $1`, this.#id],
     ]);
+    this.#holder.client.history.noteWrite(undefined); // it may have been one to this bucket
     return left?.count === 0;
   }
 
@@ -111,13 +112,25 @@ export class BucketRows {
     return row?.found;
   }
 
-  /** How many confirmed writes the server lacks, although it still has the claim. */
-  async lostWrites(): Promise<number> {
-    const [row] = await this.#holder.client.read<{ readonly lost: number }>(this.#statement(
-      `SELECT $4 - writes AS lost FROM ${this.#buckets}
-        WHERE id = $1 AND holder = $2 AND claim = $3`,
+  /** Whether the server has the claim, and exactly the writes that were confirmed. */
+  async isCurrent(): Promise<boolean> {
+    const rows = await this.#holder.client.read(this.#statement(
+      `SELECT FROM ${this.#buckets} WHERE id = $1 AND holder = $2 AND claim = $3 AND writes = $4`,
     ));
-    return row?.lost ?? 0;
+    return rows.length > 0;
+  }
+
+  /** Whether the server has the bucket, but lacks confirmed writes. */
+  async hasLostWrites(): Promise<boolean> {
+    const sql = `SELECT FROM ${this.#buckets} WHERE id = $1 AND writes < $2`;
+    return (await this.#holder.client.read([sql, this.#id, this.#writes])).length > 0;
+  }
+
+  #countWrite(): void {
+    this.#writes++;
+    const row = `SELECT FROM ${this.#buckets} WHERE id = $1 AND writes >= $2`;
+    const check: Statement = [`SELECT WHERE NOT EXISTS (${row})`, this.#id, this.#writes];
+    this.#holder.client.history.noteWrite(() => check);
   }
 
   /**

@@ -26,6 +26,9 @@ import type { BucketOpening } from "../storage.ts";
 import { storageError } from "../storage_error.ts";
 import type { Holder } from "./holder.ts";
 
+/** The id of a new bucket. It is above those of the sequence, which a logical copy restarts. */
+const NEW_ID = "floor(2 ^ 52 * (1 + random()))::int8";
+
 /** The row of a bucket. */
 export interface BucketRow {
   readonly id: number;
@@ -67,8 +70,8 @@ export async function claimBucket(
   }
   // Only the claim that was checked is replaced, so a try that arrives late takes nothing back.
   const { results } = await client.write([[
-    `INSERT INTO ${schema}.queue_buckets AS b (key, queue, bucket, node, holder, claim)
-      VALUES (sha256($1), $1, $2, $3, $4, $5) ON CONFLICT (key, bucket)
+    `INSERT INTO ${schema}.queue_buckets AS b (id, key, queue, bucket, node, holder, claim)
+      OVERRIDING SYSTEM VALUE VALUES (${NEW_ID}, sha256($1), $1, $2, $3, $4, $5) ON CONFLICT (key, bucket)
       DO UPDATE SET node = $3, holder = $4, claim = $5 WHERE b.holder = $6 AND b.claim = $7`,
     ...name,
     nodeId,

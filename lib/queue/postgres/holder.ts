@@ -1,5 +1,5 @@
 /**
- * What the buckets of one node share: the client, their commits, and one heartbeat.
+ * What the buckets of one node share: the client, their commits, and one row of claims.
  *
  * Behind PgBouncer no lock lasts longer than a transaction. So a node renews a row that lists the
  * claims it holds. This only keeps two clusters from taking a bucket from each other over and over.
@@ -11,6 +11,8 @@
 import { Batcher } from "../../postgres/batcher.ts";
 import { PostgresClient } from "../../postgres/client.ts";
 import type { PostgresOptions } from "../../postgres/options.ts";
+import { keyOf } from "../../postgres/pool.ts";
+import { SharedSchema } from "../../postgres/shared_schema.ts";
 import { ensureTables } from "../../postgres/tables.ts";
 import { type Clock, endsWithin, type Timer } from "../../world/clock.ts";
 import { randomId, systemRandom } from "../../world/random.ts";
@@ -18,8 +20,10 @@ import type { BucketOpening } from "../storage.ts";
 import { type SharedCommits, sharedCommits } from "./shared_commits.ts";
 import { QUEUE_TABLES } from "./tables.ts";
 
-/** How many heartbeats are sent in the time for which one is valid. */
-const RENEWALS = 4;
+/** How often the age of the row is checked in the time for which it is valid. */
+const CHECKS = 8;
+/** The share of that time after which the row is renewed without waiting for the node's heartbeat. */
+const OVERDUE = 0.3;
 
 const holders = new Map<string, Holder>();
 
@@ -28,6 +32,7 @@ export class Holder {
   /** Never repeats, even if a failover has lost the newest rows. */
   readonly id: string = randomId(systemRandom);
   readonly client: PostgresClient;
+  readonly shared: SharedSchema;
   readonly commits: SharedCommits;
   readonly #key: string;
   readonly #clock: Clock;
@@ -39,11 +44,16 @@ export class Holder {
   #users = 0;
   #prepared: Promise<void> | undefined = undefined;
   #timer: Timer | undefined = undefined;
+  #poll: Disposable | undefined = undefined;
+  #renewedAt = -Infinity;
+  /** Whether the row has the current claims. The heartbeat only extends it. */
+  #isListed = false;
 
   /** Use {@link Holder.of}. */
   constructor(key: string, options: PostgresOptions, opening: BucketOpening, holdMs: number) {
     const { clock } = opening;
     this.client = new PostgresClient(options, opening);
+    this.shared = SharedSchema.join(options, opening);
     this.commits = sharedCommits(this.client, this.id, clock);
     this.#key = key;
     this.#clock = clock;
@@ -54,7 +64,7 @@ export class Holder {
 
   /** The holder of a node for these options. Call {@link Holder.addClaim} at once. */
   static of(options: PostgresOptions, opening: BucketOpening, holdMs: number): Holder {
-    const key = JSON.stringify([opening.nodeId, options]);
+    const key = keyOf([opening.nodeId, options]);
     const holder = holders.get(key) ?? new Holder(key, options, opening, holdMs);
     holders.set(key, holder);
     return holder;
@@ -79,7 +89,7 @@ export class Holder {
   }
 
   /**
-   * Releases a claim. Never fails: a claim also ends with the next heartbeat, or when they stop.
+   * Releases a claim. Never fails: a claim also ends with the next renewal, or when they stop.
    */
   async release(claim: number): Promise<void> {
     this.#claims.delete(claim);
@@ -90,25 +100,39 @@ export class Holder {
     if (this.#users > 0) return;
     holders.delete(this.#key);
     this.#timer?.cancel();
-    await this.client.close();
+    this.#poll?.[Symbol.dispose]();
+    await Promise.all([this.shared.leave(), this.client.close()]);
   }
 
   async #prepare(): Promise<void> {
     await ensureTables(this.client, QUEUE_TABLES);
     const table = `${this.client.options.schema}.queue_holders`;
     await this.client.write([[`DELETE FROM ${table} WHERE held_until < now()`]]);
+    await this.shared.prepare();
+    this.#poll = this.shared.heartbeat.add({
+      sql: `UPDATE ${table} h SET held_until = now() + w.ms * interval '1 ms'
+        FROM unnest($1::text[], $2::float8[]) WITH ORDINALITY w (id, ms, poll)
+        WHERE h.id = w.id RETURNING poll`,
+      values: () => [this.id, this.#holdMs],
+      onRows: (rows) => {
+        if (rows.length > 0) this.#renewedAt = this.#clock.now();
+      },
+    });
     this.#renewLater();
   }
 
   #renewLater(): void {
     if (this.#users === 0) return;
     this.#timer = this.#clock.setTimer(async () => {
-      await this.#renewals.add().catch(() => {}); // the pool logs an outage, and writes report it
+      const isOverdue = this.#clock.now() - this.#renewedAt > OVERDUE * this.#holdMs;
+      // The pool logs an outage, and writes report it.
+      if (isOverdue || !this.#isListed) await this.#renewals.add().catch(() => {});
       this.#renewLater();
-    }, this.#holdMs / RENEWALS);
+    }, this.#holdMs / CHECKS);
   }
 
   async #renew(since: number): Promise<void> {
+    this.#isListed = false;
     await this.client.write([[
       `INSERT INTO ${this.client.options.schema}.queue_holders
         VALUES ($1, $2, now() + $3 * interval '1 ms') ON CONFLICT (id)
@@ -117,5 +141,7 @@ export class Holder {
       [...this.#claims],
       this.#holdMs,
     ]], since);
+    this.#isListed = true;
+    this.#renewedAt = this.#clock.now();
   }
 }

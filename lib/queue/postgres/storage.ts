@@ -11,11 +11,14 @@
  * @module
  */
 
+import type { RequestHandler } from "../../contracts/stored_requests.ts";
 import { isPulsingError } from "../../errors.ts";
 import { integer, readOptions } from "../../options.ts";
-import { postgresError, RequestFailure } from "../../postgres/failure.ts";
+import { isLoginRefused, postgresError, RequestFailure } from "../../postgres/failure.ts";
 import { bytesOfName, nameOfBytes } from "../../postgres/names.ts";
 import { postgresOptions } from "../../postgres/options.ts";
+import { Pool } from "../../postgres/pool.ts";
+import { RequestRelay } from "../../postgres/request_relay.ts";
 import { committedByAll } from "../group_offsets.ts";
 import type {
   BucketOpening,
@@ -58,13 +61,17 @@ export async function openPostgresBucket(
     { maxBytes: given },
     OPTIONS,
   );
-  const holder = Holder.of(postgresOptions(others), opening, holdMs);
+  const passed = postgresOptions(others);
+  const options = opening.areOptionsBorrowed ? Pool.withOwnPassword(passed, opening) : passed;
+  const holder = Holder.of(options, opening, holdMs);
   const claim = holder.addClaim();
   try {
     const row = await claimBucket(holder, claim, opening);
     return new PostgresStorage(opening, holder, row, opening.purpose ? Infinity : maxBytes);
   } catch (error) {
     await holder.release(claim);
+    const lacksPassword = opening.areOptionsBorrowed && options.pool.password === undefined;
+    if (lacksPassword && isLoginRefused(error)) throw noPassword(opening, options.address, error);
     throw explained("open", opening, holder, error);
   }
 }
@@ -154,6 +161,15 @@ class PostgresStorage implements BucketStorage {
     return this.#commits.get(group) ?? 0;
   }
 
+  confirm(): Promise<void> {
+    return this.#try("check", () => this.#rows.isCurrent());
+  }
+
+  takeRequests(handler: RequestHandler): Disposable {
+    const addressee = { kind: "queue", name: this.#opening.queue } as const;
+    return new RequestRelay(this.#holder.shared, addressee, handler);
+  }
+
   close(): Promise<void> {
     this.#closing ??= this.#holder.release(this.#claim);
     return this.#closing;
@@ -233,21 +249,20 @@ class PostgresStorage implements BucketStorage {
         throw explained(verb, this.#opening, this.#holder, error);
       }
       this.#isStale = true;
-      await this.#reportLoss();
+      if (await this.#rows.hasLostWrites().catch(() => false)) {
+        this.#holder.client.history.reportLoss();
+      }
     }
     throw storageError(verb, this.#opening, NOT_OWNER);
   }
+}
 
-  /**
-   * Logs confirmed writes that the server lacks, as after a failover or the restore of a backup.
-   */
-  async #reportLoss(): Promise<void> {
-    const writes = await this.#rows.lostWrites().catch(() => 0);
-    if (writes <= 0) return;
-    const { queue, bucketId, logger } = this.#opening;
-    const { address } = this.#holder.client.options;
-    logger.error("PostgreSQL has lost confirmed writes", { queue, bucketId, address, writes });
-  }
+/** It is retryable: a node that has just started gets buckets before its program opens the queue. */
+function noPassword(opening: BucketOpening, address: string, cause: unknown): Error {
+  const state = `node "${opening.nodeId}" has no password for PostgreSQL at ${address}, ` +
+    'open the queue with its "backendOptions" on every node';
+  const failure = { kind: "storage-failed", retryable: true, address, state } as const;
+  return storageError("open", opening, failure, cause);
 }
 
 function explained(verb: string, opening: BucketOpening, holder: Holder, error: unknown): Error {

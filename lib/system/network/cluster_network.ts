@@ -18,6 +18,7 @@ import {
 } from "../node/http_endpoints.ts";
 import type { LocalNode } from "../node/local_node.ts";
 import { nodeLinksHost } from "../node/node_links_host.ts";
+import { meetingPointOf } from "../options/discovery_options.ts";
 import type { SystemOptions } from "../options/system_options.ts";
 import { isHidden } from "../../world/environment.ts";
 import { inRoom } from "../../world/logger.ts";
@@ -26,7 +27,7 @@ import type { NodeBasics } from "../../actor/cell/cell_node.ts";
 export { createAuthentication } from "../node/authentication.ts";
 
 /** The environment variables that control access to a node and the nodes that it joins. */
-const VARIABLES = ["PASSPHRASE", "METRICS_TOKEN", "ADDR", "ADVERTISE", "SEEDS"];
+const VARIABLES = ["PASSPHRASE", "METRICS_TOKEN", "ADDR", "ADVERTISE", "SEEDS", "DISCOVERY"];
 
 /** Listens, joins, and keeps the node linked to the other members. */
 export class ClusterNetwork implements Network {
@@ -99,11 +100,14 @@ export class ClusterNetwork implements Network {
   }
 
   async join(): Promise<void> {
-    const { seeds, headAddr, joinTimeoutMs, meetingPoint } = this.#options;
+    const { seeds, headAddr, joinTimeoutMs, meetingPoint, discovery } = this.#options;
     const { cluster } = this;
     if (meetingPoint !== undefined) await this.#meet(meetingPoint);
     else if (headAddr !== undefined) await cluster.joinHead(headAddr, joinTimeoutMs);
     else if (seeds.length > 0) await cluster.join(seeds, joinTimeoutMs, this.#listener?.address);
+    if (discovery === undefined) return;
+    const point = await meetingPointOf(discovery, this.#options.cluster);
+    if (!this.node.isDraining) await this.#meet(point);
   }
 
   leaveMeetingPoint(timeoutMs: number): Promise<void> | undefined {

@@ -11,6 +11,8 @@ const NODE_PATHS: ReadonlySet<string> = new Set(["/health", "/ready", "/metrics"
 export type Readiness =
   /** It is looking for the other nodes. */
   | "joining"
+  /** It has never reached the storage of one of its entities or workflows. */
+  | "opening storage"
   /** It has joined them, or runs alone. */
   | "ready"
   /** It is shutting down, and only finishes running work. */

@@ -20,7 +20,7 @@ export function checkAddresses(options: InitOptions, role: NodeRole | undefined)
     if (address !== undefined) checkDialable(name, address);
   }
   const isAlone = seeds.length === 0 && advertise === undefined && role === undefined &&
-    options.meetingPoint === undefined;
+    options.meetingPoint === undefined && options.discovery === undefined;
   if (addr !== undefined || isAlone) return;
   throw new TypeError(
     'Cannot join a cluster without "addr": the other nodes must reach this one, set for ' +
@@ -53,6 +53,22 @@ export function checkHead({ addr, advertise, headAddr }: InitOptions): void {
   throw new TypeError(
     `Cannot set option "headAddr" to "${headAddr}": it is the address of this node itself, set ` +
       '"isHeadNode" to be the head',
+  );
+}
+
+/** @throws {TypeError} Another option contradicts `discovery`. */
+export function checkDiscovery(options: InitOptions): void {
+  if (options.discovery === undefined) return;
+  const other = (["meetingPoint", "headAddr", "isHeadNode"] as const).find((name) => options[name]);
+  if (other !== undefined) {
+    throw new TypeError(
+      `Cannot set both "discovery" and "${other}": choose one way to find the cluster`,
+    );
+  }
+  if (options.joinTimeoutMs !== 0) return;
+  throw new TypeError(
+    'Cannot set option "joinTimeoutMs" to 0 with "discovery": the node must wait for the ' +
+      "database, and the first one waits for no other node anyway",
   );
 }
 

@@ -3,19 +3,23 @@
 import { hostPortOf, withListenHost } from "../../address.ts";
 import { faultOfNodeUrl, looksLikeUrl } from "../../node_url.ts";
 import { type Environment, settingOf, systemEnvironment } from "../../world/environment.ts";
+import { isPostgresUrl } from "./discovery_options.ts";
 import type { InitOptions } from "./init_options.ts";
 
 /** The options that variables can set. */
-export type VariableOptions = Pick<InitOptions, "addr" | "advertise" | "seeds" | "passphrase">;
+export type VariableOptions = Pick<
+  InitOptions,
+  "addr" | "advertise" | "seeds" | "discovery" | "passphrase" | "joinTimeoutMs" | "shutdownOnSignal"
+>;
 
 /**
- * Reads `PULSING_ADDR`, `PULSING_ADVERTISE`, `PULSING_SEEDS` and `PULSING_PASSPHRASE`.
+ * Reads the variables that set options, such as `PULSING_ADDR` for `addr`.
  *
  * Empty variables count as not set. Seeds are separated by commas, semicolons or spaces, or are a
  * list as JSON, YAML or Python write it.
  *
  * @returns The options that are set.
- * @throws {TypeError} An address is malformed; the error names the variable.
+ * @throws {TypeError} A value is malformed; the error names the variable.
  */
 export function variableOptions(environment: Environment): VariableOptions {
   const text = (name: string) => settingOf(environment, name);
@@ -23,6 +27,14 @@ export function variableOptions(environment: Environment): VariableOptions {
   const advertise = tidy(text("PULSING_ADVERTISE"));
   const seeds = seedsIn(text("PULSING_SEEDS"));
   const passphrase = environment.get("PULSING_PASSPHRASE") ?? "";
+  const discovery = text("PULSING_DISCOVERY");
+  const joinTimeout = text("PULSING_JOIN_TIMEOUT_MS");
+  const onSignal = text("PULSING_SHUTDOWN_ON_SIGNAL");
+  if (discovery !== "" && !isPostgresUrl(discovery)) {
+    throw new TypeError('Cannot use PULSING_DISCOVERY: expected a URL that begins "postgresql://"');
+  }
+  checkForm("PULSING_JOIN_TIMEOUT_MS", joinTimeout, /^\d*$/, "a number of milliseconds");
+  checkForm("PULSING_SHUTDOWN_ON_SIGNAL", onSignal, /^(?:true|false|1|0|)$/i, '"true" or "false"');
   if (addr !== "") checkAddress("PULSING_ADDR", addr, 0, withListenHost(addr));
   if (advertise !== "") checkDialable("PULSING_ADVERTISE", advertise);
   for (const seed of seeds) checkDialable("PULSING_SEEDS", seed);
@@ -30,15 +42,18 @@ export function variableOptions(environment: Environment): VariableOptions {
     ...(addr !== "" && { addr }),
     ...(advertise !== "" && { advertise }),
     ...(seeds.length > 0 && { seeds }),
+    ...(discovery !== "" && { discovery }),
     ...(passphrase !== "" && { passphrase }),
+    ...(joinTimeout !== "" && { joinTimeoutMs: Number(joinTimeout) }),
+    ...(onSignal !== "" && { shutdownOnSignal: /true|1/i.test(onSignal) }),
   };
 }
 
 /**
  * Adds the options of the variables to those of the program.
  *
- * An option of the program overrides its variable. `PULSING_SEEDS` is ignored if the program uses a
- * head or a meeting point instead of seeds.
+ * An option of the program overrides its variable. `PULSING_SEEDS` and `PULSING_DISCOVERY` are
+ * ignored if the program uses a head or a meeting point instead.
  *
  * @throws {TypeError} As {@link variableOptions}. Also if the variables name other nodes, or an
  * address to advertise, and nothing sets `addr`.
@@ -47,11 +62,12 @@ export function withVariables(options: InitOptions): InitOptions {
   const variables = variableOptions(options.environment ?? systemEnvironment);
   const { headAddr, isHeadNode = false, meetingPoint } = options;
   const given = Object.entries(options).filter(([, value]) => value !== undefined);
-  const { seeds, ...others } = variables;
+  const { seeds, discovery, ...others } = variables;
   const isLed = headAddr !== undefined || isHeadNode || meetingPoint !== undefined;
   const filled = {
     ...others,
     ...(seeds !== undefined && !isLed && { seeds }),
+    ...(discovery !== undefined && !isLed && { discovery }),
     ...Object.fromEntries(given),
   };
   if (filled.addr === undefined) checkStandalone(variables);
@@ -62,9 +78,10 @@ export function withVariables(options: InitOptions): InitOptions {
  * Checks that a node has an address if a variable requires one. The error names the variable, since
  * whoever set it may not know the program's options.
  */
-function checkStandalone({ advertise, seeds }: VariableOptions): void {
-  if (advertise === undefined && seeds === undefined) return;
-  const name = seeds === undefined ? "PULSING_ADVERTISE" : "PULSING_SEEDS";
+function checkStandalone(variables: VariableOptions): void {
+  const option = (["seeds", "discovery", "advertise"] as const).find((name) => name in variables);
+  if (option === undefined) return;
+  const name = `PULSING_${option.toUpperCase()}`;
   throw new TypeError(
     `Cannot use ${name} alone: the node needs an address as well, set PULSING_ADDR, for example ` +
       'to "0.0.0.0:7000"',
@@ -75,6 +92,12 @@ function checkStandalone({ advertise, seeds }: VariableOptions): void {
 export function seedsIn(text: string): readonly string[] {
   const listed = jsonListIn(text) ?? text.trim().replace(/^\[(.*)\]$/s, "$1").split(/[\s,;"']+/);
   return listed.map(tidy).filter((seed) => seed !== "");
+}
+
+function checkForm(name: string, value: string, form: RegExp, expected: string): void {
+  if (!form.test(value)) {
+    throw new TypeError(`Cannot use ${name} with "${value}": expected ${expected}`);
+  }
 }
 
 function tidy(address: string): string {

@@ -26,7 +26,8 @@ import {
 } from "../../options.ts";
 import { systemRandom } from "../../world/random.ts";
 import type { NodeRole } from "../../link/handshake/handshake_messages.ts";
-import { checkAddresses, checkHead, checkMeetingPoint } from "./address_checks.ts";
+import { checkAddresses, checkDiscovery, checkHead, checkMeetingPoint } from "./address_checks.ts";
+import { DISCOVERY } from "./discovery_options.ts";
 import { isTransportName } from "./named_transports.ts";
 import type { InitOptions } from "./init_options.ts";
 import type { SystemOptions } from "./system_options.ts";
@@ -39,6 +40,7 @@ const LONGEST_CLUSTER_NAME = 256;
 const INIT_OPTIONS = {
   addr: anything,
   seeds: list,
+  discovery: DISCOVERY,
   meetingPoint: check('an object with "join"', (point) => typeof Object(point).join === "function"),
   isHeadNode: boolean,
   headAddr: anything,
@@ -92,6 +94,7 @@ export function resolveOptions(options: InitOptions): SystemOptions {
   checkAddresses(options, role);
   checkHead(options);
   checkMeetingPoint(options);
+  checkDiscovery(options);
   if (acceptedPassphrase && !passphrase) {
     throw new TypeError(
       'Cannot set option "acceptedPassphrase": set "passphrase" as well, which this node proves',

@@ -11,6 +11,7 @@ import type { Logger } from "../../world/logger.ts";
 import type { Random } from "../../world/random.ts";
 import type { ActorSystem } from "../actor_system.ts";
 import type { MeetingPoint } from "../meeting_point.ts";
+import type { Discovery } from "./discovery_options.ts";
 import type { TransportName } from "./named_transports.ts";
 
 /**
@@ -45,6 +46,17 @@ export interface InitOptions {
    * @default none: the node is the first of its cluster
    */
   readonly seeds?: readonly string[];
+  /**
+   * The PostgreSQL database in which the nodes find each other, so that they need no `seeds`.
+   *
+   * The node lists its address there, and joins all nodes of its `cluster` that it finds, now or
+   * later. The first node waits for nobody. `init` rejects if running nodes are listed and none can
+   * be reached within `joinTimeoutMs`. With `seeds` as well, the node joins through those first, which
+   * lets a running cluster switch to discovery.
+   *
+   * @default none
+   */
+  readonly discovery?: Discovery;
   /**
    * Finds the other nodes when their addresses are not known in advance. It replaces `seeds`.
    *

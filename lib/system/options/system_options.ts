@@ -11,12 +11,14 @@ import type { Environment } from "../../world/environment.ts";
 import type { Logger } from "../../world/logger.ts";
 import type { Random } from "../../world/random.ts";
 import type { MeetingPoint } from "../meeting_point.ts";
+import type { Discovery } from "./discovery_options.ts";
 import type { TransportName } from "./named_transports.ts";
 
 /** `InitOptions` after the check, with every default filled in. */
 export interface SystemOptions {
   readonly addr?: string | undefined;
   readonly seeds: readonly string[];
+  readonly discovery?: Discovery | undefined;
   readonly meetingPoint?: MeetingPoint | undefined;
   /** Whether it is the head or a follower; `undefined` in a cluster without a head. */
   readonly role: NodeRole | undefined;

@@ -87,6 +87,7 @@ class Registry {
   readonly tasks = new Set<{ readonly phase: ShutdownPhase; readonly run: ShutdownTask }>();
   readonly figures = new Set<ReadFigures>();
   readonly running = new Set<{ describe(): RunningWork }>();
+  readonly openingStorages = new Set<object>();
   readonly services = new Map<unknown, unknown>();
   readonly views = new Map<LogRoom, ServiceHost>();
 }
@@ -158,6 +159,11 @@ export class ServiceHost {
     return this.cluster.members();
   }
 
+  /** Whether a node is alive or suspect, as far as this one knows. */
+  isMember(nodeId: NodeId): boolean {
+    return this.cluster.reachable().some((member) => member.nodeId === nodeId);
+  }
+
   /** Measures and traces work; `undefined` while nothing asks for that, so do not keep it. */
   observer(): CallObserver | undefined {
     return this.node.observer;
@@ -211,6 +217,16 @@ export class ServiceHost {
   /** Counts something that the death of the node would lose, until the result is disposed. */
   addInMemory(count: () => InMemory): Disposable {
     return added(this.node.inMemory, count);
+  }
+
+  /** Keeps the node from being ready while it opens a storage, until the result is disposed. */
+  addOpeningStorage(): Disposable {
+    return added(this.#registry.openingStorages, {});
+  }
+
+  /** Whether the node has a storage that it has never reached. */
+  get isOpeningStorage(): boolean {
+    return this.#registry.openingStorages.size > 0;
   }
 
   /** For the shutdown: aborts one of the two signals. */

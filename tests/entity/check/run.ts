@@ -13,7 +13,7 @@ import { readArguments, runTool, UsageError } from "../../tools/command_line.ts"
 import { NatsCluster } from "../../nats/nats_cluster.ts";
 import { whyNoNats } from "../../nats/nats_server.ts";
 import { whyNoPgBouncer, whyNoPostgres } from "../../postgres/server.ts";
-import { PostgresSetup } from "../../postgres/setup.ts";
+import { startSetup } from "../../postgres/setup.ts";
 import { Draws } from "../../simulation/draws.ts";
 import { temporaryFolder } from "../../temporary_folder.ts";
 import type { Callers } from "./callers.ts";
@@ -25,6 +25,7 @@ const HELP = `Calls entities in three processes on Deno and Bun while these are 
   --seed S      decides the calls and the faults; 1 when absent
   --backend B   sqlite, postgres or nats; their servers fail too; sqlite when absent
   --pgbouncer   reaches PostgreSQL through PgBouncer
+  --failover    the one fault of PostgreSQL is a failover to a synchronous standby
   --workflows   runs workflows instead, as "deno task check workflows" does
   --rolling     only restarts the processes in turn, with SIGTERM; then no call may fail
   --short       a rolling restart of two processes for two seconds, with deadlines for a busy machine
@@ -38,6 +39,7 @@ const OPTIONS = {
   seed: { type: "string", default: "1" },
   backend: { type: "string", default: "sqlite" },
   pgbouncer: { type: "boolean" },
+  failover: { type: "boolean" },
   workflows: { type: "boolean" },
   rolling: { type: "boolean" },
   short: { type: "boolean" },
@@ -69,7 +71,7 @@ await runTool(async (args) => {
   if (whyNot) return console.log(`SKIP entities on ${backend}: ${whyNot}`), 0;
   await using folder = await temporaryFolder();
   await using nats = backend === "nats" ? await NatsCluster.start() : undefined;
-  await using postgres = backend === "postgres" ? await PostgresSetup.start(values) : undefined;
+  await using postgres = backend === "postgres" ? await startSetup(values) : undefined;
   const { backendOptions } = nats ?? postgres ?? {};
   const place = backendOptions ? { backendOptions } : { storagePath: folder.path };
   const tracePath = values.workflows ? `${folder.path}/trace` : undefined;

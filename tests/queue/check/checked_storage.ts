@@ -5,7 +5,7 @@ import { join } from "node:path";
 import type * as pul from "../../../mod.ts";
 import { NatsCluster } from "../../nats/nats_cluster.ts";
 import { NatsProcess } from "../../nats/nats_server.ts";
-import { PostgresSetup } from "../../postgres/setup.ts";
+import { startSetup } from "../../postgres/setup.ts";
 
 /** Which storage to check. */
 export interface StorageChoice {
@@ -14,6 +14,8 @@ export interface StorageChoice {
   readonly servers?: "1" | "3";
   /** Whether PostgreSQL is reached through PgBouncer. */
   readonly hasPgBouncer?: boolean;
+  /** Whether PostgreSQL fails over to synchronous standbys. */
+  readonly failsOver?: boolean;
   readonly durability: "flush" | "always";
 }
 
@@ -52,8 +54,10 @@ async function startNats({ backend, servers }: StorageChoice): Promise<CheckedSt
   };
 }
 
-async function startPostgres({ backend, hasPgBouncer }: StorageChoice): Promise<CheckedStorage> {
-  const setup = await PostgresSetup.start({ pgbouncer: hasPgBouncer });
+async function startPostgres(
+  { backend, hasPgBouncer, failsOver }: StorageChoice,
+): Promise<CheckedStorage> {
+  const setup = await startSetup({ pgbouncer: hasPgBouncer, failover: failsOver });
   return {
     options: { backend, backendOptions: setup.backendOptions },
     rollFaults: (signal, onFault) => setup.rollFaults(signal, (name) => onFault(name, name)),

@@ -23,6 +23,7 @@ const HELP = `Checks a queue whose writers, readers and owners are real processe
   --backend B      sqlite, nats, postgres or memory; sqlite when absent
   --servers N      1 or 3, of nats; three are killed, frozen and restarted in turn; 1 when absent
   --pgbouncer      reaches postgres through PgBouncer in transaction mode
+  --failover       the one fault of postgres is a failover to a synchronous standby
   --durability D   flush or always, of sqlite; flush when absent
   -h, --help       this text
 
@@ -52,6 +53,7 @@ const OPTIONS = {
   backend: { type: "string", default: "sqlite" },
   servers: { type: "string", default: "1" },
   pgbouncer: { type: "boolean", default: false },
+  failover: { type: "boolean", default: false },
   durability: { type: "string", default: "flush" },
   help: { type: "boolean", short: "h" },
 } as const;
@@ -69,6 +71,7 @@ await runTool(async (args) => {
     backend: oneOf("backend", values.backend, ["sqlite", "nats", "postgres", "memory"]),
     servers: oneOf("servers", values.servers, values.backend === "nats" ? ["1", "3"] : ["1"]),
     hasPgBouncer: values.pgbouncer,
+    failsOver: values.failover,
     durability: oneOf("durability", values.durability, ["flush", "always"]),
     onProgress: (history) => console.log(progressLine(history)),
     onStage: (name, atMs) => console.log(`${timeText(atMs)}, ${name}`),

@@ -6,12 +6,15 @@
  * @module
  */
 
+import type { RequestHandler } from "../../../contracts/stored_requests.ts";
 import { PulsingRuntimeError } from "../../../errors.ts";
 import { Batcher } from "../../../postgres/batcher.ts";
-import { PostgresClient } from "../../../postgres/client.ts";
+import { INDEXES_ONLY, PostgresClient } from "../../../postgres/client.ts";
 import { postgresError, Problem, RequestFailure } from "../../../postgres/failure.ts";
 import { bytesOfName, nameOfBytes } from "../../../postgres/names.ts";
 import { postgresOptions } from "../../../postgres/options.ts";
+import { RequestRelay } from "../../../postgres/request_relay.ts";
+import { SharedSchema } from "../../../postgres/shared_schema.ts";
 import type { Statement } from "../../../postgres/statement.ts";
 import { ensureTables } from "../../../postgres/tables.ts";
 import { endsWithin } from "../../../world/clock.ts";
@@ -40,10 +43,12 @@ import {
   textRange,
 } from "./items.ts";
 import { commitWrites, type Outcome } from "./commit.ts";
+import { NextTimer } from "./next_timer.ts";
 import { ENTITY_TABLES } from "./tables.ts";
 import {
   itemStatements,
   type KeyChanges,
+  lossStatement,
   makesGarbage,
   over,
   type Target,
@@ -64,23 +69,11 @@ const MAX_VALUE_BYTES = 128 * 1_048_576;
 /** Batches in flight. While one waits for the disk or for a lock, the next can be sent. */
 const CONCURRENCY = 2;
 
-/** Planner settings that make every statement use an index, even with outdated statistics. */
-const PLANNER = Object.fromEntries(
-  [
-    "enable_seqscan",
-    "enable_bitmapscan",
-    "enable_hashjoin",
-    "enable_mergejoin",
-    "enable_sort",
-    "jit",
-  ]
-    .map((name) => [name, "off"]),
-);
-
 /** Makes the tables if they are missing. */
 export const openPostgresStorage: EntityBackend = async (opening) => {
-  const client = new PostgresClient(postgresOptions(opening.backendOptions), opening, PLANNER);
+  const client = new PostgresClient(postgresOptions(opening.backendOptions), opening, INDEXES_ONLY);
   const { schema, address } = client.options;
+  const shared = SharedSchema.join(client.options, opening);
   try {
     await ensureTables(client, ENTITY_TABLES);
     // A restored dump has the same id but another table OID. A promoted standby keeps both.
@@ -90,31 +83,63 @@ export const openPostgresStorage: EntityBackend = async (opening) => {
     if (row === undefined) {
       throw new Problem("final", `has no row in ${schema}.entity_storage, restore it`);
     }
-    return new PostgresStorage(opening, client, row.id, { disk: `${hashOf(row.disk)}` });
+    await Promise.all([shared.prepare(), continueRevisions(client)]);
+    return new PostgresStorage(opening, { client, shared }, row.id, placeOf(client, row.disk));
   } catch (error) {
-    await client.close();
+    await Promise.all([shared.leave(), client.close()]);
     throw postgresError(`open the storage of "${opening.name}"`, address, error);
   }
 };
+
+/** A physical copy has the same disk as its original, but another server process. */
+function placeOf(client: PostgresClient, disk: string): StoragePlace {
+  return {
+    disk: `${hashOf(disk)}`,
+    async currentMachine() {
+      await client.read(["SELECT"]);
+      return client.history.server;
+    },
+  };
+}
+
+/** Sets the sequence of revisions if it is unused although there are records, as in a logical copy. */
+async function continueRevisions(client: PostgresClient): Promise<void> {
+  const { schema } = client.options;
+  const sequence = `${schema}.entities_revision_seq`;
+  const highest = `(SELECT max(revision) FROM ${schema}.entities)`;
+  await client.read([
+    `SELECT CASE WHEN NOT is_called THEN setval(tableoid::regclass, ${highest}) END FROM ${sequence}`,
+  ]).catch(() => {}); // the role may lack the privilege, and revisions need only differ to be safe
+}
 
 class PostgresStorage implements EntityStorage {
   readonly id: string;
   readonly place: StoragePlace;
   readonly #opening: EntityOpening;
   readonly #client: PostgresClient;
+  readonly #shared: SharedSchema;
   readonly #target: Target;
+  readonly #nextTimer: NextTimer;
   readonly #revisions: Batcher<string, { revision: number } | undefined>;
   readonly #records: Batcher<string, StoredEntity | undefined>;
   readonly #writes: Batcher<Write, Outcome>;
   #sweeping: Promise<void> | undefined = undefined;
   #hasGarbage = false;
+  #closing: Promise<void> | undefined = undefined;
 
-  constructor(opening: EntityOpening, client: PostgresClient, id: string, place: StoragePlace) {
+  constructor(
+    opening: EntityOpening,
+    { client, shared }: { client: PostgresClient; shared: SharedSchema },
+    id: string,
+    place: StoragePlace,
+  ) {
     this.id = id;
     this.place = place;
     this.#opening = opening;
     this.#client = client;
     this.#target = { schema: client.options.schema, name: opening.name };
+    this.#shared = shared;
+    this.#nextTimer = new NextTimer(shared.heartbeat, this.#target, opening.clock);
     this.#revisions = this.#reader("revision", 0);
     this.#records = this.#reader("revision, record AS bytes", USUAL_RECORD_BYTES);
     this.#writes = new Batcher({
@@ -225,6 +250,7 @@ class PostgresStorage implements EntityStorage {
   }
 
   async *due(until: number): AsyncGenerator<DueEntity> {
+    if (!this.#nextTimer.mayBeDue(until)) return;
     const { schema, name } = this.#target;
     const sql = `SELECT key, due_at AS "dueAt" FROM ${schema}.entities
       WHERE class = $1 AND due_at <= $2 AND (due_at, key) > ($3, $4) ORDER BY due_at, key LIMIT ${PAGE}`;
@@ -250,9 +276,19 @@ class PostgresStorage implements EntityStorage {
     return (await this.#read<{ count: number }>(undefined, [sql, name]))[0]?.count ?? 0;
   }
 
-  async close(): Promise<void> {
+  takeRequests(name: string, handler: RequestHandler): Disposable {
+    return new RequestRelay(this.#shared, { kind: "workflow", name }, handler);
+  }
+
+  close(): Promise<void> {
+    this.#closing ??= this.#close();
+    return this.#closing;
+  }
+
+  async #close(): Promise<void> {
+    this.#nextTimer[Symbol.dispose]();
     if (this.#sweeping) await endsWithin(this.#opening.clock, this.#sweeping, CLOSE_MS);
-    await this.#client.close();
+    await Promise.all([this.#shared.leave(), this.#client.close()]);
   }
 
   #reader<R>(columns: string, size: number): Batcher<string, R | undefined> {
@@ -286,6 +322,9 @@ class PostgresStorage implements EntityStorage {
     );
     if (outcome instanceof RequestFailure) return this.#fail(verb, write.key, outcome);
     if (write.record === undefined || makesGarbage(write.changes)) this.#sweepSoon();
+    if (outcome === undefined) return undefined;
+    this.#nextTimer.noteStored(write.record?.dueAt);
+    this.#client.history.noteWrite(() => lossStatement(this.#target, write, outcome));
     return outcome;
   }
 

@@ -1,5 +1,5 @@
 /**
- * The tables of entities, which all classes share. The manual has the same SQL.
+ * The tables of entities, which all classes share.
  *
  * @module
  */
@@ -11,6 +11,7 @@ const VACUUM = "autovacuum_vacuum_scale_factor = 0.02";
 
 /**
  * - Revisions come from one sequence, so a key that was deleted never gets an earlier one again.
+ * - Only nodes of 0.2.0 take the numbers of collections and of garbage from their sequences.
  * - `write_id` lets a node recognize its own commit when the answer was lost.
  * - `entity_garbage` has the ranges of items that are still to be removed.
  * - `entity_imports` has the keys with staged items, which no record may refer to yet.

@@ -9,6 +9,7 @@
 
 import { bytesOfName } from "../../../postgres/names.ts";
 import type { Statement, Value } from "../../../postgres/statement.ts";
+import { systemRandom } from "../../../world/random.ts";
 import type { EntityRecord, ItemChange } from "../entity_storage.ts";
 import { itemKey } from "./items.ts";
 
@@ -42,6 +43,16 @@ type Column<R> = readonly [
 const STATEMENT_BYTES = 16 * 1_048_576;
 /** The bounds of all keys of items. */
 const EVERYTHING = "'', decode('ff', 'hex')";
+/** An id for a range of garbage, which no sequence gives. */
+const GARBAGE_ID = "-1 - floor(random() * 2 ^ 62)::int8";
+
+/**
+ * The number that this process gave to a collection last. It counts down from a random one of 2^62.
+ *
+ * A sequence would give its numbers again after a logical copy, and two entities would share their
+ * items. These numbers are negative, so that they also differ from all that it has given.
+ */
+let lastNumber = -(BigInt(systemRandom.next() >>> 2) << 32n | BigInt(systemRandom.next()));
 
 /**
  * Stores and deletes records, and changes the items of those that had the expected revision.
@@ -88,7 +99,7 @@ export function writeStatements(
       ), unlisted AS (
         DELETE FROM ${schema}.entity_imports i USING gone
         WHERE (i.class, i.entity) = (gone.class, gone.key)
-      ), noted AS (${garbageInto(schema)} SELECT number, ${EVERYTHING} FROM dropped)
+      ), noted AS (${garbageInto(schema)} number, ${EVERYTHING} FROM dropped)
       SELECT key, 0 AS revision FROM gone`,
     ),
     ...itemStatements(target, stores, writeId),
@@ -114,6 +125,14 @@ export function recallStatements(
       `UPDATE ${target.schema}.entities e SET write_id = write_id FROM ${rows}
     WHERE (e.class, e.key, e.write_id) = (w.class, w.entity, '${writeId}') RETURNING e.key, e.revision`,
   );
+}
+
+/** Returns a row if the server lacks a write that it has confirmed with a revision. */
+export function lossStatement({ schema, name }: Target, write: Write, revision: number): Statement {
+  const row = `SELECT FROM ${schema}.entities WHERE class = $1 AND key = $2`;
+  const key = bytesOfName(write.key);
+  if (write.record === undefined) return [`${row} AND revision = $3`, name, key, write.expected];
+  return [`SELECT WHERE NOT EXISTS (${row} AND revision >= $3)`, name, key, revision];
 }
 
 /** Returns `key` and `revision` for the records that no other transaction has locked. */
@@ -162,10 +181,10 @@ export function itemStatements(
     ...over(
       target,
       [...filled.values()],
-      { id },
+      { id, number: ["int8", nextNumber] },
       (rows) =>
-        `INSERT INTO ${schema}.entity_collections (class, entity, id)
-      SELECT class, entity, id FROM ${rows} WHERE ${isStored} ON CONFLICT DO NOTHING`,
+        `INSERT INTO ${schema}.entity_collections (class, entity, id, number) OVERRIDING SYSTEM VALUE
+      SELECT class, entity, id, number FROM ${rows} WHERE ${isStored} ON CONFLICT DO NOTHING`,
     ),
     ...chunksOf(puts).flatMap((chunk) =>
       over(
@@ -191,9 +210,7 @@ export function itemStatements(
         high: ["bytea", ({ change }) => itemKey(change.to)],
       },
       (rows) =>
-        `${
-          garbageInto(schema)
-        } SELECT c.number, low, high FROM ${rows}, ${collections} WHERE ${isNamed}`,
+        `${garbageInto(schema)} c.number, low, high FROM ${rows}, ${collections} WHERE ${isNamed}`,
     ),
     ...over(
       target,
@@ -201,7 +218,7 @@ export function itemStatements(
       { id },
       (rows) =>
         `WITH dropped AS (DELETE FROM ${collections} USING ${rows} WHERE ${isNamed} RETURNING number)
-      ${garbageInto(schema)} SELECT number, ${EVERYTHING} FROM dropped`,
+      ${garbageInto(schema)} number, ${EVERYTHING} FROM dropped`,
     ),
   ];
 }
@@ -233,8 +250,14 @@ export function over<R extends { readonly key: string }>(
   return [[sql(`unnest(${arrays.join()}) w (${Object.keys(all).join()})`), ...values]];
 }
 
+/** The start of a statement that adds garbage. The collection and its range follow. */
 function garbageInto(schema: string): string {
-  return `INSERT INTO ${schema}.entity_garbage (collection, low, high)`;
+  return `INSERT INTO ${schema}.entity_garbage OVERRIDING SYSTEM VALUE SELECT ${GARBAGE_ID},`;
+}
+
+function nextNumber(): string {
+  lastNumber--;
+  return `${lastNumber}`;
 }
 
 function chunksOf<R extends { key: string; change: { bytes: Uint8Array } }>(

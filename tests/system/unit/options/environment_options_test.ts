@@ -135,3 +135,26 @@ test("PULSING_SEEDS is separated as people write lists, or a JSON list", () => {
   const environment = new Map([["PULSING_ADDR", "a:1"], ["PULSING_SEEDS", turned]]);
   assert.deepEqual(withVariables({ environment }).seeds, [...others, first]);
 });
+
+test("variables set discovery, the timeout of a join and the shutdown on a signal", () => {
+  const variables = {
+    PULSING_DISCOVERY: "postgresql://db/shop",
+    PULSING_JOIN_TIMEOUT_MS: "30000",
+    PULSING_SHUTDOWN_ON_SIGNAL: "true",
+  };
+  const environment = new Map(Object.entries(variables));
+  assert.deepEqual(withVariables({ environment, addr: ":0" }), {
+    environment,
+    addr: ":0",
+    discovery: "postgresql://db/shop",
+    joinTimeoutMs: 30_000,
+    shutdownOnSignal: true,
+  });
+  assert.throws(() => withVariables({ environment }), /PULSING_DISCOVERY alone/);
+  for (const name of Object.keys(variables)) {
+    assert.throws(
+      () => withVariables({ environment: new Map([[name, "soon"]]) }),
+      new RegExp(name),
+    );
+  }
+});

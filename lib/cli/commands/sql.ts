@@ -1,0 +1,24 @@
+/** `pulsing sql` */
+
+import { loadOutsideCalls } from "../../world/async_scope.ts";
+import type { Command } from "../command.ts";
+
+export const sql: Command = {
+  name: "sql",
+  usage: "",
+  summary: "Print the SQL that creates or upgrades the tables in PostgreSQL",
+  details:
+    "Nodes do this themselves if their role may create tables. Otherwise an administrator runs " +
+    "the output. It adds only what is missing, and nodes can go on running meanwhile.",
+  flags: {
+    schema: { value: "name", help: "The option schema of the backend; default pulsing" },
+    role: { value: "name", help: "Also grant this role what nodes need" },
+  },
+  examples: {
+    "Prepare a database for the role app": "sql --role app | psql -v ON_ERROR_STOP=1 $ADMIN_URL",
+  },
+  async run({ args, terminal }) {
+    const { scriptOfAllParts } = await loadOutsideCalls(() => import("../postgres_parts.ts"));
+    await terminal.write(scriptOfAllParts(args.text("schema") ?? "pulsing", args.text("role")));
+  },
+};

@@ -1,0 +1,15 @@
+/** Everything that the library keeps in PostgreSQL. */
+
+import { ENTITY_TABLES } from "../entity/storage/postgres/tables.ts";
+import { NODE_TABLES } from "../postgres/node_list.ts";
+import { REQUEST_TABLES } from "../postgres/request_tables.ts";
+import { type Tables, tablesScript } from "../postgres/tables.ts";
+import { QUEUE_TABLES } from "../queue/postgres/tables.ts";
+
+/** A part comes after those that it needs. */
+const PARTS: readonly Tables[] = [ENTITY_TABLES, QUEUE_TABLES, REQUEST_TABLES, NODE_TABLES];
+
+/** See {@link tablesScript}. */
+export function scriptOfAllParts(schema: string, role: string | undefined): string {
+  return tablesScript(PARTS, schema, role);
+}

@@ -1,0 +1,28 @@
+/** Requests that programs without a node leave in a storage, for a workflow or a queue. */
+
+/**
+ * A request to start a run, to send it an event, or to put a job.
+ *
+ * @category Storage backends
+ */
+export interface StoredRequest {
+  /** Different for each request. */
+  readonly id: string;
+  /** What it asks for. */
+  readonly kind: "start" | "event" | "job";
+  /** The id of the run or of the job. */
+  readonly target: string | readonly string[];
+  /** The name of the event; empty for the other kinds. */
+  readonly event: string;
+  /** The list of arguments, the value of the event, or the record. */
+  readonly value: unknown;
+}
+
+/**
+ * Carries a request out. It may get one several times, and must make it take effect once.
+ *
+ * @returns Why the request can never succeed; `undefined` if it has taken effect.
+ * @throws If it may succeed later.
+ * @category Storage backends
+ */
+export type RequestHandler = (request: StoredRequest) => Promise<Error | undefined>;

@@ -1,0 +1,85 @@
+/**
+ * The SQL functions with which any transaction starts a run, sends an event or puts a job, and the
+ * table in which their requests wait. This is a stored format.
+ *
+ * @module
+ */
+
+import type { Tables } from "./tables.ts";
+
+/**
+ * - `name` is that of the workflow or the queue, and `target` the id of the run or the job as JSON.
+ * - `serial` only orders the requests. It is no key, because a logical copy restarts its sequence.
+ * - `due_at` is when a node may take the request next. It is NULL once the request has failed.
+ *
+ * The functions check what `start`, `send` and `put` would refuse, so that the caller gets the error.
+ * They read no table, so they add no conflicts to a serializable transaction.
+ */
+export const REQUEST_TABLES: Tables = {
+  part: "requests",
+  versions: (schema) => [[
+    `CREATE TABLE ${schema}.requests (
+  id uuid PRIMARY KEY DEFAULT gen_random_uuid(), serial bigint GENERATED ALWAYS AS IDENTITY,
+  kind text NOT NULL, name text COLLATE "C" NOT NULL, target text COLLATE "C" NOT NULL,
+  event text, value text NOT NULL,
+  requested_at timestamptz NOT NULL DEFAULT now(), due_at timestamptz DEFAULT now(), error text
+) WITH (autovacuum_vacuum_scale_factor = 0.02)`,
+    `CREATE INDEX ON ${schema}.requests ((kind = 'job'), md5(name), due_at) WHERE due_at IS NOT NULL`,
+    `CREATE INDEX ON ${schema}.requests (target) WHERE due_at IS NOT NULL`,
+    functionOf(
+      schema,
+      "check_request(holds boolean, message text) RETURNS void",
+      `IF holds IS NOT TRUE THEN RAISE invalid_parameter_value USING MESSAGE = message; END IF;`,
+    ),
+    functionOf(
+      schema,
+      "check_run(workflow text, id jsonb) RETURNS void",
+      `PERFORM check_request(workflow ~ '^[A-Za-z0-9_-]{1,55}$',
+    format('Cannot name a workflow %s: expected 1 to 55 ASCII letters, digits, "_" and "-"', to_json(workflow)));
+  PERFORM check_request(
+    jsonb_typeof(id) = 'string' OR jsonb_typeof(id) = 'array' AND id <> '[]'
+      AND NOT jsonb_path_exists(id, 'strict $[*] ? (@.type() != "string")', '{}', true),
+    format('Cannot use the id %s: expected a JSON string or a non-empty array of strings', id));
+  -- The server writes a space after each comma of an array, which does not count.
+  PERFORM check_request(
+    octet_length(convert_to(id::text, 'UTF8'))
+      - CASE jsonb_typeof(id) WHEN 'array' THEN jsonb_array_length(id) - 1 ELSE 0 END <= 1024,
+    'Cannot use the id: it is longer than 1024 bytes');`,
+    ),
+    functionOf(
+      schema,
+      "start_run(workflow text, id jsonb, args jsonb DEFAULT '[]') RETURNS void",
+      `PERFORM check_run(workflow, id);
+  PERFORM check_request(jsonb_typeof(args) = 'array',
+    'Cannot start the run: expected a JSON array of arguments');
+  INSERT INTO requests (kind, name, target, value) VALUES ('start', workflow, id::text, args::text);`,
+    ),
+    functionOf(
+      schema,
+      "send_event(workflow text, id jsonb, name text, value jsonb DEFAULT 'null') RETURNS void",
+      `PERFORM check_run(workflow, id);
+  PERFORM check_request(length(name) BETWEEN 1 AND 1024,
+    'Cannot send the event: expected a name of 1 to 1024 characters');
+  INSERT INTO requests (kind, name, target, event, value)
+  VALUES ('event', workflow, id::text, name, coalesce(value, 'null')::text);`,
+    ),
+    functionOf(
+      schema,
+      "put_job(queue text, job jsonb, id text DEFAULT NULL) RETURNS text",
+      `id := coalesce(id, gen_random_uuid()::text);
+  PERFORM check_request(queue <> '', 'Cannot put the job: expected the name of a queue');
+  PERFORM check_request(jsonb_typeof(job) = 'object', 'Cannot put the job: expected a JSON object');
+  PERFORM check_request(length(id) BETWEEN 1 AND 256,
+    'Cannot put the job: expected an id of 1 to 256 characters');
+  INSERT INTO requests (kind, name, target, value) VALUES ('job', queue, to_jsonb(id)::text, job::text);
+  RETURN id;`,
+    ),
+  ]],
+};
+
+function functionOf(schema: string, signature: string, body: string): string {
+  return `CREATE FUNCTION ${schema}.${signature}
+LANGUAGE plpgsql SET search_path = ${schema}, pg_temp AS $$ BEGIN
+  ${body}
+END $$`;
+}

@@ -1,0 +1,82 @@
+/**
+ * The `backendOptions` with which this node itself has opened its queues.
+ *
+ * Options travel with a bucket, so that any node can own it. A node's own options win over those,
+ * since they may have a newer password or another way to the server. Functions never travel.
+ *
+ * @module
+ */
+
+import { placeOf } from "./backend_loading.ts";
+import type { FullDefinition, QueueDefinition } from "./definition.ts";
+
+type Options = Readonly<Record<string, unknown>>;
+
+/** Options that describe the queue and not the way to it. A node that leaves them out gets them. */
+const QUEUE_SETTINGS = ["maxBytes", "replicas"];
+/** The most queues whose options a node keeps. Beyond that it forgets the oldest. */
+const MAX_QUEUES = 65_536;
+
+/** Keeps the newest options for each queue of one system. */
+export class OwnOptions {
+  readonly #byQueue = new Map<string, QueueDefinition>();
+
+  /** Uses the options of a request from now on. Returns a function that undoes this. */
+  set(queue: string, requested: QueueDefinition): () => void {
+    if (Object.keys(requested.backendOptions ?? {}).length === 0) return () => {};
+    const before = this.#byQueue.get(queue);
+    this.#byQueue.delete(queue);
+    this.#byQueue.set(queue, requested);
+    const [oldest = ""] = this.#byQueue.keys();
+    if (this.#byQueue.size > MAX_QUEUES) this.#byQueue.delete(oldest);
+    return () => {
+      if (this.#byQueue.get(queue) !== requested) return;
+      if (before === undefined) this.#byQueue.delete(queue);
+      else this.#byQueue.set(queue, before);
+    };
+  }
+
+  /** The options for a bucket; `undefined` if this node has none that lead to the same records. */
+  async of(
+    queue: string,
+    { backend, backendOptions = {} }: FullDefinition,
+  ): Promise<Options | undefined> {
+    const { backend: ownBackend = backend, backendOptions: own } = this.#byQueue.get(queue) ?? {};
+    if (own === undefined || ownBackend !== backend) return undefined;
+    if (await placeOf(backend, own) !== await placeOf(backend, backendOptions)) return undefined;
+    const settings = Object.entries(backendOptions).filter(([name]) =>
+      QUEUE_SETTINGS.includes(name)
+    );
+    return { ...Object.fromEntries(settings), ...own };
+  }
+}
+
+/** Returns a definition that can travel: it has these options, apart from their functions. */
+export function withPlainOptions<D extends QueueDefinition>(
+  definition: D,
+  options: Options | undefined = definition.backendOptions,
+): D {
+  if (options === undefined) return definition;
+  const plain = Object.entries(options).filter(([, value]) => typeof value !== "function");
+  return { ...definition, backendOptions: Object.fromEntries(plain) };
+}
+
+/**
+ * Checks that the options of a request lead to the records that the cluster has for the queue.
+ *
+ * @throws {TypeError} They name another schema, database or prefix.
+ */
+export async function checkPlace(
+  queue: string,
+  { backend, backendOptions: known = {} }: QueueDefinition,
+  { backendOptions: requested = {} }: QueueDefinition,
+): Promise<void> {
+  if (backend === undefined || Object.keys(requested).length === 0) return;
+  const wanted = await placeOf(backend, requested);
+  const found = await placeOf(backend, known);
+  if (wanted === found) return;
+  throw new TypeError(
+    `Cannot open queue "${queue}" in ${wanted}: this cluster keeps it in ${found}, ` +
+      "give one of the two queues another name",
+  );
+}

@@ -1,0 +1,106 @@
+/** Nodes find each other through the database, and notice another cluster on it. */
+
+import assert from "node:assert/strict";
+import * as pul from "../../mod.ts";
+import { inThisProcess } from "../cli/running_command.ts";
+import { eventually } from "../harness.ts";
+import { freeAddress } from "../transports/loopback.ts";
+import { Counter, Nodes, PATIENT, storageAt } from "./nodes.ts";
+import { PgBouncerProcess, PostgresProcess, urlOf } from "./server.ts";
+import { serverTest as test } from "./storages.ts";
+
+const ANOTHER = /another cluster uses the same storage.*"discovery"/;
+
+const sizeOf = (system: pul.ActorSystem) =>
+  system.members().filter(({ status }) => status === "alive").length;
+
+test("discovery: nodes that start at the same moment or later form one cluster", async () => {
+  await using server = await PostgresProcess.start();
+  await using bouncer = await PgBouncerProcess.start(server);
+  await using nodes = new Nodes();
+  const discovery = storageAt(bouncer.url);
+  const blue = await Promise.all([1, 2, 3].map(() => nodes.start({ discovery })));
+  const green = await nodes.start({ discovery: server.url, addr: "0.0.0.0:0" });
+  assert.ok(sizeOf(green) > 1);
+  await eventually(() => [...blue, green].every((system) => sizeOf(system) === 4), PATIENT);
+
+  await Promise.all(blue.map((system) => system.shutdown()));
+  const last = await nodes.start({ discovery });
+  assert.ok(last.members().some(({ nodeId }) => nodeId === green.nodeId));
+  const apart = await nodes.start({ discovery, cluster: "staging" });
+  assert.equal(sizeOf(apart), 1);
+
+  const shown = await inThisProcess({ PULSING_DISCOVERY: server.url })("status").values();
+  assert.ok(JSON.stringify(shown).includes(last.nodeId));
+});
+
+test("discovery: clusters that could not see each other's rows merge", async () => {
+  await using server = await PostgresProcess.start();
+  await using nodes = new Nodes();
+  const one = await nodes.start({ discovery: server.url });
+  await server.sql(`CREATE FUNCTION hide() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+    RETURN CASE WHEN NEW.id = '${one.nodeId}' THEN NULL ELSE NEW END; END $$`);
+  await server.sql(
+    "CREATE TRIGGER hide BEFORE INSERT ON pulsing.nodes FOR EACH ROW EXECUTE FUNCTION hide()",
+    "DELETE FROM pulsing.nodes",
+  );
+  const other = await nodes.start({ discovery: server.url });
+  await eventually(() => sizeOf(one) === 2 && sizeOf(other) === 2, PATIENT);
+});
+
+test("discovery: a node that was killed delays a start, and one out of reach fails it", async () => {
+  await using server = await PostgresProcess.start();
+  await using nodes = new Nodes();
+  await (await nodes.start({ discovery: server.url })).shutdown();
+  assert.deepEqual(await server.sql("TABLE pulsing.nodes"), []);
+  await server.sql([
+    "INSERT INTO pulsing.nodes VALUES ($1, 'pulsing', $2, now(), now() + interval '1 h')",
+    "a".repeat(32),
+    await freeAddress(),
+  ]);
+  await assert.rejects(nodes.start({ discovery: server.url, joinTimeoutMs: 2_000 }), {
+    kind: "join-failed",
+    message: /nodes must reach each other/,
+  });
+  await server.sql("UPDATE pulsing.nodes SET seen_at = now() - interval '4 s'");
+  assert.equal(sizeOf(await nodes.start({ discovery: server.url })), 1);
+});
+
+test("discovery: a wrong password or passphrase fails the start at once", async () => {
+  await using server = await PostgresProcess.start();
+  await using nodes = new Nodes();
+  await assert.rejects(nodes.start({ discovery: urlOf(server.address, "postgres", "wrong") }), {
+    kind: "join-failed",
+    retryable: false,
+    message: /refuses the login/,
+  });
+  await nodes.start({ discovery: server.url, passphrase: "right" });
+  await assert.rejects(nodes.start({ discovery: server.url, passphrase: "wrong" }), {
+    kind: "join-failed",
+    retryable: false,
+  });
+});
+
+test("discovery: a cluster with seeds switches to it node by node", async () => {
+  await using server = await PostgresProcess.start();
+  await using nodes = new Nodes();
+  const old = await nodes.start();
+  await nodes.start({ discovery: server.url, seeds: [old.addr!] });
+  const last = await nodes.start({ discovery: server.url });
+  await eventually(() => sizeOf(last) === 3, PATIENT);
+});
+
+test("postgres: a node warns of another cluster on its schema, but not of its members", async () => {
+  await using server = await PostgresProcess.start();
+  await using together = new Nodes();
+  await using apart = new Nodes();
+  for (const system of [await together.start(), await together.join()]) {
+    const storage = storageAt(server.url, { schema: "together" });
+    await pul.entity(Counter, { ...storage, system }).at("a").add();
+  }
+  await pul.entity(Counter, { ...storageAt(server.url), system: await apart.start() }).at("a")
+    .add();
+  await (await apart.start()).queue.write("orders", storageAt(server.url));
+  await eventually(() => apart.warnings(ANOTHER).length === 2, PATIENT);
+  assert.deepEqual(together.warnings(ANOTHER), []);
+});

@@ -1,0 +1,71 @@
+/** The endpoint of a provider: one address that leads to the current primary, or refuses. */
+
+import { Buffer } from "node:buffer";
+import { type AddressInfo, connect, createServer, type Socket } from "node:net";
+import { urlOf } from "./server.ts";
+
+/** The message that ends each request of the extended protocol. */
+const SYNC = Buffer.from("S\0\0\0\x04");
+
+export class Endpoint implements AsyncDisposable {
+  /** What new connections get in place of the server: an error of the proxy, or a closed socket. */
+  refusal: { code: string; message: string } | "hang up" | undefined;
+  /** The round trips so far, apart from logins. Each is the text that the client has sent. */
+  readonly requests: string[] = [];
+  readonly #listener = createServer((client) => this.#accept(client));
+  readonly #open = new Set<Socket>();
+  #port = 0;
+
+  static async to(server: { port: number }): Promise<Endpoint> {
+    const endpoint = new Endpoint();
+    endpoint.leadTo(server);
+    await new Promise<void>((resolve) => endpoint.#listener.listen(0, "127.0.0.1", resolve));
+    return endpoint;
+  }
+
+  get address(): string {
+    return `127.0.0.1:${(this.#listener.address() as AddressInfo).port}`;
+  }
+
+  get url(): string {
+    return `${urlOf(this.address)}?sslmode=disable`;
+  }
+
+  /** Ends all connections, and leads new ones to a server. */
+  leadTo({ port }: { port: number }): void {
+    this.#port = port;
+    this.cut();
+  }
+
+  cut(): void {
+    for (const socket of this.#open) socket.destroy();
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.cut();
+    await new Promise((resolve) => this.#listener.close(resolve));
+  }
+
+  #accept(client: Socket): void {
+    const { refusal } = this;
+    this.#open.add(client);
+    client.on("error", () => {}).on("close", () => this.#open.delete(client));
+    if (refusal === "hang up") {
+      client.destroy();
+    } else if (refusal !== undefined) {
+      const packet = Buffer.from(`E....SFATAL\0C${refusal.code}\0M${refusal.message}\0\0`);
+      packet.writeInt32BE(packet.length - 1, 1);
+      client.once("data", () => client.end(packet));
+    } else {
+      const server = connect(this.#port, "127.0.0.1").on("error", () => {});
+      client.on("close", () => server.destroy());
+      server.on("close", () => client.destroy());
+      client.setNoDelay().pipe(server.setNoDelay()).pipe(client);
+      client.on("data", (piece: Buffer) => {
+        if (!piece.subarray(-SYNC.length).equals(SYNC)) return;
+        this.requests.push(piece.toString("latin1", 0, 4_096));
+        if (this.requests.length > 10_000) this.requests.splice(0, 5_000);
+      });
+    }
+  }
+}

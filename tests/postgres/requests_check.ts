@@ -1,0 +1,207 @@
+/** The SQL functions that start runs, send events and put jobs. */
+
+import assert from "node:assert/strict";
+import { PostgresClient } from "../../lib/postgres/client.ts";
+import { postgresOptions } from "../../lib/postgres/options.ts";
+import type { Runtime } from "../../lib/testing/processes/child_process.ts";
+import * as pul from "../../mod.ts";
+import { inThisProcess } from "../cli/running_command.ts";
+import { eventually } from "../harness.ts";
+import { startScript } from "../other_runtime.ts";
+import { isLong } from "../test_length.ts";
+import { Nodes, PATIENT, persist, storageAt } from "./nodes.ts";
+import { PgBouncerProcess, PostgresProcess, urlOf } from "./server.ts";
+import { serverTest as test } from "./storages.ts";
+
+const SCRIPT = new URL("./request_node_script.ts", import.meta.url);
+
+/** Returns its argument, and the first three events. */
+async function collect(run: pul.WorkflowContext, first: unknown) {
+  return [first, await run.waitFor("next"), await run.waitFor("next"), await run.waitFor("next")];
+}
+
+/** A client of the user's program. */
+function clientOf(url: string, maxConnections: number): PostgresClient & AsyncDisposable {
+  const options = postgresOptions({ url, maxConnections, requestTimeoutMs: 360_000 }, new Map());
+  const node = { nodeId: "program", clock: pul.systemClock, logger: pul.silentLogger };
+  const client = new PostgresClient(options, node);
+  return Object.assign(client, { [Symbol.asyncDispose]: () => client.close() });
+}
+
+async function untilNoRequest(server: PostgresProcess, timeoutMs = PATIENT.timeoutMs) {
+  const open = "SELECT FROM pulsing.requests WHERE due_at IS NOT NULL LIMIT 1";
+  await eventually(async () => (await server.sql(open)).length === 0, { timeoutMs });
+}
+
+test("postgres: requests from SQL take effect in their order, and wait for what they need", async () => {
+  await using server = await PostgresProcess.start();
+  await using nodes = new Nodes();
+  const storage = storageAt(server.url);
+  const system = await nodes.start({ discovery: storage });
+  await server.sql(
+    `SELECT pulsing.send_event('collect', '["a", "b"]', 'next', '1')`,
+    `SELECT pulsing.send_event('collect', '["a", "b"]', 'next', '{"n": 2}')`,
+    `SELECT pulsing.send_event('collect', '"by code"', 'next', to_jsonb(n)) FROM generate_series(1, 3) n`,
+    `SELECT pulsing.put_job('mails', '{"to": "änn"}', 'welcome') FROM generate_series(1, 2)`,
+  );
+  const [made] = await server.sql(`SELECT pulsing.put_job('mails', '{"to": "bob"}') AS id`);
+  const Collect = pul.workflow("collect", collect, { ...storage, system });
+  const tried = "SELECT FROM pulsing.requests WHERE error IS NOT NULL";
+  await eventually(async () => (await server.sql(tried)).length === 2, PATIENT);
+
+  await server.sql(
+    `SELECT pulsing.send_event('collect', '["a","b"]', 'next')`,
+    `SELECT pulsing.start_run('collect', '["a","b"]', '[0]')`,
+  );
+  await Collect.at("by code").start(0);
+  const jobs: string[] = [];
+  await system.queue.work(
+    "mails",
+    ({ to }, { jobId }) => void jobs.push(`${jobId} ${to}`),
+    storage,
+  );
+  await untilNoRequest(server);
+  assert.deepEqual(await Collect.at(["a", "b"]).result(), [0, 1, { n: 2 }, null]);
+  assert.deepEqual(await Collect.at("by code").result(), [0, 1, 2, 3]);
+  await eventually(() => jobs.length === 2, PATIENT);
+  assert.deepEqual(jobs.sort(), [`${made!["id"]} bob`, "welcome änn"]);
+
+  await server.sql(`SELECT pulsing.send_event('collect', '"by code"', 'next')`);
+  await nodes.untilWarned(/a request from SQL has failed/);
+  await untilNoRequest(server);
+  const [kept, ...others] = await server.sql("SELECT error FROM pulsing.requests");
+  assert.match(String(kept!["error"]), /it has ended as "done"/);
+  assert.deepEqual(others, []);
+});
+
+test("postgres: a transaction that commits after a later one is not missed", async () => {
+  await using server = await PostgresProcess.start();
+  await using client = clientOf(server.url, 1);
+  await using nodes = new Nodes();
+  const system = await nodes.start();
+  const jobs: string[] = [];
+  await system.queue.work("mails", (_, { jobId }) => void jobs.push(jobId), storageAt(server.url));
+  await client.transaction(async (send) => {
+    await send(["SELECT pulsing.put_job('mails', '{}', 'slow')"]);
+    await server.sql("SELECT pulsing.put_job('mails', '{}', 'fast')");
+    await eventually(() => jobs.length > 0, PATIENT);
+  });
+  await eventually(() => jobs.join() === "fast,slow", PATIENT);
+});
+
+test("postgres: wrong JSON or a wrong id fails the statement", async () => {
+  await using server = await PostgresProcess.start();
+  await using _system = await pul.actorSystem({ addr: "127.0.0.1:0", discovery: server.url });
+  const cases = {
+    "start_run('w', 'order-7')": /invalid input syntax for type json/,
+    "start_run('w', '7')": /Cannot use the id 7/,
+    "start_run('w', '[]')": /Cannot use the id/,
+    "start_run('w', '[\"a\", [\"b\"]]')": /Cannot use the id/,
+    "start_run('w', NULL)": /Cannot use the id/,
+    "start_run('w', to_jsonb(repeat('ä', 512)))": /longer than 1024 bytes/,
+    "start_run('a b', '\"a\"')": /Cannot name a workflow "a b"/,
+    "start_run('w', '\"a\"', '{}')": /array of arguments/,
+    "send_event('w', '\"a\"', '')": /expected a name/,
+    "put_job('', '{}')": /name of a queue/,
+    "put_job('q', '1')": /JSON object/,
+    "put_job('q', '{}', repeat('a', 257))": /id of 1 to 256/,
+  };
+  for (const [call, error] of Object.entries(cases)) {
+    await assert.rejects(server.sql(`SELECT pulsing.${call}`), error, call);
+  }
+  await server.sql("SELECT pulsing.start_run('w', jsonb_build_array('a', repeat('b', 1016)))");
+});
+
+test("postgres: without the new tables only their features fail, until the printed SQL has run", async () => {
+  await using server = await PostgresProcess.start();
+  await using nodes = new Nodes();
+  const script = await inThisProcess({})("sql --role app").text();
+  await server.sql("CREATE ROLE app LOGIN PASSWORD 'x'");
+  await server.psql(script);
+  await server.psql(`DROP TABLE pulsing.nodes, pulsing.requests;
+    DROP FUNCTION pulsing.check_request, pulsing.check_run, pulsing.start_run, pulsing.send_event, pulsing.put_job;
+    DELETE FROM pulsing.table_versions WHERE part IN ('nodes', 'requests')`);
+  const storage = storageAt(urlOf(server.address, "app", "x"));
+  const Echo = pul.workflow("echo", (_, n: number) => n, {
+    ...storage,
+    system: await nodes.start(),
+  });
+  await Echo.at("a").start(1);
+  assert.equal(await Echo.at("a").result(), 1);
+  const command = /"pulsing sql --schema pulsing --role app"/;
+  assert.match(
+    JSON.parse(JSON.stringify(nodes.warnings(/SQL functions/)[0]!.fields)).reason,
+    command,
+  );
+  await assert.rejects(nodes.start({ discovery: storage }), {
+    kind: "join-failed",
+    message: command,
+  });
+
+  await server.psql(script);
+  await server.psql(`SET ROLE app; SELECT pulsing.start_run('echo', '"b"', '[2]')`);
+  await nodes.start({ discovery: storage });
+  if (isLong) assert.equal(await persist(() => Echo.at("b").result()), 2);
+});
+
+for (const way of isLong ? ["directly", "through PgBouncer"] : ["through PgBouncer"]) {
+  test(
+    `postgres ${way}: each committed request takes effect once while nodes are killed`,
+    async () => {
+      // Each transaction has a start, two events and a job. Every fifth one is rolled back.
+      const transactions = isLong ? 3_125 : 100;
+      await using server = await PostgresProcess.start({ max_connections: 100 });
+      await using bouncer = await PgBouncerProcess.start(server, { default_pool_size: 30 });
+      const { url } = way === "directly" ? server : bouncer;
+      await using stack = new AsyncDisposableStack();
+      const start = async (runtime: Runtime) =>
+        stack.use(await startScript(runtime, SCRIPT, [url]));
+      const runtimes = ["deno", "bun"] as const;
+      const children = await Promise.all(runtimes.map(start));
+      await using client = clientOf(url, 20);
+
+      let next = 0;
+      let allowed = 0;
+      const request = async (n: number) => {
+        const all = `SELECT pulsing.start_run('collect', '"${n}"', '[${n}]'),
+        pulsing.send_event('collect', '"${n}"', 'next', '1'),
+        pulsing.send_event('collect', '"${n}"', 'next', '2'),
+        pulsing.put_job('jobs', '{"n": ${n}}')`;
+        if (n % 5 > 0) await client.write([[all]]);
+        else await assert.rejects(client.write([[all], ["SELECT 1 / 0"]]), /division by zero/);
+      };
+      const rounds = isLong ? 5 : 1;
+      for (let round = 0; round < rounds; round++) {
+        allowed += transactions / rounds;
+        await Promise.all(Array.from({ length: 20 }, async () => {
+          while (next < allowed) await request(next++);
+        }));
+        const taken = "SELECT FROM pulsing.requests HAVING bool_or(due_at > now()) IS NOT FALSE";
+        await eventually(async () => (await server.sql(taken)).length > 0, PATIENT);
+        children[round % 2]!.kill();
+        children[round % 2] = await start(runtimes[round % 2]!);
+      }
+      await untilNoRequest(server, 600_000);
+      assert.deepEqual(await server.sql("SELECT error FROM pulsing.requests"), []);
+
+      const committed = Array.from({ length: transactions }, (_, n) => n).filter((n) => n % 5 > 0);
+      await using system = await pul.actorSystem({ addr: "127.0.0.1:0", discovery: url });
+      const Collect = pul.workflow("collect");
+      const ids = await Array.fromAsync(Collect.keys({ system }));
+      assert.deepEqual(ids.map(Number).sort((a, b) => a - b), committed);
+      for (let at = 0; at < committed.length; at += 100) {
+        await Promise.all(
+          committed.slice(at, at + 100).map(async (n) => {
+            const run = Collect.at(`${n}`, { system });
+            await persist(() => run.send("next", "last", { id: "last" }));
+            assert.deepEqual(await persist(() => run.result()), [n, 1, 2, "last"]);
+          }),
+        );
+      }
+      const reader = await system.queue.read<{ n: number }>("jobs");
+      const jobs = await reader.get({ limit: 2 * transactions });
+      assert.deepEqual(jobs.map(({ n }) => n).sort((a, b) => a - b), committed);
+    },
+    { timeoutMs: 1_200_000 },
+  );
+}
