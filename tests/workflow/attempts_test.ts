@@ -266,6 +266,28 @@ test("a node of another cluster leaves a live step alone, and its calls reach th
   assert.deepEqual([counting.begun, counting.aborted], [["r"], ["cancelled"]]);
 });
 
+test("the only host keeps its lease and takes a cancel in a drain, also after a failed write", async () => {
+  const storage = new Unreliable();
+  const counting = new Counting(100);
+  await using rig = await Rig.start(counting.body, { backend: storage.backend }, LONG_SHUTDOWN);
+  await rig.started();
+  await rig.cluster.advance(100);
+  const onHost = rig.runs.at("r", { system: rig.cluster.at(1).system });
+  const stopped = rig.cluster.stop(1);
+  storage.fault = "refuses";
+  await rig.cluster.advance(2_000);
+  storage.fault = undefined;
+  await rig.cluster.advance(2_000);
+  const outside = { system: rig.cluster.at(0).system, backend: storage.backend };
+  rig.cluster.partition([0], [1]);
+  pul.workflow("w", counting.body, outside);
+  await rig.cluster.advance(30_000);
+  assert.deepEqual(await rig.steps(), ["count#1 running 1"]);
+  await onHost.cancel();
+  await stopped;
+  assert.deepEqual([counting.begun, counting.aborted], [["r"], ["cancelled"]]);
+});
+
 test("a node renews its leases less often the more it has", async () => {
   const storage = new Unreliable();
   await using rig = await Rig.start((run) => run.step("idle", never), { backend: storage.backend });

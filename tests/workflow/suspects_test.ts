@@ -1,7 +1,11 @@
 /** Steps and workflows that kill their process, and those that die beside them. */
 
 import assert from "node:assert/strict";
-import { test } from "../harness.ts";
+import { spawnSync } from "node:child_process";
+import process from "node:process";
+import { fileURLToPath } from "node:url";
+import { runtime, test } from "../harness.ts";
+import { temporaryFolder } from "../temporary_folder.ts";
 import { never, ONCE, pause, Rig } from "./rig.ts";
 
 const endOf = (rig: Rig, id: string) =>
@@ -104,6 +108,18 @@ test("a run whose own code kills its process fails, and the runs beside it do no
     await rig.at().retry();
     await rig.at().result();
   }
+});
+
+test("a promise that rejects before it is awaited kills a real process only a few times", async () => {
+  await using folder = await temporaryFolder();
+  const script = fileURLToPath(new URL("./late_await_script.ts", import.meta.url));
+  const run = runtime === "deno" ? ["run", "-A", "--no-check"] : ["run"];
+  let printed = "";
+  for (let start = 0; start < 7 && printed === ""; start++) {
+    const args = [...run, script, folder.path, `${start}`];
+    printed = spawnSync(process.execPath, args, { encoding: "utf8", timeout: 60_000 }).stdout;
+  }
+  assert.match(printed, /its code has killed its process 3 times/);
 });
 
 test("crashes that come long after its replays never fail a run", async () => {

@@ -14,6 +14,8 @@ import type { Attempt } from "./attempt.ts";
 export class NodeAttempts {
   readonly #services: ServiceHost;
   readonly #all = new Set<Attempt>();
+  /** By the label of their run. No set is empty. */
+  readonly #byRun = new Map<string, Set<Attempt>>();
   #lastToken: number;
 
   constructor(services: ServiceHost) {
@@ -35,8 +37,24 @@ export class NodeAttempts {
   }
 
   add(attempt: Attempt): void {
+    const { label } = attempt.run;
+    const ofRun = this.#byRun.get(label) ?? new Set();
     this.#all.add(attempt);
-    attempt.whenClosed(() => this.#all.delete(attempt));
+    this.#byRun.set(label, ofRun.add(attempt));
+    attempt.whenClosed(() => {
+      this.#all.delete(attempt);
+      ofRun.delete(attempt);
+      if (ofRun.size === 0) this.#byRun.delete(label);
+    });
+  }
+
+  hasRun(label: string): boolean {
+    return this.#byRun.has(label);
+  }
+
+  /** Resolves when a run has stored the end of the attempts that it has here now. */
+  whenRunClosed(label: string): Promise<unknown> {
+    return allClosed([...this.#byRun.get(label) ?? []]);
   }
 
   /**
@@ -48,12 +66,16 @@ export class NodeAttempts {
     const { clock, limits } = this.#services;
     const attempts = [...this.#all].filter(({ run }) => run.workflow === workflow);
     if (attempts.length === 0) return;
-    const closed = Promise.all(
-      attempts.map((attempt) => new Promise<void>((resolve) => attempt.whenClosed(resolve))),
-    );
+    const closed = allClosed(attempts);
     if (await endsWithin(clock, closed, SHUTDOWN_SHARE * limits.shutdownTimeoutMs)) return;
     const reason = outOfShutdownTime(workflow);
     for (const attempt of attempts) attempt.interrupt(reason);
     await closed;
   }
+}
+
+function allClosed(attempts: readonly Attempt[]): Promise<unknown> {
+  return Promise.all(
+    attempts.map((one) => new Promise<void>((resolve) => one.whenClosed(resolve))),
+  );
 }

@@ -68,6 +68,8 @@ export class LoadedRun implements RunHome, SideWork {
   /** Lets a run that is leaving check again whether it can. */
   #recheck: (() => void) | undefined = undefined;
   #hasLeft = false;
+  /** Once its end is in a write, a retry may load the run anew. This one must not undo that. */
+  #isUnloaded = false;
 
   constructor(owner: RunOwner, journal: Journal) {
     const { lease } = owner.fields.state;
@@ -89,7 +91,7 @@ export class LoadedRun implements RunHome, SideWork {
 
   get mayBegin(): boolean {
     return this.#trial === undefined && !this.#hasLeft && this.#leaving === undefined &&
-      !this.services.draining.aborted;
+      !this.entity.isHostLeaving && !this.services.draining.aborted;
   }
 
   /** In the call `start`: runs the workflow for the first time. */
@@ -246,8 +248,8 @@ export class LoadedRun implements RunHome, SideWork {
     const interrupt = () => attempts.interruptLocal(givenUp(this.label));
     const isOldMove = entity.hasOlderHosts && !entity.isHostLeaving;
     const timer = isOldMove ? clock.setTimer(interrupt, OLD_MOVE_MS) : undefined;
-    // The attempts could not report to a node of version 0.2.0, and the last host has no successor.
-    while (attempts.hasLocal && (entity.hasOlderHosts || entity.isLastHost)) {
+    // The attempts could not report to a node of version 0.2.0.
+    while (attempts.hasLocal && entity.hasOlderHosts) {
       await new Promise<void>((resolve) => {
         this.#recheck = resolve;
       });
@@ -272,6 +274,7 @@ export class LoadedRun implements RunHome, SideWork {
 
   /** Runs in a turn of the entity, and puts all that is new into its write. */
   #store(): void {
+    if (this.#isUnloaded) return;
     const { state, journal: records, emitted } = this.#owner.fields;
     const { journal } = this;
     const { end } = journal.history;
@@ -289,7 +292,8 @@ export class LoadedRun implements RunHome, SideWork {
     const wakeAt = end === undefined ? this.#nextWake() : end.at + this.definition.keepMs;
     if (wakeAt !== this.#wakeAt) this.entity.setTimer(TIMER, wakeAt);
     this.#wakeAt = wakeAt;
-    if (end !== undefined) this.#owner.unload();
+    this.#isUnloaded = end !== undefined;
+    if (this.#isUnloaded) this.#owner.unload();
   }
 
   /**

@@ -73,7 +73,7 @@ export class RunKeeper implements RunOwner, SideWork {
   }
 
   get isBusy(): boolean {
-    return this.#run?.isBusy === true;
+    return this.#run?.isBusy === true || this.#keepsKey;
   }
 
   start(args: unknown[]): boolean {
@@ -215,7 +215,8 @@ export class RunKeeper implements RunOwner, SideWork {
   }
 
   finish(): Promise<void> | undefined {
-    return this.#run?.finish();
+    if (!this.#keepsKey) return this.#run?.finish();
+    return this.services.service(NodeAttempts).whenRunClosed(this.label).then(() => this.finish());
   }
 
   stop(): void {
@@ -225,6 +226,11 @@ export class RunKeeper implements RunOwner, SideWork {
 
   unload(): void {
     this.#run = undefined;
+  }
+
+  /** A last host that is leaving serves a run for as long as it has attempts of that run. */
+  get #keepsKey(): boolean {
+    return this.entity.isLastHost && this.services.service(NodeAttempts).hasRun(this.label);
   }
 
   /** The run, with all that is stored. A call that changes it has to {@link #keep} it. */

@@ -61,16 +61,16 @@ export class Step {
   #beginAsSuspect(entry: Entry): void {
     const { journal, services, attempts } = this.#run;
     const step = this.id;
-    const begun = Promise.withResolvers<Attempt>();
     let attempt: Attempt | undefined;
-    const leave = services.service(Suspects).enter({
+    const leave: () => void = services.service(Suspects).enter({
       deaths: entry.deaths,
       limit: entry.deaths === 1 ? Infinity : Math.ceil((entry.group ?? Infinity) / 2),
       begin: (group) => {
         if (!this.#run.mayBegin) return;
         this.#leaveSuspects = undefined;
         attempt = attempts.begin(step, this.code, group);
-        begun.resolve(attempt);
+        // The next suspect may kill the process, so the end of this one has to be stored first.
+        attempt.whenClosed(() => leave());
       },
       onJoined: () => {
         if (entry.group !== 1 || entry.token !== attempt?.id.token || !attempts.has(step)) return;
@@ -78,8 +78,6 @@ export class Step {
         this.#run.writeSoon();
       },
     });
-    // The next suspect may kill the process, so the end of this one has to be stored first.
-    void begun.promise.then((attempt) => attempt.whenClosed(leave));
     if (attempt !== undefined) return;
     this.#leaveSuspects = leave;
     if (!entry.isHeldBack) journal.add({ kind: "held", step });
