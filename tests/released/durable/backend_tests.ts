@@ -9,7 +9,7 @@ import { test } from "../release.ts";
 import { share, takeTurns } from "../stateful_checks.ts";
 import type { Storage } from "../stateful_host.ts";
 import { shareQueue } from "../stored_queue_check.ts";
-import { handOver, openExport, openStored } from "./durable_checks.ts";
+import { forceRuns, handOver, openExport, openStored } from "./durable_checks.ts";
 
 type Check = (storage: Storage, stack: AsyncDisposableStack) => Promise<void>;
 
@@ -21,6 +21,7 @@ export type CheckName =
   | "shutdown"
   | "crash"
   | "exports"
+  | "force"
   | "storedJobs"
   | "queues";
 
@@ -47,6 +48,10 @@ const CHECKS: Record<CheckName, readonly [string, Check]> = {
     (storage) => openStored("0.2.0", storage, "crash"),
   ],
   exports: ["exports of 0.2.0 open whole", (storage) => openExport("0.2.0", storage)],
+  force: [
+    "force asks for an upgrade beside 0.2.0, which refuses a run with a forced retry",
+    (storage) => forceRuns("0.2.0", storage),
+  ],
   storedJobs: [
     "entities and jobs of 0.2.0 open whole",
     (storage, stack) => takeTurns("0.2.0", storage, stack),
@@ -60,10 +65,10 @@ const CHECKS: Record<CheckName, readonly [string, Check]> = {
 /** All checks. A backend that does not outlive its nodes can pass only the first three. */
 export const ALL_CHECKS = Object.keys(CHECKS) as readonly CheckName[];
 
-/** The checks for a backend with a server. The short form leaves out two that resemble others. */
+/** The checks for a backend with a server. The short form leaves out three that resemble others. */
 export const SERVER_CHECKS: readonly CheckName[] = isLong
   ? ALL_CHECKS
-  : ALL_CHECKS.filter((name) => name !== "handBack" && name !== "shutdown");
+  : ALL_CHECKS.filter((name) => !["handBack", "shutdown", "force"].includes(name));
 
 /**
  * Registers a test for each check.

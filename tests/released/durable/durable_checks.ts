@@ -108,6 +108,27 @@ export async function handOver(from: Version, to: Version, storage: Storage): Pr
   await next.host.checkShelves(4);
 }
 
+/** `force` asks for an upgrade while a release hosts the runs, and a release refuses a forced retry. */
+export async function forceRuns(release: Version, storage: Storage): Promise<void> {
+  const [failed, waiting] = ["failed/0", "waiting/0"];
+  const options = { storage, role: "first" } as const;
+  await using old = await startDurable(release, options);
+  await old.host.beginRuns([failed, waiting]);
+  await using today = await startDurable("today", { ...options, seeds: [old.addr] });
+  await assert.rejects(today.host.force("retry", failed), {
+    kind: "unsupported",
+    message: /upgrade/,
+  });
+  await old.host.leave();
+  await today.host.force("retry", failed);
+  await today.host.force("cancel", waiting);
+  await today.host.leave();
+
+  await using back = await startDurable(release, options);
+  await assert.rejects(back.host.statuses([failed]), /has version 2/);
+  assert.equal((await back.host.statuses([waiting]))[0]?.state, "cancelled");
+}
+
 function startDurable(
   version: Version,
   options: DurableOptions,

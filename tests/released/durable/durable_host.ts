@@ -73,6 +73,10 @@ export class DurableHost {
   async finishRuns(ids: readonly string[]): Promise<void> {
     await Promise.all(ids.map((id) => this.#orders.finish(id)));
   }
+  /** Only today's code knows `force`. */
+  async force(verb: "cancel" | "retry", id: string): Promise<void> {
+    await this.#orders.all.at(id)[verb]({ force: true });
+  }
   statuses(ids: readonly string[]): Promise<RunStatus[]> {
     return Promise.all(ids.map((id) => this.#orders.all.at(id).status()));
   }
