@@ -52,6 +52,12 @@ const Approvals = pul.workflow("approval", async (run) => {
   return await run.waitFor("approval", { timeoutMs: 86_400_000 });
 }, { ...options, maxAwake: AWAKE, idleMs: Infinity });
 
+const Idle = pul.workflow(
+  "idle",
+  (run) => run.step("wait", () => new Promise(() => onAsked.get(run.id)?.())),
+  options,
+);
+
 pul.workflow("tokens", async (run, tokens: number) => {
   await run.waitFor("go");
   await run.step("write", async ({ emit }) => {
@@ -74,6 +80,21 @@ await obey({
     await Batches.at(id).start(before);
     await Batches.at(id).send("go", true);
     return await batch;
+  },
+
+  /** The share of a core that the process takes while each of `runs` runs is in a step. */
+  async idle(runs: number, seconds: number): Promise<number> {
+    await inFlight(runs, 256, async (index) => {
+      const id = `${index}`;
+      const begun = new Promise<void>((resolve) => onAsked.set(id, resolve));
+      await Promise.all([Idle.at(id).start(), begun]);
+      return index;
+    });
+    await sleep(pul.systemClock, 3_000);
+    const before = clocks();
+    await sleep(pul.systemClock, 1_000 * seconds);
+    const [wallMs = 0, cpuMs = 0] = clocks().map((ms, at) => ms - (before[at] ?? 0));
+    return cpuMs / wallMs;
   },
 
   /** Megabytes of the heap and of the process, once `runs` runs wait. */

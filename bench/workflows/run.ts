@@ -25,7 +25,8 @@ const HELP = `deno task bench workflows [--only PART] [--runtime deno|bun] [--ro
   --only     steps: steps a second, beside Restate and DBOS; length: the cost of step 100 and of
              step 10 000; tokens: the time from emit to a reader on another node; memory: new
              processes with 1 000 and with 100 000 waiting runs; growth: one process that starts
-             them all. All when absent, in about four minutes
+             them all; idle: the CPU time for 10 000 open steps that do nothing. All when absent,
+             in about six minutes
   --runtime  only this runtime; both when absent
   --rounds   rounds of each comparison, the warm-up not counted; 5 when absent
 
@@ -41,7 +42,7 @@ const OPTIONS = {
   help: { type: "boolean", short: "h" },
 } as const;
 
-const PARTS = { steps, length, tokens, memory, growth };
+const PARTS = { steps, length, tokens, memory, growth, idle };
 const LOADS = [{ runs: 1, each: 500 }, { runs: 64, each: 50 }];
 const WARM_ROUNDS = 2;
 const TMPFS = 0x0102_1994;
@@ -176,6 +177,14 @@ async function growth({ stage, runtimes }: Setting): Promise<void> {
       from = runs;
     }
   }
+}
+
+/** Forty seconds cover two renewals of each lease. */
+async function idle({ stage, runtimes }: Setting): Promise<void> {
+  console.log("\nPercent of a core for 10 000 open steps that do nothing; goal: under 10");
+  await Promise.all(runtimes.map(async ([name, runtime]) => {
+    print(name, shown(100 * await stage.contestant(runtime, "pulsing.ts")("idle", 10_000, 40)));
+  }));
 }
 
 /** Returns the figures of each by round. Every other round has the opposite order. */
