@@ -47,6 +47,7 @@ const CHECKS: NamedCommands = {
     steps: [["run", "-A", "tests/entity/check/run.ts", "--workflows"]],
   },
   deploy: script("tests/workflow/check/deploy.ts", "a rolling update under runs in long steps"),
+  syncs: script("tests/sqlite/check/run.ts", "no answer leaves before SQLite's log is synced"),
   nats: script("tests/nats/run.ts", "buckets on three NATS servers that fail in turn"),
   postgres: script(
     "tests/postgres/run.ts",

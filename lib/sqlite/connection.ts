@@ -30,9 +30,21 @@ export interface Connection {
    * @throws If the database itself is gone.
    */
   check(): string | undefined;
-  /** Throws if the commit that has just ended may have gone to files that nobody else sees. */
+  /**
+   * Must follow each commit.
+   *
+   * @throws If the commit may have gone to files that nobody else sees.
+   */
   confirm(): void;
-  close(): void;
+  /**
+   * Makes everything durable that was committed or read so far, also what others have committed.
+   *
+   * @returns A promise only if it has to wait for a slow disk.
+   * @throws If the sync fails; it may also reject.
+   */
+  makeDurable(): void | Promise<void>;
+  /** Closes the database at once. Returns a promise if a sync is still running. */
+  close(): void | Promise<void>;
 }
 
 /** Prepares each statement of a database once. */

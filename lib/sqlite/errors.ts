@@ -79,6 +79,11 @@ export function fileGone(): Error {
   return new Error("Cannot use the database: the file was deleted or replaced");
 }
 
+/** The error for a log that could not be synced. It has the words of SQLite for such a failure. */
+export function syncFailed(cause: unknown): Error {
+  return new Error("Cannot sync the log: disk I/O error", { cause });
+}
+
 /** Whether another process is writing at this moment. */
 export function isBusy(thrown: unknown): boolean {
   return !isPulsingError(thrown) && /database (?:table )?is locked/.test(asError(thrown).message);

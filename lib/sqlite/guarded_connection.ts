@@ -10,12 +10,17 @@
 
 import { realpathSync } from "node:fs";
 import { DatabaseSync, type StatementSync } from "node:sqlite";
+import type { Clock } from "../world/clock.ts";
 import { type Connection, emptyLog, statementsOf } from "./connection.ts";
 import { fileGone } from "./errors.ts";
 import { LockProbe } from "./file_locks.ts";
 import { type FileFacts, inodeOf, openDatabase, statOf } from "./files.ts";
+import { CAN_SYNC_LOG, LogSync } from "./log_sync.ts";
 
-/** Checks a database that was just opened, and puts it into WAL mode. */
+/** Leaves the sync after a commit to {@link LogSync}. */
+const LEAVE_SYNCS = "PRAGMA synchronous = NORMAL";
+
+/** Checks a database that was just opened, and puts it into WAL mode with durable commits. */
 export type SetUp = (database: DatabaseSync) => void;
 
 interface OpenFiles {
@@ -30,26 +35,33 @@ interface OpenFiles {
   readonly log: string | undefined;
   readonly index: string | undefined;
   readonly locks: LockProbe;
+  /** `undefined` if SQLite syncs each commit itself. */
+  readonly sync: LogSync | undefined;
+  /** The last `data_version` that was seen. It changes when another connection commits. */
+  version?: unknown;
 }
 
 /** The open connections, by inode. SQLite locks a file again only after all of them have closed. */
 const shared = new Map<string | undefined, GuardedConnection>();
 
 /** Opens or creates a database. All users in this thread share a connection, and each closes it. */
-export function openGuarded(path: string, setUp: SetUp): Connection {
-  return shared.get(inodeOf(statOf(path)))?.share(setUp) ?? new GuardedConnection(path, setUp);
+export function openGuarded(path: string, setUp: SetUp, clock: Clock): Connection {
+  const existing = shared.get(inodeOf(statOf(path)));
+  return existing?.share(setUp) ?? new GuardedConnection(path, setUp, clock);
 }
 
 class GuardedConnection implements Connection {
   readonly #path: string;
   readonly #inode: string | undefined;
   readonly #setUp: SetUp;
+  readonly #clock: Clock;
   #files: OpenFiles | undefined;
   #modifiedAt: number;
   #users = 1;
 
-  constructor(path: string, setUp: SetUp) {
-    this.#files = openFiles(path, setUp);
+  constructor(path: string, setUp: SetUp, clock: Clock) {
+    this.#files = openFiles(path, setUp, clock);
+    this.#clock = clock;
     this.#path = realpathSync(path);
     this.#setUp = setUp;
     const file = statOf(path);
@@ -68,7 +80,7 @@ class GuardedConnection implements Connection {
 
   share(setUp: SetUp): this {
     this.check();
-    setUp(this.database);
+    setUpAgain(this.#open(), setUp);
     this.#users++;
     return this;
   }
@@ -83,7 +95,7 @@ class GuardedConnection implements Connection {
       if (isUntouched) return undefined;
       // Mostly a checkpoint. But if the file was overwritten, cached pages must not mix with it.
       files.database.exec("PRAGMA shrink_memory");
-      this.#setUp(files.database);
+      setUpAgain(files, this.#setUp);
       this.#modifiedAt = mtimeMs;
       return undefined;
     }
@@ -95,16 +107,26 @@ class GuardedConnection implements Connection {
   }
 
   confirm(): void {
+    this.#files?.sync?.noteCommit();
     this.#modifiedAt = Number(this.#mainFile().mtime);
     if (inodeOf(statOf(`${this.#path}-wal`)) === this.#files?.log) return;
     throw new Error("Cannot confirm the write: the log was deleted meanwhile");
   }
 
-  close(): void {
+  makeDurable(): void | Promise<void> {
+    const files = this.#open();
+    if (files.sync === undefined) return;
+    const version = files.sql("PRAGMA data_version").get()?.["data_version"];
+    if (version !== files.version) files.sync.noteCommit();
+    files.version = version;
+    return files.sync.wait();
+  }
+
+  close(): void | Promise<void> {
     this.#users--;
     if (this.#users > 0) return;
     shared.delete(this.#inode);
-    this.#closeFiles();
+    return this.#closeFiles();
   }
 
   #mainFile(): FileFacts {
@@ -117,20 +139,26 @@ class GuardedConnection implements Connection {
     if (this.#files !== undefined) return this.#files;
     if (this.#users === 0) throw new Error("Cannot use the database: it is closed");
     this.#mainFile();
-    this.#files = openFiles(this.#path, this.#setUp);
+    this.#files = openFiles(this.#path, this.#setUp, this.#clock);
     return this.#files;
   }
 
-  #closeFiles(): void {
+  #closeFiles(): void | Promise<void> {
     const files = this.#files;
     this.#files = undefined;
     files?.locks.close();
     files?.database.close();
     files?.reader.close();
+    return files?.sync?.close();
   }
 }
 
-function openFiles(given: string, setUp: SetUp): OpenFiles {
+function setUpAgain({ database, sync }: OpenFiles, setUp: SetUp): void {
+  setUp(database);
+  if (sync !== undefined) database.exec(LEAVE_SYNCS);
+}
+
+function openFiles(given: string, setUp: SetUp, clock: Clock): OpenFiles {
   const database = openDatabase(given);
   let reader: DatabaseSync | undefined;
   try {
@@ -141,8 +169,11 @@ function openFiles(given: string, setUp: SetUp): OpenFiles {
     for (const one of [database, reader]) one.exec("SELECT count(*) FROM sqlite_schema");
     const log = inodeOf(statOf(`${path}-wal`));
     const index = inodeOf(statOf(`${path}-shm`));
+    const canSync = CAN_SYNC_LOG && log !== undefined;
+    if (canSync) database.exec(LEAVE_SYNCS);
+    const sync = canSync ? new LogSync(database, path, clock) : undefined;
     const locks = new LockProbe([path, `${path}-shm`]);
-    return { database, reader, sql: statementsOf(database), log, index, locks };
+    return { database, reader, sql: statementsOf(database), log, index, locks, sync };
   } catch (error) {
     database.close();
     reader?.close();

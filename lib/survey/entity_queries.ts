@@ -2,6 +2,8 @@
 
 import type { ActorRef, ActorTarget } from "../actor/actor_ref.ts";
 import type { CallOptions } from "../actor/calls/call_options.ts";
+import type { EntityKey } from "../actor/entity_context.ts";
+import type { EntityManagement, KeysOptions } from "../entity/backup/entity_management.ts";
 import { entity } from "../entity/entity.ts";
 import { EntityTarget } from "../entity/entity_target.ts";
 import { WORKFLOW_PREFIX } from "../entity/key.ts";
@@ -129,6 +131,29 @@ export function parseKey(text: string): string | string[] {
     return [key].flat().every((part) => typeof part === "string") ? key : text;
   } catch {
     return text;
+  }
+}
+
+/**
+ * Reads a prefix that a person has typed; the result is in the order of the keys.
+ *
+ * Plain text matches the string keys that begin with it, and the array keys whose first part it is.
+ * JSON matches one of the two kinds.
+ */
+export function parsePrefixes(text = ""): (string | string[] | undefined)[] {
+  if (text === "") return [undefined];
+  const key = parseKey(text);
+  return key === text ? [text, [text]] : [key];
+}
+
+/** The keys that match a prefix that a person has typed; see {@link parsePrefixes}. */
+export async function* keysMatching(
+  stored: Pick<EntityManagement, "keys">,
+  text: string | undefined,
+  options: Omit<KeysOptions, "prefix">,
+): AsyncGenerator<EntityKey> {
+  for (const prefix of parsePrefixes(text)) {
+    yield* stored.keys(prefix === undefined ? options : { ...options, prefix });
   }
 }
 

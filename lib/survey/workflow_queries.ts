@@ -8,7 +8,13 @@ import type { ActorSystem } from "../system/actor_system.ts";
 import type { RunSummary } from "../workflow/run/run_fields.ts";
 import { workflow } from "../workflow/workflow.ts";
 import type { AttemptStatus, RunState, RunStatus, StepStatus } from "../workflow/workflow_types.ts";
-import { entityClasses, findClass, shownKey, storedEntity } from "./entity_queries.ts";
+import {
+  entityClasses,
+  findClass,
+  keysMatching,
+  shownKey,
+  storedEntity,
+} from "./entity_queries.ts";
 import type { ActorSearch } from "./node_lookup.ts";
 import { age, duration } from "./number_formats.ts";
 
@@ -76,11 +82,11 @@ export async function findWorkflow(
   });
 }
 
-/** The runs in the order of their ids. None is woken. */
+/** The runs in the order of their ids. None is woken. `prefix` is as a person has typed it. */
 export async function* runRows(
   system: ActorSystem,
   name: string,
-  options: { prefix?: EntityKey | undefined; timeoutMs: number; signal: AbortSignal },
+  options: { prefix?: string | undefined; timeoutMs: number; signal: AbortSignal },
 ): AsyncGenerator<RunRow> {
   const { prefix, ...call } = options;
   const rowOf = async (id: EntityKey) => {
@@ -91,7 +97,7 @@ export async function* runRows(
   };
   const batch: EntityKey[] = [];
   const rows = async () => (await Promise.all(batch.splice(0).map(rowOf))).flat();
-  const ids = workflow(name).keys({ system, signal: call.signal, ...prefix && { prefix } });
+  const ids = keysMatching(workflow(name), prefix, { system, signal: call.signal });
   for await (const id of ids) if (batch.push(id) === BATCH) yield* await rows();
   yield* await rows();
 }

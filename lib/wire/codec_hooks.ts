@@ -49,6 +49,8 @@ export interface CodecHooks {
    * {@link NODE_BUFFER}. Absent for bytes that are stored, which older nodes may read.
    */
   readonly hasValueForms?: boolean;
+  /** Whether an object is refused if {@link CodecHooks.detach} returns `undefined` for it. */
+  readonly refusesInstances?: boolean;
   /** Whether errors are sent with the places in their stacks; absent: without. */
   readonly sendsStacks?: boolean;
   /** Called before an extension is decoded. It throws to refuse what the sender may not send. */

@@ -303,6 +303,10 @@ export class Encoder {
 
   /** Writes an instance of a class: its zero-copy descriptor, or its own properties. */
   #instance(value: object): void {
+    if (this.#hooks?.refusesInstances) {
+      const name = value.constructor?.name || Object.prototype.toString.call(value).slice(8, -1);
+      throw this.#refuse(`an instance of ${name}`, "use plain data");
+    }
     const { mode, context } = this.#rules;
     if (value instanceof ZeroCopyDescriptor) return this.#nested(Ext.zeroCopy, fieldsOf(value));
     const hook = mode === "off" ? undefined : (value as Partial<ZeroCopyObject>)[zerocopy];

@@ -16,6 +16,21 @@ class Chat {
   }
 }
 
+test("a word as --prefix also finds the array keys whose first part it is", async () => {
+  await using folder = await temporaryFolder();
+  await using system = await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
+  const chats = pul.entity(Chat, { system });
+  const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });
+  const run = (...words: string[]) => pulsing(["entity", "Chat", "--prefix", ...words]);
+  const exportAcme = () => run("acme", "--export", `${folder.path}/backup`);
+  for (const key of [["acme", "ann"], ["acme", "bob"], ["acme2"]]) await chats.at(key).say("hi");
+  assert.equal((await exportAcme().values())[0].entities, 2);
+  await chats.at("acme-eve").say("hi");
+  assert.deepEqual(await run("acme").values(), ["acme-eve", ["acme", "ann"], ["acme", "bob"]]);
+  assert.deepEqual(await run('"acme"').values(), ["acme-eve"]);
+  await exportAcme().noted("Only string keys are exported");
+});
+
 test("pulsing entity lists, shows, deletes, exports and imports", async () => {
   await using folder = await temporaryFolder();
   await using system = await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });

@@ -33,6 +33,7 @@ test("pulsing workflow lists, shows, sends, retries, cancels and deletes", async
   assert.deepEqual(await pulsing("entity").values(), [[]]);
   assert.deepEqual(await ids("--limit 2"), ["a", "c"]);
   assert.deepEqual(await ids('--prefix ["acme"]'), [["acme", "b"]]);
+  assert.deepEqual(await ids("--prefix acme"), [["acme", "b"]]);
 
   await run("a --send aproval --value null").noted("is kept for later");
   const report = run("a --text");

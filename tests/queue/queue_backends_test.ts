@@ -42,6 +42,36 @@ async function outlivesNodes(options: Options): Promise<void> {
   assert.deepEqual(await readAll(three, "orders"), records);
 }
 
+test("a custom backend gets the state of jobs in batches of at most 32 KiB", async () => {
+  const sizes: number[] = [];
+  pul.registerBackend("measured", ({ purpose }) => {
+    const batches: pul.StoredBatch[] = [];
+    const commits = new Map<string, number>();
+    return {
+      end: 0,
+      append(this: { end: number }, batch) {
+        if (purpose === "state") sizes.push(batch.bytes.length);
+        batches.push({ ...batch, offset: this.end });
+        this.end += batch.count;
+      },
+      read: (at) => batches.filter(({ offset, count }) => offset + count > at).slice(0, 1),
+      flush() {},
+      commit(group, offset) {
+        commits.set(group, offset);
+      },
+      committed: (group) => commits.get(group) ?? 0,
+      close() {},
+    };
+  });
+  await using system = await pul.actorSystem();
+  const storage = { backend: "measured", numBuckets: 1 };
+  await using writer = await system.queue.write("many", storage);
+  await writer.put(records);
+  await using reader = await system.queue.read("many", { ...storage, group: "workers" });
+  assert.equal((await reader.take({ limit: records.length, wait: true })).length, records.length);
+  assert.equal(Math.max(...sizes), 32_768);
+});
+
 test("a queue in sqlite files outlives each of its nodes", async () => {
   await using folder = await temporaryFolder();
   await outlivesNodes({ backend: "sqlite", storagePath: folder.path });

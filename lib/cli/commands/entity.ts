@@ -5,13 +5,19 @@
  */
 
 import { entity as entitiesNamed } from "../../entity/entity.ts";
-import type { EntityManagement, TransferProgress } from "../../entity/backup/entity_management.ts";
+import type {
+  EntityManagement,
+  KeysOptions,
+  TransferProgress,
+} from "../../entity/backup/entity_management.ts";
 import { asError } from "../../errors.ts";
 import {
   type EntityClass,
   entityClasses,
   findClass,
+  keysMatching,
   parseKey,
+  parsePrefixes,
   shownKey,
   storedEntity,
 } from "../../survey/entity_queries.ts";
@@ -65,7 +71,7 @@ export const entity: Command = {
     from: { value: "class", help: "With --import: the class that was exported, if it is another" },
   },
   examples: {
-    "List the keys of one tenant": `entity Chat --prefix '["acme"]'`,
+    "List the keys of one tenant": "entity Chat --prefix acme",
     "Look at a state": "entity Chat ann",
     "Delete an entity": "entity Chat ann --delete",
     "Make a backup": "entity Chat --export chat.backup",
@@ -89,16 +95,33 @@ export const entity: Command = {
   },
 };
 
-function selection({ args, system, terminal: { signal } }: Found) {
-  const prefix = args.text("prefix");
-  return { system, signal, ...prefix !== undefined && { prefix: parseKey(prefix) } };
+/**
+ * The keys to export. An export has one prefix, so plain text stands for the array keys only if no
+ * string key matches it.
+ */
+async function exportedKeys(found: Found): Promise<KeysOptions> {
+  const { args, system, entities, output, terminal: { signal } } = found;
+  const [first, second] = parsePrefixes(args.text("prefix"));
+  if (first === undefined) return { system, signal };
+  const chosen = { system, signal, prefix: first };
+  if (second === undefined) return chosen;
+  const arrays = { system, signal, prefix: second };
+  if (await isEmpty(entities.keys(chosen))) return arrays;
+  if (await isEmpty(entities.keys(arrays))) return chosen;
+  output.note(`Only string keys are exported. For the lists, use --prefix '${shownKey(second)}'.`);
+  return chosen;
+}
+
+async function isEmpty(keys: AsyncIterable<unknown>): Promise<boolean> {
+  for await (const _ of keys) return false;
+  return true;
 }
 
 async function list(found: Found): Promise<void> {
-  const { args, entities, output } = found;
+  const { args, system, entities, output, terminal: { signal } } = found;
   const limit = args.integer("limit", Infinity);
   let listed = 0;
-  for await (const key of entities.keys(selection(found))) {
+  for await (const key of keysMatching(entities, args.text("prefix"), { system, signal })) {
     await output.result(key, () => [[shownKey(key)]]);
     listed++;
     if (listed === limit) break;
@@ -132,6 +155,7 @@ async function exportTo(found: Found): Promise<void> {
   }
   const call = { timeoutMs, signal: terminal.signal };
   const [{ awake = 0, asleep = 0 } = {}] = await entityClasses(system, call, (one) => one === name);
+  const keys = await exportedKeys(found);
   let done: TransferProgress = { entities: 0, bytes: 0 };
   {
     using progress = new Progress(found);
@@ -140,7 +164,7 @@ async function exportTo(found: Found): Promise<void> {
       const share = args.has("prefix") ? NaN : now.entities / (awake + asleep);
       progress.show(described(now), share);
     };
-    const chunks = entities.export({ ...selection(found), onProgress });
+    const chunks = entities.export({ ...keys, onProgress });
     if (path !== "-") await withFile("write", path, writeWhole(path, chunks));
     else for await (const chunk of chunks) await terminal.write(chunk);
   }

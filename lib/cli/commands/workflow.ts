@@ -103,8 +103,7 @@ async function list(found: Found): Promise<void> {
 async function* chosenRuns(found: Found): AsyncGenerator<RunRow> {
   const { args, system, name, timeoutMs, terminal: { signal } } = found;
   const state = args.choice("state", RUN_STATES);
-  const text = args.text("prefix");
-  const prefix = text === undefined ? undefined : parseKey(text);
+  const prefix = args.text("prefix");
   using progress = new Progress(found);
   let read = 0;
   for await (const row of runRows(system, name, { prefix, timeoutMs, signal })) {

@@ -94,7 +94,7 @@ async function firstRuns({ system, place, timeoutMs }: Scene, name: string) {
   const { clock, ended } = hostOf(system);
   using limit = timeLimit(clock, "list the runs", { timeoutMs, signal: ended });
   const { signal } = limit;
-  const prefix = parseKey(place.prefix);
+  const { prefix } = place;
   const runs: RunRow[] = [];
   try {
     for await (const run of runRows(system, name, { prefix, timeoutMs, signal })) {

@@ -61,12 +61,11 @@ export class RecordCodec {
   constructor(refs: Pick<RefTable, "attach" | "detach">, maxRecordBytes: number = Infinity) {
     this.#maxRecordBytes = maxRecordBytes;
     const hooks: CodecHooks = {
+      // One would be decoded as a plain object, and its methods would vanish at the next wake.
+      refusesInstances: true,
       detach(value) {
         const record = refs.detach(value);
-        if (record?.actorId === ENTITY_ID) return { kind: "ref", record };
-        // It would be decoded as a plain object, and its methods would vanish at the next wake.
-        const name = value.constructor?.name || Object.prototype.toString.call(value).slice(8, -1);
-        throw notStorable(`it holds an instance of ${name}, use plain data`);
+        return record?.actorId === ENTITY_ID ? { kind: "ref", record } : undefined;
       },
       attachRef: (record) => refs.attach(record),
       attachStream: () => undefined, // `detach` lets no stream in

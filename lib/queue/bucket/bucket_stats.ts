@@ -46,13 +46,17 @@ export function figuresOf({ name, log, jobs }: ServedBucket): QueueFigures {
 async function groupStatsOf(bucket: ServedBucket): Promise<(readonly [string, GroupStats])[]> {
   const { log, jobs, idleness, host: { clock } } = bucket;
   return await Promise.all([...groupsIn(log.commits)].map(async ([group, committed]) => {
-    const { firstWaiting, dueSince, ...counts } = jobs.backlog(group, committed);
-    let since = dueSince;
+    let backlog = jobs.backlog(group, committed);
+    let putAt: number | undefined;
     const readAge = async () => {
-      const [batch] = await log.read(firstWaiting, ONE_BATCH);
-      since = Math.min(since, (batch && putTimeOf(batch.bytes)) ?? Infinity);
+      // While a step is being stored, the state table may be ahead of what is in memory.
+      if (log.waiting > 0) backlog = await log.use(() => jobs.backlog(group, committed));
+      const [batch] = await log.read(backlog.firstWaiting, ONE_BATCH);
+      putAt = batch && putTimeOf(batch.bytes);
     };
     await endsWithin(clock, readAge().catch(() => {}), AGE_MS); // the group's readers get the error
+    const { firstWaiting: _, dueSince, ...counts } = backlog;
+    const since = Math.min(dueSince, putAt ?? Infinity);
     const oldestAgeMs = since === Infinity
       ? undefined
       : Math.max(0, Math.floor(clock.wallTime()) - since);

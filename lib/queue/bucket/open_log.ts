@@ -4,11 +4,13 @@ import { randomId } from "../../world/random.ts";
 import { isGone } from "../../service/key_owners.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { backendNamed } from "../backend_loading.ts";
+import { registeredBackend } from "../backends.ts";
 import { BucketLog, isVolatile, LASTING } from "../bucket_log.ts";
 import { type BucketName, STATE_SUFFIX } from "../bucket_name.ts";
 import { type FullDefinition, NUM_BUCKETS, type QueueDefinition } from "../definition.ts";
 import { OwnOptions, withPlainOptions } from "../own_options.ts";
 import { BucketState } from "../state/bucket_state.ts";
+import { LARGE_PART_BYTES } from "../state/logged_table.ts";
 import type { BucketOpening, BucketStorage } from "../storage.ts";
 import type { BucketPart } from "./takeover.ts";
 
@@ -50,10 +52,12 @@ export async function openLog(
   const options = { name, nodeId: host.nodeId, storage, maxMessageBytes };
   if (!isVolatile(storage)) {
     if (name.queue.endsWith(STATE_SUFFIX)) await expectOwnLog(storage, opening);
-    const state = new BucketState(storage, async () => {
+    const openStateLog = async () => {
       const second = { ...opening, queue: name.queue + STATE_SUFFIX, purpose: "state" } as const;
       return await expectOwnLog(await open(second), second);
-    });
+    };
+    const isBuiltIn = registeredBackend(definition.backend) === undefined;
+    const state = new BucketState(storage, openStateLog, isBuiltIn ? LARGE_PART_BYTES : undefined);
     return { log: new BucketLog({ ...options, id: LASTING, state }), definition };
   }
   checkDurability(name, definition, definition);

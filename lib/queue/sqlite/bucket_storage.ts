@@ -2,7 +2,7 @@
 
 import { type Clock, machineOf, sleep } from "../../world/clock.ts";
 import { isPulsingError } from "../../errors.ts";
-import { committedByAll } from "../group_offsets.ts";
+import { committedByAll, type GroupOffsets } from "../group_offsets.ts";
 import type {
   BucketOpening,
   BucketStorage,
@@ -34,12 +34,25 @@ const TRUST_MS = 20;
 /** The size limit of a file that SQLite has by default. */
 const MAX_PAGES = 4_294_967_294;
 
+/** What can be asked of a bucket at any time, even while a write waits for the disk. */
+interface Outline {
+  readonly start: number;
+  readonly end: number;
+  /** Only if the write changes them. */
+  commits?: GroupOffsets;
+}
+
 /** One bucket in its open file. */
 export class SqliteStorage implements BucketStorage {
   readonly upkeep: StorageUpkeep = {
-    start: () => this.#batches.start,
-    commits: () => this.#read("list the groups of", () => this.#groups.all()),
-    forget: (name) => this.#delete("remove a group of", () => this.#groups.forget(name)),
+    start: () => this.#beforeSync?.start ?? this.#batches.start,
+    commits: () =>
+      this.#beforeSync?.commits ?? this.#read("list the groups of", () => this.#groups.all()),
+    forget: (name) =>
+      this.#delete("remove a group of", () => {
+        this.#hideCommits();
+        this.#groups.forget(name);
+      }),
     trim: (offset) =>
       this.#delete("trim", () => {
         this.#batches.trim(offset);
@@ -57,6 +70,7 @@ export class SqliteStorage implements BucketStorage {
   readonly #batches: SqliteBatches;
   readonly #groups: SqliteGroups;
   readonly #countFlush: Statement;
+  readonly #selectEpoch: Statement;
   readonly #epoch: number;
   #end: number;
   /** The size limit of the batches, if the file as a whole has none. */
@@ -66,6 +80,10 @@ export class SqliteStorage implements BucketStorage {
   #isClosed = false;
   /** Whether something was written that may not have reached the disk. */
   #isDirty = false;
+  /** What the bucket shows until a write that must be durable is so. */
+  #beforeSync: Outline | undefined = undefined;
+  /** After a failed sync, only the next opening can tell what is stored. */
+  #hasSyncFailed = false;
   #trustedUntil = -Infinity;
 
   constructor(opening: BucketOpening, files: BucketFiles, { batches, epoch, end }: ClaimedBucket) {
@@ -76,6 +94,7 @@ export class SqliteStorage implements BucketStorage {
     this.#countFlush = files.database.prepare(
       "UPDATE bucket SET flushes = flushes + 1 WHERE epoch = ?",
     );
+    this.#selectEpoch = files.database.prepare("SELECT 1 FROM bucket WHERE epoch = ?");
     this.#epoch = epoch;
     this.#end = end;
     this.#markDurable();
@@ -83,14 +102,13 @@ export class SqliteStorage implements BucketStorage {
   }
 
   get end(): number {
-    return this.#end;
+    return this.#beforeSync?.end ?? this.#end;
   }
 
   append(batch: RecordBatch): void | Promise<void> {
-    return this.#write("append to", () => {
+    return this.#change("append to", () => {
       if (!this.#add(batch)) throw this.#notOwner("append to");
       this.#end += batch.count;
-      this.#onWritten();
     });
   }
 
@@ -99,6 +117,7 @@ export class SqliteStorage implements BucketStorage {
    * error says at which offset to continue.
    */
   read(offset: number, limits: ReadLimits): readonly StoredBatch[] {
+    if (this.#hasSyncFailed) throw this.#notOwner("read from");
     const found: StoredBatch[] = [];
     try {
       this.#readInto(found, offset, limits);
@@ -111,28 +130,26 @@ export class SqliteStorage implements BucketStorage {
   /** Waits for the disk once. Includes what was appended before the bucket was last opened. */
   flush(): void | Promise<void> {
     if (!this.#isDirty) return;
-    const { database } = this.#files;
     return this.#write("flush", () => {
-      // A transaction that waits for the disk makes all earlier ones durable as well. If nothing
-      // changes here, another node has opened the bucket, and its opening was such a transaction.
-      database.exec("PRAGMA synchronous = FULL");
-      try {
-        if (this.#countFlush.run(this.#epoch).changes !== 0) this.#markDurable();
-      } finally {
-        database.exec("PRAGMA synchronous = NORMAL");
-      }
-      this.#isDirty = false;
+      const isGone = this.#isClosed && !this.#files.areInPlace(); // closing does not refuse that
+      if (isGone || !this.#files.canSync) return this.#flushByCommit();
+      return this.#sync("flush", () => {
+        // The mark of a later owner must stay.
+        if (this.#isOwner()) this.#markDurable();
+        this.#isDirty = false;
+      });
     });
   }
 
   commit(group: string, offset: number): void | Promise<void> {
-    return this.#write("commit to", () => {
+    return this.#change("commit to", () => {
+      this.#hideCommits();
       if (!this.#groups.commit(group, offset)) throw this.#notOwner("commit to");
-      this.#onWritten();
     });
   }
 
   committed(group: string): number {
+    if (this.#hasSyncFailed) throw this.#notOwner("read a group of");
     return this.#read("read a group of", () => this.#groups.committed(group));
   }
 
@@ -150,9 +167,8 @@ export class SqliteStorage implements BucketStorage {
       get: (key) => this.#read(verb, () => table.get(key)),
       range: (from, to, limit) => this.#read(verb, () => table.range(from, to, limit)),
       write: (changes) =>
-        this.#write(verb, () => {
+        this.#change(verb, () => {
           if (!table.write(changes)) throw this.#notOwner(verb);
-          this.#onWritten();
         }),
       eraseDeleted: () => this.#eraseAfter("delete"),
     };
@@ -162,7 +178,7 @@ export class SqliteStorage implements BucketStorage {
     if (this.#isClosed) return;
     this.#isClosed = true;
     try {
-      await this.flush();
+      if (!this.#hasSyncFailed) await this.flush();
     } finally {
       this.#strays?.close();
       this.#files[Symbol.dispose]();
@@ -242,15 +258,74 @@ export class SqliteStorage implements BucketStorage {
 
   /** Refuses a former owner, even if there is nothing to delete. */
   #delete(verb: string, work: () => void): void | Promise<void> {
-    return this.#write(verb, () => {
+    return this.#change(verb, () => {
       if (this.#countFlush.run(this.#epoch).changes === 0) throw this.#notOwner(verb);
-      this.#onWritten();
       work();
     });
   }
 
+  /** Commits a change. With `durability: "always"`, nothing shows it before it is durable. */
+  #change(verb: string, commit: () => void): void | Promise<void> {
+    return this.#write(verb, () => {
+      if (this.#opening.durability === "flush") {
+        commit();
+        this.#isDirty = !this.#isClosed;
+        return;
+      }
+      const before = { start: this.#batches.start, end: this.#end };
+      this.#beforeSync = before;
+      try {
+        commit();
+      } catch (error) {
+        this.#beforeSync = undefined;
+        throw error;
+      }
+      if (this.#isClosed) return; // the bucket was destroyed
+      return this.#sync(verb, () => {
+        this.#beforeSync = undefined;
+        if (this.#end > before.end) this.#markDurable();
+      });
+    });
+  }
+
+  /** Call it within {@link SqliteStorage.#change}, before the table of groups is changed. */
+  #hideCommits(): void {
+    if (this.#beforeSync !== undefined) this.#beforeSync.commits = this.#groups.all();
+  }
+
+  /** Waits for the disk, unless SQLite has done so in the commit. */
+  #sync(verb: string, onDurable: () => void): void | Promise<void> {
+    const fail = (error: unknown) => {
+      this.#hasSyncFailed = true;
+      throw this.#explained(verb, error);
+    };
+    try {
+      const synced = this.#files.canSync ? this.#files.sync(this.#opening.clock) : undefined;
+      if (synced instanceof Promise) return synced.then(onDurable).catch(fail);
+      onDurable();
+    } catch (error) {
+      fail(error);
+    }
+  }
+
+  /**
+   * A transaction that waits for the disk makes all earlier ones durable as well. If nothing changes
+   * here, another node has opened the bucket, and its opening was such a transaction.
+   */
+  #flushByCommit(): void {
+    const { database } = this.#files;
+    database.exec("PRAGMA synchronous = FULL");
+    try {
+      if (this.#countFlush.run(this.#epoch).changes !== 0) this.#markDurable();
+    } finally {
+      database.exec("PRAGMA synchronous = NORMAL");
+    }
+    this.#isDirty = false;
+  }
+
   /** Writes at once if no other process does. While this node owns the bucket, none does. */
-  #write(verb: string, work: () => void): void | Promise<void> {
+  #write(verb: string, work: () => void | Promise<void>): void | Promise<void> {
+    if (this.#hasSyncFailed) throw this.#notOwner(verb);
     try {
       this.#checkFiles(verb);
       return work();
@@ -277,7 +352,7 @@ export class SqliteStorage implements BucketStorage {
     this.#trustedUntil = files.areInPlace() ? now + TRUST_MS : now;
     if (now < this.#trustedUntil) return;
     // A later owner may have removed the bucket.
-    if (files.database.prepare("SELECT 1 FROM bucket WHERE epoch = ?").get(this.#epoch)) {
+    if (this.#isOwner()) {
       files.rescue();
       const message =
         'a "-wal" file was deleted, so its bucket is opened again: leave its folder alone';
@@ -286,9 +361,8 @@ export class SqliteStorage implements BucketStorage {
     throw this.#notOwner(verb);
   }
 
-  #onWritten(): void {
-    if (this.#opening.durability === "always") this.#markDurable();
-    else this.#isDirty = true;
+  #isOwner(): boolean {
+    return this.#selectEpoch.get(this.#epoch) !== undefined;
   }
 
   /**
@@ -324,7 +398,7 @@ export class SqliteStorage implements BucketStorage {
 }
 
 /** Runs work that needs exclusive access. Repeats it while another process is writing. */
-export async function afterOthers<T>(clock: Clock, work: () => T): Promise<T> {
+export async function afterOthers<T>(clock: Clock, work: () => T | Promise<T>): Promise<T> {
   const deadline = clock.now() + BUSY_MS;
   while (true) {
     try {

@@ -18,6 +18,7 @@ import {
   fstatSync,
   openSync,
   readSync,
+  realpathSync,
   rmdirSync,
   rmSync,
   writeSync,
@@ -28,6 +29,8 @@ import { DatabaseSync, type StatementSync } from "node:sqlite";
 import { emptyLog, rebuildIfSmall } from "../../sqlite/connection.ts";
 import { fileGone, isBusy } from "../../sqlite/errors.ts";
 import { inodeOf, openDatabase, statOf, warnOfWalReset } from "../../sqlite/files.ts";
+import { CAN_SYNC_LOG, LogSync, markerPathOf } from "../../sqlite/log_sync.ts";
+import type { Clock } from "../../world/clock.ts";
 import type { Logger } from "../../world/logger.ts";
 
 /** An open SQLite file. */
@@ -58,7 +61,7 @@ export function memoryDatabase(): Database {
   return new DatabaseSync(":memory:");
 }
 
-/** The open files of one bucket. All methods are synchronous. */
+/** The open files of one bucket. */
 export class SqliteFiles implements Disposable {
   /** The path of the log. */
   readonly path: string;
@@ -74,6 +77,8 @@ export class SqliteFiles implements Disposable {
   #lock: Database | undefined;
   /** The inode of the "-wal" file when the bucket was locked. */
   #walInode: string | undefined;
+  /** Made for the first sync, since it keeps one more file open. */
+  #sync: LogSync | undefined = undefined;
 
   /**
    * Opens the files, and creates missing ones with their folder.
@@ -134,6 +139,24 @@ export class SqliteFiles implements Disposable {
       return this.lock(`${this.#lockPath}${paths.length}`);
     }
     return this.lock(paths[0]);
+  }
+
+  /** Whether {@link SqliteFiles.sync} can be used. If not, SQLite must sync its commits itself. */
+  get canSync(): boolean {
+    return CAN_SYNC_LOG && this.#walInode !== undefined;
+  }
+
+  /** Repairs the "-wal" file if an earlier sync has failed. */
+  repair(clock: Clock): void {
+    const hasFailed = this.canSync && existsSync(markerPathOf(realpathSync(this.path)));
+    if (hasFailed) this.#openSync(clock).repair();
+  }
+
+  /** Makes all commits durable; see {@link LogSync.wait}. */
+  sync(clock: Clock): void | Promise<void> {
+    const sync = this.#openSync(clock);
+    sync.noteCommit();
+    return sync.wait();
   }
 
   /** Notices deleted files only, and costs less than {@link SqliteFiles.areInPlace}. */
@@ -199,11 +222,13 @@ export class SqliteFiles implements Disposable {
 
   /** Closes and deletes the files, and their folder if no other bucket is left in it. */
   destroy(): void {
+    this.#sync?.close();
     this.database.close();
     closeSync(this.#mark);
     try {
       // The mark goes first: without its log it would report lost records.
-      for (const path of [this.markPath, this.path, `${this.path}-wal`, `${this.path}-shm`]) {
+      const companions = [`${this.path}-wal`, `${this.path}-shm`, markerPathOf(this.path)];
+      for (const path of [this.markPath, this.path, ...companions]) {
         rmSync(path, { force: true });
       }
     } finally {
@@ -219,9 +244,15 @@ export class SqliteFiles implements Disposable {
 
   /** Closes the files and releases the lock. */
   [Symbol.dispose](): void {
+    this.#sync?.close();
     this.database.close();
     this.#lock?.close();
     closeSync(this.#mark);
+  }
+
+  #openSync(clock: Clock): LogSync {
+    this.#sync ??= new LogSync(this.database, realpathSync(this.path), clock);
+    return this.#sync;
   }
 
   #isInPlace(): boolean {

@@ -32,6 +32,9 @@ export function simulatedFiles(stem: string, storage: SimulatedStorage): BucketF
       storage.breakLock(path);
       return lock();
     },
+    canSync: false,
+    repair() {},
+    sync() {},
     exist: () => true,
     areInPlace: () => true,
     rescue() {},

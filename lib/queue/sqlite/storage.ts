@@ -4,9 +4,9 @@
  * A row has a whole batch and its checksum, so a batch costs one insert, however many records it
  * has. For how a bucket moves to another node, see `claim.ts`.
  *
- * SQLite blocks the thread while it waits for the disk: in `flush`, and with `durability: "always"`
- * in each append. The files must be on a local disk. Locks and shared memory do not work over a
- * network.
+ * A bucket waits for the disk in `flush`, and with `durability: "always"` in each write; see
+ * `lib/sqlite/log_sync.ts`. The files must be on a local disk. Locks and shared memory do not work
+ * over a network.
  *
  * @module
  */
@@ -66,7 +66,9 @@ function open(stem: string, opening: BucketOpening, maxPages: number | undefined
   try {
     const claimed = claimBucket(files, opening);
     if (maxPages !== undefined) database.exec(`PRAGMA max_page_count = ${maxPages}`);
-    if (opening.durability === "flush") database.exec("PRAGMA synchronous = NORMAL");
+    files.repair(opening.clock);
+    const syncsLater = opening.durability === "flush" || files.canSync;
+    if (syncsLater) database.exec("PRAGMA synchronous = NORMAL");
     return new SqliteStorage(opening, files, claimed);
   } catch (error) {
     if (isPulsingError(error, "storage-corrupt")) files.abandon();

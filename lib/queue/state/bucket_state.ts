@@ -23,13 +23,22 @@ export class BucketState {
   readonly memory: MemoryTable = new MemoryTable();
   readonly #storage: BucketStorage;
   readonly #openLog: (() => BucketStorage | Promise<BucketStorage>) | undefined;
+  readonly #partBytes: number | undefined;
   #log: BucketStorage | undefined = undefined;
   #table: StateTable | undefined = undefined;
 
-  /** @param openLog Opens the second bucket; absent if the storage is volatile. */
-  constructor(storage: BucketStorage, openLog?: () => BucketStorage | Promise<BucketStorage>) {
+  /**
+   * @param openLog Opens the second bucket; absent if the storage is volatile.
+   * @param partBytes The largest batch for the second bucket, if it takes more than the contract says.
+   */
+  constructor(
+    storage: BucketStorage,
+    openLog?: () => BucketStorage | Promise<BucketStorage>,
+    partBytes?: number,
+  ) {
     this.#storage = storage;
     this.#openLog = openLog;
+    this.#partBytes = partBytes;
   }
 
   /** Opens the table, and creates it if there is none. */
@@ -44,7 +53,7 @@ export class BucketState {
     if (this.#openLog === undefined) return this.memory;
     if (this.#storage.openStateTable) return await this.#storage.openStateTable();
     this.#log ??= await this.#openLog();
-    const table = new LoggedTable(this.#log, this.memory);
+    const table = new LoggedTable(this.#log, this.memory, this.#partBytes);
     await table.replay();
     return table;
   }

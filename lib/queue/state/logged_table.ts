@@ -18,10 +18,10 @@ const FIRST = 1;
 /** The flag of the batch with which a write ends. */
 const LAST = 2;
 
-/**
- * The size of a batch. Each one costs a commit, so it has room for the leases of a thousand jobs.
- */
-const PART_BYTES = 262_144;
+/** The largest batch that `BucketOpening.purpose` promises to a backend. */
+const PROMISED_PART_BYTES = 32_768;
+/** For the backends of this package. Each batch costs a commit, and this holds a thousand leases. */
+export const LARGE_PART_BYTES = 262_144;
 /** How many bytes of rows a compaction writes at a time. */
 const PAGE_BYTES = 262_144;
 
@@ -37,11 +37,16 @@ const MIN_COST = 524_288;
 export class LoggedTable implements StateTable {
   readonly #log: BucketStorage;
   readonly #rows: MemoryTable;
+  readonly #partBytes: number;
   /** The cost of a replay, in bytes. */
   #cost = 0;
 
-  /** @param rows Empty until {@link LoggedTable.replay}. */
-  constructor(log: BucketStorage, rows: MemoryTable) {
+  /**
+   * @param rows Empty until {@link LoggedTable.replay}.
+   * @param partBytes The largest batch to append.
+   */
+  constructor(log: BucketStorage, rows: MemoryTable, partBytes: number = PROMISED_PART_BYTES) {
+    this.#partBytes = partBytes;
     this.#log = log;
     this.#rows = rows;
   }
@@ -95,7 +100,7 @@ export class LoggedTable implements StateTable {
 
   async #append(changes: readonly (readonly [string, string | undefined])[]): Promise<void> {
     const all = new TextEncoder().encode(JSON.stringify(changes));
-    const size = Math.min(PART_BYTES, this.#log.maxBatchBytes ?? Infinity) - 1;
+    const size = Math.min(this.#partBytes, this.#log.maxBatchBytes ?? Infinity) - 1;
     for (let at = 0; at < all.length; at += size) {
       const part = all.subarray(at, at + size);
       const bytes = new Uint8Array(1 + part.length);

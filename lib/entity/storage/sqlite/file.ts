@@ -86,13 +86,13 @@ export function openFile(opening: EntityOpening): { file: Connection; id: string
     warnOfWalReset(database, opening.logger);
     if (found === undefined) emptyLog(database);
   };
-  if (simulated === undefined) return { file: openGuarded(path, setUp), id };
+  if (simulated === undefined) return { file: openGuarded(path, setUp, opening.clock), id };
   const database = simulated.openDatabase(path, () => new DatabaseSync(":memory:"));
   setUp(database);
   const sql = statementsOf(database);
   const close = () => database.close();
   const none = () => undefined;
-  return { file: { database, sql, close, check: none, confirm: none }, id };
+  return { file: { database, sql, close, check: none, confirm: none, makeDurable: none }, id };
 }
 
 /** Whether the file has version 2. Another process may raise it at any time. */

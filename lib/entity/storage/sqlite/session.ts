@@ -1,9 +1,12 @@
 /**
  * How one node uses the file of a class: when it reads, commits and tidies up.
  *
- * The writes of one turn of the event loop share a transaction, and so one wait for the disk. Soon
- * afterwards the write-ahead log is emptied. The main file is then complete, and the log no longer
- * holds deleted data.
+ * The writes of one turn of the event loop share a transaction, and so one wait for the disk. So do
+ * those that arrive during that wait. A commit can be read before it is durable, so reads wait for
+ * the disk too.
+ *
+ * Soon after a write, the write-ahead log is emptied. The main file is then complete, and the log no
+ * longer holds deleted data.
  *
  * @module
  */
@@ -44,7 +47,10 @@ export class Session {
   readonly #counter: WriteCounter | undefined;
   readonly #strays: StrayCopies | undefined;
   readonly #warnings: RateLimitedWarnings;
+  /** The writes that are not committed yet. */
   #writes: Write[] = [];
+  /** Whether a flush is planned or running. */
+  #isFlushing = false;
   #transactions = 0;
   #trustedUntil = -Infinity;
   #tick: Timer | undefined = undefined;
@@ -66,10 +72,17 @@ export class Session {
     return this.#transactions;
   }
 
-  read<R>(read: () => R): R | Promise<R> {
+  /**
+   * Returns what was read once it is durable.
+   *
+   * @param needsNoSync Whether the result tells nothing of the latest commits.
+   */
+  read<R>(read: () => R, needsNoSync?: (result: R) => boolean): R | Promise<R> {
     return retryWhileLocked("load", this.#opening, () => {
       if (this.#opening.clock.now() >= this.#trustedUntil) this.#check();
-      return read();
+      const result = read();
+      const synced = needsNoSync?.(result) ? undefined : this.#makeDurable("load");
+      return synced === undefined ? result : synced.then(() => result);
     });
   }
 
@@ -81,7 +94,7 @@ export class Session {
       return () => resolve(result);
     };
     this.#writes.push({ run, reject });
-    if (this.#writes.length === 1) this.#opening.clock.defer(() => this.#flush());
+    this.#flushSoon();
     return promise;
   }
 
@@ -93,15 +106,15 @@ export class Session {
     }
   }
 
-  close(): void {
+  async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#strays?.close();
     this.#tick?.cancel();
     this.#emptyLog();
     this.#isClosed = true;
     this.#trustedUntil = -Infinity;
-    this.#file.close();
     this.#counter?.close();
+    await this.#file.close();
   }
 
   #check(): void {
@@ -114,6 +127,12 @@ export class Session {
     const message =
       "the SQLite file was opened again: leave its folder alone, back up with export()";
     this.#warnings.warn(reason, message, { entity: name, path: pathOf(this.#opening), reason });
+  }
+
+  #flushSoon(): void {
+    if (this.#isFlushing || this.#writes.length === 0) return;
+    this.#isFlushing = true;
+    this.#opening.clock.defer(() => this.#flush());
   }
 
   /** Commits the waiting writes. Those that arrive while another process has the lock join them. */
@@ -131,15 +150,36 @@ export class Session {
           inTransaction(database, writeAll);
         this.#file.confirm();
         this.#writes = [];
-        for (const answer of answers) answer();
+        return this.#answerWhenDurable(answers);
       });
     } catch (error) {
-      this.#writes = [];
+      if (this.#writes === writes) this.#writes = [];
       for (const { reject } of writes) reject(error);
     }
+    this.#isFlushing = false;
+    this.#flushSoon();
     this.#hasWritten = true;
     this.#strays?.after("change");
     this.#tidyLater();
+  }
+
+  async #answerWhenDurable(answers: readonly (() => void)[]): Promise<void> {
+    const synced = this.#makeDurable("store");
+    if (synced !== undefined) await synced;
+    for (const answer of answers) answer();
+  }
+
+  /** Its errors are final: the work before it must not be repeated. */
+  #makeDurable(verb: string): Promise<void> | undefined {
+    const fail = (cause: unknown) => {
+      throw explained(verb, this.#opening, cause);
+    };
+    try {
+      const synced = this.#file.makeDurable();
+      return synced instanceof Promise ? synced.catch(fail) : undefined;
+    } catch (error) {
+      return fail(error);
+    }
   }
 
   #tidyLater(ticks = 1): void {
@@ -188,23 +228,25 @@ export class Session {
 export function retryWhileLocked<R>(
   verb: string,
   opening: EntityOpening,
-  work: () => R,
+  work: () => R | Promise<R>,
   until?: number,
 ): R | Promise<R> {
   try {
     return work();
   } catch (cause) {
-    const { clock, name } = opening;
+    const { clock } = opening;
     const end = until ?? clock.now() + BUSY_MS;
     if (isBusy(cause) && clock.now() < end) {
       return sleep(clock, 1).then(() => retryWhileLocked(verb, opening, work, end));
     }
-    if (isPulsingError(cause)) throw cause;
-    const { state, ...failure } = sqliteFailure(pathOf(opening), cause);
-    const message = `Cannot ${verb} the state of "${name}": ${state}`;
-    throw new PulsingRuntimeError(message, {
-      ...failure,
-      cause,
-    });
+    throw explained(verb, opening, cause);
   }
+}
+
+/** Turns an error of SQLite into one that says what to do. */
+function explained(verb: string, opening: EntityOpening, cause: unknown): Error {
+  if (isPulsingError(cause)) return cause;
+  const { state, ...failure } = sqliteFailure(pathOf(opening), cause);
+  const message = `Cannot ${verb} the state of "${opening.name}": ${state}`;
+  return new PulsingRuntimeError(message, { ...failure, cause });
 }

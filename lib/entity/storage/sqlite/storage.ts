@@ -77,10 +77,12 @@ class SqliteStorage implements EntityStorage {
     return this.#session.read(() => this.#file.sql(query).get(key) as StoredEntity | undefined);
   }
 
+  /**
+   * A revision is only compared with one that was loaded or stored, and so is durable. If they
+   * differ, the caller loads again. Only 0 can come back, through a delete that is not durable yet.
+   */
   revision(key: string): number | Promise<number> {
-    return this.#session.read(() =>
-      this.#number("SELECT revision AS n FROM entities WHERE key = ?", key)
-    );
+    return this.#session.read(() => this.#revisionOf(key), (revision) => revision > 0);
   }
 
   store(key: string, record: EntityRecord, expected: number): Promise<number | undefined> {
@@ -158,14 +160,14 @@ class SqliteStorage implements EntityStorage {
     return true;
   }
 
-  async *readItems(key: string, query: ItemQuery): AsyncGenerator<StoredItem> {
+  async *readItems(key: string, query: ItemQuery, revision: number): AsyncGenerator<StoredItem> {
     const file = this.#file;
+    const isUnchanged = () => revision > 0 && this.#revisionOf(key) === revision;
     let left: ItemRange | undefined = rangeOf(query);
     while (left !== undefined && left.limit > 0) {
       const range: ItemRange = left;
-      const page = await this.#session.read(() =>
-        isExtended(file) ? readPage(file, key, range) : undefined
-      );
+      const read = () => isExtended(file) ? readPage(file, key, range) : undefined;
+      const page = await this.#session.read(read, isUnchanged);
       yield* page?.items ?? [];
       left = page?.rest;
     }
@@ -202,7 +204,11 @@ class SqliteStorage implements EntityStorage {
 
   async close(): Promise<void> {
     if (this.#sweeping) await endsWithin(this.#clock, this.#sweeping, CLOSE_MS);
-    this.#session.close();
+    await this.#session.close();
+  }
+
+  #revisionOf(key: string): number {
+    return this.#number("SELECT revision AS n FROM entities WHERE key = ?", key);
   }
 
   #number(query: string, ...values: string[]): number {
@@ -228,7 +234,7 @@ class SqliteStorage implements EntityStorage {
     this.#written = undefined;
     if (written === undefined) return;
     const { key, revision } = written;
-    if (this.#number("SELECT revision AS n FROM entities WHERE key = ?", key) >= revision) return;
+    if (this.#revisionOf(key) >= revision) return;
     if (isExtended(this.#file) && this.#number("SELECT floor AS n FROM storage") >= revision) {
       return;
     }

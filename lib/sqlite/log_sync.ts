@@ -1,0 +1,171 @@
+/**
+ * Syncs the write-ahead log in place of SQLite, so that a slow disk does not block the event loop.
+ *
+ * With `synchronous = NORMAL`, SQLite still syncs around checkpoints, but not after a commit. One
+ * `fdatasync` of the log then makes all earlier commits durable, whichever process has made them.
+ * The price is that a commit can be read before it is durable: whoever passes on what it has
+ * written or read must call {@link LogSync.wait} first.
+ *
+ * After a failed sync, Linux treats the pages as written, and the next sync succeeds without them.
+ * The log then has a hole, and a recovery would drop all commits behind it. So nothing counts as
+ * durable until the log was emptied into the main file. The file `<database>-unsynced` says so to
+ * other connections.
+ *
+ * @module
+ */
+
+import { closeSync, existsSync, fdatasync, fdatasyncSync, openSync, rmSync } from "node:fs";
+import process from "node:process";
+import type { DatabaseSync } from "node:sqlite";
+import { type Clock, sleep } from "../world/clock.ts";
+import { emptyLog } from "./connection.ts";
+import { isBusy, syncFailed } from "./errors.ts";
+
+/** Elsewhere SQLite syncs each commit itself. On macOS, `fdatasync` does not reach the medium. */
+export const CAN_SYNC_LOG: boolean = process.platform === "linux";
+
+/** A sync below this time stays on the event loop, since the way to a thread would add a third. */
+const QUICK_MS = 1;
+
+/** How much of the estimate a quicker sync leaves. A slow disk is quick if it has nothing to do. */
+const DECAY = 0.8;
+
+/** How long a repair waits for other processes, and how often it tries. */
+const REPAIR_MS = 5_000;
+const RETRY_MS = 10;
+
+/** A sync that has not ended at once. */
+interface RunningSync {
+  /** How many commits were noted when it began. */
+  readonly covers: number;
+  readonly ended: Promise<void>;
+}
+
+/** Makes the commits of one open database durable, with one sync at a time. */
+export class LogSync {
+  readonly #database: DatabaseSync;
+  readonly #markerPath: string;
+  readonly #clock: Clock;
+  /** SQLite has no locks on the log, so closing this descriptor drops none. */
+  readonly #log: number;
+  #noted = 0;
+  #durable = 0;
+  /** How long a sync takes. An unknown disk counts as slow. */
+  #estimateMs = QUICK_MS;
+  #running: RunningSync | undefined = undefined;
+  /** The sync that follows the running one. */
+  #next: Promise<void> | undefined = undefined;
+  #mayHaveHole = false;
+
+  /** @param path The real path of a database that is open in WAL mode. */
+  constructor(database: DatabaseSync, path: string, clock: Clock) {
+    this.#database = database;
+    this.#markerPath = markerPathOf(path);
+    this.#clock = clock;
+    this.#log = openSync(`${path}-wal`, "r");
+  }
+
+  /** Notes that the log has a new commit, of any connection. */
+  noteCommit(): void {
+    this.#noted++;
+  }
+
+  /**
+   * Makes all noted commits durable. Returns a promise only if that takes long.
+   *
+   * @throws If the sync fails; it may also reject. The commits may or may not last.
+   */
+  wait(): void | Promise<void> {
+    if (this.#durable === this.#noted) return;
+    if (this.#running === undefined) return this.#sync();
+    if (this.#running.covers === this.#noted) return this.#running.ended;
+    const syncAgain = () => {
+      this.#next = undefined;
+      return this.wait();
+    };
+    this.#next ??= this.#running.ended.then(syncAgain, syncAgain);
+    return this.#next;
+  }
+
+  /**
+   * Empties the log after a failed sync, on the event loop. That makes all commits durable.
+   *
+   * @throws If the disk still fails, or another process is using the log; see `isBusy`.
+   */
+  repair(): void {
+    if (!emptyLog(this.#database)) throw new Error("Cannot empty the log: database is locked");
+    // If the old log came back after a power failure, it would undo what followed its hole.
+    const error = this.#syncNow();
+    if (error) throw syncFailed(error);
+    rmSync(this.#markerPath, { force: true });
+    this.#mayHaveHole = false;
+  }
+
+  /** Closes the descriptor, after the syncs that somebody waits for. */
+  close(): void | Promise<void> {
+    const pending = this.#next ?? this.#running?.ended;
+    const retry = () => this.close();
+    return pending === undefined ? closeSync(this.#log) : pending.then(retry, retry);
+  }
+
+  #sync(): void | Promise<void> {
+    const covers = this.#noted;
+    const beganAt = this.#clock.now();
+    const finish = (error: unknown) => this.#finish(covers, beganAt, error);
+    const finishing = this.#estimateMs < QUICK_MS
+      ? finish(this.#syncNow())
+      : new Promise((resolve) => fdatasync(this.#log, resolve)).then(finish);
+    if (!(finishing instanceof Promise)) return;
+    const ended = finishing.finally(() => {
+      this.#running = undefined;
+    });
+    this.#running = { covers, ended };
+    return ended;
+  }
+
+  /** Returns the error, if there is one. */
+  #syncNow(): unknown {
+    try {
+      fdatasyncSync(this.#log);
+      return undefined;
+    } catch (error) {
+      return error;
+    }
+  }
+
+  #finish(covers: number, beganAt: number, error: unknown): void | Promise<void> {
+    this.#estimateMs = Math.max(this.#clock.now() - beganAt, this.#estimateMs * DECAY);
+    if (error) return this.#fail(error);
+    if (this.#mayHaveHole || existsSync(this.#markerPath)) return this.#repairAfterOthers(covers);
+    this.#durable = covers;
+  }
+
+  async #repairAfterOthers(covers: number): Promise<void> {
+    const deadline = this.#clock.now() + REPAIR_MS;
+    while (this.#durable < covers) {
+      try {
+        this.repair();
+        this.#durable = covers;
+      } catch (error) {
+        if (!isBusy(error) || this.#clock.now() >= deadline) throw syncFailed(error);
+        await sleep(this.#clock, RETRY_MS);
+      }
+    }
+  }
+
+  #fail(error: unknown): never {
+    this.#mayHaveHole = true;
+    try {
+      closeSync(openSync(this.#markerPath, "w"));
+      this.repair(); // at once, while the kernel still has the pages
+    } catch {
+      // The next sync tries again.
+    }
+    throw syncFailed(error);
+  }
+}
+
+/** The file that exists from a failed sync of a database until its log is repaired. */
+export function markerPathOf(path: string): string {
+  return `${path}-unsynced`;
+}

@@ -1,0 +1,150 @@
+/**
+ * Checks on real processes that no answer leaves before the sync that makes it durable.
+ *
+ * @module
+ */
+
+// deno-lint-ignore-file no-console -- a command-line tool
+
+import { mkdtempSync, readFileSync, realpathSync } from "node:fs";
+import { join } from "node:path";
+import type { Runtime } from "../../../lib/testing/mod.ts";
+import { startScript } from "../../other_runtime.ts";
+import { temporaryFolder } from "../../temporary_folder.ts";
+import { readArguments, runTool } from "../../tools/command_line.ts";
+import { buildSlowDisk, type SlowDisk, slowDiskEnv, whyNoSlowDisk } from "../slow_disk.ts";
+import { eventsIn, judge, type Verdict } from "./trace.ts";
+
+const HELP = `Records the writes and syncs of real processes, on Deno and Bun, and checks that no
+answer of an entity, a workflow or a queue leaves before its sync. Then it takes parts out of the
+runtime, and expects to find early answers. Needs Linux and a C compiler.
+
+  --short      only the slow disk, and without the wait only on Deno
+  -h, --help   this text`;
+
+const SCENES = new URL("./scenes.ts", import.meta.url);
+const SLOW = [5, 10] as const;
+
+/** The subjects that must have early answers if nothing waits for a sync. */
+const NEED_THE_WAIT = [
+  "change of an entity",
+  "read by another process",
+  "step after a step",
+  "put",
+  "flush",
+  "commit",
+  "lease of a job",
+];
+
+/** The subjects that only a process with a slow disk can leave unsynced commits for. */
+const INHERITED = ["entity of a killed process", "queue of a killed process"];
+
+/** The subjects that must have answers. */
+const SUBJECTS = [
+  ...NEED_THE_WAIT,
+  "read of an entity",
+  "item read by another process",
+  "list of keys",
+  "delete",
+  "result of a run",
+  "read of a queue",
+  "stats of a queue",
+  "start of a job",
+  "after a failed sync",
+];
+
+interface Trial {
+  readonly title: string;
+  readonly syncMs: SlowDisk["syncMs"];
+  /** What to take out of the runtime. */
+  readonly without?: "wait" | "repair";
+  /** The subjects that must then have early answers. */
+  readonly breaks?: readonly string[];
+  /** The runtimes of the short form. */
+  readonly short: readonly Runtime[];
+}
+
+const TRIALS: readonly Trial[] = [
+  { title: "slow disk", syncMs: SLOW, short: ["deno", "bun"] },
+  { title: "quick disk", syncMs: [0, 0], short: [] },
+  {
+    title: "without the wait",
+    syncMs: SLOW,
+    without: "wait",
+    breaks: NEED_THE_WAIT,
+    short: ["deno"],
+  },
+  {
+    title: "without the repair",
+    syncMs: SLOW,
+    without: "repair",
+    breaks: ["after a failed sync"],
+    short: [],
+  },
+];
+
+await runTool(async (args) => {
+  const { short, help } = readArguments(args, {
+    short: { type: "boolean" },
+    help: { type: "boolean", short: "h" },
+  });
+  const whyNot = whyNoSlowDisk();
+  if (help || whyNot !== undefined) {
+    console.log(help ? HELP : `SKIP the check of syncs: ${whyNot}`);
+    return 0;
+  }
+  await using folder = await temporaryFolder();
+  const library = buildSlowDisk(folder.path);
+  let code = 0;
+  for (const trial of TRIALS) {
+    for (const runtime of short ? trial.short : ["deno", "bun"] as const) {
+      const files = mkdtempSync(join(realpathSync(folder.path), "trial-"));
+      const verdicts = await play(trial, runtime, library, files);
+      const problems = problemsOf(trial, verdicts);
+      console.log(
+        `${problems.length > 0 ? "FAIL" : "ok"} ${runtime}, ${trial.title}: ${summaryOf(verdicts)}`,
+      );
+      for (const problem of problems) console.log(`  ${problem}`);
+      if (problems.length > 0) code = 1;
+    }
+  }
+  return code;
+});
+
+async function play(trial: Trial, runtime: Runtime, library: string, folder: string) {
+  const trace = join(folder, "trace");
+  const env = slowDiskEnv(library, { syncMs: trial.syncMs, trace });
+  const start = (role: string) =>
+    startScript(runtime, SCENES, [role, folder, trial.without ?? ""], env);
+  {
+    await using _watcher = await start("watcher");
+    await using _writer = await start("writer");
+  }
+  for (const role of hasHeir(trial) ? ["dying", "heir"] : []) {
+    await using _process = await start(role);
+  }
+  return judge(eventsIn(readFileSync(trace)));
+}
+
+function hasHeir({ syncMs, without }: Trial): boolean {
+  return syncMs === SLOW && without === undefined;
+}
+
+function problemsOf(trial: Trial, verdicts: ReadonlyMap<string, Verdict>): string[] {
+  if (trial.breaks !== undefined) {
+    const unnoticed = trial.breaks.filter((subject) => !verdicts.get(subject)?.early.length);
+    return unnoticed.map((subject) => `${subject}: no early answer was found`);
+  }
+  const subjects = hasHeir(trial) ? [...SUBJECTS, ...INHERITED] : SUBJECTS;
+  return subjects.flatMap((subject) => {
+    const early = verdicts.get(subject)?.early;
+    if (early === undefined) return [`${subject}: no answer`];
+    return early.length > 0 ? [`${subject}: ${early.length} early, the first is ${early[0]}`] : [];
+  });
+}
+
+function summaryOf(verdicts: ReadonlyMap<string, Verdict>): string {
+  const all = [...verdicts.values()];
+  const answers = all.reduce((sum, { answers }) => sum + answers, 0);
+  return `${all.flatMap(({ early }) => early).length} of ${answers} answers left before their sync`;
+}

@@ -1,0 +1,123 @@
+/**
+ * What the backends show while a sync runs on another thread, as the first one of a file always
+ * does. `deno task check syncs` has slow and failing disks, and several processes.
+ */
+
+import assert from "node:assert/strict";
+import { existsSync, statSync, writeFileSync } from "node:fs";
+import { DatabaseSync } from "node:sqlite";
+import { openSqliteStorage } from "../../lib/entity/storage/sqlite/storage.ts";
+import { openSqliteBucket } from "../../lib/queue/sqlite/storage.ts";
+import { LogSync } from "../../lib/sqlite/log_sync.ts";
+import { systemClock } from "../../lib/world/clock.ts";
+import { silentLogger } from "../../lib/world/logger.ts";
+import { test } from "../harness.ts";
+import { temporaryFolder } from "../temporary_folder.ts";
+
+const ON_LINUX = { needs: ["syncs on another thread"] } as const;
+const BYTES = Uint8Array.of(1, 2, 3);
+const NODE = { nodeId: "1".repeat(32), backendOptions: {}, logger: silentLogger };
+
+/** A clock on which each sync takes a second. */
+function slowClock() {
+  let now = 0;
+  const tick = () => {
+    now += 1_000;
+    return now;
+  };
+  return { ...systemClock, now: tick };
+}
+
+function openBucket(storagePath: string) {
+  const bucket = { queue: "q", bucketId: 0, isGone: () => false, durability: "always" } as const;
+  return openSqliteBucket({ ...NODE, ...bucket, storagePath, clock: slowClock() });
+}
+
+function openLog(path: string) {
+  const database = new DatabaseSync(path);
+  database.exec("PRAGMA journal_mode = WAL; CREATE TABLE rows (n)");
+  return database;
+}
+
+test("a sync leaves the event loop only while the disk is slow", async () => {
+  await using folder = await temporaryFolder();
+  using database = openLog(`${folder.path}/a`);
+  let now = 0;
+  const sync = new LogSync(database, `${folder.path}/a`, { ...systemClock, now: () => now });
+  const leavesLoop = async (ms: number) => {
+    sync.noteCommit();
+    const synced = sync.wait();
+    now += ms;
+    await synced;
+    return synced !== undefined;
+  };
+  const found = [];
+  for (const ms of [2, 0, 0, 0, 0, 0]) found.push(await leavesLoop(ms));
+  assert.deepEqual(found, [true, true, true, true, true, false]);
+  await sync.close();
+}, ON_LINUX);
+
+test("commits during a sync share the next one, and closing waits for it", async () => {
+  await using folder = await temporaryFolder();
+  using database = openLog(`${folder.path}/a`);
+  const sync = new LogSync(database, `${folder.path}/a`, slowClock());
+  const [first, second, third] = [1, 2, 3].map(() => {
+    sync.noteCommit();
+    return sync.wait();
+  });
+  assert.notEqual(first, second);
+  assert.equal(second, third);
+  await first;
+  assert.ok(sync.wait() instanceof Promise);
+  await sync.close();
+  assert.equal(sync.wait(), undefined);
+}, ON_LINUX);
+
+test("a bucket shows a durable write only after its sync", async () => {
+  await using folder = await temporaryFolder();
+  const storage = await openBucket(folder.path);
+  const shown = () => [storage.end, storage.upkeep!.commits().get("g"), storage.upkeep!.start()];
+  const writes = [
+    () => storage.append({ count: 2, bytes: BYTES }),
+    () => storage.commit("g", 2),
+    () => storage.upkeep!.trim(2),
+    () => storage.upkeep!.forget("g"),
+  ];
+  for (const write of writes) {
+    const before = shown();
+    const written = write();
+    assert.deepEqual(shown(), before);
+    await written;
+    assert.notDeepEqual(shown(), before);
+  }
+  await storage.close();
+}, ON_LINUX);
+
+test("a bucket empties its log at the opening after a failed sync", async () => {
+  await using folder = await temporaryFolder();
+  const path = `${folder.path}/q/bucket_0.sqlite`;
+  await (await openBucket(folder.path)).close();
+  writeFileSync(`${path}-unsynced`, "");
+  const storage = await openBucket(folder.path);
+  assert.equal(statSync(`${path}-wal`).size, 0);
+  assert.ok(!existsSync(`${path}-unsynced`));
+  await storage.close();
+}, ON_LINUX);
+
+test("an entity is loaded only after a sync of what another connection has stored", async () => {
+  await using folder = await temporaryFolder();
+  const random = { next: () => 1 };
+  const opening = { ...NODE, name: "A", storagePath: folder.path, clock: slowClock(), random };
+  const storage = await openSqliteStorage(opening);
+  await storage.store("key", { bytes: BYTES, dueAt: undefined }, 0);
+  assert.ok(!(storage.load("key") instanceof Promise));
+  {
+    using other = new DatabaseSync(`${folder.path}/A.sqlite`);
+    other.exec("PRAGMA synchronous = OFF; UPDATE entities SET revision = 2");
+  }
+  assert.equal(storage.revision!("key"), 2); // the check of a call waits for no other key
+  const loaded = storage.load("key");
+  assert.ok(loaded instanceof Promise);
+  assert.equal((await loaded)?.revision, 2);
+  await storage.close();
+}, ON_LINUX);
