@@ -43,7 +43,7 @@ const OPTIONS = { long: { type: "boolean" }, help: { type: "boolean", short: "h"
 
 /** The test files that also run on Node. */
 const ON_NODE =
-  /^tests\/(?:gateway\/|python\/|transports\/(?:http_handler|hand_over)_|openai\/(?:official_client_|upstream\/))/;
+  /^tests\/(?:gateway\/|distances\/async_values_|world\/busy_loop_|python\/|transports\/(?:http_handler|hand_over)_|openai\/(?:official_client_|upstream\/))/;
 
 /** Processes that run tests at the same time: more than two, as most of their time they wait. */
 const PROCESSES = 6;

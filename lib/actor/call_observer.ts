@@ -12,7 +12,6 @@ import type { CallOptions } from "./calls/call_options.ts";
 import type { Envelope } from "./calls/envelope.ts";
 import type { OnRefused } from "./calls/refusal.ts";
 import type { ActorCell } from "./cell/actor_cell.ts";
-import type { TraceScope } from "./current_call.ts";
 
 /** The actor that a message is for. The `actorId` of a sleeping entity is empty. */
 export type Callee = Pick<
@@ -35,8 +34,6 @@ export interface CallObserver {
    * @param name The name of a root span to run it in.
    */
   apart<R>(body: () => R, name?: string): R;
-  /** Captures the active trace, for a message that is sent later. `undefined` if traces are off. */
-  scope(): TraceScope | undefined;
   /** Runs `send`, which sends a message to another node or thread. */
   send<R>(
     call: SentCall,

@@ -4,7 +4,12 @@
  * @module
  */
 
-import { AsyncScope } from "../world/async_scope.ts";
+import {
+  AsyncScope,
+  type AsyncValues,
+  captureValues,
+  runWithValues,
+} from "../world/async_scope.ts";
 import type { Clock } from "../world/clock.ts";
 import type { ActorOperations } from "./actor_ref.ts";
 import { type CallOptions, outerCall } from "./calls/call_options.ts";
@@ -69,18 +74,50 @@ export function runAcrossTurns<A extends unknown[], R>(
   }
 }
 
-/** Runs code without a current message, so that callbacks which it registers have none either. */
-export function outsideCalls<R>(body: () => R): R {
-  return scope.runOutside(body);
+/** Like {@link runAcrossTurns}, with the `AsyncLocalStorage` values of the message's sender. */
+export function runInCall<A, B, R>(
+  envelope: Envelope,
+  body: (envelope: Envelope, a: A, b: B) => R,
+  a: A,
+  b: B,
+): R {
+  const previous = current;
+  current = undefined;
+  try {
+    return scope.runOver(envelope.values, envelope, body, a, b);
+  } finally {
+    current = previous;
+  }
 }
 
-/** Runs code in the trace that was active when the scope was captured. */
-export type TraceScope = <R>(body: () => R) => R;
+/** Returns the values that a message's handler has, for {@link resumeCall}. */
+export function valuesOfCall(envelope: Envelope): AsyncValues | undefined {
+  return runInCall(envelope, captureValues, undefined, undefined);
+}
+
+/** Like {@link runAcrossTurns}, for a message that is resumed many times. */
+export function resumeCall<R>(values: AsyncValues | undefined, body: () => R): R {
+  const previous = current;
+  current = undefined;
+  try {
+    return runWithValues(values, body);
+  } finally {
+    current = previous;
+  }
+}
+
+/**
+ * Runs code that belongs to no single caller, and the callbacks that it registers.
+ *
+ * It has no current message, and none of the user's `AsyncLocalStorage` values.
+ */
+export function outsideCalls<R>(body: () => R): R {
+  return runWithValues(undefined, body);
+}
 
 /** What a {@link Sender} needs of its node. */
 export interface SenderNode {
   readonly clock: Clock;
-  readonly observer?: { scope(): TraceScope | undefined } | undefined;
 }
 
 /**
@@ -93,7 +130,7 @@ export function captureSender(node: SenderNode, options?: CallOptions): Sender {
 }
 
 /**
- * The message, trace and deadline of the code that has made a call.
+ * The message, async values and deadline of the code that has made a call.
  *
  * A delayed call may finally be sent while an unrelated message is being handled. It still belongs
  * to its original sender.
@@ -102,14 +139,14 @@ export class Sender {
   /** The message that the sender was handling; `undefined` if the sender is not an actor. */
   readonly from: Envelope | undefined = currentEnvelope();
   readonly #clock: Clock;
-  readonly #trace: TraceScope | undefined;
+  /** These include the active span of OpenTelemetry. */
+  readonly #values: AsyncValues | undefined = captureValues();
   readonly #options: CallOptions | undefined;
   readonly #deadline: number;
 
-  constructor({ clock, observer }: SenderNode, options: CallOptions | undefined) {
+  constructor({ clock }: SenderNode, options: CallOptions | undefined) {
     const timeoutMs = options?.timeoutMs ?? Infinity;
     this.#clock = clock;
-    this.#trace = observer?.scope();
     this.#options = options;
     this.#deadline = timeoutMs === Infinity ? Infinity : clock.now() + timeoutMs;
   }
@@ -142,8 +179,7 @@ export class Sender {
 
   /** Runs code on behalf of the sender. Its calls are new, so they have to pass the output gate. */
   resume<R>(body: () => R): R {
-    const run = () => runAcrossTurns(this.from, body);
-    return this.#trace === undefined ? run() : this.#trace(run);
+    return runWithValues(this.#values, () => runAcrossTurns(this.from, body));
   }
 }
 

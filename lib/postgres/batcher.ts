@@ -1,6 +1,7 @@
 /** Lets requests that come at about the same time share one round trip, and one commit. */
 
 import type { Clock } from "../world/clock.ts";
+import { runWithValues } from "../world/async_scope.ts";
 
 /** How requests are put together. */
 export interface Batching<Request, Answer> {
@@ -59,7 +60,9 @@ export class Batcher<Request, Answer> {
     this.#isPlanned = true;
     clock.defer(() => {
       this.#isPlanned = false;
-      while (this.#running < concurrency && this.#waiting.length > 0) void this.#run(this.#take());
+      while (this.#running < concurrency && this.#waiting.length > 0) {
+        void runWithValues(undefined, () => this.#run(this.#take())); // it serves many callers
+      }
     });
   }
 

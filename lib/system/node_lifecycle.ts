@@ -11,6 +11,7 @@ import type { NodeParts } from "./node_parts.ts";
 import { NodeDrain } from "./node_drain.ts";
 import type { SystemOptions } from "./options/system_options.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
+import { outsideCalls } from "../actor/current_call.ts";
 
 /** Opens, joins and closes one node. A node without an address neither listens nor joins. */
 export class NodeLifecycle {
@@ -37,7 +38,8 @@ export class NodeLifecycle {
     const isScraped = metricsToken !== undefined && addr !== undefined;
     if (telemetry || isScraped) (await this.#parts.monitor()).startMetrics();
     if (!this.hasNodesToJoin) this.#readiness = "ready"; // nobody can ask before it listens
-    await this.#parts.network.listen(() => this.#reportedReadiness());
+    // The events of accepted sockets can inherit the async values of the code that listens.
+    await outsideCalls(() => this.#parts.network.listen(() => this.#reportedReadiness()));
     this.#logIfReady();
   }
 

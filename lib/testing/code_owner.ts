@@ -46,6 +46,7 @@ export interface Owner extends Place {
 export type OwnerSource = Owner | (() => Owner | undefined);
 
 const scope = new AsyncScope<OwnerSource>();
+scope.keepAcrossCallers();
 const actors = new WeakMap<object, Owner>();
 
 /** The owner of the running code; `undefined` if the code is not simulated. */

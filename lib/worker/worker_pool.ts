@@ -241,7 +241,7 @@ export class WorkerPool {
         throw new RangeError("Cannot start worker: all worker ids of this node have been used");
       }
       const onEnd = (end: ThreadEnd) => this.threads.ended(id, end);
-      return launcher.launch(settings(id, current.memory), onEnd);
+      return outsideCalls(() => launcher.launch(settings(id, current.memory), onEnd));
     } catch (error) {
       throw cannotStart(asError(error));
     }

@@ -1,12 +1,15 @@
 /**
- * A variable whose value belongs to a call and survives its awaits.
+ * Variables whose values belong to a call and survive its awaits: the runtime's, and the user's.
  *
- * This is the only file that uses `AsyncLocalStorage`.
+ * This is the only file that uses `AsyncLocalStorage`. One rule keeps the values of callers apart:
+ * code runs with the values of the one caller that it works for, or with none. So work that waits in
+ * a queue takes {@link captureValues} along and starts in {@link runWithValues}, and work that serves
+ * several callers starts there without values.
  *
  * @module
  */
 
-import { AsyncLocalStorage } from "node:async_hooks";
+import { AsyncLocalStorage, AsyncResource } from "node:async_hooks";
 import { PulsingRuntimeError } from "../errors.ts";
 import { isOutOfFiles, oldRuntimeError, OUT_OF_FILES } from "./runtime.ts";
 
@@ -20,8 +23,69 @@ export interface ContextSlot {
   setAsyncContext(context: object | undefined): void;
 }
 
-const outside = AsyncLocalStorage.snapshot();
+/** The values that all async variables had at one moment. Only this file looks inside. */
+export type AsyncValues = object;
+
+/** How a runtime captures the values of all async variables, and puts them back. */
+interface ValueCarrier {
+  /** `undefined` may stand for no values. */
+  capture(): AsyncValues | undefined;
+  run<A, B, R>(values: AsyncValues | undefined, body: (a: A, b: B) => R, a: A, b: B): R;
+  /** A quicker {@link AsyncScope.runOver}. */
+  readonly runOver?: RunOver;
+}
+
+type RunOver = <T, A, B, R>(
+  values: AsyncValues | undefined,
+  storage: Storage<T>,
+  value: T,
+  body: (value: T, a: A, b: B) => R,
+  a: A,
+  b: B,
+) => R;
+
 const loading = new Set<Promise<unknown>>();
+
+/** See {@link AsyncScope.keepAcrossCallers}. */
+let kept: AsyncScope<unknown> | undefined;
+
+/** Returns the values that all async variables have now, for {@link runWithValues}. */
+export function captureValues(): AsyncValues | undefined {
+  return carrier.capture();
+}
+
+/**
+ * Runs code, and everything that it starts, with captured values in place of the current ones.
+ *
+ * Every call comes here, so the arguments of `body` need neither a closure nor an array.
+ *
+ * @param values `undefined` runs the code without any values.
+ */
+export function runWithValues<R>(values: AsyncValues | undefined, body: () => R): R;
+export function runWithValues<A, B, R>(
+  values: AsyncValues | undefined,
+  body: (a: A, b: B) => R,
+  a: A,
+  b: B,
+): R;
+export function runWithValues<R>(
+  values: AsyncValues | undefined,
+  body: (a: unknown, b: unknown) => R,
+  a?: unknown,
+  b?: unknown,
+): R {
+  if (kept === undefined) return carrier.run(values, body, a, b);
+  return runKeeping(kept, values, body.bind(undefined, a, b));
+}
+
+function runKeeping<R>(
+  scope: AsyncScope<unknown>,
+  values: AsyncValues | undefined,
+  body: () => R,
+): R {
+  const enter = (value: unknown) => value === scope.get() ? body() : scope.run(value, body);
+  return carrier.run(values, enter, scope.get(), undefined);
+}
 
 /**
  * Imports a module outside of the current call.
@@ -34,7 +98,7 @@ const loading = new Set<Promise<unknown>>();
  * `"limit-exceeded"`: the process has too many open files.
  */
 export function loadOutsideCalls<M>(load: () => Promise<M>): Promise<M> {
-  const loaded = outside(load).catch(explain);
+  const loaded = outsideScopes(load).catch(explain);
   const forget = () => {
     loading.delete(loaded);
   };
@@ -60,14 +124,15 @@ export function pendingImports(): Promise<unknown> | undefined {
   return loading.size === 0 ? undefined : Promise.allSettled(loading);
 }
 
-/** Runs code without the value of any {@link AsyncScope}. */
+/** Runs code without the value of any async variable, even one that is kept across callers. */
 export function outsideScopes<R>(body: () => R): R {
-  return outside(body);
+  return carrier.run(undefined, body, undefined, undefined);
 }
 
-/** Returns a function that runs code with the values that all scopes have now. */
+/** Returns a function that runs code with all current values, even one that is kept across callers. */
 export function captureScopes(): <R>(body: () => R) => R {
-  return AsyncLocalStorage.snapshot();
+  const values = carrier.capture();
+  return (body) => carrier.run(values, body, undefined, undefined);
 }
 
 /** A variable that has its own value in each call, also after an `await`. */
@@ -79,10 +144,25 @@ export class AsyncScope<T> {
     return this.#storage.run(value, body, ...args);
   }
 
-  /** Runs `body`, and everything that it starts, without a value. */
-  runOutside<R>(body: () => R): R {
-    if (this.get() === undefined) return body(); // saves the cost of changing the scope
-    return this.#storage.run(undefined as T, body); // `get` may return `undefined` in any case
+  /** {@link runWithValues} and {@link AsyncScope.run} in one step, which every call takes. */
+  runOver<V extends T, A, B, R>(
+    values: AsyncValues | undefined,
+    value: V,
+    body: (value: V, a: A, b: B) => R,
+    a: A,
+    b: B,
+  ): R {
+    const run = kept === undefined ? quickRunOver : plainRunOver;
+    return run(values, this.#storage as Storage<V>, value, body, a, b); // it only sets a `V`
+  }
+
+  /**
+   * Makes {@link runWithValues} leave this variable as it is. Only one variable can be kept.
+   *
+   * It is for the simulator, whose variable says on which machine code runs, not for whom.
+   */
+  keepAcrossCallers(): void {
+    kept = this;
   }
 
   /**
@@ -125,10 +205,11 @@ class SlotStorage<T> implements Storage<T> {
   }
 
   enterWith(value: T): void {
-    this.#slot.setAsyncContext({
-      ...quickToCopy(this.#slot.getAsyncContext()),
-      [this.#key]: value,
-    });
+    this.enterOver(this.#slot.getAsyncContext(), value);
+  }
+
+  enterOver(record: object | undefined, value: T): void {
+    this.#slot.setAsyncContext({ ...quickToCopy(record), [this.#key]: value });
   }
 
   getStore(): T | undefined {
@@ -169,13 +250,79 @@ export function isUsableSlot(slot: ContextSlot): boolean {
   const hasBoth = () => own.getStore() === 1 && other.getStore() === 2;
   try {
     return own.run(1, () => other.run(2, hasBoth)) && other.run(2, () => own.run(1, hasBoth)) &&
-      own.run(1, () => other.run(2, captureScopes))(hasBoth) &&
-      own.run(1, () => outside(() => own.getStore() === undefined));
+      own.run(1, () => other.run(2, () => AsyncLocalStorage.snapshot()))(hasBoth) &&
+      other.run(2, () => slotCarrier(slot).run(undefined, () => !other.getStore(), 0, 0));
   } catch {
     return false;
   }
 }
 
+/** Deno's `AsyncResource` takes a microsecond to create, and as long to enter. */
+function slotCarrier(slot: ContextSlot): ValueCarrier {
+  return {
+    capture: () => slot.getAsyncContext(),
+    run(values, body, a, b) {
+      const outer = slot.getAsyncContext();
+      slot.setAsyncContext(values);
+      try {
+        return body(a, b);
+      } finally {
+        slot.setAsyncContext(outer);
+      }
+    },
+    runOver(values, storage, value, body, a, b) {
+      const outer = slot.getAsyncContext();
+      (storage as SlotStorage<typeof value>).enterOver(values, value); // all are, given a slot
+      try {
+        return body(value, a, b);
+      } finally {
+        slot.setAsyncContext(outer);
+      }
+    },
+  };
+}
+
+/** On Node, `AsyncLocalStorage.snapshot` takes a hundred times as long as an `AsyncResource`. */
+function resourceCarrier(): ValueCarrier {
+  const capture = () => new AsyncResource("pulsing");
+  const none = capture();
+  // If a request imports this package, Node runs this line with the values of that request. It has
+  // no function to leave them.
+  for (const key of Object.getOwnPropertySymbols(none)) {
+    if (key.description === "context_frame") Reflect.set(none, key, undefined);
+  }
+  return {
+    capture,
+    run: (values, body, a, b) =>
+      ((values ?? none) as AsyncResource).runInAsyncScope(body, undefined, a, b), // from `capture`
+  };
+}
+
+type Snapshot = ReturnType<typeof AsyncLocalStorage.snapshot>;
+
+/** On Bun, a snapshot is the cheapest, and a module never begins with the values of its importer. */
+function snapshotCarrier(): ValueCarrier {
+  const none = AsyncLocalStorage.snapshot();
+  return {
+    capture: () => AsyncLocalStorage.snapshot(),
+    run: (values, body, a, b) => ((values ?? none) as Snapshot)(body, a, b), // from `capture`
+    runOver: (values, storage, value, body, a, b) =>
+      ((values ?? none) as Snapshot)(() => {
+        storage.enterWith(value); // the snapshot undoes it
+        return body(value, a, b);
+      }),
+  };
+}
+
+function chooseCarrier(): ValueCarrier {
+  if (slot !== undefined) return slotCarrier(slot);
+  return "Bun" in globalThis ? snapshotCarrier() : resourceCarrier();
+}
+
 const deno = Reflect.get(Object(globalThis), "Deno");
 const core: ContextSlot | undefined = deno?.[deno.internal]?.core;
 const slot = core !== undefined && isUsableSlot(core) ? core : undefined;
+const carrier: ValueCarrier = chooseCarrier();
+const plainRunOver: RunOver = (values, storage, value, body, a, b) =>
+  runWithValues(values, () => storage.run(value, body, value, a, b));
+const quickRunOver: RunOver = carrier.runOver ?? plainRunOver;

@@ -7,6 +7,7 @@ import "../actor/context_witness.ts";
 import "./class_subjects.ts";
 import "./keeper.ts";
 import "./subjects.ts";
+import "./tenant_subjects.ts";
 
 const link = LINKS.find(({ name }) => name === process.argv[2]);
 if (link === undefined) throw new RangeError(`Cannot find link "${process.argv[2]}"`);

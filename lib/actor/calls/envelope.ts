@@ -8,6 +8,7 @@ import type { WaitingActor } from "./ask_cycle.ts";
 import type { Wait } from "./await_detection.ts";
 import { TraceChain, type TracePoint } from "./trace_chain.ts";
 import { ReplyStream } from "../reply_stream.ts";
+import { type AsyncValues, runWithValues } from "../../world/async_scope.ts";
 
 type OnCancel = (reason: unknown) => void;
 
@@ -88,6 +89,8 @@ export class Envelope {
   cell: HandlingActor | undefined = undefined;
   /** The message whose handler sent this one. Cleared when this message is done. */
   from: Envelope | undefined = undefined;
+  /** The `AsyncLocalStorage` values of a sender in this thread. Cleared when this message is done. */
+  values: AsyncValues | undefined = undefined;
   /** Whether the actor has finished with the message. */
   isDone = false;
   #chain: TraceChain | undefined = undefined;
@@ -111,6 +114,7 @@ export class Envelope {
     this.#rare?.observed?.end();
     this.isDone = true;
     this.from = undefined;
+    this.values = undefined;
   }
 
   /** Identifies the message in this process. */
@@ -292,7 +296,9 @@ export class Envelope {
     if (state.isCancelled) return;
     state.isCancelled = true;
     state.reason = reason;
-    state.controller?.abort(reason);
+    const { controller } = state;
+    // The handler's listeners must not see the values of whoever has stopped the actor.
+    if (controller !== undefined) runWithValues(this.values, () => controller.abort(reason));
     state.onCancel?.(reason);
     if (state.moreOnCancel === undefined) return;
     for (const callback of state.moreOnCancel) callback(reason);

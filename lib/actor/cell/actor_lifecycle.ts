@@ -26,6 +26,7 @@ import { ActorRestarts } from "./actor_restarts.ts";
 import { ActorStart } from "./actor_start.ts";
 import { Children } from "./children.ts";
 import { Watches } from "./watches.ts";
+import { outsideCalls } from "../current_call.ts";
 
 const SETTLED: Promise<void> = Promise.resolve();
 
@@ -275,7 +276,12 @@ export class ActorLifecycle {
     if (this.#cell.state === "starting") this.#end("failed", failure);
   }
 
+  /** The new object serves all callers, so it gets nothing from the call that has failed. */
   #restart(cause: RestartCause, first: Error | undefined): void {
+    outsideCalls(() => this.#beginRestart(cause, first));
+  }
+
+  #beginRestart(cause: RestartCause, first: Error | undefined): void {
     this.#restarts?.begin(cause, first, {
       end: (failure) => this.#endRunner(reasonFor(failure), failure),
       start: () => this.#startRunner(),

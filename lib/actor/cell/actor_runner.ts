@@ -14,7 +14,14 @@ import { Envelope } from "../calls/envelope.ts";
 import { incomingCall } from "../calls/intercepted_call.ts";
 import type { Interceptors } from "../calls/interceptors.ts";
 import { isThenable, type Method } from "../classes/methods.ts";
-import { enterTurn, leaveTurn, runAcrossTurns } from "../current_call.ts";
+import {
+  enterTurn,
+  leaveTurn,
+  resumeCall,
+  runAcrossTurns,
+  runInCall,
+  valuesOfCall,
+} from "../current_call.ts";
 import type { Terminated } from "../termination_notice.ts";
 import { DelayedTimers } from "../delayed_calls.ts";
 import { Mailbox } from "../mailbox.ts";
@@ -25,6 +32,7 @@ import { closeLateStream, failCall, isCallersError, logLateFailure } from "./cal
 import { LocalStream } from "./local_stream.ts";
 import { type RunningCall, RunningCalls } from "./running_calls.ts";
 import { callInterrupted, type Interruption } from "./stopped_target.ts";
+import { captureValues } from "../../world/async_scope.ts";
 
 /** Runs one object of the user, from its constructor to its end. */
 export class ActorRunner {
@@ -301,7 +309,7 @@ export class ActorRunner {
     try {
       if (body.isInWorker) return body.run(method, envelope); // the user's code runs there
       // Also for a method that returns a plain value: it may have started a timer or a promise.
-      return runAcrossTurns(envelope, runMethod, body, method, envelope);
+      return runInCall(envelope, runMethod, body, method);
     } catch (error) {
       this.failed(envelope, error); // at once, so that the next message is for the new object
       throw error;
@@ -327,6 +335,7 @@ export class ActorRunner {
       if (envelope.isCancelled) throw envelope.reason;
       if (this.#body === undefined) throw this.#interrupted("failed in another call");
       envelope.payload = payload;
+      envelope.values = captureValues(); // a stream also sees what the interceptors have set
       return body.run(method, envelope);
     };
     const gate = {
@@ -344,7 +353,7 @@ export class ActorRunner {
         if (this.cell.state === "running") running?.include(envelope, this.cell.node.loop.now);
       },
     };
-    return runAcrossTurns(envelope, () => interceptors.runIncoming(call, run, gate));
+    return resumeCall(valuesOfCall(envelope), () => interceptors.runIncoming(call, run, gate));
   }
 
   #succeed(envelope: Envelope, value: unknown): void {
@@ -361,13 +370,13 @@ export class ActorRunner {
     if (isThenable(result)) {
       const promise = result.constructor === Promise
         ? result
-        : runAcrossTurns(envelope, adopt, result);
+        : resumeCall(valuesOfCall(envelope), adopt.bind(undefined, result));
       return this.#answerLater(envelope, promise, this.#addRunning(envelope), (error) => {
         this.failed(envelope, error);
       });
     }
     const iterator = isStream(result)
-      ? runAcrossTurns(envelope, iteratorOf, result)
+      ? resumeCall(valuesOfCall(envelope), iteratorOf.bind(undefined, result))
       : messageIterator(envelope, result);
     if (iterator === undefined) {
       const value = this.#body === undefined ? result : this.#body.unwrap(envelope, result);
@@ -443,7 +452,7 @@ export class ActorRunner {
 /**
  * Calls the method of a message. A closure instead would take a third of the time of a tell on Bun.
  */
-function runMethod(body: ActorBody, method: Method, envelope: Envelope): unknown {
+function runMethod(envelope: Envelope, body: ActorBody, method: Method): unknown {
   return body.run(method, envelope);
 }
 

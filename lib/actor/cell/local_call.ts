@@ -17,6 +17,7 @@ import type { Interceptors } from "../calls/interceptors.ts";
 import { LocalAsk } from "../calls/local_ask.ts";
 import type { OnRefused } from "../calls/refusal.ts";
 import { failedTell, refusedTell, WaitingTell } from "../calls/tell_promise.ts";
+import { captureValues } from "../../world/async_scope.ts";
 
 /** An actor of this node as the destination of messages. */
 export interface Inbox extends ActorIdentity {
@@ -49,6 +50,7 @@ export function askLocally(
   const envelope = new LocalAsk(method, copy, onRefused);
   const from = currentEnvelope();
   envelope.sentDuring(from);
+  envelope.values = captureValues();
   if (options !== undefined || from?.isCancellable === true) {
     return askWithin(inbox, envelope, options, from);
   }
@@ -71,6 +73,7 @@ export function tellLocally(
   const waiting = inbox.mustWait ? new WaitingTell(method, copy) : undefined;
   const envelope = waiting ?? new Envelope(method, copy);
   envelope.sentDuring(currentEnvelope());
+  envelope.values = captureValues();
   if (options !== undefined) setOptions(envelope, options);
   const refusal = inbox.post(envelope);
   if (refusal !== undefined) return refusedTell(refusal, onRefused);

@@ -4,10 +4,11 @@ import { asActorError } from "../../errors.ts";
 import type { ActorCell } from "./actor_cell.ts";
 import type { ActorRunner } from "./actor_runner.ts";
 import { logLateFailure, noteError } from "./call_failure.ts";
-import { isRunningCall, runAcrossTurns } from "../current_call.ts";
+import { isRunningCall, resumeCall, valuesOfCall } from "../current_call.ts";
 import type { Envelope } from "../calls/envelope.ts";
 import { LocalAsk } from "../calls/local_ask.ts";
 import { StreamEnd, type StreamSource } from "../reply_stream.ts";
+import type { AsyncValues } from "../../world/async_scope.ts";
 
 type Step = IteratorResult<unknown, undefined>;
 
@@ -16,6 +17,8 @@ export class LocalStream implements StreamSource<unknown> {
   readonly #cell: ActorCell;
   readonly #runner: ActorRunner;
   readonly #envelope: Envelope;
+  /** Those of the call, whoever reads or closes the stream. */
+  readonly #values: AsyncValues | undefined;
   readonly #iterator: AsyncIterator<unknown> | Iterator<unknown>;
   readonly #isAsync: boolean;
   readonly #isAsyncGenerator: boolean;
@@ -46,6 +49,7 @@ export class LocalStream implements StreamSource<unknown> {
     this.#cell = runner.cell;
     this.#runner = runner;
     this.#envelope = envelope;
+    this.#values = valuesOfCall(envelope);
     this.#iterator = envelope.observed?.stream(iterator) ?? iterator;
     this.#isAsync = Symbol.asyncIterator in iterator;
     this.#isAsyncGenerator = Reflect.get(iterator, Symbol.toStringTag) === "AsyncGenerator";
@@ -141,7 +145,7 @@ export class LocalStream implements StreamSource<unknown> {
     const busy = this.#isAsyncGenerator ? this.#lastStep : undefined;
     this.#isRequesting = true;
     try {
-      return runAcrossTurns(this.#envelope, busy ? () => busy.then(request, request) : request);
+      return resumeCall(this.#values, busy ? () => busy.then(request, request) : request);
     } finally {
       this.#isRequesting = false;
     }

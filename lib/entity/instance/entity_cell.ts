@@ -7,7 +7,7 @@
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { CellOptions } from "../../actor/cell/cell_node.ts";
-import { enableGates, runAcrossTurns } from "../../actor/current_call.ts";
+import { enableGates, outsideCalls, runAcrossTurns } from "../../actor/current_call.ts";
 import type { ActorId } from "../../address.ts";
 import type { PulsingRuntimeError } from "../../errors.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
@@ -29,6 +29,7 @@ import { noteFields } from "./new_fields.ts";
 import { type StateStore, WorkingState } from "./working_state.ts";
 import type { WriteHolds } from "./write_holds.ts";
 import { LocalAsk } from "../../actor/calls/local_ask.ts";
+import type { TerminationReason } from "../../actor/termination_notice.ts";
 
 /** What the entities of one class on one node share. */
 export interface EntityHome {
@@ -247,6 +248,11 @@ export class EntityCell extends ActorCell {
     super.enter(state);
     if (!this.writer.isOpen && this.reads?.running) this.reads.failRunning(this.stoppedError());
     this.collections.notifyFollowers();
+  }
+
+  /** An entity does not stop for one of its callers, so its hooks see the values of none. */
+  override stop(reason?: TerminationReason, waiter?: Envelope): Promise<void> {
+    return outsideCalls(() => super.stop(reason, waiter));
   }
 
   override end(cause?: Error): void {

@@ -19,6 +19,7 @@ import type { Timer } from "../../world/clock.ts";
 import type { Caller, GatewayState, Work } from "../calls/gateway_state.ts";
 import { decode } from "./restricted_decoder.ts";
 import { ConnectionCalls, encodeFailure } from "./connection_calls.ts";
+import { type AsyncValues, runWithValues } from "../../world/async_scope.ts";
 
 /** The longest frame before the user is known. */
 const MAX_HELLO_BYTES = 16_384;
@@ -35,6 +36,8 @@ export interface Opening {
   readonly url: string;
   readonly headers: Headers;
   readonly remoteAddress: string;
+  /** The `AsyncLocalStorage` values of the request. Servers give any to the events of a socket. */
+  readonly values: AsyncValues | undefined;
   /** The user is known, or the connection has ended. */
   onSettled(): void;
 }
@@ -86,7 +89,7 @@ export class ClientConnection implements SocketEvents, Work {
     this.#heardAt = this.#gatewayState.resources.clock.now();
     this.#movedBytes += bytes.length;
     try {
-      if (!this.#isClosed) this.#reader.read(bytes);
+      if (!this.#isClosed) runWithValues(this.#opening.values, () => this.#reader.read(bytes));
       this.#closeIfDrained(); // a client that still receives its last result gets more time
     } catch (error) {
       this.abort(new HttpError(400, "protocol-violation", asError(error).message));

@@ -13,6 +13,7 @@ import type { GatewayState } from "../calls/gateway_state.ts";
 import { acceptWebSocket, remoteAddressOf } from "../server_differences.ts";
 import { ClientConnection } from "./client_connection.ts";
 import { ResponseSocket } from "./response_socket.ts";
+import { captureValues } from "../../world/async_scope.ts";
 
 /** Connections whose user is not known yet. One more closes the oldest of the busiest address. */
 const MAX_UNIDENTIFIED = 1_024;
@@ -80,12 +81,14 @@ export class Connections {
     const { url } = request;
     const headers = new Headers([...request.headers]);
     const remoteAddress = remoteAddressOf(request, env);
+    const values = captureValues();
     return (socket) => {
       const onSettled = this.#unidentified.add(remoteAddress, () => connection.onClose());
       const connection = new ClientConnection(this.#gatewayState, socket, {
         url,
         headers,
         remoteAddress,
+        values,
         onSettled,
       });
       connection.start();

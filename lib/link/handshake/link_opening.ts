@@ -24,6 +24,7 @@ import { dialableAddress, hostOf, isOtherFamily } from "./peer_address.ts";
 import { ReadTurns } from "../read_turns.ts";
 import { judgeTrust } from "./trust.ts";
 import { joined } from "../../world/byte_allocation.ts";
+import { outsideCalls } from "../../actor/current_call.ts";
 
 const SHUTTING_DOWN: Rejection = {
   reason: "shutdown",
@@ -135,7 +136,8 @@ class LinkOpening implements ConnectionHandler, FrameSink {
     if (this.#isOver) return;
     this.#link?.heard();
     this.#turns.arrived(() => {
-      if (this.#read(bytes)) this.#options.connection.release?.(bytes);
+      // A transport may deliver the bytes with the async values of any of their senders.
+      if (outsideCalls(() => this.#read(bytes))) this.#options.connection.release?.(bytes);
     });
   }
 

@@ -18,7 +18,6 @@ import { asError } from "../../errors.ts";
 import type { Instruments, Labels, Metric, Reading, Recorder } from "./metric.ts";
 import { errorType, OTHER } from "./measurement.ts";
 import type { OpenSpan, SpanStart, Tracing } from "./tracer_contract.ts";
-import type { TraceScope } from "../../actor/current_call.ts";
 import { logActiveSpan } from "../node_log.ts";
 
 const SCOPE = "@pulsing/core";
@@ -42,11 +41,6 @@ export class ApiTracing implements Tracing {
 
   recording(): TracePoint | undefined {
     return api.trace.getActiveSpan()?.isRecording() ? this.active() : undefined;
-  }
-
-  scope(): TraceScope {
-    const context = api.context.active();
-    return (body) => api.context.with(context, body);
   }
 
   start({ name, kind, parent, attributes, link }: SpanStart): OpenSpan {

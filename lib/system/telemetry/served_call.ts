@@ -11,6 +11,7 @@ import type { FollowedCall } from "../node_report.ts";
 import { type FollowMark, withNotes } from "./call_notes.ts";
 import { errorType, fullName, knownMethod, type Measurement } from "./measurement.ts";
 import type { OpenSpan } from "./tracer_contract.ts";
+import { captureValues, runWithValues } from "../../world/async_scope.ts";
 
 /**
  * The maximum depth of followed calls. Actors that tell each other in a circle would otherwise be
@@ -80,7 +81,12 @@ export class ServedCall implements ObservedCall {
     if (runner.isInWorker) this.#relay(waitMs);
     if (span === undefined) return runner.handle(this.#envelope);
     span.set("pulsing.wait.duration", waitMs / 1_000);
-    span.run(runner.handle.bind(runner, this.#envelope));
+    const envelope = this.#envelope;
+    const handleInSpan = () => {
+      envelope.values = captureValues(); // the active span is one of them
+      runner.handle(envelope);
+    };
+    runWithValues(envelope.values, () => span.run(handleInSpan));
   }
 
   stream(producer: Producer): Producer {

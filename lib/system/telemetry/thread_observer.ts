@@ -18,7 +18,6 @@ import type {
   SentCall,
   StepWork,
 } from "../../actor/call_observer.ts";
-import type { TraceScope } from "../../actor/current_call.ts";
 import {
   formatTraceContext,
   parseTraceparent,
@@ -74,10 +73,6 @@ export class ThreadObserver implements CallObserver {
   get traceparent(): string | undefined {
     const point = this.#tracing?.active();
     return point && formatTraceContext(point);
-  }
-
-  scope(): TraceScope | undefined {
-    return this.#tracing?.scope();
   }
 
   apart<R>(body: () => R, name?: string): R {

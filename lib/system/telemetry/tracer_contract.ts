@@ -1,7 +1,6 @@
 /** What the observer needs of a tracer. `open_telemetry.ts` implements it. */
 
 import type { TracePoint } from "../../actor/calls/trace_chain.ts";
-import type { TraceScope } from "../../actor/current_call.ts";
 
 /** How a span begins. */
 export interface SpanStart {
@@ -38,7 +37,6 @@ export interface Tracing {
   active(): TracePoint | undefined;
   /** The span of the running code, unless it has ended. */
   recording(): TracePoint | undefined;
-  scope(): TraceScope;
   start(start: SpanStart): OpenSpan;
   /** Returns a span that records nothing and passes its parent on to its children. */
   pass(parent: TracePoint | undefined): OpenSpan;

@@ -10,7 +10,7 @@
  */
 
 import type { Envelope } from "../../actor/calls/envelope.ts";
-import { currentEnvelope, runAcrossTurns } from "../../actor/current_call.ts";
+import { currentEnvelope, outsideCalls, runAcrossTurns } from "../../actor/current_call.ts";
 import { PulsingTimeoutError } from "../../errors.ts";
 import { afterMicrotasks } from "../../world/after_microtasks.ts";
 import { captureScopes } from "../../world/async_scope.ts";
@@ -109,7 +109,8 @@ export class Execution {
     this.#journal = home.journal;
     this.#envelope = home.entity.envelope(home.journal.history.start?.user);
     this.#isOnTrial = which === "replay";
-    runAcrossTurns(undefined, inMicrotask, () => this.#run());
+    // Any caller may wake a run, so the workflow sees the async values of none.
+    outsideCalls(() => inMicrotask(() => this.#run()));
   }
 
   /** Whether it is working, as opposed to waiting for a time or an event. */

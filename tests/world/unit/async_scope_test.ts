@@ -2,7 +2,12 @@
 
 import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
-import { AsyncScope, isUsableSlot } from "../../../lib/world/async_scope.ts";
+import {
+  AsyncScope,
+  captureValues,
+  isUsableSlot,
+  runWithValues,
+} from "../../../lib/world/async_scope.ts";
 import { test } from "../../harness.ts";
 
 const LATER: Readonly<Record<string, (callback: () => void) => unknown>> = {
@@ -21,7 +26,11 @@ for (const [name, later] of Object.entries(LATER)) {
     const nested = [
       all[0].run(1, () => storage.run(3, () => all[1].run(2, seen))),
       storage.run(3, () => all[0].run(9, () => all[0].run(1, seen))),
-      all[1].run(2, () => all[0].run(1, () => all[0].runOutside(seen))),
+      storage.run(
+        3,
+        () => all[0].run(1, () => runWithValues(undefined, () => all[1].run(2, seen))),
+      ),
+      storage.run(9, () => runWithValues(storage.run(3, captureValues), seen)),
       seen(),
     ];
     const none = undefined;
@@ -29,6 +38,7 @@ for (const [name, later] of Object.entries(LATER)) {
       [1, 2, 3],
       [1, none, 3],
       [none, 2, none],
+      [none, none, 3],
       [none, none, none],
     ]);
   });
