@@ -103,9 +103,8 @@ export class ReadTurns {
    *
    * If this link has more to read and there are other links, the turn begins with a timer, which is
    * set once everything that was read is handled. Until it fires, the event loop polls the sockets.
-   * Deferred callbacks alone are not enough: while there are any, Deno polls its sockets in about
-   * one turn of 60, and one flooding peer kept the others waiting for half a second
-   * (`tests/timed/fairness_test.ts`). A link that has read everything defers nothing more and needs
+   * With a deferred callback alone, Deno would read the other links only every 20 ms
+   * (`lib/world/event_loop.ts`). A link that has read everything defers nothing more and needs
    * no timer, which would cost a fifth of the rate of calls (`bench peers four-clients-256`).
    */
   #scheduleTurn(): Timer {

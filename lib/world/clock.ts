@@ -1,5 +1,5 @@
 /**
- * The only file that reads the time and sets timers.
+ * Reads the time and sets timers.
  *
  * All other code gets a {@link Clock} as a parameter, so a test can run a whole cluster on a clock
  * that it advances manually.
@@ -8,6 +8,7 @@
  */
 
 import type { SimulatedMachine } from "./simulated_machine.ts";
+import { deferCallback } from "./event_loop.ts";
 
 /**
  * A timer that has not fired yet.
@@ -66,9 +67,7 @@ export const systemClock: Clock = {
     const handle = setTimeout(callback, Math.max(0, delayMs));
     return { cancel: () => clearTimeout(handle) };
   },
-  defer: (callback) => {
-    setImmediate(callback);
-  },
+  defer: deferCallback,
 };
 
 /** The clock of the machine, with short timers that do not keep the process alive. */

@@ -8,6 +8,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { HttpApplication } from "../../lib/contracts/http_handler.ts";
 import { afterMicrotasks } from "../../lib/world/after_microtasks.ts";
 import { toRequest } from "./fetch_handler_adapter.ts";
+import { systemClock } from "../../lib/world/clock.ts";
 
 /** A response yields to the event loop this often, even if its client takes all bytes at once. */
 const CHUNKS_PER_TURN = 64;
@@ -147,7 +148,7 @@ async function copy(
     if (isWhole) return value;
     joinWrites(outgoing);
     if (!outgoing.write(value)) await drained(outgoing, signal);
-    if (count % CHUNKS_PER_TURN === 0) await new Promise((resolve) => setImmediate(resolve));
+    if (count % CHUNKS_PER_TURN === 0) await new Promise<void>(systemClock.defer);
   }
 }
 

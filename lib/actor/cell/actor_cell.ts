@@ -299,7 +299,10 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
       handled++;
       if (signal !== undefined) this.#handleSignal(signal);
       else if (isResting) this.#handle(envelope);
-      else this.handle(envelope);
+      else {
+        this.handle(envelope);
+        if (this.node.dispatcher.isOutOfTime) break;
+      }
     }
     this.node.counters.messages += handled;
     return handled;

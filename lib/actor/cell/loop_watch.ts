@@ -44,6 +44,8 @@ export class LoopWatch {
   isResting = false;
   /** The last reading of the clock, in whole milliseconds. It is at most about one period old. */
   now = 0;
+  /** The time that work is known to have taken, in milliseconds. It stays 0 in simulated time. */
+  busyMs = 0;
   /** Called with the time that each activity took. While it is set, all work is timed. */
   onBusy: ((by: Activity, ms: number) => void) | undefined = undefined;
   /** Called with the lateness of each timer. */
@@ -133,6 +135,7 @@ export class LoopWatch {
     const by = this.#current ?? suspect;
     this.#readAt = now;
     this.now = Math.floor(now);
+    if (ms > 0 && this.#timers !== undefined) this.busyMs += ms;
     this.#readings++;
     if (this.#readings >= READINGS && this.#timer && !this.onBusy) this.isResting = true;
     if (by !== undefined && (isCertain || ms > 0)) this.onBusy?.(by, ms);

@@ -58,6 +58,7 @@ export class ReadOnlyCalls implements Runnable {
       if (envelope === undefined) break;
       handled++;
       this.#cell.handle(envelope);
+      if (this.#cell.node.dispatcher.isOutOfTime) break;
     }
     this.#cell.node.counters.messages += handled;
     return handled;

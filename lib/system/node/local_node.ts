@@ -135,10 +135,10 @@ export class LocalNode implements CellNode {
     this.#stopTime = usualStopTime(options.limits.shutdownTimeoutMs);
     if (options.clone !== undefined) this.clone = options.clone;
     this.withTimeout = options.withTimeout;
-    this.dispatcher = new Dispatcher(options.clock, options.limits, options.logger);
     const timers = options.clock === systemClock ? backgroundClock : undefined;
     const onBlock = (block: Block) => options.onBlock?.(block);
     this.loop = new LoopWatch(options.clock, timers, onBlock, timers && cpuTimeMs);
+    this.dispatcher = new Dispatcher(options.clock, options.limits, options.logger, this.loop);
     if (options.onBlock === undefined) this.loop.stop();
   }
 

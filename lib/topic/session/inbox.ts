@@ -2,6 +2,7 @@
 
 import type { ArrivedBatch } from "./arrived_batch.ts";
 import type { BrokerBatch, EvictionCause } from "../broker_protocol.ts";
+import type { TimeSlice } from "../../world/time_slice.ts";
 
 /** The reader that handles the messages. */
 export interface InboxOwner {
@@ -118,13 +119,14 @@ export class Inbox {
    *
    * @param onProgress Called after each message whose publisher waits, after every few others, and
    * at the end.
+   * @param slice Lets a backlog make way for timers and I/O.
    */
-  run(onProgress: () => void): Promise<void> {
-    this.#idle = this.#run(onProgress);
+  run(onProgress: () => void, slice?: TimeSlice): Promise<void> {
+    this.#idle = this.#run(onProgress, slice);
     return this.#idle;
   }
 
-  async #run(onProgress: () => void): Promise<void> {
+  async #run(onProgress: () => void, slice: TimeSlice | undefined): Promise<void> {
     for (let batch = this.#batches.shift(); batch !== undefined; batch = this.#batches.shift()) {
       const at = { broker: batch.broker, position: batch.at };
       this.#at = at;
@@ -134,6 +136,9 @@ export class Inbox {
         if (isFailed) this.#fail(batch, index);
         at.position = batch.at + index + 1;
         if (batch.isAwaited(index) || index % REPORTED_MESSAGES === 0) onProgress();
+        const hasMore = index + 1 < batch.count || this.#batches.length > 0;
+        const pause = hasMore ? slice?.pause() : undefined;
+        if (pause !== undefined) await pause;
       }
       onProgress(); // there is room again, even if more batches wait
     }

@@ -5,22 +5,27 @@ import { isWithinWork, runWithinWork } from "../../service/within_work.ts";
 import type { Delivery, Progress } from "../broker_protocol.ts";
 import type { Inbox } from "./inbox.ts";
 import { SessionReaders } from "./session_readers.ts";
+import { TimeSlice } from "../../world/time_slice.ts";
+import type { Clock } from "../../world/clock.ts";
 
 /** Passes received messages to the readers. */
 export class ReaderRunner {
   readonly readers: SessionReaders;
   /** Sends a report; `false` if there is no broker. */
   readonly #send: (progress: Progress) => Promise<boolean>;
+  readonly #slice: TimeSlice;
   #isReporting = false;
   #hasProgress = false;
 
   /** @param onDamaged See {@link SessionReaders}. */
   constructor(
+    clock: Clock,
     send: (progress: Progress) => Promise<boolean>,
     onDamaged: (error: unknown) => void,
   ) {
     this.readers = new SessionReaders(onDamaged);
     this.#send = send;
+    this.#slice = new TimeSlice(clock);
   }
 
   /**
@@ -51,7 +56,7 @@ export class ReaderRunner {
   }
 
   async #run(inbox: Inbox): Promise<void> {
-    await runWithinWork(inbox, () => inbox.run(() => this.#report()));
+    await runWithinWork(inbox, () => inbox.run(() => this.#report(), this.#slice));
     if (inbox.isEvicted) this.readers.remove(inbox);
   }
 

@@ -31,11 +31,8 @@ export class TopicSession {
   readonly #id: string;
   readonly #finder: BrokerFinder;
   readonly #buffer: ResendBuffer;
-  readonly #runner = new ReaderRunner(
-    (progress) => this.#sendProgress(progress),
-    (error) => this.#warnDamaged(error),
-  );
-  readonly #changes = new ReaderChanges(this.#runner.readers);
+  readonly #runner: ReaderRunner;
+  readonly #changes: ReaderChanges;
   readonly #ended = new AbortController();
   readonly #onEnd: () => void;
   readonly #renewal: RenewalTimer;
@@ -51,6 +48,12 @@ export class TopicSession {
   constructor(host: ServiceHost, topic: string, onEnd: () => void) {
     this.#topic = topic;
     this.#host = host;
+    this.#runner = new ReaderRunner(
+      host.clock,
+      (progress) => this.#sendProgress(progress),
+      (error) => this.#warnDamaged(error),
+    );
+    this.#changes = new ReaderChanges(this.#runner.readers);
     this.#id = randomId(this.#host.random);
     this.#finder = new BrokerFinder(host, topic);
     this.#onEnd = onEnd;

@@ -170,7 +170,8 @@ export class LoadedRun implements RunHome, SideWork {
       this.#recheck?.();
     };
     this.#writes++;
-    if (this.#writes % WRITES_IN_A_ROW === 0) this.services.clock.defer(callBack);
+    const { clock, node: { dispatcher } } = this.services;
+    if (this.#writes % WRITES_IN_A_ROW === 0 || dispatcher.isOutOfTime) clock.defer(callBack);
     else callBack();
   }
 

@@ -33,7 +33,8 @@ class Busy implements Runnable {
 
 function dispatcherOf(limits: { throughput: number; turnMessages: number }) {
   const clock = new ManualClock();
-  return { clock, dispatcher: new Dispatcher(clock, resolveLimits(limits), silentLogger) };
+  const timing = { busyMs: 0, delayMs: 0, isResting: false };
+  return { clock, dispatcher: new Dispatcher(clock, resolveLimits(limits), silentLogger, timing) };
 }
 
 test("Dispatcher lets an actor handle throughput messages before the next actor", async () => {
