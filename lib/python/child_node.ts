@@ -22,7 +22,7 @@ import { asError } from "../errors.ts";
 import { hostOf } from "../system/services/service_host.ts";
 import { PythonBody, type PythonObject } from "./python_body.ts";
 import { limitsForPython, linkPython } from "./python_link.ts";
-import { describeProcess } from "./python_process.ts";
+import { describeProcess, openOutput } from "./python_process.ts";
 import { readLine } from "./socket_line.ts";
 
 /** The first line of Python; see `_child_node.py`. */
@@ -33,6 +33,7 @@ interface Request {
   readonly bootstrap?: pul.BootstrapOptions;
 }
 
+openOutput();
 const socket = connect(process.argv[2] ?? "");
 const connection = new SocketConnection(socket, { remoteAddress: "Python" });
 const line = await readLine(socket);

@@ -72,6 +72,7 @@ export class PythonProcess {
     const search = { option: options.python, file, environment: systemEnvironment, exists };
     this.#interpreter = chooseInterpreter(search);
     const [program = "", ...args] = this.#interpreter.command;
+    openOutput();
     try {
       this.#child = spawn(program, [...args, "-u", "-c", RUN_BOOT, file, className], {
         stdio: ["pipe", "inherit", "inherit", "pipe"],
@@ -112,14 +113,12 @@ export class PythonProcess {
    */
   async connect(onEnd: (how: string) => void): Promise<Connection> {
     const { clock, limits } = this.#plan;
-    const socket = this.#child.stdio?.[3] as Duplex | undefined; // a "pipe" is a socket
+    if (this.#child.pid === undefined) throw await this.#notStarted();
+    const socket = this.#child.stdio[3] as Duplex; // a "pipe" is a socket
     this.#child.stdin?.on("error", () => {}); // the exit reports it
-    const connection = socket && new HeldConnection(socket);
-    const line = socket && await Promise.race([readLine(socket), this.#exitedBefore()]);
-    if (socket === undefined || connection === undefined || line === undefined) {
-      socket?.destroy();
-      throw await this.#notStarted();
-    }
+    const connection = new HeldConnection(socket);
+    const line = await readLine(socket);
+    if (line === undefined) throw await this.#notStarted();
     const [pid, version = "", ...executable] = line.split(" ");
     this.#pid = Number(pid);
     this.#version = version;
@@ -188,19 +187,10 @@ export class PythonProcess {
     return resolve(path);
   }
 
-  /** Resolves after the exit, when the socket has had the time to deliver a line. */
-  async #exitedBefore(): Promise<undefined> {
-    await this.exited;
-    const socket = this.#child.stdio?.[3];
-    if (this.#spawnError !== undefined || !socket || socket.destroyed) return undefined;
-    const closed = new Promise((resolve) => socket.once("close", resolve));
-    await endsWithin(this.#plan.clock, closed, EXIT_GRACE_MS);
-    return undefined;
-  }
-
   async #notStarted(): Promise<PulsingRuntimeError> {
     await endsWithin(this.#plan.clock, this.exited, EXIT_GRACE_MS);
     this.kill();
+    this.#child.stdio?.[3]?.destroy(); // Deno has no `stdio` after a failed spawn
     const how = await this.exited;
     return this.#spawnError === undefined
       ? this.endedEarly(how)
@@ -219,6 +209,16 @@ export class PythonProcess {
     }
     return this.failure(`${found} cannot be run: ${error.message}`, error);
   }
+}
+
+/**
+ * Makes the runtime open its standard output and error now, before Python repairs them.
+ *
+ * At its first use of a pipe, Node makes it non-blocking for all processes that share it. A `print`
+ * would then fail whenever the reader is slow.
+ */
+export function openOutput(): void {
+  for (const name of ["stdout", "stderr"]) Reflect.get(process, name);
 }
 
 /** A Python process as reports show it. Only Linux tells the memory of another process cheaply. */

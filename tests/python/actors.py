@@ -64,6 +64,9 @@ class Worker:
         print("complained", file=sys.stderr)
         return "answer"
 
+    def is_output_blocking(self):
+        return os.get_blocking(1) and os.get_blocking(2)
+
     def greet(self, name="you", mark="!"):
         return f"hello {name}{mark}"
 

@@ -10,8 +10,10 @@ const Worker = pul.python(new URL("actors.py", import.meta.url), "Worker", { pyt
 await pul.init({ logger: pul.silentLogger });
 try {
   const worker = await Worker.spawn({ args: [notes] });
-  if (what === "shout") console.log(await worker.shout!());
-  else console.log([await worker.pid!(), ...await worker.children!()].join(" "));
+  if (what === "shout") {
+    console.log(await worker.shout!());
+    console.error(`blocking: ${await worker.is_output_blocking!()}`);
+  } else console.log([await worker.pid!(), ...await worker.children!()].join(" "));
   if (what === "block") await worker.block!(600);
 } catch (error) {
   console.log(`${pul.isPulsingError(error) && error.kind}: ${error}`);

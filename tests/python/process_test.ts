@@ -161,7 +161,7 @@ plainPythonTest(
 plainPythonTest("prints go to the output of the node, and leave the link whole", async () => {
   const { stdout, stderr } = await runScript(undefined, "shout");
   assert.equal(stdout, "printed\nwritten\nanswer\n");
-  assert.match(stderr, /^complained$/m);
+  assert.match(stderr, /^complained\nblocking: true$/m); // else a slow reader would fail a print
 });
 
 plainPythonTest(

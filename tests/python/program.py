@@ -5,6 +5,7 @@ usage: program.py SEED PASSPHRASE shutdown|wait
 
 import asyncio
 import contextlib
+import os
 import sys
 import threading
 
@@ -44,6 +45,7 @@ async def main():
         await pul.resolve("agent")
     addr = await pul.init(addr="127.0.0.1:0", seeds=[SEED], passphrase=PASSPHRASE)
     assert addr.startswith("127.0.0.1:")
+    assert os.get_blocking(1) and os.get_blocking(2)
     with fails_with("already-initialized"):
         await pul.init()
 

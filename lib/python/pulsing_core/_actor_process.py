@@ -17,6 +17,7 @@ from typing import Any
 
 from . import _node
 from ._calls import Process, ServedObject
+from ._child_node import make_output_blocking
 from ._errors import PulsingError
 from ._link import Link
 from ._wire import Limits
@@ -24,6 +25,7 @@ from ._wire import Limits
 
 def main(sock: socket.socket, limits: dict[str, int], file: str, class_name: str) -> None:
     _end_with_node()
+    make_output_blocking()
     sys.argv = [file]
     loaded: type | PulsingError
     # Outside of the event loop, since the top level of a module may run a loop of its own.

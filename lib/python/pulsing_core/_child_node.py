@@ -1,5 +1,6 @@
 """Starts a node as a child process of a Python program."""
 
+import contextlib
 import json
 import os
 import platform
@@ -65,6 +66,7 @@ def _connect(
         if process.poll() is not None:
             raise _failed(f"its runtime exited with code {process.returncode}; {_ADVICE}")
     sock, _ = listener.accept()
+    make_output_blocking()
     try:
         sock.settimeout(None)
         process_facts = {"pid": os.getpid(), "version": platform.python_version()}
@@ -80,6 +82,13 @@ def _connect(
     except BaseException:
         sock.close()
         raise
+
+
+def make_output_blocking() -> None:
+    """Undoes what Node does to the output that it shares with Python; `print` needs it blocking."""
+    for descriptor in (1, 2):
+        with contextlib.suppress(OSError):  # it is closed
+            os.set_blocking(descriptor, True)
 
 
 def _command(socket_path: str) -> list[str]:

@@ -1,6 +1,6 @@
 """Writes a Llama-shaped model of Hugging Face with a SmolLM tokenizer as 8-bit GGUF, without torch.
 
-    python to_gguf.py HuggingFaceTB/SmolLM2-135M-Instruct smol.gguf
+usage: python to_gguf.py HuggingFaceTB/SmolLM2-135M-Instruct smol.gguf
 """
 
 import json
