@@ -167,14 +167,6 @@ export function postgresOptions(
   return { pool, address, schema: quoted(schema), schemaName: schema, retryForMs };
 }
 
-/** Names the schema and the database of some options. The way to the server is left out. */
-export function postgresPlace(
-  { maxBytes: _, ...options }: Readonly<Record<string, unknown>>,
-): string {
-  const { schemaName, pool } = postgresOptions(options);
-  return `schema "${schemaName}" of database "${pool.database}"`;
-}
-
 function knownSettingsIn(url: string): Map<string, string> {
   const settings = settingsIn(url);
   const mode = settings.get("sslmode") ?? settings.get("ssl");

@@ -27,8 +27,8 @@ const MAX_REQUESTS = 1_024;
 const MAX_BYTES = 16 * 2 ** 20;
 /** How long other nodes leave a request to the one that has taken it. */
 const LEASE = "interval '5 s'";
-/** The pause before a request is tried again: none at first, then a tenth of its age, up to a minute. */
-const PAUSE = "least(interval '1 min', (now() - requested_at) / 10)";
+/** The pause before a request is tried again: a tenth of its age, from half a second to a minute. */
+const PAUSE = "least('1 min', greatest('0.5 s', (now() - requested_at) / 10))";
 
 /** Whose requests to carry out. */
 export interface Addressee {

@@ -1,10 +1,14 @@
 /** Finds the backend of a queue by its name, and loads it. */
 
+import type { ServiceHost } from "../system/services/service_host.ts";
 import { loadOutsideCalls } from "../world/async_scope.ts";
 import { BUILT_IN, listBackends, registeredBackend } from "./backends.ts";
 import type { QueueDefinition } from "./definition.ts";
 import { openMemoryBucket } from "./memory_storage.ts";
 import type { Backend } from "./storage.ts";
+
+/** The option `backendOptions`. */
+export type BackendOptions = Readonly<Record<string, unknown>>;
 
 const loadSqlite = () => loadOutsideCalls(() => import("./sqlite/storage.ts"));
 
@@ -40,15 +44,22 @@ export async function backendNamed(name: string): Promise<Backend> {
   );
 }
 
-/** Names the part of a server in which options keep their records; `undefined` without a server. */
-export async function placeOf(
+/** Names the places in which two sets of options keep their records, if those differ. */
+export async function differingPlaces(
+  host: ServiceHost,
   backend: string,
-  options: Readonly<Record<string, unknown>>,
-): Promise<string | undefined> {
+  options: { readonly own: BackendOptions; readonly known: BackendOptions },
+): Promise<[own: string, known: string] | undefined> {
+  const { own, known } = options;
   if (registeredBackend(backend) !== undefined) return undefined;
-  if (backend === "nats") return `the streams with prefix "${options["prefix"] ?? "pulsing"}"`;
-  if (backend !== "postgres") return undefined;
-  return (await loadOutsideCalls(() => import("../postgres/options.ts"))).postgresPlace(options);
+  if (backend === "postgres") {
+    const code = await loadOutsideCalls(() => import("./postgres/place.ts"));
+    return await code.differingPlaces(own, known, host);
+  }
+  const streamsOf = ({ prefix = "pulsing" }: BackendOptions) =>
+    `the streams with prefix "${prefix}"`;
+  const differs = backend === "nats" && streamsOf(own) !== streamsOf(known);
+  return differs ? [streamsOf(own), streamsOf(known)] : undefined;
 }
 
 /** Makes the folder of a queue in files absolute: each node may run in a different folder. */

@@ -7,10 +7,9 @@
  * @module
  */
 
-import { placeOf } from "./backend_loading.ts";
+import type { ServiceHost } from "../system/services/service_host.ts";
+import { type BackendOptions, differingPlaces } from "./backend_loading.ts";
 import type { FullDefinition, QueueDefinition } from "./definition.ts";
-
-type Options = Readonly<Record<string, unknown>>;
 
 /** Options that describe the queue and not the way to it. A node that leaves them out gets them. */
 const QUEUE_SETTINGS = ["maxBytes", "replicas"];
@@ -19,7 +18,31 @@ const MAX_QUEUES = 65_536;
 
 /** Keeps the newest options for each queue of one system. */
 export class OwnOptions {
+  readonly #host: ServiceHost;
   readonly #byQueue = new Map<string, QueueDefinition>();
+
+  constructor(host: ServiceHost) {
+    this.#host = host;
+  }
+
+  /**
+   * Checks that the options of a request lead to the records that the cluster has for the queue.
+   *
+   * @throws {TypeError} They lead to another schema, database or prefix.
+   */
+  async check(
+    queue: string,
+    { backend, backendOptions: known = {} }: QueueDefinition,
+    { backendOptions: own = {} }: QueueDefinition,
+  ): Promise<void> {
+    if (backend === undefined || Object.keys(own).length === 0) return;
+    const [wanted, found] = await differingPlaces(this.#host, backend, { own, known }) ?? [];
+    if (wanted === undefined) return;
+    throw new TypeError(
+      `Cannot open queue "${queue}" in ${wanted}: this cluster keeps it in ${found}, ` +
+        "correct the options or give one of the two queues another name",
+    );
+  }
 
   /** Uses the options of a request from now on. Returns a function that undoes this. */
   set(queue: string, requested: QueueDefinition): () => void {
@@ -40,10 +63,12 @@ export class OwnOptions {
   async of(
     queue: string,
     { backend, backendOptions = {} }: FullDefinition,
-  ): Promise<Options | undefined> {
+  ): Promise<BackendOptions | undefined> {
     const { backend: ownBackend = backend, backendOptions: own } = this.#byQueue.get(queue) ?? {};
     if (own === undefined || ownBackend !== backend) return undefined;
-    if (await placeOf(backend, own) !== await placeOf(backend, backendOptions)) return undefined;
+    if (await differingPlaces(this.#host, backend, { own, known: backendOptions })) {
+      return undefined;
+    }
     const settings = Object.entries(backendOptions).filter(([name]) =>
       QUEUE_SETTINGS.includes(name)
     );
@@ -54,29 +79,9 @@ export class OwnOptions {
 /** Returns a definition that can travel: it has these options, apart from their functions. */
 export function withPlainOptions<D extends QueueDefinition>(
   definition: D,
-  options: Options | undefined = definition.backendOptions,
+  options: BackendOptions | undefined = definition.backendOptions,
 ): D {
   if (options === undefined) return definition;
   const plain = Object.entries(options).filter(([, value]) => typeof value !== "function");
   return { ...definition, backendOptions: Object.fromEntries(plain) };
-}
-
-/**
- * Checks that the options of a request lead to the records that the cluster has for the queue.
- *
- * @throws {TypeError} They name another schema, database or prefix.
- */
-export async function checkPlace(
-  queue: string,
-  { backend, backendOptions: known = {} }: QueueDefinition,
-  { backendOptions: requested = {} }: QueueDefinition,
-): Promise<void> {
-  if (backend === undefined || Object.keys(requested).length === 0) return;
-  const wanted = await placeOf(backend, requested);
-  const found = await placeOf(backend, known);
-  if (wanted === found) return;
-  throw new TypeError(
-    `Cannot open queue "${queue}" in ${wanted}: this cluster keeps it in ${found}, ` +
-      "give one of the two queues another name",
-  );
 }

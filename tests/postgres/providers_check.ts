@@ -104,6 +104,11 @@ test("postgres: a queue is refused in another schema or database than its cluste
       /database "postgres2".*database "postgres"/,
     );
   }
+  await using snapshot = await server.copy();
+  await assert.rejects(
+    other.queue.write("orders", storageAt(snapshot.url, acme)),
+    new RegExp(`${snapshot.address}.*${server.address}`),
+  );
   await other.queue.read("orders", storageAt(endpoint.url, acme)); // another way to the same place
   await writer.put(RECORDS);
   assert.deepEqual(await server.sql("SELECT FROM pg_namespace WHERE nspname = 'globex'"), []);

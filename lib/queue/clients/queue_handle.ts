@@ -8,7 +8,7 @@ import { WAIT_OPTIONS } from "../../system/services/waiting.ts";
 import { BucketClient, type FoundBucket, type KnownQueue } from "./bucket_client.ts";
 import { checkAgreement, type QueueDefinition, withMissing } from "../definition.ts";
 import { checkOptions } from "../../options.ts";
-import { checkPlace, OwnOptions, withPlainOptions } from "../own_options.ts";
+import { OwnOptions, withPlainOptions } from "../own_options.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
 import { queueStatsOf } from "./queue_stats.ts";
 
@@ -51,11 +51,12 @@ export class QueueHandle implements KnownQueue {
     const operation = `open queue "${this.queue}"`;
     const requested = this.#requested ?? {};
     this.#requested = undefined;
-    const undo = this.#host.service(OwnOptions).set(this.queue, requested);
+    const own = this.#host.service(OwnOptions);
+    const undo = own.set(this.queue, requested);
     try {
       const timeoutMs = DEFAULT_TIMEOUT_MS;
       const bucket = await this.bucket(0).run({ call, operation, timeoutMs, signal });
-      await checkPlace(this.queue, bucket.definition, requested);
+      await own.check(this.queue, bucket.definition, requested);
       return bucket;
     } catch (error) {
       undo();

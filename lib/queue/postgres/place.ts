@@ -1,0 +1,69 @@
+/** Compares where two sets of `backendOptions` keep their records. */
+
+import { PostgresClient } from "../../postgres/client.ts";
+import { type PostgresOptions, postgresOptions } from "../../postgres/options.ts";
+import type { PostgresNode } from "../../postgres/pool.ts";
+import { silentLogger } from "../../world/logger.ts";
+
+type Options = Readonly<Record<string, unknown>>;
+
+/** How long a server may take to say which one it is. */
+const ANSWER_MS = 3_000;
+
+/** For some options, the other addresses that were not found to lead to another server. */
+const compared = new WeakMap<Options, Map<string, Promise<boolean>>>();
+
+/**
+ * Names both places if they differ.
+ *
+ * Two addresses may lead to one server, as a pooler and a direct one do, so both are asked. One that
+ * does not answer counts as the same: it may be a former address, or have a former password.
+ */
+export async function differingPlaces(
+  own: Options,
+  known: Options,
+  node: PostgresNode,
+): Promise<[own: string, known: string] | undefined> {
+  const one = optionsIn(own);
+  const other = optionsIn(known);
+  if (nameOf(one) !== nameOf(other)) return [nameOf(one), nameOf(other)];
+  if (one.address === other.address) return undefined;
+  const results = compared.get(own) ?? new Map<string, Promise<boolean>>();
+  compared.set(own, results);
+  const differs = results.get(other.address) ?? areTwoServers(one, other, node);
+  results.set(other.address, differs);
+  if (!await differs) return undefined;
+  results.delete(other.address);
+  return [`the database at ${one.address}`, `the one at ${other.address}`];
+}
+
+function optionsIn({ maxBytes: _, ...options }: Options): PostgresOptions {
+  return postgresOptions(options);
+}
+
+function nameOf({ schemaName, pool }: PostgresOptions): string {
+  return `schema "${schemaName}" of database "${pool.database}"`;
+}
+
+async function areTwoServers(
+  one: PostgresOptions,
+  other: PostgresOptions,
+  node: PostgresNode,
+): Promise<boolean> {
+  const servers = await Promise.all([serverOf(one, node), serverOf(other, node)]);
+  return !servers.includes(undefined) && servers[0] !== servers[1];
+}
+
+async function serverOf(options: PostgresOptions, node: PostgresNode): Promise<string | undefined> {
+  const pool = { ...options.pool, requestTimeoutMs: ANSWER_MS };
+  const quiet = { nodeId: node.nodeId, clock: node.clock, logger: silentLogger };
+  const client = new PostgresClient({ ...options, pool, retryForMs: 0 }, quiet);
+  try {
+    await client.read(["SELECT"]);
+    return client.history.server;
+  } catch {
+    return undefined;
+  } finally {
+    await client.close();
+  }
+}
