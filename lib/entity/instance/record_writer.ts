@@ -57,6 +57,8 @@ export type ItemRead<R> = (read: ReadItems) => Promise<R>;
 /** The revision after a write; `undefined` if the key did not have the expected one. */
 type NewRevision = number | undefined;
 
+const checkedReads = new WeakSet<object>();
+
 /** Runs the writes and checks of an instance, and what waits for them, one after the other. */
 export class RecordWriter {
   readonly #access: RecordAccess;
@@ -180,13 +182,15 @@ export class RecordWriter {
     const { storage, key, label } = this.#access;
     await this.#lastStep;
     if (this.#failure !== undefined) throw this.#failure;
+    const seen = new Set<number>();
     try {
-      return await read(itemsOf(storage, key, this.#revision));
+      return await read(itemsOf(storage, key, this.#revision, (revision) => seen.add(revision)));
     } catch (error) {
+      seen.clear();
       this.#trustedUntil = -Infinity;
       throw storageFailed("load", label, error);
     } finally {
-      await this.#check();
+      if (seen.size !== 1 || !seen.has(this.#revision)) await this.#check();
     }
   }
 
@@ -256,6 +260,20 @@ export class RecordWriter {
   }
 }
 
+/**
+ * Marks the promise of a read of items, which ends with a check of the revision. A call that returns
+ * this very promise has waited for nothing else, so it needs no further check.
+ */
+export function checkedRead<R>(read: Promise<R>): Promise<R> {
+  checkedReads.add(read);
+  return read;
+}
+
+/** Whether {@link checkedRead} has marked a value. */
+export function isCheckedRead(value: unknown): boolean {
+  return checkedReads.has(value as object); // `has` takes any value
+}
+
 /** The revision of a key; 0 if it has no record. */
 export function revisionOf(storage: EntityStorage, key: string): number | Promise<number> {
   if (storage.revision !== undefined) return storage.revision(key);
@@ -263,10 +281,15 @@ export function revisionOf(storage: EntityStorage, key: string): number | Promis
 }
 
 /** Returns a function that reads the items of a key, at the given revision or a later one. */
-export function itemsOf(storage: EntityStorage, key: string, revision: number): ReadItems {
+export function itemsOf(
+  storage: EntityStorage,
+  key: string,
+  revision: number,
+  onRevision?: (revision: number) => void,
+): ReadItems {
   return (query) => {
     assertMethods(storage, ["readItems"], "stored collections");
-    return storage.readItems(key, query, revision);
+    return storage.readItems(key, query, revision, onRevision);
   };
 }
 

@@ -2,7 +2,7 @@
 
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { isThenable } from "../../actor/classes/methods.ts";
-import type { RecordWriter } from "./record_writer.ts";
+import { isCheckedRead, type RecordWriter } from "./record_writer.ts";
 import type { WorkingState } from "./working_state.ts";
 
 /** What happens at the end of a turn, before its commit. */
@@ -69,8 +69,10 @@ export class Transactions {
 
   async #finishLater(envelope: Envelope, pending: unknown, end: TurnEnd): Promise<unknown> {
     let isWriting = false;
+    let isChecked = false;
     try {
       const value = await pending;
+      isChecked = this.#included === undefined && isCheckedRead(pending);
       if (this.#included !== undefined) await Promise.all(this.#included);
       const result = end.succeeded(value, envelope);
       isWriting = this.#commit(envelope);
@@ -80,7 +82,7 @@ export class Transactions {
       throw error;
     } finally {
       // The instance may have been replaced while it waited. A write finds that out by itself.
-      await (isWriting ? this.#writer.after(() => {}) : this.#writer.confirm());
+      await (isWriting || isChecked ? this.#writer.after(() => {}) : this.#writer.confirm());
     }
   }
 

@@ -185,11 +185,14 @@ export interface EntityStorage {
    * at any item, so no lock may be held between two pages.
    *
    * @param revision A revision of the record that the caller has loaded or stored.
+   * @param onRevision Saves the caller that check. Either never call it, or call it for each page with
+   * the revision that the record had in the snapshot of that page, or 0.
    */
   readItems?(
     key: string,
     query: ItemQuery,
     revision: number,
+    onRevision?: (revision: number) => void,
   ): Iterable<StoredItem> | AsyncIterable<StoredItem>;
   /**
    * Changes collections that no record refers to yet, without a revision check. An import needs it.

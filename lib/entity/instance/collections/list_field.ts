@@ -12,7 +12,7 @@ import {
   PAGE_BYTES,
   PAGE_ITEMS,
 } from "./collection_field.ts";
-import type { ItemRead } from "../record_writer.ts";
+import { checkedRead, type ItemRead } from "../record_writer.ts";
 
 /** Encoded items without a gap. */
 interface Run {
@@ -57,7 +57,15 @@ export class ListField<T> implements StoredList<T> {
     this.#field.change({ ...head, first }, [trim]);
   }
 
-  async at(index: number): Promise<T | undefined> {
+  at(index: number): Promise<T | undefined> {
+    return checkedRead(this.#at(index));
+  }
+
+  slice(start = 0, end: number = Infinity): Promise<T[]> {
+    return checkedRead(this.#slice(start, end));
+  }
+
+  async #at(index: number): Promise<T | undefined> {
     const { items: [bytes] } = await this.#field.read((view) => {
       const at = position(index, view);
       return this.#plan(view, at, at + 1);
@@ -65,7 +73,7 @@ export class ListField<T> implements StoredList<T> {
     return bytes && this.#field.decode(bytes);
   }
 
-  async slice(start = 0, end: number = Infinity): Promise<T[]> {
+  async #slice(start: number, end: number): Promise<T[]> {
     const { items } = await this.#field.read((view) =>
       this.#plan(view, position(start, view), position(end, view))
     );

@@ -14,7 +14,7 @@ import {
   PAGE_BYTES,
   PAGE_ITEMS,
 } from "./collection_field.ts";
-import type { ReadItems } from "../record_writer.ts";
+import { checkedRead, type ReadItems } from "../record_writer.ts";
 
 /** The longest key, in UTF-8. */
 const MAX_KEY_BYTES = 1_024;
@@ -63,7 +63,11 @@ export class MapField<V> implements StoredMap<V> {
     this.#field.change(undefined, [{ kind: "drop", collection: head.id }]);
   }
 
-  async get(key: string): Promise<V | undefined> {
+  get(key: string): Promise<V | undefined> {
+    return checkedRead(this.#get(key));
+  }
+
+  async #get(key: string): Promise<V | undefined> {
     const bytes = await this.#bytesOf(checked(key));
     return bytes && this.#field.decode(bytes);
   }

@@ -45,6 +45,7 @@ export interface ItemRange extends KeyRange {
 export interface ItemRow {
   readonly key: Uint8Array;
   readonly bytes: Uint8Array;
+  readonly revision: number | null;
 }
 
 /** Encodes the key of an item. The bytes sort in the same order as the keys. */
@@ -83,19 +84,25 @@ export function rangeOf(query: ItemQuery): ItemRange {
   return { collection, low: itemKey(from), high: itemKey(to), limit: to - from };
 }
 
-/** Reads the first items of a range. The server knows their lengths without reading them. */
+/**
+ * Reads the first items of a range. The server knows their lengths without reading them.
+ *
+ * Each row also has the revision of the record. Without items there is one row, whose key is NULL.
+ */
 export function pageStatement(
   schema: string,
   name: string,
   entity: string,
   range: ItemRange,
 ): Statement {
-  const sql = `SELECT key, bytes FROM (
+  const sql = `SELECT key, bytes, revision FROM (
+    SELECT (SELECT revision FROM ${schema}.entities WHERE (class, key) = ($1, $2))
+  ) record LEFT JOIN (
     SELECT key, bytes, sum(length(bytes)) OVER (ORDER BY key ROWS UNBOUNDED PRECEDING) AS total
     FROM ${schema}.entity_items WHERE key >= $4 AND key < $5 AND collection =
       (SELECT number FROM ${schema}.entity_collections WHERE (class, entity, id) = ($1, $2, $3))
     ORDER BY key LIMIT $6
-  ) page WHERE total - length(bytes) < ${PAGE_BYTES} ORDER BY key`;
+  ) page ON total - length(bytes) < ${PAGE_BYTES} ORDER BY key`;
   const { collection, low, high, limit } = range;
   return [sql, name, bytesOfName(entity), collection, low, high, Math.min(limit, PAGE_ITEMS)];
 }

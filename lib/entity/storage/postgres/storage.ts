@@ -223,14 +223,18 @@ class PostgresStorage implements EntityStorage {
     return rows.map(({ id }) => id.replaceAll("-", ""));
   }
 
-  async *readItems(key: string, query: ItemQuery): AsyncGenerator<StoredItem> {
+  async *readItems(
+    key: string,
+    query: ItemQuery,
+    _: number,
+    onRevision?: (revision: number) => void,
+  ): AsyncGenerator<StoredItem> {
     const { schema, name } = this.#target;
     let left: ItemRange | undefined = rangeOf(query);
     while (left !== undefined && left.limit > 0) {
-      const page = pageOf(
-        await this.#read<ItemRow>(key, pageStatement(schema, name, key, left)),
-        left,
-      );
+      const rows = await this.#read<ItemRow>(key, pageStatement(schema, name, key, left));
+      onRevision?.(rows[0]?.revision ?? 0);
+      const page = pageOf(rows.filter((row) => row.key !== null), left);
       yield* page.items;
       left = page.rest;
     }
