@@ -11,6 +11,7 @@ import { notOwner } from "./ownership_error.ts";
 import type {
   BucketStorage,
   ReadLimits,
+  RecordBatch,
   StorageUpkeep,
   StoredBatch,
   VolatileStorage,
@@ -22,6 +23,9 @@ import { batchesOf, findBatch, PART_LIMITS } from "./batch_scan.ts";
 
 /** The id of every log that outlives its node. */
 export const LASTING = "lasting";
+
+/** The size up to which the last batch is kept in memory. */
+const KEPT_BATCH_BYTES = 16_384;
 
 /** What a log needs. */
 export interface BucketLogOptions {
@@ -77,6 +81,7 @@ export class BucketLog {
   /** The commits since the log was opened, if the storage cannot list all. */
   readonly #seenCommits = new Map<string, number>();
   #isTakenOver = false;
+  #lastBatch: StoredBatch | undefined = undefined;
   /** The error for all further calls, once the log is closed or handed over. */
   #refusal: PulsingError | undefined = undefined;
   /** The offset up to which the new owner has received the records. */
@@ -182,6 +187,26 @@ export class BucketLog {
     return offset >= this.end
       ? []
       : this.use(() => this.#storage.read(offset, this.#fitting(limits)));
+  }
+
+  /**
+   * Returns the last batch without asking the storage, if it is small and has an offset. That does not
+   * detect a takeover, so the caller must write before it answers.
+   */
+  lastBatchWith(offset: number): StoredBatch | undefined {
+    const last = this.#lastBatch;
+    const isIn = last && offset >= Math.max(last.offset, this.start) &&
+      offset < last.offset + last.count;
+    return isIn ? last : undefined;
+  }
+
+  /** Announces a batch that was appended within {@link BucketLog.use}. Returns its offset. */
+  noteAppend(offset: number, { count, bytes }: RecordBatch): number {
+    // Only a server is slow to ask. The bytes are copied, since they may be part of a large buffer.
+    const isKept = this.canConfirm && bytes.length <= KEPT_BATCH_BYTES;
+    this.#lastBatch = isKept ? { offset, count, bytes: new Uint8Array(bytes) } : undefined;
+    this.newRecords.notify();
+    return offset;
   }
 
   /** See {@link BucketStorage.confirm}. */
@@ -352,19 +377,15 @@ export class BucketLog {
 
   #add(bytes: Uint8Array, count: number): number | Promise<number> {
     const offset = this.#storage.end;
-    const added = this.#storage.append({ count, bytes });
-    if (added instanceof Promise) return added.then(() => this.#added(offset));
-    return this.#added(offset);
+    const batch = { count, bytes };
+    const added = this.#storage.append(batch);
+    if (added instanceof Promise) return added.then(() => this.noteAppend(offset, batch));
+    return this.noteAppend(offset, batch);
   }
 
   #adopt(batch: StoredBatch): void {
     this.volatile?.adopt(batch);
     this.newRecords.notify();
-  }
-
-  #added(offset: number): number {
-    this.newRecords.notify();
-    return offset;
   }
 
   #fitting({ records, bytes }: ReadLimits): ReadLimits {

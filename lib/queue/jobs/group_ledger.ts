@@ -17,7 +17,7 @@ import {
   messageBytesOf,
   type TakeRequest,
 } from "../job_messages.ts";
-import { numberKey, textKey } from "../state/typed_rows.ts";
+import { type Changes, numberKey, textKey } from "../state/typed_rows.ts";
 import type { ReadLimits } from "../storage.ts";
 import { ONE_BATCH } from "../batch_scan.ts";
 import {
@@ -60,8 +60,8 @@ export class GroupLedger {
     this.#store = store;
     this.rows = new GroupRows(table, group);
     this.#leases = new Map(this.rows.leases.values(Infinity).map((lease) => [lease.offset, lease]));
-    this.#ahead = new RecordCache(storage, READ_AHEAD);
-    this.#behind = new RecordCache(storage, ONE_BATCH);
+    this.#ahead = new RecordCache(store, READ_AHEAD);
+    this.#behind = new RecordCache(store, ONE_BATCH);
     const stored = progressRows(table).get(textKey(group)) ??
       { group, next: 0, pending: 0, dead: 0 };
     // A power failure may have taken the end of the log, but not of the state.
@@ -179,7 +179,10 @@ export class GroupLedger {
     for (const { offset } of ended) this.rows.leases.delete(changes, numberKey(offset));
     for (const lease of begun) this.rows.leases.set(changes, numberKey(lease.offset), lease);
     progressRows(this.#store.table).set(changes, textKey(progress.group), progress);
-    await writeState(this.#store, changes);
+    const isAllDone = begun.length === 0 && ended.length === this.#leases.size &&
+      progress.pending === 0 && progress.dead === this.#progress.dead;
+    if (isAllDone && this.#store.log.state.isLogged) await this.#writeAndCommit(changes, progress);
+    else await writeState(this.#store, changes);
     if (isErasing) this.#store.table.eraseDeleted?.();
     for (const lease of begun) this.#leases.set(lease.offset, lease);
     for (const { offset } of ended) this.#leases.delete(offset);
@@ -207,6 +210,21 @@ export class GroupLedger {
     if (oldest <= committed) return;
     await storage.commit(group, oldest);
     log.noteCommit(group, oldest);
+  }
+
+  /**
+   * Sends both writes at once, so that they share a round trip. The commit may be stored alone, which is
+   * harmless only because all jobs before it have succeeded.
+   */
+  async #writeAndCommit(changes: Changes, { group, next }: Progress): Promise<void> {
+    const { storage, log } = this.#store;
+    const commit = async () => {
+      if (next <= await storage.committed(group)) return;
+      await storage.commit(group, next);
+      log.noteCommit(group, next);
+    };
+    const committed = commit().catch(() => {}); // `finish` tries it again
+    await writeState(this.#store, changes).finally(() => committed);
   }
 
   async #takenBy({ holder, serial }: TakeRequest): Promise<LeasedJob[]> {

@@ -111,8 +111,7 @@ async function append(
     else await undoUnfinishedPut(store);
     throw error;
   }
-  log.newRecords.notify();
-  return offset;
+  return log.noteAppend(offset, batch);
 }
 
 /** Copies a batch with some of its records. */

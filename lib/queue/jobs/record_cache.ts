@@ -4,16 +4,16 @@ import { splitRecords } from "../../service/encoded_records.ts";
 import { HEADER_BYTES, putTimeOf } from "../batch_header.ts";
 import type { JobRecord } from "../job_messages.ts";
 import type { ReadLimits } from "../storage.ts";
-import type { BatchSource } from "../batch_scan.ts";
+import type { JobStore } from "./job_store.ts";
 
 /** Keeps the records of its last read, since the next one asked for is usually among them. */
 export class RecordCache {
-  readonly #source: BatchSource;
+  readonly #store: JobStore;
   readonly #limits: ReadLimits;
   #records: readonly JobRecord[] = [];
 
-  constructor(source: BatchSource, limits: ReadLimits) {
-    this.#source = source;
+  constructor(store: JobStore, limits: ReadLimits) {
+    this.#store = store;
     this.#limits = limits;
   }
 
@@ -27,7 +27,9 @@ export class RecordCache {
   async from(offset: number): Promise<JobRecord | undefined> {
     const kept = this.at(offset);
     if (kept !== undefined) return kept;
-    this.#records = (await this.#source.read(offset, this.#limits)).flatMap((batch) => {
+    const last = this.#store.log.lastBatchWith(offset);
+    const batches = last ? [last] : await this.#store.storage.read(offset, this.#limits);
+    this.#records = batches.flatMap((batch) => {
       const putAt = putTimeOf(batch.bytes);
       return splitRecords(batch.bytes.subarray(HEADER_BYTES))
         .map((bytes, index) => ({ offset: batch.offset + index, bytes, putAt }));

@@ -41,6 +41,11 @@ export class BucketState {
     this.#partBytes = partBytes;
   }
 
+  /** Whether the table is in a second bucket, so that it can be written while the first one is. */
+  get isLogged(): boolean {
+    return this.#log !== undefined;
+  }
+
   /** Opens the table, and creates it if there is none. */
   async open(): Promise<StateTable> {
     if (this.#table !== undefined) return this.#table;
