@@ -32,6 +32,8 @@ const REPLAY = "replay";
 const BATCH_COST = 2_048;
 /** A log below this cost is not compacted. */
 const MIN_COST = 524_288;
+/** How far the log of a large table may grow beyond its rows. It bounds the time to open a bucket. */
+const MAX_SURPLUS = 64 * 2 ** 20;
 
 /** Makes a table in memory durable. After a failed write it must be opened again. */
 export class LoggedTable implements StateTable {
@@ -77,7 +79,7 @@ export class LoggedTable implements StateTable {
   }
 
   async write(changes: TableChanges): Promise<void> {
-    if (this.#cost > MIN_COST + 3 * this.#rows.bytes) await this.#compact();
+    if (this.#cost > maxCostOf(this.#rows.bytes)) await this.#compact();
     await this.#append([...changes]);
     this.#rows.write(changes);
   }
@@ -110,4 +112,9 @@ export class LoggedTable implements StateTable {
       this.#cost += bytes.length + BATCH_COST;
     }
   }
+}
+
+/** The cost at which the log of a table of some bytes is compacted. */
+function maxCostOf(bytes: number): number {
+  return Math.min(MIN_COST + 3 * bytes, MAX_SURPLUS + 1.25 * bytes);
 }
