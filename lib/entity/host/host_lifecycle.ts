@@ -130,6 +130,7 @@ export class HostLifecycle {
     void host.close();
     await this.#actor?.stop();
     this.#host = undefined;
+    if (this.#services.draining.aborted) return;
     this.#registrations.push(this.#services.onShutdown("finish", () => this.#leave()));
     await this.#start(undefined);
   }
