@@ -63,9 +63,10 @@ export class Pool {
    * if it has one.
    */
   static withOwnPassword(options: PostgresOptions, { nodeId }: PostgresNode): PostgresOptions {
-    const own = [...pools.values()].find((pool) =>
+    const own = [...pools.values()].findLast((pool) =>
       pool.#node.nodeId === nodeId && pool.#address === options.address &&
-      pool.#options.user === options.pool.user && pool.hasConnected
+      pool.#options.user === options.pool.user && pool.#options.password !== undefined &&
+      pool.hasConnected
     );
     if (own === undefined) return options;
     return { ...options, pool: { ...options.pool, password: own.#options.password } };
