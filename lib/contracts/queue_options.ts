@@ -52,7 +52,9 @@ export interface QueueStorageOptions {
    * and the timeouts and client options that `docs/nats.md` lists. `"postgres"` knows `url`,
    * `schema`, and the others of `docs/postgres.md`.
    *
-   * These options are not compared with those that other users of the queue pass.
+   * A node uses the options that it has passed itself, or else those that come with a bucket, which
+   * lack functions. Options that lead to another schema, database or prefix than the cluster has for
+   * the queue are refused.
    */
   readonly backendOptions?: Readonly<Record<string, unknown>>;
 }
