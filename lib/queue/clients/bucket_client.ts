@@ -120,17 +120,19 @@ export class BucketClient {
     const { clock, ended } = this.#host;
     const turn = this.turn();
     if (turn !== undefined) await turn;
-    const either = signal === undefined ? ended : AbortSignal.any([signal, ended]);
+    // Made only for a wait: most calls have none, and a combined signal is expensive.
+    const either = () => signal === undefined ? ended : AbortSignal.any([signal, ended]);
     const deadline = clock.now() + timeoutMs;
     let heldSince: number | undefined;
     let hint: NodeId | undefined;
     let mayBeDone = false;
     for (let failures = 0;; failures++) {
       const waitMs = backoffMs(FIRST_RETRY_MS, LAST_RETRY_MS, failures);
-      either.throwIfAborted();
+      signal?.throwIfAborted();
+      ended.throwIfAborted();
       let bucket: FoundBucket | undefined;
       try {
-        bucket = this.#bucket ?? await untilAborted(this.#find(hint), either);
+        bucket = this.#bucket ?? await untilAborted(this.#find(hint), either());
         return await call(bucket, mayBeDone);
       } catch (error) {
         // While the bucket is not open anywhere, any retryable error may be temporary.
@@ -148,7 +150,7 @@ export class BucketClient {
         hint = hint === undefined && isPulsingError(error, "not-owner") ? error.nodeId : undefined;
         if (clock.now() + waitMs > until) throw finalError(error, operation, timeoutMs);
       }
-      if (hint === undefined) await sleep(clock, waitMs, either);
+      if (hint === undefined) await sleep(clock, waitMs, either());
     }
   }
 
