@@ -107,7 +107,7 @@ class GuardedConnection implements Connection {
   }
 
   confirm(): void {
-    this.#files?.sync?.noteCommit();
+    this.#files?.sync?.noteCommit("own");
     this.#modifiedAt = Number(this.#mainFile().mtime);
     if (inodeOf(statOf(`${this.#path}-wal`)) === this.#files?.log) return;
     throw new Error("Cannot confirm the write: the log was deleted meanwhile");
@@ -117,7 +117,7 @@ class GuardedConnection implements Connection {
     const files = this.#open();
     if (files.sync === undefined) return;
     const version = files.sql("PRAGMA data_version").get()?.["data_version"];
-    if (version !== files.version) files.sync.noteCommit();
+    if (version !== files.version) files.sync.noteCommit("other");
     files.version = version;
     return files.sync.wait();
   }

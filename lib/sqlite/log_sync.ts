@@ -27,8 +27,11 @@ export const CAN_SYNC_LOG: boolean = process.platform === "linux";
 /** A sync below this time stays on the event loop, since the way to a thread would add a third. */
 const QUICK_MS = 1;
 
-/** How much of the estimate a quicker sync leaves. A slow disk is quick if it has nothing to do. */
-const DECAY = 0.8;
+/**
+ * So many quick syncs in a row show a quick disk. A sync on another thread seems slow whenever the
+ * machine is busy, so a longer row would keep quick disks off the event loop, at thrice the CPU time.
+ */
+const QUICK_ROW = 2;
 
 /** How long a repair waits for other processes, and how often it tries. */
 const REPAIR_MS = 5_000;
@@ -50,8 +53,9 @@ export class LogSync {
   readonly #log: number;
   #noted = 0;
   #durable = 0;
-  /** How long a sync takes. An unknown disk counts as slow. */
-  #estimateMs = QUICK_MS;
+  /** What {@link LogSync.#noted} was after the last commit of this connection. */
+  #lastOwn = 0;
+  #quickInARow = 0;
   #running: RunningSync | undefined = undefined;
   /** The sync that follows the running one. */
   #next: Promise<void> | undefined = undefined;
@@ -65,9 +69,10 @@ export class LogSync {
     this.#log = openSync(`${path}-wal`, "r");
   }
 
-  /** Notes that the log has a new commit, of any connection. */
-  noteCommit(): void {
+  /** Notes that the log has a new commit, of this connection or of another one. */
+  noteCommit(origin: "own" | "other"): void {
     this.#noted++;
+    if (origin === "own") this.#lastOwn = this.#noted;
   }
 
   /**
@@ -111,8 +116,14 @@ export class LogSync {
   #sync(): void | Promise<void> {
     const covers = this.#noted;
     const beganAt = this.#clock.now();
-    const finish = (error: unknown) => this.#finish(covers, beganAt, error);
-    const finishing = this.#estimateMs < QUICK_MS
+    // Others have mostly synced their commits, and even a slow disk is quick with nothing to write.
+    const hasWork = this.#lastOwn > this.#durable;
+    const finish = (error: unknown) => {
+      if (this.#clock.now() - beganAt >= QUICK_MS) this.#quickInARow = 0;
+      else if (hasWork) this.#quickInARow++;
+      return this.#finish(covers, error);
+    };
+    const finishing = this.#quickInARow >= QUICK_ROW
       ? finish(this.#syncNow())
       : new Promise((resolve) => fdatasync(this.#log, resolve)).then(finish);
     if (!(finishing instanceof Promise)) return;
@@ -133,8 +144,7 @@ export class LogSync {
     }
   }
 
-  #finish(covers: number, beganAt: number, error: unknown): void | Promise<void> {
-    this.#estimateMs = Math.max(this.#clock.now() - beganAt, this.#estimateMs * DECAY);
+  #finish(covers: number, error: unknown): void | Promise<void> {
     if (error) return this.#fail(error);
     if (this.#mayHaveHole || existsSync(this.#markerPath)) return this.#repairAfterOthers(covers);
     this.#durable = covers;

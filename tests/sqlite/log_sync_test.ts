@@ -44,16 +44,17 @@ test("a sync leaves the event loop only while the disk is slow", async () => {
   using database = openLog(`${folder.path}/a`);
   let now = 0;
   const sync = new LogSync(database, `${folder.path}/a`, { ...systemClock, now: () => now });
-  const leavesLoop = async (ms: number) => {
-    sync.noteCommit();
+  const leavesLoop = async (ms: number, origin: "own" | "other" = "own") => {
+    sync.noteCommit(origin);
     const synced = sync.wait();
     now += ms;
     await synced;
     return synced !== undefined;
   };
-  const found = [];
-  for (const ms of [2, 0, 0, 0, 0, 0]) found.push(await leavesLoop(ms));
-  assert.deepEqual(found, [true, true, true, true, true, false]);
+  for (const ms of [2, 0, 2, 0]) assert.ok(await leavesLoop(ms));
+  for (const ms of [0, 0, 0]) assert.ok(await leavesLoop(ms, "other")); // nothing was to write
+  assert.ok(await leavesLoop(0));
+  assert.ok(!await leavesLoop(0));
   await sync.close();
 }, ON_LINUX);
 
@@ -62,7 +63,7 @@ test("commits during a sync share the next one, and closing waits for it", async
   using database = openLog(`${folder.path}/a`);
   const sync = new LogSync(database, `${folder.path}/a`, slowClock());
   const [first, second, third] = [1, 2, 3].map(() => {
-    sync.noteCommit();
+    sync.noteCommit("own");
     return sync.wait();
   });
   assert.notEqual(first, second);

@@ -155,7 +155,7 @@ export class SqliteFiles implements Disposable {
   /** Makes all commits durable; see {@link LogSync.wait}. */
   sync(clock: Clock): void | Promise<void> {
     const sync = this.#openSync(clock);
-    sync.noteCommit();
+    sync.noteCommit("own");
     return sync.wait();
   }
 
