@@ -129,8 +129,12 @@ export type {
 export { workflow } from "./lib/workflow/workflow.ts";
 export type {
   AttemptStatus,
+  ChildOptions,
+  ChildState,
+  ConcurrencyOptions,
   ForceOptions,
   OutputEvent,
+  RunAddress,
   RunKeysOptions,
   RunState,
   RunStatus,

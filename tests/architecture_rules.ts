@@ -204,7 +204,17 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   ],
   "lib/workflow/journal": [],
   "lib/workflow/attempt": ["lib/workflow/journal"],
-  "lib/workflow/run": ["lib/workflow/journal", "lib/workflow/attempt"],
+  "lib/workflow/messages": [],
+  "lib/workflow/children": [
+    "lib/workflow/journal",
+    "lib/workflow/attempt",
+    "lib/workflow/messages",
+  ],
+  "lib/workflow/limits": ["lib/workflow/journal", "lib/workflow/attempt", "lib/workflow/messages"],
+  "lib/workflow/run": [
+    ...["lib/workflow/journal", "lib/workflow/attempt", "lib/workflow/messages"],
+    ...["lib/workflow/children", "lib/workflow/limits"],
+  ],
   "lib/topic/broker": [],
   "lib/topic/session": ["lib/topic/broker"],
   "lib/bootstrap/election": [],

@@ -6,6 +6,9 @@ export const HOST_PREFIX = "system/entities/";
 /** This prefix and the name of a workflow form the name of the entity class of its runs. */
 export const WORKFLOW_PREFIX = "workflow-";
 
+/** The key of the record in that class which has the slots and the queue of `concurrency`. */
+export const SLOTS_KEY = "$pulsing:slots";
+
 /** The greatest size of a key, as JSON in UTF-8. */
 const MAX_KEY_BYTES = 1_024;
 

@@ -49,6 +49,8 @@ export interface EntityInstance {
   readonly isLastHost: boolean;
   /** Whether a host of the class cannot read records of its latest version. */
   readonly hasOlderHosts: boolean;
+  /** Whether its record has that version. */
+  readonly hasLatestVersion: boolean;
   /** Makes the context for code of this instance. Its messages wait for earlier writes. */
   envelope(user: string | undefined): Envelope;
   /** Makes the context for work that may outlive this instance. Its messages wait for nothing. */
@@ -65,6 +67,8 @@ export interface EntityInstance {
   setTimer(method: string, at: number): void;
   /** In a turn: gives the record the latest version of its class for good. Older hosts refuse it. */
   useLatestVersion(): void;
+  /** In a turn: stores the changes so far, which then stay if the turn fails. */
+  save(): Promise<void>;
   /** In a turn: deletes the entity. */
   delete(): void;
   /** Reads a range of a list in pages of a bounded size. The event loop runs between them. */
@@ -89,6 +93,22 @@ export function attachSideWork(work: SideWork): EntityInstance {
   const cell = currentEnvelope()?.cell as EntityCell; // `onStart` of an entity runs
   cell.attachSideWork(work);
   return new CellInstance(cell);
+}
+
+/** Calls a method of an entity. The call waits for no write of the entity that makes it. */
+export async function callEntity(
+  services: ServiceHost,
+  call: { className: string; key: EntityKey; method: string; args: unknown[] },
+): Promise<unknown> {
+  const { className, key, method, args: payload } = call;
+  const router = routerOf(services, className);
+  return await router.ask({
+    key: JSON.stringify(key),
+    method,
+    payload,
+    options: undefined,
+    onRefused: undefined,
+  });
 }
 
 /** Returns a function that reads the stored `state` of a key, also while hosts change. It wakes no entity. */
@@ -156,6 +176,11 @@ class CellInstance implements EntityInstance {
     return owners.current.some(({ latestVersion }) => latestVersion < definition.latestVersion);
   }
 
+  get hasLatestVersion(): boolean {
+    const { body, home } = this.#cell;
+    return body?.state.version === home.definition.latestVersion;
+  }
+
   envelope(user: string | undefined): Envelope {
     return this.#own(new Envelope(undefined, undefined), user);
   }
@@ -183,6 +208,10 @@ class CellInstance implements EntityInstance {
   useLatestVersion(): void {
     const { body, home } = this.#cell;
     if (body !== undefined) body.state.version = home.definition.latestVersion;
+  }
+
+  save(): Promise<void> {
+    return this.#cell.entity.save();
   }
 
   delete(): void {

@@ -135,3 +135,25 @@ export function tooLongEventText(label: string): Error {
     { kind: "limit-exceeded" },
   );
 }
+
+/** @param verb Completes "Cannot … workflow". */
+export function hostsTooOld(verb: string, workflow: string): Error {
+  return new PulsingRuntimeError(
+    `Cannot ${verb} workflow "${workflow}": upgrade all its hosts to version 0.3.0 of this package`,
+    { kind: "unsupported" },
+  );
+}
+
+export function idIsTaken(label: string): Error {
+  const why = "another run has that id, cancel or delete it and call retry()";
+  return wrongState("start the child", label, why);
+}
+
+/** Refuses a delete for the moment. The handle of the run asks again. */
+export function hasUnsent(label: string): Error {
+  return new PulsingRuntimeError(
+    `Cannot delete ${label} yet: it has ended, but has not reached its parent, a child or its ` +
+      "limiter, check that their workflows are hosted and call $delete() again",
+    { kind: "wrong-state", retryable: true },
+  );
+}

@@ -18,6 +18,9 @@ import { withFields } from "./journal/error_fields.ts";
 import type { Outcome } from "./run/run_end.ts";
 import type { OutputEvent } from "./workflow_types.ts";
 
+/** How long a delete without a timeout waits for the run to deliver its messages. */
+const DELETE_MS = 60_000;
+
 /** The methods of a run's entity that a handle calls. */
 type RunMethod =
   | "start"
@@ -89,6 +92,26 @@ export async function force({ proxy }: RunAccess, verb: "cancel" | "retry"): Pro
   } catch (error) {
     throw isPulsingError(error, "method-not-found") ? needsUpgrade(verb, "the run") : error;
   }
+}
+
+/** Repeats a delete for as long as the run refuses it because it has messages to deliver. */
+export async function repeatDelete(
+  { proxy, options, services }: RunAccess,
+  refusal: unknown,
+): Promise<void> {
+  const { clock, ended } = services();
+  const deadline = clock.now() + (options.timeoutMs ?? DELETE_MS);
+  const pauses = searchPauses();
+  while (isPulsingError(refusal, "wrong-state") && refusal.retryable && clock.now() < deadline) {
+    await sleep(clock, pauses.next(), options.signal ?? ended);
+    try {
+      await proxy.$delete();
+      return;
+    } catch (error) {
+      refusal = error;
+    }
+  }
+  throw refusal;
 }
 
 /** Reads a stream of the run, and opens it again after each temporary failure. */

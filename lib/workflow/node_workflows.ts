@@ -13,10 +13,12 @@
  *
  * `run/` lives and ends with one instance of the run's entity. `attempt/` belongs to the node, so a
  * step goes on when its run moves or cannot be stored. `journal/` has the records and their meaning.
+ * `children/` and `limits/` tie a run to other entities, through the outbox in `messages/`.
  *
  * @module
  */
 
-export { awaitResult, followOutput, force } from "./following.ts";
+export { awaitResult, followOutput, force, repeatDelete } from "./following.ts";
+export { Limiter } from "./limits/limiter.ts";
 export { runKeys } from "./run_keys.ts";
 export { RunKeeper } from "./run/run_keeper.ts";

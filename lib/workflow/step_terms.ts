@@ -11,6 +11,7 @@ import {
   boolean,
   checkOption,
   duration,
+  list,
   type OptionTable,
   range,
   readOptionBag,
@@ -33,6 +34,7 @@ const FORMS = {
   step: "run.step(name, () => work())",
   sleep: "run.sleep(name, { afterMs })",
   wait: "run.waitFor(name)",
+  child: "run.child(name, workflow, { args })",
 };
 
 const STEP = {
@@ -48,6 +50,7 @@ const WAIT = {
   timeoutMs: withDefault(duration, Infinity),
   signal: abortSignal,
 } satisfies OptionTable<WaitForOptions>;
+const CHILD = { args: withDefault(list, []), signal: abortSignal };
 
 /** The options of a step, with their defaults. */
 export interface StepTerms extends Required<Omit<StepOptions, "retryAfter" | "signal">> {
@@ -58,6 +61,13 @@ export interface StepTerms extends Required<Omit<StepOptions, "retryAfter" | "si
 /** The options of a sleep or a wait. */
 export interface WaitTerms {
   readonly dueAt: number;
+  readonly signal: AbortSignal | undefined;
+}
+
+/** The options of a child. */
+export interface ChildTerms {
+  readonly workflow: string;
+  readonly args: readonly unknown[];
   readonly signal: AbortSignal | undefined;
 }
 
@@ -102,6 +112,23 @@ export function waitTermsOf(
 ): WaitTerms {
   const { timeoutMs, signal } = readOptionBag(`wait "${name}"`, options, WAIT);
   return { dueAt: timeoutMs > MAX_DELAY_MS ? Infinity : now + timeoutMs, signal };
+}
+
+/** @throws {TypeError | RangeError} The workflow is none, or an option is wrong. */
+export function childTermsOf(
+  name: string,
+  given: unknown,
+  options: Partial<Omit<ChildTerms, "workflow">> | undefined,
+): ChildTerms {
+  const what = `child "${name}"`;
+  const { name: workflow, at } = Object(given);
+  if (typeof given !== "object" || typeof workflow !== "string" || typeof at !== "function") {
+    throw new TypeError(
+      `Cannot begin ${what}: expected what workflow() returns, as in ${FORMS.child}`,
+    );
+  }
+  const { args, signal } = readOptionBag(what, options, CHILD);
+  return { workflow, args, signal };
 }
 
 /**

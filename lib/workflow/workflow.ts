@@ -8,19 +8,22 @@
  */
 
 import { type CallOptions, checkCallOptions } from "../actor/calls/call_options.ts";
+import { currentEnvelope } from "../actor/current_call.ts";
 import { ReplyStream } from "../actor/reply_stream.ts";
 import { entity, LATEST_VERSION, servicesOf } from "../entity/entity.ts";
 import type { Entities } from "../entity/entity_types.ts";
-import { WORKFLOW_PREFIX } from "../entity/key.ts";
-import { storedList } from "../entity/stored_collections.ts";
+import { SLOTS_KEY, WORKFLOW_PREFIX } from "../entity/key.ts";
+import { storedList, storedMap } from "../entity/stored_collections.ts";
 import {
   anything,
   boolean,
   callback,
+  check,
   checkArgument,
   duration,
   integer,
   nonEmptyText,
+  object,
   type OptionTable,
   readOptionBag,
   withDefault,
@@ -30,10 +33,14 @@ import { machineOf } from "../world/clock.ts";
 import { LateModule } from "../world/late_module.ts";
 import type { RunAccess, RunProxy } from "./following.ts";
 import type { AttemptId, Report } from "./attempt/reports.ts";
+import type { ChildEnd, Order } from "./children/orders.ts";
+import type { Limiter } from "./limits/limiter.ts";
+import type { Ticket, TicketChange } from "./limits/tickets.ts";
 import type { JournalRecord, StoredOutput } from "./journal/journal_records.ts";
 import type { RunSummary } from "./run/run_fields.ts";
 import type { RunKeeper } from "./run/run_keeper.ts";
 import type {
+  ConcurrencyOptions,
   ForceOptions,
   OutputEvent,
   Workflow,
@@ -54,7 +61,18 @@ const OPTIONS = {
   maxAwake: anything,
   system: anything,
   keepMs: withDefault(duration, Infinity),
+  concurrency: object,
 } satisfies OptionTable<WorkflowOptions>;
+
+const isLimit = (value: unknown) => value === Infinity || integer(1).accepts(value);
+const CONCURRENCY = {
+  key: callback,
+  perKey: check(
+    "an integer from 1 on, or a function",
+    (one) => isLimit(one) || callback.accepts(one),
+  ),
+  total: check("an integer from 1 on", isLimit),
+} satisfies OptionTable<ConcurrencyOptions>;
 
 /** A run has entity version 1 until it stores something that version 0.2.0 would misread. */
 const LATEST_RUN_VERSION = 2;
@@ -70,7 +88,7 @@ const code = new LateModule(() => import("./node_workflows.ts"));
  *
  * @param name The name in the cluster and in the storage: up to 55 of `A-Z a-z 0-9 _ -`.
  * @param body Gets the run, and the arguments of `start`.
- * @param options The storage, and how long runs are kept.
+ * @param options The storage, how long runs are kept, and how many work at once.
  * @throws {TypeError | RangeError} The name or an option is wrong.
  * @category Workflows
  *
@@ -94,7 +112,7 @@ const code = new LateModule(() => import("./node_workflows.ts"));
 export function workflow<Args extends unknown[], Result>(
   name: string,
   body: (run: WorkflowContext, ...args: Args) => Result,
-  options?: WorkflowOptions,
+  options?: WorkflowOptions<NoInfer<Args>>,
 ): Workflow<Args, Awaited<Result>>;
 /** Reaches the runs that other nodes host: `pul.workflow<typeof Refund>("refund")`. */
 export function workflow<W extends Pick<Workflows<never>, "at"> = Workflows>(
@@ -111,8 +129,14 @@ export function workflow(name: string, body?: unknown, options?: WorkflowOptions
   const runs = entity(WORKFLOW_PREFIX + name);
   if (body === undefined && options === undefined) return workflowsOf(name, runs, undefined);
   checkArgument("body", body, callback);
-  const { keepMs, ...storage } = readOptionBag(`workflow "${name}"`, options, OPTIONS);
-  const cls = runClass({ name, body: body as WorkflowDefinition["body"], keepMs }); // checked above
+  const what = `workflow "${name}"`;
+  const { keepMs, concurrency: limits, ...storage } = readOptionBag(what, options, OPTIONS);
+  const cls = runClass({
+    name,
+    body: body as WorkflowDefinition["body"], // checked above
+    keepMs,
+    concurrency: limits && readOptionBag(`the concurrency of ${what}`, limits, CONCURRENCY),
+  });
   const hosted = entity(cls, { ...storage, name: cls.name, readOnly: ["status"] });
   return {
     ...workflowsOf(name, hosted, storage.system),
@@ -120,20 +144,25 @@ export function workflow(name: string, body?: unknown, options?: WorkflowOptions
   };
 }
 
-/** A run is an entity of this class. */
+/** A run is an entity of this class, and so is the limiter of the workflow. */
 function runClass(definition: WorkflowDefinition) {
   class Run {
     state: RunSummary = { state: "not-started" };
     journal = storedList<JournalRecord>();
     emitted = storedList<StoredOutput>();
+    tickets = storedMap<unknown>();
     #keeper!: RunKeeper;
+    #limiter!: Limiter;
 
     async onStart() {
-      const { RunKeeper } = code.loaded ?? await code.load();
-      this.#keeper = new RunKeeper(this, definition);
+      const { Limiter, RunKeeper } = code.loaded ?? await code.load();
+      const isLimiter = currentEnvelope()?.cell?.entity?.key === SLOTS_KEY;
+      if (isLimiter) this.#limiter = new Limiter(this.tickets, definition);
+      else this.#keeper = new RunKeeper(this, definition);
     }
     onStop() {
       this.#keeper?.stop();
+      this.#limiter?.stop();
     }
     start(args: unknown[]) {
       return this.#keeper.start(args);
@@ -159,6 +188,24 @@ function runClass(definition: WorkflowDefinition) {
     // deno-lint-ignore require-yield -- only its end says something
     async *watchAttempt(id: AttemptId) {
       await this.#keeper.watchAttempt(id);
+    }
+    obey(order: Order) {
+      return this.#keeper.obey(order);
+    }
+    confirmOrders(orders: Order[]) {
+      return this.#keeper.confirmOrders(orders);
+    }
+    takeChildEnds(ends: ChildEnd[]) {
+      return this.#keeper.takeChildEnds(ends);
+    }
+    grant(ticket: Ticket) {
+      return this.#keeper.grant(ticket);
+    }
+    changeTickets(changes: TicketChange[]) {
+      return this.#limiter.change(changes);
+    }
+    checkTickets() {
+      return this.#limiter.check();
     }
     wake() {
       return this.#keeper.wake();
@@ -187,6 +234,7 @@ function workflowsOf(
   return {
     name,
     at(id, options) {
+      if (id === SLOTS_KEY) throw new TypeError(`Cannot use the id "${id}": it is reserved`);
       const services = () => servicesOf(options?.system, home);
       const proxy = runs.at(id, options).$any() as RunProxy; // an untyped proxy has every method
       return handleOf({ proxy, services, options: {} });
@@ -248,7 +296,13 @@ function handleOf(access: RunAccess): WorkflowRun {
       await proxy.status(readOptionBag("status", options, { lastSteps: integer(0) }).lastSteps),
     cancel: (options) => change("cancel", options),
     retry: (options) => change("retry", options),
-    $delete: () => proxy.$delete(),
+    async $delete() {
+      try {
+        await proxy.$delete();
+      } catch (error) {
+        await perform("$delete", async () => await (await code.load()).repeatDelete(access, error));
+      }
+    },
     $with(given: CallOptions) {
       checkCallOptions(given);
       const options = { ...access.options, ...given };

@@ -13,9 +13,10 @@ import type { EntityManagement, KeysOptions } from "../entity/backup/entity_mana
 /**
  * The options of all runs of a workflow. Give every node the same ones.
  *
+ * @typeParam Args The arguments of the workflow after its first one.
  * @category Workflows
  */
-export interface WorkflowOptions extends
+export interface WorkflowOptions<Args extends unknown[] = unknown[]> extends
   Pick<
     EntityOptions,
     "storagePath" | "backendOptions" | "adoptStorage" | "idleMs" | "maxAwake" | "system"
@@ -32,6 +33,42 @@ export interface WorkflowOptions extends
    * @default Infinity
    */
   readonly keepMs?: number;
+  /**
+   * How many runs work at once, on all nodes together. The others are `"queued"`.
+   *
+   * @default no limit
+   */
+  readonly concurrency?: ConcurrencyOptions<Args>;
+}
+
+/**
+ * The limits of a workflow. A run has a slot only while it works, not while it waits.
+ *
+ * Within a key, runs that have begun go first, and then the oldest. Runs that were started while the
+ * workflow had no limits need no slot.
+ *
+ * @typeParam Args The arguments of the workflow after its first one.
+ * @category Workflows
+ */
+export interface ConcurrencyOptions<Args extends unknown[] = unknown[]> {
+  /**
+   * Returns the key of a run, such as its tenant. It is called once, and `start` throws its error.
+   *
+   * @default one key for all runs
+   */
+  key?(id: EntityKey, ...args: Args): string;
+  /**
+   * The slots of each key. A function is asked often, and may return 0 to hold a key back.
+   *
+   * @default Infinity
+   */
+  readonly perKey?: number | ((key: string) => number);
+  /**
+   * The slots of all keys together. The key with the fewest gets the next one, and ties go round.
+   *
+   * @default Infinity
+   */
+  readonly total?: number;
 }
 
 /**
@@ -65,7 +102,54 @@ export interface WorkflowContext {
    * @throws {PulsingTimeoutError} None has come within `timeoutMs`.
    */
   waitFor<T = unknown>(name: string, options?: WaitForOptions): Promise<T>;
+  /**
+   * Starts a run of a workflow exactly once, and waits for its end. It needs no memory meanwhile.
+   *
+   * The child's id is this run's, as an array, and the name with its count: `["r1", "ask#3"]`. It has
+   * this run's user and trace, and is cancelled when this run is cancelled, ends or is deleted.
+   *
+   * @param workflow Any node may host it. The child waits while none does.
+   * @returns A copy of the child's result. Rejects with a copy of its error.
+   */
+  child<Args extends unknown[], Result>(
+    name: string,
+    workflow: Pick<Workflows<Args, Result>, "name" | "at">,
+    ...options: [] extends Args ? [options?: Partial<ChildOptions<NoInfer<Args>>>]
+      : [options: ChildOptions<NoInfer<Args>>]
+  ): Promise<Result>;
 }
+
+/**
+ * Options of `child`.
+ *
+ * @typeParam Args The arguments of the child's workflow after its first one.
+ * @category Workflows
+ */
+export interface ChildOptions<Args extends unknown[] = unknown[]> {
+  /** The arguments of the child. They may be left out if it needs none. */
+  readonly args: Readonly<Args>;
+  /** Cancels the child, and rejects at once with the signal's reason. */
+  readonly signal?: AbortSignal;
+}
+
+/**
+ * Names a run of any workflow.
+ *
+ * @category Workflows
+ */
+export interface RunAddress {
+  /** The name of its workflow. */
+  readonly workflow: string;
+  /** Its id. */
+  readonly id: EntityKey;
+}
+
+/**
+ * What the output of a parent says about a child: that it has been started, or how it has ended.
+ *
+ * @category Workflows
+ */
+export type ChildState = "started" | "done" | "failed" | "cancelled";
 
 /**
  * What one attempt of a step gets.
@@ -180,11 +264,19 @@ export interface WaitForOptions {
 }
 
 /**
- * Where a run is. It is `"waiting"` while it has only sleeps and waits open.
+ * Where a run is. It is `"queued"` while it needs a slot, and `"waiting"` while it has only sleeps,
+ * waits and children open.
  *
  * @category Workflows
  */
-export type RunState = "not-started" | "running" | "waiting" | "done" | "failed" | "cancelled";
+export type RunState =
+  | "not-started"
+  | "queued"
+  | "running"
+  | "waiting"
+  | "done"
+  | "failed"
+  | "cancelled";
 
 /**
  * An event of a run's output. `"retry"` says that the items of that step so far are void.
@@ -195,7 +287,15 @@ export type RunState = "not-started" | "running" | "waiting" | "done" | "failed"
  */
 export type OutputEvent<T = unknown> =
   | { readonly kind: "item"; readonly index: number; readonly step: string; readonly value: T }
-  | { readonly kind: "retry"; readonly index: number; readonly step: string };
+  | { readonly kind: "retry"; readonly index: number; readonly step: string }
+  | {
+    readonly kind: "child";
+    readonly index: number;
+    readonly step: string;
+    readonly workflow: string;
+    readonly id: EntityKey;
+    readonly state: ChildState;
+  };
 
 /**
  * What is stored about a run. Times are milliseconds since 1970.
@@ -205,7 +305,7 @@ export type OutputEvent<T = unknown> =
 export interface RunStatus {
   /** Where the run is. */
   readonly state: RunState;
-  /** Its steps, sleeps and waits, in the order in which they began. */
+  /** Its steps, sleeps, waits and children, in the order in which they began. */
   readonly steps: readonly StepStatus[];
   /** How many there are, also if `lastSteps` has left some out. */
   readonly stepCount: number;
@@ -215,18 +315,22 @@ export interface RunStatus {
   readonly untaken?: readonly string[];
   /** The index that the next event of its output gets. */
   readonly outputLength: number;
+  /** The run that has started it as a child. */
+  readonly parent?: RunAddress;
   /** Absent before its start. */
   readonly startedAt?: number;
   /** When it was first cancelled. It may still be cleaning up. */
   readonly cancelledAt?: number;
   /** Absent until it has ended, and again after `retry`. */
   readonly endedAt?: number;
+  /** The step or child whose failure has ended it, such as `"ask#3"`. */
+  readonly failedStep?: string;
   /** The message of the error with which it has ended. */
   readonly error?: string;
 }
 
 /**
- * One step, sleep or wait of a run.
+ * One step, sleep, wait or child of a run.
  *
  * @category Workflows
  */
@@ -235,11 +339,15 @@ export interface StepStatus {
   readonly name: string;
   /** With its count, such as `"add#3"`, as in the output. */
   readonly step: string;
-  /** Whether `step`, `sleep` or `waitFor` has begun it. */
-  readonly kind: "step" | "sleep" | "wait";
+  /** Whether `step`, `sleep`, `waitFor` or `child` has begun it. */
+  readonly kind: "step" | "sleep" | "wait" | "child";
+  /** For a child: the name of its workflow. */
+  readonly workflow?: string;
+  /** For a child: its id. */
+  readonly id?: EntityKey;
   /** A step is `"waiting"` between attempts. `"cancelled"`: it was aborted, or the run ended first. */
   readonly state: "running" | "waiting" | "done" | "failed" | "cancelled";
-  /** The attempts that count; 0 for sleeps and waits. */
+  /** The attempts that count; 0 for sleeps, waits and children. */
   readonly attempts: number;
   /** The message of its last error, unless it is done. */
   readonly error?: string;
@@ -316,7 +424,7 @@ export interface WorkflowRun<Args extends unknown[] = unknown[], Result = unknow
    * steps after that failure.
    */
   retry(options?: ForceOptions): Promise<void>;
-  /** Deletes the run in any state. Its steps are aborted, and no `finally` runs. */
+  /** Deletes the run in any state. Its steps are aborted, its children cancelled, and no `finally` runs. */
   $delete(): Promise<void>;
   /** Returns the same run with options for its calls. `timeoutMs` bounds the whole of `result`. */
   $with(options: CallOptions): WorkflowRun<Args, Result>;
@@ -364,4 +472,5 @@ export interface WorkflowDefinition {
   readonly name: string;
   readonly body: (run: WorkflowContext, ...args: unknown[]) => unknown;
   readonly keepMs: number;
+  readonly concurrency: ConcurrencyOptions | undefined;
 }

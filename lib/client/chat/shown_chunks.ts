@@ -57,6 +57,7 @@ export class ShownChunks {
    */
   read(event: OutputEvent): Chunk[] {
     const { step } = event;
+    if (event.kind === "child") return [];
     if (event.kind === "retry") return this.#retry(step);
     const chunk = chunkOf(event.value, step);
     if (chunk.type === "reset-step") return this.#resetModelCall(step);

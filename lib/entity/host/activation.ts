@@ -3,7 +3,7 @@
 import type { SpawnCellOptions } from "../../actor/spawn_options.ts";
 import { LocalAsk } from "../../actor/calls/local_ask.ts";
 import { READ_ATTRIBUTE } from "../../actor/classes/methods.ts";
-import { PulsingRuntimeError } from "../../errors.ts";
+import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import { labelOf, storageFailed } from "../errors.ts";
 import { type CellSlot, EntityCell, type EntityHome } from "../instance/entity_cell.ts";
 import { revisionOf } from "../instance/record_writer.ts";
@@ -56,6 +56,16 @@ export async function load(
     };
   } catch (error) {
     throw storageFailed("load", label, error);
+  }
+}
+
+/** Whether a record has the latest version of its class, so that its instance must see a delete. */
+export async function wakesToDelete(home: EntityHome, key: string): Promise<boolean> {
+  try {
+    return (await load(home, key)).content?.version === home.definition.latestVersion;
+  } catch (error) {
+    if (isPulsingError(error) && error.retryable) throw error;
+    return false; // a damaged record can always be deleted
   }
 }
 

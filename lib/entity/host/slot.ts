@@ -20,7 +20,7 @@ import { labelOf } from "../errors.ts";
 import type { CellSlot, EntityCell } from "../instance/entity_cell.ts";
 import { TimerCall } from "../instance/timer_run.ts";
 import type { RecordContent } from "../storage/record_codec.ts";
-import { InitialStateCall, load, loadRevision, start } from "./activation.ts";
+import { InitialStateCall, load, loadRevision, start, wakesToDelete } from "./activation.ts";
 import type { EntityHost } from "./entity_host.ts";
 import { Grace } from "./grace.ts";
 
@@ -189,7 +189,10 @@ export class Slot implements CellSlot, Runnable {
       const first = this.#waiting[0];
       const last = this.#waiting.at(-1);
       if (first === undefined) return;
-      if (isBareCall(first)) return await this.#runBare(first);
+      const { version, latestVersion } = home.definition;
+      const mayNeedState = first.method === DELETE && latestVersion > version;
+      const isBare = mayNeedState ? !await wakesToDelete(home, key) : isBareCall(first);
+      if (isBare) return await this.#runBare(first);
       const loaded = await load(home, key);
       if (!home.owners.isOwn(key) || !home.handover.isFree(key)) return;
       if (loaded.revision === 0 && this.#dropTimerCalls()) return;

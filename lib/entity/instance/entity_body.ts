@@ -82,7 +82,7 @@ export class EntityBody implements ActorBody, TurnEnd {
     }
     if (envelope.method === PROBE) return NOTHING;
     if (envelope.method === DELETE) {
-      return { name: DELETE, body: () => this.#cell.entity.delete(), form: "plain" };
+      return { name: DELETE, body: () => this.#delete(), form: "plain" };
     }
     const method = this.#methods.lookup(envelope);
     if (method.name === LIST_METHODS) return { ...method, body: this.#methodNames.bind(this) };
@@ -127,6 +127,12 @@ export class EntityBody implements ActorBody, TurnEnd {
     try {
       Reflect.set(error, "details", this.#cell.home.services.refs.copy(error.details));
     } catch { /* the error matters more than details that cannot be copied */ }
+  }
+
+  #delete(): Promise<void> | void {
+    const { entity, sideWork } = this.#cell;
+    const preparing = sideWork?.beforeDelete?.();
+    return preparing === undefined ? entity.delete() : preparing.then(() => entity.delete());
   }
 
   #methodNames(): string[] {

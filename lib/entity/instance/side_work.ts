@@ -23,6 +23,12 @@ export interface SideWork {
    * @returns Resolves when it is no longer busy, and never rejects; `undefined` if it is not busy.
    */
   finish(): Promise<void> | undefined;
+  /**
+   * Runs in the turn of `$delete`, and refuses it by throwing.
+   *
+   * A sleeping entity is woken for this only if its record has the latest version of its class.
+   */
+  beforeDelete?(): Promise<void> | undefined;
 }
 
 /** A call to an entity that has no answer yet. */

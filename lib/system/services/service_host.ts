@@ -58,7 +58,18 @@ export type ShutdownPhase =
 export type ShutdownTask = (timeoutMs: number) => Promise<unknown> | undefined;
 
 /** Reads figures from memory, for each report and each scrape. */
-export type ReadFigures = () => Partial<ServiceFigures> & Pick<NodeReport, "models">;
+export type ReadFigures = () => Partial<ServiceFigures> & Pick<NodeReport, "models"> & {
+  readonly workflows?: readonly SlotFigures[];
+};
+
+/** The slots and the queue of a workflow with limits. One node of the cluster has them. */
+export interface SlotFigures {
+  readonly name: string;
+  readonly held: number;
+  readonly queued: number;
+  /** How long the run that was queued first has waited. */
+  readonly oldestMs: number;
+}
 
 /** A job or a step at one moment, for the list of what is running. */
 export interface RunningWork {

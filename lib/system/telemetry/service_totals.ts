@@ -1,7 +1,7 @@
 /** Adds up what the buckets, brokers and entity hosts of a node report. */
 
 import type { ModelFigures, ServiceFigures } from "../node_report.ts";
-import type { ReadFigures } from "../services/service_host.ts";
+import type { ReadFigures, SlotFigures } from "../services/service_host.ts";
 
 interface Named {
   readonly name: string;
@@ -10,6 +10,7 @@ interface Named {
 /** The figures of all services of a node. */
 export interface AllFigures extends ServiceFigures {
   readonly models: readonly ModelFigures[];
+  readonly workflows: readonly SlotFigures[];
 }
 
 /** Reads all sources. The result has one entry for each name, in the order of first appearance. */
@@ -23,6 +24,7 @@ export function readFigures(sources: Iterable<ReadFigures>): AllFigures {
     })),
     topics: byName(all.flatMap(({ topics = [] }) => topics)).map(sum),
     entities: byName(all.flatMap(({ entities = [] }) => entities)).map(sum),
+    workflows: byName(all.flatMap(({ workflows = [] }) => workflows)).map(sum),
     models: byName(all.flatMap(({ models = [] }) => models)).map((parts) => ({
       ...sum(parts),
       servers: parts.flatMap(({ servers }) => servers),

@@ -5,6 +5,7 @@ import type { Member } from "../../cluster/membership/member.ts";
 import type { ProcessUsage } from "../../world/process_usage.ts";
 import type { LinkReport, ModelServerFigures, NodeMetrics } from "../node_report.ts";
 import { isRuntimeActor } from "../services/runtime_actor_marks.ts";
+import type { SlotFigures } from "../services/service_host.ts";
 import { Family, type Labels, type Metric, type Reading } from "./metric.ts";
 import type { AllFigures } from "./service_totals.ts";
 
@@ -71,6 +72,16 @@ export const STATE_METRICS: readonly StateMetric[] = [
   counter("jobs.dropped", "Unfinished jobs that retention has deleted.", byQueue("dropped")),
   gauge("topic.readers", "Readers of the topics whose broker is on this node.", byTopic),
   gauge("entities.awake", "Entities in memory.", byEntity),
+  gauge("workflow.slots", "Runs that have a slot.", byWorkflow((one) => one.held)),
+  gauge("workflow.queued", "Runs that wait for a slot.", byWorkflow((one) => one.queued)),
+  {
+    ...gauge(
+      "workflow.queued.age",
+      "How long the oldest of them has waited.",
+      byWorkflow((one) => one.oldestMs / 1_000),
+    ),
+    unit: "s",
+  },
   gauge("model.queued", "Requests that wait in this router for a slot.", byModel),
   gauge("model.running", "Slots that a model uses at a server.", byInstance((one) => one.running)),
   counter("model.answers", "Answers that have begun.", byInstance((one) => one.answers)),
@@ -207,6 +218,10 @@ function byTopic({ topics }: NodeState): ReturnType<Read> {
 
 function byEntity({ entities }: NodeState): ReturnType<Read> {
   return entities.map(({ name, awake }) => [{ class: name }, awake]);
+}
+
+function byWorkflow(read: (figures: SlotFigures) => number): Read {
+  return ({ workflows }) => workflows.map((one) => [{ workflow: one.name }, read(one)]);
 }
 
 function byModel({ models }: NodeState): ReturnType<Read> {

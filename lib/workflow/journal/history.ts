@@ -5,14 +5,15 @@
  */
 
 import type { AttemptStatus, StepStatus } from "../workflow_types.ts";
-import type { JournalRecord, StepRecord, StoredError } from "./journal_records.ts";
+import { ChildTable } from "./child_table.ts";
+import type { ChildRecord, JournalRecord, StepRecord, StoredError } from "./journal_records.ts";
 
 /** Attempts of one step that `status` shows. */
 const SHOWN_ATTEMPTS = 20;
 
 type RecordOf<Kind> = JournalRecord & { readonly kind: Kind };
 
-/** A step, sleep or wait that has begun. */
+/** A step, sleep, wait or child that has begun. */
 export interface Entry {
   readonly step: string;
   readonly kind: StepStatus["kind"];
@@ -60,9 +61,12 @@ export class History {
   retry: "usual" | "forced" | undefined = undefined;
   /** How often each step was forgotten. */
   readonly generations: Map<string, number> = new Map();
+  /** `undefined` until it has asked for a child. */
+  children: ChildTable | undefined = undefined;
 
   apply(record: JournalRecord): void {
-    if ("step" in record) this.#applyToEntry(this.#entryFor(record), record);
+    if (record.kind === "childState") this.#onChildState(record);
+    else if ("step" in record) this.#applyToEntry(this.#entryFor(record), record);
     else if (record.kind === "start") this.start = record;
     else if (record.kind === "event") this.#receive({ ...record, index: this.length });
     else if (record.kind === "cancel") this.#cancel(record);
@@ -74,9 +78,7 @@ export class History {
   /** The steps that have begun after the failure of another one, and so may have undone earlier work. */
   stepsBegunAfter(failed: string): string[] {
     const index = this.entries.get(failed)?.end?.index ?? Infinity;
-    const later = this.entries.values().filter((one) =>
-      one.kind === "step" && one.begunIndex > index
-    );
+    const later = this.entries.values().filter((one) => hasEffects(one) && one.begunIndex > index);
     return [...later.map(({ step }) => step)];
   }
 
@@ -113,7 +115,7 @@ export class History {
     if (entry !== undefined) return entry;
     entry = {
       step,
-      kind: first === "sleep" || first === "wait" ? first : "step",
+      kind: first === "sleep" || first === "wait" || first === "child" ? first : "step",
       startedAt: at,
       begunIndex: this.length,
       attempts: 0,
@@ -142,6 +144,12 @@ export class History {
       case "wait":
         entry.dueAt = record.dueAt;
         return;
+      case "child": {
+        const { workflow, args } = record;
+        this.children ??= new ChildTable();
+        this.children.add({ step: entry.step, workflow, args, birth: this.length });
+        return;
+      }
       case "attempt": {
         const attempt = { state: "running", nodeId: record.nodeId, startedAt: at } as const;
         entry.history = [...entry.history.slice(1 - SHOWN_ATTEMPTS), attempt];
@@ -160,6 +168,7 @@ export class History {
         return;
       case "forgotten":
         this.entries.delete(entry.step);
+        this.children?.update(entry.step, { wish: "cancel" });
         this.generations.set(entry.step, (this.generations.get(entry.step) ?? 0) + 1);
         return;
       case "emitted":
@@ -180,6 +189,7 @@ export class History {
       case "done":
         entry.value = entry.kind === "wait" ? this.#take(nameOf(entry.step)) : record.value;
         entry.error = undefined;
+        this.children?.update(entry.step, { args: undefined });
         entry.end = { kind: "done", at, index: this.length };
         return endAttempt(entry, "done", at);
       case "failed":
@@ -190,10 +200,17 @@ export class History {
         entry.error = record.error;
         entry.end = { kind: record.kind, at, index: this.length };
         if (record.kind === "failed") return endAttempt(entry, "failed", at, record.error);
+        this.children?.update(entry.step, { wish: "cancel" });
         return endAttempt(entry, "interrupted", at);
       default:
         return record satisfies never;
     }
+  }
+
+  #onChildState({ step, state }: ChildRecord): void {
+    const { birth, round } = this.children?.get(step) ?? {};
+    if (birth === round) this.retry = undefined; // something new has begun, as with an attempt
+    this.children?.update(step, { phase: state === "started" ? state : "ended" });
   }
 
   #receive(event: PendingEvent): void {
@@ -219,32 +236,48 @@ export class History {
   #end(record: RecordOf<"end">): void {
     this.end = record;
     for (const entry of this.entries.values()) endAttempt(entry, "interrupted", record.at);
+    const wish = record.isForced ? "forceCancel" : "cancel";
+    for (const { step } of this.children?.open() ?? []) this.children?.update(step, { wish });
   }
 
   /** Reopens the failed step, the steps that failed beside it, and the waits aborted after it. */
   #retry({ isForced }: RecordOf<"retry">): void {
     const culprit = this.end?.culprit;
     const failedIndex = this.entries.get(culprit ?? "")?.end?.index ?? Infinity;
-    const lastStep = [...this.entries.values()].findLast(({ kind }) => kind === "step");
+    const lastStep = [...this.entries.values()].findLast(hasEffects);
     const lastBegunIndex = lastStep?.begunIndex ?? -1;
     this.end = undefined;
     this.retry = isForced ? "forced" : "usual";
     for (const entry of this.entries.values()) {
-      const { step, kind, end } = entry;
+      const { step, end } = entry;
       if (end?.kind === "aborted" && end.index > failedIndex) {
         entry.end = undefined;
         entry.error = undefined;
       }
       const isBeside = culprit !== undefined && end?.kind === "failed" &&
         end.index >= lastBegunIndex;
-      if (step !== culprit && (kind !== "step" || (end !== undefined && !isBeside))) continue;
+      if (step !== culprit && (!hasEffects(entry) || (end !== undefined && !isBeside))) continue;
       entry.attempts = 0;
       entry.deaths = 0;
       entry.end = undefined;
       entry.dueAt = undefined;
       entry.error = undefined;
     }
+    this.#resumeChildren(isForced ? "forceRun" : "run");
   }
+
+  /** Begins a new round for each child whose entry is open. */
+  #resumeChildren(wish: "run" | "forceRun"): void {
+    for (const { step, kind, end } of this.entries.values()) {
+      if (kind !== "child" || end !== undefined) continue;
+      this.children?.update(step, { wish, round: this.length, phase: "unconfirmed" });
+    }
+  }
+}
+
+/** Whether an entry does something, as opposed to waiting. */
+export function hasEffects({ kind }: Entry): boolean {
+  return kind === "step" || kind === "child";
 }
 
 /** The name in `"add#3"`. */

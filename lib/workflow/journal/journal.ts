@@ -10,7 +10,13 @@
 
 import type { Clock } from "../../world/clock.ts";
 import { History } from "./history.ts";
-import type { JournalRecord, RunRecord, StepRecord, StoredOutput } from "./journal_records.ts";
+import type {
+  ChildRecord,
+  JournalRecord,
+  RunRecord,
+  StepRecord,
+  StoredOutput,
+} from "./journal_records.ts";
 
 /** One run's records and output. */
 export class Journal {
@@ -27,9 +33,11 @@ export class Journal {
   }
 
   /** Adds a record. If that makes the output of its step void, the readers are told so. */
-  add(record: RunRecord | StepRecord & { readonly step: string }): void {
+  add(record: RunRecord | ChildRecord | StepRecord & { readonly step: string }): void {
     const dated: JournalRecord = { ...record, at: this.#clock.wallTime() };
-    if ("step" in dated && this.#voidsOutput(dated)) {
+    if (dated.kind === "childState") this.#addChildEvent(dated.step, dated.state);
+    else if (dated.kind === "end") this.#announceCancels();
+    else if ("step" in dated && this.#voidsOutput(dated)) {
       this.#addOutput({ kind: "retry", step: dated.step });
       Object.assign(dated, { isVoided: true });
     }
@@ -41,6 +49,18 @@ export class Journal {
   addItem(step: string, value: Uint8Array): void {
     if (!this.history.entries.get(step)?.hasOutput) this.add({ kind: "emitted", step });
     this.#addOutput({ kind: "item", step, value });
+  }
+
+  #addChildEvent(step: string, state: ChildRecord["state"]): void {
+    const { workflow = "" } = this.history.children?.get(step) ?? {};
+    this.#addOutput({ kind: "child", step, workflow, state });
+  }
+
+  /** The output ends with the run, so it cannot wait for the children that this end cancels. */
+  #announceCancels(): void {
+    for (const { step, phase } of this.history.children?.open() ?? []) {
+      if (phase === "started") this.#addChildEvent(step, "cancelled");
+    }
   }
 
   #addOutput(event: StoredOutput): void {

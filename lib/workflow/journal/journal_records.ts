@@ -8,6 +8,7 @@
  * @module
  */
 
+import type { ChildState } from "../workflow_types.ts";
 import type { ErrorFields } from "./error_fields.ts";
 
 const NO_BYTES = new Uint8Array();
@@ -24,6 +25,7 @@ export type JournalRecord =
   & { readonly at: number }
   & (
     | RunRecord
+    | ChildRecord
     | StepRecord & { readonly step: string }
   );
 
@@ -52,12 +54,22 @@ export type RunRecord =
     readonly error?: StoredError;
     /** The step whose failure `retry` takes back. */
     readonly culprit?: string | undefined;
+    /** A forced cancel, which is passed on to the children. */
+    readonly isForced?: true;
   }
   | { readonly kind: "retry"; readonly isForced?: true };
 
-/** What happens to one step, sleep or wait. */
+/** What a child has told its parent. Only in a run of version 2, like all that is about children. */
+export interface ChildRecord {
+  readonly kind: "childState";
+  readonly step: string;
+  readonly state: ChildState;
+}
+
+/** What happens to one step, sleep, wait or child. */
 export type StepRecord =
   | { readonly kind: "sleep" | "wait"; readonly dueAt: number }
+  | { readonly kind: "child"; readonly workflow: string; readonly args: Uint8Array }
   /** Stored before the function runs, so that its death can be counted. */
   | {
     readonly kind: "attempt";
@@ -94,7 +106,13 @@ export type StepRecord =
 /** An event of the output. Its index is that of the list. */
 export type StoredOutput =
   | { readonly kind: "item"; readonly step: string; readonly value: Uint8Array }
-  | { readonly kind: "retry"; readonly step: string };
+  | { readonly kind: "retry"; readonly step: string }
+  | {
+    readonly kind: "child";
+    readonly step: string;
+    readonly workflow: string;
+    readonly state: ChildState;
+  };
 
 /** A record with only what `status` shows, so that it keeps no results, events or arguments alive. */
 export function withoutValues(record: JournalRecord): JournalRecord {

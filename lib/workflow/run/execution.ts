@@ -11,15 +11,19 @@
 
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { currentEnvelope, outsideCalls, runAcrossTurns } from "../../actor/current_call.ts";
+import { keyText } from "../../entity/key.ts";
 import { PulsingTimeoutError } from "../../errors.ts";
 import { afterMicrotasks } from "../../world/after_microtasks.ts";
 import { captureScopes } from "../../world/async_scope.ts";
 import type { Timer } from "../../world/clock.ts";
 import { inMicrotask } from "../../world/microtask.ts";
 import { Attempt } from "../attempt/attempt.ts";
+import { childKey } from "../children/orders.ts";
 import {
   cancelled,
   changedKind,
+  ended,
+  hostsTooOld,
   insideStep,
   MAX_STEPS,
   mayBeUndone,
@@ -27,10 +31,12 @@ import {
   tooManySteps,
 } from "../errors.ts";
 import { causeChain } from "../journal/error_fields.ts";
-import { type Entry, nameOf } from "../journal/history.ts";
+import { type Entry, hasEffects, nameOf } from "../journal/history.ts";
 import type { Journal } from "../journal/journal.ts";
 import {
   checkName,
+  type ChildTerms,
+  childTermsOf,
   sleepTermsOf,
   stepTermsOf,
   type WaitTerms,
@@ -63,6 +69,10 @@ interface Asked extends PromiseWithResolvers<unknown> {
   onAbort?: () => void;
 }
 
+/** A child with its encoded arguments. */
+type ChildPlan = Omit<ChildTerms, "args"> & { readonly args: Uint8Array };
+type Plan = Step | WaitTerms | ChildPlan;
+
 /** Once it has stopped, no promise of the workflow settles, so none of its code runs. */
 export class Execution {
   readonly #home: RunHome;
@@ -90,9 +100,12 @@ export class Execution {
   readonly #cancel = new AbortController();
   /** The names of what the cancel has aborted, until the workflow asks for one of them again. */
   readonly #cancelledNames = new Set<string>();
-  /** Set if the workflow has ended after a cancel, and steps that are not cancellable are open. */
+  /** Set if the workflow has ended after a cancel, and its steps or children still clean up. */
   #ending: Ending | undefined = undefined;
   #settled = 0;
+  /** How many of the promises that are not settled belong to steps. */
+  #askedSteps = 0;
+  #hasNewChild = false;
   #hasReplayed = false;
   /** Whether the run has still to be told that this replay has not killed the process. */
   #isOnTrial: boolean;
@@ -115,18 +128,23 @@ export class Execution {
 
   /** Whether it is working, as opposed to waiting for a time or an event. */
   get isActive(): boolean {
-    return this.#isScheduled || this.awaitsOutside ||
-      this.#active.size + this.#fresh.length + this.#postponed.length > 0;
+    return this.#isScheduled || this.awaitsOutside || this.#active.size + this.#fresh.length > 0 ||
+      (this.isBlocked && !this.#home.lacksSlot);
+  }
+
+  /** Whether it has steps that would begin if they might. */
+  get isBlocked(): boolean {
+    return this.#postponed.length > 0;
   }
 
   /** Whether the workflow awaits something that is not a step, a sleep or a wait. */
   get awaitsOutside(): boolean {
-    return this.#asked.size === 0 && !this.#isScheduled;
+    return this.#asked.size === 0 && !this.#isScheduled && this.#ending === undefined;
   }
 
-  /** Whether only sleeps and waits are open. */
+  /** Whether only sleeps, waits and children are open. */
   get isWaiting(): boolean {
-    return !this.isActive && this.#asked.values().every(({ step }) => step === undefined);
+    return !this.isActive && this.#askedSteps === 0;
   }
 
   /** When the next sleep, wait or pause ends. */
@@ -155,6 +173,14 @@ export class Execution {
   onAttemptEnd(id: string): void {
     const step = this.#asked.get(id)?.step;
     if (step !== undefined && this.#active.delete(step)) this.#onRest(step);
+    this.wake();
+  }
+
+  /** The same for a child that has reported. */
+  onChildEnd(id: string): void {
+    const asked = this.#asked.get(id);
+    const end = this.#entry(id)?.end;
+    if (asked !== undefined && end !== undefined) this.#ready.add(end.index, asked);
     this.wake();
   }
 
@@ -190,9 +216,13 @@ export class Execution {
 
   /** The end of a run aborts its steps, which a cancel must not bring about for those that resist it. */
   #onReturn(ending: Ending): void {
-    if (this.#journal.history.cancel === undefined || !this.#resistsCancel) {
-      return this.#end(ending);
+    const { cancel, children } = this.#journal.history;
+    if (cancel === undefined) return this.#end(ending);
+    for (const { step } of children?.open() ?? []) {
+      const asked = this.#asked.get(step);
+      if (asked !== undefined) this.#reject(asked, "aborted", ended(this.#home.label));
     }
+    if (!this.#isCleaningUp) return this.#end(ending);
     this.#ending = ending;
     this.wake();
   }
@@ -211,12 +241,25 @@ export class Execution {
         }),
       sleep: (name, options) => this.#ask("sleep", name, () => sleepTermsOf(name, options, now())),
       waitFor: (name, options) => this.#ask("wait", name, () => waitTermsOf(name, options, now())),
+      child: (name, workflow, ...[options]) =>
+        this.#ask(
+          "child",
+          name,
+          (id) => this.#planChild(id, childTermsOf(name, workflow, options)),
+        ),
     } satisfies WorkflowContext;
     return context;
   }
 
+  /** Throws in each replay alike if the id or the arguments cannot be stored. */
+  #planChild(step: string, terms: ChildTerms): ChildPlan {
+    const { entity, values } = this.#home;
+    keyText(childKey(entity.key, step));
+    return { ...terms, args: values.encode(terms.args, `the arguments of child "${step}"`) };
+  }
+
   /** @typeParam T What the user says that the result is. */
-  #ask<T>(kind: Entry["kind"], name: string, plan: (id: string) => Step | WaitTerms): Promise<T> {
+  #ask<T>(kind: Entry["kind"], name: string, plan: (id: string) => Plan): Promise<T> {
     const outer = currentEnvelope()?.payload;
     if (outer instanceof Attempt) {
       const error = insideStep(kind, name, outer.id.step);
@@ -247,7 +290,7 @@ export class Execution {
     if (this.#entry(step) === undefined) this.#home.entity.warn(WARNINGS.cancelIgnored, { step });
   }
 
-  #open(kind: Entry["kind"], asked: Asked, planned: Step | WaitTerms): void {
+  #open(kind: Entry["kind"], asked: Asked, planned: Plan): void {
     const entry = this.#entry(asked.id);
     const { label, entity, attempts } = this.#home;
     if (entry !== undefined && entry.kind !== kind) {
@@ -256,15 +299,23 @@ export class Execution {
     if (entry === undefined) {
       const total = this.#settled + this.#asked.size;
       if (total >= MAX_STEPS) return this.#abandon(tooManySteps(label));
+      if (kind === "child" && entity.hasOlderHosts) {
+        return this.#abandon(hostsTooOld("use children in", this.#home.workflow));
+      }
       if (total === MAX_STEPS / 2) entity.warn(WARNINGS.manySteps);
     }
     this.#asked.set(asked.id, asked);
     this.wake();
     const { signal } = planned instanceof Step ? planned.code.terms : planned;
     if (signal !== undefined) asked.signal = signal;
-    if (planned instanceof Step) asked.step = planned;
+    if (planned instanceof Step) {
+      asked.step = planned;
+      this.#askedSteps++;
+    }
     if (entry?.end !== undefined) return this.#ready.add(entry.end.index, asked);
-    if (!(planned instanceof Step)) {
+    if ("workflow" in planned) {
+      if (entry === undefined) this.#addChild(asked.id, planned);
+    } else if (!(planned instanceof Step)) {
       this.#openWait(kind === "wait" ? kind : "sleep", asked, planned);
     } else if (attempts.has(asked.id)) this.#active.add(planned);
     else this.#fresh.push(planned);
@@ -272,6 +323,11 @@ export class Execution {
     asked.onAbort = () => this.#reject(asked, "aborted", signal.reason);
     if (signal.aborted) asked.onAbort();
     else signal.addEventListener("abort", asked.onAbort);
+  }
+
+  #addChild(step: string, { workflow, args }: ChildPlan): void {
+    this.#hasNewChild = true;
+    this.#journal.add({ kind: "child", step, workflow, args });
   }
 
   #openWait(kind: "sleep" | "wait", asked: Asked, { dueAt }: WaitTerms): void {
@@ -337,7 +393,6 @@ export class Execution {
   #endTrial(): void {
     this.#isOnTrial = false;
     this.#home.onReplayed();
-    this.#fresh = this.#postponed.splice(0).concat(this.#fresh);
     inMicrotask(this.#queueTurn);
   }
 
@@ -348,11 +403,12 @@ export class Execution {
    */
   #decide(): void {
     const { history } = this.#journal;
-    if (this.#ending !== undefined && !this.#resistsCancel) return this.#end(this.#ending);
+    if (this.#ending !== undefined && !this.#isCleaningUp) return this.#end(this.#ending);
+    if (this.isBlocked) this.#reviewPostponed();
     // After a retry, the workflow may still come to its recorded steps until it asks for a new one.
     const isPastRecords = history.retry === undefined
       ? this.#asked.size > 0
-      : this.#fresh.length > 0;
+      : this.#fresh.length > 0 || this.#hasNewChild;
     if (!this.#hasReplayed && isPastRecords) this.#endReplay();
     if (this.#isStopped) return;
     if (history.cancel === "asked") this.#deliverCancel();
@@ -374,6 +430,12 @@ export class Execution {
     }
   }
 
+  /** Lets the postponed steps begin if they may, and otherwise drops those that were aborted. */
+  #reviewPostponed(): void {
+    if (this.#home.mayBegin) this.#fresh = this.#postponed.splice(0).concat(this.#fresh);
+    else this.#postponed = this.#postponed.filter(({ id }) => this.#entry(id)?.end === undefined);
+  }
+
   #advance(step: Step): void {
     if (this.#entry(step.id)?.end !== undefined) return; // its signal or the cancel has ended it
     const phase = step.advance();
@@ -392,8 +454,9 @@ export class Execution {
     if (entry.end !== undefined && entry.deaths > 0) this.#mustWrite = true;
   }
 
-  /** Whether a step is open that a cancel does not abort. */
-  get #resistsCancel(): boolean {
+  /** Whether a cancelled child has not ended, or a step is open that a cancel does not abort. */
+  get #isCleaningUp(): boolean {
+    if (this.#journal.history.children?.hasCancelling) return true;
     return this.#asked.values().some((asked) => !isCancellable(asked));
   }
 
@@ -453,11 +516,12 @@ export class Execution {
     attempts.abort(asked.id, error);
   }
 
-  #settle({ id, turn, resolve, reject, signal, onAbort }: Asked): void {
+  #settle({ id, turn, step, resolve, reject, signal, onAbort }: Asked): void {
     const { values } = this.#home;
     const entry = this.#entry(id) as Entry; // its end has made it ready
     this.#asked.delete(id);
     this.#settled++;
+    if (step !== undefined) this.#askedSteps--;
     if (this.#asked.size > 0) this.#winners.set(turn, nameOf(id));
     if (onAbort !== undefined) signal?.removeEventListener("abort", onAbort);
     if (this.#journal.history.cancelled !== undefined) this.#signalCancel(entry);
@@ -471,7 +535,7 @@ export class Execution {
       }
       const error = values.decodeError(entry.error);
       if (entry.end?.kind === "failed") this.#origins.set(Object(error), id);
-      if (entry.end?.kind === "failed" && entry.kind === "step") this.#lastFailure = id;
+      if (entry.end?.kind === "failed" && hasEffects(entry)) this.#lastFailure = id;
       reject(error);
     } catch (error) {
       this.#abandon(error);
@@ -515,6 +579,6 @@ function isCancellable({ step }: Asked): boolean {
   return step?.code.terms.cancellable !== false;
 }
 
-function isEndedStep({ kind, end, isSkipped }: Entry): boolean {
-  return kind === "step" && end !== undefined && !isSkipped;
+function isEndedStep(entry: Entry): boolean {
+  return hasEffects(entry) && entry.end !== undefined && !entry.isSkipped;
 }

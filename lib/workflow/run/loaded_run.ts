@@ -17,11 +17,13 @@ import type { AttemptRun } from "../attempt/attempt.ts";
 import { cancelled, ended, givenUp, killsProcess } from "../errors.ts";
 import type { Journal } from "../journal/journal.ts";
 import type { Values } from "../journal/values.ts";
+import type { Activity } from "../limits/run_slot.ts";
 import { WARNINGS } from "../warnings.ts";
 import type { WorkflowDefinition } from "../workflow_types.ts";
 import { Execution } from "./execution.ts";
 import { Lease } from "./lease.ts";
 import { OpenAttempts } from "./open_attempts.ts";
+import { Relations } from "./relations.ts";
 import { type Ending, endRun } from "./run_end.ts";
 import { type RunFields, TIMER } from "./run_fields.ts";
 import type { RunHome } from "./run_home.ts";
@@ -54,6 +56,8 @@ export class LoadedRun implements RunHome, SideWork {
   readonly values: Values;
   readonly journal: Journal;
   readonly attempts: OpenAttempts;
+  /** `undefined` as long as it has no children, no parent and no limits. */
+  relations: Relations | undefined = undefined;
   readonly #owner: RunOwner;
   readonly #lease: Lease;
   #execution: Execution | undefined = undefined;
@@ -72,7 +76,7 @@ export class LoadedRun implements RunHome, SideWork {
   #isUnloaded = false;
 
   constructor(owner: RunOwner, journal: Journal) {
-    const { lease } = owner.fields.state;
+    const { lease, parent, slot } = owner.fields.state;
     this.#owner = owner;
     this.services = owner.services;
     this.entity = owner.entity;
@@ -83,20 +87,34 @@ export class LoadedRun implements RunHome, SideWork {
     this.journal = journal;
     this.attempts = new OpenAttempts(this, lease?.until ?? 0);
     this.#lease = new Lease(owner.services, lease && { ...lease }, () => this.#renew());
+    if (parent || slot || journal.history.children) {
+      this.relations = new Relations(this, owner.fields.state);
+    }
   }
 
   get isBusy(): boolean {
-    return this.#leaving !== undefined || this.#isWorking || this.attempts.hasLocal;
+    return this.#leaving !== undefined || this.#isWorking || this.attempts.hasLocal ||
+      this.relations?.outbox.isBusy === true;
   }
 
   get mayBegin(): boolean {
     return this.#trial === undefined && !this.#hasLeft && this.#leaving === undefined &&
-      !this.entity.isHostLeaving && !this.services.draining.aborted;
+      !this.entity.isHostLeaving && !this.services.draining.aborted && !this.lacksSlot;
   }
 
-  /** In the call `start`: runs the workflow for the first time. */
+  get lacksSlot(): boolean {
+    return this.relations?.slot?.mayWork === false;
+  }
+
+  /** Whether it waits for its first slot. */
+  get isUnbegun(): boolean {
+    return this.relations?.slot?.isUnbegun === true;
+  }
+
+  /** In the call `start`, or that of its first slot: runs the workflow for the first time. */
   begin(): void {
-    if (!this.entity.hasMoved) this.#execution = new Execution(this, "first");
+    const mayRun = !this.entity.hasMoved && !this.isUnbegun;
+    if (mayRun) this.#execution = new Execution(this, "first");
     this.#storeInCall();
   }
 
@@ -122,6 +140,10 @@ export class LoadedRun implements RunHome, SideWork {
 
   onAttemptEnd(step: string): void {
     this.#execution?.onAttemptEnd(step);
+  }
+
+  onChildEnd(step: string): void {
+    this.#execution?.onChildEnd(step);
   }
 
   onReplayed(): void {
@@ -187,7 +209,15 @@ export class LoadedRun implements RunHome, SideWork {
     this.#hasLeft = true;
     this.#stopCode();
     this.attempts.detach();
+    this.relations?.outbox.stop();
     this.#recheck?.();
+  }
+
+  /** Gives up a run that has ended. Its stored timer sees to the messages that it still has. */
+  unload(): void {
+    this.#isUnloaded = true;
+    this.relations?.outbox.stop();
+    this.#owner.unload();
   }
 
   /** Whether the run needs a lease: no timer and no event would bring its work back after a crash. */
@@ -199,7 +229,7 @@ export class LoadedRun implements RunHome, SideWork {
   /** A process that cannot reach the holder of the lease only adds to the journal. The holder sees that. */
   get #shouldReplay(): boolean {
     if (this.#trial !== undefined || this.journal.history.end !== undefined) return false;
-    if (this.#hasLeft || this.entity.hasMoved) return false;
+    if (this.#hasLeft || this.entity.hasMoved || this.isUnbegun) return false;
     return !this.#lease.isForeign || this.attempts.hasContact;
   }
 
@@ -288,13 +318,23 @@ export class LoadedRun implements RunHome, SideWork {
     else if (isIdle || end !== undefined || !isLeasedOut) this.#lease.release();
     if (this.#lease.stored === undefined) delete state.lease;
     else state.lease = this.#lease.stored;
-    state.state = end?.state ?? (isIdle && this.#execution?.isWaiting ? "waiting" : "running");
+    if (journal.history.children !== undefined) this.relations ??= new Relations(this, state);
+    const resendAt = this.relations?.store(state, this.#activity) ?? Infinity;
+    const openState = isIdle && this.#execution?.isWaiting ? "waiting" : "running";
+    state.state = end?.state ?? (state.slot?.phase === "queued" ? "queued" : openState);
     if (state.endedAt !== end?.at) state.endedAt = end?.at;
-    const wakeAt = end === undefined ? this.#nextWake() : end.at + this.definition.keepMs;
+    const isOver = end !== undefined && resendAt === Infinity;
+    const wakeAt = isOver ? end.at + this.definition.keepMs : Math.min(this.#nextWake(), resendAt);
     if (wakeAt !== this.#wakeAt) this.entity.setTimer(TIMER, wakeAt);
     this.#wakeAt = wakeAt;
-    this.#isUnloaded = end !== undefined;
-    if (this.#isUnloaded) this.#owner.unload();
+    if (isOver) this.unload();
+  }
+
+  get #activity(): Activity {
+    if (this.journal.history.end !== undefined) return "idle";
+    if (this.#execution === undefined || this.#trial !== undefined) return "working";
+    if (this.#execution.isBlocked) return "blocked";
+    return this.#isWorking ? "working" : "idle";
   }
 
   /**
@@ -303,6 +343,7 @@ export class LoadedRun implements RunHome, SideWork {
    * The result differs from the time of a timer that is running now, since the entity removes that one.
    */
   #nextWake(): number {
+    if (this.journal.history.end !== undefined || this.isUnbegun) return Infinity;
     const now = this.services.clock.wallTime();
     const dueAt = this.#execution?.dueAt ?? Infinity;
     if (this.#execution !== undefined && this.#lease.stored === undefined) return dueAt;

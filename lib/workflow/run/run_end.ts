@@ -22,6 +22,8 @@ export interface Ending {
   readonly outcome: Outcome;
   /** The step whose failure `retry` would take back. */
   readonly culprit?: string | undefined;
+  /** Set for `cancel({ force: true })`. */
+  readonly isForced?: true;
 }
 
 /** Adds the last record, and counts the run. */
@@ -38,14 +40,15 @@ export function endRun(run: AttemptRun, journal: Journal, ending: Ending): void 
 function lastRecord(
   run: AttemptRun,
   journal: Journal,
-  { outcome, culprit }: Ending,
+  { outcome, culprit, isForced }: Ending,
 ): RunRecord & { readonly kind: "end" } {
   const { entity, values, label } = run;
   if ("error" in outcome && !isExpected(outcome.error)) {
     entity.warn("a workflow has failed", { error: outcome.error });
   }
   if (journal.history.cancel !== undefined) {
-    return { kind: "end", state: "cancelled", error: values.encodeError(cancelled(label)) };
+    const error = values.encodeError(cancelled(label));
+    return { kind: "end", state: "cancelled", error, ...(isForced && { isForced }) };
   }
   if ("error" in outcome) {
     return { kind: "end", state: "failed", error: values.encodeError(outcome.error), culprit };

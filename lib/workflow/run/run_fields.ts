@@ -5,8 +5,10 @@
  */
 
 import type { StoredList } from "../../entity/stored_collections.ts";
+import type { ParentLink } from "../children/orders.ts";
 import type { JournalRecord, StoredOutput } from "../journal/journal_records.ts";
-import type { RunState } from "../workflow_types.ts";
+import type { StoredSlot } from "../limits/tickets.ts";
+import type { RunAddress, RunState } from "../workflow_types.ts";
 import type { StoredLease } from "./lease.ts";
 
 /** The name of the stored timer, and of its method. */
@@ -19,6 +21,13 @@ export interface RunSummary {
   endedAt?: number | undefined;
   /** Present while the run works. Version 0.2.0 neither reads nor renews it. */
   lease?: StoredLease;
+  /** The run that has started this one as its child. The fields from here on need version 2. */
+  parent?: RunAddress;
+  link?: ParentLink;
+  /** Present if its workflow had limits when it started. */
+  slot?: StoredSlot;
+  /** Present while it has messages for other entities. It is not deleted before they arrive. */
+  hasUnsent?: true;
 }
 
 /** The state and the two lists. */

@@ -15,8 +15,10 @@ export interface RunHome extends AttemptRun {
   readonly definition: WorkflowDefinition;
   readonly journal: Journal;
   readonly attempts: OpenAttempts;
-  /** False while a replay has not been seen to survive, and while the run leaves this node. */
+  /** False until a replay is seen to survive, without a slot, and while the run leaves this node. */
   readonly mayBegin: boolean;
+  /** Whether its steps have to wait for a slot. */
+  readonly lacksSlot: boolean;
   /** Writes what the journal has gathered. Never rejects: after a failure the run has stopped here. */
   write(): Promise<void>;
   /** The same, once the running microtasks have added what they have. */

@@ -11,15 +11,26 @@ import {
   type EntityInstance,
   type SideWork,
 } from "../../entity/workflow_support.ts";
+import { isPulsingError } from "../../errors.ts";
 import { checkArgument, list, nonEmptyText } from "../../options.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { randomId } from "../../world/random.ts";
 import { NodeAttempts } from "../attempt/node_attempts.ts";
 import type { AttemptId, Receipt, Report } from "../attempt/reports.ts";
 import {
+  type ChildEnd,
+  type ChildId,
+  childKey,
+  type Order,
+  type OrderAnswer,
+  type ParentLink,
+} from "../children/orders.ts";
+import {
   cancelled,
   deleted,
   ended,
+  hasUnsent,
+  hostsTooOld,
   MAX_EVENT_TEXT,
   MAX_EVENTS,
   mayBeUndone,
@@ -28,7 +39,8 @@ import {
   tooManyEvents,
   wrongState,
 } from "../errors.ts";
-import { History } from "../journal/history.ts";
+import { isCancel } from "../journal/child_table.ts";
+import { type Entry, History } from "../journal/history.ts";
 import { Journal } from "../journal/journal.ts";
 import {
   type JournalRecord,
@@ -36,13 +48,19 @@ import {
   withoutValues,
 } from "../journal/journal_records.ts";
 import { Values } from "../journal/values.ts";
-import type { OutputEvent, RunStatus, WorkflowDefinition } from "../workflow_types.ts";
+import { keyOfRun } from "../limits/concurrency.ts";
+import type { StoredSlot, Ticket } from "../limits/tickets.ts";
+import type { OutputEvent, RunStatus, StepStatus, WorkflowDefinition } from "../workflow_types.ts";
 import { LoadedRun, type RunOwner } from "./loaded_run.ts";
+import { obey } from "./obeying.ts";
 import type { Outcome } from "./run_end.ts";
 import { hasEnded, type RunFields, TIMER } from "./run_fields.ts";
 
 /** Whether `cancel` or `retry` was called with `force`. */
 type Manner = "usual" | "forced";
+
+/** What the first record has from the caller or the parent. */
+type Start = Pick<JournalRecord & { kind: "start" }, "args" | "user" | "traceparent">;
 
 /** Made in `onStart`. It reads the journal and runs the workflow only when there is a reason to. */
 export class RunKeeper implements RunOwner, SideWork {
@@ -77,21 +95,85 @@ export class RunKeeper implements RunOwner, SideWork {
   }
 
   start(args: unknown[]): boolean {
-    const { state } = this.fields;
-    if (state.state !== "not-started") return false;
-    const { services, workflow, values, label } = this;
-    const journal = new Journal(services.clock, 0);
-    journal.add({
-      kind: "start",
-      uid: randomId(services.random),
+    if (this.fields.state.state !== "not-started") return false;
+    const { services, values, label } = this;
+    const start = {
       args: values.encode(checkArgument("args", args, list), `the arguments of ${label}`),
       user: currentEnvelope()?.userJson,
       traceparent: services.observer()?.traceparent,
-    });
-    state.startedAt = services.clock.wallTime();
-    services.observer()?.countRun({ kind: "run", workflow, state: "started", durationMs: 0 });
-    this.#run = new LoadedRun(this, journal);
-    this.#run.begin();
+    };
+    this.#create(start, this.#firstSlot(() => args)).begin();
+    return true;
+  }
+
+  /** The order of a parent. */
+  obey(order: Order): Promise<OrderAnswer> {
+    return obey(this, order);
+  }
+
+  /** A child that is cancelled before its start is stored too, so that no late order starts it. */
+  startChild(order: Order & Start, link: ParentLink): OrderAnswer {
+    const { state } = this.fields;
+    const { values, label } = this;
+    let slot: StoredSlot | undefined;
+    try {
+      if (this.entity.hasOlderHosts) throw hostsTooOld("start a child of", this.workflow);
+      if (!isCancel(order.wish)) slot = this.#firstSlot(() => values.decode(order.args));
+    } catch (error) {
+      return { refusal: values.encodeError(error) };
+    }
+    state.parent = order.parent;
+    state.link = link;
+    const run = this.#create(order, slot);
+    if (isCancel(order.wish)) {
+      run.journal.add({ kind: "cancel" });
+      run.end({ outcome: { error: cancelled(label) } });
+      run.goOn();
+    } else run.begin();
+    return "accepted";
+  }
+
+  /** Lets the run report to a new round of its parent. */
+  async relink(link: ParentLink): Promise<void> {
+    const run = await this.#load("continue");
+    run.relations?.parent?.follow(link);
+    this.#keep(run).goOn();
+  }
+
+  /** When the run was cancelled; `undefined` if it was not, or is not open. */
+  async openCancelledAt(): Promise<number | undefined> {
+    const { state } = this.fields;
+    if (state.state === "not-started" || hasEnded(state)) return undefined;
+    return (await this.#load("continue")).journal.history.cancelled?.at;
+  }
+
+  /** Tells a child for each order whether it still holds. */
+  async confirmOrders(orders: readonly (ChildId & Pick<Order, "wish">)[]): Promise<boolean[]> {
+    const isStarted = this.fields.state.state !== "not-started";
+    const children = isStarted ? (await this.#load("ask")).relations?.children : undefined;
+    return orders.map((order) => children?.confirms(order) === true);
+  }
+
+  /** A run that has ended ignores its children. After a retry it asks them again. */
+  async takeChildEnds(ends: readonly ChildEnd[]): Promise<void> {
+    const { state } = this.fields;
+    if (state.state === "not-started" || hasEnded(state)) return;
+    const run = await this.#load("report to");
+    for (const end of ends) run.relations?.children.takeEnd(end);
+    this.#keep(run).goOn();
+  }
+
+  /** Takes a slot, and returns whether the run has that ticket. If not, the limiter takes it back. */
+  async grant({ uid, number }: Ticket): Promise<boolean> {
+    const { slot } = this.fields.state;
+    if (slot?.number !== number || slot.phase === "free") return false;
+    const run = await this.#load("continue");
+    if (run.journal.history.start?.uid !== uid) return false;
+    if (slot.phase === "held") return true;
+    const isFirst = run.isUnbegun;
+    run.relations?.slot?.accept(number);
+    if (isFirst && run.journal.history.end === undefined) this.#keep(run).begin();
+    else this.#keep(run).goOn();
     return true;
   }
 
@@ -118,15 +200,19 @@ export class RunKeeper implements RunOwner, SideWork {
     const { cancel, end } = run.journal.history;
     if (end !== undefined || (cancel !== undefined && manner === "usual")) return;
     if (cancel === undefined) run.journal.add({ kind: "cancel" });
-    if (manner === "forced") run.end({ outcome: { error: cancelled(this.label) } });
+    const outcome = { error: cancelled(this.label) };
+    if (manner === "forced") run.end({ outcome, isForced: true });
+    else if (run.isUnbegun) run.end({ outcome }); // it has nothing to clean up
     this.#keep(run).goOn();
   }
 
-  async retry(manner: Manner): Promise<void> {
+  /** @param link Given if the parent asks for it. */
+  async retry(manner: Manner, link?: ParentLink): Promise<void> {
     const { label, entity } = this;
     const { state } = this.fields.state;
     if (state !== "failed") throw wrongState("retry", label, `it is "${state}", not "failed"`);
     if (manner === "forced" && entity.hasOlderHosts) throw needsUpgrade("retry", label);
+    this.#run?.unload(); // it has dropped the values of its steps
     const run = await this.#load("retry");
     const { journal } = run;
     const { culprit = "" } = journal.history.end ?? {};
@@ -140,13 +226,15 @@ export class RunKeeper implements RunOwner, SideWork {
       if (first) throw mayBeUndone(label, `step "${first}" has begun after "${culprit}" failed`);
       journal.add({ kind: "retry" });
     }
+    if (link !== undefined) run.relations?.parent?.follow(link);
     this.#keep(run).goOn();
   }
 
   /** The method of the timer. */
   async wake(): Promise<void> {
     const { state } = this.fields;
-    if (!hasEnded(state)) return this.#keep(await this.#load("wake")).onTimer();
+    const hasWork = !hasEnded(state) || state.hasUnsent;
+    if (hasWork) return this.#keep(await this.#load("wake")).onTimer();
     const expiresAt = (state.endedAt ?? 0) + this.definition.keepMs; // the option may have changed
     if (expiresAt <= this.services.clock.wallTime()) this.entity.delete();
     else this.entity.setTimer(TIMER, expiresAt);
@@ -175,21 +263,23 @@ export class RunKeeper implements RunOwner, SideWork {
     this.#stored ??= new History();
     const history = this.#stored;
     // The summary and the lengths are read before any await, so they belong to one write.
-    const { state, startedAt, endedAt } = this.fields.state;
+    const { state, startedAt, endedAt, parent } = this.fields.state;
     const outputLength = this.fields.emitted.length;
     await this.#catchUp(history, withoutValues);
     const entries = [...history.entries.values()];
     const shown = entries.slice(Math.max(0, entries.length - lastSteps));
     return {
       state,
-      steps: shown.map((entry) => history.describe(entry)),
+      steps: shown.map((entry) => this.#describe(history, entry)),
       stepCount: entries.length,
       waitingFor: history.waitingFor,
       ...(history.inboxSize > 0 && { untaken: [...history.inbox.keys()] }),
       outputLength,
+      ...(parent !== undefined && { parent }),
       ...(startedAt !== undefined && { startedAt }),
       ...(history.cancelled !== undefined && { cancelledAt: history.cancelled.at }),
       ...(endedAt !== undefined && { endedAt }),
+      ...(history.end?.culprit !== undefined && { failedStep: history.end.culprit }),
       ...(history.end?.error && { error: history.end.error.message }),
     };
   }
@@ -199,7 +289,9 @@ export class RunKeeper implements RunOwner, SideWork {
     for await (const event of this.#follow("read the output of", from)) {
       const { step } = event;
       if (event.kind === "retry") yield { kind: "retry", index, step };
-      else yield { kind: "item", index, step, value: this.values.decode(event.value) };
+      else if (event.kind === "child") {
+        yield { ...event, index, id: childKey(this.entity.key, step) };
+      } else yield { kind: "item", index, step, value: this.values.decode(event.value) };
       index++;
     }
   }
@@ -219,6 +311,11 @@ export class RunKeeper implements RunOwner, SideWork {
     return this.services.service(NodeAttempts).whenRunClosed(this.label).then(() => this.finish());
   }
 
+  /** A run that others depend on is ended first, and deleted only when they have been told. */
+  beforeDelete(): Promise<void> | undefined {
+    return this.entity.hasLatestVersion ? this.#endBeforeDelete() : undefined;
+  }
+
   stop(): void {
     if (this.entity.isDeleted) this.#run?.attempts.abortAll(() => deleted(this.label));
     this.#run?.stop();
@@ -231,6 +328,53 @@ export class RunKeeper implements RunOwner, SideWork {
   /** A last host that is leaving serves a run for as long as it has attempts of that run. */
   get #keepsKey(): boolean {
     return this.entity.isLastHost && this.services.service(NodeAttempts).hasRun(this.label);
+  }
+
+  #create({ args, user, traceparent }: Start, slot: StoredSlot | undefined): LoadedRun {
+    const { services, workflow, fields: { state } } = this;
+    const journal = new Journal(services.clock, 0);
+    journal.add({ kind: "start", uid: randomId(services.random), args, user, traceparent });
+    state.startedAt = services.clock.wallTime();
+    if (slot !== undefined) state.slot = slot;
+    services.observer()?.countRun({ kind: "run", workflow, state: "started", durationMs: 0 });
+    return this.#keep(new LoadedRun(this, journal));
+  }
+
+  /** The first ticket of a run; `undefined` if the workflow has no limits. */
+  #firstSlot(readArgs: () => unknown): StoredSlot | undefined {
+    const { entity, label, definition: { concurrency } } = this;
+    if (concurrency === undefined) return undefined;
+    if (entity.hasOlderHosts) throw hostsTooOld("limit the runs of", this.workflow);
+    const args = readArgs() as unknown[]; // `start` or the parent has checked it
+    const key = keyOfRun(concurrency, { id: entity.key, args, label });
+    const since = this.services.clock.wallTime();
+    return { key, number: 1, since, phase: "queued", isTold: false };
+  }
+
+  async #endBeforeDelete(): Promise<void> {
+    const { label } = this;
+    if (!hasEnded(this.fields.state)) {
+      const run = await this.#load("delete").catch((error) => {
+        if (isPulsingError(error) && error.retryable) throw error;
+      });
+      if (run?.relations === undefined) return; // nobody depends on it, or its journal is damaged
+      run.attempts.abortAll(() => deleted(label));
+      if (run.journal.history.end === undefined) {
+        run.journal.add({ kind: "cancel" });
+        run.end({ outcome: { error: cancelled(label) } });
+      }
+      this.#keep(run).goOn();
+    }
+    if (!this.fields.state.hasUnsent) return;
+    await this.entity.save();
+    throw hasUnsent(label);
+  }
+
+  #describe(history: History, entry: Entry): StepStatus {
+    const status = history.describe(entry);
+    const child = entry.kind === "child" ? history.children?.get(entry.step) : undefined;
+    if (child === undefined) return status;
+    return { ...status, workflow: child.workflow, id: childKey(this.entity.key, entry.step) };
   }
 
   /** The run, with all that is stored. A call that changes it has to {@link #keep} it. */

@@ -1,0 +1,121 @@
+/**
+ * The side of the parent: sends orders to its children, and records what they report.
+ *
+ * @module
+ */
+
+import { runAcrossTurns } from "../../actor/current_call.ts";
+import { isPulsingError } from "../../errors.ts";
+import type { AttemptRun } from "../attempt/attempt.ts";
+import { hostsTooOld } from "../errors.ts";
+import { type Child, isCancel } from "../journal/child_table.ts";
+import type { Journal } from "../journal/journal.ts";
+import type { Outbox } from "../messages/outbox.ts";
+import { callRun } from "../messages/run_calls.ts";
+import { type ChildEnd, type ChildId, childKey, type Order, type OrderAnswer } from "./orders.ts";
+
+/** What the children of a run need of it. */
+export interface ParentRun extends AttemptRun {
+  readonly journal: Journal;
+  writeSoon(): void;
+  /** The journal has the end of the child's entry. */
+  onChildEnd(step: string): void;
+}
+
+/** The children of one loaded run. */
+export class ChildRuns {
+  readonly #run: ParentRun;
+  readonly #outbox: Outbox;
+
+  constructor(run: ParentRun, outbox: Outbox) {
+    this.#run = run;
+    this.#outbox = outbox;
+  }
+
+  /** Puts an order into the outbox for each child that may not know what the journal wants of it. */
+  sendChanges(): void {
+    for (const child of this.#run.journal.history.children?.takeChanged() ?? []) {
+      const topic = `child ${child.step}`;
+      const isTold = child.phase === "started" ? !isCancel(child.wish) : child.phase === "ended";
+      if (isTold) this.#outbox.drop(topic);
+      else {
+        const order = this.#orderFor(child);
+        this.#outbox.put(topic, () => this.#send(child.workflow, order));
+      }
+    }
+  }
+
+  /** Whether an order still says what the run wants. */
+  confirms(order: ChildId & Pick<Order, "wish">): boolean {
+    return this.#openChild(order)?.wish === order.wish;
+  }
+
+  /** Records the end of a child, unless it is known or comes too late. */
+  takeEnd(end: ChildEnd): void {
+    const child = this.#openChild(end);
+    const { journal } = this.#run;
+    if (child === undefined || journal.history.end !== undefined) return;
+    this.#markStarted(child);
+    this.#recordEnd(end);
+  }
+
+  async #send(workflow: string, order: Order): Promise<"delivered" | "later"> {
+    const answer = await this.#ask(workflow, order);
+    if (answer === "later") return answer;
+    const child = this.#openChild(order);
+    if (child === undefined || this.#run.journal.history.end !== undefined) return "delivered";
+    if (answer === "accepted") this.#markStarted(child);
+    else this.#recordEnd({ ...order, state: "failed", error: answer.refusal });
+    this.#run.writeSoon();
+    return "delivered";
+  }
+
+  /** A failure that would come again counts as a refusal. */
+  async #ask(workflow: string, order: Order): Promise<OrderAnswer> {
+    const { services, entity, values } = this.#run;
+    const to = { workflow, id: childKey(entity.key, order.step) };
+    const call = () => callRun<OrderAnswer>(services, { to, method: "obey", argument: order });
+    try {
+      return await runAcrossTurns(entity.envelope(order.user), call);
+    } catch (error) {
+      if (order.args === undefined) throw error;
+      if (isPulsingError(error, "method-not-found")) {
+        return { refusal: values.encodeError(hostsTooOld("start a child of", workflow)) };
+      }
+      if (!isPulsingError(error, "limit-exceeded") || error.retryable) throw error;
+      return { refusal: values.encodeError(error) };
+    }
+  }
+
+  #orderFor({ step, birth, round, wish, phase, args }: Child): Order {
+    const { journal, workflow, entity } = this.#run;
+    const { uid = "", user, traceparent } = journal.history.start ?? {};
+    const parent = { workflow, id: entity.key };
+    const startArgs = phase === "unconfirmed" ? args : undefined;
+    return { parent, uid, step, birth, round, wish, args: startArgs, user, traceparent };
+  }
+
+  #markStarted({ step, phase }: Child): void {
+    if (phase === "unconfirmed") {
+      this.#run.journal.add({ kind: "childState", step, state: "started" });
+    }
+  }
+
+  #recordEnd({ step, state, value, error }: ChildEnd): void {
+    const { journal } = this.#run;
+    const entry = journal.history.entries.get(step);
+    journal.add({ kind: "childState", step, state });
+    if (entry === undefined || entry.end !== undefined) return; // forgotten, aborted or cancelled
+    if (error !== undefined) journal.add({ kind: "failed", step, error });
+    else journal.add({ kind: "done", step, ...(value && { value }) });
+    this.#run.onChildEnd(step);
+  }
+
+  #openChild({ uid, step, round }: ChildId): Child | undefined {
+    const { start, children } = this.#run.journal.history;
+    const child = children?.get(step);
+    return start?.uid === uid && child?.round === round && child.phase !== "ended"
+      ? child
+      : undefined;
+  }
+}

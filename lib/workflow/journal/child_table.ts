@@ -1,0 +1,74 @@
+/**
+ * What a run wants of each of its children, as its journal has it.
+ *
+ * A child stays here when a forced retry forgets its entry, since it has still to be cancelled.
+ *
+ * @module
+ */
+
+/** What a child should do. `"forceRun"` differs from `"run"` only for a child that has failed. */
+export type Wish = "run" | "forceRun" | "cancel" | "forceCancel";
+
+/** One child, as its parent sees it. */
+export interface Child {
+  readonly step: string;
+  readonly workflow: string;
+  /** The index of the record that has asked for it. */
+  readonly birth: number;
+  /** The index of that record, or of the last retry that has asked for it again. */
+  round: number;
+  wish: Wish;
+  /** What the child has told in this round. */
+  phase: "unconfirmed" | "started" | "ended";
+  /** Dropped once the child is done. */
+  args: Uint8Array | undefined;
+}
+
+/** The part of a history that is about children. Each change costs the same however many there are. */
+export class ChildTable {
+  readonly #children = new Map<string, Child>();
+  readonly #changed = new Set<Child>();
+  readonly #cancelling = new Set<Child>();
+
+  /** Whether a child is to be cancelled, and has not reported its end. */
+  get hasCancelling(): boolean {
+    return this.#cancelling.size > 0;
+  }
+
+  get(step: string): Child | undefined {
+    return this.#children.get(step);
+  }
+
+  /** The children that have not reported their end. */
+  open(): IteratorObject<Child> {
+    return this.#children.values().filter(({ phase }) => phase !== "ended");
+  }
+
+  /** The children that have changed since the last call. */
+  takeChanged(): Child[] {
+    const changed = [...this.#changed];
+    this.#changed.clear();
+    return changed;
+  }
+
+  add(child: Pick<Child, "step" | "workflow" | "birth" | "args">): void {
+    const earlier = this.#children.get(child.step);
+    if (earlier !== undefined) this.#cancelling.delete(earlier);
+    const added: Child = { ...child, round: child.birth, wish: "run", phase: "unconfirmed" };
+    this.#children.set(child.step, added);
+    this.#changed.add(added);
+  }
+
+  update(step: string, changes: Partial<Pick<Child, "round" | "wish" | "phase" | "args">>): void {
+    const child = this.#children.get(step);
+    if (child === undefined) return;
+    Object.assign(child, changes);
+    this.#changed.add(child);
+    if (isCancel(child.wish) && child.phase !== "ended") this.#cancelling.add(child);
+    else this.#cancelling.delete(child);
+  }
+}
+
+export function isCancel(wish: Wish): boolean {
+  return wish === "cancel" || wish === "forceCancel";
+}

@@ -1,0 +1,93 @@
+/**
+ * Decides which key gets the next slot: the one with the fewest, and among those each in its turn.
+ *
+ * @module
+ */
+
+/** A key that has slots or queued runs. */
+export interface Share {
+  readonly key: string;
+  held: number;
+  queued: number;
+  /** Grows whenever the key goes to the end of the line. */
+  turn: number;
+}
+
+/** Only counts, so its size depends on the keys and not on the runs. */
+export class FairShares {
+  held = 0;
+  queued = 0;
+  readonly #limitOf: (key: string) => number;
+  readonly #shares = new Map<string, Share>();
+  /** The keys that could use a slot, by how many they have, in their turn. No set is empty. */
+  readonly #lines = new Map<number, Set<Share>>();
+  /** The keys that have queued runs, and are at their own limit. */
+  readonly #full = new Set<Share>();
+  readonly #changed = new Set<Share>();
+  #lastTurn = 0;
+
+  constructor(limitOf: (key: string) => number, stored: readonly Share[]) {
+    this.#limitOf = limitOf;
+    for (const share of stored.toSorted((one, other) => one.turn - other.turn)) {
+      this.#shares.set(share.key, share);
+      this.held += share.held;
+      this.queued += share.queued;
+      this.#lastTurn = share.turn;
+      this.#enter(share);
+    }
+  }
+
+  /** Adds to the counts of a key. A key that only gets more queued runs keeps its place. */
+  add(key: string, { held = 0, queued = 0 }: { held?: number; queued?: number }): void {
+    const share = this.#shares.get(key) ?? { key, held: 0, queued: 0, turn: 0 };
+    const keepsPlace = held === 0 && share.queued > 0 && share.queued + queued > 0;
+    if (!keepsPlace) this.#leave(share);
+    share.held += held;
+    share.queued += queued;
+    this.held += held;
+    this.queued += queued;
+    this.#changed.add(share);
+    if (share.held + share.queued === 0) this.#shares.delete(key);
+    else this.#shares.set(key, share);
+    if (keepsPlace) return;
+    this.#lastTurn++;
+    share.turn = this.#lastTurn;
+    this.#enter(share);
+  }
+
+  /** Gives a slot to the next key, and returns that key; `undefined` if none can use one. */
+  grantNext(): string | undefined {
+    const fewest = Math.min(...this.#lines.keys());
+    const [share] = this.#lines.get(fewest) ?? [];
+    if (share !== undefined) this.add(share.key, { held: 1, queued: -1 });
+    return share?.key;
+  }
+
+  /** Asks again for the limits of the keys that are at theirs, since a function may raise one. */
+  reconsider(): void {
+    for (const share of [...this.#full]) {
+      this.#full.delete(share);
+      this.#enter(share);
+    }
+  }
+
+  /** The shares that have changed since the last call, in that order. */
+  takeChanged(): Share[] {
+    const changed = [...this.#changed];
+    this.#changed.clear();
+    return changed;
+  }
+
+  #enter(share: Share): void {
+    const { key, held, queued } = share;
+    if (queued === 0) return;
+    if (held >= this.#limitOf(key)) this.#full.add(share);
+    else this.#lines.set(held, (this.#lines.get(held) ?? new Set()).add(share));
+  }
+
+  #leave(share: Share): void {
+    const line = this.#lines.get(share.held);
+    this.#full.delete(share);
+    if (line?.delete(share) && line.size === 0) this.#lines.delete(share.held);
+  }
+}

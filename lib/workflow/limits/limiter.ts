@@ -1,0 +1,150 @@
+/**
+ * The entity that hands out the slots of one workflow.
+ *
+ * It is a record of the runs' own class, under a key that no run can have. So it has their storage,
+ * their hosts and their backups, and it still empties its queue when a deploy has removed the limits.
+ *
+ * @module
+ */
+
+import { currentEnvelope } from "../../actor/current_call.ts";
+import type { StoredMap } from "../../entity/stored_collections.ts";
+import {
+  attachSideWork,
+  type EntityInstance,
+  type SideWork,
+} from "../../entity/workflow_support.ts";
+import { Outbox, RESEND_MS } from "../messages/outbox.ts";
+import { callInBatch, callRun } from "../messages/run_calls.ts";
+import type { WorkflowDefinition } from "../workflow_types.ts";
+import { limitOfKey } from "./concurrency.ts";
+import { SlotBook } from "./slot_book.ts";
+import { TicketStore } from "./ticket_store.ts";
+import { nameOfTicket, type Ticket, type TicketChange } from "./tickets.ts";
+
+/** The name of the stored timer, and of its method. It runs while any run has or wants a slot. */
+const TIMER = "checkTickets";
+/** That timer is not closer than a lease, so a simulation can still skip time. */
+const CHECK_MS = RESEND_MS + 1_000;
+/** How often the grants are repeated while runs wait. This frees the slot of a run that has vanished. */
+const AUDIT_MS = 60_000;
+
+/** Made in `onStart`. */
+export class Limiter implements SideWork {
+  readonly #entity: EntityInstance;
+  readonly #definition: WorkflowDefinition;
+  readonly #store: TicketStore;
+  readonly #outbox: Outbox;
+  readonly #figures: Disposable;
+  #book: SlotBook | undefined = undefined;
+  #oldestSince: number | undefined = undefined;
+  #auditedAt = -Infinity;
+  #hasTimer = false;
+  #isStopped = false;
+
+  constructor(tickets: StoredMap<unknown>, definition: WorkflowDefinition) {
+    this.#entity = attachSideWork(this);
+    this.#definition = definition;
+    this.#store = new TicketStore(tickets);
+    this.#outbox = new Outbox(this.#entity, () => {});
+    this.#figures = this.#entity.services.addFigures(() => ({ workflows: [this.#queueFigures()] }));
+  }
+
+  /** It stays awake while it has a queue, for the metrics and because a wake repeats all grants. */
+  get isBusy(): boolean {
+    return !this.#isStopped && (this.#outbox.isBusy || (this.#book?.shares.queued ?? 0) > 0);
+  }
+
+  change(changes: readonly TicketChange[]): Promise<void> {
+    return this.#update(async (book) => {
+      await book.apply(changes);
+      for (const { kind, ticket } of changes) {
+        if (kind === "request") this.#oldestSince ??= ticket.since;
+      }
+    });
+  }
+
+  /** The method of the timer. */
+  check(): Promise<void> {
+    this.#hasTimer = false;
+    return this.#update(async (book) => {
+      const isAuditDue = this.#entity.services.clock.now() >= this.#auditedAt + AUDIT_MS;
+      if (isAuditDue && book.shares.queued > 0) this.#audit(book);
+      book.shares.reconsider();
+      this.#oldestSince = await this.#store.oldestSince();
+    });
+  }
+
+  finish(): undefined {
+    this.stop();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#outbox.stop();
+    this.#figures[Symbol.dispose]();
+  }
+
+  /** In a call: changes the book, hands out what is free, and tells those runs after the write. */
+  async #update(change: (book: SlotBook) => Promise<void>): Promise<void> {
+    const entity = this.#entity;
+    try {
+      const book = this.#book ?? await this.#load();
+      await change(book);
+      const granted = await book.grant(this.#definition.concurrency?.total ?? Infinity);
+      const call = currentEnvelope();
+      if (call?.isAbandoned) throw call.reason; // the entity would undo it
+      entity.useLatestVersion();
+      if (book.shares.queued === 0) this.#oldestSince = undefined;
+      if (!this.#hasTimer && book.shares.held + book.shares.queued > 0) {
+        entity.setTimer(TIMER, entity.services.clock.wallTime() + CHECK_MS);
+        this.#hasTimer = true;
+      }
+      for (const ticket of granted) this.#offer(ticket);
+      this.#outbox.flush();
+    } catch (error) {
+      this.#book = undefined;
+      this.#outbox.dropUnstored();
+      throw error;
+    }
+  }
+
+  async #load(): Promise<SlotBook> {
+    const onMistake = (error: unknown) => {
+      this.#entity.warn('a key has one slot, because "perKey" gives no number for it', { error });
+    };
+    const limitOf = (key: string) => limitOfKey(this.#definition.concurrency, key, onMistake);
+    const book = await SlotBook.load(this.#store, limitOf);
+    this.#oldestSince = await this.#store.oldestSince();
+    this.#book = book;
+    this.#audit(book); // the last instance may have died before it sent a grant
+    return book;
+  }
+
+  #audit({ held }: SlotBook): void {
+    this.#auditedAt = this.#entity.services.clock.now();
+    for (const ticket of held.values()) this.#offer(ticket);
+  }
+
+  /** Tells a run that it has a slot, and takes that back if the run does not want it. */
+  #offer(ticket: Ticket): void {
+    const { services, key } = this.#entity;
+    const { name: workflow } = this.#definition;
+    const name = nameOfTicket(ticket);
+    const grant = { to: { workflow, id: ticket.id }, method: "grant", argument: ticket };
+    const change: TicketChange = { kind: "return", ticket };
+    const giveBack = { to: { workflow, id: key }, method: "changeTickets", argument: change };
+    this.#outbox.put(name, async () => {
+      if (this.#book?.held.has(name) === false) return "delivered";
+      if (!await callRun<boolean>(services, grant)) await callInBatch(services, giveBack);
+      return "delivered";
+    });
+  }
+
+  #queueFigures() {
+    const now = this.#entity.services.clock.wallTime();
+    const { held = 0, queued = 0 } = this.#book?.shares ?? {};
+    const oldestMs = Math.max(0, now - (this.#oldestSince ?? now));
+    return { name: this.#definition.name, held, queued, oldestMs };
+  }
+}

@@ -1,0 +1,95 @@
+/**
+ * The side of the run: asks for a slot when it has work, and gives it back when it has none.
+ *
+ * @module
+ */
+
+import { SLOTS_KEY } from "../../entity/key.ts";
+import type { AttemptRun } from "../attempt/attempt.ts";
+import type { Journal } from "../journal/journal.ts";
+import type { Outbox } from "../messages/outbox.ts";
+import { callInBatch } from "../messages/run_calls.ts";
+import type { StoredSlot, Ticket, TicketChange } from "./tickets.ts";
+
+const TOPIC = "slot";
+
+type LimitedRun = AttemptRun & { readonly journal: Journal };
+
+/**
+ * What a run is doing, as far as its slot is concerned.
+ *
+ * - `"working"`: anything else, which leaves the slot as it is.
+ * - `"blocked"`: it has steps that would begin.
+ * - `"idle"`: it only waits, or has ended.
+ */
+export type Activity = "working" | "blocked" | "idle";
+
+/** The slot of one loaded run. It follows the run from node to node, like its attempts. */
+export class RunSlot {
+  /** What the next write stores. */
+  stored: StoredSlot;
+  readonly #run: LimitedRun;
+  readonly #outbox: Outbox;
+  /** The state whose message is in the outbox. */
+  #sent: StoredSlot | undefined = undefined;
+
+  constructor(run: LimitedRun, outbox: Outbox, stored: StoredSlot) {
+    this.#run = run;
+    this.#outbox = outbox;
+    this.stored = stored;
+  }
+
+  /** Whether steps may begin. The clean-up after a cancel needs no slot. */
+  get mayWork(): boolean {
+    return this.stored.phase === "held" || this.#run.journal.history.cancel !== undefined;
+  }
+
+  /** Whether the run waits for its first slot, so that none of its code has run. */
+  get isUnbegun(): boolean {
+    return this.stored.phase === "queued" && this.stored.number === 1;
+  }
+
+  /** Takes the slot, if the run waits for the grant of this ticket. */
+  accept(number: number): void {
+    if (this.stored.phase !== "queued" || this.stored.number !== number) return;
+    this.stored = { ...this.stored, phase: "held", isTold: true };
+    this.#outbox.drop(TOPIC);
+  }
+
+  /** Takes or returns a ticket as needed, and puts what the limiter does not know into the outbox. */
+  sendChanges(activity: Activity): void {
+    this.stored = this.#next(activity);
+    const { stored } = this;
+    if (stored.isTold || stored === this.#sent) return;
+    const { services, workflow } = this.#run;
+    const change: TicketChange = {
+      kind: stored.phase === "queued" ? "request" : "return",
+      ticket: this.#ticket(),
+    };
+    this.#sent = stored;
+    this.#outbox.put(TOPIC, async () => {
+      const to = { workflow, id: SLOTS_KEY };
+      await callInBatch(services, { to, method: "changeTickets", argument: change });
+      if (this.stored === stored) this.stored = { ...stored, isTold: true };
+      return "delivered";
+    });
+  }
+
+  #next(activity: Activity): StoredSlot {
+    const { stored } = this;
+    const { key, phase, number } = stored;
+    if (phase === "free") {
+      if (activity !== "blocked" || this.mayWork) return stored;
+      const since = this.#run.services.clock.wallTime();
+      return { key, number: number + 1, since, phase: "queued", isTold: false };
+    }
+    const isNeedless = activity === "idle" || (phase === "queued" && this.mayWork);
+    return isNeedless ? { ...stored, phase: "free", isTold: false } : stored;
+  }
+
+  #ticket(): Ticket {
+    const { key, number, since } = this.stored;
+    const { uid = "", at: startedAt = 0 } = this.#run.journal.history.start ?? {};
+    return { id: this.#run.entity.key, uid, number, key, startedAt, since };
+  }
+}

@@ -1,0 +1,103 @@
+/**
+ * The stored form of the limiter: one stored map, whose keys sort as the queue does.
+ *
+ * ```text
+ * share/<key>                                        the counts of a key
+ * held/<uid>/<number>                                a ticket that has a slot
+ * queue/<key>/<0 or 1>/<startedAt>/<arrival>         a ticket that waits; 1 if its run has not begun
+ * since/<since>/<uid>/<number>                       where that ticket is in "queue/"
+ * arrivals                                           how many tickets have been queued
+ * ```
+ *
+ * @module
+ */
+
+import type { StoredMap } from "../../entity/stored_collections.ts";
+import type { Share } from "./fair_shares.ts";
+import { nameOfTicket, type Ticket } from "./tickets.ts";
+
+/** Numbers are padded to this many digits, so that they sort as texts. */
+const DIGITS = 16;
+
+/** Its changes belong to the running call of the entity. */
+export class TicketStore {
+  readonly #map: StoredMap<unknown>;
+  #arrivals = 0;
+
+  constructor(map: StoredMap<unknown>) {
+    this.#map = map;
+  }
+
+  /** Reads all but the queue. */
+  async load(): Promise<{ shares: Share[]; held: Ticket[] }> {
+    this.#arrivals = Number(await this.#map.get("arrivals") ?? 0);
+    return {
+      shares: await this.#values<Share>("share/"),
+      held: await this.#values<Ticket>("held/"),
+    };
+  }
+
+  setShare(share: Share): void {
+    const name = `share/${JSON.stringify(share.key)}`;
+    if (share.held + share.queued === 0) this.#map.delete(name);
+    else this.#map.set(name, share);
+  }
+
+  hold(ticket: Ticket): void {
+    this.#map.set(`held/${nameOfTicket(ticket)}`, ticket);
+  }
+
+  release(ticket: Ticket): void {
+    this.#map.delete(`held/${nameOfTicket(ticket)}`);
+  }
+
+  /** The place of a ticket in the queue; `undefined` if it is not there. */
+  placeOf(ticket: Ticket): Promise<string | undefined> {
+    return this.#map.get(sinceName(ticket)) as Promise<string | undefined>; // as `enqueue` has set it
+  }
+
+  /** @returns The place of the ticket. */
+  enqueue(ticket: Ticket): string {
+    const rank = ticket.number === 1 ? 1 : 0;
+    const order = `${rank}/${padded(ticket.startedAt)}/${padded(this.#arrivals)}`;
+    const place = queuePrefix(ticket.key) + order;
+    this.#arrivals++;
+    this.#map.set("arrivals", this.#arrivals);
+    this.#map.set(place, ticket);
+    this.#map.set(sinceName(ticket), place);
+    return place;
+  }
+
+  dequeue(ticket: Ticket, place: string): void {
+    this.#map.delete(place);
+    this.#map.delete(sinceName(ticket));
+  }
+
+  /** The first tickets of a key, each after its place. */
+  first(key: string, limit: number): Promise<[string, Ticket][]> {
+    const entries = this.#map.entries({ prefix: queuePrefix(key), limit });
+    return Array.fromAsync(entries) as Promise<[string, Ticket][]>; // as `enqueue` has set them
+  }
+
+  /** When the ticket that has waited longest was taken. */
+  async oldestSince(): Promise<number | undefined> {
+    const [entry] = await Array.fromAsync(this.#map.entries({ prefix: "since/", limit: 1 }));
+    return entry && Number(entry[0].split("/")[1]);
+  }
+
+  #values<T>(prefix: string): Promise<T[]> {
+    return Array.fromAsync(this.#map.entries({ prefix }), ([, value]) => value as T); // see above
+  }
+}
+
+function queuePrefix(key: string): string {
+  return `queue/${JSON.stringify(key)}/`;
+}
+
+function sinceName(ticket: Ticket): string {
+  return `since/${padded(ticket.since)}/${nameOfTicket(ticket)}`;
+}
+
+function padded(number: number): string {
+  return `${Math.floor(number)}`.padStart(DIGITS, "0");
+}

@@ -1,0 +1,44 @@
+/**
+ * What a run and the limiter of its workflow tell each other.
+ *
+ * A run takes a new ticket each time that it needs a slot. It works only after it has stored the grant
+ * of that ticket, and gives the ticket back only after it has stored that it has stopped. The limiter
+ * counts a slot from before the grant until after the return. So a late or repeated message can waste
+ * a slot for a moment, but never exceeds a limit: the run declines a grant that it does not wait for.
+ *
+ * @module
+ */
+
+import type { EntityKey } from "../../actor/entity_context.ts";
+
+/** One request of one run for a slot. */
+export interface Ticket {
+  readonly id: EntityKey;
+  /** That of the run's start. */
+  readonly uid: string;
+  /** Counts the tickets of the run from 1. */
+  readonly number: number;
+  /** What `concurrency.key` has returned. */
+  readonly key: string;
+  /** The wall times at which the run has started, and has taken this ticket. */
+  readonly startedAt: number;
+  readonly since: number;
+}
+
+/** From a run to the limiter. A request also returns the ticket before it. */
+export interface TicketChange {
+  readonly kind: "request" | "return";
+  readonly ticket: Ticket;
+}
+
+/** What a run stores about its latest ticket. */
+export interface StoredSlot extends Pick<Ticket, "key" | "number" | "since"> {
+  readonly phase: "queued" | "held" | "free";
+  /** Whether the limiter knows of this phase. */
+  readonly isTold: boolean;
+}
+
+/** Unique among the tickets of a workflow. */
+export function nameOfTicket({ uid, number }: Pick<Ticket, "uid" | "number">): string {
+  return `${uid}/${number}`;
+}

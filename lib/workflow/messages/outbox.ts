@@ -1,0 +1,136 @@
+/**
+ * Sends the messages of a run to other entities, after the write that explains them and at least once.
+ *
+ * The messages are not stored. Their senders derive them from what is, so a new instance has them
+ * again, and the run's stored timer brings such an instance about. A receiver must therefore expect
+ * repeats, also of a message that a later one has overtaken.
+ *
+ * @module
+ */
+
+import { outsideCalls } from "../../actor/current_call.ts";
+import type { EntityInstance } from "../../entity/workflow_support.ts";
+import { isPulsingError } from "../../errors.ts";
+import { Backoff } from "../../world/backoff.ts";
+import type { Timer } from "../../world/clock.ts";
+
+/** The messages of one run that are on their way at once. */
+const MAX_IN_FLIGHT = 256;
+/** The first pause before messages are sent again. It doubles with each further one. */
+const FIRST_PAUSE_MS = 10;
+/** The longest such pause, and how long a message waits if its instance has died. */
+export const RESEND_MS = 4_000;
+
+/** Sends a message once. With `"later"` or an error it is sent again. */
+export type Send = () => Promise<"delivered" | "later">;
+
+interface Message {
+  readonly topic: string;
+  readonly send: Send;
+}
+
+/** It belongs to one instance of an entity, and has at most one message for each topic. */
+export class Outbox {
+  readonly #entity: EntityInstance;
+  readonly #onEmpty: () => void;
+  readonly #pauses = new Backoff(FIRST_PAUSE_MS, RESEND_MS);
+  /** All that are not delivered. Each is also on its way, or in one of the next three collections. */
+  readonly #open = new Map<string, Message>();
+  #unstored: Message[] = [];
+  readonly #ready = new Set<Message>();
+  #paused: Message[] = [];
+  /** The messages on their way, and the writes that others wait for. */
+  #inFlight = 0;
+  #timer: Timer | undefined = undefined;
+  #isStopped = false;
+
+  constructor(entity: EntityInstance, onEmpty: () => void) {
+    this.#entity = entity;
+    this.#onEmpty = onEmpty;
+  }
+
+  get isEmpty(): boolean {
+    return this.#open.size === 0;
+  }
+
+  /** Whether an answer is awaited. The entity may sleep while messages only pause. */
+  get isBusy(): boolean {
+    return !this.#isStopped && this.#inFlight > 0;
+  }
+
+  /** Adds a message, in place of an earlier one of its topic. It waits for {@link flush}. */
+  put(topic: string, send: Send): void {
+    const message = { topic, send };
+    this.#open.set(topic, message);
+    this.#unstored.push(message);
+  }
+
+  drop(topic: string): void {
+    this.#open.delete(topic);
+  }
+
+  /** Takes back what was put since the last flush, because its turn is undone. */
+  dropUnstored(): void {
+    for (const { topic } of this.#unstored.splice(0)) this.drop(topic);
+  }
+
+  /** In a turn: sends the new messages once that turn is stored. */
+  flush(): void {
+    if (this.#unstored.length === 0) return;
+    const messages = this.#unstored.splice(0);
+    this.#inFlight++;
+    const onStored = () => {
+      this.#inFlight--;
+      this.#sendAll(messages);
+    };
+    outsideCalls(() => this.#entity.turn(undefined, () => {}).then(onStored, () => this.stop()));
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#timer?.cancel();
+  }
+
+  #sendAll(messages: readonly Message[]): void {
+    for (const message of messages) this.#ready.add(message);
+    for (const message of this.#ready) {
+      if (this.#isStopped || this.#inFlight >= MAX_IN_FLIGHT) return;
+      this.#ready.delete(message);
+      if (this.#isOpen(message)) void this.#send(message);
+    }
+  }
+
+  async #send(message: Message): Promise<void> {
+    this.#inFlight++;
+    const answer = await message.send().catch((error) => this.#onFailure(message, error));
+    this.#inFlight--;
+    if (this.#isStopped) return;
+    if (this.#isOpen(message) && answer === "later") this.#pause(message);
+    else if (this.#isOpen(message)) this.#open.delete(message.topic);
+    this.#sendAll([]);
+    if (!this.isEmpty) return;
+    this.#pauses.reset();
+    this.#onEmpty();
+  }
+
+  /** Crashes and moves pass by themselves. Somebody has to act on the other failures. */
+  #onFailure({ topic }: Message, error: unknown): "later" {
+    if (isPulsingError(error, "no-instance") || isPulsingError(error, "method-not-found")) {
+      this.#entity.warn("a run waits for a workflow that no upgraded node hosts", { topic, error });
+    }
+    return "later";
+  }
+
+  #pause(message: Message): void {
+    const resume = () => {
+      this.#timer = undefined;
+      this.#sendAll(this.#paused.splice(0));
+    };
+    this.#paused.push(message);
+    this.#timer ??= this.#entity.services.clock.setTimer(resume, this.#pauses.next());
+  }
+
+  #isOpen(message: Message): boolean {
+    return this.#open.get(message.topic) === message;
+  }
+}

@@ -1,0 +1,76 @@
+/**
+ * Carries out the order of a parent, in the entity that has the child's id.
+ *
+ * That call waits for the parent. No call of a parent ever waits for a child, so they cannot deadlock.
+ *
+ * @module
+ */
+
+import { isPulsingError } from "../../errors.ts";
+import { childIdOf, decideOrder, type Order, type OrderAnswer } from "../children/orders.ts";
+import { cancelled, idIsTaken } from "../errors.ts";
+import { isCancel } from "../journal/child_table.ts";
+import { callInBatch } from "../messages/run_calls.ts";
+import { hasEnded } from "./run_fields.ts";
+import type { RunKeeper } from "./run_keeper.ts";
+
+/** Runs in a call of the entity. */
+export async function obey(keeper: RunKeeper, order: Order): Promise<OrderAnswer> {
+  const { link } = keeper.fields.state;
+  const isKnown = link?.uid === order.uid && link.round === order.round;
+  if (!isKnown) {
+    // That child is gone. Usually it has reported, and the parent ignores this answer.
+    if (order.args === undefined) {
+      return { refusal: keeper.values.encodeError(cancelled(keeper.label)) };
+    }
+    const answer = await takeOn(keeper, order, order.args);
+    if (answer !== "accepted") return answer;
+  }
+  if (isCancel(order.wish)) await keeper.cancel(order.wish === "cancel" ? "usual" : "forced");
+  return "accepted";
+}
+
+/** Makes this run the child of a new order. */
+async function takeOn(keeper: RunKeeper, order: Order, args: Uint8Array): Promise<OrderAnswer> {
+  const { services, values, entity, label } = keeper;
+  const argument = { ...childIdOf(order), wish: order.wish };
+  const question = { to: order.parent, method: "confirmOrders", argument };
+  if (!await callInBatch<boolean>(services, question)) return "later";
+  const { state } = keeper.fields;
+  const cancelledAt = await keeper.openCancelledAt();
+  const decision = decideOrder(order, {
+    state: state.state,
+    link: state.link,
+    hasEnded: hasEnded(state),
+    hasUnsent: state.hasUnsent === true,
+    cancelledForMs: cancelledAt === undefined ? undefined : services.clock.wallTime() - cancelledAt,
+  });
+  const link = { ...childIdOf(order), isReported: false };
+  switch (decision) {
+    case "start":
+      return keeper.startChild({ ...order, args }, link);
+    case "adopt":
+      await keeper.relink(link);
+      return "accepted";
+    case "retry":
+      try {
+        await keeper.retry(order.wish === "forceRun" ? "forced" : "usual", link);
+        return "accepted";
+      } catch (error) {
+        if (!isPulsingError(error, "wrong-state")) throw error;
+        return { refusal: values.encodeError(error) };
+      }
+    case "replace":
+      entity.delete();
+      return "later";
+    case "evict":
+      await keeper.cancel("usual");
+      return "later";
+    case "wait":
+      return "later";
+    case "refuse":
+      return { refusal: values.encodeError(idIsTaken(label)) };
+    default:
+      return decision satisfies never;
+  }
+}

@@ -1,0 +1,59 @@
+/**
+ * What ties a loaded run to other entities: its children, its parent and its slot.
+ *
+ * Only a run that has any of them has this, and the entity version that 0.2.0 refuses.
+ *
+ * @module
+ */
+
+import { ChildRuns, type ParentRun } from "../children/child_runs.ts";
+import { ParentReport } from "../children/parent_report.ts";
+import { type Activity, RunSlot } from "../limits/run_slot.ts";
+import { Outbox, RESEND_MS } from "../messages/outbox.ts";
+import type { RunSummary } from "./run_fields.ts";
+
+/** The three parts share one outbox. */
+export class Relations {
+  readonly children: ChildRuns;
+  readonly parent: ParentReport | undefined;
+  readonly slot: RunSlot | undefined;
+  readonly outbox: Outbox;
+  readonly #run: ParentRun;
+  #resendAt = 0;
+
+  constructor(run: ParentRun, { parent, link, slot }: RunSummary) {
+    const outbox = new Outbox(run.entity, () => run.writeSoon());
+    this.#run = run;
+    this.outbox = outbox;
+    this.children = new ChildRuns(run, outbox);
+    this.parent = parent && link && new ParentReport(run, outbox, {
+      parent: { ...parent, id: typeof parent.id === "string" ? parent.id : [...parent.id] },
+      link: { ...link },
+    });
+    this.slot = slot && new RunSlot(run, outbox, { ...slot });
+  }
+
+  /**
+   * In a turn: updates the summary, and sends what is new once that is stored.
+   *
+   * @returns When the stored timer has to wake the run, in case this instance dies with messages.
+   */
+  store(state: RunSummary, activity: Activity): number {
+    const { outbox, parent, slot } = this;
+    this.#run.entity.useLatestVersion();
+    this.children.sendChanges();
+    parent?.sendChanges();
+    slot?.sendChanges(activity);
+    if (parent !== undefined) state.link = parent.link;
+    if (slot !== undefined) state.slot = slot.stored;
+    outbox.flush();
+    if (outbox.isEmpty) {
+      delete state.hasUnsent;
+      return Infinity;
+    }
+    const now = this.#run.services.clock.wallTime();
+    if (this.#resendAt <= now) this.#resendAt = now + RESEND_MS;
+    state.hasUnsent = true;
+    return this.#resendAt;
+  }
+}
