@@ -224,7 +224,8 @@ export class Ownership {
     if (log.volatile === undefined) {
       this.#successor = to;
       await log.close();
-      return { ...common, ...NO_RECORDS, start: log.end };
+      // Closing has waited for a slow check too, which may have found that records are lost.
+      return { ...common, ...NO_RECORDS, start: log.isTakenOver ? 0 : log.end };
     }
     const part = await log.handOver(log.volatile, to, from);
     if (!log.isOpen) this.#successor = to;
