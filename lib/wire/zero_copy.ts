@@ -1,6 +1,6 @@
 /** Sends objects as their buffers with a description, instead of property by property. */
 
-import { checksumOf } from "../world/checksum.ts";
+import { lazyChecksumOf } from "../world/lazy_checksum.ts";
 import { type BufferLayout, checkLayout, type DType } from "./tensor_layout.ts";
 import { shownValue } from "./shown_value.ts";
 
@@ -159,7 +159,7 @@ export class ZeroCopyDescriptor {
 
   /** The CRC-32 of the buffers; with the option `checksum: true`, each read computes it. */
   get checksum(): number | undefined {
-    return this.#checksum === true ? checksumOf(this.buffers.map(bytesOf)) : this.#checksum;
+    return this.#checksum === true ? lazyChecksumOf(this.buffers.map(bytesOf)) : this.#checksum;
   }
 
   /** Makes a descriptor with the same description and other buffers. */
@@ -196,7 +196,7 @@ export function fromFields(fields: readonly unknown[]): ZeroCopyDescriptor {
   const options = { buffers, dtype, shape, strides, transport, checksum };
   const descriptor = new ZeroCopyDescriptor(options as ZeroCopyOptions); // checked there
   if (checksum === undefined) return descriptor;
-  const actual = checksumOf(descriptor.buffers.map(bytesOf));
+  const actual = lazyChecksumOf(descriptor.buffers.map(bytesOf));
   if (checksum === actual) return descriptor;
   throw new RangeError(
     `Cannot verify buffers: their checksum is ${actual}, expected ${shownValue(checksum)}`,

@@ -4,7 +4,9 @@
  * @module
  */
 
-let zlib: typeof import("node:zlib") | undefined;
+// Not loaded at the first use: on Deno, the first `getBuiltinModule` runs the pending microtasks,
+// and fails in one that calls it too. Entities that wake together would do that.
+import { crc32 } from "node:zlib";
 
 /**
  * The CRC-32 of several arrays of bytes as if they were one, as in gzip, PNG and Python's `zlib`.
@@ -12,8 +14,5 @@ let zlib: typeof import("node:zlib") | undefined;
  * @returns An integer from 0 to 2³² - 1.
  */
 export function checksumOf(parts: readonly Uint8Array[]): number {
-  // Loaded at the first use: it takes some milliseconds, and most programs need no checksum.
-  zlib ??= globalThis.process.getBuiltinModule("node:zlib");
-  const { crc32 } = zlib;
   return parts.reduce((sum, bytes) => crc32(bytes, sum), 0);
 }
