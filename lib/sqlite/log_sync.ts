@@ -8,8 +8,8 @@
  *
  * After a failed sync, Linux treats the pages as written, and the next sync succeeds without them.
  * The log then has a hole, and a recovery would drop all commits behind it. So nothing counts as
- * durable until the log was emptied into the main file. The file `<database>-unsynced` says so to
- * other connections.
+ * durable until the log was emptied into the main file. Linux reports the failure to all descriptors
+ * that are open, and the file `<database>-unsynced` does to connections that open later.
  *
  * @module
  */

@@ -8,7 +8,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/mman.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
 #include <time.h>
@@ -49,14 +51,22 @@ static int ends_with(const char *text, const char *end) {
   return length >= strlen(end) && strcmp(text + length - strlen(end), end) == 0;
 }
 
+// Finds the path of a database or its log, and adds a short ending. Returns 0 for any other file.
+static int path_of(int file, char path[PATH_MAX], const char *ending) {
+  char link[32];
+  snprintf(link, sizeof link, "/proc/self/fd/%d", file);
+  ssize_t length = readlink(link, path, PATH_MAX - 16);
+  if (length < 0) return 0;
+  path[length] = 0;
+  if (!ends_with(path, ".sqlite") && !ends_with(path, ".sqlite-wal")) return 0;
+  strcat(path, ending);
+  return 1;
+}
+
 // Appends an event of a database or its log, in one write: "kind thread length path\n" and bytes.
 static void record(const char *kind, int file, const void *bytes, size_t length) {
-  if (trace < 0) return;
-  char link[32];
-  char path[PATH_MAX] = {0};
-  snprintf(link, sizeof link, "/proc/self/fd/%d", file);
-  if (readlink(link, path, sizeof path - 1) < 0) return;
-  if (!ends_with(path, ".sqlite") && !ends_with(path, ".sqlite-wal")) return;
+  char path[PATH_MAX];
+  if (trace < 0 || !path_of(file, path, "")) return;
   char head[PATH_MAX + 64];
   size_t head_length = snprintf(head, sizeof head, "%s %d %zu %s\n", kind, gettid(), length, path);
   struct iovec parts[] = {{head, head_length}, {(void *)bytes, length}};
@@ -85,13 +95,50 @@ static void wait_for_disk(void) {
   while (us > 0 && nanosleep(&left, &left) < 0 && errno == EINTR) {}
 }
 
+// Linux also reports a failed sync once to each other descriptor that is open for the file. Here
+// that holds for the processes that ask for no faults. The file "<path>.errors" has a byte for each.
+static int has_failed_here;
+static off_t errors_seen[1024];
+
+static void note_failure(int file) {
+  char path[PATH_MAX];
+  has_failed_here = 1;
+  if (!path_of(file, path, ".errors")) return;
+  int errors = open(path, O_WRONLY | O_APPEND | O_CREAT, 0600);
+  if (write(errors, "!", 1) != 1) abort();
+  close(errors);
+}
+
+static int has_failed_elsewhere(int file) {
+  char path[PATH_MAX];
+  struct stat errors;
+  if (has_failed_here || file >= 1024 || !path_of(file, path, ".errors")) return 0;
+  if (stat(path, &errors) < 0 || errors.st_size == errors_seen[file]) return 0;
+  errors_seen[file] = errors.st_size;
+  return 1;
+}
+
+// Decides and records the outcome of a sync, in one step for all processes.
+static int has_succeeded(int file) {
+  if (trace < 0) return 1;
+  flock(trace, LOCK_EX);
+  int succeeds = 0;
+  if (has_fault("fail", look_for) || has_fault("fail-once", unlink)) {
+    note_failure(file);
+    record("failed", file, NULL, 0);
+  } else if (!has_failed_elsewhere(file)) {
+    succeeds = 1;
+    record("synced", file, NULL, 0);
+  }
+  flock(trace, LOCK_UN);
+  return succeeds;
+}
+
 int fsync(int file) {
   record("syncing", file, NULL, 0);
   do wait_for_disk();
   while (gettid() != getpid() && has_fault("hang", look_for)); // never on the event loop
-  int fails = has_fault("fail", look_for) || has_fault("fail-once", unlink);
-  record(fails ? "failed" : "synced", file, NULL, 0);
-  if (!fails) return 0;
+  if (has_succeeded(file)) return 0;
   errno = EIO;
   return -1;
 }

@@ -64,6 +64,7 @@ async function during(work: Promise<unknown>, look: () => Promise<unknown>) {
   });
   while (!hasEnded) await Promise.all([look(), sleep(1)]);
   await ended;
+  await look(); // on a quick disk, the work may have ended before the second look
 }
 
 /** Gives the syncs of this process a fault of `slow_disk.c`. */
