@@ -97,7 +97,8 @@ async function arrive(perSecond: number, work: (n: number) => Promise<unknown>):
   let at = performance.now();
   for (let n = 0;; n++) {
     at += -Math.log(1 - Math.random()) * 1_000 / perSecond;
-    if (at > performance.now()) await sleep(at - performance.now());
+    const leftMs = at - performance.now();
+    if (leftMs > 0) await sleep(leftMs);
     void work(n).then(count);
   }
 }
