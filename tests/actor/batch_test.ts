@@ -219,3 +219,10 @@ test("batch: the option is checked when the class is declared", () => {
     assert.throws(declare({ embed: options }), /maxItems: 32/);
   }
 });
+
+test("batch: it stays whole when the node yields to the event loop between its calls", async () => {
+  await using system = await pul.actorSystem({ limits: { throughput: 1, turnMessages: 1 } });
+  const actor = await Batching.spawn({ system });
+  await Promise.all([..."abcd"].map((text) => actor.upper([text])));
+  assert.deepEqual((await actor.self()).batches, [[..."abcd"]]);
+});

@@ -103,13 +103,25 @@ export class BatchBody implements ActorBody {
     batch.parts.push({ envelope, items, answer });
     batch.room -= items.length;
     if (!canNextJoin(batch)) this.#close(batch);
-    // The next message may never get here: its caller may give up, or an interceptor may answer it.
-    else if (batch.parts.length === 1) cell.node.clock.defer(() => this.#close(batch));
+    else if (batch.parts.length === 1) this.#closeWhenStalled(batch);
     return answer.promise;
   }
 
   unwrap(envelope: Envelope, result: object): unknown {
     return this.#body.unwrap(envelope, result);
+  }
+
+  /**
+   * Closes a batch whose next message does not get here: its caller has given up, or an interceptor
+   * has answered or delayed it. If the node has only yielded to the event loop, the batch goes on.
+   */
+  #closeWhenStalled(batch: Batch): void {
+    const { cell } = batch;
+    cell.node.clock.defer(() => {
+      if (this.#open !== batch) return;
+      if (cell.state === "running" && !cell.runner.isBusy) this.#closeWhenStalled(batch);
+      else this.#close(batch);
+    });
   }
 
   #close(batch: Batch): void {
