@@ -74,6 +74,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     ...["lib/wire/codec_hooks.ts", "lib/wire/decoder.ts"],
     ...["lib/entity/entity.ts", "lib/entity/key.ts"],
     ...["lib/workflow/workflow.ts", "lib/workflow/workflow_types.ts"],
+    "lib/workflow/list_options.ts",
     ...["lib/queue/bucket_name.ts", "transports/port/request_target.ts"],
   ],
   "lib/http": ["lib", "lib/world", "lib/actor", "lib/system", "transports/port/request_target.ts"],
@@ -101,6 +102,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
   ],
   "lib/cli": [
     ...["lib/postgres", "lib/entity/storage/postgres/tables.ts", "lib/queue/postgres/tables.ts"],
+    "lib/entity/storage/postgres/run_tables.ts",
     "lib/bootstrap/discovery.ts",
     ...["lib/entity/entity.ts", "lib/entity/backup/entity_management.ts"],
     ...["lib", "lib/world", "lib/actor", "lib/system", "lib/survey"],
@@ -280,7 +282,7 @@ const LOADED_LATE: Readonly<Record<string, RegExp>> = {
   "mod.ts": /^lib\/(?:(?:queue|topic)\/system_\w+|python\/\w+)\.ts$/,
   "lib/entity":
     /^lib\/(?:(?:entity\/storage\/)?(?:sqlite|nats|postgres)\/\w+|entity\/(?:node_entities|workflow_support))\.ts$/,
-  "lib/workflow": /^lib\/workflow\/(?!workflow(?:_types)?\.ts$)/,
+  "lib/workflow": /^lib\/workflow\/(?!(?:workflow(?:_types)?|list_options)\.ts$)/,
   "lib/link": /^lib\/link\/handshake\/passphrase\.ts$/,
   "lib/openai":
     /^lib\/(?:openai\/upstream\/(?:server_(?:watch|events|dialect)|forwarded_dialect|model_server|offer)|world\/direct_request)\.ts$/,

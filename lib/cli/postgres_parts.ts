@@ -1,5 +1,6 @@
 /** Everything that the library keeps in PostgreSQL. */
 
+import { RUN_TABLES } from "../entity/storage/postgres/run_tables.ts";
 import { ENTITY_TABLES } from "../entity/storage/postgres/tables.ts";
 import { NODE_TABLES } from "../postgres/node_list.ts";
 import { REQUEST_TABLES } from "../postgres/request_tables.ts";
@@ -7,7 +8,13 @@ import { type Tables, tablesScript } from "../postgres/tables.ts";
 import { QUEUE_TABLES } from "../queue/postgres/tables.ts";
 
 /** A part comes after those that it needs. */
-const PARTS: readonly Tables[] = [ENTITY_TABLES, QUEUE_TABLES, REQUEST_TABLES, NODE_TABLES];
+const PARTS: readonly Tables[] = [
+  ENTITY_TABLES,
+  QUEUE_TABLES,
+  REQUEST_TABLES,
+  NODE_TABLES,
+  RUN_TABLES,
+];
 
 /** See {@link tablesScript}. */
 export function scriptOfAllParts(schema: string, role: string | undefined): string {

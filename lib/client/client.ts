@@ -24,7 +24,7 @@ import {
   type ClientProxy,
   clientProxy,
 } from "./client_proxy.ts";
-import { clientRun, type ClientRunOf } from "./client_run.ts";
+import { clientRun, type ClientRunOf, type ClientRuns, listRuns } from "./client_run.ts";
 import { Dialler } from "./dialler.ts";
 import { ClientCalls } from "./client_calls.ts";
 import { subscription } from "./subscription.ts";
@@ -62,7 +62,7 @@ export interface Client extends AsyncDisposable {
    *
    * @typeParam T The type of what `pul.workflow` has returned.
    */
-  workflow<T = unknown>(name: string): ClientEntities<ClientRunOf<T>>;
+  workflow<T = unknown>(name: string): ClientRuns<ClientRunOf<T>>;
   /**
    * Reads a topic. The stream has all messages from the time at which the promise resolves.
    *
@@ -168,6 +168,7 @@ function clientOf(clientCalls: ClientCalls): Client {
     workflow: (name) => ({
       // The caller names the types of the arguments and the result.
       at: (key) => clientRun(clientCalls, keyedName(name, key), {}) as never,
+      list: (options) => listRuns(clientCalls, name, options),
     }),
     read(topic, options = {}) {
       checkOptions("the call", options, READ_OPTIONS);

@@ -1,10 +1,14 @@
 /** The handle through which a client reaches a run of a workflow. */
 
 import type { ReplyStream } from "../actor/reply_stream.ts";
-import type { OutputEvent, WorkflowRun } from "../workflow/workflow_types.ts";
+import type { OutputEvent, RunFilter, RunRow, WorkflowRun } from "../workflow/workflow_types.ts";
 import { Call, type CallHost } from "./call.ts";
 import { checkCallOptions, type ClientCallOptions } from "./client_options.ts";
+import type { ClientEntities } from "./client_proxy.ts";
 import { callAgain, isInterruption, subscription } from "./subscription.ts";
+
+/** The rows that one call of `list` asks for. */
+const PAGE_ROWS = 500;
 
 /**
  * A run, with the methods that it has on a node.
@@ -24,6 +28,30 @@ export interface ClientRun<Args extends unknown[] = unknown[], Result = unknown>
 export type ClientRunOf<T> = T extends { at(id: never): WorkflowRun<infer Args, infer Result> }
   ? ClientRun<Args, Result>
   : ClientRun;
+
+/** The runs of one workflow, with handles of the type `R`. */
+export interface ClientRuns<R> extends ClientEntities<R> {
+  /** Lists runs, the newest first, with one call for each page. `timeoutMs` bounds each call. */
+  list(options?: RunFilter & ClientCallOptions): AsyncIterableIterator<RunRow>;
+}
+
+/** Lists the runs of a workflow. The gateway checks the filter. */
+export async function* listRuns(
+  host: CallHost,
+  name: string,
+  { prefix, state, after, limit = Infinity, ...options }: RunFilter & ClientCallOptions = {},
+): AsyncGenerator<RunRow> {
+  const callOptions = checkCallOptions(options);
+  let last = after;
+  for (let left = limit; left !== 0; left -= Math.min(left, PAGE_ROWS)) {
+    const filter = { prefix, state, after: last, limit: Math.min(left, PAGE_ROWS) };
+    const { reply } = new Call(host, ["workflow", name, "list"], [filter], callOptions);
+    const page = await reply as RunRow[]; // the protocol says so
+    yield* page;
+    if (page.length < PAGE_ROWS) return;
+    last = page.at(-1);
+  }
+}
 
 /** Makes the handle of `<workflow>/<key as JSON>`. */
 export function clientRun(host: CallHost, name: string, options: ClientCallOptions): ClientRun {

@@ -21,7 +21,7 @@ export type {
   ClientEntityProxy,
   ClientProxy,
 } from "./client_proxy.ts";
-export type { ClientRun, ClientRunOf } from "./client_run.ts";
+export type { ClientRun, ClientRunOf, ClientRuns } from "./client_run.ts";
 export {
   type ChatMessage,
   type ChatRequest,
@@ -29,7 +29,7 @@ export {
   chatTransport,
   type ChatTransportOptions,
 } from "./chat/chat_transport.ts";
-export type { OutputEvent, RunStatus } from "../workflow/workflow_types.ts";
+export type { OutputEvent, RunFilter, RunRow, RunStatus } from "../workflow/workflow_types.ts";
 export type { ReplyStream } from "../actor/reply_stream.ts";
 export {
   type ErrorKind,

@@ -32,7 +32,7 @@ export interface Place {
   readonly prefix: string;
   /** The state of the listed runs, or `"all"` for a list that is not folded. */
   readonly state: string;
-  /** The last failed job of the page before. */
+  /** The last failed job or run of the page before. */
   readonly after: string;
   /** The id of a node. */
   readonly node: string;

@@ -30,6 +30,14 @@ export function keyText(key: unknown): string {
   throw new RangeError(`Cannot use the key: it is longer than ${MAX_KEY_BYTES} bytes`);
 }
 
+/**
+ * Returns a prefix as JSON without its last character. An array keeps the quote that ends its last
+ * part.
+ */
+export function prefixText(prefix: string | readonly string[] | undefined): string {
+  return prefix === undefined ? "" : JSON.stringify(prefix).slice(0, -1);
+}
+
 /** Whether a text from another node is exactly what {@link keyText} returns for some key. */
 export function isKeyText(text: string): boolean {
   try {

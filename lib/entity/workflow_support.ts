@@ -14,16 +14,17 @@ import { currentEnvelope } from "../actor/current_call.ts";
 import type { EntityKey } from "../actor/entity_context.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import type { LogFields } from "../world/logger.ts";
-import { HostCalls } from "./backup/host_calls.ts";
+import { RunSearch } from "./backup/run_search.ts";
 import type { ListField } from "./instance/collections/list_field.ts";
 import type { EntityCell } from "./instance/entity_cell.ts";
 import { breakCycles, SideEnvelope, type SideWork, turnBeside } from "./instance/side_work.ts";
+import { WORKFLOW_PREFIX } from "./key.ts";
 import { routerOf } from "./node_entities.ts";
-import type { InspectedEntity } from "./protocol.ts";
 import type { RecordCodec } from "./storage/record_codec.ts";
 import type { StoredList } from "./stored_collections.ts";
 
 export type { SideEnvelope, SideWork };
+export type { IndexedRun, RunQuery } from "./storage/run_index.ts";
 export { searchPauses } from "./ownership/known_hosts.ts";
 
 /** The latest time that a `Date` can have. */
@@ -37,6 +38,8 @@ export interface EntityInstance {
   readonly services: ServiceHost;
   readonly key: EntityKey;
   readonly codec: ValueCodec;
+  /** The size of the largest item that its storage takes, if that is known. */
+  readonly maxItemBytes: number | undefined;
   /** Whether its key has left this node, or is about to. */
   readonly hasMoved: boolean;
   /** False once it cannot store any more. The entity has then logged why. */
@@ -111,30 +114,13 @@ export async function callEntity(
   });
 }
 
-/** Returns a function that reads the stored `state` of a key, also while hosts change. It wakes no entity. */
-export function storedStateReader(
+/** Finds the runs of a workflow from any node. */
+export function runSearch(
   services: ServiceHost,
-  className: string,
+  workflow: string,
   signal: AbortSignal | undefined,
-): (key: EntityKey) => Promise<unknown> {
-  const { owners } = routerOf(services, className);
-  const calls = new HostCalls(owners, signal);
-  return async (key) => {
-    for (;;) {
-      try {
-        const owner = owners.of(JSON.stringify(key));
-        if (owner !== undefined) {
-          const found = await calls.ask<InspectedEntity | undefined>(owner, "inspect", key);
-          calls.onProgress();
-          // A record in memory may have left that host just before the call arrived.
-          if (found !== undefined || owners.of(JSON.stringify(key)) === owner) return found?.state;
-        }
-        await calls.pauseAfter(undefined);
-      } catch (error) {
-        await calls.pauseAfter(error);
-      }
-    }
-  };
+): RunSearch {
+  return new RunSearch(routerOf(services, WORKFLOW_PREFIX + workflow).owners, signal);
 }
 
 class CellInstance implements EntityInstance {
@@ -148,6 +134,10 @@ class CellInstance implements EntityInstance {
     this.services = cell.home.services;
     this.key = cell.entity.key;
     this.codec = cell.home.codec;
+  }
+
+  get maxItemBytes(): number | undefined {
+    return this.#cell.home.storage.maxItemBytes;
   }
 
   get hasMoved(): boolean {

@@ -34,6 +34,7 @@ export type WorkflowOperation =
   | "output"
   | "result"
   | "status"
+  | "list"
   | "cancel"
   | "retry"
   | "forceCancel"
@@ -86,6 +87,7 @@ const OPERATIONS = {
     "output",
     "result",
     "status",
+    "list",
     "cancel",
     "retry",
     "forceCancel",
@@ -143,6 +145,7 @@ export class Exposure {
     readKey: () => unknown,
     method: string,
   ): Target | undefined {
+    if (kind === "workflow" && method === "list") return undefined; // it is for no single run
     const target = this.find(kind, name, method);
     try {
       // Frozen, so that the entity is the one that `allow` has seen.

@@ -34,6 +34,8 @@ interface Served {
 type FindTarget = (exposure: Exposure, path: string, request: Request) => Target | undefined;
 
 const KEYED_PATH = /^\/\w+\/([^/]+)\/(.*)\/([^/]+)$/;
+/** `<workflow>/list`, which has no key. */
+const LIST_PATH = /^([^/]+)\/list$/;
 
 /**
  * Makes an HTTP app through which clients reach actors, entities, workflows, topics and queues.
@@ -142,6 +144,8 @@ function keyedFinder(kind: KeyedKind, route: string, reading: readonly string[])
     if (request.method === "GET" && !reading.some((method) => path.endsWith(`/${method}`))) {
       throw wrongMethod("GET", ["POST"]);
     }
+    const [, listed] = kind === "workflow" && LIST_PATH.exec(path) || [];
+    if (listed !== undefined) return exposure.find(kind, listed, "list");
     const pathname = pathOf(request.url);
     // The path at which the app is mounted may contain the route as well.
     const start = pathname.indexOf(`/${route}/${path.split("/", 1)[0]}/`);

@@ -28,7 +28,11 @@ export interface GatewayCall<User = unknown> {
   readonly kind: "actor" | "entity" | "workflow" | "topic" | "queue";
   /** The actor, class of entities, workflow, topic or queue. It is `"chat"` and never `"actors/chat"`. */
   readonly actor: string;
-  /** The key of an entity or a run. The client chooses it, and whether it is a text or a list. */
+  /**
+   * The key of an entity or a run. The client chooses it, and whether it is a text or a list.
+   *
+   * For `list` it is the prefix, and absent if the client asks for all runs.
+   */
   readonly key?: EntityKey;
   /** The method; `"read"` or `"write"` for topics and queues. */
   readonly method: string;

@@ -19,14 +19,21 @@ export interface PlainError {
 /**
  * As in the gateway, bytes become base64, big integers strings, and maps and sets lists. What the
  * gateway refuses is described: a reference by its address, a cycle or an inner stream by a word.
+ *
+ * @param describeBytes Replaces the base64.
  */
-export function plainValue(root: unknown): unknown {
+export function plainValue(
+  root: unknown,
+  describeBytes?: (bytes: ArrayBufferView | ArrayBuffer) => string,
+): unknown {
   const ancestors = new Set<object>();
   let objects = 0;
   const convert = (value: unknown): unknown => {
     if (typeof value === "number") return Number.isFinite(value) ? value : String(value);
     if (typeof value === "bigint") return String(value);
     if (typeof value !== "object" || value === null) return value ?? null;
+    const isBytes = ArrayBuffer.isView(value) || value instanceof ArrayBuffer;
+    if (isBytes) return describeBytes?.(value) ?? JSON.parse(toJson(value));
     if (ancestors.has(value)) return "[cycle]";
     objects++;
     if (objects > MAX_OBJECTS) throw tooLarge();
@@ -60,7 +67,6 @@ function plainObject(value: object, convert: (part: unknown) => unknown): unknow
   if (isStream(value)) return "[stream]";
   if (value instanceof Error) return { name: value.name, message: value.message };
   if (value instanceof Date) return value.toJSON();
-  if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) return JSON.parse(toJson(value));
   if (Symbol.iterator in value) return Array.from(value as Iterable<unknown>, convert); // just checked
   const fields = Object.entries(value).filter(([, part]) => part !== undefined);
   return Object.fromEntries(fields.map(([name, part]) => [name, convert(part)]));

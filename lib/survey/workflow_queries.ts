@@ -1,28 +1,13 @@
 /** Asks the nodes that host workflows about their runs. No code of a workflow runs for that. */
 
 import type { CallOptions } from "../actor/calls/call_options.ts";
-import type { EntityKey } from "../actor/entity_context.ts";
 import { WORKFLOW_PREFIX } from "../entity/key.ts";
 import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
-import type { RunSummary } from "../workflow/run/run_fields.ts";
-import { workflow } from "../workflow/workflow.ts";
-import type { AttemptStatus, RunState, RunStatus, StepStatus } from "../workflow/workflow_types.ts";
-import {
-  entityClasses,
-  findClass,
-  keysMatching,
-  shownKey,
-  storedEntity,
-} from "./entity_queries.ts";
+import type { AttemptStatus, RunStatus, StepStatus } from "../workflow/workflow_types.ts";
+import { entityClasses, findClass } from "./entity_queries.ts";
 import type { ActorSearch } from "./node_lookup.ts";
 import { age, duration } from "./number_formats.ts";
-
-/** Records that are read at a time. */
-const BATCH = 64;
-
-/** The states of stored runs. */
-export const RUN_STATES = ["running", "waiting", "done", "failed", "cancelled"] as const;
 
 /** The tone of each state of a run, a step or an attempt. */
 export const RUN_TONES = {
@@ -43,12 +28,6 @@ export interface WorkflowRow {
   readonly hosts: number;
   readonly runs: number;
   readonly awake: number;
-}
-
-/** One run, as far as it is known without reading its steps. */
-export interface RunRow extends Span {
-  readonly id: EntityKey;
-  readonly state: RunState;
 }
 
 /** A run, a step or an attempt. */
@@ -80,26 +59,6 @@ export async function findWorkflow(
       kind: error.kind,
     });
   });
-}
-
-/** The runs in the order of their ids. None is woken. `prefix` is as a person has typed it. */
-export async function* runRows(
-  system: ActorSystem,
-  name: string,
-  options: { prefix?: string | undefined; timeoutMs: number; signal: AbortSignal },
-): AsyncGenerator<RunRow> {
-  const { prefix, ...call } = options;
-  const rowOf = async (id: EntityKey) => {
-    const stored = await storedEntity(system, WORKFLOW_PREFIX + name, shownKey(id), call);
-    if (!stored) return [];
-    const { lease: _, ...summary } = stored.state as RunSummary; // the state of every run
-    return [{ id, ...summary }];
-  };
-  const batch: EntityKey[] = [];
-  const rows = async () => (await Promise.all(batch.splice(0).map(rowOf))).flat();
-  const ids = keysMatching(workflow(name), prefix, { system, signal: call.signal });
-  for await (const id of ids) if (batch.push(id) === BATCH) yield* await rows();
-  yield* await rows();
 }
 
 /** How long something took, or has taken so far: `3 ms`, `4.2 s`, `3h`. */

@@ -11,6 +11,8 @@ import type { Entry } from "./journal/history.ts";
 export const MAX_STEPS = 100_000;
 /** Events of one run that no wait has taken yet. */
 export const MAX_EVENTS = 1_024;
+/** Their bytes together, since a loaded run has them all in memory. */
+export const MAX_INBOX_BYTES = 1_073_741_824;
 /** Characters of the name and of the id of an event. A run that is awake keeps every id. */
 export const MAX_EVENT_TEXT = 1_024;
 
@@ -86,9 +88,9 @@ export function mayBeUndone(label: string, why: string): Error {
   return wrongState("retry", label, `${why}; ${advice}`);
 }
 
-export function needsUpgrade(verb: string, label: string): Error {
+export function needsUpgrade(verb: string, label: string, option = "force"): Error {
   return new PulsingRuntimeError(
-    `Cannot ${verb} ${label} with "force": upgrade all its hosts to version 0.3.0 of this package`,
+    `Cannot ${verb} ${label} with "${option}": upgrade all its hosts to version 0.3.0 of this package`,
     { kind: "unsupported" },
   );
 }
@@ -120,9 +122,9 @@ export function tooManySteps(label: string): Error {
   );
 }
 
-export function tooManyEvents(label: string): Error {
+export function tooManyEvents(label: string, amount: string = `${MAX_EVENTS}`): Error {
   return new PulsingRuntimeError(
-    `Cannot send to ${label}: it has ${MAX_EVENTS} events that no waitFor() has taken, check ` +
+    `Cannot send to ${label}: it has ${amount} events that no waitFor() has taken, check ` +
       "their names or send again later",
     { kind: "limit-exceeded", retryable: true },
   );

@@ -16,7 +16,7 @@ import { NodeAttempts } from "./attempt/node_attempts.ts";
 import { finalErrors, needsUpgrade } from "./errors.ts";
 import { withFields } from "./journal/error_fields.ts";
 import type { Outcome } from "./run/run_end.ts";
-import type { OutputEvent } from "./workflow_types.ts";
+import type { OutputEvent, RunStatus } from "./workflow_types.ts";
 
 /** How long a delete without a timeout waits for the run to deliver its messages. */
 const DELETE_MS = 60_000;
@@ -112,6 +112,16 @@ export async function repeatDelete(
     }
   }
   throw refusal;
+}
+
+/** Asks for the status with its values. A node of version 0.2.0 ignores that, and leaves them out. */
+export async function statusWithValues(
+  { proxy }: RunAccess,
+  lastSteps: number | undefined,
+): Promise<RunStatus> {
+  const status: RunStatus = await proxy.status(lastSteps, "values");
+  if (status.args !== undefined || status.state === "not-started") return status;
+  throw needsUpgrade("read", "the status", "values");
 }
 
 /** Reads a stream of the run, and opens it again after each temporary failure. */

@@ -18,7 +18,7 @@
  * @module
  */
 
-export { awaitResult, followOutput, force, repeatDelete } from "./following.ts";
+export { countRuns, listRuns, runKeys } from "./finding.ts";
+export { awaitResult, followOutput, force, repeatDelete, statusWithValues } from "./following.ts";
 export { Limiter } from "./limits/limiter.ts";
-export { runKeys } from "./run_keys.ts";
 export { RunKeeper } from "./run/run_keeper.ts";

@@ -20,6 +20,7 @@ import {
   callback,
   check,
   checkArgument,
+  checkOptions,
   duration,
   integer,
   nonEmptyText,
@@ -37,6 +38,7 @@ import type { ChildEnd, Order } from "./children/orders.ts";
 import type { Limiter } from "./limits/limiter.ts";
 import type { Ticket, TicketChange } from "./limits/tickets.ts";
 import type { JournalRecord, StoredOutput } from "./journal/journal_records.ts";
+import { COUNTS_OPTIONS, LIST_OPTIONS } from "./list_options.ts";
 import type { RunSummary } from "./run/run_fields.ts";
 import type { RunKeeper } from "./run/run_keeper.ts";
 import type {
@@ -210,8 +212,8 @@ function runClass(definition: WorkflowDefinition) {
     wake() {
       return this.#keeper.wake();
     }
-    status(lastSteps: number | undefined) {
-      return this.#keeper.status(lastSteps);
+    status(lastSteps: number | undefined, detail?: "values") {
+      return this.#keeper.status(lastSteps, detail);
     }
     async *output(from: number) {
       yield* this.#keeper.output(from);
@@ -242,6 +244,18 @@ function workflowsOf(
     async *keys(options = {}) {
       const services = servicesOf(options.system, home);
       yield* (await code.load()).runKeys({ name, runs, services }, options);
+    },
+    list(options = {}) {
+      checkOptions("list", options, LIST_OPTIONS);
+      const services = servicesOf(options.system, home);
+      return (async function* () {
+        yield* (await code.load()).listRuns({ name, services }, options);
+      })();
+    },
+    async counts(options = {}) {
+      checkOptions("counts", options, COUNTS_OPTIONS);
+      const services = servicesOf(options.system, home);
+      return await (await code.load()).countRuns({ name, services }, options);
     },
     export: (options) => runs.export(options),
     import: (bytes, options) => runs.import(bytes, options),
@@ -292,8 +306,12 @@ function handleOf(access: RunAccess): WorkflowRun {
       }
       return await perform("result", async () => await (await code.load()).awaitResult(access));
     },
-    status: async (options) =>
-      await proxy.status(readOptionBag("status", options, { lastSteps: integer(0) }).lastSteps),
+    async status(options) {
+      const table = { lastSteps: integer(0), values: boolean };
+      const { lastSteps, values } = readOptionBag("status", options, table);
+      if (!values) return await proxy.status(lastSteps);
+      return await (code.loaded ?? await code.load()).statusWithValues(access, lastSteps);
+    },
     cancel: (options) => change("cancel", options),
     retry: (options) => change("retry", options),
     async $delete() {

@@ -327,6 +327,10 @@ export interface RunStatus {
   readonly failedStep?: string;
   /** The message of the error with which it has ended. */
   readonly error?: string;
+  /** With `values`: the arguments of `start`. */
+  readonly args?: readonly unknown[];
+  /** With `values`: the user who has started it, if there was one. */
+  readonly user?: unknown;
 }
 
 /**
@@ -359,6 +363,8 @@ export interface StepStatus {
   readonly endedAt?: number;
   /** While it waits: when the sleep ends, the wait times out, or the next attempt begins. */
   readonly dueAt?: number;
+  /** With `values`, once it is done: the result of a step, or the event that a wait has taken. */
+  readonly value?: unknown;
   /** Its last 20 attempts, including those that do not count. */
   readonly history: readonly AttemptStatus[];
 }
@@ -404,8 +410,13 @@ export interface WorkflowRun<Args extends unknown[] = unknown[], Result = unknow
   output<T = unknown>(options?: { readonly from?: number }): ReplyStream<OutputEvent<T>>;
   /** Waits for the end of the run, through crashes and moves. Rejects with the run's error. */
   result(): Promise<Result>;
-  /** Tells what is stored, and runs no code of the workflow. `lastSteps` lists only so many steps. */
-  status(options?: { readonly lastSteps?: number }): Promise<RunStatus>;
+  /**
+   * Tells what is stored, and runs no code of the workflow.
+   *
+   * @param options `lastSteps` lists only so many steps. `values` adds `args`, `user` and the `value`
+   * of each listed step; a gateway refuses it.
+   */
+  status(options?: { readonly lastSteps?: number; readonly values?: boolean }): Promise<RunStatus>;
   /**
    * Aborts the open steps, sleeps and waits, which throw the kind `"cancelled"` in the workflow.
    *
@@ -441,6 +452,61 @@ export interface RunKeysOptions extends KeysOptions {
 }
 
 /**
+ * The state of a run that has been started.
+ *
+ * @category Workflows
+ */
+export type ListedState = Exclude<RunState, "not-started">;
+
+/**
+ * A run as `list` yields it. Times are milliseconds since 1970.
+ *
+ * @category Workflows
+ */
+export interface RunRow {
+  /** The key of the run. */
+  readonly id: EntityKey;
+  /** Where it is. */
+  readonly state: ListedState;
+  /** When it was started. A retry does not change that. */
+  readonly startedAt: number;
+  /** Absent until it has ended, and again after `retry`. */
+  readonly endedAt?: number;
+  /** The run whose child it is. */
+  readonly parent?: RunAddress;
+}
+
+/**
+ * The number of runs in each state.
+ *
+ * @category Workflows
+ */
+export type RunCounts = Readonly<Record<ListedState, number>>;
+
+/**
+ * Selects runs for `list`.
+ *
+ * @category Workflows
+ */
+export interface RunFilter {
+  /** Only ids that begin with this text, or with these parts. `["acme"]` selects a tenant. */
+  readonly prefix?: string | readonly string[] | undefined;
+  /** Only runs in this state, or in one of these. */
+  readonly state?: ListedState | readonly ListedState[] | undefined;
+  /** The last row of the page before. That run need not exist any more. */
+  readonly after?: Pick<RunRow, "id" | "startedAt"> | undefined;
+  /** The most rows. By default there is no limit. */
+  readonly limit?: number | undefined;
+}
+
+/**
+ * Options of `list`.
+ *
+ * @category Workflows
+ */
+export interface RunListOptions extends RunFilter, Omit<KeysOptions, "prefix"> {}
+
+/**
  * The runs of one workflow.
  *
  * @category Workflows
@@ -457,6 +523,14 @@ export interface Workflows<Args extends unknown[] = unknown[], Result = unknown>
   at(id: EntityKey, options?: EntityAtOptions): WorkflowRun<Args, Result>;
   /** Lists the ids of the stored runs. */
   keys(options?: RunKeysOptions): AsyncIterableIterator<EntityKey>;
+  /**
+   * Lists runs, the newest first, and wakes none. It shows all that was stored before it began.
+   *
+   * SQLite and PostgreSQL have an index for this. On other backends it reads each run with the prefix.
+   */
+  list(options?: RunListOptions): AsyncIterableIterator<RunRow>;
+  /** Counts the runs in each state, as `list` would find them. */
+  counts(options?: KeysOptions): Promise<RunCounts>;
 }
 
 /**

@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
+import { setTimeout as sleep } from "node:timers/promises";
 import { textOf } from "../../lib/cli/text/style.ts";
 import { runReport } from "../../lib/cli/text/workflow_tables.ts";
+import { NO_RUNS } from "../../lib/workflow/list_options.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { inThisProcess } from "./running_command.ts";
@@ -8,13 +10,14 @@ import { inThisProcess } from "./running_command.ts";
 /** A node with a workflow that waits for an approval, and whose bank is closed at first. */
 async function refundsOn(system: pul.ActorSystem) {
   const bank = { isOpen: false };
-  const refunds = pul.workflow("refund", async (run) => {
+  const refunds = pul.workflow("refund", async (run, _cents: number) => {
     const approval = await run.waitFor("approval");
     await run.step("pay", () => assert.ok(bank.isOpen, "closed"), { attempts: 2, minBackoffMs: 1 });
     return approval;
   }, { system, backend: "memory" });
   for (const id of ["a", ["acme", "b"], "c"]) {
-    await refunds.at(id).start();
+    await refunds.at(id).start(7);
+    await sleep(2); // so that no two start in the same millisecond
     await eventually(async () => (await refunds.at(id).status()).state === "waiting");
   }
   const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });
@@ -31,7 +34,7 @@ test("pulsing workflow lists, shows, sends, retries, cancels and deletes", async
   const [[{ name, hosts, runs }]] = await pulsing("workflow").values();
   assert.deepEqual([name, hosts, runs], ["refund", 1, 3]);
   assert.deepEqual(await pulsing("entity").values(), [[]]);
-  assert.deepEqual(await ids("--limit 2"), ["a", "c"]);
+  assert.deepEqual(await ids("--limit 2"), ["c", ["acme", "b"]]);
   assert.deepEqual(await ids('--prefix ["acme"]'), [["acme", "b"]]);
   assert.deepEqual(await ids("--prefix acme"), [["acme", "b"]]);
 
@@ -44,6 +47,9 @@ test("pulsing workflow lists, shows, sends, retries, cancels and deletes", async
   await assert.rejects(refunds.at("a").result(), /closed/);
   assert.deepEqual(await pulsing(send, { input: "1" }).values(), [{ sent: "approval" }]);
   assert.deepEqual(await ids("--state failed"), ["a"]);
+  const countsOf = async (words: string) => (await run(`--counts${words}`).values())[0];
+  assert.deepEqual(await countsOf(""), { ...NO_RUNS, waiting: 2, failed: 1 });
+  assert.deepEqual(await countsOf(" --prefix acme"), { ...NO_RUNS, waiting: 1 });
   const [{ steps }] = await run("a --limit 1").values();
   assert.deepEqual([steps.length, steps[0].attempts, steps[0].error], [1, 2, "closed"]);
   assert.match((await run("a --cancel").error(1)).message, /has ended as "failed"/);
@@ -51,6 +57,13 @@ test("pulsing workflow lists, shows, sends, retries, cancels and deletes", async
   bank.isOpen = true;
   assert.deepEqual(await run("a --retry").values(), [{ retried: "a" }]);
   assert.deepEqual(await refunds.at("a").result(), { by: "ann" });
+  const [done] = await run("a").values();
+  assert.deepEqual([done.args, done.steps[0].value, done.result], [[7], { by: "ann" }, {
+    by: "ann",
+  }]);
+  const text = run("a --text");
+  await text.code;
+  assert.match(text.stdout, /^Arguments: \[7\]\nResult: {"by":"ann"}\n[^]*^ {2}{"by":"ann"}$/m);
   assert.equal((await run("a --retry").error(1)).kind, "wrong-state");
   assert.deepEqual(await run('["acme","b"] --cancel').values(), [{ cancelled: ["acme", "b"] }]);
   await assert.rejects(refunds.at(["acme", "b"]).result(), { kind: "cancelled" });
@@ -58,7 +71,7 @@ test("pulsing workflow lists, shows, sends, retries, cancels and deletes", async
 
   const table = run("--text");
   await table.code;
-  assert.match(table.stdout, /^RUN +STATE +STARTED +TIME\na +done .*\n\["acme","b"\] +cancelled /);
+  assert.match(table.stdout, /^RUN +STATE +STARTED +TIME\n\["acme","b"\] +cancelled .*\na +done /);
   for (const words of ["c", "c --send x --value 1", "c --cancel", "c --retry", "c --delete"]) {
     assert.match((await run(words).error(4)).message, /has no such run/);
   }

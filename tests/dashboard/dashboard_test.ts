@@ -228,7 +228,7 @@ test("dashboard lists runs by state, and shows a run's attempts and errors as te
   const list = await look("view=workflows&state=failed");
   assert.match(
     list,
-    /refund memory 1 2 .* all 2 running 0 waiting 1 done 0 failed 1 .* lost failed/,
+    /refund memory 1 2 .* all 2 .*running 0 waiting 1 done 0 failed 1 .* lost failed/,
   );
   assert.doesNotMatch(list, /late|Only the first/);
   assert.match(
@@ -240,7 +240,12 @@ test("dashboard lists runs by state, and shows a run's attempts and errors as te
   assert.match(await look("view=entities"), /No node hosts entities/);
 
   await cluster.run(Promise.all(Array.from({ length: 300 }, (_, at) => start(`a${at}`, 0))));
-  assert.match(await look("view=workflows"), /all 300 .*Only the first 300 runs/);
+  assert.match(await look("view=workflows"), /all 302 .* failed 1 .* a99 .* Older/);
+  const { startedAt } = await cluster.run(refunds.at("a0").status());
+  const oldest = await look(`view=workflows&after=${startedAt}+a0`);
+  assert.match(oldest, /all 302 .* Time lost failed .* late waiting .* Newest/);
+  assert.doesNotMatch(oldest, /Older/);
+  assert.match(await look("view=workflows&name=refund&key=late"), /Arguments \[2\]/);
   assert.match(await look("view=workflows&prefix=l"), /all 2 /);
 });
 

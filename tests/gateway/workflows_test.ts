@@ -46,6 +46,7 @@ test("gateway: a run is reached by its key, after its schema and allow, as its u
   assert.equal(await site.call("ann/1/start", [" end "], by("ann")), "200 true");
   assert.equal(await site.call("ann/1/start", ["end"], by("ann")), "200 false");
   assert.equal(await site.call("ann/1/result", [], by("ann")), '200 {"id":"ann"}');
+  assert.deepEqual((await site.Echo.at(["ann", "1"]).status({ values: true })).user, { id: "ann" });
   for (const hidden of ["cancel", "output", "$delete", "wake"]) {
     assert.equal(await site.call(`ann/1/${hidden}`, [], by("ann")), "404 actor-not-found");
   }
@@ -53,6 +54,52 @@ test("gateway: a run is reached by its key, after its schema and allow, as its u
   for (const workflows of [{ "*": [] }, { echo: ["$delete"] }, { echo: { output: z.any() } }]) {
     assert.throws(() => gateway({ workflows } as never), TypeError);
   }
+});
+
+test("gateway: list is exposed by that name, and allow gets its prefix as the key", async () => {
+  await using site = await startEcho({
+    workflows: { echo: ["list", "status"] },
+    identify: byToken,
+    allow: ({ key, user }) => key?.[0] === user.id,
+  });
+  for (const id of [["ann", "1"], ["anna", "1"], ["bob", "1"]]) {
+    await site.Echo.at(id).start("end");
+    await site.Echo.at(id).result();
+  }
+  const list = (filter: unknown) => site.call("list", [filter], by("ann"));
+  assert.match(
+    await list({ prefix: ["ann"] }),
+    /^200 \[{"id":\["ann","1"\],"state":"done",[^{]*}\]$/,
+  );
+  assert.equal(await list({ prefix: ["ann"], state: "failed" }), "200 []");
+  for (const filter of [{}, { prefix: ["bob"] }, { prefix: [] }, null]) {
+    assert.equal(await list(filter), "403 forbidden");
+  }
+  for (const wrong of [{ limit: 1_001 }, { state: "lost" }, { after: 1 }, { system: {} }]) {
+    assert.equal(await list({ prefix: ["ann"], ...wrong }), "400 invalid-message");
+  }
+  assert.equal(await site.call("ann/1/list", [], by("ann")), "404 actor-not-found");
+  assert.equal(
+    await site.call("ann/1/status", [{ values: true }], by("ann")),
+    "400 invalid-message",
+  );
+
+  await using closed = await startEcho();
+  assert.equal(await closed.call("list", []), "404 actor-not-found");
+});
+
+test("client: list goes through the pages, and yields what a node would", async () => {
+  await using site = await startEcho({ workflows: { echo: ["list"] } });
+  await Promise.all(Array.from({ length: 510 }, async (_, n) => {
+    await site.Echo.at(["ann", `${n}`]).start("end");
+    await site.Echo.at(["ann", `${n}`]).result();
+  }));
+  const all = await Array.fromAsync(site.Echo.list());
+  await using cluster = await connect(site.url);
+  const runs = cluster.workflow("echo");
+  assert.deepEqual(await Array.fromAsync(runs.list({ prefix: ["ann"] })), all);
+  assert.deepEqual(await Array.fromAsync(runs.list({ after: all[2], limit: 2 })), all.slice(3, 5));
+  await assert.rejects(runs.list({ limit: -1 }).next(), { kind: "invalid-message" });
 });
 
 test("gateway: force needs its own operation to be exposed, and allow sees that one", async () => {
@@ -87,6 +134,7 @@ test("gateway: each refusal of a run has its status, and its errors stay hidden"
   await using site = await startEcho();
   for (const word of ["end", "fail", "refuse", "wait"]) await site.Echo.at(word).start(word);
   await site.Echo.at("wait").cancel();
+  await site.Echo.at("open").start();
   const cases: [string, unknown[], string][] = [
     ["new/send", ["word"], "409 wrong-state"],
     ["new/output", [], "409 wrong-state"],
@@ -101,7 +149,7 @@ test("gateway: each refusal of a run has its status, and its errors stay hidden"
     ["end/send", ["word", 1, { signal: 1 }], "400 invalid-message"],
     ["end/status", [{ lastSteps: -1 }], "400 invalid-message"],
     ["end/output?from=-1", [], "400 invalid-message"],
-    ["big/start", ["x".repeat(1_010_000)], "413 limit-exceeded"],
+    ["open/send", ["x".repeat(2_000)], "413 limit-exceeded"],
   ];
   for (const [path, args, answer] of cases) assert.equal(await site.call(path, args), answer, path);
   const status = await site.call("fail/status");

@@ -1,14 +1,9 @@
 /** `pulsing workflow` */
 
 import { parseKey } from "../../survey/entity_queries.ts";
-import { counted } from "../../survey/number_formats.ts";
-import {
-  findWorkflow,
-  RUN_STATES,
-  type RunRow,
-  runRows,
-  workflowRows,
-} from "../../survey/workflow_queries.ts";
+import { RUN_STATES, runCounts, runRows } from "../../survey/run_lists.ts";
+import { inspectRun } from "../../survey/run_values.ts";
+import { findWorkflow, workflowRows } from "../../survey/workflow_queries.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { workflow as workflowNamed } from "../../workflow/workflow.ts";
 import type { RunStatus, WorkflowRun } from "../../workflow/workflow_types.ts";
@@ -16,8 +11,7 @@ import { type Action, chooseAction } from "../action.ts";
 import type { Command, Invocation } from "../command.ts";
 import { CommandError } from "../exit_codes.ts";
 import { wholeValuesOf } from "../input_values.ts";
-import { Progress } from "../progress.ts";
-import { runReport, runTable, workflowTable } from "../text/workflow_tables.ts";
+import { countTable, runReport, runTable, workflowTable } from "../text/workflow_tables.ts";
 
 /** Rows of a table without `--limit`. JSON has no such bound, since it is not kept in memory. */
 const DEFAULT_ROWS = 100;
@@ -34,6 +28,7 @@ const ACTIONS = {
   cancel: { run: cancel, words: 2, flags: ["cancel", "force"] },
   retry: { run: retry, words: 2, flags: ["retry", "force"] },
   delete: { run: remove, words: 2, flags: ["delete"] },
+  counts: { run: count, words: 1, flags: ["counts", "prefix"] },
   show: { run: show, words: 2, flags: ["limit"] },
   list: { run: list, words: 1, flags: ["state", "prefix", "limit"] },
 } satisfies Record<string, Action<Found>>;
@@ -43,11 +38,15 @@ export const workflow: Command = {
   usage: "[name] [id]",
   summary: "List the runs of a workflow; show, answer, cancel or retry one",
   details:
-    "Without a name, lists the workflows. With one, lists its runs; with an id, shows the steps of that run with their attempts and errors. An id is a word, or a JSON list of strings.",
+    "Without a name, lists the workflows. With one, lists its runs, the newest first; with an id, shows that run with its arguments, steps, results and errors. An id is a word, or a JSON list of strings.",
   flags: {
     state: { value: "state", help: `List only the runs in one state: ${RUN_STATES.join(", ")}` },
-    prefix: { value: "id", help: "List only the runs whose ids begin like this" },
-    limit: { value: "n", help: "The first n runs, or the last n steps; in a table 100 by default" },
+    prefix: { value: "id", help: "Only the runs of this tenant, or whose ids begin like this" },
+    counts: { help: "Count the runs in each state" },
+    limit: {
+      value: "n",
+      help: "The newest n runs, or the last n steps; in a table 100 by default",
+    },
     send: { value: "event", help: "Send the run an event, for a waitFor of that name" },
     value: { value: "json", help: 'With --send: the value of the event; "-" reads the input' },
     "event-id": { value: "id", help: "With --send: the run ignores an id that it has seen" },
@@ -58,6 +57,7 @@ export const workflow: Command = {
   },
   examples: {
     "Find the runs that have failed": "workflow refund --state failed",
+    "Count those of one tenant": "workflow refund --counts --prefix acme",
     "See the steps of one": "workflow refund order-7",
     "Approve it": "workflow refund order-7 --send approval --value true",
     "Try its failed step again": "workflow refund order-7 --retry",
@@ -83,38 +83,31 @@ export const workflow: Command = {
 };
 
 async function list(found: Found): Promise<void> {
-  const { args, output, terminal: { clock } } = found;
+  const { args, system, name, output, terminal: { clock, signal } } = found;
   const limit = limitOf(found);
-  const rows: RunRow[] = [];
-  let listed = 0;
-  for await (const row of chosenRuns(found)) {
-    if (output.isJson) await output.value(row);
-    else rows.push(row);
-    listed++;
-    if (listed === limit) break;
+  const filter = { state: args.choice("state", RUN_STATES), prefix: args.text("prefix"), limit };
+  const runs = runRows(system, name, { ...filter, signal });
+  if (output.isJson) {
+    for await (const row of runs) await output.value(row);
+    return;
   }
-  if (output.isJson) return;
+  const rows = await Array.fromAsync(runs);
   await output.lines(runTable(rows, clock.wallTime(), output.width));
-  if (listed === limit && !args.has("limit")) {
-    output.note(`These are the first ${limit} runs. See --limit, --state and --prefix for others.`);
+  if (rows.length === limit && !args.has("limit")) {
+    output.note(
+      `These are the newest ${limit} runs. See --limit, --state and --prefix for others.`,
+    );
   }
 }
 
-async function* chosenRuns(found: Found): AsyncGenerator<RunRow> {
-  const { args, system, name, timeoutMs, terminal: { signal } } = found;
-  const state = args.choice("state", RUN_STATES);
-  const prefix = args.text("prefix");
-  using progress = new Progress(found);
-  let read = 0;
-  for await (const row of runRows(system, name, { prefix, timeoutMs, signal })) {
-    progress.show(`${counted(++read, "run")} read`, NaN);
-    if (state === undefined || row.state === state) yield row;
-  }
+async function count({ args, system, name, output, terminal: { signal } }: Found): Promise<void> {
+  const counts = await runCounts(system, name, { prefix: args.text("prefix"), signal });
+  await output.result(counts, (width) => countTable(counts, width));
 }
 
 async function show(found: Found): Promise<void> {
   const { output, terminal: { clock } } = found;
-  const status = await statusOf(found, limitOf(found));
+  const status = started(found, await inspectRun(runOf(found), limitOf(found)));
   await output.result(status, (width) => runReport(status, clock.wallTime(), width));
 }
 
@@ -160,9 +153,12 @@ async function remove(found: Found): Promise<void> {
   await output.result({ deleted: parseKey(id) }, () => [[`Deleted "${id}".`]]);
 }
 
+async function statusOf(found: Found): Promise<RunStatus> {
+  return started(found, await runOf(found).status({ lastSteps: 0 }));
+}
+
 /** @throws {CommandError} There is no such run. */
-async function statusOf(found: Found, lastSteps = 0): Promise<RunStatus> {
-  const status = await runOf(found).status(lastSteps === Infinity ? {} : { lastSteps });
+function started<Status extends RunStatus>(found: Found, status: Status): Status {
   if (status.state !== "not-started") return status;
   throw new CommandError("not-found", `Cannot find "${found.id}": "${found.name}" has no such run`);
 }

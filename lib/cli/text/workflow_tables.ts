@@ -2,22 +2,32 @@
 
 import { shownKey } from "../../survey/entity_queries.ts";
 import { age, counted } from "../../survey/number_formats.ts";
+import { RUN_STATES } from "../../survey/run_lists.ts";
+import { type InspectedRun, preview, valuesOf } from "../../survey/run_values.ts";
 import {
   failuresOf,
   outlookOf,
   pendingCancelOf,
   RUN_TONES,
-  type RunRow,
   type Span,
   stepLabel,
   timeTaken,
   untakenIn,
   type WorkflowRow,
 } from "../../survey/workflow_queries.ts";
-import type { RunState, RunStatus, StepStatus } from "../../workflow/workflow_types.ts";
+import type {
+  ListedState,
+  RunCounts,
+  RunRow,
+  RunState,
+  StepStatus,
+} from "../../workflow/workflow_types.ts";
 import { figure } from "./cluster_tables.ts";
 import { type Line, toned } from "./style.ts";
 import { type Column, table } from "./table.ts";
+
+/** The characters that are shown of a value, however wide the terminal is. */
+const MAX_VALUE_LENGTH = 200;
 
 const WORKFLOW_COLUMNS: readonly Column<WorkflowRow>[] = [
   { title: "WORKFLOW", rank: 0, cell: ({ name }) => name },
@@ -36,8 +46,16 @@ export function runTable(rows: readonly RunRow[], now: number, width: number): L
   return rows.length > 0 ? table([id, ...spanColumns(now)], rows, width) : [["No runs."]];
 }
 
-/** The state of a run, and its steps. Errors are never cut. */
-export function runReport(status: RunStatus, now: number, width: number): Line[] {
+export function countTable(counts: RunCounts, width: number): Line[] {
+  const columns: Column<ListedState>[] = [
+    { title: "STATE", rank: 0, cell: (state) => toned(RUN_TONES[state], state) },
+    figure("RUNS", 0, (state) => counts[state]),
+  ];
+  return table(columns, RUN_STATES, width);
+}
+
+/** The state of a run, and its steps. Errors are never cut, and values take one line. */
+export function runReport(status: InspectedRun, now: number, width: number): Line[] {
   const { state, steps, stepCount, error, endedAt } = status;
   const remarks = [pendingCancelOf(status, now), untakenIn(status)].filter((one) =>
     one !== undefined
@@ -54,7 +72,13 @@ export function runReport(status: RunStatus, now: number, width: number): Line[]
   const stepLines = steps.flatMap((step, at): Line[] => {
     const outlook = outlookOf(step, now);
     const failures = failuresOf(step).map((text) => ["  ", toned("bad", text)]);
-    return [rows[at] ?? [], ...failures, ...outlook ? [["  ", toned("warn", outlook)]] : []];
+    const value = "value" in step ? [valueLine("  ", step.value, width)] : [];
+    return [
+      rows[at] ?? [],
+      ...failures,
+      ...value,
+      ...outlook ? [["  ", toned("warn", outlook)]] : [],
+    ];
   });
   return [
     [
@@ -65,8 +89,13 @@ export function runReport(status: RunStatus, now: number, width: number): Line[]
     ],
     ...error === undefined ? [] : [[toned("bad", error)]],
     ...remarks.map((remark) => [toned("warn", remark)]),
+    ...valuesOf(status).map(([title, value]) => valueLine(`${title}: `, value, width)),
     ...steps.length === 0 ? [] : [[], titles, ...stepLines],
   ];
+}
+
+function valueLine(title: string, value: unknown, width: number): Line {
+  return [title, toned("dim", preview(value, Math.min(MAX_VALUE_LENGTH, width - title.length)))];
 }
 
 function spanColumns(now: number): Column<Span & { readonly state: RunState }>[] {

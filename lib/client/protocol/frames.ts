@@ -58,6 +58,7 @@ export interface Welcome {
  * What a call is for. `"resolve"` only asks whether the name of an actor is exposed.
  *
  * The name of an entity is `<class>/<key as JSON>`, and that of a run `<workflow>/<key as JSON>`.
+ * For `list`, it is that of the workflow alone.
  */
 export type CallKind = "actor" | "entity" | "workflow" | "topic" | "queue" | "resolve";
 

@@ -8,6 +8,7 @@ import {
   timeTaken,
 } from "../../survey/workflow_queries.ts";
 import { counted } from "../../survey/number_formats.ts";
+import { preview } from "../../survey/run_values.ts";
 import type { StepStatus } from "../../workflow/workflow_types.ts";
 import { type Html, markup } from "../page/html.ts";
 import { toned } from "../page/parts.ts";
@@ -16,6 +17,8 @@ import { toned } from "../page/parts.ts";
 const PAUSE_SHARE = 0.3;
 /** Percent of the axis that a bar has at least. */
 const MIN_BAR = 0.8;
+/** The characters that are shown of the value of a step. */
+const MAX_VALUE_LENGTH = 300;
 
 /** The position on the axis, from 0 to 1, of each start and end time. */
 export interface Axis {
@@ -78,6 +81,10 @@ function row(step: StepStatus, { places }: Axis, now: number): Html {
     <svg role="img" aria-label="${stepLabel(step)} on the timeline">${bars}</svg>
     <span class="number">${timeTaken(step, now)}</span>
     ${failuresOf(step).map((text) => markup`<p class="bad">${text}</p>`)}
+    ${
+    "value" in step &&
+    markup`<p class="dim"><code>${preview(step.value, MAX_VALUE_LENGTH)}</code></p>`
+  }
     ${outlook && markup`<p class="warn">${outlook}</p>`}
   </div>`;
 }

@@ -19,6 +19,7 @@ import {
 import type { ActorSystem } from "../../system/actor_system.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { LateModule } from "../../world/late_module.ts";
+import { prefixText } from "../key.ts";
 import type {
   EntityManagement,
   ExportOptions,
@@ -68,7 +69,7 @@ export function managementOf(
       checkOptions("keys", options, KEYS);
       const services = servicesOf(options.system);
       return (async function* () {
-        yield* (await operations(services, options.signal)).keys(prefixText(options));
+        yield* (await operations(services, options.signal)).keys(prefixText(options.prefix));
       })();
     },
     export(options = {}) {
@@ -76,7 +77,7 @@ export function managementOf(
       const services = servicesOf(options.system);
       return streamOf(async function* (cancelled) {
         const signal = AbortSignal.any([cancelled, options.signal ?? cancelled]);
-        yield* (await operations(services, signal)).export(prefixText(options), options);
+        yield* (await operations(services, signal)).export(prefixText(options.prefix), options);
       });
     },
     import: async (bytes, options = {}) => {
@@ -86,14 +87,6 @@ export function managementOf(
       return await loaded.importFrom(source, options);
     },
   };
-}
-
-/**
- * Returns a prefix as JSON without its last character. An array keeps the quote that ends its last
- * part.
- */
-function prefixText({ prefix }: KeysOptions): string {
-  return prefix === undefined ? "" : JSON.stringify(prefix).slice(0, -1);
 }
 
 /** Makes a stream that does not prefetch, so that an unread export holds back no writes. */

@@ -30,6 +30,7 @@ import type { BackupHost } from "../backup/backup_host.ts";
 import { sweepStaged } from "../backup/backup_work.ts";
 import { takeProbe } from "./probes.ts";
 import { maxMovedBytes, RecordMover } from "./record_mover.ts";
+import { RunIndexer } from "./run_indexer.ts";
 import { Slot } from "./slot.ts";
 import { ChangeWatchers } from "./change_watchers.ts";
 
@@ -62,6 +63,8 @@ export class EntityHost implements EntityHome, BackupHost {
   readonly watchers: ChangeWatchers = new ChangeWatchers(this);
   /** Set for the backend `"memory"`. */
   readonly mover: RecordMover | undefined;
+  /** Set for a workflow whose storage has an index. */
+  readonly indexer: RunIndexer | undefined;
   readonly counts = { wakes: 0, writes: 0, conflicts: 0 };
   isLeaving = false;
   finishSideWork: (() => Promise<void>) | undefined = undefined;
@@ -95,6 +98,7 @@ export class EntityHost implements EntityHome, BackupHost {
     this.codec = new RecordCodec(refs, isInMemory ? maxMovedBytes(node.limits) : Infinity);
     this.mover = isInMemory ? new RecordMover(this, storage) : undefined;
     this.handover = new Handover(this.services, owners, isInMemory ? "in-memory" : "shared");
+    this.indexer = RunIndexer.of(this);
     this.#sweepAt = node.clock.now() + FIRST_SWEEP_MS;
     this.#warnings = new RateLimitedWarnings(node.clock, services.logger);
   }
@@ -327,6 +331,7 @@ export class EntityHost implements EntityHome, BackupHost {
     void this.#alarms.scan();
     this.watchers.sweep();
     this.mover?.sweep();
+    this.indexer?.onTick(this.counts.writes);
     for (const slot of this.slots.values()) slot.check();
     if (clock.now() >= this.#sweepAt) {
       this.#sweepAt = clock.now() + SWEEP_MS;

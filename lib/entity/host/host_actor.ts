@@ -27,6 +27,7 @@ import type {
   Watched,
 } from "../protocol.ts";
 import { FORMAT } from "../storage/record_codec.ts";
+import type { RunQuery } from "../storage/run_index.ts";
 import { describeTimer } from "../timer_schedule.ts";
 import type { Imported, KeysRequest, Step } from "../backup/transfer.ts";
 import { load } from "./activation.ts";
@@ -114,8 +115,8 @@ class HostActor {
   }
 
   async stats(): Promise<HostStats> {
-    const { storage, mover } = this.#host;
-    const stored = await storage.count();
+    const { storage, mover, indexer } = this.#host;
+    const stored = await indexer?.size() ?? await storage.count();
     return { ...this.counters, backend: this.#backend, stored, isShared: mover === undefined };
   }
 
@@ -155,6 +156,18 @@ class HostActor {
 
   async listKeys(request: KeysRequest): Promise<Step<unknown>> {
     return await this.#cursors.start((await managing.load()).listKeys(this.#host, request));
+  }
+
+  /** The last step has no value if there is no index. */
+  async listRuns(query: RunQuery): Promise<Step<unknown>> {
+    const { indexer } = this.#host;
+    return indexer ? await this.#cursors.start(indexer.list(query)) : { value: undefined };
+  }
+
+  /** The last step has no value if there is no index. */
+  async countRuns(prefix: string): Promise<Step<unknown>> {
+    const { indexer } = this.#host;
+    return indexer ? await this.#cursors.start(indexer.counts(prefix)) : { value: undefined };
   }
 
   async exportKeys(keys: readonly string[]): Promise<Step<unknown>> {

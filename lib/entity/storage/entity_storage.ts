@@ -136,6 +136,8 @@ export interface EntityStorage {
   readonly id?: string;
   /** A node that has the same `id` in another place has a copy, and gets no keys either. */
   readonly place?: StoragePlace | undefined;
+  /** The size of the largest item. Without it, a workflow stores no value above 1 000 000 bytes. */
+  readonly maxItemBytes?: number;
   /** Reads a record. It must show every `store` that has finished before, on any node. */
   load(key: string): StoredEntity | undefined | Promise<StoredEntity | undefined>;
   /** A cheaper `load` that returns only the revision, or 0. It runs before most calls. */

@@ -20,6 +20,7 @@ interface Collection {
 
 /** Records in a map. */
 export class MemoryStorage implements EntityStorage {
+  readonly maxItemBytes: number = Infinity;
   readonly #records = new Map<string, MovedRecord>();
   readonly #dueAt = new Map<string, number>();
   /** By key, then by id. */

@@ -14,6 +14,7 @@ import type { GatewaySettings } from "../gateway_options.ts";
 import { entity } from "../../entity/entity.ts";
 import { workflow } from "../../workflow/workflow.ts";
 import { callRun, publicStatus } from "./run_calls.ts";
+import { isListing, listPage } from "./run_listing.ts";
 
 /** The most references or writers that are cached. With a `*`, clients can make up any number. */
 const MAX_KEPT = 1_024;
@@ -44,6 +45,7 @@ export class Destinations {
       return method === "read" ? this.#read(name, call) : this.#publish(name, args[0], call);
     }
     const system = this.#system;
+    if (isListing(target)) return listPage(name, args, { system, signal: call.signal });
     if (kind === "workflow") return this.#callRun(target, args, call);
     const actor = key === undefined ? this.#actor(name) : entity(name).at(key, { system }).$ref;
     return call.ask(actor, method, args, { timeoutMs }).catch((error) => {

@@ -14,6 +14,7 @@ import type { Timer } from "../../world/clock.ts";
 import { hasMethods, type Target } from "../exposure.ts";
 import { validate } from "../schema.ts";
 import { type Encoded, expired, type Items } from "./resumable_stream.ts";
+import { isListing, listedPrefix } from "./run_listing.ts";
 import { checkRunArguments, firstIndexOf, followsRun, operationOf } from "./run_calls.ts";
 import type { Caller, GatewayState, Work } from "./gateway_state.ts";
 import type { ObservedWork } from "../../actor/call_observer.ts";
@@ -238,7 +239,8 @@ export class Operation<T extends Encoded> implements Work {
   async #authorize(args: unknown[], { request, user } = this.#request.caller): Promise<void> {
     const { allow, exposure } = this.#gatewayState.settings;
     const { target } = this.#request;
-    const { kind, name: actor, key } = target;
+    const { kind, name: actor } = target;
+    const key = isListing(target) ? listedPrefix(args) : target.key;
     const method = kind === "workflow" ? operationOf(target.method, args) : target.method;
     if (method === target.method || exposure.find(kind, actor, method) !== undefined) {
       if (allow === undefined) return;

@@ -11,12 +11,19 @@ import { isPulsingError, PulsingBusinessError } from "../../errors.ts";
 import { isRefusalKind } from "../../failed_calls.ts";
 import type { ClientCall } from "../../http/client_call.ts";
 import { badRequest, HttpError, notHandled } from "../../http/http_error.ts";
-import { checkArgument, integer, nonEmptyText, readOptions } from "../../options.ts";
+import { check, checkArgument, integer, nonEmptyText, readOptions } from "../../options.ts";
 import type { RunStatus, WorkflowRun } from "../../workflow/workflow_types.ts";
 import type { Target } from "../exposure.ts";
+import { checkedFilter } from "./run_listing.ts";
 
 /** What a client reads in place of the message of an error. */
 const HIDDEN = "It failed on the server";
+
+/** The values of a run may hold anything that the server knows, so clients do not get them. */
+const STATUS_OPTIONS = {
+  lastSteps: integer(0),
+  values: check("false, since a gateway shows no values", (values) => values === false),
+};
 
 /** Whether a call lasts as long as a run. */
 export function followsRun({ kind, method }: Target): boolean {
@@ -39,7 +46,8 @@ export function operationOf(method: string, [options]: readonly unknown[]): stri
 export function checkRunArguments(method: string, args: unknown[]): unknown[] {
   try {
     if (method === "output") readOptions("output", Object(args[0]), { from: integer(0) });
-    if (method === "status") readOptions("status", Object(args[0]), { lastSteps: integer(0) });
+    if (method === "status") readOptions("status", Object(args[0]), STATUS_OPTIONS);
+    if (method === "list") return [checkedFilter(args[0])];
     if (method === "send") {
       checkArgument("name", args[0], nonEmptyText);
       readOptions("send", Object(args[2]), { id: nonEmptyText });

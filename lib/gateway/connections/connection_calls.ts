@@ -220,6 +220,7 @@ export function encodeFailure({ status, body, retryable }: HttpError): Uint8Arra
 function targetOf(exposure: Exposure, [kind, name, method]: CallBody): Target | undefined {
   if (kind === "resolve") return undefined;
   if (kind !== "entity" && kind !== "workflow") return exposure.find(kind, name, method);
+  if (kind === "workflow" && method === "list") return exposure.find(kind, name, method);
   const [, className = "", key = ""] = /^([^/]*)\/(.{1,2048})$/s.exec(name) ?? [];
   return exposure.findKeyed(kind, className, () => JSON.parse(key), method);
 }

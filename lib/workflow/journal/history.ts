@@ -35,6 +35,8 @@ export interface Entry {
   isSkipped: boolean;
   error: StoredError | undefined;
   value: Uint8Array | undefined;
+  /** The index of the record that has its value. For a wait, that is the event. */
+  valueIndex: number | undefined;
   end: { readonly kind: EndKind; readonly at: number; readonly index: number } | undefined;
 }
 
@@ -52,6 +54,7 @@ export class History {
   /** By name, the oldest first. No list is empty. */
   readonly inbox: Map<string, PendingEvent[]> = new Map();
   inboxSize = 0;
+  inboxBytes = 0;
   readonly eventIds: Set<string> = new Set();
   /** `"thrown"` once the workflow has got the error. */
   cancel: "asked" | "thrown" | undefined = undefined;
@@ -129,6 +132,7 @@ export class History {
       isSkipped: false,
       error: undefined,
       value: undefined,
+      valueIndex: undefined,
       end: undefined,
     };
     this.entries.set(step, entry);
@@ -187,6 +191,9 @@ export class History {
         if (entry.history.at(-1)?.state === "running") entry.attempts--;
         return endAttempt(entry, "interrupted", at);
       case "done":
+        entry.valueIndex = entry.kind === "wait"
+          ? this.inbox.get(nameOf(entry.step))?.[0]?.index
+          : this.length;
         entry.value = entry.kind === "wait" ? this.#take(nameOf(entry.step)) : record.value;
         entry.error = undefined;
         this.children?.update(entry.step, { args: undefined });
@@ -218,6 +225,7 @@ export class History {
     if (events === undefined) this.inbox.set(event.name, [event]);
     else events.push(event);
     this.inboxSize++;
+    this.inboxBytes += event.value.length;
     if (event.id !== undefined) this.eventIds.add(event.id);
   }
 
@@ -225,6 +233,7 @@ export class History {
     const events = this.inbox.get(name);
     if (events?.length === 1) this.inbox.delete(name);
     this.inboxSize--;
+    this.inboxBytes -= events?.[0]?.value.length ?? 0;
     return events?.shift()?.value;
   }
 

@@ -15,15 +15,22 @@ import type { StoredError } from "./journal_records.ts";
 
 /** Characters of an error's message that `status` shows. */
 const MAX_MESSAGE = 1_000;
-/** A message of the bus may take 1 MiB by default, and a run should work on every backend. */
-const MAX_VALUE_BYTES = 1_000_000;
+/** 16 MiB of data, and some room for its encoding and for small fields beside it. */
+const MAX_VALUE_BYTES = 16 * 1_048_576 + 65_536;
+/** The limit on a storage that does not say how large an item may be. */
+const SAFE_VALUE_BYTES = 1_000_000;
+/** What a record has besides its value: names, the user, and the message of an error. */
+const RECORD_BYTES = 32_768;
 
 /** Converts between values and the bytes in a journal. */
 export class Values {
   readonly #codec: ValueCodec;
+  readonly #maxBytes: number;
 
-  constructor(codec: ValueCodec) {
+  /** @param maxItemBytes The size of the largest record that the storage takes, if it is known. */
+  constructor(codec: ValueCodec, maxItemBytes: number | undefined) {
     this.#codec = codec;
+    this.#maxBytes = maxItemBytes === undefined ? SAFE_VALUE_BYTES : maxValueBytes(maxItemBytes);
   }
 
   /**
@@ -39,9 +46,9 @@ export class Values {
       const why = asError(cause).message.replace(/^Cannot store the \w+: /, "");
       throw new PulsingRuntimeError(`Cannot store ${what}: ${why}`, { kind });
     }
-    if (bytes.length <= MAX_VALUE_BYTES) return bytes;
+    if (bytes.length <= this.#maxBytes) return bytes;
     throw new PulsingRuntimeError(
-      `Cannot store ${what}: its ${bytes.length} bytes exceed ${MAX_VALUE_BYTES}, keep the data ` +
+      `Cannot store ${what}: its ${bytes.length} bytes exceed ${this.#maxBytes}, keep the data ` +
         "elsewhere and pass its id",
       { kind: "limit-exceeded" },
     );
@@ -69,4 +76,10 @@ export class Values {
   decodeError({ bytes, fields }: StoredError): unknown {
     return withFields(this.decode(bytes), fields);
   }
+}
+
+/** A storage with small items, such as a NATS server may be, leaves less room for the record. */
+function maxValueBytes(maxItemBytes: number): number {
+  const recordBytes = Math.min(RECORD_BYTES, Math.ceil(maxItemBytes / 32));
+  return Math.min(MAX_VALUE_BYTES, maxItemBytes - recordBytes);
 }

@@ -33,6 +33,7 @@ import {
   hostsTooOld,
   MAX_EVENT_TEXT,
   MAX_EVENTS,
+  MAX_INBOX_BYTES,
   mayBeUndone,
   needsUpgrade,
   tooLongEventText,
@@ -55,6 +56,7 @@ import { LoadedRun, type RunOwner } from "./loaded_run.ts";
 import { obey } from "./obeying.ts";
 import type { Outcome } from "./run_end.ts";
 import { hasEnded, type RunFields, TIMER } from "./run_fields.ts";
+import { withValues } from "./status_values.ts";
 
 /** Whether `cancel` or `retry` was called with `force`. */
 type Manner = "usual" | "forced";
@@ -85,7 +87,7 @@ export class RunKeeper implements RunOwner, SideWork {
     this.definition = definition;
     this.workflow = name;
     this.label = `run ${JSON.stringify(entity.key)} of workflow "${name}"`;
-    this.values = new Values(entity.codec);
+    this.values = new Values(entity.codec, entity.maxItemBytes);
     this.fields = fields;
     entity.beforeHostEnds(finisherOf(services, name));
   }
@@ -190,6 +192,9 @@ export class RunKeeper implements RunOwner, SideWork {
     checkArgument("name", name, nonEmptyText);
     if (Math.max(name.length, id?.length ?? 0) > MAX_EVENT_TEXT) throw tooLongEventText(this.label);
     const bytes = this.values.encode(value, `event "${name}"`);
+    if (history.inboxBytes + bytes.length > MAX_INBOX_BYTES && !isAwaited()) {
+      throw tooManyEvents(this.label, "1 GiB of");
+    }
     run.journal.add({ kind: "event", name, value: bytes, id });
     this.#keep(run).goOn();
   }
@@ -259,7 +264,7 @@ export class RunKeeper implements RunOwner, SideWork {
     await this.#run?.attempts.watch(id, signal);
   }
 
-  async status(lastSteps: number = Infinity): Promise<RunStatus> {
+  async status(lastSteps: number = Infinity, detail?: "values"): Promise<RunStatus> {
     this.#stored ??= new History();
     const history = this.#stored;
     // The summary and the lengths are read before any await, so they belong to one write.
@@ -268,7 +273,7 @@ export class RunKeeper implements RunOwner, SideWork {
     await this.#catchUp(history, withoutValues);
     const entries = [...history.entries.values()];
     const shown = entries.slice(Math.max(0, entries.length - lastSteps));
-    return {
+    const status: RunStatus = {
       state,
       steps: shown.map((entry) => this.#describe(history, entry)),
       stepCount: entries.length,
@@ -282,6 +287,7 @@ export class RunKeeper implements RunOwner, SideWork {
       ...(history.end?.culprit !== undefined && { failedStep: history.end.culprit }),
       ...(history.end?.error && { error: history.end.error.message }),
     };
+    return detail === "values" ? await withValues(status, history, this) : status;
   }
 
   async *output(from: number): AsyncGenerator<OutputEvent> {

@@ -10,6 +10,7 @@ import { share, takeTurns } from "../stateful_checks.ts";
 import type { Storage } from "../stateful_host.ts";
 import { shareQueue } from "../stored_queue_check.ts";
 import { forceRuns, handOver, openExport, openStored } from "./durable_checks.ts";
+import { findOldRuns } from "./finding_check.ts";
 
 type Check = (storage: Storage, stack: AsyncDisposableStack) => Promise<void>;
 
@@ -21,6 +22,7 @@ export type CheckName =
   | "shutdown"
   | "crash"
   | "exports"
+  | "finding"
   | "force"
   | "storedJobs"
   | "queues";
@@ -52,6 +54,7 @@ const CHECKS: Record<CheckName, readonly [string, Check]> = {
     "force asks for an upgrade beside 0.2.0, which refuses a run with a forced retry",
     (storage) => forceRuns("0.2.0", storage),
   ],
+  finding: ["today lists and counts the runs of 0.2.0, also while it writes", findOldRuns],
   storedJobs: [
     "entities and jobs of 0.2.0 open whole",
     (storage, stack) => takeTurns("0.2.0", storage, stack),
@@ -62,7 +65,7 @@ const CHECKS: Record<CheckName, readonly [string, Check]> = {
   ],
 };
 
-/** All checks. A backend that does not outlive its nodes can pass only the first three. */
+/** All checks. A backend that does not outlive its nodes can pass only the first three, and "finding". */
 export const ALL_CHECKS = Object.keys(CHECKS) as readonly CheckName[];
 
 /** The checks for a backend with a server. The short form leaves out three that resemble others. */

@@ -9,7 +9,7 @@ const ON_SQLITE: readonly CheckName[] = isLong
   ? ALL_CHECKS
   : ["handOver", "crash", "exports", "force", "storedJobs", "queues"];
 const IN_MEMORY: readonly CheckName[] = isLong
-  ? ["handOver", "handBack", "shareJobs"]
+  ? ["handOver", "handBack", "shareJobs", "finding"]
   : ["handBack", "shareJobs"];
 
 // Each check starts several processes, so the short form runs a choice of them, and only on Deno.

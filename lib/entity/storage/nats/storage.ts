@@ -52,6 +52,9 @@ const PACKING_BYTES = 160;
 /** The most unfinished deletes that one scan for timers finishes. */
 const MAX_SWEPT = 32;
 
+/** More than the subject of an item takes, with the longest key of an entity and of a map. */
+const MAX_SUBJECT_BYTES = 4_096;
+
 /** Connects, and creates the bucket of the class if there is none. */
 export const openNatsStorage: EntityBackend = async (opening) => {
   const options = natsOptions(opening.backendOptions);
@@ -70,6 +73,7 @@ class NatsStorage implements EntityStorage {
   readonly id: string;
   readonly #opening: EntityOpening;
   readonly #client: NatsClient;
+  readonly #stream: EntityStream;
   readonly #records: Records;
   /** The stream of items, opened on first use. A class without collections never creates it. */
   #opened: Promise<Items> | undefined = undefined;
@@ -83,7 +87,13 @@ class NatsStorage implements EntityStorage {
     this.id = stream.plan.name;
     this.#opening = opening;
     this.#client = stream.client;
+    this.#stream = stream;
     this.#records = new Records(stream, opening.random);
+  }
+
+  /** The stream of items is made with the same options as that of records. */
+  get maxItemBytes(): number {
+    return this.#stream.roomIn("") - MAX_SUBJECT_BYTES;
   }
 
   async load(key: string): Promise<StoredEntity | undefined> {

@@ -26,13 +26,13 @@ import type {
   EntityBackend,
   EntityOpening,
   EntityRecord,
-  EntityStorage,
   ItemChange,
   ItemQuery,
   StoragePlace,
   StoredEntity,
   StoredItem,
 } from "../entity_storage.ts";
+import type { IndexingStorage } from "../run_index.ts";
 import {
   type ItemRange,
   type ItemRow,
@@ -44,6 +44,7 @@ import {
 } from "./items.ts";
 import { commitWrites, type Outcome } from "./commit.ts";
 import { NextTimer } from "./next_timer.ts";
+import { PostgresRunIndex } from "./run_index.ts";
 import { ENTITY_TABLES } from "./tables.ts";
 import {
   itemStatements,
@@ -112,9 +113,11 @@ async function continueRevisions(client: PostgresClient): Promise<void> {
   ]).catch(() => {}); // the role may lack the privilege, and revisions need only differ to be safe
 }
 
-class PostgresStorage implements EntityStorage {
+class PostgresStorage implements IndexingStorage {
   readonly id: string;
   readonly place: StoragePlace;
+  readonly maxItemBytes = MAX_VALUE_BYTES;
+  readonly runIndex: PostgresRunIndex;
   readonly #opening: EntityOpening;
   readonly #client: PostgresClient;
   readonly #shared: SharedSchema;
@@ -140,6 +143,7 @@ class PostgresStorage implements EntityStorage {
     this.#target = { schema: client.options.schema, name: opening.name };
     this.#shared = shared;
     this.#nextTimer = new NextTimer(shared.heartbeat, this.#target, opening.clock);
+    this.runIndex = new PostgresRunIndex(client, this.#target);
     this.#revisions = this.#reader("revision", 0);
     this.#records = this.#reader("revision, record AS bytes", USUAL_RECORD_BYTES);
     this.#writes = new Batcher({

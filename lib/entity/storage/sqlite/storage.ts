@@ -11,19 +11,22 @@ import type {
   EntityBackend,
   EntityOpening,
   EntityRecord,
-  EntityStorage,
   ItemChange,
   ItemQuery,
   StoragePlace,
   StoredEntity,
   StoredItem,
 } from "../entity_storage.ts";
+import type { IndexingStorage } from "../run_index.ts";
 import { extend, isExtended, openFile, pathOf, placeOf } from "./file.ts";
 import { change, drop, hasGarbage, type ItemRange, rangeOf, readPage, sweep } from "./items.ts";
+import { SqliteRunIndex } from "./run_index.ts";
 import { retryWhileLocked, Session } from "./session.ts";
 
 /** The keys in one page of a listing. */
 const PAGE = 512;
+/** SQLite takes rows of up to a billion bytes. */
+const MAX_ITEM_BYTES = 999_000_000;
 /** How long a delete waits for the items of a large collection to be removed. */
 const DELETE_MS = 1_000;
 /** How long closing waits for the same. */
@@ -48,9 +51,11 @@ export const openSqliteStorage: EntityBackend = (opening) =>
     }
   });
 
-class SqliteStorage implements EntityStorage {
+class SqliteStorage implements IndexingStorage {
   readonly id: string;
   readonly place: StoragePlace | undefined;
+  readonly maxItemBytes = MAX_ITEM_BYTES;
+  readonly runIndex: SqliteRunIndex;
   readonly #clock: Clock;
   readonly #file: Connection;
   readonly #session: Session;
@@ -69,6 +74,7 @@ class SqliteStorage implements EntityStorage {
     this.#file = file;
     const wasInterrupted = isExtended(file) && hasGarbage(file);
     this.#session = new Session(opening, file);
+    this.runIndex = new SqliteRunIndex(file, this.#session);
     if (wasInterrupted) this.#sweepSoon();
   }
 

@@ -1,0 +1,70 @@
+/** The runs of one workflow: their numbers by state, and one page of them, the newest first. */
+
+import { parseKey, shownKey } from "../../survey/entity_queries.ts";
+import { count, counted, sum } from "../../survey/number_formats.ts";
+import { RUN_STATES, runOverview } from "../../survey/run_lists.ts";
+import { RUN_TONES, timeTaken } from "../../survey/workflow_queries.ts";
+import { hostOf } from "../../system/services/service_host.ts";
+import type { RunCounts, RunFilter, RunRow } from "../../workflow/workflow_types.ts";
+import { type Html, markup } from "../page/html.ts";
+import { card, type Column, link, note, search, table, time, toned } from "../page/parts.ts";
+import { linkTo, type Place } from "../place.ts";
+import type { Scene } from "../view.ts";
+
+/** The runs on one page. */
+const PAGE_ROWS = 100;
+
+export async function runsCard(
+  { system, place: given, timeoutMs }: Scene,
+  name: string,
+): Promise<Html> {
+  const place = { ...given, name };
+  const state = RUN_STATES.find((one) => one === place.state);
+  const after = positionIn(place.after);
+  const filter = { prefix: place.prefix, state, after, limit: PAGE_ROWS + 1, timeoutMs };
+  const { rows, counts, scanned } = await runOverview(system, name, filter);
+  const shown = rows.slice(0, PAGE_ROWS);
+  const last = rows.length > PAGE_ROWS ? shown.at(-1) : undefined;
+  const pages = [
+    after && link({ ...place, after: "" }, "Newest"),
+    last && link({ ...place, after: `${last.startedAt} ${shownKey(last.id)}` }, "Older"),
+  ];
+  const body = [
+    markup`<p class="keys">${stateLinks(place, counts)}</p>`,
+    table(columnsOf(name, hostOf(system).clock.wallTime()), shown, "No such runs."),
+    (after || last) && markup`<p class="keys pages">${pages}</p>`,
+    scanned !== undefined && note([
+      `This storage has no index, and only the first ${counted(scanned, "run")} by id were read. `,
+      "Search for others, or use ",
+      markup`<code>pulsing workflow ${name} --state ${state ?? "failed"}</code>`,
+    ]),
+  ];
+  return card(`Runs of ${name}`, body, search(place, "prefix", "Tenant, or start of an id"));
+}
+
+function stateLinks(place: Place, counts: RunCounts | undefined): Html[] {
+  return (["", ...RUN_STATES] as const).map((state) => {
+    const runs = counts && (state ? counts[state] : sum(RUN_STATES, (one) => counts[one]));
+    return markup`<a class="${runs === 0 ? "dim" : state && RUN_TONES[state]}"
+      href="${linkTo({ ...place, state, after: "" })}" aria-current="${
+      String(state === place.state)
+    }">
+      <span>${state || "all"} ${runs !== undefined && count(runs)}</span></a>`;
+  });
+}
+
+function columnsOf(name: string, now: number): Column<RunRow>[] {
+  const linkOf = (key: string) => link({ view: "workflows", name, key }, key);
+  return [
+    { title: "Run", cell: ({ id }) => linkOf(shownKey(id)) },
+    { title: "State", cell: ({ state }) => toned(`pill ${RUN_TONES[state]}`, state) },
+    { title: "Started", kind: "number minor", cell: ({ startedAt }) => time(startedAt) },
+    { title: "Time", kind: "number", cell: (run) => timeTaken(run, now) },
+  ];
+}
+
+/** Reads `<startedAt> <id>` of a URL. */
+function positionIn(text: string): RunFilter["after"] {
+  const [, at, id = ""] = /^(\d+(?:\.\d+)?) (.*)$/s.exec(text) ?? [];
+  return at === undefined ? undefined : { startedAt: Number(at), id: parseKey(id) };
+}

@@ -1,0 +1,50 @@
+/**
+ * `list` of a workflow, for clients. One call answers with one page.
+ *
+ * @module
+ */
+
+import type { EntityKey } from "../../actor/entity_context.ts";
+import { checkOptions, integer } from "../../options.ts";
+import type { ActorSystem } from "../../system/actor_system.ts";
+import { RUN_FILTER } from "../../workflow/list_options.ts";
+import { workflow } from "../../workflow/workflow.ts";
+import type { RunFilter, RunRow } from "../../workflow/workflow_types.ts";
+import type { Target } from "../exposure.ts";
+
+/** The rows of a page without a `limit`. */
+const DEFAULT_ROWS = 100;
+/** The most rows of a page. */
+const MAX_ROWS = 1_000;
+
+const OPTIONS = { ...RUN_FILTER, limit: integer(0, MAX_ROWS) };
+
+export function isListing({ kind, method }: Target): boolean {
+  return kind === "workflow" && method === "list";
+}
+
+/**
+ * Returns a frozen copy of what a client has sent, so that the prefix is the one that `allow` has seen.
+ *
+ * @throws {TypeError | RangeError} It is no filter.
+ */
+export function checkedFilter(given: unknown): RunFilter {
+  const filter: RunFilter = { ...Object(given) };
+  checkOptions("list", filter, OPTIONS);
+  const { prefix, limit = DEFAULT_ROWS } = filter;
+  return Object.freeze({ ...filter, prefix: Object.freeze(prefix), limit });
+}
+
+/** What `allow` gets as the `key` of a listing whose filter has been checked. */
+export function listedPrefix([filter]: readonly unknown[]): EntityKey | undefined {
+  return Object(filter).prefix;
+}
+
+/** @param args Their filter has been checked. */
+export function listPage(
+  name: string,
+  [filter]: readonly unknown[],
+  options: { readonly system: ActorSystem; readonly signal: AbortSignal },
+): Promise<RunRow[]> {
+  return Array.fromAsync(workflow(name).list({ ...Object(filter), ...options }));
+}

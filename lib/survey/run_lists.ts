@@ -1,0 +1,135 @@
+/**
+ * Lists and counts the runs that match what a person has typed. No run is woken.
+ *
+ * A plain word stands for two prefixes: the text ids that begin with it, and the ids of that tenant.
+ *
+ * @module
+ */
+
+import { newestFirst, NewestRuns } from "../entity/newest_runs.ts";
+import { type IndexedRun, runSearch } from "../entity/workflow_support.ts";
+import type { StateCounts } from "../entity/storage/run_index.ts";
+import { prefixText } from "../entity/key.ts";
+import type { ActorSystem } from "../system/actor_system.ts";
+import { hostOf } from "../system/services/service_host.ts";
+import { queryOf, rowOf } from "../workflow/finding.ts";
+import { NO_RUNS, RUN_STATES } from "../workflow/list_options.ts";
+import type { RunCounts, RunFilter, RunRow } from "../workflow/workflow_types.ts";
+import { parsePrefixes } from "./entity_queries.ts";
+import { timeLimit } from "./timeout_signal.ts";
+
+export { RUN_STATES };
+
+/** How long an overview waits for counts that the index does not keep. */
+const COUNT_MS = 500;
+
+/** Selects runs. */
+export interface TypedFilter extends Omit<RunFilter, "prefix"> {
+  /** As a person has typed it. */
+  readonly prefix?: string | undefined;
+  readonly signal: AbortSignal;
+}
+
+/** One page of runs, with the numbers of all that have the prefix. */
+export interface RunOverview {
+  readonly rows: readonly RunRow[];
+  /** Absent if counting takes too long. */
+  readonly counts: RunCounts | undefined;
+  /** Set if there is no index and the time was too short: the number of runs that were read. */
+  readonly scanned?: number;
+}
+
+/** The runs, the newest first. */
+export async function* runRows(
+  system: ActorSystem,
+  name: string,
+  { prefix, signal, ...filter }: TypedFilter,
+): AsyncGenerator<RunRow> {
+  const search = runSearch(hostOf(system), name, signal);
+  const lists = parsePrefixes(prefix).map((prefix) => search.list(queryOf({ ...filter, prefix })));
+  let left = filter.limit ?? Infinity;
+  for await (const run of merged(lists)) {
+    yield rowOf(run);
+    left--;
+    if (left === 0) return;
+  }
+}
+
+export async function runCounts(
+  system: ActorSystem,
+  name: string,
+  { prefix, signal }: Pick<TypedFilter, "prefix" | "signal">,
+): Promise<RunCounts> {
+  const search = runSearch(hostOf(system), name, signal);
+  const parts = parsePrefixes(prefix).map((one) => search.counts(prefixText(one)));
+  return total(await Promise.all(parts));
+}
+
+/** Answers within `timeoutMs`. Without an index, it shows what it could read in that time. */
+export async function runOverview(
+  system: ActorSystem,
+  name: string,
+  { timeoutMs, ...given }: Omit<TypedFilter, "signal"> & { readonly timeoutMs: number },
+): Promise<RunOverview> {
+  const services = hostOf(system);
+  using limit = timeLimit(services.clock, "list the runs", { timeoutMs, signal: services.ended });
+  const filter = { ...given, signal: limit.signal };
+  const hasIndex = await runSearch(services, name, limit.signal).hasIndex();
+  if (!hasIndex) return await scannedOverview(system, name, filter);
+  const rows = await Array.fromAsync(runRows(system, name, filter));
+  const countLimit = { timeoutMs: filter.prefix ? COUNT_MS : timeoutMs, signal: limit.signal };
+  using counting = timeLimit(services.clock, "count the runs", countLimit);
+  try {
+    return { rows, counts: await runCounts(system, name, { ...filter, signal: counting.signal }) };
+  } catch (error) {
+    if (!counting.signal.aborted) throw error;
+    return { rows, counts: undefined };
+  }
+}
+
+async function scannedOverview(
+  system: ActorSystem,
+  name: string,
+  { prefix, signal, ...filter }: TypedFilter,
+): Promise<RunOverview> {
+  const search = runSearch(hostOf(system), name, signal);
+  const runs = new NewestRuns(queryOf(filter));
+  const overview = () => ({ rows: runs.toArray().map(rowOf), counts: total([runs.counts]) });
+  let scanned = 0;
+  try {
+    for (const one of parsePrefixes(prefix)) {
+      for await (const batch of search.scan(prefixText(one))) {
+        runs.add(batch);
+        scanned += batch.length;
+      }
+    }
+    return overview();
+  } catch (error) {
+    if (scanned === 0 || !signal.aborted) throw error;
+    return { ...overview(), scanned };
+  }
+}
+
+/** Merges lists that each have the newest run first. */
+async function* merged(lists: AsyncIterator<IndexedRun, void>[]): AsyncGenerator<IndexedRun> {
+  const heads: { run: IndexedRun; list: AsyncIterator<IndexedRun, void> }[] = [];
+  const advance = async (list: AsyncIterator<IndexedRun, void>) => {
+    const { value: run } = await list.next();
+    if (run) heads.push({ run, list });
+  };
+  await Promise.all(lists.map(advance));
+  for (;;) {
+    const newest = heads.sort((one, other) => newestFirst(one.run, other.run)).shift();
+    if (newest === undefined) return;
+    yield newest.run;
+    await advance(newest.list);
+  }
+}
+
+function total(parts: readonly StateCounts[]): RunCounts {
+  const counts = { ...NO_RUNS };
+  for (const state of RUN_STATES) {
+    for (const part of parts) counts[state] += part[state] ?? 0;
+  }
+  return counts;
+}

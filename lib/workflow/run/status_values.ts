@@ -1,0 +1,44 @@
+/**
+ * Adds the arguments of a run and the values of its steps to a status.
+ *
+ * @module
+ */
+
+import type { History } from "../journal/history.ts";
+import type { Values } from "../journal/values.ts";
+import type { RunStatus } from "../workflow_types.ts";
+import type { RunFields } from "./run_fields.ts";
+
+/** The records that are read at a time. */
+const BATCH = 16;
+
+/**
+ * Reads only the records that have these values, since a history for `status` keeps none.
+ *
+ * @param history The one that the status has just been made from.
+ */
+export async function withValues(
+  status: RunStatus,
+  history: History,
+  { fields: { journal }, values }: { readonly fields: RunFields; readonly values: Values },
+): Promise<RunStatus> {
+  const indexes = status.steps.map(({ step }) => history.entries.get(step)?.valueIndex);
+  const start = await journal.at(0);
+  if (start?.kind !== "start") return status;
+  const valueAt = async (index: number | undefined) => {
+    const record = index === undefined ? undefined : await journal.at(index);
+    return record && "value" in record ? values.decode(record.value) : undefined;
+  };
+  const found: unknown[] = [];
+  for (let from = 0; from < indexes.length; from += BATCH) {
+    found.push(...await Promise.all(indexes.slice(from, from + BATCH).map(valueAt)));
+  }
+  return {
+    ...status,
+    args: values.decode(start.args) as unknown[], // `start` has checked that
+    ...(start.user !== undefined && { user: JSON.parse(start.user) }),
+    steps: status.steps.map((step, at) =>
+      step.state === "done" && found[at] !== undefined ? { ...step, value: found[at] } : step
+    ),
+  };
+}
