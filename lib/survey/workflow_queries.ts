@@ -12,6 +12,7 @@ import { age, duration } from "./number_formats.ts";
 /** The tone of each state of a run, a step or an attempt. */
 export const RUN_TONES = {
   "not-started": "dim",
+  queued: "warn",
   running: "accent",
   waiting: "warn",
   done: "good",
@@ -78,6 +79,7 @@ export function outlookOf(step: StepStatus, now: number): string | undefined {
   const { kind, state, dueAt, isHeldBack } = step;
   if (state !== "waiting") return undefined;
   if (isHeldBack) return "held back: it takes turns with other steps that died with their process";
+  if (kind === "child") return undefined;
   if (dueAt === undefined) return kind === "wait" ? "waits for this event" : undefined;
   const verb = { step: "next attempt", sleep: "ends", wait: "waits for this event, times out" };
   return `${verb[kind]} in ${age(Math.max(0, dueAt - now))}`;

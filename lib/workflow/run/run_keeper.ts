@@ -264,7 +264,7 @@ export class RunKeeper implements RunOwner, SideWork {
     await this.#run?.attempts.watch(id, signal);
   }
 
-  async status(lastSteps: number = Infinity, detail?: "values"): Promise<RunStatus> {
+  async status(lastSteps: number | undefined, detail?: "values"): Promise<RunStatus> {
     this.#stored ??= new History();
     const history = this.#stored;
     // The summary and the lengths are read before any await, so they belong to one write.
@@ -272,7 +272,7 @@ export class RunKeeper implements RunOwner, SideWork {
     const outputLength = this.fields.emitted.length;
     await this.#catchUp(history, withoutValues);
     const entries = [...history.entries.values()];
-    const shown = entries.slice(Math.max(0, entries.length - lastSteps));
+    const shown = entries.slice(Math.max(0, entries.length - (lastSteps ?? Infinity)));
     const status: RunStatus = {
       state,
       steps: shown.map((entry) => this.#describe(history, entry)),
