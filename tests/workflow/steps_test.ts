@@ -241,7 +241,7 @@ test("the mistakes of a workflow end it with an error that says what to do", asy
       (run) => run.step("a", () => new Response()),
     ],
     [/result of step "a#1": .*function/, (run) => run.step("a", () => ({ close() {} }))],
-    [/keep the data elsewhere/, (run) => run.step("a", () => new Uint8Array(2e6))],
+    [/keep the data elsewhere/, (run) => run.step("a", () => new Uint8Array(2e7))],
     [/what step "a#1" emits/, (run) => run.step("a", ({ emit }) => void emit(Symbol()))],
     [/result of run "4"/, () => new URL("http://a")],
     [
