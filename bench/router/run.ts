@@ -20,8 +20,9 @@ import { median } from "../workflows/commands.ts";
 import { SimulatedServer } from "./simulated_server.ts";
 import { ANSWER_TOKENS, type Chat, type Workload, WORKLOADS } from "./workloads.ts";
 
-const HELP = `deno task bench router [--rounds N]
+const HELP = `deno task bench router [--only TEXT] [--rounds N]
 
+  --only    only the comparisons whose title contains this text, such as "burst"
   --rounds  rounds of each comparison; 3 when absent
 
 The servers only wait, so the times show the choices of a router and hardly its CPU time. Each run
@@ -41,7 +42,8 @@ interface Result {
 }
 
 await runTool(async (args) => {
-  const { help, rounds } = readArguments(args, {
+  const { help, only, rounds } = readArguments(args, {
+    only: { type: "string", default: "" },
     rounds: { type: "string", default: "3" },
     help: { type: "boolean", short: "h" },
   });
@@ -56,7 +58,8 @@ await runTool(async (args) => {
   } catch (error) {
     console.log(`SKIP vllm-router: ${error}`);
   }
-  for (const workload of WORKLOADS) await compare(workload, routers, requestedRounds(rounds));
+  const chosen = WORKLOADS.filter(({ title }) => title.includes(only));
+  for (const workload of chosen) await compare(workload, routers, requestedRounds(rounds));
   return 0;
 });
 
