@@ -69,6 +69,12 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/actor/classes/proxy.ts",
     "lib/workflow/workflow_types.ts",
   ],
+  "lib/ai": [
+    "lib",
+    "lib/world",
+    "lib/workflow/workflow_types.ts",
+    "lib/client/chat/answer_stream.ts",
+  ],
   "lib/gateway": [
     ...["lib", "lib/world", "lib/actor", "lib/system", "lib/http", "lib/client"],
     ...["lib/wire/codec_hooks.ts", "lib/wire/decoder.ts"],
@@ -257,6 +263,7 @@ const PACKAGES: Readonly<Record<string, string | readonly string[]>> = {
   "@nats-io/jetstream": ["lib/nats", "lib/queue/nats", "lib/entity/storage/nats"],
   "@nats-io/transport-node": ["lib/nats", "lib/queue/nats", "lib/entity/storage/nats"],
   "@opentelemetry/api": "lib/system/telemetry",
+  "ai": "lib/ai",
   "asn1js": "transports/sockets",
   "eventsource-parser": "lib/openai/upstream",
   "croner": "lib/entity",
@@ -339,6 +346,7 @@ const VAGUE_NAMES = ["src", "util", "utils", "helper", "helpers", "common", "cor
 const BANNED_FILES = ["types.ts", "constants.ts", "index.ts"];
 const BARRELS = [
   "mod.ts",
+  "lib/ai/mod.ts",
   "lib/cli/mod.ts",
   "lib/client/mod.ts",
   "lib/dashboard/mod.ts",

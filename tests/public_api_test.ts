@@ -74,8 +74,8 @@ test("package.json names the packages of the published code, so that Bun install
   );
   const used = Object.entries(imports).filter(([name]) => imported.has(name));
   const versions = used.map(([, from]) => /^npm:(@?[^@]+)@([^/]+)/.exec(from)!.slice(1));
-  const { dependencies } = readJson<{ dependencies: object }>("package.json");
-  assert.deepEqual(dependencies, Object.fromEntries(versions));
+  const { dependencies, peerDependencies } = readJson<Record<string, object>>("package.json");
+  assert.deepEqual({ ...dependencies, ...peerDependencies }, Object.fromEntries(versions));
 });
 
 test("public_api.json lists every entry point", () => {

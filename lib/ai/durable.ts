@@ -1,0 +1,155 @@
+/** `durable`: the settings that turn the calls of the AI SDK into steps of a run. */
+
+import type * as ai from "ai";
+import {
+  anything,
+  boolean,
+  check,
+  checkArgument,
+  isObject,
+  list,
+  object,
+  type OptionTable,
+  readOptionBag,
+  required,
+} from "../options.ts";
+import type { StepOptions, WorkflowContext } from "../workflow/workflow_types.ts";
+import { type ApprovalContext, Approvals } from "./approvals.ts";
+import { durableModel } from "./model_step.ts";
+import { Steps } from "./steps.ts";
+import { durableTool, isInToolOf } from "./tool_step.ts";
+
+// `deno doc` would ask for the types of the SDK to be exported if they were named directly.
+/** @internal */
+type ToolSet = ai.ToolSet;
+/** @internal */
+type ModelObject = Exclude<ai.LanguageModel, string>;
+/** @internal */
+type ToolApproval<Tools extends ToolSet> = ai.ToolApprovalConfiguration<Tools, ApprovalContext>;
+
+/**
+ * The options of {@link durable}.
+ *
+ * @typeParam Tools The tools by their names.
+ */
+export interface DurableOptions<Tools extends ToolSet> {
+  /** The model of a provider, such as `openai("gpt-5")`. An id alone is refused. */
+  readonly model: ModelObject;
+  /** The tools, as the SDK takes them. */
+  readonly tools?: Tools;
+  /** Which calls of tools need an approval, as in the SDK. `needsApproval` works too. */
+  readonly toolApproval?: ToolApproval<NoInfer<Tools>>;
+  /**
+   * The options of the step `"model"`, and of the step of each tool.
+   *
+   * A tool that throws is tried again only if its options have `attempts` or `retryAfter`.
+   */
+  readonly steps?: { readonly [Name in "model" | keyof NoInfer<Tools>]?: StepOptions };
+  /** The tools that are not steps. Their `execute` is workflow code, and may use `run`. */
+  readonly inWorkflow?: readonly (keyof NoInfer<Tools> & string)[];
+  /**
+   * Whether the steps add the chunks of a UI message to the run's output.
+   *
+   * @default true, except within a tool of the same run
+   */
+  readonly emit?: boolean;
+}
+
+/**
+ * Settings to spread into `generateText`, `streamText` or `new ToolLoopAgent`.
+ *
+ * @typeParam Tools The tools by their names.
+ */
+export interface DurableSettings<Tools extends ToolSet> {
+  /** Makes each call of the model a step. */
+  readonly model: ModelObject;
+  /** Make each call of a tool a step. */
+  readonly tools: Tools;
+  /** Keeps the SDK from ending its loop at an approval, since the tool waits for it in the run. */
+  readonly toolApproval: (call: object) => undefined;
+  /** The step repeats a call that has failed, so the SDK must not. */
+  readonly maxRetries: 0;
+  /** Keeps `streamText` from printing a cancel, or a failure that the step has logged. */
+  readonly onError: () => void;
+}
+
+const RUN = check("the first argument of a workflow", (run) => "step" in Object(run));
+
+const OPTIONS = {
+  model: required(check('a model object, such as openai("gpt-5")', isObject)),
+  tools: object,
+  toolApproval: anything,
+  steps: object,
+  inWorkflow: list,
+  emit: boolean,
+} satisfies OptionTable<DurableOptions<ToolSet>>;
+
+/**
+ * Returns settings with which the AI SDK runs in a workflow, and continues after a crash.
+ *
+ * Each call of the model is a step `"model"`, and each `execute` a step with the name of its tool. The
+ * steps emit what `chatTransport` reads. After a cancel, no model and no tool is called. A model from
+ * `prepareStep` and the SDK's downloads are not durable.
+ *
+ * @param run The first argument of the workflow.
+ * @param options The model and the tools.
+ * @throws {TypeError} An option is wrong, or names a tool that does not exist.
+ *
+ * @example An agent whose answer survives its process
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import { durable } from "@pulsing/core/ai";
+ * import { ToolLoopAgent } from "ai";
+ * import { MockLanguageModelV4 } from "ai/test";
+ * import assert from "node:assert/strict";
+ *
+ * const none = { total: 0, noCache: 0, cacheRead: 0, cacheWrite: 0, text: 0, reasoning: 0 };
+ * const model = new MockLanguageModelV4({
+ *   doGenerate: {
+ *     content: [{ type: "text", text: "Hello" }],
+ *     finishReason: { unified: "stop", raw: "stop" },
+ *     usage: { inputTokens: none, outputTokens: none },
+ *     warnings: [],
+ *   },
+ * });
+ * await using system = await pul.actorSystem();
+ * const Answer = pul.workflow("answer", async (run, prompt: string) => {
+ *   const agent = new ToolLoopAgent({ ...durable(run, { model }), instructions: "Be brief" });
+ *   return (await agent.generate({ prompt })).text;
+ * }, { backend: "memory", system });
+ *
+ * await Answer.at("1").start("Hi");
+ * assert.equal(await Answer.at("1").result(), "Hello");
+ * ```
+ */
+export function durable<Tools extends ToolSet = Record<never, never>>(
+  run: WorkflowContext,
+  options: DurableOptions<Tools>,
+): DurableSettings<Tools> {
+  checkArgument("run", run, RUN);
+  readOptionBag("durable", options ?? {}, OPTIONS);
+  // The SDK checks the inputs and the contexts of tools, so their types do not matter from here on.
+  const given = options as unknown as DurableOptions<Record<string, ai.Tool>>;
+  const { model, tools = {}, steps: stepOptions = {}, inWorkflow = [] } = given;
+  checkNames("steps", Object.keys(stepOptions), ["model", ...Object.keys(tools)]);
+  checkNames("inWorkflow", inWorkflow, Object.keys(tools));
+  const steps = new Steps(run, { isEmitting: given.emit ?? !isInToolOf(run) });
+  const approvals = new Approvals(steps, { tools, policy: given.toolApproval });
+  const durableTools = Object.entries(tools).map(([name, tool]) => {
+    const plan = { name, options: stepOptions[name], isInWorkflow: inWorkflow.includes(name) };
+    return [name, durableTool(tool, { ...plan, steps, approvals })];
+  });
+  return {
+    model: durableModel(model, { steps, tools, options: stepOptions["model"] }),
+    tools: Object.fromEntries(durableTools),
+    toolApproval: (call) => approvals.takeContexts(call),
+    maxRetries: 0,
+    onError: () => {},
+  };
+}
+
+function checkNames(option: string, names: readonly string[], known: readonly string[]): void {
+  const unknown = names.find((name) => !known.includes(name));
+  if (unknown === undefined) return;
+  throw new TypeError(`Cannot name "${unknown}" in "${option}" of durable: there is no such tool`);
+}

@@ -1,0 +1,14 @@
+/**
+ * Runs the agent loop of the [AI SDK](https://ai-sdk.dev) in a workflow.
+ *
+ * {@link durable} makes each call of a model or a tool a step, so the loop continues after a crash or
+ * a deploy. This entry point needs the package `ai`, version 7.
+ *
+ * @module
+ */
+
+export { durable } from "./durable.ts";
+export type { DurableOptions, DurableSettings } from "./durable.ts";
+export { readAnswer } from "./read_answer.ts";
+export type { ReadAnswerOptions } from "./read_answer.ts";
+export type { DurableToolOptions } from "./tool_step.ts";

@@ -1,0 +1,44 @@
+/** What a model has answered, in the form in which its step stores it. */
+
+import type { wrapLanguageModel } from "ai";
+
+/** A model in the SDK's current form. The SDK exports no name for it. */
+export type Model = ReturnType<typeof wrapLanguageModel>;
+export type ModelRequest = Parameters<Model["doGenerate"]>[0];
+export type Generated = Awaited<ReturnType<Model["doGenerate"]>>;
+export type Streamed = Awaited<ReturnType<Model["doStream"]>>;
+export type ModelPart = Streamed["stream"] extends ReadableStream<infer Part> ? Part : never;
+
+/** Appends a part of a stream. Deltas that follow each other become one, to keep the journal small. */
+export function appendPart(parts: ModelPart[], part: ModelPart): void {
+  if (part.type === "ping" || part.type === "raw") return;
+  const last = parts.at(-1);
+  const isContinued = last !== undefined && "delta" in last && "delta" in part &&
+    last.type === part.type && last.id === part.id && part.providerMetadata === undefined;
+  if (isContinued) last.delta += part.delta;
+  else parts.push(toStored({ ...part }));
+}
+
+/** Leaves out the request and the raw body of the response, which are large and repeat the rest. */
+export function storedResult({ request: _, response, content, ...rest }: Generated): Generated {
+  return {
+    ...rest,
+    content: content.map(toStored),
+    ...(response && { response: { ...response, body: undefined } }),
+  };
+}
+
+/** Undoes what {@link appendPart} and {@link storedResult} have done to a file. */
+export function fromStored<Part extends object>(part: Part): Part {
+  return withFileUrl(part, (url) => new URL(url));
+}
+
+/** A `URL` cannot be stored, so its text is. */
+function toStored<Part extends object>(part: Part): Part {
+  return withFileUrl(part, String);
+}
+
+function withFileUrl<Part extends object>(part: Part, convert: (url: string) => unknown): Part {
+  const data = Object(part).data;
+  return data?.type === "url" ? { ...part, data: { ...data, url: convert(data.url) } } : part;
+}

@@ -1,0 +1,55 @@
+/** The steps that one call of `durable` takes in its run. */
+
+import type { UIMessageChunk } from "ai";
+import type { StepContext, StepOptions, WorkflowContext } from "../workflow/workflow_types.ts";
+
+/** Adds a chunk of the UI message to the run's output. */
+export type Show = (chunk: UIMessageChunk) => Promise<void>;
+
+/** Begins steps unless the run is cancelled, and decides whether they emit. */
+export class Steps {
+  readonly run: WorkflowContext;
+  readonly #isEmitting: boolean;
+
+  constructor(run: WorkflowContext, { isEmitting }: { readonly isEmitting: boolean }) {
+    this.run = run;
+    this.#isEmitting = isEmitting;
+  }
+
+  /**
+   * Runs a step.
+   *
+   * @throws The cancel of the run. The SDK hands the errors of tools to the model and goes on, so each
+   * later step has to be refused.
+   */
+  async take<T>(
+    name: string,
+    body: (step: StepContext, show: Show) => Promise<T>,
+    options: StepOptions = {},
+  ): Promise<T> {
+    this.run.signal.throwIfAborted();
+    const hide = () => Promise.resolve();
+    return await this.run.step(name, (s) => body(s, this.#isEmitting ? s.emit : hide), options);
+  }
+
+  /** Emits chunks for workflow code, which can do that only in a step. */
+  async show(name: string, chunks: readonly UIMessageChunk[]): Promise<void> {
+    if (!this.#isEmitting || this.run.signal.aborted) return;
+    await this.take(name, async (_step, show) => {
+      for (const chunk of chunks) await show(chunk);
+    });
+  }
+}
+
+/**
+ * Adds the SDK's signal, which carries its timeouts, to the options of a step.
+ *
+ * A step that is not cancellable does not get it, since it may be `run.signal`.
+ */
+export function withSignal(options: StepOptions, signal: AbortSignal | undefined): StepOptions {
+  if (signal === undefined || options.cancellable === false) return options;
+  return {
+    ...options,
+    signal: options.signal ? AbortSignal.any([options.signal, signal]) : signal,
+  };
+}

@@ -1,0 +1,123 @@
+/** A tool whose calls are steps, or workflow code. */
+
+import type { Tool, ToolExecutionOptions, UIMessageChunk } from "ai";
+import { asError } from "../errors.ts";
+import type { StepContext, StepOptions, WorkflowContext } from "../workflow/workflow_types.ts";
+import { AsyncScope } from "../world/async_scope.ts";
+import type { Approvals } from "./approvals.ts";
+import { type Show, type Steps, withSignal } from "./steps.ts";
+
+/** @internal `deno doc` would otherwise ask for the type of the SDK to be exported. */
+type SdkOptions<Context> = ToolExecutionOptions<Context>;
+
+/**
+ * The second argument of a tool's `execute`, with the context of its step.
+ *
+ * `abortSignal` is the step's `signal`. The added fields are absent outside of `durable`, and for a
+ * tool in `inWorkflow`.
+ *
+ * @typeParam Context The tool's context, as in the SDK.
+ */
+export interface DurableToolOptions<Context = unknown>
+  extends SdkOptions<Context>, Partial<StepContext> {}
+
+/** How the calls of one tool run. */
+export interface ToolPlan {
+  readonly name: string;
+  readonly options: StepOptions | undefined;
+  readonly isInWorkflow: boolean;
+  readonly steps: Steps;
+  readonly approvals: Approvals;
+}
+
+type Execute = (options: DurableToolOptions) => unknown;
+
+/** The run of the tool in `inWorkflow` that is running. */
+const runOfTool = new AsyncScope<WorkflowContext>();
+
+/** Whether the caller is a tool in `inWorkflow` of this run, such as a sub-agent. */
+export function isInToolOf(run: WorkflowContext): boolean {
+  return runOfTool.get() === run;
+}
+
+/** Wraps the `execute` of a tool. A tool without one is returned as it is. */
+export function durableTool(tool: Tool, plan: ToolPlan): Tool {
+  const { execute } = tool;
+  if (execute === undefined) return tool;
+  const { name, steps, approvals } = plan;
+  const call = plan.isInWorkflow ? callInWorkflow : callInStep;
+  return {
+    ...tool,
+    async execute(input: unknown, options: DurableToolOptions) {
+      const { toolCallId } = options;
+      const showError = async (error: unknown): Promise<never> => {
+        // A step that has failed takes its output back, so another one shows the error.
+        const errorText = String(asError(error));
+        await steps.show(`${name}:error`, [{ type: "tool-output-error", toolCallId, errorText }]);
+        throw error;
+      };
+      await approvals.ensureApproved({ name, input, options }, showError);
+      return await call((own) => execute.call(tool, input, own), options, plan).catch(showError);
+    },
+  };
+}
+
+function callInStep(
+  execute: Execute,
+  options: DurableToolOptions,
+  { name, steps, options: given = {} }: ToolPlan,
+): Promise<unknown> {
+  const isRetried = given.attempts !== undefined || given.retryAfter !== undefined;
+  // Unlike `attempts: 1`, this still repeats an attempt that has died with its process.
+  const stepOptions: StepOptions = isRetried ? given : { ...given, retryAfter: () => "never" };
+  return steps.take(name, async (step, show) => {
+    const result = execute({ ...options, ...step, abortSignal: step.signal });
+    const output = await finalOutput(result, options.toolCallId, show);
+    await show(outputChunk(options.toolCallId, output));
+    return plainData(output);
+  }, withSignal(stepOptions, options.abortSignal));
+}
+
+async function callInWorkflow(
+  execute: Execute,
+  options: DurableToolOptions,
+  { name, steps }: ToolPlan,
+): Promise<unknown> {
+  const { toolCallId } = options;
+  steps.run.signal.throwIfAborted();
+  const output = await runOfTool.run(steps.run, () => finalOutput(execute(options), toolCallId));
+  await steps.show(`${name}:output`, [outputChunk(toolCallId, output)]);
+  return output;
+}
+
+/** A tool may yield preliminary outputs. The last one is then its result. */
+async function finalOutput(result: unknown, toolCallId: string, show?: Show): Promise<unknown> {
+  if (!(Symbol.asyncIterator in Object(result))) return await result;
+  let last: unknown;
+  for await (const output of result as AsyncIterable<unknown>) { // it has that method
+    last = output;
+    await show?.({ ...outputChunk(toolCallId, output), preliminary: true });
+  }
+  return last;
+}
+
+function outputChunk(
+  toolCallId: string,
+  output: unknown,
+): Extract<UIMessageChunk, { type: "tool-output-available" }> {
+  return { type: "tool-output-available", toolCallId, output: plainData(output) ?? null };
+}
+
+/**
+ * Makes an output storable. Tools return rows of ORMs and other instances, which the SDK sends as
+ * JSON, so these become what JSON would show. Dates and bytes stay as they are.
+ */
+function plainData(value: unknown): unknown {
+  if (typeof value === "function" || typeof value === "symbol") return undefined;
+  if (typeof value !== "object" || value === null) return value;
+  if (value instanceof Date || ArrayBuffer.isView(value)) return value;
+  if (Array.isArray(value)) return value.map(plainData);
+  const shown = "toJSON" in value && typeof value.toJSON === "function" ? value.toJSON() : value;
+  if (shown !== value) return plainData(shown);
+  return Object.fromEntries(Object.entries(value).map(([name, one]) => [name, plainData(one)]));
+}
