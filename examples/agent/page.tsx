@@ -29,12 +29,17 @@ function Chat() {
   function onSubmit(event: SubmitEvent<HTMLFormElement>) {
     event.preventDefault();
     if (isBusy) return;
-    sendMessage({ text: `${new FormData(event.currentTarget).get("text")}` });
-    event.currentTarget.reset();
+    const form = event.currentTarget;
+    // The SDK reads the files later, so it gets a list that the reset does not empty.
+    const photos = new DataTransfer();
+    for (const file of form.photo.files) photos.items.add(file);
+    sendMessage({ text: form.text.value, files: photos.files });
+    form.reset();
   }
 
   function show(part: ai.UIMessage["parts"][number], key: number) {
     if (part.type === "text") return <p key={key}>{part.text}</p>;
+    if (part.type === "file") return <img key={key} src={part.url} alt="A photo" />;
     if (!ai.isToolUIPart(part)) return null;
     const decide = (approved: boolean) => () =>
       addToolApprovalResponse({ id: part.approval!.id, approved });
@@ -64,6 +69,7 @@ function Chat() {
       </main>
       <form onSubmit={onSubmit}>
         <input name="text" aria-label="Message" autoComplete="off" autoFocus required />
+        <input name="photo" aria-label="Photo" type="file" accept="image/*" />
         {isBusy && <button type="button" onClick={stop}>Stop</button>}
         {!isBusy && <button type="submit">Send</button>}
       </form>

@@ -3,7 +3,7 @@
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 
-type Message = { role: string; content: string };
+type Message = { role: string; content: string | unknown[] };
 
 const WORD_MS = 60;
 const DIMENSIONS = 256;
@@ -32,6 +32,7 @@ export async function scriptedModel(request: Request): Promise<Response> {
 }
 
 function replyTo({ role, content }: Message): { text: string; call?: object } {
+  if (Array.isArray(content)) return { text: "I have got a photo, but a script cannot see." };
   if (role === "tool") return { text: `The tool has answered: ${content}` };
   const [, verb = "", rest = ""] = /^(\w+)\s+(.+)/s.exec(content.trim()) ?? [];
   const [to, ...words] = rest.split(" ");

@@ -53,7 +53,7 @@ const scripted = createOpenAICompatible({
 const [baseURL, apiKey] = [flags["model-url"], process.env.MODEL_API_KEY];
 const provider = baseURL ? createOpenAICompatible({ name: "server", baseURL, apiKey }) : scripted;
 
-export const model = provider.chatModel(flags.model);
+export const chatModel = provider.chatModel(flags.model);
 export const embeddingModel = flags["embedding-model"]
   ? provider.embeddingModel(flags["embedding-model"])
   : scripted.embeddingModel("words");

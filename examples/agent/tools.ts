@@ -1,19 +1,11 @@
 /** The tools of the agent, and the documents that they search. Jobs embed the documents. */
 
 import * as pul from "@pulsing/core";
-import { cosineSimilarity } from "ai";
+import type { DurableToolOptions } from "@pulsing/core/ai";
+import { cosineSimilarity, tool } from "ai";
 import { z } from "zod";
 import { modelId, vectorOf } from "./embeddings.ts";
 import { storage } from "./settings.ts";
-
-export interface Tool {
-  description: string;
-  inputSchema: z.ZodObject;
-  /** Whether the user has to approve each call. */
-  asksFirst?: boolean;
-  /** A call may be repeated after a crash, with the same `callId`. */
-  run(input: unknown, call: { user: string; callId: string }): Promise<unknown>;
-}
 
 type Document = { id: string; user: string; text: string };
 
@@ -44,31 +36,37 @@ export function embedDocuments() {
   }, storage);
 }
 
-export const tools: Record<string, Tool> = {
-  addDocument: {
-    description: "Keeps a text of the user for later searches",
-    inputSchema: z.object({ text: z.string() }),
-    async run({ text }: { text: string }, { user, callId }) {
-      await using documents = await pul.queue.write<Document>("documents", storage);
-      await documents.put({ id: callId, user, text }, { jobId: callId });
-      return "It is kept.";
-    },
-  },
-  searchDocuments: {
-    description: "Finds the user's texts that are closest to a query",
-    inputSchema: z.object({ query: z.string() }),
-    async run({ query }: { query: string }, { user }) {
-      return await libraryOf(user).nearest(await vectorOf(query));
-    },
-  },
-  sendEmail: {
-    description: "Sends an email in the user's name",
-    inputSchema: z.object({ to: z.string(), text: z.string() }),
-    asksFirst: true,
-    run({ to, text }: { to: string; text: string }, { user, callId }) {
-      // Give `callId` to a real mail service as its idempotency key.
-      console.log(`Email ${callId} from ${user} to ${to}: ${text}`);
-      return Promise.resolve(`The email to ${to} was printed in the server's terminal.`);
-    },
-  },
-};
+/** A call may be repeated after a crash, with the same `stepId`. Over MCP there is no step. */
+function callIdOf({ stepId }: DurableToolOptions) {
+  return stepId ?? crypto.randomUUID();
+}
+
+export function toolsOf(user: string) {
+  return {
+    addDocument: tool({
+      description: "Keeps a text of the user for later searches",
+      inputSchema: z.object({ text: z.string() }),
+      async execute({ text }, options) {
+        const id = callIdOf(options);
+        await using documents = await pul.queue.write<Document>("documents", storage);
+        await documents.put({ id, user, text }, { jobId: id });
+        return "It is kept.";
+      },
+    }),
+    searchDocuments: tool({
+      description: "Finds the user's texts that are closest to a query",
+      inputSchema: z.object({ query: z.string() }),
+      execute: async ({ query }) => await libraryOf(user).nearest(await vectorOf(query)),
+    }),
+    sendEmail: tool({
+      description: "Sends an email in the user's name",
+      inputSchema: z.object({ to: z.string(), text: z.string() }),
+      needsApproval: true,
+      execute({ to, text }, options) {
+        // Give the id to a real mail service as its idempotency key.
+        console.log(`Email ${callIdOf(options)} from ${user} to ${to}: ${text}`);
+        return `The email to ${to} was printed in the server's terminal.`;
+      },
+    }),
+  };
+}

@@ -1,6 +1,7 @@
 /** What a user of the agent example sees. The checks run in order, in one conversation. */
 
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { execFile } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
@@ -54,18 +55,18 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     assert.deepEqual(emails(stage, "eve"), []);
   },
 
-  async "a refusal of the model was retried, and its reason never reached the user"(stage) {
+  async "a refusal of the model is final, and its reason does not reach the user"(stage) {
     const { length } = stage.modelCalls;
     await assert.rejects(ask(stage, "cy", "forbidden"), /refused the request with status 401\."/);
     assert.equal(stage.modelCalls.length, length + 1);
   },
 
-  async "one message that was too long for the model failed all later ones"(stage) {
+  async "a message that is too long for the model does not fail later ones"(stage) {
     await assert.rejects(ask(stage, "di", "overflow"), /too long for the model/);
     assert.match((await ask(stage, "di", "hello")).stdout, /I am a scripted model/);
   },
 
-  async "a conversation above the size of a step's result got no more answers"(stage) {
+  async "a conversation of more than a megabyte still gets answers"(stage) {
     const text = `hello ${"語".repeat(19_000)}`; // 57 KB
     const post = async (path: string, ...args: unknown[]) => {
       const headers = { authorization: "Bearer fay", "content-type": "application/json" };
@@ -105,6 +106,16 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     await say(page, "search lighthouse");
     await lastAnswer(page).getByText('answered: ["The lighthouse is red."').waitFor();
     await ready(page);
+  },
+
+  async "a photo of 3 MB reaches the model, and is still shown after a reload"(_stage, page) {
+    const photo = { name: "photo.png", mimeType: "image/png", buffer: Buffer.alloc(3_000_000) };
+    await page.getByLabel("Photo").setInputFiles(photo);
+    await say(page, "what is this?");
+    await lastAnswer(page).getByText("I have got a photo").waitFor();
+    await ready(page);
+    await page.reload();
+    await page.getByAltText("A photo").waitFor({ state: "attached" });
   },
 
   async "the caller in Python approves a tool"(stage) {

@@ -46,7 +46,7 @@ await runTool(async (args) => {
   if (failure !== undefined) return skip(failure);
   await check("the style of the example", () => deno("fmt", "--check").then(() => deno("lint")));
   if (!short) await check("the types of the example", () => deno("check"));
-  await check("the page could not be bundled with the package from JSR", bundleFromRegistry);
+  await check("the page can be bundled with the package from JSR", bundleFromRegistry);
   await using browser = await chromium.launch({ executablePath, args: FLAGS });
   for (const name of ["deno", "bun"] as const) {
     if (name !== (runtime ?? (short ? "deno" : name))) continue;
