@@ -1,0 +1,65 @@
+/**
+ * A research service for several tenants. A planner splits a topic into questions, an agent answers
+ * each one, and a writer sums up. The id of a run is `[tenant, name]`.
+ */
+
+import * as pul from "@pulsing/core";
+import { durable } from "@pulsing/core/ai";
+import { gateway } from "@pulsing/core/gateway";
+import { generateText, Output, tool, ToolLoopAgent } from "ai";
+import { z } from "zod";
+import { model, storage } from "./settings.ts";
+
+const QUESTIONS = 20;
+const AGENTS_PER_TENANT = 5;
+
+/** Put your search engine here. */
+const search = tool({
+  description: "Searches the library",
+  inputSchema: z.object({ query: z.string() }),
+  execute: ({ query }) => `The library of this example is empty, and has nothing on "${query}".`,
+});
+
+export const Researcher = pul.workflow("researcher", async (run, question: string) => {
+  const agent = new ToolLoopAgent({
+    ...durable(run, { model, tools: { search } }),
+    instructions: "Search once, and then answer the question in one sentence.",
+  });
+  return (await agent.generate({ prompt: question })).text;
+}, { ...storage, concurrency: { key: (id) => id[0], perKey: AGENTS_PER_TENANT } });
+
+export const Research = pul.workflow("research", async (run, topic: string) => {
+  const plan = await generateText({
+    ...durable(run, { model, emit: false }),
+    output: Output.object({ schema: z.object({ questions: z.array(z.string()) }) }),
+    prompt: `Ask ${QUESTIONS} questions, as JSON, about: ${topic}`,
+  });
+  const questions = plan.output.questions.slice(0, QUESTIONS);
+  const answers = await Promise.allSettled(
+    questions.map((question) => run.child("ask", Researcher, { args: [question] })),
+  );
+  const findings = answers.filter((one) => one.status === "fulfilled").map(({ value }) => value);
+  const report = await generateText({
+    ...durable(run, { model }),
+    prompt: `Write a short report from these findings:\n${findings.join("\n")}`,
+  });
+  return report.text;
+}, storage);
+
+/** Believes the tenant that a client names. Check a session or a signed token here. */
+function identify(request: Request) {
+  return /^Bearer (\w{1,64})$/.exec(request.headers.get("authorization") ?? "")?.[1];
+}
+
+export const app = gateway({
+  workflows: {
+    research: {
+      start: z.tuple([z.string().max(200)]),
+      ...{ output: true, status: true, result: true, cancel: true, list: true },
+    },
+    researcher: ["output", "status"],
+  },
+  identify,
+  // For `list`, the key is the prefix.
+  allow: ({ user, key }) => Array.isArray(key) && key[0] === user,
+});
