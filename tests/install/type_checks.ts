@@ -16,6 +16,7 @@ const TSC = `${ROOT}node_modules/typescript/bin/tsc`;
 /** Fails too if the types were not found, and everything is `any`. */
 const ALL_ENTRY_POINTS = `${
   Object.keys(config.exports)
+    .filter((name) => name !== "./ai") // its peer is optional, and not installed here
     .map((name, index) => `export * as entry${index} from "${config.name}${name.slice(1)}";`)
     .join("\n")
 }
