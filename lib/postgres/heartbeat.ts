@@ -86,7 +86,7 @@ export class Heartbeat {
   }
 
   #answer(polls: readonly Poll[], rows: readonly Row[]): void {
-    const byPoll = Map.groupBy(rows, ({ poll }) => poll);
+    const byPoll = Map.groupBy<unknown, Row>(rows, ({ poll }) => poll);
     for (const [index, poll] of polls.entries()) {
       if (this.#polls.has(poll)) poll.onRows(byPoll.get(index + 1) ?? byPoll.get(undefined) ?? []);
     }
