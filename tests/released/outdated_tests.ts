@@ -114,6 +114,13 @@ const V0_2_0: readonly OutdatedTests[] = [
       "a further death counts only for a step that ran alone, so a guilty one dies more often",
     tests: ["a step that kills its process does not use up the attempts of others"],
   },
+  {
+    reason: "the values of a run may have 16 MiB",
+    tests: [
+      "the mistakes of a workflow end it with an error that says what to do",
+      "gateway: each refusal of a run has its status, and its errors stay hidden",
+    ],
+  },
 ];
 
 /** Any other failure means that a released program may break. */
