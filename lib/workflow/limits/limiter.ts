@@ -26,7 +26,7 @@ import { nameOfTicket, type Ticket, type TicketChange } from "./tickets.ts";
 const TIMER = "checkTickets";
 /** That timer is not closer than a lease, so a simulation can still skip time. */
 const CHECK_MS = RESEND_MS + 1_000;
-/** How often the grants are repeated while runs wait. This frees the slot of a run that has vanished. */
+/** How often the grants are repeated. This frees the slot of a run that has vanished. */
 const AUDIT_MS = 60_000;
 
 /** Made in `onStart`. */
@@ -69,7 +69,7 @@ export class Limiter implements SideWork {
     this.#hasTimer = false;
     return this.#update(async (book) => {
       const isAuditDue = this.#entity.services.clock.now() >= this.#auditedAt + AUDIT_MS;
-      if (isAuditDue && book.shares.queued > 0) this.#audit(book);
+      if (isAuditDue) this.#audit(book);
       book.shares.reconsider();
       this.#oldestSince = await this.#store.oldestSince();
     });

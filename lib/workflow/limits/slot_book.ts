@@ -35,9 +35,8 @@ export class SlotBook {
     for (const { kind, ticket } of changes) {
       const name = nameOfTicket(ticket);
       const place = places.get(name);
-      this.#release(
-        kind === "return" ? name : nameOfTicket({ ...ticket, number: ticket.number - 1 }),
-      );
+      this.#release(nameOfTicket({ ...ticket, number: ticket.number - 1 }));
+      if (kind === "return") this.#release(name);
       if (kind === "request" && place === undefined && !this.held.has(name)) {
         places.set(name, this.#store.enqueue(ticket));
         this.shares.add(ticket.key, { queued: 1 });

@@ -25,7 +25,7 @@ export interface Ticket {
   readonly since: number;
 }
 
-/** From a run to the limiter. A request also returns the ticket before it. */
+/** From a run to the limiter. Both kinds also return the ticket before this one. */
 export interface TicketChange {
   readonly kind: "request" | "return";
   readonly ticket: Ticket;

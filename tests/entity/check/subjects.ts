@@ -2,6 +2,7 @@
 
 import * as pul from "../../../mod.ts";
 import type { Draws } from "../../simulation/draws.ts";
+import { teams } from "../../workflow/check/teams.ts";
 import { traceInFile } from "../../workflow/check/trace.ts";
 import { trips } from "../../workflow/check/trips.ts";
 import type { Callers } from "./callers.ts";
@@ -37,5 +38,6 @@ export const JOURNALS: Subject = {
 
 /** What real processes host: both classes, or workflows if there is a file for their trace. */
 export function subjectsOf(tracePath: string | undefined): Subject[] {
-  return tracePath === undefined ? [LEDGERS, JOURNALS] : [trips(traceInFile(tracePath))];
+  if (tracePath === undefined) return [LEDGERS, JOURNALS];
+  return [trips(traceInFile(tracePath)), teams(traceInFile(`${tracePath}-teams`))];
 }

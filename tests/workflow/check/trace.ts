@@ -23,19 +23,19 @@ export type Note =
   );
 
 /** The notes of all nodes, in one order. */
-export interface Trace {
-  add(note: Note): void;
-  read(): readonly Note[];
+export interface Trace<N = Note> {
+  add(note: N): void;
+  read(): readonly N[];
 }
 
 /** For simulated nodes. */
-export function traceInMemory(): Trace {
-  const notes: Note[] = [];
+export function traceInMemory<N = Note>(): Trace<N> {
+  const notes: N[] = [];
   return { add: (note) => void notes.push(note), read: () => notes };
 }
 
 /** For processes. A note is with the kernel before the code goes on, so it outlives `kill -9`. */
-export function traceInFile(path: string): Trace {
+export function traceInFile<N = Note>(path: string): Trace<N> {
   appendFileSync(path, "");
   return {
     add: (note) => appendFileSync(path, `\n${JSON.stringify(note)}\t`),
