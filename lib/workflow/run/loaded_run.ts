@@ -63,6 +63,8 @@ export class LoadedRun implements RunHome, SideWork {
   #execution: Execution | undefined = undefined;
   /** Set from the decision to replay until the replay has survived. */
   #trial: { leaveSuspects?: () => void } | undefined = undefined;
+  /** That of a replay that has survived. It is also called if the write that says so fails. */
+  #leaveSuspects: (() => void) | undefined = undefined;
   #afterWrite: (() => void)[] = [];
   #isWriteDue = false;
   #writes = 0;
@@ -150,6 +152,7 @@ export class LoadedRun implements RunHome, SideWork {
     const { leaveSuspects } = this.#trial ?? {};
     this.#trial = undefined;
     this.#lease.setReplays(0);
+    this.#leaveSuspects = leaveSuspects;
     if (leaveSuspects !== undefined) this.#afterWrite.push(leaveSuspects);
   }
 
@@ -208,6 +211,7 @@ export class LoadedRun implements RunHome, SideWork {
   stop(): void {
     this.#hasLeft = true;
     this.#stopCode();
+    this.#leaveSuspects?.();
     this.attempts.detach();
     this.relations?.outbox.stop();
     this.#recheck?.();
