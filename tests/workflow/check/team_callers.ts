@@ -64,6 +64,12 @@ export abstract class TeamCallers extends Callers<Method, true> {
     super.start(system, clock, 2 * maxPauseMs);
   }
 
+  /** One more call, since an outage may have lasted for as long as this light load. */
+  override async stop(system: pul.ActorSystem): Promise<void> {
+    await super.stop(system);
+    await this.call(system, -1, this.draws.pick(this.keys), "advance");
+  }
+
   draw(): Method {
     return this.draws.int(1, 8) === 1 ? this.draws.pick(DISTURBANCES) : "advance";
   }

@@ -50,11 +50,15 @@ const PLANTED: Readonly<Record<string, readonly [promise: RegExp, () => Disposab
       return resendAt + 86_400_000;
     });
   }],
-  "a run that gives its slot back while it works": [/^no limit is exceeded/, () => {
-    const { sendChanges } = RunSlot.prototype;
-    return replaced(RunSlot.prototype, "sendChanges", function (this: RunSlot, activity) {
-      sendChanges.call(this, this.stored.phase === "held" ? "idle" : activity);
+  "a run that goes on after a wait without a slot": [/^no limit is exceeded/, () => {
+    const { prototype } = RunSlot;
+    const original = Object.getOwnPropertyDescriptor(prototype, "mayWork")!;
+    Object.defineProperty(prototype, "mayWork", {
+      get(this: RunSlot) {
+        return !this.isUnbegun;
+      },
     });
+    return { [Symbol.dispose]: () => Object.defineProperty(prototype, "mayWork", original) };
   }],
   "a limiter that gives a key too many slots": [/^no limit is exceeded/, () => {
     const { load } = SlotBook;
