@@ -40,3 +40,28 @@ export function stepsASecond(count: Count): (runs: number, steps: number) => Pro
 export function median(values: readonly number[]): number {
   return values.toSorted((a, b) => a - b)[values.length >> 1] ?? NaN;
 }
+
+/** The children of a parent have this many keys. With limits, each key has that many slots. */
+export const KEYS = 10;
+export const PER_KEY = 5;
+
+/** Whether the children of a parent have limits. */
+export type FanOutKind = "free" | "limited";
+
+/**
+ * Makes the command that times one parent, in seconds.
+ *
+ * @param run Runs a parent whose children return 1 from one step each, and returns their sum.
+ */
+export function fanOutSeconds(
+  run: (id: string, kind: FanOutKind, children: number) => Promise<unknown>,
+): (kind: FanOutKind, children: number) => Promise<number> {
+  let ids = 0;
+  return async (kind, children) => {
+    ids++;
+    const began = performance.now();
+    const sum = await run(`p${process.pid}-${ids}`, kind, children);
+    if (sum === children) return (performance.now() - began) / 1_000;
+    throw new Error(`Cannot use the result: expected ${children}, got ${sum}`);
+  };
+}

@@ -25,8 +25,9 @@ const HELP = `deno task bench workflows [--only PART] [--runtime deno|bun] [--ro
   --only     steps: steps a second, beside Restate and DBOS; length: the cost of step 100 and of
              step 10 000; tokens: the time from emit to a reader on another node; memory: new
              processes with 1 000 and with 100 000 waiting runs; growth: one process that starts
-             them all; idle: the CPU time for 10 000 open steps that do nothing. All when absent,
-             in about six minutes
+             them all; idle: the CPU time for 10 000 open steps that do nothing; children: a parent
+             with 1 000 children, beside DBOS on one PostgreSQL; teams: the cost of each child
+             and the memory of a queue as they grow. All when absent, in about ten minutes
   --runtime  only this runtime; both when absent
   --rounds   rounds of each comparison, the warm-up not counted; 5 when absent
 
@@ -42,8 +43,9 @@ const OPTIONS = {
   help: { type: "boolean", short: "h" },
 } as const;
 
-const PARTS = { steps, length, tokens, memory, growth, idle };
+const PARTS = { steps, length, tokens, memory, growth, idle, children, teams };
 const LOADS = [{ runs: 1, each: 500 }, { runs: 64, each: 50 }];
+const CHILDREN = 1_000;
 const WARM_ROUNDS = 2;
 const TMPFS = 0x0102_1994;
 const HAS_PEERS = process.platform === "linux" && process.arch === "x64";
@@ -64,7 +66,7 @@ await runTool(async (args) => {
   const bun = given.bun ?? await bunCommand();
   const runtimes = requestedRuntimes(runtime)
     .map((name) => [name, name === "bun" ? [bun, "run"] : DENO] as const);
-  if (HAS_PEERS && given.bun === undefined && (only ?? "steps") === "steps") {
+  if (HAS_PEERS && given.bun === undefined && ["steps", "children"].includes(only ?? "steps")) {
     install();
     const status = inNamespace([...DENO, fileURLToPath(import.meta.url), ...args, "--bun", bun]);
     if (status !== undefined) return status;
@@ -110,7 +112,7 @@ async function startPeers(stage: Stage): Promise<(readonly [string, Ask])[]> {
   if (postgres === undefined) console.log("SKIP DBOS: it needs PostgreSQL");
   else {
     console.log(`DBOS uses ${spawnSync(`${postgres}/postgres`, ["-V"]).stdout}`.trim());
-    peers.set(`DBOS ${VERSIONS["@dbos-inc/dbos-sdk"]}`, await stage.dbos(postgres));
+    peers.set(`DBOS ${VERSIONS["@dbos-inc/dbos-sdk"]}`, stage.dbos(await stage.postgres(postgres)));
   }
   return [...peers];
 }
@@ -187,15 +189,58 @@ async function idle({ stage, runtimes }: Setting): Promise<void> {
   }));
 }
 
+/** Each child has one step, and one of ten keys. With limits, a key has five slots. */
+async function children({ stage, runtimes, rounds }: Setting): Promise<void> {
+  const programs = postgresFolder();
+  if (!HAS_PEERS || !programs) return console.log("SKIP children: DBOS needs Linux and PostgreSQL");
+  const socket = await stage.postgres(programs);
+  const all = [
+    ...runtimes.map(([name, run]) =>
+      [`Pulsing, ${name}`, stage.contestant(run, "pulsing_teams.ts", `postgres:${socket}`)] as const
+    ),
+    [`DBOS ${VERSIONS["@dbos-inc/dbos-sdk"]}`, stage.dbos(socket)] as const,
+  ];
+  for (const kind of ["free", "limited"]) {
+    const measures = all.map(([, ask]) => () => ask("fanOut", kind, CHILDREN));
+    const times = await inTurns(measures, rounds, 1);
+    console.log(`\nSeconds for a parent with ${CHILDREN} ${kind} children; goal: less than DBOS`);
+    for (const [index, [name]] of all.entries()) {
+      const own = times[index] ?? [];
+      const ratios = own.map((seconds, at) => seconds / (times.at(-1)?.[at] ?? NaN));
+      print(name, spread(own), `${spread(ratios)} × DBOS`);
+    }
+  }
+}
+
+/** On sqlite. Small parents follow each other until they have had as many children as a large one. */
+async function teams({ stage, runtimes }: Setting): Promise<void> {
+  for (const [name, runtime] of runtimes) {
+    const ask = stage.contestant(runtime, "pulsing_teams.ts");
+    console.log(`\n${name}: milliseconds of CPU for each child`);
+    await ask("childCost", 100, 10);
+    for (const [parents, each] of [[300, 10], [3, 1_000], [1, 10_000]]) {
+      print(`${each} children of a parent`, shown(await ask("childCost", parents, each)));
+    }
+    console.log(`${name}: megabytes of the heap, and milliseconds for a run of another key`);
+    for (const runs of [1_000, 100_000]) {
+      print(`${runs} runs are queued`, ...(await ask<number[]>("queue", runs)).map(shown));
+    }
+  }
+}
+
 /** Returns the figures of each by round. Every other round has the opposite order. */
-async function inTurns<T>(all: readonly (() => Promise<T>)[], rounds: number): Promise<T[][]> {
+async function inTurns<T>(
+  all: readonly (() => Promise<T>)[],
+  rounds: number,
+  warmRounds = WARM_ROUNDS,
+): Promise<T[][]> {
   const turns = all.map((measure) => ({ measure, figures: [] as T[] }));
-  for (let round = 0; round < WARM_ROUNDS + rounds; round++) {
+  for (let round = 0; round < warmRounds + rounds; round++) {
     for (const { measure, figures } of round % 2 ? turns.toReversed() : turns) {
       figures.push(await measure());
     }
   }
-  return turns.map(({ figures }) => figures.slice(WARM_ROUNDS));
+  return turns.map(({ figures }) => figures.slice(warmRounds));
 }
 
 function spread(values: readonly number[]): string {

@@ -58,8 +58,17 @@ export class Stage implements AsyncDisposable {
     };
   }
 
-  /** PostgreSQL has its defaults, so a commit waits for `fdatasync`. It listens on no port. */
-  async dbos(programs: string): Promise<Ask> {
+  /** @param socketFolder That of {@link postgres}. */
+  dbos(socketFolder: string): Ask {
+    return this.contestant([NODE, "--no-warnings"], "dbos.ts", socketFolder);
+  }
+
+  /**
+   * Starts PostgreSQL with its defaults, so a commit waits for `fdatasync`. It listens on no port.
+   *
+   * @returns The folder with its socket.
+   */
+  async postgres(programs: string): Promise<string> {
     const folder = this.newFolder();
     const [data, user] = [join(folder, "data"), { uid: NOBODY, gid: NOBODY }];
     const options = { cwd: folder, ...process.getuid?.() === 0 && user }; // it refuses root
@@ -71,7 +80,7 @@ export class Stage implements AsyncDisposable {
       "SIGQUIT", // ends its children too
     );
     await find(linesOf(server.stderr), (line) => line.includes("ready to accept"), "PostgreSQL");
-    return this.contestant([NODE, "--no-warnings"], "dbos.ts", folder);
+    return folder;
   }
 
   /** Its log is synced before a step counts, by default. One partition is its fastest on two cores. */
