@@ -142,3 +142,28 @@ test("the report of a run has each error whole and once, and says what the run w
   ]);
   assert.ok(!lines.join().includes("\x1b"));
 });
+
+test("pulsing workflow shows the tree of a run, and leads to the child that has failed it", async () => {
+  await using system = await node();
+  const Team = pul.workflow<pul.Workflows<[number]>>("team");
+  const runs = pul.workflow("team", async (run, depth: number) => {
+    if (depth === 0) {
+      return assert.notEqual(run.id.slice(1).toString(), "ask#25,ask#1", "no answer");
+    }
+    const length = depth === 2 ? 25 : 1;
+    for (let n = 0; n < length; n++) await run.child("ask", Team, { args: [depth - 1] });
+  }, { system, backend: "memory" });
+  await runs.at("r").start(2);
+  await assert.rejects(runs.at("r").result(), /no answer/);
+  const textOfRun = async (id: string) => {
+    const report = inThisProcess({ PULSING_SEEDS: system.addr! })(
+      `workflow team ${id} --text --limit 3`,
+    );
+    await report.code;
+    return report.stdout;
+  };
+  const text = await textOfRun("r");
+  assert.match(text, /^├─ ask#25 team failed .*\n│  └─ ask#1 team failed .*\n└─ 5 more runs$/m);
+  assert.match(text, /^Caused by: pulsing workflow team '\["r","ask#25","ask#1"\]'$/m);
+  assert.match(await textOfRun('["r","ask#1"]'), /^Child of: pulsing workflow team 'r'$/m);
+});

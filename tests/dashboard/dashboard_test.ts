@@ -249,6 +249,26 @@ test("dashboard lists runs by state, and shows a run's attempts and errors as te
   assert.match(await look("view=workflows&prefix=l"), /all 2 /);
 });
 
+test("dashboard shows the children of a run, its parent, and the child that has failed it", async () => {
+  await using cluster = await TestCluster.start(2);
+  const options = { system: cluster.at(1).system, backend: "memory" } as const;
+  const Agent = pul.workflow(
+    "agent",
+    (run) => run.step("<b>", () => assert.fail(), { attempts: 1 }),
+    options,
+  );
+  const Lead = pul.workflow("lead", (run) => run.child("ask", Agent), options);
+  await cluster.run(Lead.at("r").start());
+  await cluster.advance(1_000);
+  const look = viewerOf(cluster);
+  assert.match(
+    await look("view=workflows&name=lead&key=r"),
+    /Caused by agent \/ .*ask#1.* in &#60;b&#62;#1 .* Children .*ask#1 agent failed/,
+  );
+  const key = encodeURIComponent('["r","ask#1"]');
+  assert.match(await look(`view=workflows&name=agent&key=${key}`), /Child of lead \/ r/);
+});
+
 test("a timeline shortens a long wait, but not the time in which a step runs", () => {
   const span = (kind: string, startedAt: number, endedAt: number) =>
     Object({ startedAt, endedAt, history: kind === "step" ? [{ startedAt, endedAt }] : [] });

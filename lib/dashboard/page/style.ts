@@ -143,6 +143,11 @@ h3 { padding: 4px 0; color: var(--muted); font-size: 12px; font-weight: 500; }
 .stage .name { font-weight: 550; overflow-wrap: anywhere; }
 .stage p { grid-column: 3 / -1; max-height: 9em; overflow: auto; overflow-wrap: anywhere; }
 .stage .pause { opacity: .35; }
+.relative { margin: 0 var(--pad) 14px; font-size: 13px; overflow-wrap: anywhere; }
+.branches { padding: 8px 0 12px; }
+.branch { display: grid; grid-template-columns: minmax(0, 1fr) 92px 60px; align-items: center; gap: 14px;
+  padding: 3px var(--pad); font-size: 13px; }
+.branch .indent { font-family: monospace; white-space: pre; }
 .legend { padding: 0 var(--pad) 12px; font-size: 12px; text-align: right; }
 .card .alert { margin: 0 var(--pad) 14px; }
 .call { display: flex; flex-wrap: wrap; gap: 8px; padding: 0 var(--pad) var(--pad); }

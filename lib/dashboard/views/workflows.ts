@@ -2,6 +2,7 @@
 
 import { parseKey } from "../../survey/entity_queries.ts";
 import { counted } from "../../survey/number_formats.ts";
+import { readTree } from "../../survey/run_tree.ts";
 import { inspectRun, preview, valuesOf } from "../../survey/run_values.ts";
 import {
   findWorkflow,
@@ -29,6 +30,7 @@ import {
   toned,
 } from "../page/parts.ts";
 import type { Scene, View } from "../view.ts";
+import { relatives, treeCard } from "./run_family.ts";
 import { runsCard } from "./run_list.ts";
 import { timeline } from "./run_timeline.ts";
 
@@ -65,8 +67,10 @@ async function runCard(scene: Scene): Promise<Html> {
   const { state, error, steps, stepCount } = status;
   const now = hostOf(system).clock.wallTime();
   if (state === "not-started") return card(title, empty("There is no run with this id."));
+  const tree = await readTree(system, { workflow: name, id: parseKey(key), status }, { timeoutMs });
   const body = [
     error !== undefined && markup`<p class="alert bad">${error}</p>`,
+    relatives(status, tree),
     valuesOf(status).map(([title, value]) =>
       markup`<p class="value"><b>${title}</b> <code>${preview(value, MAX_VALUE_LENGTH)}</code></p>`
     ),
@@ -75,12 +79,13 @@ async function runCard(scene: Scene): Promise<Html> {
     note(pendingCancelOf(status, now)),
     note(untakenIn(status)),
   ];
-  return card(title, body, [
+  const aside = [
     canSteer && buttonsFor(scene, status),
     time(status.startedAt ?? NaN),
     markup`<span>${timeTaken(status, now)}</span>`,
     toned(`pill ${RUN_TONES[state]}`, state),
-  ]);
+  ];
+  return markup`${card(title, body, aside)}${treeCard(tree, now)}`;
 }
 
 /** A forced cancel is offered only when the usual one has not ended the run. */

@@ -1,0 +1,37 @@
+/** The parent and the children of a run as text. */
+
+import { shownKey } from "../../survey/entity_queries.ts";
+import { causeIn, linesOf, type RunTree } from "../../survey/run_tree.ts";
+import { RUN_TONES, timeTaken } from "../../survey/workflow_queries.ts";
+import type { RunAddress, RunStatus } from "../../workflow/workflow_types.ts";
+import { type Line, toned } from "./style.ts";
+
+/** The tree below a run, and the commands that show its parent and the cause of its failure. */
+export function familyReport(
+  { parent, failedStep }: RunStatus,
+  tree: RunTree,
+  now: number,
+): Line[] {
+  const cause = causeIn(tree, failedStep);
+  const branches = linesOf(tree).map((line): Line => {
+    if ("text" in line) return [toned("dim", line.indent + line.text)];
+    const { step, workflow, state } = line.branch;
+    const time = ` ${timeTaken(line.branch, now)}`;
+    return [
+      toned("dim", line.indent),
+      `${step} ${workflow} `,
+      toned(RUN_TONES[state], state),
+      time,
+    ];
+  });
+  const lines: Line[] = branches.length > 0 ? [[], ["Children"], ...branches] : [];
+  if (parent !== undefined || cause !== undefined) lines.push([]);
+  if (parent !== undefined) lines.push([`Child of: ${commandFor(parent)}`]);
+  if (cause !== undefined) lines.push([toned("bad", "Caused by: "), commandFor(cause)]);
+  return lines;
+}
+
+/** The id is quoted for a POSIX shell. */
+function commandFor({ workflow, id }: RunAddress): string {
+  return `pulsing workflow ${workflow} '${shownKey(id).replaceAll("'", "'\\''")}'`;
+}

@@ -1,0 +1,43 @@
+/** The parent and the children of a run, each as a link. */
+
+import { shownKey } from "../../survey/entity_queries.ts";
+import { type Branch, causeIn, linesOf, type RunTree } from "../../survey/run_tree.ts";
+import { RUN_TONES, timeTaken } from "../../survey/workflow_queries.ts";
+import type { RunAddress, RunStatus } from "../../workflow/workflow_types.ts";
+import { type Html, markup } from "../page/html.ts";
+import { card, link, toned } from "../page/parts.ts";
+
+/** The lines that lead up to the parent, and down to the child that has failed the run. */
+export function relatives({ parent, failedStep }: RunStatus, tree: RunTree): Html {
+  const cause = causeIn(tree, failedStep);
+  const where = cause?.failedStep !== undefined && `, in ${cause.failedStep}`;
+  return markup`${parent && markup`<p class="relative">Child of ${addressLink(parent)}</p>`}${
+    cause && markup`<p class="relative">Caused by ${addressLink(cause)}${where}</p>`
+  }`;
+}
+
+export function treeCard(tree: RunTree, now: number): Html | false {
+  const rows = linesOf(tree).map((line) => {
+    const indent = markup`<span class="indent dim">${line.indent}</span>`;
+    if ("branch" in line) return row(indent, line.branch, now);
+    return markup`<div class="branch"><span>${indent}${toned("dim", line.text)}</span></div>`;
+  });
+  return rows.length > 0 && card("Children", markup`<div class="branches">${rows}</div>`);
+}
+
+function row(indent: Html, branch: Branch, now: number): Html {
+  const { step, workflow, state } = branch;
+  return markup`<div class="branch">
+    <span>${indent}${linkToRun(branch, step)}${toned("badge dim", workflow)}</span>
+    <span>${toned(`pill ${RUN_TONES[state]}`, state)}</span>
+    <span class="number">${timeTaken(branch, now)}</span>
+  </div>`;
+}
+
+function addressLink(run: RunAddress): Html {
+  return linkToRun(run, `${run.workflow} / ${shownKey(run.id)}`);
+}
+
+function linkToRun({ workflow, id }: RunAddress, text: string): Html {
+  return link({ view: "workflows", name: workflow, key: shownKey(id) }, text);
+}

@@ -1,0 +1,112 @@
+/**
+ * The children of a run and theirs, for the command and the live page. No code of a workflow runs.
+ *
+ * @module
+ */
+
+import type { CallOptions } from "../actor/calls/call_options.ts";
+import type { ActorSystem } from "../system/actor_system.ts";
+import { workflow } from "../workflow/workflow.ts";
+import type { RunAddress, RunState, RunStatus, StepStatus } from "../workflow/workflow_types.ts";
+import { counted } from "./number_formats.ts";
+import type { Span } from "./workflow_queries.ts";
+
+/** The children that are shown of one run, and the runs that are read for one tree. */
+const MAX_CHILDREN = 20;
+const MAX_RUNS = 100;
+/** How long one of them may take. The tree then shows what its parent knows. */
+const READ_MS = 2_000;
+
+/** A run in a tree. */
+export interface Branch extends RunAddress, Span {
+  /** Its entry in its parent, such as `"ask#3"`. */
+  readonly step: string;
+  readonly state: RunState;
+  /** The step or child whose failure has ended it. */
+  readonly failedStep: string | undefined;
+  readonly below: RunTree;
+}
+
+/** The children of one run, in the order in which they began. */
+export interface RunTree {
+  readonly branches: readonly Branch[];
+  /** How many are left out. Those that have failed or are open are shown first. */
+  readonly omitted: number;
+}
+
+/** A line of a drawn tree: a run, or a text in place of those that are left out. */
+export type TreeLine =
+  & { readonly indent: string }
+  & (
+    | { readonly branch: Branch }
+    | { readonly text: string }
+  );
+
+type ChildEntry = StepStatus & RunAddress;
+
+/**
+ * Reads the tree below a run. The children that have caused its failure are always in it.
+ *
+ * @param root Its status is read again if that lists only the last steps.
+ */
+export async function readTree(
+  system: ActorSystem,
+  root: RunAddress & { readonly status: RunStatus },
+  options: CallOptions,
+): Promise<RunTree> {
+  const statusOf = ({ workflow: name, id }: RunAddress, call: CallOptions) =>
+    workflow(name).at(id, { system }).$with(call).status();
+  let left = MAX_RUNS;
+  const treeOf = async ({ steps, failedStep }: RunStatus): Promise<RunTree> => {
+    const children = steps.filter(isChild);
+    const shown = chosen(children, failedStep, Math.min(MAX_CHILDREN, left));
+    left -= shown.length;
+    const branches = await Promise.all(shown.map(branchOf));
+    return { branches, omitted: children.length - shown.length };
+  };
+  const branchOf = async (entry: ChildEntry): Promise<Branch> => {
+    const own = await statusOf(entry, { ...options, timeoutMs: READ_MS }).catch(() => undefined);
+    const status = own?.parent === undefined ? undefined : own; // it may have been deleted
+    const { state, startedAt, endedAt } = status ?? entry;
+    const below = status === undefined ? { branches: [], omitted: 0 } : await treeOf(status);
+    const { workflow, id, step } = entry;
+    return { workflow, id, step, state, startedAt, endedAt, failedStep: status?.failedStep, below };
+  };
+  const { status } = root;
+  return await treeOf(
+    status.steps.length < status.stepCount ? await statusOf(root, options) : status,
+  );
+}
+
+/** The deepest child whose failure has ended the root of a tree; `undefined` if none has. */
+export function causeIn({ branches }: RunTree, failedStep: string | undefined): Branch | undefined {
+  const child = branches.find(({ step }) => step === failedStep);
+  return child && (causeIn(child.below, child.failedStep) ?? child);
+}
+
+/** The lines of a tree from the top, each with the drawing that stands before it. */
+export function linesOf({ branches, omitted }: RunTree, outer = ""): TreeLine[] {
+  const lines = branches.flatMap((branch, index): TreeLine[] => {
+    const isLast = index === branches.length - 1 && omitted === 0;
+    const below = linesOf(branch.below, outer + (isLast ? "   " : "│  "));
+    return [{ indent: outer + (isLast ? "└─ " : "├─ "), branch }, ...below];
+  });
+  if (omitted > 0) lines.push({ indent: `${outer}└─ `, text: counted(omitted, "more run") });
+  return lines;
+}
+
+function chosen(
+  children: readonly ChildEntry[],
+  failedStep: string | undefined,
+  limit: number,
+): ChildEntry[] {
+  const failed = children.filter(({ state }) => state === "failed");
+  const open = children.filter(({ state }) => state === "waiting");
+  const first = [...new Set([...failed, ...open, ...children])].slice(0, Math.max(0, limit));
+  const shown = new Set(first);
+  return children.filter((child) => shown.has(child) || child.step === failedStep);
+}
+
+function isChild(step: StepStatus): step is ChildEntry {
+  return step.kind === "child";
+}
