@@ -114,7 +114,7 @@ const code = new LateModule(() => import("./node_workflows.ts"));
 export function workflow<Args extends unknown[], Result>(
   name: string,
   body: (run: WorkflowContext, ...args: Args) => Result,
-  options?: WorkflowOptions<NoInfer<Args>>,
+  options?: NoInfer<WorkflowOptions<Args>>,
 ): Workflow<Args, Awaited<Result>>;
 /** Reaches the runs that other nodes host: `pul.workflow<typeof Refund>("refund")`. */
 export function workflow<W extends Pick<Workflows<never>, "at"> = Workflows>(

@@ -379,3 +379,22 @@ test("a run with children or limits has the version that 0.2.0 refuses, and no o
   assert.equal(await versionOf("limited", "r"), 2);
   assert.equal(await versionOf("kid", "r"), 1);
 });
+
+test("children and limits have the types of their workflow", async () => {
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  const options = { backend: "memory", system } as const;
+  const concurrency = { key: (id: pul.EntityKey) => `${id[0]}` }; // it may leave the arguments out
+  const Length = pul.workflow("length", (_run, text: string) => text.length, {
+    ...options,
+    concurrency,
+  });
+  const Parent = pul.workflow("parent", async (run, text: string) => {
+    // @ts-expect-error: the child needs its argument
+    const _missing = () => run.child("ask", Length);
+    // @ts-expect-error: that is a string
+    const _wrong = () => run.child("ask", Length, { args: [1] });
+    return (await run.child("ask", Length, { args: [text] })).toFixed(1);
+  }, { ...options, concurrency: { key: (_id, text) => text.toUpperCase() } });
+  await Parent.at("r").start("abc");
+  assert.equal(await Parent.at("r").result(), "3.0");
+});

@@ -243,7 +243,7 @@ test("a key that perKey holds back goes on when its limit rises, and a broken fu
 });
 
 test("queued runs leave memory, and do not delay another key", async () => {
-  const body: Body = (run) => run.step("work", run.id[0] === "noisy" ? never : () => 1);
+  const body: Body = (run) => run.step("work", () => run.id[0] === "noisy" ? never() : 1);
   await using team = await Team.start({ kid: { body, concurrency: { key: byTenant, perKey: 1 } } });
   await Promise.all(Array.from({ length: 51 }, (_, n) => team.started("kid", ["noisy", `${n}`])));
   await team.cluster.advance(70_000);

@@ -82,7 +82,7 @@ test("an instance that was replaced can neither store a result nor emit", async 
   const [result, output] = await Promise.all([run.result(), Array.fromAsync(run.output())]);
   assert.equal(result, 2);
   assert.ok(
-    output.length > 0 && output.every((event) => event.kind === "retry" || event.value === "fresh"),
+    output.length > 0 && output.every((event) => event.kind !== "item" || event.value === "fresh"),
   );
   assert.equal(lateEmit, "not-owner");
 });

@@ -181,8 +181,8 @@ function* strayItems(story: Story): Iterable<string> {
   const shown = new Map<string, string[]>();
   for (const event of story.output) {
     const items = shown.get(event.step) ?? [];
-    shown.set(event.step, event.kind === "retry" ? [] : [...items, `${event.value}`]);
-    if (event.kind === "retry") continue;
+    shown.set(event.step, event.kind !== "item" ? [] : [...items, `${event.value}`]);
+    if (event.kind !== "item") continue;
     const [token] = (items[0] ?? `${event.value}`).split("/");
     if (event.value !== `${token}/${items.length}`) yield `${event.value} follows [${items}]`;
   }
