@@ -205,7 +205,7 @@ export function checkBatch(
 
 function isBatchOptions(options: unknown): boolean {
   if (!isObject(options) || Object.keys(options).length !== 1) return false;
-  return integer(1).accepts(options.maxItems);
+  return integer(1).accepts(options["maxItems"]);
 }
 
 /** The key in {@link byModule}. It is unique, because a URL contains no spaces. */
