@@ -13,6 +13,9 @@ import { join } from "node:path";
 import process from "node:process";
 import { skip, test, type TestOptions } from "../harness.ts";
 
+/** On a busy machine, importing torch alone can take a minute. */
+const TIMEOUT_MS = 300_000;
+
 /** A package that tests need, with a version that is known to do. */
 export type PythonPackage =
   | "ray"
@@ -100,7 +103,7 @@ export function pythonTest(
     skip(title, `${PYTHON} cannot import ${name}, "deno task install:python" installs it`);
   } else if (name === "ray" && !canIsolate()) {
     skip(title, "Ray needs a network namespace here: Linux, unshare and ip");
-  } else test(title, () => body(PYTHON), { needs: ["sh"], ...options });
+  } else test(title, () => body(PYTHON), { needs: ["sh"], timeoutMs: TIMEOUT_MS, ...options });
 }
 
 /**
@@ -111,7 +114,18 @@ export function pythonTest(
  */
 export function isolated(command: readonly string[]): [string, string[]] {
   const script = 'PATH="$PATH:/usr/sbin:/sbin" ip link set lo up && exec "$@"';
-  return ["unshare", ["--map-root-user", "--net", "sh", "-c", script, "sh", ...command]];
+  // Ray gives up after 30 s, and on a busy machine its start takes longer.
+  const patient = ["env", "RAY_raylet_start_wait_time_s=180"];
+  return ["unshare", [
+    "--map-root-user",
+    "--net",
+    "sh",
+    "-c",
+    script,
+    "sh",
+    ...patient,
+    ...command,
+  ]];
 }
 
 function canIsolate(): boolean {

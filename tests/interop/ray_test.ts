@@ -45,7 +45,7 @@ const SCRIPT = new URL("./ray_node_script.ts", import.meta.url);
 const RACE = new URL("./ray_race_script.ts", import.meta.url);
 const RUNTIMES: readonly Runtime[] = ["deno", "bun"];
 /** Ray starts a Python for each actor: this takes time on few cores. */
-const TIMEOUT_MS = 180_000;
+const TIMEOUT_MS = 420_000;
 
 /** Their processes run on both runtimes, whichever one the test runs on. */
 const once = runtime === "deno" ? test : () => {};
