@@ -80,7 +80,6 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     ...["lib/wire/codec_hooks.ts", "lib/wire/decoder.ts"],
     ...["lib/entity/entity.ts", "lib/entity/key.ts"],
     ...["lib/workflow/workflow.ts", "lib/workflow/workflow_types.ts"],
-    "lib/workflow/list_options.ts",
     ...["lib/queue/bucket_name.ts", "transports/port/request_target.ts"],
   ],
   "lib/http": ["lib", "lib/world", "lib/actor", "lib/system", "transports/port/request_target.ts"],
@@ -289,7 +288,7 @@ const LOADED_LATE: Readonly<Record<string, RegExp>> = {
   "mod.ts": /^lib\/(?:(?:queue|topic)\/system_\w+|python\/\w+)\.ts$/,
   "lib/entity":
     /^lib\/(?:(?:entity\/storage\/)?(?:sqlite|nats|postgres)\/\w+|entity\/(?:node_entities|workflow_support))\.ts$/,
-  "lib/workflow": /^lib\/workflow\/(?!(?:workflow(?:_types)?|list_options)\.ts$)/,
+  "lib/workflow": /^lib\/workflow\/(?!workflow(?:_types)?\.ts$)/,
   "lib/link": /^lib\/link\/handshake\/passphrase\.ts$/,
   "lib/openai":
     /^lib\/(?:openai\/upstream\/(?:server_(?:watch|events|dialect)|forwarded_dialect|model_server|offer)|world\/direct_request)\.ts$/,

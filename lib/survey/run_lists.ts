@@ -13,7 +13,7 @@ import { prefixText } from "../entity/key.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { hostOf } from "../system/services/service_host.ts";
 import { queryOf, rowOf } from "../workflow/finding.ts";
-import { NO_RUNS, RUN_STATES } from "../workflow/list_options.ts";
+import { NO_RUNS, RUN_STATES } from "../workflow/workflow.ts";
 import type { RunCounts, RunFilter, RunRow } from "../workflow/workflow_types.ts";
 import { parsePrefixes } from "./entity_queries.ts";
 import { timeLimit } from "./timeout_signal.ts";

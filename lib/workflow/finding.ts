@@ -11,7 +11,7 @@ import { type IndexedRun, type RunQuery, runSearch } from "../entity/workflow_su
 import { checkOption, oneOf } from "../options.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import { machineOf } from "../world/clock.ts";
-import { NO_RUNS, RUN_STATES } from "./list_options.ts";
+import { NO_RUNS, RUN_STATES } from "./workflow.ts";
 import type {
   ListedState,
   RunCounts,

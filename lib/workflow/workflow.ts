@@ -11,20 +11,26 @@ import { type CallOptions, checkCallOptions } from "../actor/calls/call_options.
 import { currentEnvelope } from "../actor/current_call.ts";
 import { ReplyStream } from "../actor/reply_stream.ts";
 import { entity, LATEST_VERSION, servicesOf } from "../entity/entity.ts";
+import type { KeysOptions } from "../entity/backup/entity_management.ts";
 import type { Entities } from "../entity/entity_types.ts";
 import { SLOTS_KEY, WORKFLOW_PREFIX } from "../entity/key.ts";
 import { storedList, storedMap } from "../entity/stored_collections.ts";
 import {
+  abortSignal,
   anything,
   boolean,
   callback,
+  type Check,
   check,
   checkArgument,
   checkOptions,
   duration,
   integer,
+  isObject,
+  isText,
   nonEmptyText,
   object,
+  oneOf,
   type OptionTable,
   readOptionBag,
   withDefault,
@@ -38,13 +44,15 @@ import type { ChildEnd, Order } from "./children/orders.ts";
 import type { Limiter } from "./limits/limiter.ts";
 import type { Ticket, TicketChange } from "./limits/tickets.ts";
 import type { JournalRecord, StoredOutput } from "./journal/journal_records.ts";
-import { COUNTS_OPTIONS, LIST_OPTIONS } from "./list_options.ts";
 import type { RunSummary } from "./run/run_fields.ts";
 import type { RunKeeper } from "./run/run_keeper.ts";
 import type {
   ConcurrencyOptions,
   ForceOptions,
+  ListedState,
   OutputEvent,
+  RunCounts,
+  RunFilter,
   Workflow,
   WorkflowContext,
   WorkflowDefinition,
@@ -52,6 +60,46 @@ import type {
   WorkflowRun,
   Workflows,
 } from "./workflow_types.ts";
+
+/** The counts of a workflow without runs. */
+export const NO_RUNS: RunCounts = {
+  queued: 0,
+  running: 0,
+  waiting: 0,
+  done: 0,
+  failed: 0,
+  cancelled: 0,
+};
+
+/** The states of stored runs, from the start to the end. */
+export const RUN_STATES = Object.keys(NO_RUNS) as readonly ListedState[]; // it has no other keys
+
+const STATE = oneOf(...RUN_STATES);
+const ID = check(
+  "a text or a list of texts",
+  (one) => isText(one) || (Array.isArray(one) && one.every(isText)),
+);
+
+/** What selects runs. */
+export const RUN_FILTER: OptionTable<RunFilter> = {
+  prefix: ID,
+  state: check(`${STATE.expected}, or a list of them`, (one) => [one].flat().every(STATE.accepts)),
+  after: check(
+    "a row of an earlier list",
+    (row) => isObject(row) && ID.accepts(row["id"]) && Number.isFinite(row["startedAt"]),
+  ),
+  limit: integer(0),
+};
+
+/** The options of `counts`. */
+const COUNTS_OPTIONS: OptionTable<KeysOptions> = {
+  prefix: ID,
+  signal: abortSignal,
+  system: anything,
+};
+
+/** The options of `list`. */
+const LIST_OPTIONS: Readonly<Record<string, Check>> = { ...COUNTS_OPTIONS, ...RUN_FILTER };
 
 /** `entity` checks the options that are passed on to it. */
 const OPTIONS = {

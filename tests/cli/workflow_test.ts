@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import { textOf } from "../../lib/cli/text/style.ts";
 import { runReport } from "../../lib/cli/text/workflow_tables.ts";
-import { NO_RUNS } from "../../lib/workflow/list_options.ts";
+import { NO_RUNS } from "../../lib/workflow/workflow.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { inThisProcess } from "./running_command.ts";

@@ -5,7 +5,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { MemoryStorage } from "../../lib/entity/storage/memory_storage.ts";
-import { NO_RUNS } from "../../lib/workflow/list_options.ts";
+import { NO_RUNS } from "../../lib/workflow/workflow.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
 import { temporaryFolder } from "../temporary_folder.ts";

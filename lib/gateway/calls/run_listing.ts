@@ -7,8 +7,7 @@
 import type { EntityKey } from "../../actor/entity_context.ts";
 import { checkOptions, integer } from "../../options.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
-import { RUN_FILTER } from "../../workflow/list_options.ts";
-import { workflow } from "../../workflow/workflow.ts";
+import { RUN_FILTER, workflow } from "../../workflow/workflow.ts";
 import type { RunFilter, RunRow } from "../../workflow/workflow_types.ts";
 import type { Target } from "../exposure.ts";
 

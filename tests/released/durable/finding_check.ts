@@ -8,7 +8,7 @@ import assert from "node:assert/strict";
 import { INDEX_PAGE } from "../../../lib/entity/storage/run_index.ts";
 import { runSearch } from "../../../lib/entity/workflow_support.ts";
 import { hostOf } from "../../../lib/system/services/service_host.ts";
-import { NO_RUNS } from "../../../lib/workflow/list_options.ts";
+import { NO_RUNS } from "../../../lib/workflow/workflow.ts";
 import * as pul from "../../../mod.ts";
 import { eventually } from "../../harness.ts";
 import { startNode } from "../node_process.ts";
