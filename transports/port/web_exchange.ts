@@ -13,13 +13,6 @@ import { systemClock } from "../../lib/world/clock.ts";
 /** A response yields to the event loop this often, even if its client takes all bytes at once. */
 const CHUNKS_PER_TURN = 64;
 
-/** The body of a request. */
-interface RequestBody {
-  readonly content: Uint8Array<ArrayBuffer> | ReadableStream<Uint8Array>;
-  /** Ends a stream that was not read to its end. */
-  abort(): void;
-}
-
 /** Answers a request with the application. Never rejects. */
 export async function exchange(
   application: HttpApplication,
@@ -31,9 +24,9 @@ export async function exchange(
   const { socket } = incoming;
   const onClose = () => left.abort();
   socket.once("close", onClose);
-  const body = hasBody(incoming) ? await bodyOf(incoming, application.idleTimeoutMs) : undefined;
+  const body = hasBody(incoming) ? bodyOf(incoming, application.idleTimeoutMs) : undefined;
   try {
-    const request = toRequest(incoming, body?.content ?? null, left.signal);
+    const request = toRequest(incoming, body?.stream ?? null, left.signal);
     if (request === undefined) {
       outgoing.writeHead(400).end();
       return;
@@ -57,15 +50,10 @@ function hasBody({ headers }: IncomingMessage): boolean {
   return headers["transfer-encoding"] !== undefined || Number(headers["content-length"]) > 0;
 }
 
-/** A body that has come with its head needs no stream and no timer. */
-async function bodyOf(incoming: IncomingMessage, idleTimeoutMs: number): Promise<RequestBody> {
-  await undefined; // Deno has then parsed all that it has read; the others do so a turn later
-  if (!incoming.complete) return streamedBodyOf(incoming, idleTimeoutMs);
-  const bytes: Uint8Array | null = incoming.read();
-  return { content: new Uint8Array(bytes ?? []), abort() {} };
-}
-
-function streamedBodyOf(incoming: IncomingMessage, idleTimeoutMs: number): RequestBody {
+function bodyOf(
+  incoming: IncomingMessage,
+  idleTimeoutMs: number,
+): { stream: ReadableStream<Uint8Array>; abort(): void } {
   const { socket } = incoming;
   let timer: ReturnType<typeof setTimeout> | undefined;
   let stop: () => void;
@@ -102,7 +90,7 @@ function streamedBodyOf(incoming: IncomingMessage, idleTimeoutMs: number): Reque
     },
     cancel: () => stop(),
   }, { highWaterMark: 0 });
-  return { content: stream, abort: () => abort?.() };
+  return { stream, abort: () => abort?.() };
 }
 
 async function respond(
