@@ -193,9 +193,13 @@ test("entity sqlite: a delete does not wait for many items, and the next opening
   await turn(first.commit("a", recordOf("x", items), 0));
   const defer = clock.defer.bind(clock);
   clock.defer = (flush) => (clock.defer = () => {}, defer(flush)); // no transaction after the next
-  const deleted = first.delete("a", 1);
-  await clock.advance(1_000);
-  assert.equal(await deleted, true);
+  let isDeleted = false;
+  void first.delete("a", 1).then((result) => isDeleted = result);
+  // A sync on another thread takes real time, and the delete sets its timer only after that.
+  await eventually(async () => {
+    await clock.advance(1_000);
+    return isDeleted;
+  });
   await Promise.all([first.close(), clock.advance(3_000)]);
   assert.ok(textIn(folder.path).includes("private"));
   using _ = await open(folder.path);

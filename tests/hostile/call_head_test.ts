@@ -107,13 +107,13 @@ const BREACHES: Readonly<Record<string, readonly [number, readonly Field[], RegE
   "too many waiting": [
     waiting,
     [MAX_WAITING_ACTORS + 1, ...someWaiting(MAX_WAITING_ACTORS + 1), ONE],
-    /65 parts where 64/,
+    /65 parts, above the limit of 64/,
   ],
-  "2^53 waiting": [waiting, [Number.MAX_SAFE_INTEGER], /parts where 64/],
+  "2^53 waiting": [waiting, [Number.MAX_SAFE_INTEGER], /parts, above the limit of 64/],
   "fewer waiting than said": [waiting, [2, "a", 1], /truncated/],
   "a waiting actor without its serial": [waiting, [1, "a"], /truncated/],
-  "too many headers": [headers, [65], /65 parts where 64/],
-  "2^53 headers": [headers, [Number.MAX_SAFE_INTEGER], /parts where 64/],
+  "too many headers": [headers, [65], /65 parts, above the limit of 64/],
+  "2^53 headers": [headers, [Number.MAX_SAFE_INTEGER], /parts, above the limit of 64/],
   "fewer headers than said": [headers, [2, text("a"), text("b")], /truncated/],
   "a header longer than the frame": [headers, [1, 100_000], /truncated/],
   "headers of one character too many": [
