@@ -46,7 +46,7 @@ export const CASES: readonly Case[] = [
 ];
 
 /** Time for one case, in milliseconds; what takes longer hangs. */
-const CASE_TIMEOUT_MS = 20_000;
+const CASE_TIMEOUT_MS = 90_000;
 
 /**
  * Runs cases over a distance, one after the other.

@@ -27,6 +27,7 @@ const OTHERS = "others";
 const PARTS: Readonly<Record<string, number>> = {
   "tests/interop/": 2,
   "tests/distances/": 1,
+  "tests/python/": 1, // it declares the classes of distances/, whose names other tests use too
   [OTHERS]: 7,
   "tests/hostile/": 2,
   "tests/released/": 1,
