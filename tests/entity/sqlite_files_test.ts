@@ -194,7 +194,7 @@ test("entity sqlite: a delete does not wait for many items, and the next opening
   const defer = clock.defer.bind(clock);
   clock.defer = (flush) => (clock.defer = () => {}, defer(flush)); // no transaction after the next
   let isDeleted = false;
-  void first.delete("a", 1).then((result) => isDeleted = result);
+  void Promise.resolve(first.delete("a", 1)).then((result) => isDeleted = result);
   // A sync on another thread takes real time, and the delete sets its timer only after that.
   await eventually(async () => {
     await clock.advance(1_000);
