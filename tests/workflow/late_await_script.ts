@@ -21,7 +21,12 @@ const Trip = pul.workflow("trip", async (run) => {
   return [await hotel, await flight];
 }, { storagePath });
 
-await pul.init({ logger: pul.silentLogger });
-await Trip.at("ann").start();
-await Trip.at("ann").result().catch(({ message }) => process.stdout.write(message));
-await pul.shutdown();
+// While a top-level await is pending, Bun reports an unhandled rejection but goes on.
+void main();
+
+async function main() {
+  await pul.init({ logger: pul.silentLogger });
+  await Trip.at("ann").start();
+  await Trip.at("ann").result().catch(({ message }) => process.stdout.write(message));
+  await pul.shutdown();
+}
