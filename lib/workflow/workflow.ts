@@ -204,11 +204,14 @@ function runClass(definition: WorkflowDefinition) {
     #keeper!: RunKeeper;
     #limiter!: Limiter;
 
-    async onStart() {
-      const { Limiter, RunKeeper } = code.loaded ?? await code.load();
-      const isLimiter = currentEnvelope()?.cell?.entity?.key === SLOTS_KEY;
-      if (isLimiter) this.#limiter = new Limiter(this.tickets, definition);
-      else this.#keeper = new RunKeeper(this, definition);
+    onStart() {
+      const start = ({ Limiter, RunKeeper }: NonNullable<typeof code.loaded>) => {
+        const isLimiter = currentEnvelope()?.cell?.entity?.key === SLOTS_KEY;
+        if (isLimiter) this.#limiter = new Limiter(this.tickets, definition);
+        else this.#keeper = new RunKeeper(this, definition);
+      };
+      // A hook that is asynchronous costs a read of the storage.
+      return code.loaded === undefined ? code.load().then(start) : start(code.loaded);
     }
     onStop() {
       this.#keeper?.stop();

@@ -58,6 +58,9 @@ import type { Outcome } from "./run_end.ts";
 import { hasEnded, type RunFields, TIMER } from "./run_fields.ts";
 import { withValues } from "./status_values.ts";
 
+/** A larger result is read from the storage each time, so that awake runs stay small. */
+const MAX_KEPT_END_BYTES = 4_096;
+
 /** Whether `cancel` or `retry` was called with `force`. */
 type Manner = "usual" | "forced";
 
@@ -75,6 +78,8 @@ export class RunKeeper implements RunOwner, SideWork {
   readonly fields: RunFields;
   readonly readers: Set<Envelope> = new Set();
   #run: LoadedRun | undefined = undefined;
+  /** The last record of a run that has ended here, if it is small. It saves `result` a read. */
+  #end: { readonly record: JournalRecord; readonly length: number } | undefined = undefined;
   /** What `status` has read so far. */
   #stored: History | undefined = undefined;
 
@@ -305,7 +310,8 @@ export class RunKeeper implements RunOwner, SideWork {
   async result(): Promise<Outcome> {
     for (;;) {
       await this.#follow("await", Infinity).next();
-      const last = await this.fields.journal.at(-1);
+      const { journal } = this.fields;
+      const last = this.#end?.length === journal.length ? this.#end.record : await journal.at(-1);
       if (last?.kind !== "end") continue; // `retry` has come between
       if (last.error === undefined) return { value: this.values.decode(last.value) };
       return { error: this.values.decode(last.error.bytes), fields: last.error.fields };
@@ -328,6 +334,10 @@ export class RunKeeper implements RunOwner, SideWork {
   }
 
   unload(): void {
+    const { end: record, length = 0 } = this.#run?.journal.history ?? {};
+    const bytes = record?.value ?? record?.error?.bytes;
+    const isSmall = bytes !== undefined && bytes.length <= MAX_KEPT_END_BYTES;
+    this.#end = record && isSmall ? { record, length } : undefined;
     this.#run = undefined;
   }
 
