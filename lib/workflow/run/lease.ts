@@ -15,6 +15,8 @@ import type { Timer } from "../../world/clock.ts";
 const RENEW_MS = 1_500;
 /** That time grows with the leases of a node, so that it writes at most 500 renewals a second. */
 const RENEW_MS_PER_LEASE = 2;
+/** Renewals come early, at multiples of this time, so that many share one commit. */
+const BATCH_MS = 500;
 /** How late a renewal may be. */
 const SLACK_MS = 2_500;
 export const SHORTEST_LEASE_MS: number = RENEW_MS + SLACK_MS;
@@ -106,7 +108,9 @@ export class Lease {
       await this.#renew();
       if (this.#timer === timer) this.#schedule(renewMs);
     };
-    this.#timer = outsideCalls(() => this.#services.clock.setTimer(onDue, delayMs));
+    const { clock } = this.#services;
+    const batchedMs = delayMs - (clock.now() + delayMs) % BATCH_MS;
+    this.#timer = outsideCalls(() => clock.setTimer(onDue, batchedMs));
   }
 }
 
