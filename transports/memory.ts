@@ -122,8 +122,7 @@ export class MemoryNetwork {
   lookup(address: string, signal?: AbortSignal): Promise<readonly string[]> {
     return new Promise((resolve, reject) => {
       parseHostPort(address); // throws here if malformed; in the later turn nothing could catch it
-      this.#clock.defer(() => {
-        if (signal?.aborted) return reject(signal.reason);
+      this.#deferUnlessAborted(signal, reject, () => {
         const addresses = this.#addressesOf(address);
         if (addresses.length === 0) return reject(unknownName(address));
         resolve(addresses);
@@ -135,8 +134,7 @@ export class MemoryNetwork {
   dial(address: string, signal?: AbortSignal): Promise<Connection> {
     return new Promise((resolve, reject) => {
       parseHostPort(address); // throws here if malformed; in the later turn nothing could catch it
-      this.#clock.defer(() => {
-        if (signal?.aborted) return reject(signal.reason);
+      this.#deferUnlessAborted(signal, reject, () => {
         const listener = this.#listenerAt(address);
         if (listener === undefined) return reject(nobodyListens(address));
         const near = new MemoryConnection(this.#clock, address);
@@ -146,6 +144,21 @@ export class MemoryNetwork {
         resolve(near);
         listener.accept(far);
       });
+    });
+  }
+
+  /** An abort rejects at once, so that a node that has shut down keeps no timer for its dials. */
+  #deferUnlessAborted(
+    signal: AbortSignal | undefined,
+    reject: (reason: unknown) => void,
+    work: () => void,
+  ): void {
+    signal?.throwIfAborted();
+    const onAbort = () => reject(signal?.reason);
+    signal?.addEventListener("abort", onAbort);
+    this.#clock.defer(() => {
+      signal?.removeEventListener("abort", onAbort);
+      if (!signal?.aborted) work();
     });
   }
 
