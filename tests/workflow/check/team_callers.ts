@@ -154,8 +154,13 @@ export abstract class TeamCallers extends Callers<Method, true> {
     const children = await Promise.all(
       plan.children.map((child, index) => this.#read([...id, `ask#${index + 1}`], child, access)),
     );
-    const result = state === "done" ? await this.#at(id, access.system).result() : undefined;
-    return { id, state, result, children };
+    if (state !== "done") return { id, state, result: undefined, children };
+    try {
+      return { id, state, result: await this.#at(id, access.system).result(), children };
+    } catch (error) {
+      if (!pul.isPulsingError(error, "wrong-state")) throw error;
+      return await this.#read(id, plan, access); // it was deleted meanwhile
+    }
   }
 
   #at(id: string[], system: pul.ActorSystem): pul.WorkflowRun<[TeamPlan], TeamResult> {
