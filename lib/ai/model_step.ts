@@ -21,6 +21,7 @@ import { restoreError, retryAfterOf } from "./model_errors.ts";
 import {
   appendPart,
   fromStored,
+  type Generated,
   type Model,
   type ModelPart,
   type ModelRequest,
@@ -37,7 +38,8 @@ export interface ModelPlan {
 
 /** Wraps a model so that each of its calls is the step `"model"`. */
 export function durableModel(given: Exclude<LanguageModel, string>, plan: ModelPlan): Model {
-  const { steps, tools, options } = plan;
+  const { steps, options } = plan;
+  const tools = declarationsOf(plan.tools);
   const retryAfter: StepOptions["retryAfter"] = (error, step) =>
     options?.retryAfter?.(error, step) ?? retryAfterOf(error);
 
@@ -62,11 +64,7 @@ export function durableModel(given: Exclude<LanguageModel, string>, plan: ModelP
       async wrapGenerate({ model, params }) {
         const result = await take(params, async (request, show) => {
           const result = await model.doGenerate(request);
-          const whole = wrapLanguageModel({
-            model: standIn({ doGenerate: () => Promise.resolve(result) }),
-            middleware: simulateStreamingMiddleware(),
-          });
-          await showParts((await whole.doStream(request)).stream, { tools, show });
+          if (steps.isEmitting) await showParts(await partsOf(result, request), { tools, show });
           return storedResult(result);
         });
         return { ...result, content: result.content.map(fromStored) };
@@ -83,6 +81,18 @@ export function durableModel(given: Exclude<LanguageModel, string>, plan: ModelP
       },
     },
   });
+}
+
+/** A whole answer as the parts of a stream. */
+async function partsOf(
+  result: Generated,
+  request: ModelRequest,
+): Promise<ReadableStream<ModelPart>> {
+  const model = wrapLanguageModel({
+    model: standIn({ doGenerate: () => Promise.resolve(result) }),
+    middleware: simulateStreamingMiddleware(),
+  });
+  return (await model.doStream(request)).stream;
 }
 
 /** Passes parts on and keeps them. It fails if the stream ends before the answer does. */
@@ -108,13 +118,13 @@ function recording(parts: ModelPart[]): TransformStream<ModelPart, ModelPart> {
  */
 async function showParts(
   parts: ReadableStream<ModelPart>,
-  { tools, show }: { readonly tools: ModelPlan["tools"]; readonly show: Show },
+  { tools, show }: { readonly tools: ToolSet; readonly show: Show },
 ): Promise<void> {
   const errors: unknown[] = [];
   const { stream } = streamText({
     model: standIn({ doStream: () => Promise.resolve({ stream: parts }) }),
     prompt: "unused",
-    tools: declarationsOf(tools),
+    tools,
     maxRetries: 0,
     telemetry: { isEnabled: false },
     onWarning: () => {}, // the workflow's own call reports them

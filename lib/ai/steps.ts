@@ -9,11 +9,11 @@ export type Show = (chunk: UIMessageChunk) => Promise<void>;
 /** Begins steps unless the run is cancelled, and decides whether they emit. */
 export class Steps {
   readonly run: WorkflowContext;
-  readonly #isEmitting: boolean;
+  readonly isEmitting: boolean;
 
   constructor(run: WorkflowContext, { isEmitting }: { readonly isEmitting: boolean }) {
     this.run = run;
-    this.#isEmitting = isEmitting;
+    this.isEmitting = isEmitting;
   }
 
   /**
@@ -29,12 +29,12 @@ export class Steps {
   ): Promise<T> {
     this.run.signal.throwIfAborted();
     const hide = () => Promise.resolve();
-    return await this.run.step(name, (s) => body(s, this.#isEmitting ? s.emit : hide), options);
+    return await this.run.step(name, (s) => body(s, this.isEmitting ? s.emit : hide), options);
   }
 
   /** Emits chunks for workflow code, which can do that only in a step. */
   async show(name: string, chunks: readonly UIMessageChunk[]): Promise<void> {
-    if (!this.#isEmitting || this.run.signal.aborted) return;
+    if (!this.isEmitting || this.run.signal.aborted) return;
     await this.take(name, async (_step, show) => {
       for (const chunk of chunks) await show(chunk);
     });

@@ -72,9 +72,9 @@ function callInStep(
   const stepOptions: StepOptions = isRetried ? given : { ...given, retryAfter: () => "never" };
   return steps.take(name, async (step, show) => {
     const result = execute({ ...options, ...step, abortSignal: step.signal });
-    const output = await finalOutput(result, options.toolCallId, show);
+    const output = plainData(await finalOutput(result, options.toolCallId, show));
     await show(outputChunk(options.toolCallId, output));
-    return plainData(output);
+    return output;
   }, withSignal(stepOptions, options.abortSignal));
 }
 
@@ -86,7 +86,7 @@ async function callInWorkflow(
   const { toolCallId } = options;
   steps.run.signal.throwIfAborted();
   const output = await runOfTool.run(steps.run, () => finalOutput(execute(options), toolCallId));
-  await steps.show(`${name}:output`, [outputChunk(toolCallId, output)]);
+  await steps.show(`${name}:output`, [outputChunk(toolCallId, plainData(output))]);
   return output;
 }
 
@@ -96,7 +96,7 @@ async function finalOutput(result: unknown, toolCallId: string, show?: Show): Pr
   let last: unknown;
   for await (const output of result as AsyncIterable<unknown>) { // it has that method
     last = output;
-    await show?.({ ...outputChunk(toolCallId, output), preliminary: true });
+    await show?.({ ...outputChunk(toolCallId, plainData(output)), preliminary: true });
   }
   return last;
 }
@@ -105,7 +105,7 @@ function outputChunk(
   toolCallId: string,
   output: unknown,
 ): Extract<UIMessageChunk, { type: "tool-output-available" }> {
-  return { type: "tool-output-available", toolCallId, output: plainData(output) ?? null };
+  return { type: "tool-output-available", toolCallId, output: output ?? null };
 }
 
 /**
