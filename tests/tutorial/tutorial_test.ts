@@ -5,7 +5,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
-import { delimiter, join } from "node:path";
+import { delimiter, dirname, join } from "node:path";
 import process from "node:process";
 import { pathToFileURL } from "node:url";
 import config from "../../deno.json" with { type: "json" };
@@ -14,6 +14,7 @@ import { eventually, runtime, skip, test } from "../harness.ts";
 import { ROOT } from "../source_file.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
 import { isLong } from "../test_length.ts";
+import { LeadModel } from "./lead_model.ts";
 import { isShown, type Step, stepsOf } from "./steps.ts";
 
 const PAGE = readFileSync(`${ROOT}docs/tutorial.md`, "utf8");
@@ -51,16 +52,19 @@ test("the program of docs/workers.md prints what its comment says", async () => 
 });
 
 // Nor this one, which would leave its storage in the checkout.
-test("the README's agent streams its answer, and remembers it in the next process", async () => {
+test("the README's agent asks its experts, and the next process asks no model", async () => {
   const page = readFileSync(`${ROOT}README.md`, "utf8");
-  const [, text = ""] = /^```ts ignore\s+([^]*?)^```/m.exec(page) ?? [];
+  const [, code = ""] = /^```ts ignore\s+([^]*?)^```/m.exec(page) ?? [];
+  await using model = await LeadModel.start();
   await using folder = await temporaryFolder();
-  link(folder.path);
+  link(folder.path, ["ai", "@ai-sdk/openai-compatible", "zod"]);
   await using reader = new Reader(folder.path);
+  const text = code.replace("127.0.0.1:11434", model.address);
   await reader.follow({ kind: "save", name: "main.ts", text });
-  for (const word of ["Notes", "More"]) {
-    const shown = `{…"${word}"…"bees"…\n${word} on bees`;
+  for (let start = 0; start < 2; start++) {
+    const shown = "3 experts have answered";
     await reader.follow({ kind: "run", deno: "deno run -A main.ts", bun: "bun main.ts", shown });
+    assert.equal(model.requests, 5);
   }
   assert.ok(page.trimEnd().split("\n").length <= 150, "the README is short");
 }, { timeoutMs: 120_000 });
@@ -133,8 +137,13 @@ function start(command: string, args: readonly string[], cwd: string) {
 }
 
 /** Takes the place of the install command: makes the package's name lead to this checkout. */
-function link(folder: string): void {
+function link(folder: string, packages: readonly string[] = []): void {
   if (runtime === "bun") {
+    for (const name of packages) {
+      const target = join(folder, "node_modules", name);
+      mkdirSync(dirname(target), { recursive: true });
+      symlinkSync(join(ROOT, "node_modules", name), target, "junction");
+    }
     const home = join(folder, "node_modules", config.name);
     mkdirSync(home, { recursive: true });
     symlinkSync(ROOT, join(home, "source"), "junction");
