@@ -44,20 +44,10 @@ test("package.json and deno.json have the same name, version and license", () =>
 });
 
 test("package.json and deno.json name the same entry points", () => {
-  const expected = Object.entries(entryPoints).map(([name, source]) => {
-    const compiled = source.replace(/^\.(.*)\.ts$/, "./dist$1");
-    return [name, { types: [`${compiled}.d.ts`, source], bun: source, default: `${compiled}.js` }];
-  });
+  const expected = Object.entries(entryPoints).map((
+    [name, source],
+  ) => [name, source.replace(/\.ts$/, ".js")]);
   assert.deepEqual(Object.entries(readJson<{ exports: object }>("package.json").exports), expected);
-});
-
-test("package.json packs the code that is published, with the compiler of deno.json", () => {
-  const { publish, imports } = readJson<{ publish: { include: string[] }; imports: Exports }>(
-    "deno.json",
-  );
-  const { files, scripts } = readJson<{ files: string[]; scripts: Exports }>("package.json");
-  assert.deepEqual(files, [...publish.include.filter((path) => /(\/|\.ts)$/.test(path)), "dist/"]);
-  assert.ok(scripts.prepare?.includes(` ${imports.typescript?.slice("npm:".length)} `));
 });
 
 test("the workflow installs the tested version of each runtime", () => {

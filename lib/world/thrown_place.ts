@@ -8,7 +8,10 @@ const FRAME = /^ +at (.*[^\s(]:\d+(?::\d+)?\)?)$/gm;
 /** Frames of the runtimes themselves. */
 const RUNTIME_FRAME = /(?:^|\()(?:ext|node|native|bun|deno|internal):/;
 
-/** The folders of this package; none when it is part of a bundle. */
+/** The URL of this module among the sources, or in a bundle of the npm package. */
+const OWN_URL = /^\w+:\/\/[^/]*(\/.*)(?:lib\/world\/|dist\/pulsing_)\w+\.[jt]s$/;
+
+/** The folders of this package; none when it is part of a user's bundle. */
 const OWN_FOLDERS: readonly string[] = ownFolders(import.meta.url);
 
 /**
@@ -32,9 +35,9 @@ export function placeOf(error: Error, own: readonly string[] = OWN_FOLDERS): str
 
 /** The folders of the package with this module, as stacks spell them: as URLs or as paths. */
 export function ownFolders(url: string): string[] {
-  const [, root] = /^\w+:\/\/[^/]*(\/.*)lib\/world\/\w+\.[jt]s$/.exec(url) ?? [];
+  const [, root] = OWN_URL.exec(url) ?? [];
   if (root === undefined) return [];
-  return [`${root}lib/`, `${root}transports/`].flatMap((folder) => {
+  return [`${root}lib/`, `${root}transports/`, `${root}dist/pulsing_`].flatMap((folder) => {
     const path = decodeURIComponent(folder);
     return [folder, /^\/\w:/.test(path) ? path.slice(1).replaceAll("/", "\\") : path];
   });

@@ -1,8 +1,9 @@
 /**
- * Measures what a hello world with the package from JSR costs: its download, and its time.
+ * Measures what a hello world with the installed package costs: its download, and its time.
  *
  * ```sh
  * deno task bench start
+ * deno run -A tests/install/start.ts npm # only the bundles of the npm package
  * ```
  *
  * @module
@@ -23,22 +24,48 @@ const ROUNDS = 20;
 await using folder = await temporaryFolder();
 await using sources = new Sources(folder.path);
 
-const deno = sources.project({ "deno.json": { imports: { [config.name]: `jsr:${config.name}` } } });
-await deno.run(DENO, "run", "hello.ts");
-await printDownload(deno, sources.registry.served);
-const bun = await sources.installed("bun", "jsr");
-await printTime("Deno", deno, [DENO, "run"]);
-await printTime("Deno, lazy dynamic imports", deno, [
-  DENO,
-  "run",
-  "--unstable-lazy-dynamic-imports",
-]);
-await printTime("Deno, as a node", deno, [DENO, "run", "--allow-net"], asNode(deno));
-await printTime("Bun", bun, [BUN]);
-await printTime("Bun, as a node", bun, [BUN], asNode(bun));
-await bun.run(BUN, "build", "--target=bun", "--splitting", "--outdir=.", "hello.ts");
-await printTime("Bun, bundled", bun, [BUN], "hello.js");
-await printTime("Node", await sources.installed("npm", "jsr"), [NODE]);
+if (!Deno.args.includes("npm")) await measureJsr();
+await measurePackage();
+
+async function measureJsr(): Promise<void> {
+  const deno = sources.project({
+    "deno.json": { imports: { [config.name]: `jsr:${config.name}` } },
+  });
+  await deno.run(DENO, "run", "hello.ts");
+  await printDownload(deno, sources.registry.served);
+  const bun = await sources.installed("bun", "jsr");
+  await printTime("Deno", deno, [DENO, "run"]);
+  await printTime("Deno, lazy dynamic imports", deno, [
+    DENO,
+    "run",
+    "--unstable-lazy-dynamic-imports",
+  ]);
+  await printTime("Deno, as a node", deno, [DENO, "run", "--allow-net"], asNode(deno));
+  await printTime("Bun", bun, [BUN]);
+  await printTime("Bun, as a node", bun, [BUN], asNode(bun));
+  await bun.run(BUN, "build", "--target=bun", "--splitting", "--outdir=.", "hello.ts");
+  await printTime("Bun, bundled", bun, [BUN], "hello.js");
+  await measureNode("Node", await sources.installed("npm", "jsr"));
+}
+
+async function measurePackage(): Promise<void> {
+  await measureNode("Node, npm package", await sources.installed("npm", "tarball"));
+  const bun = await sources.installed("bun", "tarball");
+  await printTime("Bun, npm package", bun, [BUN]);
+  await printTime("Bun, npm package, as a node", bun, [BUN], asNode(bun));
+}
+
+async function measureNode(name: string, project: Project): Promise<void> {
+  await printTime(name, project, [NODE], await compiled(project, "hello.ts"));
+  await printTime(`${name}, as a node`, project, [NODE], await compiled(project, asNode(project)));
+}
+
+/** Removes the types of a script, which costs Node more than its own start. Returns the new name. */
+async function compiled(project: Project, script: string): Promise<string> {
+  const name = script.replace(/\.ts$/, ".mjs");
+  await project.run(BUN, "build", "--no-bundle", script, `--outfile=${name}`);
+  return name;
+}
 
 /** Writes a hello world that listens on a port, and returns the name of its file. */
 function asNode(project: Project): string {
@@ -71,10 +98,11 @@ function compressed(bodies: readonly (string | Uint8Array)[]): number {
 
 /** Runs an empty script and the hello world in turn, after two rounds that fill the caches. */
 async function printTime(name: string, project: Project, command: Command, hello = "hello.ts") {
-  project.write({ "empty.ts": "export {};" });
+  const nothing = hello.endsWith(".mjs") ? "empty.mjs" : "empty.ts";
+  project.write({ [nothing]: "export {};" });
   const rounds = [];
   for (let round = -2; round < ROUNDS; round++) {
-    const empty = await timeOf(project, [...command, "empty.ts"]);
+    const empty = await timeOf(project, [...command, nothing]);
     const full = await timeOf(project, [...command, hello]);
     if (round >= 0) rounds.push({ empty, full });
   }

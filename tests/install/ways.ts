@@ -6,7 +6,7 @@
  * @module
  */
 
-import { renameSync } from "node:fs";
+import { globSync, renameSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
 import process from "node:process";
 import config from "../../deno.json" with { type: "json" };
@@ -26,12 +26,39 @@ const JSR = `jsr:${config.name}@${config.version}`;
 
 const RUN = { Deno: [DENO, "run", "-q", "-A"], Bun: [BUN], Node: [NODE] } as const;
 
+const ESBUILD_PACKAGE = ["-y", "esbuild@0.28.2"];
+
 const ESBUILD: Command = [
   "npx",
-  ...["-y", "esbuild@0.28.2", "--bundle", "--format=esm", "--platform=node"],
+  ...[...ESBUILD_PACKAGE, "--bundle", "--format=esm", "--platform=node"],
   // Every ES module of esbuild needs this if it contains CommonJS packages, here ws and pg.
   '--banner:js=const require = process.getBuiltinModule("module").createRequire(import.meta.url);',
 ];
+
+/** Well above what the bundles need, and far below a file for each module. */
+const MOST_FILES = 200;
+
+/** Fails unless the runtime's frames match its argument, and the log names the user's line. */
+const STACKS = `import * as pul from "${config.name}";
+import assert from "node:assert/strict";
+assert.throws(() => pul.context(), ({ stack }) => RegExp(process.argv[2]).test(stack));
+const logged = [];
+const log = (_, fields) => logged.push(JSON.stringify(fields));
+const system = await pul.actorSystem({ logger: { debug: log, info: log, warn: log, error: log } });
+const actor = await system.spawn({ receive() { pul.context().delayed("soon").run(); } });
+await actor.tell(1);
+await actor.ask(1).catch(() => {});
+await system.shutdown();
+assert.match(logged.join(), /stacks\\.mjs:7/);`;
+
+/** Bytecode is CommonJS, which has no top-level await. */
+const BYTECODE = `import * as pul from "${config.name}";
+pul.actorSystem({ addr: "127.0.0.1:0" }).then(async (system) => {
+  const jobs = await system.queue.write("jobs");
+  await jobs.put({ id: 1 });
+  await new Promise((resolve) => system.queue.work("jobs", resolve));
+  await system.shutdown();
+});`;
 
 const PROBE_TEST = `import { parts } from "./probe.ts";
 for (const name of Deno.args) {
@@ -117,6 +144,21 @@ export const WAYS: readonly Way[] = [
   installed("path", "Node", "none"),
   bundled("bun build", "Bun", [BUN, "build", "--target=bun"], `--external=${config.name}`),
   bundled("esbuild", "Node", ESBUILD, `--external:${config.name}`),
+  asBytecode("jsr", "none"),
+  asBytecode("tarball", "few"),
+  {
+    name: "tarball, its files",
+    short: "all",
+    async check(sources, checks) {
+      const project = await sources.installed("npm", "tarball");
+      const folder = join(project.path, "node_modules", config.name);
+      const count = globSync("**/*.{js,ts,map}", { cwd: folder }).length;
+      checks.note(count <= MOST_FILES ? "OK" : "FAIL", `${count} scripts, declarations and maps`);
+      project.write({ "page.js": `export * from "${config.name}/client";` });
+      const forBrowsers: Command = ["npx", ...ESBUILD_PACKAGE, "--bundle", "page.js"];
+      await checks.succeeds("the client needs nothing of Node", project, forBrowsers);
+    },
+  },
 ];
 
 function installed(source: Source, runtime: keyof typeof RUN, short: Way["short"]): Way {
@@ -127,8 +169,10 @@ function installed(source: Source, runtime: keyof typeof RUN, short: Way["short"
     async check(sources, checks) {
       const project = await sources.installed(manager, source);
       await checks.probe(project, [...RUN[runtime], "probe.ts"]);
+      if (source === "tarball") await checkStacks(project, checks, runtime);
       if (runtime === "Deno") return; // it runs the command from JSR
-      const module = `node_modules/${config.name}/lib/cli/mod.${source === "jsr" ? "js" : "ts"}`;
+      const isSource = runtime === "Bun" && (source === "git" || source === "path");
+      const module = `node_modules/${config.name}/lib/cli/mod.${isSource ? "ts" : "js"}`;
       const hasBin = source !== "jsr" && runtime === "Node";
       const pulsing: Command = hasBin
         ? [join(project.path, "node_modules/.bin/pulsing")]
@@ -136,6 +180,28 @@ function installed(source: Source, runtime: keyof typeof RUN, short: Way["short"
       const PATH = `${dirname(NODE)}${delimiter}${process.env.PATH}`;
       await checks.commandLine(project.with({ PATH }), pulsing, config.name);
       if (source === "jsr" && runtime === "Node") await withoutDriver(project, checks);
+    },
+  };
+}
+
+async function checkStacks(project: Project, checks: Checks, runtime: keyof typeof RUN) {
+  project.write({ "stacks.mjs": STACKS });
+  const script = runtime === "Node" // the others do not read the source maps of packages
+    ? ["--enable-source-maps", "stacks.mjs", "lib.actor.context.ts:"]
+    : ["stacks.mjs", "currentContext"];
+  await checks.succeeds("stack traces", project, [...RUN[runtime], ...script]);
+}
+
+function asBytecode(source: Source, short: Way["short"]): Way {
+  return {
+    name: `bundle, bytecode from ${source}, on Bun`,
+    short,
+    async check(sources, checks) {
+      const project = (await sources.installed("bun", source)).write({ "quick.ts": BYTECODE });
+      const elsewhere = sources.empty();
+      const options = ["--bytecode", "--target=bun", `--outdir=${elsewhere.path}`];
+      await project.run(BUN, "build", ...options, "quick.ts");
+      await checks.succeeds("a node runs a job", elsewhere, [BUN, "quick.js"]);
     },
   };
 }

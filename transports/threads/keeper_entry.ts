@@ -32,7 +32,7 @@ const STOP_MS = 1_000;
  * @param onError Called when it fails later, or the first time that it cannot reach the cluster.
  */
 export async function launchKeeper(onError: (error: unknown) => void): Promise<KeeperThread> {
-  const { url } = import.meta;
+  const url = import.meta.url; // `bun build --bytecode` cannot destructure `import.meta`
   const worker = new Worker(startUrl(url), {
     name: "pulsing keeper",
     env: threadEnvironment(),

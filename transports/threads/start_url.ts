@@ -7,7 +7,8 @@
 import { SHARE_ENV } from "node:worker_threads";
 import { isGranted } from "../../lib/world/runtime.ts";
 
-const OWN_FILE = /\/threads\/(?:worker|keeper)_entry\.m?[jt]s$/;
+/** An entry module among the sources, or among the bundles of the npm package. */
+const OWN_FILE = /\/(?:threads\/|dist\/pulsing_)(?:worker|keeper)_entry\.m?[jt]s$/;
 
 /** A thread that started from a bundle would run the whole program before it has a system. */
 const BUNDLED = 'this package is part of a bundle, mark "@pulsing/core" as external in the bundler';

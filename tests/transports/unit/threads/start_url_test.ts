@@ -7,6 +7,8 @@ test("a thread starts from its file, compiled or not", () => {
     const entry = `file:///my%20app/transports/threads/worker_entry.${extension}`;
     assert.equal(startUrl(entry).href, entry);
   }
+  const bundle = "file:///app/node_modules/@pulsing/core/dist/pulsing_worker_entry.js";
+  assert.equal(startUrl(bundle).href, bundle);
 });
 
 test("a thread of a package from a registry starts from a module that imports its file", async () => {

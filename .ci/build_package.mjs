@@ -1,0 +1,153 @@
+/**
+ * Builds the npm package: a few bundles with source maps, and their declarations.
+ *
+ * npm runs this before it packs the package, or installs it from git or a folder, because Node and
+ * Deno do not run TypeScript in `node_modules`. JSR gets the sources instead.
+ *
+ * Each entry point of `deno.json` gets a `.js` and a `.d.ts` beside its source, which re-export from
+ * `dist/`. Where nothing was built, Bun and TypeScript take the source for the missing `.js`.
+ * `--clean` removes what was built.
+ *
+ * @module
+ */
+
+import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { createRequire } from "node:module";
+import { delimiter, isAbsolute, join } from "node:path";
+import process from "node:process";
+import { fileURLToPath, pathToFileURL } from "node:url";
+
+const ROOT = fileURLToPath(new URL("..", import.meta.url));
+
+const { exports } = JSON.parse(readFileSync(join(ROOT, "deno.json"), "utf8"));
+
+/** The entry points, by their paths without an extension. */
+const ENTRIES = Object.fromEntries(
+  Object.values(exports).map((path) => [path.slice("./".length, -".ts".length), join(ROOT, path)]),
+);
+
+/** `start_url.ts` and `thrown_place.ts` recognize the package's own files by this prefix. */
+const PREFIX = "dist/pulsing_";
+
+const WORKER = "transports/threads/worker_entry.ts";
+const KEEPER = "transports/threads/keeper_entry.ts";
+
+/**
+ * The modules of each bundle. A module goes into the first bundle that lists it.
+ *
+ * A process pays for each file that it loads, so what is used together is one bundle. The remaining
+ * modules are split at their dynamic imports, and are loaded as late as from the sources.
+ * `imports` returns some modules, followed by all that they import statically.
+ */
+const BUNDLES = {
+  common(imports) { // browsers load it, so it must not import from "node:"
+    const core = imports("mod.ts");
+    return imports("lib/client/mod.ts").filter((id) => core.includes(id));
+  },
+  core: (imports) => imports("mod.ts"),
+  network: (imports) => imports("lib/system/network/cluster_network.ts"),
+  sockets: (imports) => imports("transports/tcp_sockets.ts"),
+  // A thread starts from the URL of its entry, so an entry must not share its file.
+  threads: (imports) => [...imports(WORKER).slice(1), ...imports(KEEPER).slice(1)],
+  worker_entry: (imports) => imports(WORKER),
+  client: (imports) => imports("lib/client/mod.ts").slice(1),
+  services: (imports) =>
+    imports(
+      "lib/entity/node_entities.ts",
+      "lib/entity/backup/operations.ts",
+      "lib/workflow/node_workflows.ts",
+      "lib/queue/system_queues.ts",
+      "lib/topic/system_topics.ts",
+    ),
+  sqlite: (imports) => imports(...storagesOf("sqlite")),
+  postgres: (imports) => imports(...storagesOf("postgres")),
+  nats: (imports) => imports(...storagesOf("nats")),
+  telemetry: (imports) =>
+    imports("lib/system/telemetry/node_monitor.ts", "lib/system/telemetry/worker_observer.ts"),
+  workers: (imports) =>
+    imports(
+      "lib/system/workers/node_pool.ts",
+      "lib/system/workers/worker_system.ts",
+      "transports/threads/worker_launch.ts",
+    ),
+};
+
+clean();
+if (!process.argv.includes("--clean")) await buildAll();
+
+function clean() {
+  const bundles = existsSync(join(ROOT, "dist")) ? readdirSync(join(ROOT, "dist")) : [];
+  const built = [
+    ...bundles.map((name) => `dist/${name}`).filter((path) => path.startsWith(PREFIX)),
+    ...Object.keys(ENTRIES).flatMap((stem) => [`${stem}.js`, `${stem}.js.map`, `${stem}.d.ts`]),
+  ];
+  for (const path of built) rmSync(join(ROOT, path), { force: true });
+}
+
+async function buildAll() {
+  const { build } = await importTool("rolldown");
+  const { dts } = await importTool("rolldown-plugin-dts");
+  const common = {
+    cwd: ROOT,
+    input: ENTRIES,
+    external: isPackage,
+    platform: "neutral",
+    checks: { pluginTimings: false, ineffectiveDynamicImport: false },
+  };
+  await build({
+    ...common,
+    transform: { target: "es2024" }, // Node 22 cannot parse `using`
+    preserveEntrySignatures: "strict",
+    output: {
+      dir: ROOT,
+      chunkFileNames: `${PREFIX}[name].js`,
+      codeSplitting: { groups: groups() },
+      keepNames: true, // nodes know a class by its name
+      comments: { jsdoc: false },
+      sourcemap: true,
+    },
+  });
+  await build({
+    ...common,
+    plugins: [dts({ cwd: ROOT, oxc: true, tsconfig: false, emitDtsOnly: true })],
+    output: { dir: ROOT, chunkFileNames: `${PREFIX}[name].js` },
+  });
+}
+
+/** The groups in which Rolldown takes {@link BUNDLES}. It prefers earlier ones. */
+function groups() {
+  return Object.entries(BUNDLES).map(([name, list]) => {
+    let ids;
+    const choose = (id, graph) => {
+      ids ??= new Set(list((...paths) => staticImports(graph, paths)));
+      return ids.has(id) ? name : undefined;
+    };
+    return { name: choose, debugName: name };
+  });
+}
+
+/** Whether an import stays one. The helpers of the compiler go into the bundles. */
+function isPackage(id) {
+  return /^[\w@]/.test(id) && !isAbsolute(id) && !id.startsWith("@oxc-project/");
+}
+
+function storagesOf(backend) {
+  return [`lib/entity/storage/${backend}/storage.ts`, `lib/queue/${backend}/storage.ts`];
+}
+
+function staticImports(graph, paths) {
+  const ids = new Set(paths.map((path) => join(ROOT, path)));
+  const gone = [...ids].find((id) => graph.getModuleInfo(id) === null);
+  if (gone !== undefined) throw new Error(`Cannot bundle "${gone}": no entry point imports it`);
+  for (const id of ids) {
+    for (const next of graph.getModuleInfo(id)?.importedIds ?? []) ids.add(next);
+  }
+  return [...ids];
+}
+
+/** Imports a package that `npx` has installed. `npm pack` runs without `node_modules`. */
+function importTool(name) {
+  const bin = process.env.PATH.split(delimiter).find((path) => existsSync(join(path, "..", name)));
+  if (bin === undefined) throw new Error(`Cannot find "${name}": run "npm run prepare"`);
+  return import(pathToFileURL(createRequire(join(bin, "..")).resolve(name)).href);
+}
