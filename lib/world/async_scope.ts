@@ -33,6 +33,8 @@ interface ValueCarrier {
   run<A, B, R>(values: AsyncValues | undefined, body: (a: A, b: B) => R, a: A, b: B): R;
   /** A quicker {@link AsyncScope.runOver}. */
   readonly runOver?: RunOver;
+  /** A quicker {@link scheduleWithoutValues}. */
+  readonly leave?: (schedule: () => void) => void;
 }
 
 type RunOver = <T, A, B, R>(
@@ -76,6 +78,12 @@ export function runWithValues<R>(
 ): R {
   if (kept === undefined) return carrier.run(values, body, a, b);
   return runKeeping(kept, values, body.bind(undefined, a, b));
+}
+
+/** A quicker {@link runWithValues} without values, for code that only schedules a callback. */
+export function scheduleWithoutValues(schedule: () => void): void {
+  if (kept === undefined && carrier.leave !== undefined) carrier.leave(schedule);
+  else runWithValues(undefined, schedule);
 }
 
 function runKeeping<R>(
@@ -270,6 +278,10 @@ function slotCarrier(slot: ContextSlot): ValueCarrier {
         slot.setAsyncContext(outer);
       }
     },
+    leave(schedule) {
+      if (slot.getAsyncContext() === undefined) schedule();
+      else outsideScopes(schedule);
+    },
     runOver(values, storage, value, body, a, b) {
       const outer = slot.getAsyncContext();
       (storage as SlotStorage<typeof value>).enterOver(values, value); // all are, given a slot
@@ -307,11 +319,28 @@ function snapshotCarrier(): ValueCarrier {
     capture: () => AsyncLocalStorage.snapshot(),
     run: (values, body, a, b) => ((values ?? none) as Snapshot)(body, a, b), // from `capture`
     runOver: (values, storage, value, body, a, b) =>
-      ((values ?? none) as Snapshot)(() => {
-        storage.enterWith(value); // the snapshot undoes it
-        return body(value, a, b);
-      }),
+      ((values ?? none) as Snapshot)(
+        enterAndRun<typeof value, typeof a, typeof b, ReturnType<typeof body>>,
+        storage,
+        value,
+        body,
+        a,
+        b,
+      ),
+    leave: none,
   };
+}
+
+/** The snapshot around it undoes the entry. */
+function enterAndRun<T, A, B, R>(
+  storage: Storage<T>,
+  value: T,
+  body: (value: T, a: A, b: B) => R,
+  a: A,
+  b: B,
+): R {
+  storage.enterWith(value);
+  return body(value, a, b);
 }
 
 function chooseCarrier(): ValueCarrier {
