@@ -46,11 +46,9 @@ export function figuresOf({ name, log, jobs }: ServedBucket): QueueFigures {
 async function groupStatsOf(bucket: ServedBucket): Promise<(readonly [string, GroupStats])[]> {
   const { log, jobs, idleness, host: { clock } } = bucket;
   return await Promise.all([...groupsIn(log.commits)].map(async ([group, committed]) => {
-    let backlog = jobs.backlog(group, committed);
+    const backlog = jobs.backlog(group, committed);
     let putAt: number | undefined;
     const readAge = async () => {
-      // While a step is being stored, the state table may be ahead of what is in memory.
-      if (log.waiting > 0) backlog = await log.use(() => jobs.backlog(group, committed));
       const [batch] = await log.read(backlog.firstWaiting, ONE_BATCH);
       putAt = batch && putTimeOf(batch.bytes);
     };

@@ -39,7 +39,7 @@ export function backlogOf(
   const { pending, dead } = ledger.progress;
   const running = ledger.leases.size;
   const now = store.now();
-  const due = ledger.rows.due(now, MAX_COUNTED);
+  const due = ledger.due(now, MAX_COUNTED);
   let delayed = due.length < MAX_COUNTED ? pending - due.length : 0;
   let firstWaiting = from;
   let dueSince = due[0]?.dueAt ?? Infinity;

@@ -24,6 +24,7 @@ import {
   GroupRows,
   type Lease,
   type OpenJob,
+  type PendingJob,
   type Progress,
   progressRows,
   type Step,
@@ -54,6 +55,8 @@ export class GroupLedger {
   readonly #turns = new DueTurns();
   #progress: Progress;
   #dueAt: number;
+  /** The step that is being stored. The table may show its rows before they are durable. */
+  #storing: Step | undefined = undefined;
 
   constructor(store: JobStore, group: string) {
     const { table, storage } = store;
@@ -88,6 +91,15 @@ export class GroupLedger {
     const { log, now } = this.#store;
     if (this.#leases.size >= MAX_BUCKET_LEASES) return false;
     return this.#progress.next < log.end || this.#dueAt <= now();
+  }
+
+  /** The due jobs among those that {@link GroupLedger.progress} counts, the oldest first. */
+  due(now: number, limit: number): PendingJob[] {
+    const { postponed = [], resumed = [] } = this.#storing ?? {};
+    const changed = new Set([...postponed, ...resumed].map(({ offset }) => offset));
+    const others = this.rows.due(now, limit + changed.size)
+      .filter(({ offset }) => !changed.has(offset));
+    return [...resumed, ...others].slice(0, limit);
   }
 
   /**
@@ -130,7 +142,8 @@ export class GroupLedger {
     const { storage, log } = this.#store;
     const committed = Math.min(await storage.committed(this.#progress.group), log.end);
     const next = Math.max(this.#progress.next, committed, log.start);
-    return { changes: new Map(), progress: { ...this.#progress, next }, begun: [], ended: [] };
+    const progress = { ...this.#progress, next };
+    return { changes: new Map(), progress, begun: [], ended: [], postponed: [], resumed: [] };
   }
 
   /**
@@ -174,15 +187,18 @@ export class GroupLedger {
    * Committing the group's offset is a second write. A step that gives out leases leaves it to the
    * next {@link GroupLedger.commit}, which follows while those jobs run.
    */
-  async finish({ changes, progress, begun, ended, isErasing }: Step): Promise<void> {
+  async finish(step: Step): Promise<void> {
+    const { changes, progress, begun, ended, isErasing } = step;
     // Deleting first lets the new rows take the same pages of a file.
     for (const { offset } of ended) this.rows.leases.delete(changes, numberKey(offset));
     for (const lease of begun) this.rows.leases.set(changes, numberKey(lease.offset), lease);
     progressRows(this.#store.table).set(changes, textKey(progress.group), progress);
     const isAllDone = begun.length === 0 && ended.length === this.#leases.size &&
       progress.pending === 0 && progress.dead === this.#progress.dead;
+    this.#storing = step;
     if (isAllDone && this.#store.log.state.isLogged) await this.#writeAndCommit(changes, progress);
     else await writeState(this.#store, changes);
+    this.#storing = undefined;
     if (isErasing) this.#store.table.eraseDeleted?.();
     for (const lease of begun) this.#leases.set(lease.offset, lease);
     for (const { offset } of ended) this.#leases.delete(offset);

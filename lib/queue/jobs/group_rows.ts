@@ -78,6 +78,9 @@ export interface Step {
   readonly progress: Progress;
   readonly begun: Lease[];
   readonly ended: Lease[];
+  /** The jobs that become pending, and those that no longer are. */
+  readonly postponed: PendingJob[];
+  readonly resumed: PendingJob[];
   /** Whether it deletes the copy of a record. */
   isErasing?: true;
 }
@@ -116,15 +119,17 @@ export class GroupRows {
     return this.byTime.values(limit, "", numberKey(now + 1));
   }
 
-  addPending({ changes, progress }: Step, job: PendingJob): void {
+  addPending({ changes, progress, postponed }: Step, job: PendingJob): void {
     this.pending.set(changes, numberKey(job.offset), job.offset);
     this.byTime.set(changes, timeKey(job), job);
+    postponed.push(job);
     progress.pending++;
   }
 
-  removePending({ changes, progress }: Step, job: PendingJob): void {
+  removePending({ changes, progress, resumed }: Step, job: PendingJob): void {
     this.pending.delete(changes, numberKey(job.offset));
     this.byTime.delete(changes, timeKey(job));
+    resumed.push(job);
     progress.pending--;
   }
 

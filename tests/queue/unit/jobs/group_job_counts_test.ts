@@ -1,0 +1,51 @@
+import assert from "node:assert/strict";
+import type { BucketLog } from "../../../../lib/queue/bucket_log.ts";
+import { backlogOf } from "../../../../lib/queue/jobs/group_job_counts.ts";
+import { GroupLedger } from "../../../../lib/queue/jobs/group_ledger.ts";
+import type { Step } from "../../../../lib/queue/jobs/group_rows.ts";
+import type { JobStore } from "../../../../lib/queue/jobs/job_store.ts";
+import { Labels } from "../../../../lib/queue/jobs/labels.ts";
+import { MemoryTable } from "../../../../lib/queue/state/memory_table.ts";
+import type { StateTable } from "../../../../lib/queue/storage.ts";
+import { test } from "../../../harness.ts";
+
+test("the counts of a group show a step only when it is stored", async () => {
+  const rows = new MemoryTable();
+  let synced = Promise.withResolvers<void>();
+  const table: StateTable = { // as on SQLite, its rows can be read before they are durable
+    get: (key) => rows.get(key),
+    range: (from, to, limit) => rows.range(from, to, limit),
+    write(changes) {
+      rows.write(changes);
+      return synced.promise;
+    },
+  };
+  const log = { start: 1, end: 1, state: { isLogged: false } } as BucketLog;
+  const storage = { end: 1, committed: () => 1 };
+  const store = {
+    log,
+    storage,
+    table,
+    labels: new Labels(table),
+    now: () => 10,
+  } as unknown as JobStore;
+  const ledger = new GroupLedger(store, "g");
+  const counts = () => {
+    const { waiting, delayed } = backlogOf(log, 1, [store, ledger]);
+    return { waiting, delayed };
+  };
+  const check = async (change: (step: Step) => void, expected: object) => {
+    const before = counts();
+    const step = await ledger.begin();
+    change(step);
+    synced = Promise.withResolvers();
+    const finished = ledger.finish(step);
+    assert.deepEqual(counts(), before);
+    synced.resolve();
+    await finished;
+    assert.deepEqual(counts(), expected);
+  };
+  const job = { offset: 0, attempt: 1, dueAt: 5 };
+  await check((step) => ledger.rows.addPending(step, job), { waiting: 1, delayed: 0 });
+  await check((step) => ledger.rows.removePending(step, job), { waiting: 0, delayed: 0 });
+});
