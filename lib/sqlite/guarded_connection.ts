@@ -172,6 +172,7 @@ function openFiles(given: string, setUp: SetUp, clock: Clock): OpenFiles {
     const canSync = CAN_SYNC_LOG && log !== undefined;
     if (canSync) database.exec(LEAVE_SYNCS);
     const sync = canSync ? new LogSync(database, path, clock) : undefined;
+    sync?.inherit();
     const locks = new LockProbe([path, `${path}-shm`]);
     return { database, reader, sql: statementsOf(database), log, index, locks, sync };
   } catch (error) {

@@ -9,12 +9,22 @@
  * After a failed sync, Linux treats the pages as written, and the next sync succeeds without them.
  * The log then has a hole, and a recovery would drop all commits behind it. So nothing counts as
  * durable until the log was emptied into the main file. Linux reports the failure to all descriptors
- * that are open, and the file `<database>-unsynced` does to connections that open later.
+ * that are open, and the file `<database>-unsynced` does to connections that open later. A process
+ * may be killed or delayed before it has made that file, so a log that was there before the opening
+ * is emptied as well.
  *
  * @module
  */
 
-import { closeSync, existsSync, fdatasync, fdatasyncSync, openSync, rmSync } from "node:fs";
+import {
+  closeSync,
+  existsSync,
+  fdatasync,
+  fdatasyncSync,
+  fstatSync,
+  openSync,
+  rmSync,
+} from "node:fs";
 import process from "node:process";
 import type { DatabaseSync } from "node:sqlite";
 import { type Clock, sleep } from "../world/clock.ts";
@@ -36,6 +46,9 @@ const QUICK_ROW = 2;
 /** How long a repair waits for other processes, and how often it tries. */
 const REPAIR_MS = 5_000;
 const RETRY_MS = 10;
+
+/** How long to try with an inherited log. A backup tool may keep reading it for good. */
+const PRECAUTION_MS = 100;
 
 /** A sync that has not ended at once. */
 interface RunningSync {
@@ -59,7 +72,9 @@ export class LogSync {
   #running: RunningSync | undefined = undefined;
   /** The sync that follows the running one. */
   #next: Promise<void> | undefined = undefined;
-  #mayHaveHole = false;
+  #hasFailed = false;
+  /** Whether the log has commits from before the opening, whose sync may have failed unnoticed. */
+  #isInherited = false;
 
   /** @param path The real path of a database that is open in WAL mode. */
   constructor(database: DatabaseSync, path: string, clock: Clock) {
@@ -67,6 +82,13 @@ export class LogSync {
     this.#markerPath = markerPathOf(path);
     this.#clock = clock;
     this.#log = openSync(`${path}-wal`, "r");
+  }
+
+  /** Notes that others have written the log so far. The next sync empties it, if it can. */
+  inherit(): void {
+    if (fstatSync(this.#log).size === 0) return;
+    this.#isInherited = true;
+    this.#noted++;
   }
 
   /** Notes that the log has a new commit, of this connection or of another one. */
@@ -93,7 +115,7 @@ export class LogSync {
   }
 
   /**
-   * Empties the log after a failed sync, on the event loop. That makes all commits durable.
+   * Empties the log, on the event loop. That makes all commits durable.
    *
    * @throws If the disk still fails, or another process is using the log; see `isBusy`.
    */
@@ -101,9 +123,9 @@ export class LogSync {
     if (!emptyLog(this.#database)) throw new Error("Cannot empty the log: database is locked");
     // If the old log came back after a power failure, it would undo what followed its hole.
     const error = this.#syncNow();
+    this.#hasFailed = error !== undefined;
     if (error) throw syncFailed(error);
     rmSync(this.#markerPath, { force: true });
-    this.#mayHaveHole = false;
   }
 
   /** Closes the descriptor, after the syncs that somebody waits for. */
@@ -146,16 +168,27 @@ export class LogSync {
 
   #finish(covers: number, error: unknown): void | Promise<void> {
     if (error) return this.#fail(error);
-    if (this.#mayHaveHole || existsSync(this.#markerPath)) return this.#repairAfterOthers(covers);
+    if (this.#isInherited) return this.#emptyInherited().then(() => this.#finish(covers, error));
+    if (this.#hasFailed || existsSync(this.#markerPath)) return this.#repairAfterOthers(covers);
     this.#durable = covers;
   }
 
+  /** It is only a precaution, so a full disk or a long reader does not fail the sync. */
+  async #emptyInherited(): Promise<void> {
+    await this.#repairWithin(PRECAUTION_MS).catch(() => {});
+    this.#isInherited = false;
+  }
+
   async #repairAfterOthers(covers: number): Promise<void> {
-    const deadline = this.#clock.now() + REPAIR_MS;
-    while (this.#durable < covers) {
+    await this.#repairWithin(REPAIR_MS);
+    this.#durable = covers;
+  }
+
+  async #repairWithin(ms: number): Promise<void> {
+    const deadline = this.#clock.now() + ms;
+    for (;;) {
       try {
-        this.repair();
-        this.#durable = covers;
+        return this.repair();
       } catch (error) {
         if (!isBusy(error) || this.#clock.now() >= deadline) throw syncFailed(error);
         await sleep(this.#clock, RETRY_MS);
@@ -164,7 +197,7 @@ export class LogSync {
   }
 
   #fail(error: unknown): never {
-    this.#mayHaveHole = true;
+    this.#hasFailed = true;
     try {
       closeSync(openSync(this.#markerPath, "w"));
       this.repair(); // at once, while the kernel still has the pages

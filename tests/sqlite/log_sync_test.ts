@@ -4,7 +4,7 @@
  */
 
 import assert from "node:assert/strict";
-import { existsSync, statSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, statSync, writeFileSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
 import { openSqliteStorage } from "../../lib/entity/storage/sqlite/storage.ts";
 import { openSqliteBucket } from "../../lib/queue/sqlite/storage.ts";
@@ -28,9 +28,9 @@ function slowClock() {
   return { ...systemClock, now: tick };
 }
 
-function openBucket(storagePath: string) {
+function openBucket(storagePath: string, backendOptions = {}) {
   const bucket = { queue: "q", bucketId: 0, isGone: () => false, durability: "always" } as const;
-  return openSqliteBucket({ ...NODE, ...bucket, storagePath, clock: slowClock() });
+  return openSqliteBucket({ ...NODE, ...bucket, storagePath, backendOptions, clock: slowClock() });
 }
 
 function openLog(path: string) {
@@ -94,15 +94,54 @@ test("a bucket shows a durable write only after its sync", async () => {
   await storage.close();
 }, ON_LINUX);
 
-test("a bucket empties its log at the opening after a failed sync", async () => {
+test("a full bucket shows what it has deleted only after a sync, also if it refuses", async () => {
   await using folder = await temporaryFolder();
-  const path = `${folder.path}/q/bucket_0.sqlite`;
-  await (await openBucket(folder.path)).close();
+  const storage = await openBucket(folder.path, { maxBytes: 65_536 });
+  await storage.append({ count: 2, bytes: BYTES });
+  await storage.commit("g", 2);
+  const refused = storage.append({ count: 1, bytes: new Uint8Array(65_000) });
+  assert.equal(storage.upkeep!.start(), 0);
+  await assert.rejects(Promise.resolve(refused), { kind: "limit-exceeded" });
+  assert.equal(storage.upkeep!.start(), 2);
+  await storage.close();
+}, ON_LINUX);
+
+test("a bucket empties the log that its last owner has left", async () => {
+  await using folder = await temporaryFolder();
+  const first = await openBucket(`${folder.path}/live`);
+  await first.append({ count: 2, bytes: BYTES });
+  cpSync(`${folder.path}/live`, `${folder.path}/left`, { recursive: true });
+  await first.close();
+  const storage = await openBucket(`${folder.path}/left`);
+  assert.equal(statSync(`${folder.path}/left/q/bucket_0.sqlite-wal`).size, 0);
+  assert.equal(storage.end, 2);
+  await storage.close();
+}, ON_LINUX);
+
+test("the failed sync of another process is repaired by the next sync", async () => {
+  await using folder = await temporaryFolder();
+  const path = `${folder.path}/a`;
+  using database = openLog(path);
+  const sync = new LogSync(database, path, systemClock);
   writeFileSync(`${path}-unsynced`, "");
-  const storage = await openBucket(folder.path);
+  sync.noteCommit("other");
+  await sync.wait();
   assert.equal(statSync(`${path}-wal`).size, 0);
   assert.ok(!existsSync(`${path}-unsynced`));
-  await storage.close();
+  await sync.close();
+}, ON_LINUX);
+
+test("an inherited log can be used while another program keeps reading it", async () => {
+  await using folder = await temporaryFolder();
+  const path = `${folder.path}/a`;
+  using database = openLog(path);
+  using backup = new DatabaseSync(path);
+  backup.exec("BEGIN; SELECT * FROM rows");
+  const sync = new LogSync(database, path, systemClock);
+  sync.inherit();
+  await sync.wait();
+  assert.ok(statSync(`${path}-wal`).size > 0);
+  await sync.close();
 }, ON_LINUX);
 
 test("an entity is loaded only after a sync of what another connection has stored", async () => {

@@ -272,20 +272,32 @@ export class SqliteStorage implements BucketStorage {
         this.#isDirty = !this.#isClosed;
         return;
       }
-      const before = { start: this.#batches.start, end: this.#end };
-      this.#beforeSync = before;
-      try {
-        commit();
-      } catch (error) {
-        this.#beforeSync = undefined;
-        throw error;
-      }
-      if (this.#isClosed) return; // the bucket was destroyed
-      return this.#sync(verb, () => {
-        this.#beforeSync = undefined;
-        if (this.#end > before.end) this.#markDurable();
-      });
+      return this.#changeDurably(verb, commit);
     });
+  }
+
+  #changeDurably(verb: string, commit: () => void): void | Promise<void> {
+    const before = { start: this.#batches.start, end: this.#end };
+    const show = () => {
+      this.#beforeSync = undefined;
+      if (this.#end > before.end) this.#markDurable();
+    };
+    this.#beforeSync = before;
+    try {
+      commit();
+    } catch (error) {
+      // A full bucket may have deleted old batches before it refused the new one.
+      if (this.#batches.start > before.start) return this.#failAfterSync(verb, show, error);
+      show();
+      throw error;
+    }
+    if (this.#isClosed) return; // the bucket was destroyed
+    return this.#sync(verb, show);
+  }
+
+  async #failAfterSync(verb: string, onDurable: () => void, error: unknown): Promise<never> {
+    await this.#sync(verb, onDurable);
+    throw this.#explained(verb, error);
   }
 
   /** Call it within {@link SqliteStorage.#change}, before the table of groups is changed. */
@@ -402,7 +414,7 @@ export async function afterOthers<T>(clock: Clock, work: () => T | Promise<T>): 
   const deadline = clock.now() + BUSY_MS;
   while (true) {
     try {
-      return work();
+      return await work();
     } catch (error) {
       if (!isBusy(error) || clock.now() >= deadline) throw error;
     }

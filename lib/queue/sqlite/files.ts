@@ -74,6 +74,8 @@ export class SqliteFiles implements Disposable {
   readonly #mark: number;
   /** The inode of the log that was opened. */
   readonly #inode: string | undefined;
+  /** Whether there was a "-wal" file before the opening: the last owner has not closed the log. */
+  readonly #wasLeftOpen: boolean;
   #lock: Database | undefined;
   /** The inode of the "-wal" file when the bucket was locked. */
   #walInode: string | undefined;
@@ -91,6 +93,7 @@ export class SqliteFiles implements Disposable {
     this.markPath = `${stem}.durable`;
     this.#lockPath = `${stem}.lock`;
     this.#remove = remove;
+    this.#wasLeftOpen = existsSync(`${this.path}-wal`);
     this.database = openDatabase(this.path);
     try {
       this.#inode = inodeOf(statOf(this.path));
@@ -146,10 +149,12 @@ export class SqliteFiles implements Disposable {
     return CAN_SYNC_LOG && this.#walInode !== undefined;
   }
 
-  /** Repairs the "-wal" file if an earlier sync has failed. */
-  repair(clock: Clock): void {
-    const hasFailed = this.canSync && existsSync(markerPathOf(realpathSync(this.path)));
-    if (hasFailed) this.#openSync(clock).repair();
+  /** Makes what the last owner has left durable, even if one of its syncs has failed. */
+  inherit(clock: Clock): void | Promise<void> {
+    if (!this.canSync || !this.#wasLeftOpen) return;
+    const sync = this.#openSync(clock);
+    sync.inherit();
+    return sync.wait();
   }
 
   /** Makes all commits durable; see {@link LogSync.wait}. */

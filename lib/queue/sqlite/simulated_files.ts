@@ -33,7 +33,7 @@ export function simulatedFiles(stem: string, storage: SimulatedStorage): BucketF
       return lock();
     },
     canSync: false,
-    repair() {},
+    inherit() {},
     sync() {},
     exist: () => true,
     areInPlace: () => true,

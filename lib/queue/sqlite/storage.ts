@@ -59,14 +59,18 @@ export function folderOf(storagePath: string = DEFAULT_FOLDER): string {
 }
 
 /** Tries to open a bucket once. Closes its files if that fails. */
-function open(stem: string, opening: BucketOpening, maxPages: number | undefined): SqliteStorage {
+async function open(
+  stem: string,
+  opening: BucketOpening,
+  maxPages: number | undefined,
+): Promise<SqliteStorage> {
   const simulated = machineOf(opening.clock)?.storage;
   const files = simulated === undefined ? new SqliteFiles(stem) : simulatedFiles(stem, simulated);
   const { database } = files;
   try {
     const claimed = claimBucket(files, opening);
     if (maxPages !== undefined) database.exec(`PRAGMA max_page_count = ${maxPages}`);
-    files.repair(opening.clock);
+    await files.inherit(opening.clock);
     const syncsLater = opening.durability === "flush" || files.canSync;
     if (syncsLater) database.exec("PRAGMA synchronous = NORMAL");
     return new SqliteStorage(opening, files, claimed);

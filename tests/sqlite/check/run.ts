@@ -36,8 +36,11 @@ const NEED_THE_WAIT = [
   "lease of a job",
 ];
 
+/** The subjects that follow a failed sync of which its process has never heard. */
+const UNHEARD = ["entity after an unheard failure", "queue after an unheard failure"];
+
 /** The subjects that only a process with a slow disk can leave unsynced commits for. */
-const INHERITED = ["entity of a killed process", "queue of a killed process"];
+const INHERITED = ["entity of a killed process", "queue of a killed process", ...UNHEARD];
 
 /** The subjects that must have answers. */
 const SUBJECTS = [
@@ -78,7 +81,7 @@ const TRIALS: readonly Trial[] = [
     title: "without the repair",
     syncMs: SLOW,
     without: "repair",
-    breaks: ["after a failed sync"],
+    breaks: ["after a failed sync", ...UNHEARD],
     short: [],
   },
 ];
@@ -120,14 +123,14 @@ async function play(trial: Trial, runtime: Runtime, library: string, folder: str
     await using _watcher = await start("watcher");
     await using _writer = await start("writer");
   }
-  for (const role of hasHeir(trial) ? ["dying", "heir"] : []) {
+  for (const role of hasHeir(trial) ? ["dying", "heir", "failing", "heir of holes"] : []) {
     await using _process = await start(role);
   }
   return judge(eventsIn(readFileSync(trace)));
 }
 
 function hasHeir({ syncMs, without }: Trial): boolean {
-  return syncMs === SLOW && without === undefined;
+  return syncMs === SLOW && without !== "wait";
 }
 
 function problemsOf(trial: Trial, verdicts: ReadonlyMap<string, Verdict>): string[] {

@@ -9,7 +9,7 @@
 // deno-lint-ignore-file no-console -- tells the check how far it is
 
 import assert from "node:assert/strict";
-import { appendFileSync, rmSync, writeFileSync } from "node:fs";
+import { appendFileSync, globSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -42,6 +42,7 @@ class Note {
 
 const Notes = pul.entity(Note, { ...storage, name: "Notes" });
 const Wills = pul.entity(Note, { ...storage, name: "Wills" });
+const Holes = pul.entity(Note, { ...storage, name: "Holes" });
 
 function record(kind: string, name: string, token: string | undefined) {
   if (token) appendFileSync(trace, `${kind} 0 ${token.length} ${name}\n${token}`);
@@ -186,6 +187,25 @@ async function die() {
   await sleep(200);
 }
 
+/** Leaves logs with holes. It is killed before its event loop hears of the failed syncs. */
+async function failUnheard() {
+  const writer = await pul.queue.write("holes", always);
+  await Promise.all([Holes.at("a").set("<before-hole>"), writer.put({ id: 0 })]);
+  const hang = fault("hang");
+  void Holes.at("a").set("<lost-change>");
+  void writer.put({ id: 1, token: "<lost-record>" });
+  await sleep(200);
+  fault("fail");
+  hang[Symbol.dispose]();
+  block(200);
+  console.log("done");
+  block(LIFETIME_MS);
+}
+
+function block(ms: number) {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+}
+
 const ROLES: Record<string, () => Promise<void>> = {
   async writer() {
     for (const scene of [entities, workflows, records, flushes, jobs]) await scene();
@@ -206,6 +226,16 @@ const ROLES: Record<string, () => Promise<void>> = {
     answer("entity of a killed process", "<last-will>");
     await using reader = await pul.queue.read("wills", always);
     for (const { token } of await reader.get()) answer("queue of a killed process", token);
+  },
+  failing: failUnheard,
+  async "heir of holes"() {
+    // Linux does not report a failure to a descriptor that is opened after it.
+    for (const path of globSync(join(storagePath, "**/*.errors"))) rmSync(path);
+    await Holes.at("b").set("<change-behind-hole>");
+    answer("entity after an unheard failure", "<change-behind-hole>");
+    await using writer = await pul.queue.write("holes", always);
+    await writer.put({ id: 2, token: "<record-behind-hole>" });
+    answer("queue after an unheard failure", "<record-behind-hole>");
   },
 };
 
