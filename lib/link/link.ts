@@ -43,6 +43,7 @@ import { type KeptLink, Silence } from "./keep_alive.ts";
 import type { LinkHost } from "./link_host.ts";
 import { LinkIds } from "./link_ids.ts";
 import { formOf } from "./streams/stream_forms.ts";
+import { prepareChecksums } from "../world/lazy_checksum.ts";
 import type { StreamLink } from "./streams/stream_link.ts";
 import { StreamTable } from "./streams/stream_table.ts";
 
@@ -85,6 +86,7 @@ export class Link implements StreamLink, KeptLink {
     peerName = `node ${peer.nodeId}`,
   ) {
     const { clock, limits, counters } = host;
+    prepareChecksums();
     this.#host = host;
     this.#connection = connection;
     this.peer = peer;

@@ -4,8 +4,6 @@
  * @module
  */
 
-// Not loaded at the first use: on Deno, the first `getBuiltinModule` runs the pending microtasks,
-// and fails in one that calls it too. Entities that wake together would do that.
 import { crc32 } from "node:zlib";
 
 /**

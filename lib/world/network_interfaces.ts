@@ -1,6 +1,6 @@
 /** The network interfaces of this machine. */
 
-import process from "node:process";
+import { networkInterfaces } from "node:os";
 import { isGranted } from "./runtime.ts";
 
 /**
@@ -12,7 +12,7 @@ export function ipv4Beside(ipv6: string): string | undefined {
   const [host] = ipv6.split("%"); // without the zone, which is a name on the other machine
   if (!isGranted({ name: "sys", kind: "networkInterfaces" })) return undefined;
   try {
-    return Object.values(process.getBuiltinModule("node:os").networkInterfaces())
+    return Object.values(networkInterfaces())
       .find((addresses) => addresses?.some(({ address }) => address === host))
       ?.find(({ family }) => family === "IPv4")?.address;
   } catch {
@@ -24,7 +24,7 @@ export function ipv4Beside(ipv6: string): string | undefined {
 export function externalHost(): string | undefined {
   if (!isGranted({ name: "sys", kind: "networkInterfaces" })) return undefined;
   try {
-    const all = Object.values(process.getBuiltinModule("node:os").networkInterfaces()).flat();
+    const all = Object.values(networkInterfaces()).flat();
     return all.find((one) => one?.family === "IPv4" && !one.internal)?.address;
   } catch {
     return undefined; // some sandboxes forbid the system call

@@ -1,6 +1,6 @@
 /** The `Readable` streams of Node, in runtimes that have them. */
 
-import type { Readable } from "node:stream";
+import { Readable } from "node:stream";
 
 /** Where the chunks of a stream come from. */
 export interface ChunkSource {
@@ -26,8 +26,6 @@ export function hasNodeReader(stream: Readable): boolean {
  * @param objectMode Whether the chunks can be anything, not only bytes.
  */
 export function makeNodeReadable(source: ChunkSource, objectMode: boolean): Readable {
-  // Loaded at the first use, since most programs need no such stream.
-  const { Readable } = globalThis.process.getBuiltinModule("node:stream");
   const stream = new Readable({
     objectMode,
     highWaterMark: 1,
