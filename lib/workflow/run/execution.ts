@@ -11,14 +11,10 @@
 
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { currentEnvelope, outsideCalls, runAcrossTurns } from "../../actor/current_call.ts";
-import { keyText } from "../../entity/key.ts";
 import { PulsingTimeoutError } from "../../errors.ts";
 import { afterMicrotasks } from "../../world/after_microtasks.ts";
-import { captureScopes } from "../../world/async_scope.ts";
-import type { Timer } from "../../world/clock.ts";
 import { inMicrotask } from "../../world/microtask.ts";
 import { Attempt } from "../attempt/attempt.ts";
-import { childKey } from "../children/orders.ts";
 import {
   cancelled,
   changedKind,
@@ -26,52 +22,30 @@ import {
   hostsTooOld,
   insideStep,
   MAX_STEPS,
-  mayBeUndone,
   quietRejection,
   tooManySteps,
 } from "../errors.ts";
 import { causeChain } from "../journal/error_fields.ts";
 import { type Entry, hasEffects, nameOf } from "../journal/history.ts";
 import type { Journal } from "../journal/journal.ts";
-import {
-  checkName,
-  type ChildTerms,
-  childTermsOf,
-  sleepTermsOf,
-  stepTermsOf,
-  type WaitTerms,
-  waitTermsOf,
-} from "../step_terms.ts";
+import { checkName, type WaitTerms } from "../step_terms.ts";
 import { WARNINGS } from "../warnings.ts";
-import type { WorkflowContext } from "../workflow_types.ts";
 import { Agenda } from "./agenda.ts";
+import { type Asked, isCancellable } from "./asked.ts";
+import { Mistakes } from "./mistakes.ts";
 import { OpenWaits } from "./open_waits.ts";
+import { ReplayChecks } from "./replay_checks.ts";
+import { type Ask, type ChildPlan, type Plan, runContext } from "./run_context.ts";
 import type { Ending } from "./run_end.ts";
 import type { RunHome } from "./run_home.ts";
 import { Step } from "./step.ts";
 import { StepPromise } from "./step_promise.ts";
+import type { Trial } from "./trial.ts";
 
 /** After this many turns in a row, the event loop gets a turn. */
 const TURNS_IN_A_ROW = 256;
 /** The same after turns that have decoded this many bytes. */
 const BYTES_IN_A_ROW = 1_048_576;
-/** The timers in a row that a process must outlive. Bun runs one more after a fatal rejection. */
-const TRIAL_TIMERS = 2;
-
-/** A promise that the workflow has got, and that is not settled. */
-interface Asked extends PromiseWithResolvers<unknown> {
-  readonly id: string;
-  readonly promise: StepPromise;
-  /** The number of the turn in which it was asked for. */
-  readonly turn: number;
-  step?: Step;
-  signal?: AbortSignal;
-  onAbort?: () => void;
-}
-
-/** A child with its encoded arguments. */
-type ChildPlan = Omit<ChildTerms, "args"> & { readonly args: Uint8Array };
-type Plan = Step | WaitTerms | ChildPlan;
 
 /** Once it has stopped, no promise of the workflow settles, so none of its code runs. */
 export class Execution {
@@ -79,11 +53,14 @@ export class Execution {
   readonly #journal: Journal;
   /** The context of the workflow's own code. */
   readonly #envelope: Envelope;
+  /** How often the workflow has asked for each name. */
   readonly #counts = new Map<string, number>();
   readonly #asked = new Map<string, Asked>();
   /** Those that have ended, by the index of that record. */
   readonly #ready = new Agenda<Asked>();
   readonly #waits = new OpenWaits();
+  readonly #mistakes: Mistakes;
+  readonly #replayChecks: ReplayChecks;
   /** The steps to advance when the workflow next has nothing to take. */
   #fresh: Step[] = [];
   /** The steps that have an attempt, or wait for their turn as suspects. */
@@ -94,12 +71,8 @@ export class Execution {
   readonly #origins = new WeakMap<object, string>();
   /** The step that has failed, if the workflow has asked for nothing since. */
   #lastFailure: string | undefined = undefined;
-  /** For each turn, the name of its last entry that settled while another entry was still open. */
-  readonly #winners = new Map<number, string>();
   /** Behind `run.signal`. */
   readonly #cancel = new AbortController();
-  /** The names of what the cancel has aborted, until the workflow asks for one of them again. */
-  readonly #cancelledNames = new Set<string>();
   /** Set if the workflow has ended after a cancel, and its steps or children still clean up. */
   #ending: Ending | undefined = undefined;
   #settled = 0;
@@ -107,9 +80,8 @@ export class Execution {
   #askedSteps = 0;
   #hasNewChild = false;
   #hasReplayed = false;
-  /** Whether the run has still to be told that this replay has not killed the process. */
-  #isOnTrial: boolean;
-  #trialTimer: Timer | undefined = undefined;
+  /** Set until the process has outlived this replay. */
+  #trial: Trial | undefined;
   /** Whether the journal has to be durable before the workflow gets anything more. */
   #mustWrite = false;
   #isScheduled = true;
@@ -117,11 +89,14 @@ export class Execution {
   #bytesInARow = 0;
   #isStopped = false;
 
-  constructor(home: RunHome, which: "first" | "replay") {
+  /** @param trial `undefined` for the first execution of a run. */
+  constructor(home: RunHome, trial: Trial | undefined) {
     this.#home = home;
     this.#journal = home.journal;
     this.#envelope = home.entity.envelope(home.journal.history.start?.user);
-    this.#isOnTrial = which === "replay";
+    this.#mistakes = new Mistakes(home, this.#asked);
+    this.#replayChecks = new ReplayChecks(home, this.#counts);
+    this.#trial = trial;
     // Any caller may wake a run, so the workflow sees the async values of none.
     outsideCalls(() => inMicrotask(() => this.#run()));
   }
@@ -162,7 +137,6 @@ export class Execution {
   /** Forgets the workflow where it is. Its attempts go on. */
   stop(): void {
     this.#isStopped = true;
-    this.#trialTimer?.cancel();
     for (const step of this.#active) step.release();
     for (const { signal, onAbort } of this.#asked.values()) {
       if (onAbort !== undefined) signal?.removeEventListener("abort", onAbort);
@@ -186,32 +160,21 @@ export class Execution {
 
   async #run(): Promise<void> {
     if (this.#isStopped) return;
-    const { definition: { body }, values } = this.#home;
+    const { definition: { body }, values, entity } = this.#home;
     this.#queueTurn();
     try {
       const args = values.decode(this.#journal.history.start?.args) as unknown[]; // `start` has checked it
-      const value = await runAcrossTurns(this.#envelope, body, this.#context(), ...args);
+      const context = runContext(this.#home, this.#cancel.signal, this.#ask);
+      const value = await runAcrossTurns(this.#envelope, body, context, ...args);
       if (this.#isStopped) return;
-      this.#checkReturn();
+      if (!this.#isScheduled) entity.warn(WARNINGS.awaitOutside);
+      this.#mistakes.checkReturn(this.#fresh);
       if (!this.#hasReplayed) this.#checkRetry();
       this.#onReturn({ outcome: { value } });
     } catch (error) {
       const origins = causeChain(error).map((one) => this.#origins.get(one));
       this.#onReturn({ outcome: { error }, culprit: origins.find(Boolean) ?? this.#lastFailure });
     }
-  }
-
-  /** Warns of what the workflow has forgotten to await. */
-  #checkReturn(): void {
-    const { entity } = this.#home;
-    if (!this.#isScheduled) entity.warn(WARNINGS.awaitOutside);
-    const unused = this.#asked.values().find(({ id, promise }) =>
-      !promise.isUsed && this.#entry(id)?.end === undefined
-    );
-    // A step that has not begun is that of a forgotten function, unless it may have lost a race.
-    const notBegun = this.#fresh.find(({ id }) => this.#entry(id)?.end === undefined);
-    const step = unused ?? (this.#winners.size === 0 ? notBegun : undefined);
-    if (step !== undefined) entity.warn(WARNINGS.notAwaited, { step: step.id });
   }
 
   /** The end of a run aborts its steps, which a cancel must not bring about for those that resist it. */
@@ -227,46 +190,14 @@ export class Execution {
     this.wake();
   }
 
-  #context(): WorkflowContext {
-    const { user } = this.#journal.history.start ?? {};
-    const now = () => this.#home.services.clock.wallTime();
-    const context = {
-      id: this.#home.entity.key,
-      user: user === undefined ? undefined : JSON.parse(user),
-      signal: this.#cancel.signal,
-      step: (name, body, options) =>
-        this.#ask("step", name, (id) => {
-          const terms = stepTermsOf(name, body, options);
-          return new Step(this.#home, id, { body, terms, inScopes: captureScopes() });
-        }),
-      sleep: (name, options) => this.#ask("sleep", name, () => sleepTermsOf(name, options, now())),
-      waitFor: (name, options) => this.#ask("wait", name, () => waitTermsOf(name, options, now())),
-      child: (name, workflow, ...[options]) =>
-        this.#ask(
-          "child",
-          name,
-          (id) => this.#planChild(id, childTermsOf(name, workflow, options)),
-        ),
-    } satisfies WorkflowContext;
-    return context;
-  }
-
-  /** Throws in each replay alike if the id or the arguments cannot be stored. */
-  #planChild(step: string, terms: ChildTerms): ChildPlan {
-    const { entity, values } = this.#home;
-    keyText(childKey(entity.key, step));
-    return { ...terms, args: values.encode(terms.args, `the arguments of child "${step}"`) };
-  }
-
-  /** @typeParam T What the user says that the result is. */
-  #ask<T>(kind: Entry["kind"], name: string, plan: (id: string) => Plan): Promise<T> {
+  readonly #ask: Ask = <T>(kind: Entry["kind"], name: string, plan: (id: string) => Plan) => {
     const outer = currentEnvelope()?.payload;
     if (outer instanceof Attempt) {
       const error = insideStep(kind, name, outer.id.step);
       outer.refuse(error);
       return quietRejection(error);
     }
-    if (this.#isStopped) return new Promise(() => {});
+    if (this.#isStopped) return new Promise<T>(() => {});
     try {
       const count = (this.#counts.get(checkName(kind, name)) ?? 0) + 1;
       const { promise, resolve, reject } = StepPromise.pending();
@@ -276,19 +207,13 @@ export class Execution {
       this.#lastFailure = undefined;
       // Between two turns, only a timer, I/O or other foreign code can have resumed the workflow.
       if (!this.#isScheduled) this.#home.entity.warn(WARNINGS.awaitOutside, { step: asked.id });
-      if (this.#cancelledNames.has(name)) this.#onCancelIgnored(asked.id);
+      this.#mistakes.checkAsk(name, asked.id);
       this.#open(kind, asked, planned);
       return promise as Promise<unknown> as Promise<T>; // as the user says
     } catch (error) {
       return quietRejection(error);
     }
-  }
-
-  /** Warns once for the run: a replay finds the entry, and says nothing. */
-  #onCancelIgnored(step: string): void {
-    this.#cancelledNames.clear();
-    if (this.#entry(step) === undefined) this.#home.entity.warn(WARNINGS.cancelIgnored, { step });
-  }
+  };
 
   #open(kind: Entry["kind"], asked: Asked, planned: Plan): void {
     const entry = this.#entry(asked.id);
@@ -330,25 +255,15 @@ export class Execution {
     this.#journal.add({ kind: "child", step, workflow, args });
   }
 
-  #openWait(kind: "sleep" | "wait", asked: Asked, { dueAt }: WaitTerms): void {
-    const { id: step } = asked;
+  #openWait(kind: "sleep" | "wait", { id: step }: Asked, { dueAt }: WaitTerms): void {
     const { dueAt: recorded, isSkipped } = this.#entry(step) ?? {};
     if (recorded === undefined || isSkipped) {
       this.#journal.add({ kind, step, dueAt: recorded ?? dueAt });
     }
-    if (kind === "wait" && recorded === undefined) this.#checkRival(asked);
+    if (kind === "wait" && recorded === undefined) {
+      this.#mistakes.checkWait(step, this.#waits.oldest(nameOf(step)));
+    }
     this.#waits.add(this.#entry(step) as Entry); // the record has made it
-  }
-
-  /**
-   * Warns of an earlier wait of the same name that seems to have lost a race: something of another
-   * name was asked for together with it, and has settled. Other waits are meant to share the events.
-   */
-  #checkRival({ id: step }: Asked): void {
-    const name = nameOf(step);
-    const rival = this.#asked.get(this.#waits.oldest(name)?.step ?? "");
-    if (!rival?.promise.isUsed || (this.#winners.get(rival.turn) ?? name) === name) return;
-    this.#home.entity.warn(WARNINGS.rivalWait, { step, earlier: rival.id });
   }
 
   readonly #queueTurn = (): void => afterMicrotasks(this.#turn);
@@ -378,20 +293,15 @@ export class Execution {
   };
 
   #onIdle(): void {
-    if (this.#isOnTrial) return this.#awaitTrial(TRIAL_TIMERS);
+    if (this.#trial !== undefined) return this.#trial.awaitSurvival(() => this.#endTrial());
     this.#isScheduled = false;
     this.#turnsInARow = 0;
     this.#bytesInARow = 0;
     void this.#home.write();
   }
 
-  #awaitTrial(timers: number): void {
-    if (timers === 0) return this.#endTrial();
-    this.#trialTimer = this.#home.services.clock.setTimer(() => this.#awaitTrial(timers - 1), 1);
-  }
-
   #endTrial(): void {
-    this.#isOnTrial = false;
+    this.#trial = undefined;
     this.#home.onReplayed();
     inMicrotask(this.#queueTurn);
   }
@@ -470,36 +380,12 @@ export class Execution {
   #endReplay(): void {
     this.#hasReplayed = true;
     this.#checkRetry();
-    if (this.#isStopped) return;
-    const unasked = this.#unasked();
-    for (const { step, end, isSkipped } of unasked) {
-      // A running attempt is left to finish, since the workflow may still come to it.
-      const isOpen = end === undefined && !isSkipped && !this.#home.attempts.has(step);
-      if (isOpen) this.#journal.add({ kind: "skipped", step });
-    }
-    const [first] = unasked;
-    if (first !== undefined) this.#home.entity.warn(WARNINGS.notAsked, { step: first.step });
+    if (!this.#isStopped) this.#replayChecks.skipOpen();
   }
 
-  /** After a retry, a step that only the failed execution has asked for may have undone the others. */
   #checkRetry(): void {
-    const { retry, cancel } = this.#journal.history;
-    if (retry === undefined || cancel !== undefined) return;
-    for (const { step } of this.#unasked().filter(isEndedStep)) {
-      if (retry === "forced") {
-        this.#journal.add({ kind: "forgotten", step });
-        continue;
-      }
-      const why = `step "${step}" has run, and the workflow no longer asks for it`;
-      return this.#abandon(mayBeUndone(this.#home.label, why));
-    }
-  }
-
-  #unasked(): Entry[] {
-    return [...this.#journal.history.entries.values()].filter(({ step }) => {
-      const name = nameOf(step);
-      return Number(step.slice(name.length + 1)) > (this.#counts.get(name) ?? 0);
-    });
+    const refusal = this.#replayChecks.checkRetry();
+    if (refusal !== undefined) this.#abandon(refusal);
   }
 
   #reject(asked: Asked, kind: "failed" | "aborted" | "cancelled", error: unknown): void {
@@ -516,13 +402,14 @@ export class Execution {
     attempts.abort(asked.id, error);
   }
 
-  #settle({ id, turn, step, resolve, reject, signal, onAbort }: Asked): void {
+  #settle(asked: Asked): void {
+    const { id, step, resolve, reject, signal, onAbort } = asked;
     const { values } = this.#home;
     const entry = this.#entry(id) as Entry; // its end has made it ready
     this.#asked.delete(id);
     this.#settled++;
     if (step !== undefined) this.#askedSteps--;
-    if (this.#asked.size > 0) this.#winners.set(turn, nameOf(id));
+    this.#mistakes.onSettled(asked, entry);
     if (onAbort !== undefined) signal?.removeEventListener("abort", onAbort);
     if (this.#journal.history.cancelled !== undefined) this.#signalCancel(entry);
     try {
@@ -546,12 +433,11 @@ export class Execution {
    * Aborts `run.signal` if an entry delivers the cancel: the cancel has ended it, or it is the last of
    * those that were open at the cancel. A replay finds the same from the journal.
    */
-  #signalCancel({ step, end }: Entry): void {
+  #signalCancel({ end }: Entry): void {
     const { index = Infinity } = this.#journal.history.cancelled ?? {};
     const isLastOpen = this.#asked.size === 0 && end !== undefined && end.index > index;
-    if (end?.kind === "cancelled") this.#cancelledNames.add(nameOf(step));
-    else if (!isLastOpen) return;
-    if (this.#cancel.signal.aborted) return;
+    const delivers = end?.kind === "cancelled" || isLastOpen;
+    if (!delivers || this.#cancel.signal.aborted) return;
     runAcrossTurns(this.#envelope, () => this.#cancel.abort(cancelled(this.#home.label)));
   }
 
@@ -562,23 +448,11 @@ export class Execution {
 
   #end(ending: Ending): void {
     if (this.#isStopped) return;
-    // The steps that a change of the code has dropped are no reason to refuse a retry.
-    if ("error" in ending.outcome && this.#journal.history.retry === undefined) {
-      const dropped = this.#unasked().filter(isEndedStep);
-      for (const { step } of dropped) this.#journal.add({ kind: "skipped", step });
-    }
+    if ("error" in ending.outcome) this.#replayChecks.skipEnded();
     this.#home.end(ending);
   }
 
   #entry(id: string): Entry | undefined {
     return this.#journal.history.entries.get(id);
   }
-}
-
-function isCancellable({ step }: Asked): boolean {
-  return step?.code.terms.cancellable !== false;
-}
-
-function isEndedStep(entry: Entry): boolean {
-  return hasEffects(entry) && entry.end !== undefined && !entry.isSkipped;
 }

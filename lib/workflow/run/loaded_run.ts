@@ -27,10 +27,8 @@ import { Relations } from "./relations.ts";
 import { type Ending, endRun } from "./run_end.ts";
 import { type RunFields, TIMER } from "./run_fields.ts";
 import type { RunHome } from "./run_home.ts";
-import { Suspects } from "./suspects.ts";
+import { MAX_DEAD_REPLAYS, Trial } from "./trial.ts";
 
-/** A run fails when this many of its replays in a row have died. All but the first ran alone. */
-const MAX_DEAD_REPLAYS = 3;
 /** How long steps may go on when their key moves while a node of version 0.2.0 hosts the workflow. */
 const OLD_MOVE_MS = 2_000;
 /** After this many writes in a row, the event loop gets a turn. A write to memory needs none. */
@@ -62,9 +60,9 @@ export class LoadedRun implements RunHome, SideWork {
   readonly #lease: Lease;
   #execution: Execution | undefined = undefined;
   /** Set from the decision to replay until the replay has survived. */
-  #trial: { leaveSuspects?: () => void } | undefined = undefined;
-  /** That of a replay that has survived. It is also called if the write that says so fails. */
-  #leaveSuspects: (() => void) | undefined = undefined;
+  #trial: Trial | undefined = undefined;
+  /** A trial ends with the write which says that it has survived, even if that write fails. */
+  #survived: Trial | undefined = undefined;
   #afterWrite: (() => void)[] = [];
   #isWriteDue = false;
   #writes = 0;
@@ -116,7 +114,7 @@ export class LoadedRun implements RunHome, SideWork {
   /** In the call `start`, or that of its first slot: runs the workflow for the first time. */
   begin(): void {
     const mayRun = !this.entity.hasMoved && !this.isUnbegun;
-    if (mayRun) this.#execution = new Execution(this, "first");
+    if (mayRun) this.#execution = new Execution(this, undefined);
     this.#storeInCall();
   }
 
@@ -149,11 +147,10 @@ export class LoadedRun implements RunHome, SideWork {
   }
 
   onReplayed(): void {
-    const { leaveSuspects } = this.#trial ?? {};
+    this.#survived = this.#trial;
     this.#trial = undefined;
     this.#lease.setReplays(0);
-    this.#leaveSuspects = leaveSuspects;
-    if (leaveSuspects !== undefined) this.#afterWrite.push(leaveSuspects);
+    this.#afterWrite.push(() => this.#survived?.end());
   }
 
   async countItems(step: string, from: number): Promise<number> {
@@ -211,7 +208,7 @@ export class LoadedRun implements RunHome, SideWork {
   stop(): void {
     this.#hasLeft = true;
     this.#stopCode();
-    this.#leaveSuspects?.();
+    this.#survived?.end();
     this.attempts.detach();
     this.relations?.outbox.stop();
     this.#recheck?.();
@@ -237,15 +234,15 @@ export class LoadedRun implements RunHome, SideWork {
     return !this.#lease.isForeign || this.attempts.hasContact;
   }
 
-  /** Code that kills its process cannot store that it has, so each replay is counted in advance. */
+  /** Stores the replay as dead, and then begins it. See {@link Trial}. */
   #prepareReplay(): void {
     const deaths = this.#lease.deadReplays;
     if (deaths >= MAX_DEAD_REPLAYS) {
       return this.end({ outcome: { error: killsProcess(this.label, deaths) } });
     }
-    const trial: { leaveSuspects?: () => void } = {};
+    const trial = new Trial(this.services, deaths);
     const replay = () => {
-      if (this.#trial === trial) this.#execution = new Execution(this, "replay");
+      if (this.#trial === trial) this.#execution = new Execution(this, trial);
     };
     const begin = () => {
       this.#lease.setReplays(deaths + 1);
@@ -256,14 +253,13 @@ export class LoadedRun implements RunHome, SideWork {
     this.#lease.hold();
     this.#lease.setReplays(deaths);
     this.attempts.expire();
-    if (deaths === 0) begin();
-    else trial.leaveSuspects = this.services.service(Suspects).enter({ deaths, limit: 1, begin });
+    trial.awaitTurn(begin);
   }
 
   #stopCode(): void {
     this.#execution?.stop();
     this.#execution = undefined;
-    this.#trial?.leaveSuspects?.();
+    this.#trial?.end();
     this.#trial = undefined;
     this.#lease.abandon();
   }

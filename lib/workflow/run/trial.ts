@@ -1,0 +1,60 @@
+/**
+ * Finds out whether the replay of a run kills its process.
+ *
+ * Code that kills its process cannot store that it has. So each replay is counted as a death in
+ * advance, and no step begins until the process has outlived it. A replay that has died before runs
+ * alone, so that it takes no other one with it again.
+ *
+ * @module
+ */
+
+import type { ServiceHost } from "../../system/services/service_host.ts";
+import type { Timer } from "../../world/clock.ts";
+import { Suspects } from "./suspects.ts";
+
+/**
+ * The timers in a row that the process must outlive, by the number of earlier deaths.
+ *
+ * After a fatal rejection, Bun runs timers for as long as each turn of its event loop has an
+ * immediate. So a busy node lives longer, and a replay that has died is watched for longer.
+ */
+const TIMERS = [4, 16, 128];
+
+/** A run fails when this many of its replays in a row have died. */
+export const MAX_DEAD_REPLAYS: number = TIMERS.length;
+
+/** Lasts from the decision to replay until it is stored that the process has survived. */
+export class Trial {
+  readonly #services: ServiceHost;
+  readonly #deaths: number;
+  #leaveSuspects: (() => void) | undefined = undefined;
+  #timer: Timer | undefined = undefined;
+
+  /** @param deaths How many replays in a row have died before this one. */
+  constructor(services: ServiceHost, deaths: number) {
+    this.#services = services;
+    this.#deaths = deaths;
+  }
+
+  /** Calls back when the replay may begin, perhaps at once. */
+  awaitTurn(begin: () => void): void {
+    const deaths = this.#deaths;
+    if (deaths === 0) begin();
+    else this.#leaveSuspects = this.#services.service(Suspects).enter({ deaths, limit: 1, begin });
+  }
+
+  /** To be called when the replay has nothing more to do. Calls back if the process stays alive. */
+  awaitSurvival(onSurvived: () => void): void {
+    const countDown = (timers: number) => {
+      if (timers === 0) return onSurvived();
+      this.#timer = this.#services.clock.setTimer(() => countDown(timers - 1), 1);
+    };
+    countDown(TIMERS[this.#deaths] ?? 0);
+  }
+
+  /** Lets the next suspect begin. It may be called again. */
+  end(): void {
+    this.#timer?.cancel();
+    this.#leaveSuspects?.();
+  }
+}
