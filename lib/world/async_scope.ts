@@ -33,8 +33,6 @@ interface ValueCarrier {
   run<A, B, R>(values: AsyncValues | undefined, body: (a: A, b: B) => R, a: A, b: B): R;
   /** A quicker {@link AsyncScope.runOver}. */
   readonly runOver?: RunOver;
-  /** A quicker {@link scheduleWithoutValues}. */
-  readonly leave?: (schedule: () => void) => void;
 }
 
 type RunOver = <T, A, B, R>(
@@ -78,12 +76,6 @@ export function runWithValues<R>(
 ): R {
   if (kept === undefined) return carrier.run(values, body, a, b);
   return runKeeping(kept, values, body.bind(undefined, a, b));
-}
-
-/** A quicker {@link runWithValues} without values, for code that only schedules a callback. */
-export function scheduleWithoutValues(schedule: () => void): void {
-  if (kept === undefined && carrier.leave !== undefined) carrier.leave(schedule);
-  else runWithValues(undefined, schedule);
 }
 
 function runKeeping<R>(
@@ -217,7 +209,10 @@ class SlotStorage<T> implements Storage<T> {
   }
 
   enterOver(record: object | undefined, value: T): void {
-    this.#slot.setAsyncContext({ ...quickToCopy(record), [this.#key]: value });
+    // A literal with a spread and a computed key makes a local call 5 % slower.
+    const next: Record<symbol, unknown> = record ? { ...quickToCopy(record) } : {};
+    next[this.#key] = value;
+    this.#slot.setAsyncContext(next);
   }
 
   getStore(): T | undefined {
@@ -233,8 +228,8 @@ const quickCopies = new WeakMap<object, object>();
  * Deno's own records have no prototype, and V8 takes 500 ns to copy such an object. All calls that
  * arrive on a socket start from one of them. A record never changes, so it is converted once.
  */
-function quickToCopy(record: object | undefined): object | undefined {
-  if (!record || !isBare(record)) return record;
+function quickToCopy(record: object): object {
+  if (!isBare(record)) return record;
   let copy = quickCopies.get(record);
   if (copy === undefined) {
     copy = { ...record };
@@ -278,10 +273,6 @@ function slotCarrier(slot: ContextSlot): ValueCarrier {
         slot.setAsyncContext(outer);
       }
     },
-    leave(schedule) {
-      if (slot.getAsyncContext() === undefined) schedule();
-      else outsideScopes(schedule);
-    },
     runOver(values, storage, value, body, a, b) {
       const outer = slot.getAsyncContext();
       (storage as SlotStorage<typeof value>).enterOver(values, value); // all are, given a slot
@@ -319,28 +310,11 @@ function snapshotCarrier(): ValueCarrier {
     capture: () => AsyncLocalStorage.snapshot(),
     run: (values, body, a, b) => ((values ?? none) as Snapshot)(body, a, b), // from `capture`
     runOver: (values, storage, value, body, a, b) =>
-      ((values ?? none) as Snapshot)(
-        enterAndRun<typeof value, typeof a, typeof b, ReturnType<typeof body>>,
-        storage,
-        value,
-        body,
-        a,
-        b,
-      ),
-    leave: none,
+      ((values ?? none) as Snapshot)(() => {
+        storage.enterWith(value); // the snapshot undoes it
+        return body(value, a, b);
+      }),
   };
-}
-
-/** The snapshot around it undoes the entry. */
-function enterAndRun<T, A, B, R>(
-  storage: Storage<T>,
-  value: T,
-  body: (value: T, a: A, b: B) => R,
-  a: A,
-  b: B,
-): R {
-  storage.enterWith(value);
-  return body(value, a, b);
 }
 
 function chooseCarrier(): ValueCarrier {

@@ -5,7 +5,7 @@ import type { Limits } from "../../limits.ts";
 import type { Logger } from "../../world/logger.ts";
 import { inMicrotask } from "../../world/microtask.ts";
 import { TimeSlice, TurnQuota } from "../../world/time_slice.ts";
-import { scheduleWithoutValues } from "../../world/async_scope.ts";
+import { outsideCalls } from "../current_call.ts";
 import type { LoopWatch } from "./loop_watch.ts";
 
 /** The maximum number of stops that complete in one turn of the event loop. */
@@ -104,7 +104,7 @@ export class Dispatcher {
 
   #scheduleRun(): void {
     this.#isScheduled = true;
-    scheduleWithoutValues(this.#queueRun);
+    outsideCalls(this.#queueRun);
   }
 
   #queue(): void {
