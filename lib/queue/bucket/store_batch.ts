@@ -41,15 +41,13 @@ export interface PutTarget {
  */
 export function storeBatch(request: PutRequest, target: PutTarget): number | Promise<PutReply> {
   const { count: commits } = target.served().log.newCommits;
-  let offset: number | Promise<PutReply>;
+  const retry = (refusal: unknown) => retryWhenFreed(refusal, commits, request, target);
   try {
-    offset = append(request, target);
+    const offset = append(request, target);
+    return offset instanceof Promise ? offset.catch(retry) : offset;
   } catch (refusal) {
-    return retryWhenFreed(refusal, commits, request, target, target.signal());
+    return retry(refusal);
   }
-  if (!(offset instanceof Promise)) return offset;
-  const signal = target.signal(); // before waiting: only now the current caller is known
-  return offset.catch((refusal) => retryWhenFreed(refusal, commits, request, target, signal));
 }
 
 function append(
@@ -72,9 +70,8 @@ async function retryWhenFreed(
   commits: number,
   request: PutRequest,
   target: PutTarget,
-  signal: AbortSignal,
 ): Promise<PutReply> {
-  using patience = abortAfter(target.clock, request.patienceMs, [signal]);
+  using patience = abortAfter(target.clock, request.patienceMs, [target.signal()]);
   let error = refusal;
   let seen = commits;
   for (;;) {

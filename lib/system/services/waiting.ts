@@ -27,14 +27,18 @@ export async function within<R>(
   options: WaitOptions,
 ): Promise<R> {
   const { timeoutMs = Infinity, signal } = options;
-  const late = new AbortController();
-  const expire = () => late.abort(new PulsingTimeoutError(operation, timeoutMs));
+  // Every durable put comes here, and signals of its own would be a twentieth of its cost.
+  const { promise: givenUp, reject } = Promise.withResolvers<never>();
+  const expire = () => reject(new PulsingTimeoutError(operation, timeoutMs));
   const timer = timeoutMs === Infinity ? undefined : clock.setTimer(expire, timeoutMs);
-  const either = signal === undefined ? late.signal : AbortSignal.any([signal, late.signal]);
+  const onAbort = () => reject(signal?.reason);
+  signal?.addEventListener("abort", onAbort, { once: true });
+  if (signal?.aborted) onAbort();
   try {
-    return await untilAborted(work, either);
+    return await Promise.race([work, givenUp]);
   } finally {
     timer?.cancel();
+    signal?.removeEventListener("abort", onAbort);
   }
 }
 
