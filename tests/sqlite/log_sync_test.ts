@@ -11,7 +11,8 @@ import { openSqliteBucket } from "../../lib/queue/sqlite/storage.ts";
 import { LogSync } from "../../lib/sqlite/log_sync.ts";
 import { systemClock } from "../../lib/world/clock.ts";
 import { silentLogger } from "../../lib/world/logger.ts";
-import { test } from "../harness.ts";
+import * as pul from "../../mod.ts";
+import { eventually, test } from "../harness.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
 
 const ON_LINUX = { needs: ["syncs on another thread"] } as const;
@@ -104,6 +105,35 @@ test("a full bucket shows what it has deleted only after a sync, also if it refu
   await assert.rejects(Promise.resolve(refused), { kind: "limit-exceeded" });
   assert.equal(storage.upkeep!.start(), 2);
   await storage.close();
+}, ON_LINUX);
+
+test("a lone durable job takes three syncs: its record, its lease and its end", async () => {
+  await using folder = await temporaryFolder();
+  await using system = await pul.actorSystem({ logger: silentLogger });
+  const storage = {
+    backend: "sqlite",
+    storagePath: folder.path,
+    numBuckets: 1,
+    durability: "always",
+  } as const;
+  await using writer = await system.queue.write("q", storage);
+  await using _worker = await system.queue.work("q", () => {}, storage);
+  const runJob = async () => {
+    await writer.put({ id: 1 });
+    await eventually(async () => (await writer.stats()).groups["workers"]?.lag === 0);
+    await writer.flush(); // waits for its turn behind the last write
+  };
+  await runJob();
+  const { noteCommit } = LogSync.prototype;
+  let commits = 0;
+  LogSync.prototype.noteCommit = function (origin) {
+    commits++;
+    noteCommit.call(this, origin);
+  };
+  await runJob().finally(() => {
+    LogSync.prototype.noteCommit = noteCommit;
+  });
+  assert.equal(commits, 3);
 }, ON_LINUX);
 
 test("a bucket empties the log that its last owner has left", async () => {

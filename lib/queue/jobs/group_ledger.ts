@@ -20,6 +20,7 @@ import {
 import { type Changes, numberKey, textKey } from "../state/typed_rows.ts";
 import type { ReadLimits } from "../storage.ts";
 import { ONE_BATCH } from "../batch_scan.ts";
+import { canCommit } from "../committing_table.ts";
 import {
   GroupRows,
   type Lease,
@@ -184,8 +185,8 @@ export class GroupLedger {
   /**
    * Stores a step. It writes even if nothing has changed, so that a former owner is refused.
    *
-   * Committing the group's offset is a second write. A step that gives out leases leaves it to the
-   * next {@link GroupLedger.commit}, which follows while those jobs run.
+   * Committing the group's offset is a second write, unless the step ends the last job. A step that
+   * gives out leases leaves it to the next {@link GroupLedger.commit}, which follows while they run.
    */
   async finish(step: Step): Promise<void> {
     const { changes, progress, begun, ended, isErasing } = step;
@@ -196,7 +197,7 @@ export class GroupLedger {
     const isAllDone = begun.length === 0 && ended.length === this.#leases.size &&
       progress.pending === 0 && progress.dead === this.#progress.dead;
     this.#storing = step;
-    if (isAllDone && this.#store.log.state.isLogged) await this.#writeAndCommit(changes, progress);
+    if (isAllDone) await this.#writeAndCommit(changes, progress);
     else await writeState(this.#store, changes);
     this.#storing = undefined;
     if (isErasing) this.#store.table.eraseDeleted?.();
@@ -228,11 +229,21 @@ export class GroupLedger {
     log.noteCommit(group, oldest);
   }
 
+  /** Stores a step after which no job is open. The commit shares its sync or its round trip. */
+  async #writeAndCommit(changes: Changes, progress: Progress): Promise<void> {
+    const { storage, log, table } = this.#store;
+    const { group, next: offset } = progress;
+    if (log.state.isLogged) return await this.#writeBesideCommit(changes, progress);
+    const commits = canCommit(table) && offset > await storage.committed(group);
+    await writeState(this.#store, changes, commits ? { group, offset } : undefined);
+    if (commits) log.noteCommit(group, offset);
+  }
+
   /**
-   * Sends both writes at once, so that they share a round trip. The commit may be stored alone, which is
-   * harmless only because all jobs before it have succeeded.
+   * Sends both writes at once. The commit may be stored alone, which is harmless only because all jobs
+   * before it have succeeded.
    */
-  async #writeAndCommit(changes: Changes, { group, next }: Progress): Promise<void> {
+  async #writeBesideCommit(changes: Changes, { group, next }: Progress): Promise<void> {
     const { storage, log } = this.#store;
     const commit = async () => {
       if (next <= await storage.committed(group)) return;

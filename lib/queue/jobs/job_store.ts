@@ -2,6 +2,7 @@
 
 import type { BucketLog } from "../bucket_log.ts";
 import type { BucketName } from "../bucket_name.ts";
+import { canCommit, type GroupCommit } from "../committing_table.ts";
 import type { BucketStorage, StateTable, TableChanges } from "../storage.ts";
 import type { Labels } from "./labels.ts";
 
@@ -20,10 +21,19 @@ export interface JobStore {
   onDropped(group: string | undefined, count: number): void;
 }
 
-/** Writes to the table. A failed write may still arrive, so the bucket is then opened again. */
-export async function writeState({ table, log }: JobStore, changes: TableChanges): Promise<void> {
+/**
+ * Writes to the table. A failed write may still arrive, so the bucket is then opened again.
+ *
+ * @param commit Is stored with the changes if the table {@link canCommit}.
+ */
+export async function writeState(
+  { table, log }: JobStore,
+  changes: TableChanges,
+  commit?: GroupCommit,
+): Promise<void> {
   try {
-    await table.write(changes);
+    if (commit !== undefined && canCommit(table)) await table.writeAndCommit(changes, commit);
+    else await table.write(changes);
   } catch (error) {
     log.abandon();
     throw error;

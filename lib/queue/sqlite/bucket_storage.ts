@@ -3,12 +3,12 @@
 import { type Clock, machineOf, sleep } from "../../world/clock.ts";
 import { isPulsingError } from "../../errors.ts";
 import { committedByAll, type GroupOffsets } from "../group_offsets.ts";
+import type { CommittingTable } from "../committing_table.ts";
 import type {
   BucketOpening,
   BucketStorage,
   ReadLimits,
   RecordBatch,
-  StateTable,
   StorageUpkeep,
   StoredBatch,
 } from "../storage.ts";
@@ -153,7 +153,7 @@ export class SqliteStorage implements BucketStorage {
     return this.#read("read a group of", () => this.#groups.committed(group));
   }
 
-  async openStateTable(): Promise<StateTable> {
+  async openStateTable(): Promise<CommittingTable> {
     const { database } = this.#files;
     const { clock, backendOptions: { maxBytes } } = this.#opening;
     const verb = "keep the jobs of";
@@ -169,6 +169,12 @@ export class SqliteStorage implements BucketStorage {
       write: (changes) =>
         this.#change(verb, () => {
           if (!table.write(changes)) throw this.#notOwner(verb);
+        }),
+      writeAndCommit: (changes, { group, offset }) =>
+        this.#change(verb, () => {
+          this.#hideCommits();
+          const commit = () => this.#groups.commit(group, offset);
+          if (!table.write(changes, commit)) throw this.#notOwner(verb);
         }),
       eraseDeleted: () => this.#eraseAfter("delete"),
     };

@@ -57,8 +57,12 @@ export class SqliteTable {
     return rows.map(({ key, value }) => [key as string, value as string]); // the table is strict
   }
 
-  /** Makes all changes in one transaction; `false` if the bucket was opened again. */
-  write(changes: TableChanges): boolean {
+  /**
+   * Makes all changes in one transaction; `false` if the bucket was opened again.
+   *
+   * @param writeMore Runs in the same transaction.
+   */
+  write(changes: TableChanges, writeMore?: () => void): boolean {
     return inTransaction(this.#database, () => {
       if (this.#selectEpoch.get(this.#epoch) === undefined) return false;
       const deleted: string[] = [];
@@ -69,6 +73,7 @@ export class SqliteTable {
       }
       this.#delete(deleted);
       this.#replace(replaced);
+      writeMore?.();
       return true;
     });
   }

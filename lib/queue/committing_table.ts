@@ -1,0 +1,20 @@
+/** A state table that can store the commit of a group together with its own changes. */
+
+import type { StateTable, TableChanges } from "./storage.ts";
+
+/** An offset that a group commits. */
+export interface GroupCommit {
+  readonly group: string;
+  readonly offset: number;
+}
+
+/** A table in the same database as the commits, so that both can share one wait for the disk. */
+export interface CommittingTable extends StateTable {
+  /** Like {@link StateTable.write} and `BucketStorage.commit`, in one transaction. */
+  writeAndCommit(changes: TableChanges, commit: GroupCommit): void | Promise<void>;
+}
+
+/** Whether a table can store a commit with its changes. */
+export function canCommit(table: StateTable): table is CommittingTable {
+  return "writeAndCommit" in table;
+}
