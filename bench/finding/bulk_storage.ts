@@ -1,80 +1,81 @@
 /**
- * Storages into which the records of finished runs are written in bulk, before they have an index.
+ * Storages in which SQL multiplies two finished runs, with their records and their rows in the index.
  *
- * There are ten tenants, and every tenth run of each has failed.
+ * The copies belong to ten tenants, and every tenth copy of each has failed. They have no journals,
+ * which no listing reads.
  *
  * @module
  */
 
-import { copyFile } from "node:fs/promises";
+import { execFileSync } from "node:child_process";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
-import { ENTITY_TABLES } from "../../lib/entity/storage/postgres/tables.ts";
-import { RecordCodec } from "../../lib/entity/storage/record_codec.ts";
-import { bytesOfName } from "../../lib/postgres/names.ts";
-import { tablesScript } from "../../lib/postgres/tables.ts";
-import * as pul from "../../mod.ts";
+import type * as pul from "../../mod.ts";
 import { PostgresProcess } from "../../tests/postgres/server.ts";
-import { temporaryFolder } from "../../tests/temporary_folder.ts";
 
-/** The records of one statement. */
-const BATCH = 20_000;
-/** Milliseconds between the starts of two runs. */
+/** Milliseconds between the starts of two copies. */
 const INTERVAL_MS = 100;
 
-const codec = new RecordCodec({ attach: () => undefined, detach: () => undefined });
+/** The columns of copy `n`. The two originals have their states as their ids. */
+const COPY = `
+  '["tenant-' || (n % 10) || '"' AS tenant,
+  '["tenant-' || (n % 10) || '","run-' || n || '"]' AS key,
+  CASE WHEN n % 100 < 10 THEN '"failed"' ELSE '"done"' END AS original,
+  n * ${INTERVAL_MS} AS age`;
 
-/** An empty storage. */
+/** A storage in a folder, which keeps what it has. */
 export interface BulkStorage extends AsyncDisposable {
-  readonly options: pul.WorkflowOptions;
-  fill(workflow: string, runs: number): Promise<void>;
+  optionsOf(workflow: string): pul.WorkflowOptions;
+  /** Copies the runs `"done"` and `"failed"`. They must be in the index, and no node may run. */
+  multiply(workflow: string, copies: number): Promise<void>;
 }
 
-export async function sqliteStorage(): Promise<BulkStorage> {
-  const folder = await temporaryFolder();
-  const options = { storagePath: folder.path };
-  const fill = async (workflow: string, runs: number) => {
-    // A class of another name has no index. Its file then gets the name of the workflow.
-    await using system = await pul.actorSystem();
-    const Plain = pul.entity(class Plain {}, { backend: "sqlite", ...options, system });
-    await Array.fromAsync(Plain.keys());
-    await system.shutdown();
-    const path = join(folder.path, `workflow-${workflow}.sqlite`);
-    await copyFile(join(folder.path, "Plain.sqlite"), path);
-    const file = new DatabaseSync(path);
-    file.exec("PRAGMA cache_size = -200000; PRAGMA synchronous = OFF; BEGIN");
-    file.prepare("UPDATE storage SET name = ?").run(`workflow-${workflow}`);
-    const insert = file.prepare("INSERT INTO entities VALUES (?, 1, NULL, ?)");
-    for (const { key, record } of finishedRuns(runs)) insert.run(key, record);
-    file.exec("COMMIT");
-    file.close();
+export function sqliteStorage(folder: string): BulkStorage {
+  return {
+    optionsOf: () => ({ storagePath: folder }),
+    multiply(workflow, copies) {
+      const file = new DatabaseSync(join(folder, `workflow-${workflow}.sqlite`));
+      file.exec(`PRAGMA cache_size = -400000; BEGIN;
+        CREATE TEMP VIEW copies AS
+          WITH numbers (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers LIMIT ${copies})
+          SELECT ${COPY} FROM numbers;
+        INSERT INTO entities SELECT c.key, revision, due_at, record
+          FROM copies c CROSS JOIN entities e ON e.key = original;
+        INSERT INTO runs SELECT c.key, c.tenant, state, started_at - age, ended_at - age, parent
+          FROM copies c CROSS JOIN runs r ON r.key = original;
+        DELETE FROM changed_runs;
+        COMMIT`);
+      file.close();
+      return Promise.resolve();
+    },
+    async [Symbol.asyncDispose]() {},
   };
-  return { options, fill, [Symbol.asyncDispose]: async () => await folder[Symbol.asyncDispose]() };
 }
 
-export async function postgresStorage(): Promise<BulkStorage> {
-  const server = await PostgresProcess.start({ shared_buffers: "256MB" });
-  await server.psql(tablesScript([ENTITY_TABLES], "pulsing"));
-  const insert = `INSERT INTO pulsing.entities (class, key, record)
-    SELECT $1, * FROM unnest($2::bytea[], $3::bytea[])`;
-  const fill = async (workflow: string, runs: number) => {
-    const all = finishedRuns(runs);
-    for (let from = 0; from < runs; from += BATCH) {
-      const batch = Array.from({ length: Math.min(BATCH, runs - from) }, () => all.next().value!);
-      const keys = batch.map(({ key }) => bytesOfName(key));
-      await server.sql([insert, `workflow-${workflow}`, keys, batch.map(({ record }) => record)]);
-    }
+/** Each workflow has a schema of its own, so that the tables of a small one are small. */
+export async function postgresStorage(folder: string): Promise<BulkStorage> {
+  const server = await PostgresProcess.start();
+  const data = join(folder, "postgres");
+  await server.stop();
+  if (!existsSync(data)) execFileSync("cp", ["-Rp", server.data, data]);
+  await server.restart({ data_directory: data, shared_buffers: "256MB" });
+  return {
+    optionsOf: (schema) => ({ backend: "postgres", backendOptions: { url: server.url, schema } }),
+    multiply: (schema, copies) =>
+      server.psql(`SET search_path = ${schema};
+        SET session_replication_role = replica; -- no trigger marks the copies as changed
+        CREATE TEMP VIEW copies AS SELECT ${COPY} FROM generate_series(1, ${copies}::int8) n;
+        INSERT INTO entities (class, key, record) SELECT class, c.key::bytea, record
+          FROM copies c JOIN entities e ON e.key = original::bytea;
+        INSERT INTO runs
+          SELECT class, c.key::bytea, c.tenant::bytea, state, started_at - age, ended_at - age, parent
+          FROM copies c JOIN runs r ON r.key = original::bytea;
+        TRUNCATE run_counts;
+        INSERT INTO run_counts SELECT class, coalesce(tenant, ''), state, count(*) FROM runs
+          GROUP BY class, state, ROLLUP (tenant) HAVING tenant IS DISTINCT FROM '';
+        VACUUM ANALYZE entities, runs;
+        CHECKPOINT`),
+    [Symbol.asyncDispose]: () => server[Symbol.asyncDispose](),
   };
-  const options = { backend: "postgres", backendOptions: { url: server.url } } as const;
-  return { options, fill, [Symbol.asyncDispose]: () => server[Symbol.asyncDispose]() };
-}
-
-function* finishedRuns(runs: number): Generator<{ key: string; record: Uint8Array }, undefined> {
-  const firstAt = Date.now() - runs * INTERVAL_MS;
-  for (let n = 0; n < runs; n++) {
-    const startedAt = firstAt + n * INTERVAL_MS;
-    const summary = { state: n % 100 < 10 ? "failed" : "done", startedAt, endedAt: startedAt + 50 };
-    const { bytes } = codec.toRecord({ version: 1, state: codec.encode(summary), timers: [] });
-    yield { key: JSON.stringify([`tenant-${n % 10}`, `run-${n}`]), record: bytes };
-  }
 }

@@ -7,17 +7,24 @@
 // deno-lint-ignore-file no-console -- a command-line tool
 
 import assert from "node:assert/strict";
+import { chmod, mkdir } from "node:fs/promises";
+import { resolve } from "node:path";
 import { serveDashboard } from "../../lib/dashboard/mod.ts";
 import * as pul from "../../mod.ts";
 import { whyNoPostgres } from "../../tests/postgres/server.ts";
+import { temporaryFolder } from "../../tests/temporary_folder.ts";
 import { readArguments, runTool, UsageError } from "../../tests/tools/command_line.ts";
+import { median } from "../workflows/commands.ts";
 import { type BulkStorage, postgresStorage, sqliteStorage } from "./bulk_storage.ts";
 
-const HELP = `deno task bench runs [--backend sqlite|postgres] [--runs N]
+const HELP = `deno task bench runs [--backend sqlite|postgres] [--runs N] [--keep FOLDER]
 
-Writes the records of finished runs straight into a storage, as a node without the index leaves them,
-and lets a node index them. It then asks a workflow with a thousand runs and one with N (a million by
-default) in turn, and prints the medians. The runs have no journals, which no listing reads.`;
+Fills one workflow with a thousand finished runs and one with N, asks them in turn, and prints the
+medians. "bun bench/finding/run.ts" runs it on Bun.
+
+  --backend  only this backend; both when absent
+  --runs     a million when absent
+  --keep     keeps the storages in this folder, so that the next start need not fill them`;
 
 const FEW = 1_000;
 /** Both workflows have a full page for each query. */
@@ -31,9 +38,10 @@ const QUERIES: Readonly<Record<string, pul.RunFilter>> = {
 };
 
 await runTool(async (args) => {
-  const { backend, runs = "1000000", help } = readArguments(args, {
+  const { backend, runs = "1000000", keep, help } = readArguments(args, {
     backend: { type: "string" },
     runs: { type: "string" },
+    keep: { type: "string" },
     help: { type: "boolean", short: "h" },
   });
   if (help) {
@@ -44,32 +52,50 @@ await runTool(async (args) => {
   if (names.length === 0 || !(Number(runs) >= FEW)) {
     throw new UsageError(`Cannot run the bench: expected a known backend and ${FEW} runs or more`);
   }
+  await using temporary = await temporaryFolder();
+  const folder = resolve(keep ?? temporary.path);
+  await mkdir(folder, { recursive: true });
+  await chmod(folder, 0o755); // PostgreSQL may run as another user
   for (const name of names) {
     if (name === "postgres" && whyNoPostgres) {
       console.log(`SKIP postgres: ${whyNoPostgres}`);
       continue;
     }
-    await using storage = name === "sqlite" ? await sqliteStorage() : await postgresStorage();
-    console.log(name);
-    await measure(storage, Number(runs));
+    await using storage = name === "sqlite" ? sqliteStorage(folder) : await postgresStorage(folder);
+    await fill(storage, "few", FEW);
+    await fill(storage, "many", Number(runs));
+    console.log(`${name}, with ${FEW} and with ${runs} runs`);
+    await measure(storage);
   }
   return 0;
 });
 
-async function measure(storage: BulkStorage, size: number): Promise<void> {
-  await storage.fill("few", FEW);
-  await storage.fill("many", size);
+function declare(system: pul.ActorSystem, storage: BulkStorage, name: string): pul.Workflows {
+  const body = async (run: pul.WorkflowContext) => {
+    await run.step("add", () => 1);
+    if (run.id === "failed") throw new pul.PulsingBusinessError(1, "it is meant to fail");
+  };
+  return pul.workflow(name, body, { ...storage.optionsOf(name), system });
+}
+
+async function fill(storage: BulkStorage, name: string, copies: number): Promise<void> {
+  await using system = await pul.actorSystem();
+  const runs = declare(system, storage, name);
+  for (const id of ["done", "failed"]) {
+    await runs.at(id).start();
+    await runs.at(id).result().catch(() => {});
+  }
+  const { done, failed } = await runs.counts();
+  await system.shutdown();
+  const stored = done + failed - 2;
+  if (stored === 0) await storage.multiply(name, copies);
+  else if (stored !== copies) throw new UsageError(`Cannot use the folder: it has ${stored} runs`);
+}
+
+async function measure(storage: BulkStorage): Promise<void> {
   await using system = await pul.actorSystem({ addr: "127.0.0.1:0" });
-  const declare = (name: string) => pul.workflow(name, () => {}, { ...storage.options, system });
-  const few = declare("few");
-  const many = declare("many");
-  const indexing = timeOf(async () => assert.equal((await many.counts()).failed, size / 10));
-  const runMs = await timeOf(async () => {
-    await many.at("meanwhile").start();
-    await many.at("meanwhile").result();
-  });
-  const seconds = (await indexing / 1_000).toFixed(1);
-  console.log(`  indexing ${size} runs: ${seconds} s; a new run meanwhile: ${runMs.toFixed(0)} ms`);
+  const few = declare(system, storage, "few");
+  const many = declare(system, storage, "many");
   for (const [title, filter] of Object.entries(QUERIES)) {
     await compare(title, [few, many], async (runs) => {
       assert.equal((await Array.fromAsync(runs.list({ ...filter, limit: LIMIT }))).length, LIMIT);
@@ -95,7 +121,7 @@ async function compare(
   for (let round = 0; round < ROUNDS; round++) {
     for (const { runs, times } of samples) times.push(await timeOf(() => ask(runs)));
   }
-  const [few = NaN, many = NaN] = samples.map(({ times }) => medianOf(times));
+  const [few = NaN, many = NaN] = samples.map(({ times }) => median(times));
   const ratio = (many / few).toFixed(2);
   console.log(`  ${title}: ${few.toFixed(2)} ms and ${many.toFixed(2)} ms, ${ratio} times as long`);
 }
@@ -104,8 +130,4 @@ async function timeOf(work: () => Promise<void>): Promise<number> {
   const beganAt = performance.now();
   await work();
   return performance.now() - beganAt;
-}
-
-function medianOf(times: readonly number[]): number | undefined {
-  return times.toSorted((one, other) => one - other)[Math.floor(times.length / 2)];
 }
