@@ -10,10 +10,7 @@ import * as pul from "../../mod.ts";
 import { sleep } from "../../lib/world/clock.ts";
 import { collect } from "../../tests/leak/collector.ts";
 import { expectCount, inFlight } from "../harness.ts";
-import { type FanOutKind, fanOutSeconds, KEYS, obey, PER_KEY } from "./commands.ts";
-
-/** The queued runs that stay in memory, however many there are. */
-const AWAKE = 500;
+import { type FanOutKind, fanOutSeconds, KEYS, median, obey, PER_KEY } from "./commands.ts";
 
 const place = `${process.argv.at(-1)}`;
 const [, socket] = place.split("postgres:");
@@ -39,10 +36,12 @@ const Parent = pul.workflow("parent", async (run, kind: FanOutKind, length: numb
   return results.reduce((sum, result) => sum + result, 0);
 }, options);
 
+const Approval = pul.workflow("approval", (run) => run.waitFor<number>("approval"), options);
+const Asker = pul.workflow("asker", (run) => run.child("ask", Approval), options);
+
 /** The noisy key has no slot, so all its runs stay queued. */
 const Tenants = pul.workflow("tenants", child, {
   ...options,
-  maxAwake: AWAKE,
   concurrency: { key: (_id, key) => key, perKey: (key) => key === "noisy" ? 0 : 1 },
 });
 
@@ -53,29 +52,54 @@ await obey({
   fanOut: fanOutSeconds(runParent),
 
   /** Milliseconds of CPU time for each child. */
-  async childCost(parents: number, children: number): Promise<number> {
-    const before = process.cpuUsage();
-    for (let n = 0; n < parents; n++) {
-      expectCount(await runParent(nextId(), "free", children), children);
-    }
-    const { user, system } = process.cpuUsage(before);
-    return (user + system) / 1_000 / (parents * children);
-  },
+  childCost: (parents: number, children: number) =>
+    cpuMsForEach(parents * children, async () => {
+      for (let n = 0; n < parents; n++) {
+        expectCount(await runParent(nextId(), "free", children), children);
+      }
+    }),
 
-  /** Megabytes of the heap once so many runs are queued, and the least time for a run of another key. */
+  /** The same for each parent, while so many wait at once. */
+  parentCost: (rounds: number, parents: number) =>
+    cpuMsForEach(rounds * parents, async () => {
+      for (let n = 0; n < rounds; n++) await waitTogether(parents);
+    }),
+
+  /** Megabytes of the heap once so many runs are queued, and the median time of another key's run. */
   async queue(runs: number): Promise<number[]> {
     await inFlight(runs - queued, 256, async (index) => {
       await Tenants.at(nextId()).start("noisy");
       return index;
     });
     queued = runs;
+    expectCount((await Tenants.counts()).queued, runs);
     for (let rounds = 0; rounds < 3; rounds++) await sleep(pul.systemClock, 500).then(collect);
     const heapMegabytes = process.memoryUsage().heapUsed / 1e6;
     const times = [];
-    for (let n = 0; n < 20; n++) times.push(await timeOfQuietRun());
-    return [heapMegabytes, Math.min(...times)];
+    for (let n = 0; n < 101; n++) times.push(await timeOfQuietRun());
+    return [heapMegabytes, median(times)];
   },
 });
+
+async function cpuMsForEach(count: number, work: () => Promise<void>): Promise<number> {
+  const before = process.cpuUsage();
+  await work();
+  const { user, system } = process.cpuUsage(before);
+  return (user + system) / 1_000 / count;
+}
+
+/** All parents wait for their children before the first child gets its approval. */
+async function waitTogether(parents: number): Promise<void> {
+  const ids = Array.from({ length: parents }, nextId);
+  await Promise.all(ids.map(async (id) => {
+    await Asker.at(id).start();
+    for await (const _started of Asker.at(id).output()) break;
+  }));
+  await Promise.all(ids.map(async (id) => {
+    await Approval.at([id, "ask#1"]).send("approval", 1);
+    expectCount(await Asker.at(id).result(), 1);
+  }));
+}
 
 async function runParent(id: string, kind: FanOutKind, children: number): Promise<number> {
   await Parent.at(id).start(kind, children);

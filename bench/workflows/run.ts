@@ -27,7 +27,8 @@ const HELP = `deno task bench workflows [--only PART] [--runtime deno|bun] [--ro
              processes with 1 000 and with 100 000 waiting runs; growth: one process that starts
              them all; idle: the CPU time for 10 000 open steps that do nothing; children: a parent
              with 1 000 children, beside DBOS on one PostgreSQL; teams: the cost of each child
-             and the memory of a queue as they grow. All when absent, in about ten minutes
+             among 10 and 10 000; backlog: what 100 000 queued runs cost another key. All when
+             absent, in about fifteen minutes
   --runtime  only this runtime; both when absent
   --rounds   rounds of each comparison, the warm-up not counted; 5 when absent
 
@@ -43,7 +44,7 @@ const OPTIONS = {
   help: { type: "boolean", short: "h" },
 } as const;
 
-const PARTS = { steps, length, tokens, memory, growth, idle, children, teams };
+const PARTS = { steps, length, tokens, memory, growth, idle, children, teams, backlog };
 const LOADS = [{ runs: 1, each: 500 }, { runs: 64, each: 50 }];
 const CHILDREN = 1_000;
 const WARM_ROUNDS = 2;
@@ -221,9 +222,20 @@ async function teams({ stage, runtimes }: Setting): Promise<void> {
     for (const [parents, each] of [[300, 10], [3, 1_000], [1, 10_000]]) {
       print(`${each} children of a parent`, shown(await ask("childCost", parents, each)));
     }
-    console.log(`${name}: megabytes of the heap, and milliseconds for a run of another key`);
-    for (const runs of [1_000, 100_000]) {
-      print(`${runs} runs are queued`, ...(await ask<number[]>("queue", runs)).map(shown));
+    await ask("parentCost", 20, 10);
+    for (const [rounds, parents] of [[100, 10], [1, 1_000]]) {
+      print(`${parents} parents wait`, shown(await ask("parentCost", rounds, parents)));
+    }
+  }
+}
+
+/** On sqlite, with the default options. One key has no slot, and another starts a run at a time. */
+async function backlog({ stage, runtimes }: Setting): Promise<void> {
+  console.log("\nMegabytes of the heap, and milliseconds for a run of another key");
+  for (const [name, runtime] of runtimes) {
+    const ask = stage.contestant(runtime, "pulsing_teams.ts");
+    for (const runs of [0, 1_000, 100_000]) {
+      print(`${name}, ${runs} are queued`, ...(await ask<number[]>("queue", runs)).map(shown));
     }
   }
 }
