@@ -11,6 +11,7 @@ import type { Storage } from "../stateful_host.ts";
 import { shareQueue } from "../stored_queue_check.ts";
 import { forceRuns, handOver, openExport, openStored } from "./durable_checks.ts";
 import { findOldRuns } from "./finding_check.ts";
+import { refuseTeams } from "./teams_check.ts";
 
 type Check = (storage: Storage, stack: AsyncDisposableStack) => Promise<void>;
 
@@ -24,6 +25,7 @@ export type CheckName =
   | "exports"
   | "finding"
   | "force"
+  | "teams"
   | "storedJobs"
   | "queues";
 
@@ -55,6 +57,7 @@ const CHECKS: Record<CheckName, readonly [string, Check]> = {
     (storage) => forceRuns("0.2.0", storage),
   ],
   finding: ["today lists and counts the runs of 0.2.0, also while it writes", findOldRuns],
+  teams: ["children and limits ask for an upgrade beside 0.2.0, and work after it", refuseTeams],
   storedJobs: [
     "entities and jobs of 0.2.0 open whole",
     (storage, stack) => takeTurns("0.2.0", storage, stack),
@@ -68,10 +71,10 @@ const CHECKS: Record<CheckName, readonly [string, Check]> = {
 /** All checks. A backend that does not outlive its nodes can pass only the first three, and "finding". */
 export const ALL_CHECKS = Object.keys(CHECKS) as readonly CheckName[];
 
-/** The checks for a backend with a server. The short form leaves out three that resemble others. */
+/** The checks for a backend with a server. The short form leaves out four that resemble others. */
 export const SERVER_CHECKS: readonly CheckName[] = isLong
   ? ALL_CHECKS
-  : ALL_CHECKS.filter((name) => !["handBack", "shutdown", "force"].includes(name));
+  : ALL_CHECKS.filter((name) => !["handBack", "shutdown", "force", "teams"].includes(name));
 
 /**
  * Registers a test for each check.

@@ -7,7 +7,7 @@ import { ALL_CHECKS, backendTests, type CheckName } from "./backend_tests.ts";
 
 const ON_SQLITE: readonly CheckName[] = isLong
   ? ALL_CHECKS
-  : ["handOver", "crash", "exports", "finding", "force", "storedJobs", "queues"];
+  : ["handOver", "crash", "exports", "finding", "force", "teams", "storedJobs", "queues"];
 const IN_MEMORY: readonly CheckName[] = isLong
   ? ["handOver", "handBack", "shareJobs", "finding"]
   : ["handBack", "shareJobs"];

@@ -35,4 +35,8 @@ export class FindingHost {
   delete(id: EntityKey): Promise<void> {
     return this.runs.at(id).$delete();
   }
+
+  leave(): Promise<void> {
+    return this.system.shutdown();
+  }
 }
