@@ -86,6 +86,8 @@ export interface EntityInstance {
   breakCycles(streams: ReadonlySet<Envelope>, work: Iterable<SideEnvelope>): void;
   /** Sets what the host of the class waits for when it leaves. It serves its keys until then. */
   beforeHostEnds(finish: () => Promise<void>): void;
+  /** Lets the entity sleep now, unless it has something to do. */
+  sleepIfIdle(): void;
   /** Ends the instance without another write. */
   fail(): void;
   warn(message: string, fields?: LogFields): void;
@@ -232,6 +234,10 @@ class CellInstance implements EntityInstance {
 
   beforeHostEnds(finish: () => Promise<void>): void {
     this.#cell.home.finishSideWork = finish;
+  }
+
+  sleepIfIdle(): void {
+    this.#cell.sleepIfIdle();
   }
 
   fail(): void {

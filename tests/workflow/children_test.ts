@@ -90,8 +90,7 @@ test("a parent waits for a child without memory or attempts, through crashes", a
   const run = await team.started("parent");
   await team.until(team.kid("ask#1"), "waiting");
   await team.cluster.advance(70_000);
-  const host = await team.cluster.at(0).system.resolve("system/entities/workflow-parent");
-  assert.equal(Object(await host.asAny().stats!()).awake, 0);
+  assert.equal(await team.awake("parent"), 0);
   for (let crashes = 0; crashes < 6; crashes++) await team.crash();
   assert.deepEqual((await run.status()).steps.map(({ state, attempts }) => [state, attempts]), [[
     "waiting",
@@ -100,6 +99,37 @@ test("a parent waits for a child without memory or attempts, through crashes", a
   await team.kid("ask#1").send("go", 7);
   assert.equal(await run.result(), 7);
   assert.equal(starts, 1);
+});
+
+test("a large parent is not replayed for each report, and still leaves memory", async () => {
+  let executions = 0;
+  const parent: Body = (run) => {
+    executions++;
+    return Promise.all(Array.from({ length: 100 }, () => run.child("ask", Kid)));
+  };
+  await using team = await Team.start({ parent: { body: parent, idleMs: 100 }, kid: waitForGo });
+  await team.started("parent");
+  await team.cluster.advance(500);
+  assert.equal(await team.awake("parent"), 0);
+  for (let n = 1; n <= 20; n++) {
+    await team.kid(`ask#${n}`).send("go");
+    await team.cluster.advance(500);
+  }
+  assert.equal(executions, 2);
+  await team.cluster.advance(1_000);
+  assert.equal(await team.awake("parent"), 0);
+});
+
+test("a parent that stays in memory for its next report makes room under maxAwake", async () => {
+  const body: Body = (run) => Promise.all(Array.from({ length: 30 }, () => run.child("ask", Kid)));
+  await using team = await Team.start({ parent: { body, maxAwake: 1 }, kid: waitForGo });
+  for (const id of ["r", "s"]) {
+    await team.started("parent", id);
+    await team.cluster.advance(500);
+    await team.at("kid", [id, "ask#1"]).send("go");
+  }
+  await team.cluster.advance(500);
+  assert.equal(await team.awake("parent"), 1);
 });
 
 test("a child is kept until it has reported, also with keepMs 0", async () => {

@@ -255,6 +255,19 @@ test("queued runs leave memory, and do not delay another key", async () => {
   assert.equal(await stateOf(quiet), "done");
 });
 
+test("runs at the end of a long queue leave memory at once, and get their turn", async () => {
+  let limit = 0;
+  await using team = await Team.start({
+    kid: { body: (run) => run.id, concurrency: { perKey: () => limit } },
+  });
+  const ids = Array.from({ length: 150 }, (_, n) => `${n}`);
+  const runs = await Promise.all(ids.map((id) => team.started("kid", id)));
+  await team.cluster.advance(500);
+  assert.ok(await team.awake("kid") <= 101); // with the limiter
+  limit = 50;
+  assert.deepEqual(await results(runs), ids);
+});
+
 test("the slots, the queued runs and the age of the oldest are metrics", async () => {
   await using system = await pul.actorSystem({
     addr: "127.0.0.1:0",

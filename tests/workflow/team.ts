@@ -65,6 +65,12 @@ export class Team implements AsyncDisposable {
     return await run.status();
   }
 
+  /** The runs of a workflow that its only host has in memory. */
+  async awake(workflow: string): Promise<number> {
+    const host = await this.cluster.at(0).system.resolve(`system/entities/workflow-${workflow}`);
+    return Object(await host.asAny().stats!()).awake;
+  }
+
   async crash(index = 1): Promise<void> {
     this.cluster.kill(index);
     await this.cluster.restart(index);

@@ -18,6 +18,8 @@ const MIN_PAUSE_MS = 10;
 /** An entity that is awake. */
 export interface AwakeEntity {
   readonly isIdle: boolean;
+  /** How many times `idleMs` it stays awake, unless its room is needed. At least 1. */
+  readonly idleFactor: number;
   sleep(): void;
 }
 
@@ -104,7 +106,8 @@ export class AwakeEntities {
     for (const [entity, { usedAt }] of this.#entries) {
       const leftMs = usedAt + idleMs - now;
       if (leftMs > 0 && !this.#isOverLimit) return this.#sweepAfter(leftMs);
-      if (!entity.isIdle) continue;
+      const lingers = !this.#isOverLimit && now < usedAt + idleMs * entity.idleFactor;
+      if (lingers || !entity.isIdle) continue;
       this.delete(entity);
       entity.sleep();
     }

@@ -52,6 +52,10 @@ export class Slot implements CellSlot, Runnable {
       !cell.sideWork?.isBusy;
   }
 
+  get idleFactor(): number {
+    return this.cell?.sideWork?.idleFactor ?? 1;
+  }
+
   post(envelope: Envelope): PulsingRuntimeError | undefined {
     const { cell } = this;
     const { limits, nodeId, observer } = this.home.services.node;

@@ -53,6 +53,7 @@ export interface EntityHome {
 export interface CellSlot {
   readonly home: EntityHome;
   readonly key: string;
+  readonly isIdle: boolean;
   post(envelope: Envelope): PulsingRuntimeError | undefined;
   /** Takes back messages that the cell will not handle. They go to the next instance. */
   requeue(envelopes: readonly Envelope[]): void;
@@ -216,6 +217,11 @@ export class EntityCell extends ActorCell {
   sleep(): void {
     this.#isIdling = true;
     void this.stop("stopped");
+  }
+
+  /** The same before its time, unless it has something to do. */
+  sleepIfIdle(): void {
+    if (this.writer.isOpen && this.#slot.isIdle) this.sleep();
   }
 
   /** Ends each `follow`, so that its reader goes to the next owner. Side work finishes first. */

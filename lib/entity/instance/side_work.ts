@@ -17,6 +17,8 @@ import type { EntityCell } from "./entity_cell.ts";
 export interface SideWork {
   /** While this holds, the entity does not sleep and its key is not handed over. */
   readonly isBusy: boolean;
+  /** How many times `idleMs` the entity stays awake, since waking it would be costly. At least 1. */
+  readonly idleFactor?: number;
   /**
    * Ends the work for good, because the key moves or the node shuts down. It may be called again.
    *

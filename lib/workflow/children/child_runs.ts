@@ -14,6 +14,9 @@ import type { Outbox } from "../messages/outbox.ts";
 import { callRun } from "../messages/run_calls.ts";
 import { type ChildEnd, type ChildId, childKey, type Order, type OrderAnswer } from "./orders.ts";
 
+/** A parent whose children report stays in memory for one `idleMs` for each so many entries. */
+const ENTRIES_PER_IDLE_TIME = 10;
+
 /** What the children of a run need of it. */
 export interface ParentRun extends AttemptRun {
   readonly journal: Journal;
@@ -26,10 +29,23 @@ export interface ParentRun extends AttemptRun {
 export class ChildRuns {
   readonly #run: ParentRun;
   readonly #outbox: Outbox;
+  #hasReports = false;
 
   constructor(run: ParentRun, outbox: Outbox) {
     this.#run = run;
     this.#outbox = outbox;
+  }
+
+  /**
+   * How many times `idleMs` the run should stay in memory for the next report.
+   *
+   * A report to a sleeping parent replays its whole journal. A time that grows with the journal keeps
+   * a large parent from spending more of its time on replays than a small one.
+   */
+  get idleFactor(): number {
+    const { entries, children } = this.#run.journal.history;
+    if (!this.#hasReports || !children?.hasOpen) return 1;
+    return Math.max(1, entries.size / ENTRIES_PER_IDLE_TIME);
   }
 
   /** Puts an order into the outbox for each child that may not know what the journal wants of it. */
@@ -55,8 +71,20 @@ export class ChildRuns {
     const child = this.#openChild(end);
     const { journal } = this.#run;
     if (child === undefined || journal.history.end !== undefined) return;
+    this.#hasReports = true;
     this.#markStarted(child);
-    this.#recordEnd(end);
+    this.#recordEnd(this.#storable(end));
+  }
+
+  /** The storage of the child may take larger values than that of its parent. */
+  #storable(end: ChildEnd): ChildEnd {
+    const { values } = this.#run;
+    try {
+      values.checkSize(end.value ?? end.error?.bytes, `the result of child "${end.step}"`);
+      return end;
+    } catch (error) {
+      return { ...end, value: undefined, error: values.encodeError(error) };
+    }
   }
 
   async #send(workflow: string, order: Order): Promise<"delivered" | "later"> {

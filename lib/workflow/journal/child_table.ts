@@ -27,6 +27,7 @@ export interface Child {
 /** The part of a history that is about children. Each change costs the same however many there are. */
 export class ChildTable {
   readonly #children = new Map<string, Child>();
+  readonly #open = new Set<Child>();
   readonly #changed = new Set<Child>();
   readonly #cancelling = new Set<Child>();
 
@@ -35,13 +36,17 @@ export class ChildTable {
     return this.#cancelling.size > 0;
   }
 
+  get hasOpen(): boolean {
+    return this.#open.size > 0;
+  }
+
   get(step: string): Child | undefined {
     return this.#children.get(step);
   }
 
   /** The children that have not reported their end. */
   open(): IteratorObject<Child> {
-    return this.#children.values().filter(({ phase }) => phase !== "ended");
+    return this.#open.values();
   }
 
   /** The children that have changed since the last call. */
@@ -53,9 +58,13 @@ export class ChildTable {
 
   add(child: Pick<Child, "step" | "workflow" | "birth" | "args">): void {
     const earlier = this.#children.get(child.step);
-    if (earlier !== undefined) this.#cancelling.delete(earlier);
+    if (earlier !== undefined) {
+      this.#open.delete(earlier);
+      this.#cancelling.delete(earlier);
+    }
     const added: Child = { ...child, round: child.birth, wish: "run", phase: "unconfirmed" };
     this.#children.set(child.step, added);
+    this.#open.add(added);
     this.#changed.add(added);
   }
 
@@ -64,7 +73,10 @@ export class ChildTable {
     if (child === undefined) return;
     Object.assign(child, changes);
     this.#changed.add(child);
-    if (isCancel(child.wish) && child.phase !== "ended") this.#cancelling.add(child);
+    const isOpen = child.phase !== "ended";
+    if (isOpen) this.#open.add(child);
+    else this.#open.delete(child);
+    if (isOpen && isCancel(child.wish)) this.#cancelling.add(child);
     else this.#cancelling.delete(child);
   }
 }

@@ -46,7 +46,13 @@ export class Values {
       const why = asError(cause).message.replace(/^Cannot store the \w+: /, "");
       throw new PulsingRuntimeError(`Cannot store ${what}: ${why}`, { kind });
     }
-    if (bytes.length <= this.#maxBytes) return bytes;
+    this.checkSize(bytes, what);
+    return bytes;
+  }
+
+  /** @throws {PulsingRuntimeError} Kind `"limit-exceeded"`: the storage takes no such value. */
+  checkSize(bytes: Uint8Array | undefined, what: string): void {
+    if (bytes === undefined || bytes.length <= this.#maxBytes) return;
     throw new PulsingRuntimeError(
       `Cannot store ${what}: its ${bytes.length} bytes exceed ${this.#maxBytes}, keep the data ` +
         "elsewhere and pass its id",

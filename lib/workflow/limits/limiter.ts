@@ -55,13 +55,15 @@ export class Limiter implements SideWork {
     return !this.#isStopped && (this.#outbox.isBusy || (this.#book?.shares.queued ?? 0) > 0);
   }
 
-  change(changes: readonly TicketChange[]): Promise<void> {
-    return this.#update(async (book) => {
+  /** Returns for each change how many runs of its key are queued now. */
+  async change(changes: readonly TicketChange[]): Promise<number[]> {
+    await this.#update(async (book) => {
       await book.apply(changes);
       for (const { kind, ticket } of changes) {
         if (kind === "request") this.#oldestSince ??= ticket.since;
       }
     });
+    return changes.map(({ ticket }) => this.#book?.shares.queuedOf(ticket.key) ?? 0);
   }
 
   /** The method of the timer. */

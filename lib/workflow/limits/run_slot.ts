@@ -12,6 +12,8 @@ import { callInBatch } from "../messages/run_calls.ts";
 import type { StoredSlot, Ticket, TicketChange } from "./tickets.ts";
 
 const TOPIC = "slot";
+/** A new run that finds more of its key in the queue leaves memory at once. */
+const LONG_QUEUE = 100;
 
 type LimitedRun = AttemptRun & { readonly journal: Journal };
 
@@ -32,6 +34,8 @@ export class RunSlot {
   readonly #outbox: Outbox;
   /** The state whose message is in the outbox. */
   #sent: StoredSlot | undefined = undefined;
+  /** The queued runs of its key, as the limiter has last answered. */
+  #queued = 0;
 
   constructor(run: LimitedRun, outbox: Outbox, stored: StoredSlot) {
     this.#run = run;
@@ -47,6 +51,11 @@ export class RunSlot {
   /** Whether the run waits for its first slot, so that none of its code has run. */
   get isUnbegun(): boolean {
     return this.stored.phase === "queued" && this.stored.number === 1;
+  }
+
+  /** Whether it will wait long for its first slot, and so has no use for its memory. */
+  get isFarBack(): boolean {
+    return this.isUnbegun && this.#queued > LONG_QUEUE;
   }
 
   /** Takes the slot, if the run waits for the grant of this ticket. */
@@ -68,8 +77,8 @@ export class RunSlot {
     };
     this.#sent = stored;
     this.#outbox.put(TOPIC, async () => {
-      const to = { workflow, id: SLOTS_KEY };
-      await callInBatch(services, { to, method: "changeTickets", argument: change });
+      const call = { to: { workflow, id: SLOTS_KEY }, method: "changeTickets", argument: change };
+      this.#queued = await callInBatch<number>(services, call);
       if (this.stored === stored) this.stored = { ...stored, isTold: true };
       return "delivered";
     });

@@ -186,6 +186,7 @@ export class LoadedRun implements RunHome, SideWork {
       this.#fail(error);
       return;
     }
+    if (this.relations?.slot?.isFarBack) this.entity.sleepIfIdle();
     if (callbacks.length === 0) return;
     const callBack = () => {
       for (const callback of callbacks) callback();

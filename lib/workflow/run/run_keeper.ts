@@ -101,6 +101,10 @@ export class RunKeeper implements RunOwner, SideWork {
     return this.#run?.isBusy === true || this.#keepsKey;
   }
 
+  get idleFactor(): number {
+    return this.#run?.relations?.children.idleFactor ?? 1;
+  }
+
   start(args: unknown[]): boolean {
     if (this.fields.state.state !== "not-started") return false;
     const { services, values, label } = this;
@@ -125,6 +129,7 @@ export class RunKeeper implements RunOwner, SideWork {
     let slot: StoredSlot | undefined;
     try {
       if (this.entity.hasOlderHosts) throw hostsTooOld("start a child of", this.workflow);
+      values.checkSize(order.args, `the arguments of ${label}`);
       if (!isCancel(order.wish)) slot = this.#firstSlot(() => values.decode(order.args));
     } catch (error) {
       return { refusal: values.encodeError(error) };
