@@ -62,10 +62,19 @@ export class Arguments {
 
   choice<T extends string>(name: string, choices: readonly T[]): T | undefined {
     const text = this.text(name);
-    const choice = choices.find((one) => one.toLowerCase() === text?.toLowerCase());
-    if (choice !== undefined || text === undefined) return choice;
-    throw misused(name, `expected one of ${choices.join(", ")}, not "${text}"`);
+    return text === undefined ? undefined : chosen(name, text, choices);
   }
+
+  /** One choice or several, with commas between them. */
+  choices<T extends string>(name: string, choices: readonly T[]): T[] | undefined {
+    return this.text(name)?.split(",").map((text) => chosen(name, text, choices));
+  }
+}
+
+function chosen<T extends string>(name: string, text: string, choices: readonly T[]): T {
+  const choice = choices.find((one) => one.toLowerCase() === text.toLowerCase());
+  if (choice !== undefined) return choice;
+  throw misused(name, `expected one of ${choices.join(", ")}, not "${text}"`);
 }
 
 /** Splits arguments into flags and words, which have no name. Nothing is checked. */

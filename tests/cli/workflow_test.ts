@@ -47,6 +47,7 @@ test("pulsing workflow lists, shows, sends, retries, cancels and deletes", async
   await assert.rejects(refunds.at("a").result(), /closed/);
   assert.deepEqual(await pulsing(send, { input: "1" }).values(), [{ sent: "approval" }]);
   assert.deepEqual(await ids("--state failed"), ["a"]);
+  assert.equal((await ids("--state failed,waiting")).length, 3);
   const countsOf = async (words: string) => (await run(`--counts${words}`).values())[0];
   assert.deepEqual(await countsOf(""), { ...NO_RUNS, waiting: 2, failed: 1 });
   assert.deepEqual(await countsOf(" --prefix acme"), { ...NO_RUNS, waiting: 1 });

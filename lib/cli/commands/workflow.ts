@@ -42,7 +42,7 @@ export const workflow: Command = {
   details:
     "Without a name, lists the workflows. With one, lists its runs, the newest first; with an id, shows that run with its arguments, steps, results and errors. An id is a word, or a JSON list of strings.",
   flags: {
-    state: { value: "state", help: `List only the runs in one state: ${RUN_STATES.join(", ")}` },
+    state: { value: "a,b", help: `List only the runs in these states: ${RUN_STATES.join(", ")}` },
     prefix: { value: "id", help: "Only the runs of this tenant, or whose ids begin like this" },
     counts: { help: "Count the runs in each state" },
     limit: {
@@ -61,7 +61,8 @@ export const workflow: Command = {
     "Find the runs that have failed": "workflow refund --state failed",
     "Count those of one tenant": "workflow refund --counts --prefix acme",
     "See the steps of one": "workflow refund order-7",
-    "Approve it": "workflow refund order-7 --send approval --value true",
+    "The same for an id with a tenant": `workflow refund '["acme","order-7"]'`,
+    "Send it the event that it waits for": "workflow refund order-7 --send approval --value true",
     "Try its failed step again": "workflow refund order-7 --retry",
   },
   async run(invocation) {
@@ -87,7 +88,7 @@ export const workflow: Command = {
 async function list(found: Found): Promise<void> {
   const { args, system, name, output, terminal: { clock, signal } } = found;
   const limit = limitOf(found);
-  const filter = { state: args.choice("state", RUN_STATES), prefix: args.text("prefix"), limit };
+  const filter = { state: args.choices("state", RUN_STATES), prefix: args.text("prefix"), limit };
   const runs = runRows(system, name, { ...filter, signal });
   if (output.isJson) {
     for await (const row of runs) await output.value(row);
