@@ -220,7 +220,7 @@ async function teams({ stage, runtimes }: Setting): Promise<void> {
     console.log(`\n${name}: milliseconds of CPU for each child`);
     await ask("childCost", 100, 10);
     for (const [parents, each] of [[300, 10], [3, 1_000], [1, 10_000]]) {
-      print(`${each} children of a parent`, shown(await ask("childCost", parents, each)));
+      print(`a parent has ${each}`, shown(await ask("childCost", parents, each)));
     }
     await ask("parentCost", 20, 10);
     for (const [rounds, parents] of [[100, 10], [1, 1_000]]) {
