@@ -357,6 +357,18 @@ test("telemetry: gauges add up over the nodes of a process, and forget what has 
   assert.deepEqual(await values("pulsing.actors"), [0, 0]);
 });
 
+test("traces: the steps of a child are spans below the start of its parent", async () => {
+  await using stage = await start();
+  const options = { backend: "memory", system: stage.one } as const;
+  const Kid = pul.workflow("kid", (run) => run.step("work", () => {}), options);
+  const Parent = pul.workflow("parent", (run) => run.child("ask", Kid), options);
+  await Parent.at("r").start();
+  await Parent.at("r").result();
+  const spanOf = (wanted: string) => stage.spans().find(({ label }) => label.endsWith(wanted));
+  assert.ok(spanOf("step kid/work"));
+  assert.equal(spanOf("step kid/work")?.parentId, spanOf("SERVER workflow-parent/start")?.spanId);
+});
+
 test("traces: each attempt of a step is a span below the start of its run", async () => {
   await using stage = await start();
   const Ask = pul.workflow("ask", (run) =>

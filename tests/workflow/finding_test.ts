@@ -5,6 +5,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { MemoryStorage } from "../../lib/entity/storage/memory_storage.ts";
+import { workflowRows } from "../../lib/survey/workflow_queries.ts";
 import { NO_RUNS } from "../../lib/workflow/workflow.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
@@ -78,6 +79,20 @@ test("list names the parent of a child, and counts queued runs but not their que
   const counts = { ...NO_RUNS, queued: 1, running: 1, waiting: 1 };
   assert.deepEqual(await rig.runs.counts({ system }), counts);
 });
+
+for (const backend of ["memory", "sqlite"] as const) {
+  test(`the overview of workflows does not count the queue as a run (${backend})`, async () => {
+    await using folder = await temporaryFolder();
+    await using system = await startNode();
+    const storage = backend === "memory" ? { backend } : { storagePath: folder.path };
+    const runs = pul.workflow("w", () => {}, { ...storage, system, concurrency: { total: 1 } });
+    await runs.at("r").start();
+    await runs.at("r").result();
+    await runs.counts(); // fills the index
+    const [row] = await workflowRows(system, {});
+    assert.deepEqual([row?.runs, row?.awake], [1, 1]);
+  });
+}
 
 test("a custom backend needs no new method, and keeps its limit of a million bytes", async () => {
   const backend = () => Object.assign(new MemoryStorage(), { maxItemBytes: undefined });

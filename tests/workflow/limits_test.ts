@@ -263,7 +263,7 @@ test("runs at the end of a long queue leave memory at once, and get their turn",
   const ids = Array.from({ length: 150 }, (_, n) => `${n}`);
   const runs = await Promise.all(ids.map((id) => team.started("kid", id)));
   await team.cluster.advance(500);
-  assert.ok(await team.awake("kid") <= 101); // with the limiter
+  assert.ok(await team.awake("kid") <= 100);
   limit = 50;
   assert.deepEqual(await results(runs), ids);
 });

@@ -14,7 +14,7 @@ import { runtimeActor } from "../../system/services/runtime_actor_marks.ts";
 import { LateModule } from "../../world/late_module.ts";
 import { takeAddress } from "../call_address.ts";
 import { malformedKey } from "../errors.ts";
-import { isKeyText, keyText } from "../key.ts";
+import { isKeyText, keyText, SLOTS_KEY, WORKFLOW_PREFIX } from "../key.ts";
 import { readOnlyText } from "../ownership/known_hosts.ts";
 import type {
   HandoverStatus,
@@ -115,9 +115,19 @@ class HostActor {
   }
 
   async stats(): Promise<HostStats> {
-    const { storage, mover, indexer } = this.#host;
-    const stored = await indexer?.size() ?? await storage.count();
-    return { ...this.counters, backend: this.#backend, stored, isShared: mover === undefined };
+    const { definition, storage, mover } = this.#host;
+    const isWorkflow = definition.name.startsWith(WORKFLOW_PREFIX);
+    const numbers = isWorkflow ? await this.#runNumbers() : { stored: await storage.count() };
+    return { ...this.counters, ...numbers, backend: this.#backend, isShared: mover === undefined };
+  }
+
+  /** The limiter of a workflow is stored among its runs, but is none of them. */
+  async #runNumbers(): Promise<Pick<HostStats, "awake" | "stored">> {
+    const { storage, indexer, slots, awake } = this.#host;
+    const limiter = keyText(SLOTS_KEY);
+    const stored = await indexer?.size() ??
+      await storage.count() - (await storage.load(limiter) ? 1 : 0);
+    return { stored, awake: awake.size - (slots.get(limiter)?.cell ? 1 : 0) };
   }
 
   awakeKeys(limit = 100): EntityKey[] {
