@@ -62,6 +62,7 @@ const CHECKS: NamedCommands = {
   ),
   browser: script("tests/browser/run.ts", "the client and the live page in Chromium"),
   agent: script("tests/agent/run.ts", "the agent example in Chromium, with MCP and Python"),
+  research: script("tests/agent/research.ts", "the research example on two nodes that are killed"),
   cli: script("tests/cli/run.ts", "the command line as processes, in a pipe and in tmux"),
   models: script(
     "tests/openai/real/run.ts",

@@ -3,11 +3,9 @@
 // deno-lint-ignore-file no-console -- a command-line tool
 
 import assert from "node:assert/strict";
-import { execFile } from "node:child_process";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { promisify } from "node:util";
 import { type Browser, chromium } from "playwright-core";
 import type { Runtime } from "../../lib/testing/processes/child_process.ts";
 import { findChromium, FLAGS } from "../browser/chromium.ts";
@@ -15,6 +13,7 @@ import { PostgresProcess, whyNoPostgres } from "../postgres/server.ts";
 import { readArguments, runTool } from "../tools/command_line.ts";
 import { CHECKS, COUNT_COPIES } from "./checks.ts";
 import { EXAMPLE, Stage } from "./stage.ts";
+import { check, closeChecks, denoIn } from "./verdicts.ts";
 
 const HELP =
   `deno task check agent [--short] [--runtime NAME] [--storage URL] [--screenshots FOLDER]
@@ -28,7 +27,7 @@ its nodes are killed: on Deno and on Bun. It also needs python3.
                "postgres" starts a server for it
 --screenshots  saves a picture of the page after each check`;
 
-const counts = { passed: 0, failed: 0 };
+const deno = denoIn(EXAMPLE);
 
 await runTool(async (args) => {
   const { short, runtime, storage, screenshots, help } = readArguments(args, {
@@ -55,8 +54,7 @@ await runTool(async (args) => {
     await runOn(name, browser, { storage: postgres?.url ?? storage ?? folder, screenshots })
       .finally(() => rm(folder, { recursive: true }));
   }
-  console.log(`${counts.passed} passed, ${counts.failed} failed`);
-  return counts.failed === 0 ? 0 : 1;
+  return closeChecks();
 });
 
 async function runOn(
@@ -97,19 +95,6 @@ async function bundleFromRegistry(): Promise<void> {
   const client = `http://127.0.0.1:${registry.addr.port}/lib/client/mod.ts`;
   await deno("eval", `import { bundlePage } from "./bundle.ts"; await bundlePage("${client}");`);
   assert.ok(asked.length > 1);
-}
-
-async function check(name: string, body: () => Promise<unknown>): Promise<boolean> {
-  const began = performance.now();
-  const failure = await body().then(() => undefined, String);
-  const seconds = ((performance.now() - began) / 1_000).toFixed(1);
-  console.log(failure === undefined ? `OK    ${name} (${seconds} s)` : `FAIL  ${name}: ${failure}`);
-  counts[failure === undefined ? "passed" : "failed"]++;
-  return failure === undefined;
-}
-
-function deno(...args: string[]): Promise<unknown> {
-  return promisify(execFile)(Deno.execPath(), args, { cwd: EXAMPLE, timeout: 300_000 });
 }
 
 function skip(why: string): 0 {
