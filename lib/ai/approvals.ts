@@ -16,6 +16,7 @@ import type {
 } from "ai";
 import { approvalEvent } from "../client/chat/answer_stream.ts";
 import { isPulsingError, PulsingBusinessError } from "../errors.ts";
+import { plainData } from "./plain_data.ts";
 import { type Steps, withSignal } from "./steps.ts";
 
 /** The `runtimeContext` of the SDK's call, as `toolApproval` gets it. */
@@ -72,6 +73,14 @@ export class Approvals {
     this.#contexts = { toolsContext, runtimeContext };
   }
 
+  /** Whether anything decides about the calls of a tool. */
+  hasRule(name: string): boolean {
+    const policy = this.#policy;
+    if (typeof policy === "function") return true;
+    return Boolean(policy && Object.hasOwn(policy, name) && policy[name]) ||
+      Boolean(this.#tools[name]?.needsApproval);
+  }
+
   /**
    * Resolves when the call may run.
    *
@@ -87,12 +96,10 @@ export class Approvals {
   }
 
   async #decide(call: ToolCall): Promise<Decision | undefined> {
-    const rule = this.#ruleOf(call);
-    if (rule === undefined) return undefined;
-    const { name, options: { toolCallId, abortSignal } } = call;
+    const { name, input, options: { toolCallId, abortSignal } } = call;
     // The rule may look into a database, so a replay has to find its answer in the journal.
     const request = await this.#steps.take(`${name}:approval`, async ({ stepId }, show) => {
-      const status = await rule();
+      const status = await this.#askRule(call);
       const { type, reason } = typeof status === "object"
         ? status
         : { type: status, reason: undefined };
@@ -100,7 +107,8 @@ export class Approvals {
       const isAutomatic = type !== "user-approval";
       const shown = isAutomatic ? { isAutomatic } : { reason };
       await show({ type: "tool-approval-request", approvalId: stepId, toolCallId, ...shown });
-      return { approvalId: stepId, type, reason };
+      // The input is stored for those who decide, as with `pulsing workflow`.
+      return { input: plainData(input), approvalId: stepId, type, reason };
     });
     if (request === undefined) return undefined;
     const { approvalId, type } = request;
@@ -112,39 +120,37 @@ export class Approvals {
     return decision;
   }
 
-  /** Anything but `approved: true` is a denial, since the event comes from a client. */
+  /** Only `true` and `{ approved: true }` approve, since the event comes from a client. */
   async #wait(id: string, signal: AbortSignal | undefined): Promise<Omit<Decision, "approvalId">> {
     const { run } = this.#steps;
     run.signal.throwIfAborted();
-    const { approved, reason } = Object(
-      await run.waitFor(approvalEvent(id), withSignal({}, signal)),
-    );
-    return { approved: approved === true, reason: typeof reason === "string" ? reason : undefined };
+    const event = await run.waitFor(approvalEvent(id), withSignal({}, signal));
+    const { approved, reason } = Object(event);
+    return {
+      approved: event === true || approved === true,
+      reason: typeof reason === "string" ? reason : undefined,
+    };
   }
 
-  /** What decides about a call, in the SDK's order of precedence; `undefined` if nothing does. */
-  #ruleOf(
-    call: ToolCall,
-  ): (() => ToolApprovalStatus | PromiseLike<ToolApprovalStatus>) | undefined {
+  /** Asks what decides about a call, in the SDK's order of precedence. */
+  async #askRule(call: ToolCall): Promise<ToolApprovalStatus> {
     const { name: toolName, input, options: { toolCallId, messages, context } } = call;
     const policy = this.#policy;
     const { toolsContext, runtimeContext } = this.#contexts;
     if (typeof policy === "function") {
       const toolCall = { type: "tool-call", toolCallId, toolName, input } as const;
-      return () => policy({ toolCall, tools: this.#tools, toolsContext, runtimeContext, messages });
+      return await policy({ toolCall, tools: this.#tools, toolsContext, runtimeContext, messages });
     }
     const own = policy && Object.hasOwn(policy, toolName) ? policy[toolName] : undefined;
     if (typeof own === "function") {
       const toolContext = context as never; // the SDK has checked it against the schema of the tool
-      return () => own(input, { toolCallId, messages, toolContext, runtimeContext });
+      return await own(input, { toolCallId, messages, toolContext, runtimeContext });
     }
-    if (own) return () => own;
+    if (own) return own;
     const needsApproval = this.#tools[toolName]?.needsApproval;
-    if (!needsApproval) return undefined;
-    return async () => {
-      const isNeeded = needsApproval === true ||
-        await needsApproval(input, { toolCallId, messages, context });
-      return isNeeded ? "user-approval" : undefined;
-    };
+    const isNeeded = typeof needsApproval === "function"
+      ? await needsApproval(input, { toolCallId, messages, context })
+      : needsApproval;
+    return isNeeded ? "user-approval" : undefined;
   }
 }

@@ -18,6 +18,7 @@ import { type ApprovalContext, Approvals } from "./approvals.ts";
 import { durableModel } from "./model_step.ts";
 import { Steps } from "./steps.ts";
 import { durableTool, isInToolOf } from "./tool_step.ts";
+import { Verdicts } from "./verdicts.ts";
 
 // `deno doc` would ask for the types of the SDK to be exported if they were named directly.
 /** @internal */
@@ -135,12 +136,13 @@ export function durable<Tools extends ToolSet = Record<never, never>>(
   checkNames("inWorkflow", inWorkflow, Object.keys(tools));
   const steps = new Steps(run, { isEmitting: given.emit ?? !isInToolOf(run) });
   const approvals = new Approvals(steps, { tools, policy: given.toolApproval });
+  const verdicts = new Verdicts(tools, (name) => approvals.hasRule(name));
   const durableTools = Object.entries(tools).map(([name, tool]) => {
     const plan = { name, options: stepOptions[name], isInWorkflow: inWorkflow.includes(name) };
-    return [name, durableTool(tool, { ...plan, steps, approvals })];
+    return [name, durableTool(tool, { ...plan, steps, approvals, verdicts })];
   });
   return {
-    model: durableModel(model, { steps, tools, options: stepOptions["model"] }),
+    model: durableModel(model, { steps, tools, verdicts, options: stepOptions["model"] }),
     tools: Object.fromEntries(durableTools),
     toolApproval: (call) => approvals.takeContexts(call),
     maxRetries: 0,

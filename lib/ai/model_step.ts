@@ -28,17 +28,19 @@ import {
   storedResult,
 } from "./model_parts.ts";
 import { type Show, type Steps, withSignal } from "./steps.ts";
+import type { Verdicts } from "./verdicts.ts";
 
 /** What the steps of a model need besides the model. */
 export interface ModelPlan {
   readonly steps: Steps;
   readonly tools: Readonly<Record<string, Tool>>;
+  readonly verdicts: Verdicts;
   readonly options: StepOptions | undefined;
 }
 
 /** Wraps a model so that each of its calls is the step `"model"`. */
 export function durableModel(given: Exclude<LanguageModel, string>, plan: ModelPlan): Model {
-  const { steps, options } = plan;
+  const { steps, verdicts, options } = plan;
   const tools = declarationsOf(plan.tools);
   const retryAfter: StepOptions["retryAfter"] = (error, step) =>
     options?.retryAfter?.(error, step) ?? retryAfterOf(error);
@@ -62,21 +64,23 @@ export function durableModel(given: Exclude<LanguageModel, string>, plan: ModelP
     model: given,
     middleware: {
       async wrapGenerate({ model, params }) {
-        const result = await take(params, async (request, show) => {
+        const { calls, ...result } = await take(params, async (request, show) => {
           const result = await model.doGenerate(request);
           if (steps.isEmitting) await showParts(await partsOf(result, request), { tools, show });
-          return storedResult(result);
+          return { ...storedResult(result), calls: await verdicts.judge(result.content) };
         });
+        verdicts.follow(result.content, calls);
         return { ...result, content: result.content.map(fromStored) };
       },
 
       async wrapStream({ model, params }) {
-        const { parts, response } = await take(params, async (request, show) => {
+        const { parts, response, calls } = await take(params, async (request, show) => {
           const { stream, response } = await model.doStream(request);
           const parts: ModelPart[] = [];
           await showParts(stream.pipeThrough(recording(parts)), { tools, show });
-          return { parts, response };
+          return { parts, response, calls: await verdicts.judge(parts) };
         });
+        verdicts.follow(parts, calls);
         return { stream: streamOf(parts.map(fromStored)), ...(response && { response }) };
       },
     },

@@ -5,7 +5,9 @@ import { asError } from "../errors.ts";
 import type { StepContext, StepOptions, WorkflowContext } from "../workflow/workflow_types.ts";
 import { AsyncScope } from "../world/async_scope.ts";
 import type { Approvals } from "./approvals.ts";
+import { plainData } from "./plain_data.ts";
 import { type Show, type Steps, withSignal } from "./steps.ts";
+import type { Verdicts } from "./verdicts.ts";
 
 /** @internal `deno doc` would otherwise ask for the type of the SDK to be exported. */
 type SdkOptions<Context> = ToolExecutionOptions<Context>;
@@ -28,6 +30,7 @@ export interface ToolPlan {
   readonly isInWorkflow: boolean;
   readonly steps: Steps;
   readonly approvals: Approvals;
+  readonly verdicts: Verdicts;
 }
 
 type Execute = (options: DurableToolOptions) => unknown;
@@ -44,10 +47,11 @@ export function isInToolOf(run: WorkflowContext): boolean {
 export function durableTool(tool: Tool, plan: ToolPlan): Tool {
   const { execute } = tool;
   if (execute === undefined) return tool;
-  const { name, steps, approvals } = plan;
+  const { name, steps, approvals, verdicts } = plan;
   const call = plan.isInWorkflow ? callInWorkflow : callInStep;
   return {
     ...tool,
+    inputSchema: verdicts.schemaOf(name),
     async execute(input: unknown, options: DurableToolOptions) {
       const { toolCallId } = options;
       const showError = async (error: unknown): Promise<never> => {
@@ -56,7 +60,9 @@ export function durableTool(tool: Tool, plan: ToolPlan): Tool {
         await steps.show(`${name}:error`, [{ type: "tool-output-error", toolCallId, errorText }]);
         throw error;
       };
-      await approvals.ensureApproved({ name, input, options }, showError);
+      if (verdicts.hasRule(name)) {
+        await approvals.ensureApproved({ name, input, options }, showError);
+      }
       return await call((own) => execute.call(tool, input, own), options, plan).catch(showError);
     },
   };
@@ -106,18 +112,4 @@ function outputChunk(
   output: unknown,
 ): Extract<UIMessageChunk, { type: "tool-output-available" }> {
   return { type: "tool-output-available", toolCallId, output: output ?? null };
-}
-
-/**
- * Makes an output storable. Tools return rows of ORMs and other instances, which the SDK sends as
- * JSON, so these become what JSON would show. Dates and bytes stay as they are.
- */
-function plainData(value: unknown): unknown {
-  if (typeof value === "function" || typeof value === "symbol") return undefined;
-  if (typeof value !== "object" || value === null) return value;
-  if (value instanceof Date || ArrayBuffer.isView(value)) return value;
-  if (Array.isArray(value)) return value.map(plainData);
-  const shown = "toJSON" in value && typeof value.toJSON === "function" ? value.toJSON() : value;
-  if (shown !== value) return plainData(shown);
-  return Object.fromEntries(Object.entries(value).map(([name, one]) => [name, plainData(one)]));
 }

@@ -102,7 +102,7 @@ export function lateEmit(step: string): Error {
 export function insideStep(kind: Entry["kind"], name: string, outer: string): Error {
   return new TypeError(
     `Cannot begin ${kind} "${name}" inside step "${outer}": a replay skips the code of steps, ` +
-      "so move it out into the workflow",
+      "so move it out into the workflow; for a tool of durable, name the tool in inWorkflow",
   );
 }
 

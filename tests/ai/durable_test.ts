@@ -132,6 +132,43 @@ for (const [name, loop] of Object.entries(LOOPS)) {
     assert.deepEqual(rig.warnings, []);
   });
 
+  test(`${name}: a deploy that changes the tools leaves the calls that were made as they are`, async () => {
+    const turns: Line[][] = [[0, 1, 9].map((n): Line => ["look", { n }]), [["pay"]], ["Done."]];
+    const { model, requests } = scripted((turn) => turns[turn]!);
+    const ran: unknown[] = [];
+    const toolsOf = (isNew: boolean) => ({
+      look: ai.tool({
+        inputSchema: z.object({ n: isNew ? z.number().min(1) : z.number().max(1) }),
+        needsApproval: isNew,
+        execute({ n }) {
+          ran.push(n);
+          return `found ${n}`;
+        },
+      }),
+      pay: ai.tool({
+        inputSchema: z.object({}),
+        needsApproval: !isNew,
+        execute: () => ran.push("pay"),
+      }),
+    });
+    let tools = toolsOf(false);
+    await using rig = await Rig.start((run) => loop(run, { model, tools }));
+    const run = await rig.started();
+    const { waitingFor } = await rig.until("waiting");
+    tools = toolsOf(true);
+    await rig.crash();
+    await run.send(waitingFor[0]!, { approved: false });
+    assert.equal(await run.result(), "Done.");
+    assert.deepEqual(ran, [0, 1]);
+    const told = JSON.stringify(requests.at(-1)!.prompt.filter(({ role }) => role === "tool"));
+    assert.deepEqual(
+      Array.from(told.matchAll(/"(\d\.\d)".*?(found \d|refused|denied)/g), (m) => `${m[1]} ${m[2]}`)
+        .sort(),
+      ["0.0 found 0", "0.1 found 1", "0.2 refused", "1.0 denied"],
+    );
+    assert.deepEqual(rig.warnings, []);
+  });
+
   test(`${name}: a refusal of the model is final, and a fallback replaces its text`, async () => {
     const broken = scripted(() => ["Half an", () => pause(100), throwing(refusal(401))]);
     const spare = scripted(() => ["An answer."]);
@@ -278,6 +315,19 @@ test("durable: toolApproval decides before needsApproval, and is not asked again
   await run.send(event!, { approved: true });
   assert.match(String(await run.result()), /^ran, .*"banned": the call was denied, ran$/);
   assert.deepEqual(seen, ["acme", "acme", "acme"]);
+});
+
+test("durable: the event true approves a call, and any other plain value denies it", async () => {
+  for (const event of [true, false, "yes"]) {
+    let sent = 0;
+    const { model } = scripted((turn) => turn === 0 ? [["send"]] : ["Done."]);
+    const send = ai.tool({ inputSchema: z.object({}), needsApproval: true, execute: () => ++sent });
+    await using rig = await Rig.start((run) => LOOPS.generateText(run, { model, tools: { send } }));
+    const run = await rig.started();
+    await run.send((await rig.until("waiting")).waitingFor[0]!, event);
+    await run.result();
+    assert.equal(sent, event === true ? 1 : 0);
+  }
 });
 
 test("durable: a part that is an error fails the attempt, and Retry-After sets the pause", async () => {
