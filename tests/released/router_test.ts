@@ -1,28 +1,50 @@
-import assert from "node:assert/strict";
-import { openai, serveUpstream } from "../../lib/openai/mod.ts";
-import { eventually } from "../harness.ts";
-import { chunk, DONE, MockServer } from "../openai/upstream/mock_server.ts";
-import { startSystem } from "./package.ts";
-import { startWithRelease, test } from "./release.ts";
+/** Routers and models of 0.2.0 work with those of today. */
 
-test("routers and model nodes of 0.2.0 and of today serve each other's chats", async () => {
-  await using server = await MockServer.start();
-  server.onPost = ({ end }) => end({ ...chunk({ content: "a" }, "stop"), timings: {} }, DONE);
-  const script = new URL("./router_script.ts", import.meta.url);
-  await using old = await startWithRelease(script, [server.url], "0.2.0");
-  const http = openai({ discover: true }).fetch;
-  await using system = await startSystem({ seeds: [old.line], http });
-  await serveUpstream({ url: server.url, system, as: "new", slots: 1 });
-  const post = (addr: string | undefined, route: string, model: string) =>
-    fetch(`http://${addr}/v1/${route}`, {
-      method: "POST",
-      body: JSON.stringify({ model, messages: [{ role: "user", content: "hi" }] }),
-    }).then((response) => response.json());
-  for (const [addr, model] of [[old.line, "new"], [system.addr, "llm"]] as const) {
-    const choices = await eventually(async () =>
-      (await post(addr, "chat/completions", model)).choices
-    );
-    assert.deepEqual(choices[0].message, { role: "assistant", content: "a", refusal: null });
-  }
-  assert.match((await post(system.addr, "messages", "llm")).error.message, /upgrade them/);
-});
+import assert from "node:assert/strict";
+import OpenAI from "openai";
+import { eventually, runtime } from "../harness.ts";
+import { isLong } from "../test_length.ts";
+import { startNode } from "./node_process.ts";
+import { test } from "./release.ts";
+import { start } from "./router_host.ts";
+
+const PROGRAM = new URL("./router_host.ts", import.meta.url);
+
+for (const router of isLong || runtime === "deno" ? ["today", "0.2.0"] : []) {
+  const model = router === "today" ? "0.2.0" : "today";
+  test(`a router of ${router} serves a model on a node of ${model}`, async () => {
+    await using old = await startNode<typeof start>("0.2.0", PROGRAM, []);
+    const today = await start([old.addr]);
+    await using system = today.system;
+    await (router === "today" ? old.host : today).serve();
+    const baseURL = `http://${router === "today" ? system.addr : old.addr}/v1`;
+    await useModel(new OpenAI({ baseURL, apiKey: "unused", maxRetries: 0 }));
+  });
+}
+
+async function useModel(client: OpenAI): Promise<void> {
+  const model = "parrot";
+  const ask = (content: string) => ({ model, messages: [{ role: "user" as const, content }] });
+  const whole = await eventually(() => client.chat.completions.create(ask("hi")), {
+    timeoutMs: 60_000,
+  });
+  assert.equal(whole.choices[0]?.message.content, "You said: hi");
+  assert.equal(whole.usage?.total_tokens, 7);
+
+  const tools = [{ type: "function" as const, function: { name: "look" } }];
+  const streamed = await client.chat.completions.stream({ ...ask("go"), tools }).finalMessage();
+  assert.equal(streamed.content, "You said: go");
+  const calls = streamed.tool_calls?.map((call) =>
+    call.type === "function" && [call.function.name, call.function.arguments]
+  );
+  assert.deepEqual(calls, [["look", '{"at":1}']]);
+
+  const response = await client.responses.create({ model, input: "again" });
+  assert.equal(response.output_text, "You said: again");
+  const { data } = await client.embeddings.create({ model, input: ["a", "abc"] });
+  assert.deepEqual(data.map(({ embedding }) => embedding), [[1, 0.5], [3, 0.5]]);
+  await assert.rejects(client.chat.completions.create(ask("refuse")), {
+    status: 400,
+    message: /too long/,
+  });
+}
