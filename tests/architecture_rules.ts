@@ -89,6 +89,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/actor",
     "lib/system",
     "lib/http",
+    "lib/cluster/policies/cache_aware.ts",
   ],
   "lib/survey": [
     ...["lib", "lib/world", "lib/actor", "lib/system"],

@@ -133,6 +133,14 @@ export function nodesTooOld(model: string): HttpError {
   return new HttpError(501, "unsupported", message);
 }
 
+/** 404: the model's server has refused a forwarded route. */
+export function routeMissing({ status, message }: UpstreamError): HttpError {
+  const why = `the model's server does not have it, and answers ${status}: ${
+    message.slice(0, 500)
+  }`;
+  return new HttpError(404, "unsupported", `Cannot serve this route: ${why}`);
+}
+
 /** 500: the model broke its contract. The error has a cause, so that it is logged. */
 export function invalidAnswer(why: string): HttpError {
   const cause = new TypeError(`Cannot use the model's answer: ${why}`);

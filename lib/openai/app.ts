@@ -84,7 +84,7 @@ class OpenaiApp {
   readonly #bodies: BodyBudget;
   readonly #users: Quota<string | undefined>;
   /** An app can be on the ports of several nodes, and learns of each at its first request. */
-  readonly #routers = new WeakMap<ActorSystem, Router & { readonly log: RateLimitedWarnings }>();
+  readonly #routers = new WeakMap<ActorSystem, Router>();
 
   constructor(options: OpenaiOptions) {
     this.#settings = settingsOf(options);
@@ -108,13 +108,13 @@ class OpenaiApp {
     });
   }
 
-  #routerOn(system: ActorSystem): Router & { readonly log: RateLimitedWarnings } {
+  #routerOn(system: ActorSystem): Router {
     const known = this.#routers.get(system);
     if (known !== undefined) return known;
     const { clock, logger } = hostOf(system).inRoom("http");
     const catalog = new Catalog(system, this.#settings, this.#options.allow);
     const scheduler = new Scheduler(system, () => catalog.all());
-    const router = { catalog, scheduler, log: new RateLimitedWarnings(clock, logger) };
+    const router = { catalog, scheduler, warnings: new RateLimitedWarnings(clock, logger) };
     this.#routers.set(system, router);
     return router;
   }
@@ -164,7 +164,7 @@ class OpenaiApp {
     const report = (error: unknown) => {
       if (error instanceof LimitError) {
         const fields = { requestId, model, limit: error.limit, problem: error.message };
-        router.log.warn(error.limit, "a request has reached a limit", fields);
+        router.warnings.warn(error.limit, "a request has reached a limit", fields);
       }
       return this.http.report(error, system, { requestId, model });
     };

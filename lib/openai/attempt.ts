@@ -7,7 +7,7 @@ import { tooSlow } from "./api_error.ts";
 import { isFaultOfInstance } from "./failover_decision.ts";
 import type { Usage } from "./model.ts";
 import type { OpenaiLimits } from "./options.ts";
-import type { Slot } from "./routing/scheduler.ts";
+import type { Slot } from "./routing/demand.ts";
 import { fromUpstream } from "./upstream/server_failure.ts";
 
 /** An answer with fewer pieces says nothing about the speed of its instance. */

@@ -99,7 +99,8 @@ function startChat<T>(
     return await proceed({ attempt, completion, first });
   };
   const args = served.routed.model.isDiscovered ? [request, { hasExtras: true }] : [request];
-  return served.routed.start({ method: "chat", args, prompt: request, begin });
+  const { messages } = request;
+  return served.routed.start({ method: "chat", args, prompt: request, messages, begin });
 }
 
 /** Writes all events, and ends the request. Never rejects. */

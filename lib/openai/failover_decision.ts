@@ -2,9 +2,12 @@
 
 import { isPulsingError, PulsingBusinessError } from "../errors.ts";
 import { HttpError } from "../http/http_error.ts";
-import { invalidField, LimitError } from "./api_error.ts";
+import { invalidField, LimitError, routeMissing } from "./api_error.ts";
 import { isCount } from "./type_guards.ts";
 import { UpstreamError } from "./upstream/server_failure.ts";
+
+/** What a server answers on a route that it lacks. Another server of the model may have it. */
+const NO_ROUTE = new Set([404, 405]);
 
 /** A failed attempt. */
 export interface Failure {
@@ -25,6 +28,9 @@ export interface Failure {
  * chance to crash the others.
  */
 export function failureOf(thrown: unknown, method: string): Failure {
+  if (method === "forward" && thrown instanceof UpstreamError && NO_ROUTE.has(thrown.status)) {
+    return { error: routeMissing(thrown), canRetry: true, hasRun: false, isGone: false };
+  }
   const error = translated(thrown, method);
   if (error instanceof UpstreamError && error.status === 502) {
     return { error, canRetry: true, hasRun: error.hasRun, isGone: false };

@@ -16,7 +16,7 @@ export const FORWARDED_ROUTES = [
 ] as const;
 
 /** The only headers of a client that reach a server. */
-export const FORWARDED_HEADERS = ["anthropic-version", "anthropic-beta"] as const;
+const FORWARDED_HEADERS = ["anthropic-version", "anthropic-beta"];
 
 /** One of {@link FORWARDED_ROUTES}. */
 export type ForwardedRoute = typeof FORWARDED_ROUTES[number];
@@ -33,6 +33,21 @@ export interface ForwardedPiece {
   readonly text: string;
   /** The token counts that it has, under the names of chat completions. */
   readonly usage?: Usage | undefined;
+}
+
+/** The headers among these that reach a server. */
+export function forwardedHeaders(headers: Iterable<[string, string]>): Record<string, string> {
+  return Object.fromEntries([...headers].filter(([name]) => FORWARDED_HEADERS.includes(name)));
+}
+
+/** Whether a route makes the model write. The others have no stream and no conversation. */
+export function generates(route: ForwardedRoute): boolean {
+  return route === "completions" || route === "messages";
+}
+
+/** Whether the answer is a stream of events. */
+export function isStreamed({ route, body }: ForwardedRequest): boolean {
+  return generates(route) && body["stream"] === true;
 }
 
 /** Whether a path belongs to Anthropic's API, whose errors have another form. */

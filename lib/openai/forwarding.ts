@@ -11,10 +11,12 @@ import { event } from "./chunks.ts";
 import { isUsage } from "./delta_checks.ts";
 import type { EventStream } from "./event_stream.ts";
 import {
-  FORWARDED_HEADERS,
+  forwardedHeaders,
   type ForwardedRequest,
   type ForwardedRoute,
+  generates,
   isAnthropic,
+  isStreamed,
 } from "./forwarded_routes.ts";
 import type { Usage } from "./model.ts";
 import type { Order } from "./orders.ts";
@@ -26,12 +28,7 @@ import { isFields, isText } from "./type_guards.ts";
 /** Reads a request to a forwarded route. The server checks all fields but `model` and `stream`. */
 export function forwardedOrder(route: ForwardedRoute, given: unknown, { headers }: Request): Order {
   const body = checked(given, { model: MODEL, stream: BOOLEAN });
-  const sent = FORWARDED_HEADERS.filter((name) => headers.has(name));
-  const request = {
-    route,
-    body,
-    headers: Object.fromEntries(sent.map((name) => [name, headers.get(name) ?? ""])),
-  };
+  const request = { route, body, headers: forwardedHeaders(headers) };
   const answer = (served: ServedRequest) => {
     if (!served.routed.model.isDiscovered) {
       throw invalidField("model", "the model of a model server; an actor lacks this route");
@@ -45,8 +42,6 @@ export function forwardedOrder(route: ForwardedRoute, given: unknown, { headers 
 class ForwardedAnswer {
   readonly #served: ServedRequest;
   readonly #request: ForwardedRequest;
-  /** Whether the route makes the model write. The others have no stream and no conversation. */
-  readonly #generates: boolean;
   readonly #isStream: boolean;
   #first = "";
   #events = 0;
@@ -55,8 +50,7 @@ class ForwardedAnswer {
   constructor(served: ServedRequest, request: ForwardedRequest) {
     this.#served = served;
     this.#request = request;
-    this.#generates = request.route === "completions" || request.route === "messages";
-    this.#isStream = this.#generates && request.body["stream"] === true;
+    this.#isStream = isStreamed(request);
   }
 
   get usage(): FullUsage {
@@ -67,8 +61,8 @@ class ForwardedAnswer {
     const served = this.#served;
     const beginning = served.routed.start({
       method: "forward",
-      args: [this.#request, { isStream: this.#isStream }],
-      prompt: this.#generates ? this.#request.body : undefined,
+      args: [this.#request],
+      prompt: generates(this.#request.route) ? this.#request.body : undefined,
       begin: (attempt) => this.#begin(attempt),
     });
     if (this.#isStream) {

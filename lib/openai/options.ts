@@ -98,8 +98,11 @@ export interface ModelOptions {
    */
   readonly maxRequestsPerInstance?: number;
   /**
-   * Whether a conversation returns to the instance that had its last turn. Use it for models with a
-   * prefix cache. Discovered models always do this.
+   * Whether a chat prefers the instance that has seen its longest prefix. Use it for models with a
+   * prefix cache.
+   *
+   * With discovered models, a conversation stays on its server without this option. The option also
+   * keeps other chats together that begin alike, apart from their system messages.
    *
    * @default false
    */
@@ -308,11 +311,15 @@ function discoveredRouting(
   balancing: BalancingOptions,
   limits: Partial<OpenaiLimits> | undefined,
 ): Routing {
-  const { maxRequestsPerInstance } = readOptions('"discover"', balancing, BALANCING_OPTIONS);
+  const { maxRequestsPerInstance, prefixAffinity } = readOptions(
+    '"discover"',
+    balancing,
+    BALANCING_OPTIONS,
+  );
   const defaults = maxRequestsPerInstance === undefined ? SERVER_LIMITS : OPENAI_LIMITS;
   return {
     isDiscovered: true,
-    hasAffinity: true,
+    prefixAffinity,
     maxRequestsPerInstance,
     limits: readLimits(defaults, limits),
   };
@@ -329,7 +336,7 @@ function modelOf(
     name,
     path: pathOfName(model.actor),
     isDiscovered: false,
-    hasAffinity: model.prefixAffinity,
+    prefixAffinity: model.prefixAffinity,
     maxRequestsPerInstance: model.maxRequestsPerInstance ?? DEFAULT_SLOTS,
     limits,
   };

@@ -29,8 +29,8 @@ export interface Routing {
   readonly isDiscovered: boolean;
   /** `undefined` if only the slots of its servers bound its requests. */
   readonly maxRequestsPerInstance: number | undefined;
-  /** Whether a conversation returns to the instance of its last turn. */
-  readonly hasAffinity: boolean;
+  /** Whether a chat prefers the instance that has seen its longest prefix. */
+  readonly prefixAffinity: boolean;
   readonly limits: OpenaiLimits;
 }
 

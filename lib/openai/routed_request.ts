@@ -10,15 +10,18 @@ import { ClientCall } from "../http/client_call.ts";
 import type { Identity } from "../http/http_app.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { hostOf } from "../system/services/service_host.ts";
-import { draining, nodesTooOld } from "./api_error.ts";
+import type { RateLimitedWarnings } from "../world/rate_limited_warnings.ts";
+import { draining, LimitError, nodesTooOld } from "./api_error.ts";
 import { Attempt } from "./attempt.ts";
 import type { Catalog } from "./catalog.ts";
 import { type Failure, failureOf } from "./failover_decision.ts";
-import type { Usage } from "./model.ts";
+import type { ChatMessage, Usage } from "./model.ts";
 import type { RoutedModel } from "./routed_model.ts";
 import { turnOf } from "./routing/conversations.ts";
+import type { Demand, Slot } from "./routing/demand.ts";
 import type { Instance } from "./routing/instance.ts";
-import type { Demand, Scheduler, Slot } from "./routing/scheduler.ts";
+import type { Scheduler } from "./routing/scheduler.ts";
+import type { Server } from "./routing/server.ts";
 import type { Fields } from "./type_guards.ts";
 import { isTooLong } from "./upstream/server_failure.ts";
 
@@ -26,6 +29,7 @@ import { isTooLong } from "./upstream/server_failure.ts";
 export interface Router {
   readonly catalog: Catalog;
   readonly scheduler: Scheduler;
+  readonly warnings: RateLimitedWarnings;
 }
 
 /** Who asks, and on which node. */
@@ -42,6 +46,8 @@ export interface Job<T> {
   readonly args: readonly unknown[];
   /** The body, if the request can be a turn of a conversation. */
   readonly prompt?: Fields | undefined;
+  /** The checked messages of a chat. */
+  readonly messages?: readonly ChatMessage[];
   /** Reads at least up to the first token. Until it has resolved, another instance can take over. */
   begin(attempt: Attempt): Promise<T>;
 }
@@ -105,7 +111,7 @@ export class RoutedRequest {
     let failure: Failure | undefined;
     for (let runs = 0; runs < model.limits.maxAttempts;) {
       const slot = await this.#take(demand, failure);
-      const { ref, facts } = slot.instance;
+      const { ref, facts, server } = slot.instance;
       tried.add(ref.actorId);
       try {
         return await this.#try(slot, job);
@@ -120,20 +126,22 @@ export class RoutedRequest {
         if (!failure.canRetry) break;
         if (!failure.hasRun) continue;
         runs++;
-        this.#logFailure(ref.nodeId, error);
+        this.#logFailure(server, error);
       }
     }
     throw failure?.error;
   }
 
-  #demandOf({ method, args, prompt }: Job<unknown>, tried: ReadonlySet<ActorId>): Demand {
+  #demandOf(job: Job<unknown>, tried: ReadonlySet<ActorId>): Demand {
+    const { method, args, prompt, messages } = job;
     const { model } = this;
     const { userKey } = this.#visit;
     return {
       model,
       userKey,
       tried,
-      turn: model.hasAffinity && prompt ? turnOf(prompt, `${model.name} ${userKey}`) : undefined,
+      messages,
+      turn: model.isDiscovered && prompt ? turnOf(prompt, `${model.name} ${userKey}`) : undefined,
       fits: method === "forward" ? canForward : undefined,
       signal: this.ended,
       bytes: () => new TextEncoder().encode(JSON.stringify(args)).length,
@@ -152,8 +160,10 @@ export class RoutedRequest {
     const hasInstance = () => scheduler.instancesFor(demand).length > 0;
     const noInstance = await catalog.waitForInstance(model, hasInstance, signal);
     const later = await scheduler.take(demand);
-    if (later === undefined) throw last?.error ?? noInstance;
-    return later;
+    if (later !== undefined) return later;
+    // The refusal of an instance that has left since says less than that there is none.
+    const isEmpty = scheduler.instancesOf(model).length === 0;
+    throw last === undefined || isEmpty && !last.hasRun ? noInstance : last.error;
   }
 
   async #try<T>(slot: Slot, job: Job<T>): Promise<T> {
@@ -170,9 +180,10 @@ export class RoutedRequest {
     return begun;
   }
 
-  #logFailure(nodeId: NodeId, error: unknown): void {
+  #logFailure({ name: server, nodeId }: Server, error: unknown): void {
     const { system, requestId } = this.#visit;
-    const fields = { requestId, model: this.model.name, nodeId, error };
+    const why = error instanceof LimitError ? error.message : error; // its stack tells nothing
+    const fields = { requestId, model: this.model.name, server, nodeId, error: why };
     hostOf(system).inRoom("http").logger.warn("an instance failed to answer a request", fields);
   }
 

@@ -168,3 +168,15 @@ test("openai: prefix affinity keeps a conversation on its instance until that is
   }
   assert.deepEqual(serving.open, [8, 8, 8]);
 });
+
+test("openai: prefix affinity keeps different questions about one text on one instance", async () => {
+  await using serving = await Serving.start(3, { model: { prefixAffinity: true } });
+  for (const role of ["system", "user"]) {
+    const text = { role, content: `A long text of the ${role}. `.repeat(20) };
+    const nodes = new Set<string>();
+    for (const content of ["Who?", "Where?", "Since when?"]) {
+      nodes.add(await serving.ask(["<node>"], { messages: [text, { role: "user", content }] }));
+    }
+    assert.equal(nodes.size, 1);
+  }
+});

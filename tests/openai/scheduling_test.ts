@@ -118,7 +118,11 @@ test("router: waiting requests get 503 when their servers are gone or the router
     const ended = end === "router"
       ? pool.cluster.at(0).system.shutdown()
       : pool.cluster.at(1).system.stop(pool.servers[0]!.paths[0]!);
-    assert.match(await pool.finish(outcome), end === "router" ? /^503 shutdown/ : /^503 /);
+    assert.match(
+      await pool.finish(outcome),
+      end === "router" ? /^503 shutdown/ : /^503 no-instance/,
+    );
+    if (end === "servers") assert.match(pool.log, /"limit":"instanceWaitMs"/);
     await pool.finish(ended);
   }
 });
@@ -190,6 +194,16 @@ test("router: in the queue, a request may overtake one whose cache is elsewhere,
   assert.equal(pool.servers[1]!.tags.indexOf("left"), 1 + 16);
 });
 
+test("router: prefixAffinity keeps questions about one text together, but not by the system prompt", async () => {
+  await using pool = await ServerPool.start([8, 8], { discover: { prefixAffinity: true } });
+  for (const [n, tag] of [..."aababb"].entries()) {
+    await pool.ask(["a"], { tag, ...talk(`${tag.repeat(100)} Question ${n}`) }, as(`user-${n}`));
+  }
+  assert.deepEqual(pool.servers.map(({ tags }) => tags.join("")).sort(), ["aaa", "bbb"]);
+  for (let n = 0; n < 17; n++) await pool.send(["a", FOREVER], talk("a".repeat(100)));
+  assert.deepEqual(pool.servers.map(({ open }) => open), [8, 8]);
+});
+
 test("router: a failing server comes last for a while, and is tried again", async () => {
   for (
     const [steps, failures] of [[[FOREVER], 1], [["<fault>"], 2], [["a", "<fault>"], 2]] as const
@@ -201,6 +215,8 @@ test("router: a failing server comes last for a while, and is tried again", asyn
     };
     pool.servers[0]!.steps = steps;
     assert.equal(await askSix(), failures);
+    assert.match(pool.log, /failed to answer.*"server":"server-0"/);
+    assert.match(pool.log, /set aside.*"server":"server-0".*"pauseMs":5000/);
     await pool.cluster.advance(5_000);
     assert.equal(await askSix(), failures + 1);
     pool.servers[0]!.steps = undefined;

@@ -47,7 +47,7 @@ export const router: Command = {
     "first-token-timeout": { value: "time", help: "Then the next server is tried; default 10m" },
     "idle-timeout": { value: "time", help: "The longest pause within an answer; default 10m" },
     cors: { value: "origin", help: "A web page that may use the API, or *; can be repeated" },
-    "prefix-affinity": { help: "Deprecated: conversations always stay with their cache" },
+    "prefix-affinity": { help: "Also keep different chats with the same beginning on one server" },
     ...SERVING_FLAGS,
   },
   examples: {
@@ -98,10 +98,13 @@ export function warningsFor(
 function appOptions(args: Arguments, keys: readonly string[]): OpenaiOptions<string> {
   const times = Object.entries(TIME_FLAGS).filter(([, flag]) => args.has(flag))
     .map(([limit, flag]) => [limit, args.durationMs(flag, Infinity)]);
-  const maxRequestsPerInstance = args.integer("max-requests-per-instance", Infinity);
+  const perInstance = args.integer("max-requests-per-instance", Infinity);
   const origins = args.all("cors");
   return {
-    discover: maxRequestsPerInstance === Infinity || { maxRequestsPerInstance },
+    discover: {
+      prefixAffinity: args.has("prefix-affinity"),
+      ...perInstance !== Infinity && { maxRequestsPerInstance: perInstance },
+    },
     limits: {
       maxRequestsPerUser: args.integer("max-requests-per-user", Infinity),
       ...Object.fromEntries(times),

@@ -38,6 +38,11 @@ export class Instance {
     this.slots = slots;
   }
 
+  /** The share of its server's slots that are in use. */
+  get fill(): number {
+    return this.server.open / this.slots;
+  }
+
   /** The recent time between two tokens; `undefined` if it is not known. */
   msPerToken(now: number): number | undefined {
     return now - this.#measuredAt < SPEED_KEPT_MS ? this.#msPerToken : undefined;
@@ -68,7 +73,7 @@ export class Instance {
     return {
       ...this.#totals,
       nodeId: this.ref.nodeId,
-      server: this.facts?.name ?? this.ref.path ?? "",
+      server: this.server.name,
       slots: this.slots,
       slotsInUse: this.server.open,
       running: this.open,

@@ -58,8 +58,11 @@ export class InstanceTable {
   }
 
   #newInstance(ref: ActorRef, { server: facts }: ModelSource, model: RoutedModel): Instance {
-    const key = facts === undefined ? ref.actorId : `${ref.nodeId} ${facts.name}`;
-    const server = this.#servers.get(key) ?? new Server(key);
+    const { actorId, nodeId, path = "" } = ref;
+    const name = facts?.name ?? path;
+    const key = facts === undefined ? actorId : `${nodeId} ${name}`;
+    const { logger } = hostOf(this.#system).inRoom("http");
+    const server = this.#servers.get(key) ?? new Server({ key, name, nodeId }, logger);
     this.#servers.set(key, server);
     const slots = facts?.slots ?? model.maxRequestsPerInstance ?? DEFAULT_SLOTS;
     return new Instance(ref, { server, facts, slots });

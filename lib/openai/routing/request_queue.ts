@@ -1,53 +1,108 @@
 /** The requests that wait for a slot, in an order in which their users take turns. */
 
-/** What the queue needs to know about a request. */
-export interface Queued {
-  readonly userKey: string | undefined;
-  readonly bytes: number;
+import type { Clock } from "../../world/clock.ts";
+import { queueFull, queueTimedOut } from "../api_error.ts";
+import type { Demand, Slot } from "./demand.ts";
+
+/** A request in the queue. Both methods take it out. */
+export interface Waiter {
+  readonly demand: Demand;
+  /** How many later requests have gone first. */
+  overtaken: number;
+  /** Ends the wait, and sends its user behind the others. */
+  resolve(slot: Slot | undefined): void;
+  reject(error: unknown): void;
 }
 
-/** Each user has a line. A user who was served goes behind the others. */
-export class RequestQueue<Request extends Queued> {
-  /** How many requests wait. */
-  size = 0;
-  /** Their bytes together. */
-  bytes = 0;
+/** Each user has a line. The limits of a request's model bound the whole queue. */
+export class RequestQueue {
+  readonly #clock: Clock;
   /** The user whose turn it is comes first. No line is empty. */
-  readonly #lines = new Map<string | undefined, Request[]>();
+  readonly #lines = new Map<string | undefined, Waiter[]>();
+  #size = 0;
+  #bytes = 0;
 
-  /** Adds a request at one end of its user's line. */
-  add(request: Request, end: "front" | "back"): void {
-    const line = this.#lines.get(request.userKey) ?? [];
-    if (end === "front") line.unshift(request);
-    else line.push(request);
-    this.#lines.set(request.userKey, line);
-    this.size++;
-    this.bytes += request.bytes;
+  constructor(clock: Clock) {
+    this.#clock = clock;
   }
 
-  /** Removes a request that is in the queue. */
-  remove(request: Request): void {
-    const line = this.#lines.get(request.userKey) ?? [];
-    line.splice(line.indexOf(request), 1);
-    if (line.length === 0) this.#lines.delete(request.userKey);
-    this.size--;
-    this.bytes -= request.bytes;
+  get isEmpty(): boolean {
+    return this.#size === 0;
   }
 
-  /** Sends a user behind the others. */
-  endTurn(userKey: string | undefined): void {
-    const line = this.#lines.get(userKey);
-    if (line === undefined) return;
-    this.#lines.delete(userKey);
-    this.#lines.set(userKey, line);
+  /**
+   * Adds a request. It leaves the queue by itself when its signal aborts.
+   *
+   * @returns What its {@link Waiter} is resolved with.
+   * @throws {HttpError} 429: the queue is full, or the wait was too long.
+   */
+  async wait(demand: Demand): Promise<Slot | undefined> {
+    const { userKey, signal, model, tried } = demand;
+    const { queueTimeoutMs, maxQueuedRequests, maxQueuedBytes } = model.limits;
+    // A request that an instance has failed was admitted before, and has had its wait.
+    const isRetry = tried.size > 0;
+    if (!isRetry && this.#size >= maxQueuedRequests) throw queueFull(model, "maxQueuedRequests");
+    const bytes = demand.bytes();
+    if (!isRetry && this.#bytes + bytes > maxQueuedBytes) throw queueFull(model, "maxQueuedBytes");
+
+    const outcome = Promise.withResolvers<Slot | undefined>();
+    const leave = () => {
+      timer.cancel();
+      signal.removeEventListener("abort", onLeft);
+      this.#remove(waiter, bytes);
+    };
+    const waiter: Waiter = {
+      demand,
+      overtaken: 0,
+      resolve: (slot) => {
+        leave();
+        this.#endTurn(userKey);
+        outcome.resolve(slot);
+      },
+      reject: (error) => {
+        leave();
+        outcome.reject(error);
+      },
+    };
+    const onLeft = () => waiter.reject(signal.reason);
+    const timer = this.#clock.setTimer(() => waiter.reject(queueTimedOut(model)), queueTimeoutMs);
+    signal.addEventListener("abort", onLeft);
+    this.#add(waiter, bytes, isRetry ? "front" : "back");
+    return await outcome.promise;
   }
 
   /** Yields the first request of each user, then the second of each, and so on. */
-  *inTurn(): Generator<Request> {
+  *inTurn(): Generator<Waiter> {
     let lines = [...this.#lines.values()];
     for (let place = 0; lines.length > 0; place++) {
       for (const line of lines) yield* line.slice(place, place + 1);
       lines = lines.filter(({ length }) => length > place + 1);
     }
+  }
+
+  #add(waiter: Waiter, bytes: number, end: "front" | "back"): void {
+    const { userKey } = waiter.demand;
+    const line = this.#lines.get(userKey) ?? [];
+    if (end === "front") line.unshift(waiter);
+    else line.push(waiter);
+    this.#lines.set(userKey, line);
+    this.#size++;
+    this.#bytes += bytes;
+  }
+
+  #remove(waiter: Waiter, bytes: number): void {
+    const { userKey } = waiter.demand;
+    const line = this.#lines.get(userKey) ?? [];
+    line.splice(line.indexOf(waiter), 1);
+    if (line.length === 0) this.#lines.delete(userKey);
+    this.#size--;
+    this.#bytes -= bytes;
+  }
+
+  #endTurn(userKey: string | undefined): void {
+    const line = this.#lines.get(userKey);
+    if (line === undefined) return;
+    this.#lines.delete(userKey);
+    this.#lines.set(userKey, line);
   }
 }

@@ -7,18 +7,19 @@
  * @module
  */
 
-import type { ActorId } from "../../address.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import type { ModelFigures } from "../../system/node_report.ts";
 import { hostOf, type ServiceHost } from "../../system/services/service_host.ts";
 import type { Timer } from "../../world/clock.ts";
-import { allBusy, draining, queueFull, queueTimedOut } from "../api_error.ts";
+import { allBusy, draining } from "../api_error.ts";
 import type { RoutedModel } from "../routed_model.ts";
-import { type Candidate, choose } from "./balancer.ts";
-import { Conversations, type Turn } from "./conversations.ts";
+import { availableOf, type Candidate, leastFilled } from "./balancer.ts";
+import { Conversations } from "./conversations.ts";
+import type { Demand, Slot } from "./demand.ts";
 import type { Instance } from "./instance.ts";
 import { InstanceTable } from "./instance_table.ts";
-import { type Queued, RequestQueue } from "./request_queue.ts";
+import { PrefixAffinity } from "./prefix_affinity.ts";
+import { RequestQueue, type Waiter } from "./request_queue.ts";
 
 /** How often waiting requests look for servers that are new, gone, or back from a pause. */
 const RECHECK_MS = 250;
@@ -26,46 +27,19 @@ const RECHECK_MS = 250;
 /** How often a waiting request lets a later one go first, because it would lose its cache. */
 const MAX_OVERTAKEN = 16;
 
-/** An actor has no real slots. Its cache counts while it leads by at most this share of its bound. */
-const ACTOR_LEAD = 0.25;
+/** An instance that may get a request now. */
+type Option = Candidate & { readonly instance: Instance };
 
-/** What a request needs an instance for. */
-export interface Demand {
-  readonly model: RoutedModel;
-  readonly userKey: string | undefined;
-  readonly turn: Turn | undefined;
-  /** The instances that have failed it. */
-  readonly tried: ReadonlySet<ActorId>;
-  /** Which instances can answer it; `undefined` if all can. */
-  readonly fits: ((instance: Instance) => boolean) | undefined;
-  readonly signal: AbortSignal;
-  /** Its size. Only a request that has to wait is measured. */
-  bytes(): number;
-}
-
-/** A place at an instance. */
-export interface Slot {
-  readonly instance: Instance;
-  /** Passes the place on. Call it once. */
-  release(): void;
-}
-
-interface Waiter extends Queued {
-  readonly demand: Demand;
-  overtaken: number;
-  resolve(slot: Slot | undefined): void;
-  reject(error: unknown): void;
-}
-
-/** `"full"`: the instances that could answer have no room. `"none"`: there is no such instance. */
-type Choice = Instance | "full" | "none";
+/** Where a request can go now. Empty if it has to wait; `undefined` if no instance could answer it. */
+type Options = readonly Option[] | undefined;
 
 /** The slots, the queue and the conversations of one app on one node. */
 export class Scheduler {
   readonly #host: ServiceHost;
   readonly #table: InstanceTable;
   readonly #conversations = new Conversations();
-  readonly #queue = new RequestQueue<Waiter>();
+  readonly #prefixes = new WeakMap<RoutedModel, PrefixAffinity>();
+  readonly #queue: RequestQueue;
   #recheck: Timer | undefined;
   #turns = 0;
 
@@ -73,6 +47,7 @@ export class Scheduler {
   constructor(system: ActorSystem, models: () => readonly RoutedModel[]) {
     this.#host = hostOf(system);
     this.#table = new InstanceTable(system, models);
+    this.#queue = new RequestQueue(this.#host.clock);
     this.#host.addFigures(() => ({ models: this.#figures() }));
     this.#host.onShutdown("finish", () => {
       for (const waiter of [...this.#queue.inTurn()]) waiter.reject(draining());
@@ -102,44 +77,45 @@ export class Scheduler {
   async take(demand: Demand): Promise<Slot | undefined> {
     demand.signal.throwIfAborted();
     this.#dispatch(); // those who wait come first
-    const choice = this.#choose(demand);
-    if (choice === "none") return undefined;
-    if (choice !== "full") return this.#occupy(choice, demand);
+    const options = this.#optionsOf(demand);
+    if (options === undefined) return undefined;
+    if (options.length > 0) return this.#occupy(options, demand);
     if (demand.model.limits.queueTimeoutMs === 0) throw allBusy(demand.model.name);
     if (this.#host.draining.aborted) throw draining();
-    return await this.#wait(demand);
+    const waiting = this.#queue.wait(demand);
+    this.#keepRechecking();
+    try {
+      return await waiting;
+    } finally {
+      this.#keepRechecking();
+    }
   }
 
-  #choose(demand: Demand): Choice {
-    const { model, turn } = demand;
+  #optionsOf(demand: Demand): Options {
+    const { model } = demand;
     const { cluster, clock } = this.#host;
     const now = clock.now();
-    const cachedAt = this.#conversations.serverOf(turn);
-    const candidates = this.instancesFor(demand).map((instance) => {
-      const { server, ref } = instance;
-      return {
-        instance,
-        hasRoom: hasRoom(instance, model),
-        fill: server.open / instance.slots,
-        isLastResort: server.isSetAside(now) || !cluster.isAlive(ref.nodeId),
-        hasCache: server.key === cachedAt,
-        msPerToken: instance.msPerToken(now),
-        lastTurn: server.lastTurn,
-      } satisfies Candidate & { readonly instance: Instance };
-    });
-    if (candidates.length === 0) return "none";
-    const canWait = model.limits.queueTimeoutMs > 0;
-    const maxLead = model.isDiscovered ? 1 : ACTOR_LEAD;
-    return choose(candidates, { canWait, maxLead })?.instance ?? "full";
+    const candidates = this.instancesFor(demand).map((instance) => ({
+      instance,
+      hasRoom: hasRoom(instance, model),
+      fill: instance.fill,
+      isLastResort: instance.server.isSetAside(now) || !cluster.isAlive(instance.ref.nodeId),
+      msPerToken: instance.msPerToken(now),
+      lastTurn: instance.server.lastTurn,
+    }));
+    if (candidates.length === 0) return undefined;
+    return availableOf(candidates, { canWait: model.limits.queueTimeoutMs > 0 });
   }
 
-  #occupy(instance: Instance, { turn }: Demand): Slot {
+  #occupy(options: readonly Option[], demand: Demand): Slot {
+    const instance = this.#withLastTurn(options, demand) ?? this.#withPrefix(options, demand) ??
+      leastFilled(options).instance;
     const { server } = instance;
     instance.open++;
     server.open++;
     this.#turns++;
     server.lastTurn = this.#turns;
-    if (turn !== undefined) this.#conversations.remember(turn, server.key);
+    if (demand.turn !== undefined) this.#conversations.remember(demand.turn, server.key);
     const release = () => {
       instance.open--;
       server.open--;
@@ -148,48 +124,24 @@ export class Scheduler {
     return { instance, release };
   }
 
-  async #wait(demand: Demand): Promise<Slot | undefined> {
-    const { userKey, signal, model, tried } = demand;
-    const { queueTimeoutMs, maxQueuedRequests, maxQueuedBytes } = model.limits;
-    const queue = this.#queue;
-    // A request that an instance has failed was admitted before, and has had its wait.
-    const isRetry = tried.size > 0;
-    if (!isRetry && queue.size >= maxQueuedRequests) throw queueFull(model, "maxQueuedRequests");
-    const bytes = demand.bytes();
-    if (!isRetry && queue.bytes + bytes > maxQueuedBytes) throw queueFull(model, "maxQueuedBytes");
-    const outcome = Promise.withResolvers<Slot | undefined>();
-    const leave = () => {
-      timer.cancel();
-      signal.removeEventListener("abort", onLeft);
-      queue.remove(waiter);
-      this.#keepRechecking();
-    };
-    const waiter: Waiter = {
-      demand,
-      userKey,
-      bytes,
-      overtaken: 0,
-      resolve(slot) {
-        leave();
-        outcome.resolve(slot);
-      },
-      reject(error) {
-        leave();
-        outcome.reject(error);
-      },
-    };
-    const onLeft = () => waiter.reject(signal.reason);
-    const onLate = () => waiter.reject(queueTimedOut(model));
-    const timer = this.#host.clock.setTimer(onLate, queueTimeoutMs);
-    signal.addEventListener("abort", onLeft);
-    queue.add(waiter, isRetry ? "front" : "back");
-    this.#keepRechecking();
-    return await outcome.promise;
+  /** The option whose server has the last turn of the request's conversation. */
+  #withLastTurn(options: readonly Option[], { turn }: Demand): Instance | undefined {
+    const key = this.#conversations.serverOf(turn);
+    return options.find(({ instance }) => instance.server.key === key)?.instance;
   }
 
-  /** Has a timer running for exactly as long as requests wait. */
+  /** The choice of `prefixAffinity`, if the model has that option. */
+  #withPrefix(options: readonly Option[], { model, messages }: Demand): Instance | undefined {
+    if (!model.prefixAffinity || messages === undefined) return undefined;
+    const prefixes = this.#prefixes.get(model) ?? new PrefixAffinity(model);
+    this.#prefixes.set(model, prefixes);
+    const available = options.map(({ instance }) => instance);
+    return prefixes.choose(messages, { all: this.instancesOf(model), available });
+  }
+
+  /** Has a timer running for as long as requests wait. */
   #keepRechecking(): void {
-    if (this.#queue.size === 0) {
+    if (this.#queue.isEmpty) {
       this.#recheck?.cancel();
       this.#recheck = undefined;
       return;
@@ -203,12 +155,11 @@ export class Scheduler {
 
   /** Gives all free slots to waiting requests. */
   #dispatch(): void {
-    while (this.#queue.size > 0) {
+    while (!this.#queue.isEmpty) {
       const next = this.#next();
       if (next === undefined) return;
-      const [waiter, choice] = next;
-      waiter.resolve(choice === "none" ? undefined : this.#occupy(choice, waiter.demand));
-      this.#queue.endTurn(waiter.userKey);
+      const { waiter, options } = next;
+      waiter.resolve(options && this.#occupy(options, waiter.demand));
     }
   }
 
@@ -218,28 +169,32 @@ export class Scheduler {
    * When all servers are full, a slot is rarely free where the first request has its cache. So a
    * later one that loses nothing may overtake it, a bounded number of times.
    */
-  #next(): readonly [Waiter, Instance | "none"] | undefined {
+  #next(): { waiter: Waiter; options: Options } | undefined {
     const fullModels = new Set<RoutedModel>();
-    const passed: (readonly [Waiter, Instance])[] = [];
+    const passed: { waiter: Waiter; options: Options }[] = [];
     for (const waiter of this.#queue.inTurn()) {
-      const { model, tried, fits, turn } = waiter.demand;
-      const takesAny = tried.size === 0 && fits === undefined;
-      if (takesAny && fullModels.has(model)) continue;
-      const choice = this.#choose(waiter.demand);
-      if (choice === "none") return [waiter, choice];
-      if (choice === "full") {
-        if (takesAny) fullModels.add(model);
+      const { demand } = waiter;
+      const takesAny = demand.tried.size === 0 && demand.fits === undefined;
+      if (takesAny && fullModels.has(demand.model)) continue;
+      const options = this.#optionsOf(demand);
+      if (options === undefined) return { waiter, options };
+      if (options.length === 0) {
+        if (takesAny) fullModels.add(demand.model);
         continue;
       }
-      const cachedAt = this.#conversations.serverOf(turn) ?? choice.server.key;
-      if (cachedAt === choice.server.key || waiter.overtaken >= MAX_OVERTAKEN) {
-        for (const [earlier] of passed) earlier.overtaken++;
-        return [waiter, choice];
+      if (!this.#losesCache(options, demand) || waiter.overtaken >= MAX_OVERTAKEN) {
+        for (const earlier of passed) earlier.waiter.overtaken++;
+        return { waiter, options };
       }
-      passed.push([waiter, choice]);
+      passed.push({ waiter, options });
       if (passed.length >= MAX_OVERTAKEN) break;
     }
     return passed[0];
+  }
+
+  #losesCache(options: readonly Option[], demand: Demand): boolean {
+    const hasCache = this.#conversations.serverOf(demand.turn) !== undefined;
+    return hasCache && this.#withLastTurn(options, demand) === undefined;
   }
 
   #figures(): ModelFigures[] {

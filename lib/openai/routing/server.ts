@@ -1,6 +1,8 @@
 /** The load and the health of one server, as one router has seen them. */
 
+import type { NodeId } from "../../address.ts";
 import { backoffMs } from "../../world/backoff.ts";
+import type { Logger } from "../../world/logger.ts";
 
 /** Failures in a row that set a server aside. A single one may be the fault of its request. */
 const FAILURES_IN_A_ROW = 2;
@@ -14,16 +16,23 @@ const LONGEST_PAUSE_MS = 300_000;
 /** A model server with all its models, or an actor that is a model. */
 export class Server {
   readonly key: string;
+  /** Its URL without the scheme, or the path of the actor. */
+  readonly name: string;
+  readonly nodeId: NodeId;
   /** The slots that this router's requests have taken. */
   open = 0;
   /** Higher for a server that got a request more recently. */
   lastTurn = 0;
+  readonly #logger: Logger;
   #failures = 0;
   #pauses = 0;
   #pausedUntil = -Infinity;
 
-  constructor(key: string) {
+  constructor({ key, name, nodeId }: Pick<Server, "key" | "name" | "nodeId">, logger: Logger) {
     this.key = key;
+    this.name = name;
+    this.nodeId = nodeId;
+    this.#logger = logger;
   }
 
   /** Whether it comes last. After its pause it gets one request at a time, until one succeeds. */
@@ -45,6 +54,9 @@ export class Server {
 
   /** Forgets its failures, after a complete answer. */
   noteSuccess(): void {
+    if (this.#pauses > 0) {
+      this.#logger.info("a server answers again", { server: this.name, nodeId: this.nodeId });
+    }
     this.#failures = 0;
     this.#pauses = 0;
     this.#pausedUntil = -Infinity;
@@ -53,7 +65,10 @@ export class Server {
   #pause(now: number, leastMs: number): void {
     if (now < this.#pausedUntil) return; // requests that fail together count once
     const usualMs = backoffMs(FIRST_PAUSE_MS, LONGEST_PAUSE_MS, this.#pauses);
-    this.#pausedUntil = now + Math.max(usualMs, Math.min(leastMs, LONGEST_PAUSE_MS));
+    const pauseMs = Math.max(usualMs, Math.min(leastMs, LONGEST_PAUSE_MS));
+    this.#pausedUntil = now + pauseMs;
     this.#pauses++;
+    const fields = { server: this.name, nodeId: this.nodeId, pauseMs };
+    this.#logger.warn("a failing server is set aside", fields);
   }
 }

@@ -6,7 +6,7 @@
 
 import { asError } from "../../errors.ts";
 import { type DirectAnswer, sendDirectly } from "../../world/direct_request.ts";
-import type { ForwardedPiece, ForwardedRequest } from "../forwarded_routes.ts";
+import { type ForwardedPiece, type ForwardedRequest, isStreamed } from "../forwarded_routes.ts";
 import type { ChatDelta, ChatRequest, Embeddings, EmbedOptions } from "../model.ts";
 import { type Fields, isText } from "../type_guards.ts";
 import { forwardedUsage, isFinal } from "./forwarded_dialect.ts";
@@ -145,12 +145,10 @@ export class ModelServer {
   }
 
   /** Sends a request as it is, and yields the server's events or its whole answer. */
-  async *forward(
-    { route, body, headers }: ForwardedRequest,
-    { isStream, signal }: { readonly isStream: boolean; readonly signal: AbortSignal },
-  ): AsyncGenerator<ForwardedPiece> {
+  async *forward(request: ForwardedRequest, signal: AbortSignal): AsyncGenerator<ForwardedPiece> {
+    const { route, body, headers } = request;
     const response = await this.#send(`${this.url}/${route}`, { body, headers, signal });
-    if (!isStream) {
+    if (!isStreamed(request)) {
       const text = await this.#wholeText(response, signal);
       const answer = this.#parsedAnswer(text);
       // Some servers answer a ranking with a bare list.

@@ -10,8 +10,8 @@ import { hostOf } from "../../system/services/service_host.ts";
 import { endsWithin } from "../../world/clock.ts";
 import { randomId } from "../../world/random.ts";
 import {
-  FORWARDED_HEADERS,
   FORWARDED_ROUTES,
+  forwardedHeaders,
   type ForwardedPiece,
   type ForwardedRequest,
 } from "../forwarded_routes.ts";
@@ -88,54 +88,28 @@ export class Offer {
     for (const { end, hasBegun } of this.#requests) if (!hasBegun) end.abort(reason);
   }
 
-  async *chat(
-    request: ChatRequest,
-    hasExtras: boolean,
-    signal: AbortSignal,
-  ): AsyncGenerator<ChatDelta> {
-    const open = this.#open(signal);
-    try {
-      const options = { hasExtras, signal: open.signal };
-      for await (const delta of this.#host.server.chat(this.terms.listedId, request, options)) {
-        open.hasBegun ||= hasOutput(delta);
-        yield delta;
-      }
-    } catch (error) {
-      throw this.#failed(open, error);
-    } finally {
-      this.#end(open);
-    }
+  chat(request: ChatRequest, hasExtras: boolean, signal: AbortSignal): AsyncGenerator<ChatDelta> {
+    const { server } = this.#host;
+    const send = (signal: AbortSignal) =>
+      server.chat(this.terms.listedId, request, { hasExtras, signal });
+    return this.#relay(send, hasOutput, signal);
   }
 
-  async *forward(
+  /** Every node can call this, so the router's checks of the route and the headers do not suffice. */
+  forward(
     { route, body, headers }: ForwardedRequest,
-    isStream: boolean,
     signal: AbortSignal,
   ): AsyncGenerator<ForwardedPiece> {
-    // Every node can call this, so the router's checks of the route and the headers do not suffice.
     if (!FORWARDED_ROUTES.includes(route)) {
       throw new TypeError(`Cannot forward "${route}": expected ${FORWARDED_ROUTES.join(", ")}`);
     }
-    const allowed = Object.entries(headers).filter(([name]) =>
-      FORWARDED_HEADERS.some((one) => one === name)
-    );
     const request = {
       route,
       body: { ...body, model: this.terms.listedId },
-      headers: Object.fromEntries(allowed),
+      headers: forwardedHeaders(Object.entries(headers)),
     };
-    const open = this.#open(signal);
-    try {
-      const options = { isStream, signal: open.signal };
-      for await (const piece of this.#host.server.forward(request, options)) {
-        open.hasBegun = true;
-        yield piece;
-      }
-    } catch (error) {
-      throw this.#failed(open, error);
-    } finally {
-      this.#end(open);
-    }
+    const send = (signal: AbortSignal) => this.#host.server.forward(request, signal);
+    return this.#relay(send, () => true, signal);
   }
 
   async embed(
@@ -147,6 +121,25 @@ export class Offer {
     try {
       const model = this.terms.listedId;
       return await this.#host.server.embed(texts, { ...options, model }, open.signal);
+    } catch (error) {
+      throw this.#failed(open, error);
+    } finally {
+      this.#end(open);
+    }
+  }
+
+  /** Yields the server's answer. The request can be given back until an item `isOutput`. */
+  async *#relay<T>(
+    send: (signal: AbortSignal) => AsyncIterable<T>,
+    isOutput: (item: T) => boolean,
+    signal: AbortSignal,
+  ): AsyncGenerator<T> {
+    const open = this.#open(signal);
+    try {
+      for await (const item of send(open.signal)) {
+        open.hasBegun ||= isOutput(item);
+        yield item;
+      }
     } catch (error) {
       throw this.#failed(open, error);
     } finally {
@@ -189,11 +182,8 @@ class UpstreamModel {
     return this.#offer.chat(request, options?.hasExtras === true, currentContext().signal);
   }
 
-  forward(
-    request: ForwardedRequest,
-    { isStream }: { readonly isStream: boolean },
-  ): AsyncGenerator<ForwardedPiece> {
-    return this.#offer.forward(request, isStream, currentContext().signal);
+  forward(request: ForwardedRequest): AsyncGenerator<ForwardedPiece> {
+    return this.#offer.forward(request, currentContext().signal);
   }
 
   embed(texts: readonly string[], options: EmbedOptions): Promise<Embeddings> {

@@ -14,9 +14,8 @@ test("a conversation is known by its beginning, whatever form and cache marks it
   const later = { system: "s", messages: [user("a"), { role: "assistant" }, user("b")] };
   assert.equal(idOf({ system: "s", messages: [user(marked)] }), idOf(later));
   const image = (url: string) => [user([{ type: "image_url", image_url: { url } }])];
-  const others = [later, { ...later, system: "t" }, { messages: image("1") }, {
-    messages: image("2"),
-  }];
+  const images = ["1", "2"].map((url) => ({ messages: image(url) }));
+  const others = [later, { ...later, system: "t" }, ...images];
   assert.equal(new Set(others.map(idOf)).size, others.length);
   for (const messages of [undefined, "a", [], [null], [{ role: "system" }]]) {
     assert.equal(idOf({ messages }), undefined);

@@ -199,6 +199,17 @@ test("forwarding: a failed request goes to another server, and a cut stream ends
   assert.ok(broken.server.posts.length > 0);
 });
 
+test("forwarding: a server that lacks a route passes the request on, and is not set aside", async () => {
+  await using fronting = await Fronting.start({ limits: { maxAttempts: 1 } });
+  const { server } = await fronting.add({ onPost: ({ answer }) => answer(404, "Not Found") });
+  const message = async () => await (await fronting.post("messages", { model: "llm" })).text();
+  assert.match(await message(), /not_found_error/);
+  assert.match(await message(), /the model's server does not have it/);
+  await fronting.add({ onPost: ({ answer }) => answer(200, "{}") });
+  for (let n = 0; n < 4; n++) assert.equal(await message(), "{}");
+  assert.ok(server.posts.length > 3);
+});
+
 test("forwarding: a request holds its slot until its client leaves", async () => {
   await using fronting = await Fronting.start();
   const onPost = ({ send }: Exchange) => send(completion("a"));
@@ -244,7 +255,7 @@ test("forwarding: the access rules apply, and no other route of a server can be 
   const request = { route: "../slots", body: {}, headers: {} };
   const offer = (await fronting.router.resolve(path)).asAny();
   await assert.rejects(
-    async () => Array.fromAsync(await offer.forward!(request, {})),
+    async () => Array.fromAsync(await offer.forward!(request)),
     /Cannot forward/,
   );
   assert.equal(server.posts.length, 1);

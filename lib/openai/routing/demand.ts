@@ -1,0 +1,31 @@
+/** What a request asks of the scheduler, and what it gets. */
+
+import type { ActorId } from "../../address.ts";
+import type { ChatMessage } from "../model.ts";
+import type { RoutedModel } from "../routed_model.ts";
+import type { Turn } from "./conversations.ts";
+import type { Instance } from "./instance.ts";
+
+/** A request that needs an instance. */
+export interface Demand {
+  readonly model: RoutedModel;
+  readonly userKey: string | undefined;
+  /** Its conversation, if it is for a model server. */
+  readonly turn: Turn | undefined;
+  /** Its messages, if it is a chat. */
+  readonly messages: readonly ChatMessage[] | undefined;
+  /** The instances that have failed it. */
+  readonly tried: ReadonlySet<ActorId>;
+  /** Which instances can answer it; `undefined` if all can. */
+  readonly fits: ((instance: Instance) => boolean) | undefined;
+  readonly signal: AbortSignal;
+  /** Its size. Only a request that has to wait is measured. */
+  bytes(): number;
+}
+
+/** A place at an instance. */
+export interface Slot {
+  readonly instance: Instance;
+  /** Passes the place on. Call it once. */
+  release(): void;
+}
