@@ -15,9 +15,10 @@ const MEASURED_PIECES = 4;
 
 /**
  * A client that leaves after so long without a token counts as a failure of the instance. Most
- * clients give up before `firstTokenTimeoutMs`, and a stuck server would never be set aside.
+ * clients give up before `firstTokenTimeoutMs`, and a stuck server would never be set aside. A
+ * server that was only slow loses little, since its next complete answer clears it.
  */
-const PATIENCE_MS = 30_000;
+const PATIENCE_MS = 5_000;
 
 /** What an {@link Attempt} is made of. */
 export interface AttemptParts {

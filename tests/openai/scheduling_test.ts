@@ -243,7 +243,7 @@ test("router: a stuck server comes last although its clients leave before any ti
   pool.servers[0]!.steps = [FOREVER];
   const left = new AbortController();
   for (const _ of [1, 2, 3, 4]) await pool.send(["a", 1_000], WHOLE, { signal: left.signal });
-  await pool.cluster.advance(30_000);
+  await pool.cluster.advance(5_000);
   left.abort();
   for (const _ of [1, 2, 3]) assert.equal(await pool.ask(["a"]), "a[DONE]");
   assert.deepEqual(pool.counts, [2, 5]);
