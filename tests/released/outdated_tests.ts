@@ -121,6 +121,17 @@ const V0_2_0: readonly OutdatedTests[] = [
       "gateway: each refusal of a run has its status, and its errors stay hidden",
     ],
   },
+  {
+    reason: "responses join leading system messages and leave hosted tools out, as Codex needs",
+    tests: [
+      "responses: the model gets the request as a chat",
+      "responses: what needs storage or is malformed gets a 400",
+    ],
+  },
+  {
+    reason: "a server that keeps failing comes last, so it no longer gets its share of requests",
+    tests: ["upstream: a request that a server has not begun goes to another"],
+  },
 ];
 
 /** Any other failure means that a released program may break. */
