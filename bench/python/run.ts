@@ -22,14 +22,16 @@ import { canImport, PYTHON } from "../../tests/bootstrap/python.ts";
 import { readArguments, runTool, UsageError } from "../../tests/tools/command_line.ts";
 import { freePort } from "../../tests/transports/loopback.ts";
 
-const HELP = `deno task bench python [--rounds N] [--no-model]
+const BATCH_ROW = "short texts, 64 callers";
+
+const HELP = `deno task bench python [--rounds N] [--only PATTERN]
 
 Both sides take turns for a second each. A row has the median rates, and the median and the range of
 their ratio. The last column is the same ratio by the CPU time of both processes, which other work
 on the machine disturbs less.
 
---rounds    the turns of each side (default 5)
---no-model  without the row for batching, which loads all-MiniLM-L6-v2`;
+--rounds  the turns of each side (default 5)
+--only    only the rows whose names match; "${BATCH_ROW}" loads all-MiniLM-L6-v2`;
 
 const FILE = new URL("service.py", import.meta.url);
 const TURN_MS = 1_000;
@@ -55,7 +57,7 @@ interface Row {
 await runTool(async (args) => {
   const flags = readArguments(args, {
     "rounds": { type: "string" },
-    "no-model": { type: "boolean" },
+    "only": { type: "string" },
     "help": { type: "boolean" },
   });
   if (flags.help) {
@@ -68,9 +70,12 @@ await runTool(async (args) => {
   await using system = await pul.actorSystem();
   await using server = await startFastApi();
   const rounds = Number(flags.rounds ?? 5);
+  const only = new RegExp(flags.only ?? "");
   console.log(line("a second", "actor", "FastAPI", "ratio", "by CPU"));
-  for (const row of await serviceRows(system, server.url)) await measure(row, rounds);
-  if (flags["no-model"]) return 0;
+  for (const row of await serviceRows(system, server.url)) {
+    if (only.test(row.name)) await measure(row, rounds);
+  }
+  if (!only.test(BATCH_ROW)) return 0;
   console.log(line("", "batches of 32", "single calls", "", ""));
   await measure(await batchRow(system), rounds);
   return 0;
@@ -148,7 +153,7 @@ async function batchRow(system: pul.ActorSystem): Promise<Row> {
     cpuMs: () => actor.cpu_ms!(),
   });
   return {
-    name: "short texts, 64 callers",
+    name: BATCH_ROW,
     inFlight: 64,
     ours: side("embed"),
     theirs: side("single"),
