@@ -21,6 +21,10 @@ class Model {
     this.batches.push(texts);
     return Float32Array.from(texts, ({ length }) => length);
   }
+  matrix({ length }: string[]): pul.ZeroCopyDescriptor {
+    const buffers = [new Float32Array(2 * length)];
+    return new pul.ZeroCopyDescriptor({ buffers, dtype: "float32", shape: [length, 2] });
+  }
   note(text: string): void {
     this.batches.push([`note ${text}`]);
   }
@@ -29,7 +33,7 @@ class Model {
   }
 }
 
-const batch = { upper: { maxItems: 4 }, lengths: { maxItems: 200 } };
+const batch = { upper: { maxItems: 4 }, lengths: { maxItems: 200 }, matrix: { maxItems: 4 } };
 const Batching = pul.remote(Model, { batch, name: "Batching" });
 const RESTARTED = { restartPolicy: "on-failure", minBackoffMs: 0 } as const;
 
@@ -135,9 +139,14 @@ test("batch: a result of another length fails the calls, and restarts nothing", 
   await using rig = await start(RESTARTED);
   const calls = ["a", "short"].map((text) => rig.actor.upper([text]));
   await Promise.all(
-    calls.map((call) => assert.rejects(call, /got 2 items and returned a list of 0/)),
+    calls.map((call) => assert.rejects(call, /got a list of 2 and returned a list of 0/)),
   );
   assert.equal(await rig.actor.self(), rig.model);
+});
+
+test("batch: for a matrix, the error asks for its rows", async () => {
+  await using rig = await start();
+  await assert.rejects(rig.actor.matrix(["a"]), /return the rows of the matrix/);
 });
 
 test("batch: a first argument that is no array fails only its own call", async () => {
