@@ -15,18 +15,18 @@ import type { ActorRef } from "../actor/actor_ref.ts";
 import type { ActorBody } from "../actor/cell/actor_body.ts";
 import type { ActorCell } from "../actor/cell/actor_cell.ts";
 import { BatchBody } from "../actor/cell/batch_body.ts";
-import { checkBatch } from "../actor/classes/remote_class.ts";
+import { mistakeInBatch } from "../actor/classes/remote_class.ts";
 import { runAcrossTurns } from "../actor/current_call.ts";
 import { cellOptionsOf } from "../actor/spawn_options.ts";
 import type { TerminationReason } from "../actor/termination_notice.ts";
-import { asError, isPulsingError, PulsingRuntimeError } from "../errors.ts";
+import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import type { Link } from "../link/link.ts";
 import { check, checkOption, isObject, isText } from "../options.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import type { PythonDeclaration, PythonSpawnOptions } from "../system/python_class.ts";
 import { hostOf } from "../system/services/service_host.ts";
 import { endsWithin } from "../world/clock.ts";
-import { PROCESS, PythonBody, type PythonObject, withoutLastUndefined } from "./python_body.ts";
+import { askProcess, PythonBody, type PythonObject, withoutLastUndefined } from "./python_body.ts";
 import { linkPython } from "./python_link.ts";
 import { PythonProcess } from "./python_process.ts";
 
@@ -125,7 +125,7 @@ class Instance {
   }
 
   async #makeObject(cell: ActorCell, child: PythonProcess): Promise<PythonObject> {
-    const { system, declaration: { className, options: { batch } }, options } = this.#actor;
+    const { system, declaration: { options: { batch } }, options } = this.#actor;
     const connection = await child.connect((how) => this.#onEnd(cell, how));
     const link = linkPython({
       system,
@@ -135,18 +135,14 @@ class Instance {
       onDown: () => child.kill(), // one side has broken the protocol, or it has ended already
     });
     this.#link = link;
-    const payload = [cell.label, withoutLastUndefined(options.args ?? [])];
-    const answer = await link.ask({ target: PROCESS, method: "start", payload }).catch(
-      async (error) => {
-        throw link.isUp ? error : child.endedEarly(await this.#ended.promise);
-      },
-    );
+    const args = withoutLastUndefined(options.args ?? []);
+    const answer = await askProcess(link, "start", cell.label, args).catch(async (error) => {
+      throw link.isUp ? error : child.endedEarly(await this.#ended.promise);
+    });
     const forms = answer as PythonObject["forms"]; // of `_Control.start`
-    try {
-      checkBatch(className, batch, (name) => Object.hasOwn(forms, name) ? forms[name] : undefined);
-    } catch (error) {
-      throw child.failure(asError(error).message.replace(/^Cannot [^:]*: /, ""));
-    }
+    const formsByName = new Map(Object.entries(forms));
+    const mistake = mistakeInBatch(batch, (name) => formsByName.get(name));
+    if (mistake !== undefined) throw child.failure(mistake);
     return {
       link,
       target: "actor",
@@ -163,8 +159,10 @@ class Instance {
     try {
       // After a stop, a `def` that still runs has had its time.
       if (this.#python.isInDef && reason !== "failed") this.#actor.process?.kill();
-      else if (link?.isUp) await link.ask({ target: PROCESS, method: "stop", payload: [] });
+      else if (link?.isUp) await askProcess(link, "stop");
     } finally {
+      // It fails only if the process ends anyway.
+      if (link?.isUp) await askProcess(link, "exit").catch(() => {});
       await this.#ended.promise;
     }
   }

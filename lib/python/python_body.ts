@@ -11,9 +11,6 @@ import { runAcrossTurns } from "../actor/current_call.ts";
 import { isPulsingError } from "../errors.ts";
 import type { Link } from "../link/link.ts";
 
-/** The target in Python that stands for the process itself. */
-export const PROCESS = "process";
-
 /** Where an object is, and what it has. */
 export interface PythonObject {
   readonly link: Link;
@@ -132,10 +129,14 @@ export function withoutLastUndefined(args: readonly unknown[]): unknown[] {
   return args.slice(0, args.findLastIndex((value) => value !== undefined) + 1);
 }
 
+/** Calls a method of the Python process itself: of `Process` in `_calls.py`, or of `_Control`. */
+export function askProcess(link: Link, method: string, ...args: unknown[]): Promise<unknown> {
+  return link.ask({ target: "process", method, payload: args });
+}
+
 /** Resolves when Python has finished the `def` that it runs, or the link has ended. */
 async function whenIdle(link: Link): Promise<void> {
-  const ask = () => link.ask({ target: PROCESS, method: "idle", payload: [] });
-  await runAcrossTurns(undefined, ask).catch(() => {});
+  await runAcrossTurns(undefined, () => askProcess(link, "idle")).catch(() => {});
 }
 
 /** Stands for the code of each method, which is in Python. */

@@ -19,6 +19,7 @@ import { hostOf } from "../system/services/service_host.ts";
 import { threadHost } from "../system/workers/thread_link_host.ts";
 import { linkThreads } from "../worker/thread_link.ts";
 import { type ServiceMethods, ThreadService } from "../worker/thread_service.ts";
+import type { Timer } from "../world/clock.ts";
 
 /** How many resolved names a link remembers. A proxy whose name is forgotten looks it up again. */
 const MAX_RESOLVED = 4_096;
@@ -33,7 +34,7 @@ export interface PythonLinkPlan {
   readonly caller?: ActorCell;
   /** More that Python may ask. */
   readonly methods?: ServiceMethods;
-  onDown(error: Error): void;
+  onDown(): void;
 }
 
 /** Makes the link. Python must have got {@link limitsForPython}. */
@@ -45,12 +46,23 @@ export function linkPython(plan: PythonLinkPlan): Link {
     call: calls.call.bind(calls),
     ...plan.methods,
   });
+  const common = threadHost(node, refs);
+  // As between nodes, memory that no large message has needed for a while is freed.
+  const freeLater = (): Timer =>
+    node.clock.setTimer(() => {
+      common.slabs.dropUnused();
+      timer = freeLater();
+    }, node.limits.linkIdleMs);
+  let timer = freeLater();
   const host = {
-    ...threadHost(node, refs),
+    ...common,
     cellWithId: () => service,
     onTerminated: () => {},
     onControl: () => {},
-    onDown: (_link: Link, error: Error) => plan.onDown(error),
+    onDown: () => {
+      timer.cancel();
+      plan.onDown();
+    },
   };
   return linkThreads(host, plan.connection, plan.peerName, "dialler");
 }

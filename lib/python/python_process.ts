@@ -201,7 +201,9 @@ export class PythonProcess {
     const { command: [program = ""], origin } = this.#interpreter;
     const found = `"${program}" (${origin})`;
     if (Reflect.get(error, "code") === "ENOENT") {
-      const advice = `install Python ${OLDEST_PYTHON} or later, or ${OTHER_INTERPRETER}`;
+      const advice = this.#plan.declaration.options.python === undefined
+        ? `install Python ${OLDEST_PYTHON} or later, or ${OTHER_INTERPRETER}`
+        : 'give a path such as ".venv/bin/python", or an array such as ["uv", "run", "python"]';
       return this.failure(`there is no interpreter ${found}; ${advice}`, error);
     }
     if (!isGranted({ name: "run", command: program })) {
@@ -245,6 +247,11 @@ class HeldConnection extends SocketConnection {
       socket.once("end", resolve);
       socket.once("close", () => resolve());
     });
+  }
+
+  /** Freeing each read at once makes large arrays a fifth faster on Bun, and slower on Deno. */
+  override release(piece: Uint8Array): void {
+    if (process.versions.bun !== undefined) super.release(piece);
   }
 
   override start(handler: ConnectionHandler, highWaterBytes?: number): void {

@@ -36,17 +36,19 @@ export function linkThreads(
   // So it gets the lowest of all marks that the link compares `bufferedBytes` with.
   const { outboxHighWaterBytes, outboxCapacityBytes, maxHeldBytes, chunkBytes } = host.limits;
   const marks = [outboxHighWaterBytes, outboxCapacityBytes, maxHeldBytes, chunkBytes];
-  connection.start(new LinkReader(host, link), Math.min(...marks));
+  connection.start(new LinkReader(host, link, connection), Math.min(...marks));
   return link;
 }
 
 /** Splits what arrives into frames and passes them to the link. */
 class LinkReader implements ConnectionHandler {
   readonly #link: Link;
+  readonly #connection: Connection;
   readonly #reader: FrameReader;
 
-  constructor({ limits }: LinkHost, link: Link) {
+  constructor({ limits }: LinkHost, link: Link, connection: Connection) {
     this.#link = link;
+    this.#connection = connection;
     const longest = 2 * Math.max(limits.chunkBytes, limits.chunkThresholdBytes) + FIELD_BYTES;
     this.#reader = new FrameReader(link, longest);
   }
@@ -54,6 +56,7 @@ class LinkReader implements ConnectionHandler {
   onBytes(bytes: Uint8Array): void {
     try {
       this.#reader.push(bytes);
+      if (this.#reader.canRelease) this.#connection.release?.(bytes);
     } catch (error) {
       this.#link.abort(asError(error));
     }

@@ -3,7 +3,7 @@
 import asyncio
 import ctypes
 import dataclasses
-import multiprocessing
+import decimal
 import os
 import subprocess
 import sys
@@ -18,8 +18,15 @@ def square(n):
     return n * n
 
 
+class Panic(BaseException):
+    """What a library in Rust raises."""
+
+
 class Worker:
     def __init__(self, notes=None, flaw=""):
+        self._loop = asyncio.get_event_loop()
+        self._started = asyncio.run(asyncio.sleep(0, "started"))
+        decimal.setcontext(decimal.Context(prec=3))
         self._notes = notes and Path(notes)
         self._log = []
         self._flaw = flaw
@@ -58,6 +65,18 @@ class Worker:
         is_main = threading.current_thread() is threading.main_thread()
         return [is_main, os.environ.get("GREETING"), "PATH" in os.environ, sys.stdin.read()]
 
+    def own_loop(self):
+        return [self._started, asyncio.run(asyncio.sleep(0, "ran")), str(decimal.Decimal(1) / 3)]
+
+    def shared_loop(self):
+        return asyncio.get_event_loop().run_until_complete(self.call("witness", "whoAmI"))
+
+    async def has_loop_of_init(self):
+        return asyncio.get_running_loop() is self._loop
+
+    def call_in_own_loop(self):
+        return asyncio.run(pul.resolve("witness"))
+
     def shout(self):
         print("printed")
         os.write(1, b"written\n")
@@ -75,6 +94,12 @@ class Worker:
             self._divide()
         except ZeroDivisionError as error:
             raise KeyError("outer") from error
+
+    def panic(self):
+        raise Panic("in native code")
+
+    async def panic_later(self):
+        self.panic()
 
     def _divide(self):
         return 1 / 0
@@ -125,6 +150,8 @@ class Worker:
         return [program.pid, forked]
 
     def squares(self, numbers):
+        import multiprocessing
+
         with multiprocessing.get_context("spawn").Pool(1) as pool:
             return pool.map(square, numbers)
 

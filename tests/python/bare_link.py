@@ -1,5 +1,6 @@
 """The package of this checkout with a link to no node, for the vectors and the fuzzer."""
 
+import asyncio
 import json
 import socket
 import sys
@@ -30,4 +31,4 @@ def vectors(name):
 def bare_link():
     """A link, and the node's end of its socket."""
     ours, theirs = socket.socketpair()
-    return Link(ours, LIMITS), theirs
+    return Link(ours, LIMITS, asyncio.get_running_loop()), theirs

@@ -79,6 +79,15 @@ test("Python methods run on the main thread, with defaults and variables; hooks 
   assert.deepEqual(await worker.squares([2, 3]), [4, 9]);
 });
 
+test("a def runs as in a script: it may run an event loop, and keeps what __init__ has set", async () => {
+  await using rig = await start();
+  const { worker } = rig;
+  assert.deepEqual(await worker.own_loop(), ["started", "ran", "0.333"]);
+  assert.equal(await worker.shared_loop(), rig.witness.$ref.actorId);
+  assert.equal(await worker.has_loop_of_init(), true);
+  await assert.rejects(worker.call_in_own_loop(), { kind: "unsupported", message: /async def/ });
+});
+
 test("a Python exception arrives with its class, its traceback and its cause", async () => {
   await using rig = await start();
   const error = await rig.worker.fail().catch((error: unknown) => error);
@@ -88,6 +97,8 @@ test("a Python exception arrives with its class, its traceback and its cause", a
   assert.match(`${(error.cause.cause as Error).stack}`, /^ZeroDivisionError.*\n {4}at _divide /);
   const refusal = { name: "PulsingBusinessError", code: 402, details: { left: 3 } };
   await assert.rejects(rig.worker.refuse(), refusal);
+  await assert.rejects(rig.worker.panic(), { errorName: "Panic" }); // it is no `Exception`
+  await assert.rejects(rig.worker.panic_later(), { errorName: "Panic" });
 });
 
 test("while a def runs other calls wait in the mailbox, also when it was given up", async () => {

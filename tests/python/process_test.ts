@@ -15,11 +15,12 @@ import { eventually, sourceTest, test } from "../harness.ts";
 import { startScript } from "../other_runtime.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
 import { readSources } from "./embed_sources.ts";
-import { actorClass, isAlive, plainPythonTest, PYTHON } from "./interpreter.ts";
+import { actorClass, BARE_PYTHON, isAlive, plainPythonTest, PYTHON } from "./interpreter.ts";
 
 const Worker = actorClass("Worker");
 const SCRIPT = new URL("node_script.ts", import.meta.url);
 const RESTARTED = { restartPolicy: "on-failure", minBackoffMs: 0 } as const;
+const IS_CHOSEN_BY_VARIABLE = Boolean(process.env.PULSING_PYTHON || process.env.VIRTUAL_ENV);
 
 /** A system, and a file in which its Python actors note what they do. */
 async function start(limits: Partial<pul.Limits> = {}) {
@@ -91,13 +92,13 @@ plainPythonTest(
       return join(rig.folder, name);
     };
     const declare = (file: string | URL, options: pul.PythonOptions = {}) =>
-      pul.python(file, "Model", { python: PYTHON, ...options });
+      pul.python(file, "Model", { python: BARE_PYTHON, ...options });
     const good = write("good.py", "class Model: pass");
     const old = write("old", "#!/bin/sh\necho 1 3.9.18 /usr/bin/python3.9 >&3\nexit 1");
     const cases: readonly (readonly [ReturnType<typeof declare>, RegExp])[] = [
       [
         declare(good, { python: "/no/python" }),
-        /no interpreter "\/no\/python".*install Python 3.10/,
+        /no interpreter "\/no\/python".*give a path such as .* or an array/,
       ],
       [
         declare(good, { python: old }),
@@ -120,6 +121,13 @@ plainPythonTest(
       await assert.rejects(Model.spawn(options), { kind: "spawn-failed", message });
     }
     const flawed = (flaw: string) => Worker.spawn({ system: rig.system, args: [null, flaw] });
+    const env = { PATH: rig.folder };
+    if (!IS_CHOSEN_BY_VARIABLE) {
+      const message = /no interpreter "python3".*install Python 3.10/;
+      await assert.rejects(pul.python(good, "Model").spawn({ system: rig.system, env }), {
+        message,
+      });
+    }
     await assert.rejects(flawed("init"), { errorName: "ValueError", message: "no model" });
     await assert.rejects(flawed("exit"), { kind: "spawn-failed", message: /exited with code 7/ });
   },
@@ -153,10 +161,31 @@ plainPythonTest(
       system: rig.system,
       env,
     });
-    const isChosenElsewhere = process.env.PULSING_PYTHON ?? process.env.VIRTUAL_ENV;
-    assert.match(await actor.get!(), isChosenElsewhere ? /python/ : /\.venv\/bin\/python"$/);
+    assert.match(await actor.get!(), IS_CHOSEN_BY_VARIABLE ? /python/ : /\.venv\/bin\/python"$/);
   },
 );
+
+plainPythonTest("a file in a package can import the rest of it", async () => {
+  await using rig = await start();
+  const files = {
+    "__init__.py": "",
+    "types.py": "one = 1",
+    "models/__init__.py": "",
+    "models/beside.py": "two = 2",
+    "models/model.py": `
+import beside, shop.types
+from ..types import one
+class A:
+    def get(self): return [__name__, one, shop.types.one, beside.two]`,
+  };
+  mkdirSync(join(rig.folder, "shop/models"), { recursive: true });
+  for (const [name, text] of Object.entries(files)) {
+    writeFileSync(join(rig.folder, "shop", name), text);
+  }
+  const Model = pul.python(join(rig.folder, "shop/models/model.py"), "A", { python: BARE_PYTHON });
+  const actor = await Model.spawn({ system: rig.system });
+  assert.deepEqual(await actor.get!(), ["shop.models.model", 1, 1, 2]);
+});
 
 plainPythonTest("prints go to the output of the node, and leave the link whole", async () => {
   const { stdout, stderr } = await runScript(undefined, "shout");

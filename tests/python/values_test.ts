@@ -9,11 +9,12 @@ import fc from "fast-check";
 import * as pul from "../../mod.ts";
 import { pythonTest } from "../bootstrap/python.ts";
 import { repetitions } from "../test_length.ts";
-import { actorClass, plainPythonTest, PYTHON } from "./interpreter.ts";
+import { actorClass, BARE_PYTHON, isTurnOf, plainPythonTest, PYTHON } from "./interpreter.ts";
 
 const RUNS = { numRuns: repetitions({ short: 300, long: 10_000 }) };
 
-async function start(python: string | string[], limits: Partial<pul.Limits> = {}) {
+async function start(python: string | readonly string[], sizes: Partial<pul.Limits> = {}) {
+  const limits = { ...sizes, shutdownTimeoutMs: 60_000 }; // torch is slow to exit on a busy machine
   const system = await pul.actorSystem({ logger: pul.silentLogger, limits });
   const values = await actorClass("Values", { python }).spawn({ system });
   return { values, [Symbol.asyncDispose]: () => system.shutdown() };
@@ -75,7 +76,7 @@ plainPythonTest(
   "values come back from Python as they were, in small and in large frames",
   async () => {
     for (const limits of [{}, { chunkThresholdBytes: 64, chunkBytes: 100 }]) {
-      await using rig = await start(PYTHON, limits);
+      await using rig = await start(BARE_PYTHON, limits);
       const values = stableValues(fc.uint8Array({ maxLength: 300, size: "max" }));
       await fc.assert(
         fc.asyncProperty(fc.array(values, { maxLength: 4 }), async (all) => {
@@ -88,7 +89,7 @@ plainPythonTest(
 );
 
 plainPythonTest("values that Python makes arrive as the table says", async () => {
-  await using rig = await start(PYTHON);
+  await using rig = await start(BARE_PYTHON);
   await fc.assert(
     fc.asyncProperty(expressions, async ([code, value]) => {
       assert.deepEqual(await rig.values.evaluate(code), value);
@@ -102,6 +103,7 @@ plainPythonTest("values that Python makes arrive as the table says", async () =>
     Float32Array.of(1),
   );
   assert.equal(await rig.values.evaluate('"a\\ud800b"'), "a\ufffdb");
+  assert.equal(await rig.values.evaluate('module("http").HTTPStatus.OK'), 200);
   const [one, other] = await rig.values.evaluate("[(1, 2)] * 2");
   assert.notEqual(one, other);
   const shared = [1];
@@ -116,7 +118,7 @@ plainPythonTest("values that Python makes arrive as the table says", async () =>
 plainPythonTest(
   "values arrive in Python as the table says, and arrays also without numpy",
   async () => {
-    await using rig = await start([PYTHON, "-S"]); // without the installed packages
+    await using rig = await start(BARE_PYTHON);
     const shown: readonly (readonly [unknown, string])[] = [
       [
         [undefined, null, true, 2, 2.5, 2 ** 40, 5n],
@@ -138,7 +140,7 @@ plainPythonTest(
 plainPythonTest(
   "a value without an equivalent fails its own call, and nothing is pickled",
   async () => {
-    await using rig = await start(PYTHON);
+    await using rig = await start(BARE_PYTHON);
     for (
       const value of [/a/, new Date(NaN), new Set([[1]]), new Set([1, true]), new Map([[{}, 1]])]
     ) {
@@ -148,15 +150,19 @@ plainPythonTest(
     for (const code of ["object()", "1j", "Point", "[iter([])]", '{"__proto__": 1}', deep]) {
       await assert.rejects(rig.values.evaluate(code), { kind: "not-encodable" });
     }
+    const where = /value\['a'\]\[1\]\['x'\] has the type "range"; convert it/;
+    await assert.rejects(rig.values.evaluate('{"a": [0, Point(range(1), ())]}'), where);
   },
 );
 
-plainPythonTest("Python reads the wire vectors, and survives a second of fuzzing", async () => {
-  for (const [script, ...args] of [["vectors.py"], ["fuzz.py", "--seconds=1"]]) {
-    const path = fileURLToPath(new URL(script!, import.meta.url));
-    await promisify(execFile)(PYTHON, [path, ...args]);
-  }
-});
+if (isTurnOf("deno")) {
+  plainPythonTest("Python reads the wire vectors, and survives a second of fuzzing", async () => {
+    for (const [script, ...args] of [["vectors.py"], ["fuzz.py", "--seconds=1"]]) {
+      const path = fileURLToPath(new URL(script!, import.meta.url));
+      await promisify(execFile)(PYTHON, [path, ...args]);
+    }
+  });
+}
 
 pythonTest(
   "numpy",
@@ -200,17 +206,19 @@ pythonTest(
   },
 );
 
-pythonTest("torch", "a torch tensor is sent as an array", async (python) => {
-  await using rig = await start(python);
-  const evaluate = (code: string) => rig.values.evaluate(`module("torch").${code}`);
-  assert.deepEqual(await evaluate("ones(2, requires_grad=True)"), Float32Array.of(1, 1));
-  assert.deepEqual(await evaluate("arange(4.0)[::2]"), Float32Array.of(0, 2));
-  assert.deepEqual(await evaluate("arange(4.0)[::2][:1]"), Float32Array.of(0));
-  const columns = descriptor(BigInt64Array.of(0n, 2n, 1n, 3n), "int64", [2, 2]);
-  assert.deepEqual(await evaluate("arange(4).reshape(2, 2).T"), columns);
-  const half = descriptor(Uint8Array.of(0x80, 0x3f), "bfloat16", []);
-  assert.deepEqual(await evaluate("tensor(1.0).bfloat16()"), half);
-});
+if (isTurnOf("bun")) {
+  pythonTest("torch", "a torch tensor is sent as an array", async (python) => {
+    await using rig = await start(python);
+    const evaluate = (code: string) => rig.values.evaluate(`module("torch").${code}`);
+    assert.deepEqual(await evaluate("ones(2, requires_grad=True)"), Float32Array.of(1, 1));
+    assert.deepEqual(await evaluate("arange(4.0)[::2]"), Float32Array.of(0, 2));
+    assert.deepEqual(await evaluate("arange(4.0)[::2][:1]"), Float32Array.of(0));
+    const columns = descriptor(BigInt64Array.of(0n, 2n, 1n, 3n), "int64", [2, 2]);
+    assert.deepEqual(await evaluate("arange(4).reshape(2, 2).T"), columns);
+    const half = descriptor(Uint8Array.of(0x80, 0x3f), "bfloat16", []);
+    assert.deepEqual(await evaluate("tensor(1.0).bfloat16()"), half);
+  });
+}
 
 function descriptor(buffer: ArrayBufferView, dtype: pul.DType, shape: number[]) {
   return new pul.ZeroCopyDescriptor({ buffers: [buffer], dtype, shape });

@@ -83,9 +83,10 @@ def check_value(what, data, link):
 def frames_in(data, step):
     """The frames in some bytes, if they arrive in pieces of `step` bytes."""
     frames = []
+    loop = asyncio.get_running_loop()
     ours, theirs = socket.socketpair()
     with theirs:
-        connection = Connection(ours, LIMITS, frames.append, frames.append)
+        connection = Connection(ours, LIMITS, loop, frames.append, frames.append)
         for start in range(0, len(data), step):
             theirs.sendall(data[start : start + step])
             connection.receive()

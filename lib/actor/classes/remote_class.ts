@@ -183,24 +183,21 @@ export function checkNameConflict({ name, cls }: RemoteClassDefinition, module?:
 }
 
 /**
- * Checks the names in the option `batch`.
+ * Says what is wrong with the names in the option `batch`, if anything is.
  *
  * @param formOf How a method is declared; `undefined` if the class has none of that name.
- * @throws {TypeError} A name is not that of a method, or is that of a generator.
  */
-export function checkBatch(
-  className: string,
+export function mistakeInBatch(
   batch: ClassOptions["batch"],
   formOf: (method: string) => MethodForm | undefined,
-): void {
+): string | undefined {
   for (const method of Object.keys(batch ?? {})) {
     const form = formOf(method);
     if (form === "plain" || form === "async") continue;
     const what = form === undefined ? "is not a public method" : "is a generator";
-    throw new TypeError(
-      `Cannot make actor class "${className}": "${method}" in the option "batch" ${what}`,
-    );
+    return `"${method}" in the option "batch" ${what}`;
   }
+  return undefined;
 }
 
 function isBatchOptions(options: unknown): boolean {
@@ -218,7 +215,10 @@ function describeClass(cls: ActorClass, options: ClassOptions): RemoteClassDefin
   const { name = cls.name, ...common } = options;
   resolveSupervision(common);
   const methods = methodsOf(cls);
-  checkBatch(cls.name, options.batch, (method) => methods.get(method)?.form);
+  const mistake = mistakeInBatch(options.batch, (method) => methods.get(method)?.form);
+  if (mistake !== undefined) {
+    throw new TypeError(`Cannot make actor class "${cls.name}": ${mistake}`);
+  }
   const definition = { name, cls, methods, options: common };
   definitions.set(cls, definition);
   return definition;

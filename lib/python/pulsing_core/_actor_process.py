@@ -2,6 +2,8 @@
 
 import asyncio
 import contextlib
+import contextvars
+import faulthandler
 import fcntl
 import importlib.machinery
 import importlib.util
@@ -12,7 +14,10 @@ import select
 import signal
 import socket
 import sys
+from collections import deque
+from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
+from types import ModuleType
 from typing import Any
 
 from . import _node
@@ -26,75 +31,109 @@ from ._wire import Limits
 def main(sock: socket.socket, limits: dict[str, int], file: str, class_name: str) -> None:
     _end_with_node()
     make_output_blocking()
+    faulthandler.enable()  # a crash in native code prints where Python was
     sys.argv = [file]
-    loaded: type | PulsingError
-    # Outside of the event loop, since the top level of a module may run a loop of its own.
-    try:
-        loaded = _load_class(Path(file), class_name)
-    except PulsingError as error:
-        loaded = error
-    asyncio.run(_serve(sock, Limits(**limits), loaded))
-
-
-async def _serve(sock: socket.socket, limits: Limits, loaded: type | PulsingError) -> None:
-    link = Link(sock, limits)
+    loop = asyncio.new_event_loop()
+    link = Link(sock, Limits(**limits), loop)
     _node.use_link(link)
-    control = _Control(link, loaded)
+    control = _Control(link, Path(file), class_name)
     link.objects["process"] = ServedObject(control)
-    await link.closed.wait()
+    _serve(link)
     if not control.is_stopped:
         os.killpg(0, signal.SIGKILL)  # the node is gone
+    loop.run_until_complete(_end_tasks())
+    loop.close()
+
+
+def _serve(link: Link) -> None:
+    """Runs the event loop until the link ends, and leaves the loop for each `def`.
+
+    So a `def` runs as it does in a script: it may call `asyncio.run`, as many libraries do.
+    """
+    loop = link.loop
+    functions: deque[Callable[[], None]] = deque()  # the first one stays here while it runs
+
+    def run_outside_loop(function: Callable[[], None]) -> None:
+        if not functions:  # else the loop is stopping already, or a `def` has started it again
+            loop.stop()
+        functions.append(function)
+
+    async def stop_at_end() -> None:
+        await link.closed.wait()
+        loop.stop()
+
+    link.run_def = run_outside_loop
+    end = loop.create_task(stop_at_end())
+    while not end.done():
+        loop.run_forever()
+        while functions:
+            asyncio.set_event_loop(loop)  # each time, since `asyncio.run` unsets it
+            functions[0]()
+            functions.popleft()
+
+
+async def _end_tasks() -> None:
+    """Lets the tasks and generators that are left clean up, as `asyncio.run` does."""
+    tasks = asyncio.all_tasks() - {asyncio.current_task()}
+    for task in tasks:
+        task.cancel()
+    await asyncio.gather(*tasks, return_exceptions=True)
+    await asyncio.get_running_loop().shutdown_asyncgens()
 
 
 class _Control(Process):
-    """Starts and stops the object."""
+    """Starts and stops the object.
 
-    def __init__(self, link: Link, loaded: type | PulsingError) -> None:
+    `start` and `stop` are `def`s, so that the import, `__init__` and plain hooks run as one does.
+    """
+
+    def __init__(self, link: Link, file: Path, class_name: str) -> None:
         self.is_stopped = False
         self._link = link
-        self._loaded = loaded
+        self._file = file
+        self._class_name = class_name
         self._instance: object = None
 
-    async def start(self, label: str, args: list[Any]) -> dict[str, str]:
-        """Makes the object, and returns how each of its methods is declared."""
-        if isinstance(self._loaded, PulsingError):
-            raise self._loaded
-        try:
-            self._instance = self._loaded(*args)
-            await self._run_hook("on_start")
-        except ImportError as error:
-            raise _import_failed(self._loaded.__name__, error) from error
+    def start(self, label: str, args: list[Any]) -> Awaitable[dict[str, str]]:
+        """Makes the object, and answers with how each of its methods is declared."""
+        cls = _load_class(self._file, self._class_name)
+        with _naming_interpreter(self._class_name):
+            self._instance = cls(*args)
+            started = self._call_hook("on_start")
+        # Methods keep what was set so far, such as the precision of `decimal`.
+        self._link.variables = contextvars.copy_context()
+        return self._serve_after(started, label)
+
+    def stop(self) -> Awaitable[None]:
+        """Runs `on_stop`. The node asks for `exit` next."""
+        return _finish(self._call_hook("on_stop"))
+
+    def exit(self) -> None:
+        self.is_stopped = True
+        self._link.closed.set()
+
+    async def _serve_after(self, started: object, label: str) -> dict[str, str]:
+        with _naming_interpreter(self._class_name):
+            await _finish(started)
         served = ServedObject(self._instance, label)
         self._link.objects["actor"] = served
         return served.forms
 
-    async def stop(self) -> None:
-        """Runs `on_stop`. The process exits after the answer."""
-        try:
-            await self._run_hook("on_stop")
-        finally:
-            self.is_stopped = True
-            self._link.loop.call_soon(self._link.closed.set)
-
-    async def _run_hook(self, name: str) -> None:
+    def _call_hook(self, name: str) -> object:
         hook = getattr(self._instance, name, None)
-        result = hook() if callable(hook) else None
-        if inspect.isawaitable(result):
-            await result
+        return hook() if callable(hook) else None
+
+
+async def _finish(hook_result: object) -> None:
+    if inspect.isawaitable(hook_result):
+        await hook_result
 
 
 def _load_class(file: Path, class_name: str) -> type:
     if not file.is_file():
         raise _spawn_failed(class_name, f'there is no file "{file}"')
-    sys.path.insert(0, str(file.parent))  # as for a script, its neighbours can be imported
-    name = f"{file.stem}_actor" if file.stem in sys.modules else file.stem
-    loader = importlib.machinery.SourceFileLoader(name, str(file))
-    spec = importlib.util.spec_from_file_location(name, file, loader=loader)
-    assert spec is not None  # there is always one with a loader
-    module = importlib.util.module_from_spec(spec)
-    sys.modules[name] = module
     try:
-        loader.exec_module(module)
+        module = _import_from_package(file) if _is_package(file.parent) else _import_alone(file)
     except Exception as error:
         raise _import_failed(class_name, error) from error
     found = getattr(module, class_name, None)
@@ -103,10 +142,44 @@ def _load_class(file: Path, class_name: str) -> type:
     classes = [
         f'"{key}"'
         for key, value in vars(module).items()
-        if isinstance(value, type) and value.__module__ == name
+        if isinstance(value, type) and value.__module__ == module.__name__
     ]
     others = f"only {', '.join(classes)}" if classes else "and no other one"
     raise _spawn_failed(class_name, f'"{file}" has no such class, {others}')
+
+
+def _import_alone(file: Path) -> ModuleType:
+    sys.path.insert(0, str(file.parent))  # as for a script, its neighbours can be imported
+    name = f"{file.stem}_actor" if file.stem in sys.modules else file.stem
+    loader = importlib.machinery.SourceFileLoader(name, str(file))
+    spec = importlib.util.spec_from_file_location(name, file, loader=loader)
+    assert spec is not None  # there is always one with a loader
+    module = importlib.util.module_from_spec(spec)
+    sys.modules[name] = module
+    loader.exec_module(module)
+    return module
+
+
+def _import_from_package(file: Path) -> ModuleType:
+    """Imports a file by its full name, so that it can import the rest of its package."""
+    root = next(folder for folder in file.parents if not _is_package(folder))
+    sys.path.insert(0, str(root))
+    sys.path.append(str(file.parent))  # last, since a package may reuse names such as `types`
+    name = ".".join(file.relative_to(root).with_suffix("").parts)
+    return importlib.import_module(name.removesuffix(".__init__"))
+
+
+def _is_package(folder: Path) -> bool:
+    return folder.name.isidentifier() and (folder / "__init__.py").is_file()
+
+
+@contextlib.contextmanager
+def _naming_interpreter(class_name: str) -> Iterator[None]:
+    """Many classes import their libraries only when they start."""
+    try:
+        yield
+    except ImportError as error:
+        raise _import_failed(class_name, error) from error
 
 
 def _import_failed(class_name: str, error: Exception) -> PulsingError:

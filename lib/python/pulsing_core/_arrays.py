@@ -83,7 +83,7 @@ def array_of(value: Any) -> Array | None:
 def _of_numpy(value: Any, numpy: Any) -> Array:
     dtype = value.dtype.name
     if dtype not in _NUMPY_DTYPES:
-        raise not_encodable(f'an array has the dtype "{dtype}", send its tolist()')
+        raise not_encodable(f'an array has the dtype "{value.dtype}", send its tolist()')
     flat = numpy.ascontiguousarray(value, dtype).reshape(-1)  # also in this machine's byte order
     return Array(memoryview(flat.view("uint8")), dtype, value.shape)
 

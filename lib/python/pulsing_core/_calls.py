@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
+import functools
 import inspect
 import json
 import logging
@@ -122,7 +123,8 @@ class IncomingCall:
         self._label = served.label
         variables = self.link.variables.copy()
         if served.forms[method] == "plain":
-            self.link.loop.call_soon(self._run, served.instance, method, args, context=variables)
+            run = functools.partial(variables.run, self._run, served.instance, method, args)
+            self.link.loop.call_soon(self.link.run_def, run)
         else:
             variables.run(self._start_task, self._run_async(served.instance, method, args))
 
@@ -147,7 +149,7 @@ class IncomingCall:
                 self._reply(encode(result, self.link.limits))
             else:
                 self._start_task(self._complete(result))
-        except (Exception, asyncio.CancelledError) as error:
+        except BaseException as error:
             self.fail(error)
 
     async def _run_async(self, instance: object, method: str, args: list[Any]) -> None:
@@ -157,7 +159,7 @@ class IncomingCall:
         current_call.set(self)
         try:
             result = getattr(instance, method)(*args)
-        except Exception as error:
+        except BaseException as error:
             self.fail(error)
         else:
             await self._complete(result)
@@ -170,7 +172,7 @@ class IncomingCall:
                 self._reply(encode(result, self.link.limits))
             elif not self.is_cancelled:
                 await self._stream(result)
-        except (Exception, asyncio.CancelledError) as error:
+        except BaseException as error:
             self.fail(error)
 
     async def _stream(self, source: Any) -> None:
@@ -182,7 +184,7 @@ class IncomingCall:
             self._reply(encode_stream(stream_id))
             await producer.send_all(source)
             link.connection.send(Kind.END, producer.head)
-        except (Exception, asyncio.CancelledError) as error:
+        except BaseException as error:
             self._send_error(Kind.FAULT, producer.head, error)
         finally:
             link.producers.pop(stream_id, None)
@@ -203,8 +205,11 @@ class IncomingCall:
             self.link.connection.send(Kind.REPLY, varint(self.id), segments)
 
     def _send_error(self, kind: int, head: bytes, error: BaseException) -> None:
+        # Other exceptions must get an answer, also those that are no `Exception`: a panic in Rust.
+        if isinstance(error, (SystemExit, KeyboardInterrupt)):
+            raise error
         if self.is_cancelled:
-            if not isinstance(error, asyncio.CancelledError):
+            if isinstance(error, Exception):
                 logger = logging.getLogger("pulsing")
                 logger.warning("a call failed after it was given up", exc_info=error)
             return

@@ -6,6 +6,7 @@ sides cannot wait for each other.
 """
 
 import asyncio
+import contextlib
 import os
 import select
 import socket
@@ -13,7 +14,7 @@ import struct
 import time
 import weakref
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 from ._errors import PulsingError, protocol_violation
@@ -21,6 +22,8 @@ from ._wire import Kind, Limits, varint
 
 _HEADER: Final = struct.Struct(">IB")
 _READ_BYTES: Final = 65_536
+# With the usual buffer, both processes sleep and wake many times for each megabyte.
+_SEND_BUFFER_BYTES: Final = 1_048_576
 # How much longer than its chunk a frame may be.
 _FIELD_BYTES: Final = 65_536
 _MAX_VARINT_BYTES: Final = 8
@@ -78,15 +81,17 @@ class Connection:
         self,
         sock: socket.socket,
         limits: Limits,
+        loop: asyncio.AbstractEventLoop,
         on_frame: Callable[[Frame], None],
         on_close: Callable[[str], None],
     ) -> None:
         self.is_open = True
         self._socket = sock
         self._limits = limits
+        self._threshold = limits.chunk_threshold_bytes
         self._on_frame = on_frame
         self._on_close = on_close
-        self._loop = asyncio.get_running_loop()
+        self._loop = loop
         self._max_frame = 2 * max(limits.chunk_bytes, limits.chunk_threshold_bytes) + _FIELD_BYTES
         self._unparsed = b""
         # A large message that is incomplete holds back the frames behind it.
@@ -100,18 +105,23 @@ class Connection:
         self._is_delivering = False
         sock.setblocking(False)
         sock.set_inheritable(False)
+        with contextlib.suppress(OSError):  # some systems refuse a size above their limit
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, _SEND_BUFFER_BYTES)
         _sockets.add(sock)
         self._loop.add_reader(sock.fileno(), self.receive)
 
-    def send(self, kind: int, head: bytes, segments: list[Any] | None = None) -> None:
-        """Sends a frame: its fields, and the result of `encode`. Does nothing after the end."""
-        if segments is None:
-            self._write(_HEADER.pack(len(head) + 1, kind) + head)
-        elif len(segments) == 1 and len(segments[0]) < self._limits.chunk_threshold_bytes:
-            body = segments[0]
-            self._write(_HEADER.pack(len(head) + len(body) + 1, kind) + head + body)
-        else:
+    def send(self, kind: int, head: bytes, segments: Sequence[Any] = (b"",)) -> int:
+        """Sends a frame: its fields, and the result of `encode`. Does nothing after the end.
+
+        Returns the size of the body with its buffers.
+        """
+        body = segments[0]
+        size = len(body)
+        if size >= self._threshold or len(segments) > 1:
             self._send_large(kind, head, segments)
+            return sum(map(len, segments))
+        self._write(_HEADER.pack(len(head) + size + 1, kind) + head + body)
+        return size
 
     def poll(self) -> None:
         """Reads what has arrived, for code that keeps the event loop from doing so."""
@@ -140,7 +150,7 @@ class Connection:
         self._incomplete.clear()
         self._on_close(why)
 
-    def _send_large(self, kind: int, head: bytes, segments: list[Any]) -> None:
+    def _send_large(self, kind: int, head: bytes, segments: Sequence[Any]) -> None:
         self._last_bulk_id += 1
         bulk_id = varint(self._last_bulk_id)
         lengths = b"".join(varint(len(segment)) for segment in segments)

@@ -3,7 +3,7 @@
 import dataclasses
 import struct
 import sys
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from datetime import datetime, timedelta, timezone
 from typing import Any, Final
 
@@ -17,6 +17,7 @@ EPOCH: Final = datetime(1970, 1, 1, tzinfo=timezone.utc)
 _MAX_BUFFERS_BESIDE: Final = 4_096
 # Stands for `undefined` in the lists of extensions, where `null` is not allowed.
 _UNDEFINED: Final = object()
+_BYTE: Final = struct.Struct("B").pack
 _TAGGED_INT: Final = struct.Struct(">Bi").pack
 _TAGGED_LENGTH: Final = struct.Struct(">BI").pack
 _TAGGED_FLOAT: Final = struct.Struct(">Bd").pack
@@ -29,9 +30,18 @@ def encode(value: Any, limits: Limits) -> list[Any]:
     Those buffers are the memory of the value. They must be sent before other code can change it.
     Raises a `PulsingError` of the kind "not-encodable".
     """
+    write = _SCALARS.get(type(value))
+    if write is not None:  # most items of streams; an encoder would cost more than the writing
+        body = write(value)
+        if len(body) <= limits.max_message_bytes:
+            return [body]
     encoder = _Encoder(limits)
     try:
         encoder.value(value, 0)
+    except _UnknownType as unknown:
+        where = "".join(f"[{key!r}]" for key in reversed(unknown.keys))
+        advice = "convert it first, for example with str() or list()"
+        raise not_encodable(f'value{where} has the type "{unknown}"; {advice}') from None
     except PulsingError:
         raise
     except Exception as error:  # of the value's own code, or of the interpreter's recursion limit
@@ -44,6 +54,14 @@ def encode(value: Any, limits: Limits) -> list[Any]:
 def encode_stream(stream_id: int) -> list[Any]:
     """The body of an answer that opens a stream."""
     return [_FLOAT_EXT(0xD7, Ext.STREAM, stream_id)]
+
+
+class _UnknownType(Exception):
+    """A value has no equivalent. `keys` lead to it, the innermost first."""
+
+    def __init__(self, value: Any) -> None:
+        super().__init__(type(value).__name__)
+        self.keys: list[int | str] = []
 
 
 class _Encoder:
@@ -60,16 +78,9 @@ class _Encoder:
         self._seen: dict[int, tuple[int, Any]] = {}
 
     def value(self, value: Any, depth: int) -> None:
-        if isinstance(value, str):
-            self._text(value)
-        elif value is None:
-            self._out.append(0xC0)
-        elif isinstance(value, bool):
-            self._out.append(0xC3 if value else 0xC2)
-        elif isinstance(value, int):
-            self._integer(value)
-        elif isinstance(value, float):
-            self._out += _TAGGED_FLOAT(0xCB, value)
+        write = _SCALARS.get(type(value))
+        if write is not None:
+            self._out += write(value)
         elif id(value) in self._seen:
             self._out += _FLOAT_EXT(0xD7, Ext.BACK, self._seen[id(value)][0])
         elif isinstance(value, (list, tuple)):
@@ -86,6 +97,10 @@ class _Encoder:
         if value is _UNDEFINED:
             self._out += bytes([0xD4, Ext.UNDEFINED, 0])
             return
+        for base in (str, int, float):
+            if isinstance(value, base):  # such as an IntEnum
+                self._out += _SCALARS[base](value)
+                return
         if numpy is not None and isinstance(value, numpy.generic):
             item = value.item()
             if not isinstance(item, numpy.generic):  # a long double stays what it is
@@ -113,7 +128,7 @@ class _Encoder:
         elif (array := array_of(value)) is not None:
             self._array(array, depth)
         else:
-            raise not_encodable(f'the type "{type(value).__name__}" cannot be sent')
+            raise _UnknownType(value)
 
     def _number(self, value: Any) -> None:
         if self._count >= self._limits.max_message_objects:
@@ -122,31 +137,6 @@ class _Encoder:
         if not isinstance(value, (tuple, bytes, frozenset, datetime)):
             self._seen[id(value)] = (self._count, value)
         self._count += 1
-
-    def _text(self, text: str) -> None:
-        try:
-            data = text.encode()
-        except UnicodeEncodeError:  # half a character becomes U+FFFD, as in JavaScript
-            data = text.encode("utf-16", "surrogatepass").decode("utf-16", "replace").encode()
-        if len(data) < 32:
-            self._out.append(0xA0 | len(data))
-        else:
-            self._out += _TAGGED_LENGTH(0xDB, len(data))
-        self._out += data
-
-    def _integer(self, number: int) -> None:
-        if -32 <= number < 0x80:
-            self._out.append(number & 0xFF)
-        elif -(2**31) <= number < 2**31:
-            self._out += _TAGGED_INT(0xD2, number)
-        elif abs(number) <= MAX_SAFE_INTEGER:
-            self._out += _TAGGED_FLOAT(0xCB, number)
-        else:
-            length = (number.bit_length() + 7) // 8
-            if length >= MAX_BIGINT_BYTES:
-                raise not_encodable("an integer is too long")
-            self._out += _TAGGED_LENGTH(0xC9, length + 1) + bytes([Ext.BIGINT, number < 0])
-            self._out += abs(number).to_bytes(length, "big")
 
     def _begin(self, short_tag: int, long_tag: int, length: int, depth: int) -> None:
         if depth >= self._limits.max_depth:
@@ -158,8 +148,12 @@ class _Encoder:
 
     def _items(self, items: Collection[Any], depth: int) -> None:
         self._begin(0x90, 0xDD, len(items), depth)
-        for item in items:
-            self.value(item, depth + 1)
+        for index, item in enumerate(items):
+            try:
+                self.value(item, depth + 1)
+            except _UnknownType as unknown:
+                unknown.keys.append(index)
+                raise
 
     def _mapping(self, mapping: Mapping[Any, Any], depth: int) -> None:
         if not all(isinstance(key, str) for key in mapping):
@@ -169,8 +163,12 @@ class _Encoder:
             raise not_encodable('a key is "__proto__"')
         self._begin(0x80, 0xDF, len(mapping), depth)
         for key, item in mapping.items():
-            self._text(key)
-            self.value(item, depth + 1)
+            self._out += _text(key)
+            try:
+                self.value(item, depth + 1)
+            except _UnknownType as unknown:
+                unknown.keys.append(key)
+                raise
 
     def _list_ext(self, ext: int, items: Collection[Any], depth: int) -> None:
         out = self._out
@@ -202,6 +200,40 @@ class _Encoder:
         else:
             self._out += _TAGGED_LENGTH(0xC9, len(data) + 1) + bytes([Ext.BUFFER, view])
         self._out += data
+
+
+def _text(text: str) -> bytes:
+    try:
+        data = text.encode()
+    except UnicodeEncodeError:  # half a character becomes U+FFFD, as in JavaScript
+        data = text.encode("utf-16", "surrogatepass").decode("utf-16", "replace").encode()
+    if len(data) < 32:
+        return _BYTE(0xA0 | len(data)) + data
+    return _TAGGED_LENGTH(0xDB, len(data)) + data
+
+
+def _integer(number: int) -> bytes:
+    if -32 <= number < 0x80:
+        return _BYTE(number & 0xFF)
+    if -(2**31) <= number < 2**31:
+        return _TAGGED_INT(0xD2, number)
+    if abs(number) <= MAX_SAFE_INTEGER:
+        return _TAGGED_FLOAT(0xCB, number)
+    length = (number.bit_length() + 7) // 8
+    if length >= MAX_BIGINT_BYTES:
+        raise not_encodable("an integer is too long")
+    head = _TAGGED_LENGTH(0xC9, length + 1) + bytes([Ext.BIGINT, number < 0])
+    return head + abs(number).to_bytes(length, "big")
+
+
+# How the values that hold no others and get no number are written, by their type.
+_SCALARS: Final[dict[type, Callable[[Any], bytes]]] = {
+    str: _text,
+    int: _integer,
+    float: lambda number: _TAGGED_FLOAT(0xCB, number),
+    bool: lambda is_true: b"\xc3" if is_true else b"\xc2",
+    type(None): lambda _: b"\xc0",
+}
 
 
 @dataclasses.dataclass

@@ -37,9 +37,13 @@ _SHORT_MESSAGE: Final = 1_000
 class Link:
     """Serves Python objects to the node, and sends it calls. It belongs to one event loop."""
 
-    def __init__(self, sock: socket.socket, limits: Limits) -> None:
+    def __init__(
+        self, sock: socket.socket, limits: Limits, loop: asyncio.AbstractEventLoop
+    ) -> None:
         self.limits = limits
-        self.loop = asyncio.get_running_loop()
+        self.loop = loop
+        # Runs the call of a `def` when its turn has come.
+        self.run_def: Callable[[Callable[[], None]], None] = lambda function: function()
         # Each call starts with a copy of these context variables.
         self.variables = contextvars.copy_context()
         self.objects: dict[str, ServedObject] = {}
@@ -66,7 +70,7 @@ class Link:
             Kind.CREDIT: self._on_credit,
             Kind.STOP: self._on_stop,
         }
-        self.connection = Connection(sock, limits, self._on_frame, self._on_close)
+        self.connection = Connection(sock, limits, loop, self._on_frame, self._on_close)
 
     @property
     def is_on_thread(self) -> bool:
@@ -78,8 +82,12 @@ class Link:
 
     async def on_loop(self, work: Coroutine[Any, Any, T]) -> T:
         """Runs work on the loop of the link, for a caller on any loop."""
-        if self.is_on_thread or not self.connection.is_open:  # then nothing waits any more
-            return await work
+        if asyncio.get_running_loop() is self.loop or not self.connection.is_open:
+            return await work  # after the end, nothing waits any more
+        if self.is_on_thread:
+            work.close()
+            why = "it blocks the event loop that gets the answer, await the call in an async def"
+            raise PulsingError(f"Cannot call an actor in asyncio.run(): {why}", "unsupported")
         return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(work, self.loop))
 
     async def ask(self, method: str, args: list[Any]) -> Any:

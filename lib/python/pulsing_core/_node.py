@@ -113,6 +113,7 @@ def mount(instance: object, *, name: str, public: bool = True) -> None:
         if is_new:
             del link.objects[path]
         raise
+    link.objects[path] = served  # also in place of one whose actor the cluster has stopped
 
 
 def unmount(name: str) -> None:
@@ -154,7 +155,7 @@ def use_link(link: Link) -> None:
 
 def _attach(child: ChildNode) -> Link:
     global _child
-    link = Link(child.sock, child.limits)
+    link = Link(child.sock, child.limits, asyncio.get_running_loop())
     _child = child
     link.objects["process"] = ServedObject(Process())
     use_link(link)

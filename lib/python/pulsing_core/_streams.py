@@ -166,12 +166,14 @@ class Producer:
 
     def _send(self, item: Any) -> bool:
         """Returns whether the producer has to pause."""
-        segments = encode(item, self._link.limits)
-        self._link.connection.send(Kind.ITEM, self.head, segments)
-        self._sequence += 1
+        link = self._link
+        head = self._id + varint(self._sequence)  # not the properties: they cost a tenth of an item
+        self._credit_bytes -= link.connection.send(Kind.ITEM, head, encode(item, link.limits))
         self._credit_items -= 1
-        self._credit_bytes -= sum(map(len, segments))
-        return not self._has_credit or time.monotonic() >= self._pause_at
+        self._sequence += 1
+        if self._credit_items <= 0 or self._credit_bytes <= 0:
+            return True
+        return time.monotonic() >= self._pause_at
 
     async def _pause(self) -> None:
         self._link.connection.poll()  # a stop must be seen before the next item is computed

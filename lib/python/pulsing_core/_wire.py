@@ -1,5 +1,6 @@
 """The numbers and limits of the protocol; `docs/protocol.md` explains them."""
 
+import struct
 from typing import Any, Final, NamedTuple
 
 MAX_SAFE_INTEGER: Final = 2**53 - 1
@@ -80,6 +81,8 @@ def varint(number: int) -> bytes:
     """Writes a number in base 128, low bits first."""
     if number < 0x80:
         return _SMALL[number]
+    if number < 0x4000:
+        return _TWO_BYTES(number & 0x7F | 0x80, number >> 7)
     digits = bytearray()
     while number >= 0x80:
         digits.append(number & 0x7F | 0x80)
@@ -95,3 +98,4 @@ def text_field(text: str) -> bytes:
 
 
 _SMALL: Final = [bytes([number]) for number in range(0x80)]
+_TWO_BYTES: Final = struct.Struct("BB").pack
