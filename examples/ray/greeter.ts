@@ -1,4 +1,4 @@
-/** A node inside a Ray actor, with an actor that the Python objects of `mounted.py` call. */
+/** A node that joins those of a Ray cluster, with an actor that the objects of `mounted.py` call. */
 
 import * as pul from "@pulsing/core";
 
@@ -8,5 +8,7 @@ class Greeter {
   }
 }
 
-if (!await pul.bootstrap({ waitTimeoutMs: 60_000 })) throw pul.bootstrap.lastReport?.error;
+if (!await pul.bootstrap({ ray: true, waitTimeoutMs: 60_000 })) {
+  throw pul.bootstrap.lastReport?.error;
+}
 await pul.getSystem().spawnClass(Greeter, { name: "greeter" });

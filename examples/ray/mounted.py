@@ -4,6 +4,7 @@ pip install ray==2.58.0 .
 python examples/ray/mounted.py
 """
 
+import os
 import subprocess
 from pathlib import Path
 
@@ -15,7 +16,6 @@ import ray
 class Worker:
     def __init__(self, name):
         self.name = name
-        pul.bootstrap(wait_timeout=60)
         pul.mount(self, name=name)
 
     def greet(self, msg):
@@ -25,17 +25,17 @@ class Worker:
         return await (await pul.resolve(peer, timeout=60)).greet(msg)
 
 
-@ray.remote
-class TypeScriptNode:
-    """Holds a process, which Ray ends together with the actor."""
-
-    def __init__(self, script):
-        self.process = subprocess.Popen(["deno", "run", "-A", script])
-
-
-ray.init(num_cpus=3, include_dashboard=False, logging_level="ERROR")
-node = TypeScriptNode.remote(Path(__file__).with_name("greeter.ts"))
-ann = Worker.remote("ann")
-bob = Worker.remote("bob")
-for worker, peer in [(ann, "bob"), (bob, "ann"), (ann, "greeter"), (bob, "greeter")]:
-    print(ray.get(worker.call_peer.remote(peer, "hello")))
+# Each worker process of Ray starts a node, and joins the others.
+hook = {"worker_process_setup_hook": pul.bootstrap}
+cluster = ray.init(num_cpus=2, runtime_env=hook, include_dashboard=False, logging_level="ERROR")
+greeter = subprocess.Popen(
+    ["deno", "run", "-A", Path(__file__).with_name("greeter.ts")],
+    env=os.environ | {"RAY_ADDRESS": cluster["gcs_address"]},
+)
+try:
+    ann = Worker.remote("ann")
+    bob = Worker.remote("bob")
+    for worker, peer in [(ann, "bob"), (bob, "ann"), (ann, "greeter"), (bob, "greeter")]:
+        print(ray.get(worker.call_peer.remote(peer, "hello")))
+finally:
+    greeter.terminate()
