@@ -1,6 +1,7 @@
 /** The suite of all distances, with actors in Python: on the caller's node and on another one. */
 
 import assert from "node:assert/strict";
+import { ownRuntime } from "../../lib/testing/processes/child_process.ts";
 import * as pul from "../../mod.ts";
 import { behave, CASES } from "../distances/behaviour.ts";
 import { differenceOf } from "../distances/differences.ts";
@@ -8,9 +9,9 @@ import { LINKS, nodeOptions } from "../distances/node_options.ts";
 import { shown } from "../distances/outcome.ts";
 import type { Distance, Place } from "../distances/scene.ts";
 import { FAILURES } from "../distances/strange.ts";
-import { runtime, sourceTest } from "../harness.ts";
+import { sourceTest } from "../harness.ts";
 import { isLong } from "../test_length.ts";
-import { plainPythonTest, PYTHON } from "./interpreter.ts";
+import { BARE_PYTHON, plainPythonTest } from "./interpreter.ts";
 
 /** Why a case does not apply, and the cases for which that is so. */
 const NOT_IN_PYTHON: Readonly<Record<string, readonly RegExp[]>> = {
@@ -64,9 +65,8 @@ async function open(isFar: boolean): Promise<Place> {
     async spawnTwin(cls, { args = [], ...options }: pul.PythonSpawnOptions<unknown[]>) {
       const concurrency = cls.name === "Sequential" ? "sequential" : "interleaved";
       const file = new URL("twins.py", import.meta.url);
-      const Twin = pul.python(file, cls.name, { python: PYTHON, concurrency });
-      const env = { PYTHONDONTWRITEBYTECODE: "" }; // a faster start
-      const how = { ...options, env, args: [ERRORS, ...args], system: callee };
+      const Twin = pul.python(file, cls.name, { python: BARE_PYTHON, concurrency });
+      const how = { ...options, args: [ERRORS, ...args], system: callee };
       const { $ref } = await Twin.spawn(how);
       const proxy = (isFar ? await carriedTo(system, callee, $ref) : $ref).asType(cls);
       // Python cannot write the text of a JavaScript value, so it sends the value back.
@@ -89,16 +89,18 @@ async function carriedTo(to: pul.ActorSystem, from: pul.ActorSystem, ref: pul.Ac
   return carried as pul.ActorRef;
 }
 
+const RUNTIMES = ["deno", "bun", "node"];
 const DISTANCES: readonly Distance[] = [
   { name: "on the same node", open: () => open(false) },
   { name: "on another node", open: () => open(true) },
 ];
 
 for (const [at, distance] of DISTANCES.entries()) {
-  // Each actor is a process. So in the short form, Deno and Bun each run a quarter at each distance.
-  const share = 2 * at + (runtime === "deno" ? 0 : 1);
+  // Each actor is a process. So the short form runs a case on one runtime, at one distance.
+  const share = at * RUNTIMES.length + RUNTIMES.indexOf(ownRuntime);
+  const shares = DISTANCES.length * RUNTIMES.length;
   const cases = APPLYING.filter((one, index) =>
-    isLong || index % 4 === share || one === APPLYING.at(-1)
+    isLong || index % shares === share || one === APPLYING.at(-1)
   );
   plainPythonTest(`Python ${distance.name}: the cases end as in TypeScript`, async () => {
     const outcomes = await behave(distance, cases);

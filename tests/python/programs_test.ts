@@ -12,7 +12,7 @@ import * as pul from "../../mod.ts";
 import { isolated, pythonTest } from "../bootstrap/python.ts";
 import { eventually } from "../harness.ts";
 import { shellLine } from "../tools/shell_line.ts";
-import { plainPythonTest, PYTHON } from "./interpreter.ts";
+import { isTurnOf, plainPythonTest, PYTHON } from "./interpreter.ts";
 
 const PASSPHRASE = "long enough to be no word";
 const pathOf = (name: string) => fileURLToPath(new URL(name, import.meta.url));
@@ -24,10 +24,8 @@ const VARIABLES = {
   PYTHONPATH: pathOf("../../lib/python"),
   PULSING_COMMAND: shellLine([process.execPath]),
   PULSING_LOG: "error",
+  PYTHONDONTWRITEBYTECODE: "", // a faster start
 };
-
-/** Ray and torchrun are slow to start, and do not depend on the runtime of the test. */
-const onceWith = ownRuntime === "deno" ? pythonTest : () => {};
 
 class Agent {
   readonly asked: string[] = [];
@@ -82,46 +80,51 @@ plainPythonTest("a Python program learns why its node does not start", async () 
   assert.match(await attempt("print(pul.bootstrap())"), /^False\n.*neither Ray nor torchrun/);
 });
 
-/** Variables with which Deno has the packages of the node in its cache, and is on the path. */
+/** Variables with which the runtime has the packages of the node, and Deno is on the path. */
 async function withoutNetwork(python: string): Promise<{ env: NodeJS.ProcessEnv }> {
-  const env = { ...VARIABLES, PATH: dirname(process.execPath) + delimiter + process.env.PATH };
+  const deno = await runtimeCommand("deno");
+  const env = { ...VARIABLES, PATH: dirname(deno.command) + delimiter + process.env.PATH };
   await run(python, ["-c", "import asyncio, pulsing_core; asyncio.run(pulsing_core.init())"], {
     env,
   });
   return { env };
 }
 
-onceWith(
-  "ray",
-  "two Ray actors mount themselves, and call each other and TypeScript",
-  async (python) => {
-    const command = isolated([python, pathOf("../../examples/ray/mounted.py")]);
-    const { stdout } = await run(...command, await withoutNetwork(python));
-    const lines = [
-      "bob got hello",
-      "ann got hello",
-      "TypeScript got hello",
-      "TypeScript got hello",
-    ];
-    assert.deepEqual(stdout.split("\n").filter((line) => line.includes("got")), lines);
-  },
-);
+if (isTurnOf("deno")) {
+  pythonTest(
+    "ray",
+    "two Ray actors mount themselves, and call each other and TypeScript",
+    async (python) => {
+      const command = isolated([python, pathOf("../../examples/ray/mounted.py")]);
+      const { stdout } = await run(...command, await withoutNetwork(python));
+      const lines = [
+        "bob got hello",
+        "ann got hello",
+        "TypeScript got hello",
+        "TypeScript got hello",
+      ];
+      assert.deepEqual(stdout.split("\n").filter((line) => line.includes("got")), lines);
+    },
+  );
+}
 
-onceWith(
-  "torch",
-  "two ranks of torchrun mount objects, and call each other and TypeScript",
-  async (python) => {
-    const { command, args } = await runtimeCommand("bun");
-    const torchrun = ["-m", "torch.distributed.run", "--nproc-per-node=3", "--no-python"];
-    const inPython = shellLine([python, pathOf("ranks.py")]);
-    const inTypeScript = shellLine([command, ...args, pathOf("rank_script.ts")]);
-    const choice = `if [ $RANK = 2 ]; then exec ${inTypeScript}; else exec ${inPython}; fi`;
-    const { stdout } = await run(python, [...torchrun, "sh", "-c", choice], { env: VARIABLES });
-    assert.deepEqual(stdout.trim().split("\n").sort(), [
-      "rank 0 greets TypeScript",
-      "rank 0 greets rank 1",
-      "rank 1 greets TypeScript",
-      "rank 1 greets rank 0",
-    ]);
-  },
-);
+if (isTurnOf("bun")) {
+  pythonTest(
+    "torch",
+    "two ranks of torchrun mount objects, and call each other and TypeScript",
+    async (python) => {
+      const { command, args } = await runtimeCommand(ownRuntime);
+      const torchrun = ["-m", "torch.distributed.run", "--nproc-per-node=3", "--no-python"];
+      const inPython = shellLine([python, pathOf("ranks.py")]);
+      const inTypeScript = shellLine([command, ...args, pathOf("rank_script.ts")]);
+      const choice = `if [ $RANK = 2 ]; then exec ${inTypeScript}; else exec ${inPython}; fi`;
+      const { stdout } = await run(python, [...torchrun, "sh", "-c", choice], { env: VARIABLES });
+      assert.deepEqual(stdout.trim().split("\n").sort(), [
+        "rank 0 greets TypeScript",
+        "rank 0 greets rank 1",
+        "rank 1 greets TypeScript",
+        "rank 1 greets rank 0",
+      ]);
+    },
+  );
+}

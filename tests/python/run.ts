@@ -46,7 +46,12 @@ interface Setting {
   readonly seconds: string;
 }
 
-const checkout = new Project(ROOT, { NO_COLOR: "1", HF_HUB_DISABLE_TELEMETRY: "1" });
+const INTERPRETERS = findInterpreters();
+const checkout = new Project(ROOT, {
+  NO_COLOR: "1",
+  HF_HUB_DISABLE_TELEMETRY: "1",
+  PYTHONDONTWRITEBYTECODE: "", // or each start of the model would compile its libraries again
+});
 
 const CHECKS: Readonly<Record<string, (setting: Setting) => Promise<unknown>>> = {
   async "ruff"() {
@@ -61,7 +66,7 @@ const CHECKS: Readonly<Record<string, (setting: Setting) => Promise<unknown>>> =
   "the tests on the oldest Python": (setting) => testOn(setting, (all) => all.find(isOldest)),
   "the tests on the newest Python": (setting) => testOn(setting, (all) => all.at(-1)),
   async "a real Python that is too old is named"() {
-    const old = interpreters().filter(({ version }) => isBefore(version, OLDEST));
+    const old = INTERPRETERS.filter(({ version }) => isBefore(version, OLDEST));
     if (old.length === 0) throw new Skip("there is none");
     for (const { path, version } of [old[0]!, old.at(-1)!]) {
       const output = await checkout.run(DENO, "run", "-A", "tests/python/node_script.ts", path);
@@ -123,7 +128,7 @@ function isOldest({ version }: Interpreter): boolean {
 }
 
 /** The interpreters on the path and those of pyenv, the oldest first. */
-function interpreters(): Interpreter[] {
+function findInterpreters(): Interpreter[] {
   const list = (folder: string) =>
     existsSync(folder) ? readdirSync(folder).map((name) => join(folder, name)) : [];
   const ofPyenv = list(join(homedir(), ".pyenv/versions")).map((one) => join(one, "bin/python"));
@@ -131,7 +136,7 @@ function interpreters(): Interpreter[] {
     .flatMap(list).filter((path) => /\/python3(?:\.\d+)?$/.test(path));
   return [...ofPyenv, ...onPath].flatMap((path) => {
     const code = "import sys; print(sys.version.split()[0])";
-    const { status, stdout } = spawnSync(path, ["-c", code], { encoding: "utf8" });
+    const { status, stdout } = spawnSync(path, ["-S", "-c", code], { encoding: "utf8" });
     return status === 0 ? [{ path, version: stdout.trim() }] : [];
   }).sort((one, other) => isBefore(one.version, other.version) ? -1 : 1);
 }
@@ -140,14 +145,15 @@ async function testOn(
   { isShort }: Setting,
   choose: (all: Interpreter[]) => Interpreter | undefined,
 ): Promise<void> {
-  const found = choose(interpreters().filter(({ version }) => !isBefore(version, OLDEST)));
+  const found = choose(INTERPRETERS.filter(({ version }) => !isBefore(version, OLDEST)));
   if (found === undefined) throw new Skip("it is neither on the path nor in pyenv");
   console.log(`      Python ${found.version}`);
   const names = ["calls", "values", "programs", ...isShort ? [] : ["process", "distances"]];
   const files = names.map((name) => `tests/python/${name}_test.ts`);
   // The tests that need packages have an interpreter of their own, and are skipped here.
   const variables = { PULSING_PYTHON: found.path, PULSING_TEST_PYTHON: "false" };
-  await checkout.with(variables).run(DENO, "test", "-A", "--no-check", ...files);
+  const inOneIsolate = ["tests/several_files.ts", "--", ...files];
+  await checkout.with(variables).run(DENO, "test", "-A", "--no-check", ...inOneIsolate);
 }
 
 /** The first two blocks of the page are a Python file and the program that serves it. */
@@ -175,9 +181,9 @@ async function checkManual({ sources }: Setting): Promise<void> {
 
 async function checkPip({ sources }: Setting): Promise<void> {
   const project = sources.empty();
-  await project.run(pythonWith("uv"), "-m", "venv", "venv");
+  await project.run(pythonWith("uv"), "-m", "venv", "--without-pip", "venv");
   const python = join(project.path, "venv/bin/python");
-  await project.run(python, "-m", "pip", "install", await sources.gitUrl());
+  await project.run(PYTHON, "-m", "pip", "--python", python, "install", await sources.gitUrl());
   const program = `
 import asyncio, pulsing_core as pul
 class Echo:
