@@ -5,6 +5,7 @@
  */
 
 import type { CallOptions } from "../actor/calls/call_options.ts";
+import type { EntityKey } from "../actor/entity_context.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { workflow } from "../workflow/workflow.ts";
 import type { RunAddress, RunState, RunStatus, StepStatus } from "../workflow/workflow_types.ts";
@@ -30,17 +31,20 @@ export interface Branch extends RunAddress, Span {
 /** The children of one run, in the order in which they began. */
 export interface RunTree {
   readonly branches: readonly Branch[];
-  /** How many are left out. Those that have failed or are open are shown first. */
-  readonly omitted: number;
+  /** Those that are left out. Those that have failed or are open are shown first. */
+  readonly omitted: readonly RunAddress[];
 }
 
-/** A line of a drawn tree: a run, or a text in place of those that are left out. */
-export type TreeLine =
-  & { readonly indent: string }
-  & (
-    | { readonly branch: Branch }
-    | { readonly text: string }
-  );
+/** Stands for the children of one workflow that are left out, and tells where they are listed. */
+export interface MoreRuns {
+  readonly text: string;
+  readonly workflow: string;
+  /** The id of their parent, as an array. */
+  readonly prefix: EntityKey;
+}
+
+/** A line of a drawn tree: a run, or some that are left out. */
+export type TreeLine = { readonly indent: string } & ({ readonly branch: Branch } | MoreRuns);
 
 type ChildEntry = StepStatus & RunAddress;
 
@@ -60,15 +64,15 @@ export async function readTree(
   const treeOf = async ({ steps, failedStep }: RunStatus): Promise<RunTree> => {
     const children = steps.filter(isChild);
     const shown = chosen(children, failedStep, Math.min(MAX_CHILDREN, left));
-    left -= shown.length;
-    const branches = await Promise.all(shown.map(branchOf));
-    return { branches, omitted: children.length - shown.length };
+    left -= shown.size;
+    const branches = await Promise.all(children.filter((one) => shown.has(one)).map(branchOf));
+    return { branches, omitted: children.filter((one) => !shown.has(one)) };
   };
   const branchOf = async (entry: ChildEntry): Promise<Branch> => {
     const own = await statusOf(entry, { ...options, timeoutMs: READ_MS }).catch(() => undefined);
     const status = own?.parent === undefined ? undefined : own; // it may have been deleted
     const { state, startedAt, endedAt } = status ?? entry;
-    const below = status === undefined ? { branches: [], omitted: 0 } : await treeOf(status);
+    const below = status === undefined ? { branches: [], omitted: [] } : await treeOf(status);
     const { workflow, id, step } = entry;
     return { workflow, id, step, state, startedAt, endedAt, failedStep: status?.failedStep, below };
   };
@@ -87,11 +91,16 @@ export function causeIn({ branches }: RunTree, failedStep: string | undefined): 
 /** The lines of a tree from the top, each with the drawing that stands before it. */
 export function linesOf({ branches, omitted }: RunTree, outer = ""): TreeLine[] {
   const lines = branches.flatMap((branch, index): TreeLine[] => {
-    const isLast = index === branches.length - 1 && omitted === 0;
+    const isLast = index === branches.length - 1 && omitted.length === 0;
     const below = linesOf(branch.below, outer + (isLast ? "   " : "│  "));
     return [{ indent: outer + (isLast ? "└─ " : "├─ "), branch }, ...below];
   });
-  if (omitted > 0) lines.push({ indent: `${outer}└─ `, text: counted(omitted, "more run") });
+  const groups = [...Map.groupBy(omitted, ({ workflow }) => workflow)];
+  for (const [index, [workflow, runs]] of groups.entries()) {
+    const indent = outer + (index === groups.length - 1 ? "└─ " : "├─ ");
+    const prefix = runs[0]?.id.slice(0, -1) ?? [];
+    lines.push({ indent, text: counted(runs.length, "more run"), workflow, prefix });
+  }
   return lines;
 }
 
@@ -99,12 +108,11 @@ function chosen(
   children: readonly ChildEntry[],
   failedStep: string | undefined,
   limit: number,
-): ChildEntry[] {
+): Set<ChildEntry> {
   const failed = children.filter(({ state }) => state === "failed");
   const open = children.filter(({ state }) => state === "waiting");
   const first = [...new Set([...failed, ...open, ...children])].slice(0, Math.max(0, limit));
-  const shown = new Set(first);
-  return children.filter((child) => shown.has(child) || child.step === failedStep);
+  return new Set([...first, ...children.filter(({ step }) => step === failedStep)]);
 }
 
 function isChild(step: StepStatus): step is ChildEntry {

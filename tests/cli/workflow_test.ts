@@ -164,7 +164,8 @@ test("pulsing workflow shows the tree of a run, and leads to the child that has 
     return report.stdout;
   };
   const text = await textOfRun("r");
-  assert.match(text, /^├─ ask#25 team failed .*\n│ {2}└─ ask#1 team failed .*\n└─ 5 more runs$/m);
+  assert.match(text, /^├─ ask#25 team failed .*\n│ {2}└─ ask#1 team failed .*\n└─ 5 more runs/m);
+  assert.match(text, / more runs: pulsing workflow team --prefix '\["r"\]'$/m);
   assert.match(text, /^Caused by: pulsing workflow team '\["r","ask#25","ask#1"\]'$/m);
   assert.match(await textOfRun('["r","ask#1"]'), /^Child of: pulsing workflow team 'r'$/m);
 });

@@ -1,5 +1,6 @@
 /** The parent and the children of a run as text. */
 
+import type { EntityKey } from "../../actor/entity_context.ts";
 import { shownKey } from "../../survey/entity_queries.ts";
 import { causeIn, linesOf, type RunTree } from "../../survey/run_tree.ts";
 import { RUN_TONES, timeTaken } from "../../survey/workflow_queries.ts";
@@ -14,7 +15,10 @@ export function familyReport(
 ): Line[] {
   const cause = causeIn(tree, failedStep);
   const branches = linesOf(tree).map((line): Line => {
-    if ("text" in line) return [toned("dim", line.indent + line.text)];
+    if ("text" in line) {
+      const command = `pulsing workflow ${line.workflow} --prefix ${quoted(line.prefix)}`;
+      return [toned("dim", `${line.indent}${line.text}: ${command}`)];
+    }
     const { step, workflow, state } = line.branch;
     const time = ` ${timeTaken(line.branch, now)}`;
     return [
@@ -31,7 +35,11 @@ export function familyReport(
   return lines;
 }
 
-/** The id is quoted for a POSIX shell. */
 function commandFor({ workflow, id }: RunAddress): string {
-  return `pulsing workflow ${workflow} '${shownKey(id).replaceAll("'", "'\\''")}'`;
+  return `pulsing workflow ${workflow} ${quoted(id)}`;
+}
+
+/** An id as one word for a POSIX shell. */
+function quoted(id: EntityKey): string {
+  return `'${shownKey(id).replaceAll("'", "'\\''")}'`;
 }

@@ -159,7 +159,7 @@ output { flex-basis: 100%; }
 .state, .keys { margin: 0 var(--pad) var(--pad); }
 .keys { display: flex; flex-wrap: wrap; gap: 6px; max-height: 132px; overflow: auto; }
 .pages { margin-top: var(--pad); }
-.value { display: grid; grid-template-columns: 84px minmax(0, 1fr); align-items: baseline; margin: 0 var(--pad) 8px;
+.value { display: grid; grid-template-columns: minmax(6.5em, max-content) minmax(0, 1fr); align-items: baseline; margin: 0 var(--pad) 8px;
   max-height: 9em; overflow: auto; overflow-wrap: anywhere; }
 .keys a { padding: 2px 10px; border-radius: 6px; background: var(--tint); font-size: 13px; overflow-wrap: anywhere; }
 .keys [aria-current=true] { box-shadow: inset 0 0 0 1px currentColor; }

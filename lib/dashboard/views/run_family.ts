@@ -20,7 +20,8 @@ export function treeCard(tree: RunTree, now: number): Html | false {
   const rows = linesOf(tree).map((line) => {
     const indent = markup`<span class="indent dim">${line.indent}</span>`;
     if ("branch" in line) return row(indent, line.branch, now);
-    return markup`<div class="branch"><span>${indent}${toned("dim", line.text)}</span></div>`;
+    const list = { view: "workflows", name: line.workflow, prefix: shownKey(line.prefix) } as const;
+    return markup`<div class="branch"><span>${indent}${link(list, line.text)}</span></div>`;
   });
   return rows.length > 0 && card("Children", markup`<div class="branches">${rows}</div>`);
 }
