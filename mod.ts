@@ -42,12 +42,11 @@
  */
 
 import { loadOutsideCalls } from "./lib/world/async_scope.ts";
-import { LateModule } from "./lib/world/late_module.ts";
 import { setWorkerLauncher } from "./lib/system/workers/default_launcher.ts";
 import { setNamedTransports } from "./lib/system/options/named_transports.ts";
 import { setPythonLoader } from "./lib/system/remote.ts";
 import { setDiscoveryLoader } from "./lib/system/options/discovery_options.ts";
-import { setRunDelivery, setServiceLoaders } from "./lib/system/services/lazy_services.ts";
+import { setServiceLoaders } from "./lib/system/services/lazy_services.ts";
 import { tcp } from "./transports/tcp.ts";
 import { websocket } from "./transports/websocket.ts";
 
@@ -61,8 +60,6 @@ setDiscoveryLoader(async (discovery, cluster) => {
   const code = await loadOutsideCalls(() => import("./lib/bootstrap/discovery.ts"));
   return code.databaseMeetingPoint(discovery, cluster);
 });
-const runRequests = new LateModule(() => import("./lib/workflow/stored_requests.ts"));
-setRunDelivery(async (...request) => await (await runRequests.load()).deliverToRun(...request));
 setWorkerLauncher(async () =>
   (await loadOutsideCalls(() => import("./transports/threads/worker_launch.ts"))).workerLauncher()
 );

@@ -74,6 +74,8 @@ const OPTIONS = {
 
 /** The static field of a class of the runtime that has its `EntityDefinition.latestVersion`. */
 export const LATEST_VERSION: unique symbol = Symbol();
+/** The static field of a workflow's class that has its `EntityDefinition.onRequest`. */
+export const ON_REQUEST: unique symbol = Symbol();
 
 const code = new LateModule(() => import("./node_entities.ts"));
 /** How many calls wait for `node_entities.ts` to load. Later calls must not overtake them. */
@@ -219,7 +221,8 @@ function define(cls: EntityClass, options: EntityOptions): EntityDefinition {
   methods.set(DELETE, { name: DELETE, body: () => {}, form: "async" });
   const isNamed = options.name !== undefined;
   const latestVersion: number = Reflect.get(cls, LATEST_VERSION) ?? read.version;
-  const definition = { name: cls.name, ...read, cls, methods, isNamed, latestVersion };
+  const onRequest: EntityDefinition["onRequest"] = Reflect.get(cls, ON_REQUEST);
+  const definition = { name: cls.name, ...read, cls, methods, isNamed, latestVersion, onRequest };
   checkClassName(definition.name);
   if (read.system !== undefined) hostOf(read.system);
   checkPlace(definition);

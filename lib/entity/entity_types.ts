@@ -6,6 +6,7 @@ import type { MethodTable } from "../actor/classes/methods.ts";
 import type { AnyProxy, MethodName, ProxyMethod } from "../actor/classes/proxy.ts";
 import type { StreamCall } from "../actor/classes/stream_call.ts";
 import type { EntityKey } from "../actor/entity_context.ts";
+import type { StoredRequest } from "../contracts/stored_requests.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import type { EntityManagement } from "./backup/entity_management.ts";
 import type { EntityBackend } from "./storage/entity_storage.ts";
@@ -208,6 +209,8 @@ export interface EntityDefinition
   readonly isNamed: boolean;
   /** The highest version of a record that it reads as it is. Only for runs is that above `version`. */
   readonly latestVersion: number;
+  /** For the class of a workflow: the `RequestHandler` of what other programs leave in its storage. */
+  readonly onRequest?: (request: StoredRequest, system: ActorSystem) => Promise<Error | undefined>;
   /** The methods of its proxies. */
   readonly methods: MethodTable;
 }

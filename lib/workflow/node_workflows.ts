@@ -22,3 +22,4 @@ export { countRuns, listRuns, runKeys } from "./finding.ts";
 export { awaitResult, followOutput, force, repeatDelete, statusWithValues } from "./following.ts";
 export { Limiter } from "./limits/limiter.ts";
 export { RunKeeper } from "./run/run_keeper.ts";
+export { deliverToRun } from "./stored_requests.ts";

@@ -4,34 +4,52 @@
  * @module
  */
 
-import { isPulsingError } from "../errors.ts";
-import type { ActorSystem } from "../system/actor_system.ts";
-import type { RunDelivery } from "../system/services/lazy_services.ts";
-import { workflow } from "./workflow.ts";
-import type { RunState } from "./workflow_types.ts";
+import type { StoredRequest } from "../contracts/stored_requests.ts";
+import { type ErrorKind, isPulsingError } from "../errors.ts";
+import type { RunState, Workflows } from "./workflow_types.ts";
+
+type Run = ReturnType<Workflows["at"]>;
 
 /** How long one try may take. */
 const TIMEOUT_MS = 10_000;
 /** The states in which a run takes no more events. */
 const ENDED: readonly RunState[] = ["done", "failed", "cancelled"];
+/** The kinds with which a run refuses the request itself. */
+const REFUSALS: readonly ErrorKind[] = ["limit-exceeded", "not-encodable", "actor-error"];
 
-/** A repeated start finds its run, and a repeated event has the id of its request. */
-export const deliverToRun: RunDelivery = async (host, name, { id, kind, target, event, value }) => {
-  const system = host.system as ActorSystem; // that of a node always is one
-  const run = workflow(name).at(target, { system }).$with({ timeoutMs: TIMEOUT_MS });
+/** A `RequestHandler`. A repeated start finds its run, and a repeated event has the id of its request. */
+export async function deliverToRun(
+  request: StoredRequest,
+  runAt: (id: StoredRequest["target"]) => Run,
+): Promise<Error | undefined> {
   try {
-    if (kind === "start") await run.start(...value as unknown[]); // the storage has checked it
-    else await run.send(event, value, { id });
+    const run = runAt(request.target).$with({ timeoutMs: TIMEOUT_MS });
+    if (request.kind !== "start") return await sendEvent(run, request);
+    await run.start(...request.value as unknown[]); // the storage has checked it
     return undefined;
   } catch (error) {
-    if (!isPulsingError(error) || error.retryable) throw error;
-    if (["limit-exceeded", "not-encodable", "actor-error"].includes(error.kind)) return error;
-    if (error.kind !== "wrong-state") throw error;
-    if (!ENDED.includes((await run.status({ lastSteps: 0 })).state)) throw error;
-    // The run may have started, and taken the event from another node, after the first try.
-    return await run.send(event, value, { id }).then(() => undefined, (again) => {
-      if (isPulsingError(again, "wrong-state")) return again;
-      throw again;
-    });
+    if (error instanceof TypeError) return error; // the id is reserved
+    if (isPulsingError(error) && !error.retryable && REFUSALS.includes(error.kind)) return error;
+    throw error;
   }
-};
+}
+
+/** Returns the refusal of a run that has ended. That of a run that has not started is thrown. */
+async function sendEvent(run: Run, request: StoredRequest): Promise<Error | undefined> {
+  const refusal = await trySend(run, request);
+  if (refusal === undefined) return undefined;
+  const { state } = await run.status({ lastSteps: 0 });
+  if (!ENDED.includes(state)) throw refusal;
+  // Since the first try, the run may have started, taken the event from another node, and ended.
+  return await trySend(run, request);
+}
+
+async function trySend(run: Run, { id, event, value }: StoredRequest): Promise<Error | undefined> {
+  try {
+    await run.send(event, value, { id });
+    return undefined;
+  } catch (error) {
+    if (isPulsingError(error, "wrong-state") && !error.retryable) return error;
+    throw error;
+  }
+}

@@ -10,7 +10,8 @@
 import { type CallOptions, checkCallOptions } from "../actor/calls/call_options.ts";
 import { currentEnvelope } from "../actor/current_call.ts";
 import { ReplyStream } from "../actor/reply_stream.ts";
-import { entity, LATEST_VERSION, servicesOf } from "../entity/entity.ts";
+import type { StoredRequest } from "../contracts/stored_requests.ts";
+import { entity, LATEST_VERSION, ON_REQUEST, servicesOf } from "../entity/entity.ts";
 import type { KeysOptions } from "../entity/backup/entity_management.ts";
 import type { Entities } from "../entity/entity_types.ts";
 import { SLOTS_KEY, WORKFLOW_PREFIX } from "../entity/key.ts";
@@ -273,9 +274,12 @@ function runClass(definition: WorkflowDefinition) {
       yield await this.#keeper.result();
     }
   }
+  const onRequest = async (request: StoredRequest, system: ActorSystem) =>
+    (await code.load()).deliverToRun(request, (id) => workflow(definition.name).at(id, { system }));
   return Object.defineProperties(Run, {
     name: { value: WORKFLOW_PREFIX + definition.name },
     [LATEST_VERSION]: { value: LATEST_RUN_VERSION },
+    [ON_REQUEST]: { value: onRequest },
   });
 }
 

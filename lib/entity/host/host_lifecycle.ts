@@ -8,7 +8,7 @@
  */
 
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
-import { deliverToRun } from "../../system/services/lazy_services.ts";
+import type { ActorSystem } from "../../system/actor_system.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { EntityFigures } from "../../system/node_report.ts";
 import { runInBackground } from "../../service/run_outside_call.ts";
@@ -137,15 +137,12 @@ export class HostLifecycle {
 
   /** Carries out what other programs leave in the storage, if the class is that of a workflow. */
   #takeRequests({ storage, closed }: EntityHost): void {
-    const { name } = this.definition;
-    if (!name.startsWith(WORKFLOW_PREFIX) || storage.takeRequests === undefined) return;
+    const { name, onRequest } = this.definition;
     const ended = AbortSignal.any([closed, this.#leaving.signal]);
-    if (ended.aborted) return;
+    if (onRequest === undefined || storage.takeRequests === undefined || ended.aborted) return;
     const workflow = name.slice(WORKFLOW_PREFIX.length);
-    const requests = storage.takeRequests(
-      workflow,
-      (request) => deliverToRun(this.#services, workflow, request),
-    );
+    const system = this.#services.system as ActorSystem; // that of a node always is one
+    const requests = storage.takeRequests(workflow, (request) => onRequest(request, system));
     ended.addEventListener("abort", () => requests[Symbol.dispose]());
   }
 

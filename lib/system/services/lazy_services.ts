@@ -9,7 +9,6 @@
 
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { Queues } from "../../contracts/queues.ts";
-import type { StoredRequest } from "../../contracts/stored_requests.ts";
 import type { Topics } from "../../contracts/topics.ts";
 import { machineOf } from "../../world/clock.ts";
 import type { ServiceHost } from "./service_host.ts";
@@ -26,22 +25,7 @@ interface LazyServices {
   readonly topic: LazyService<Topics>;
 }
 
-/** Carries out a request for a run of a workflow, as a `RequestHandler` does. */
-export type RunDelivery = (
-  host: ServiceHost,
-  workflow: string,
-  request: StoredRequest,
-) => Promise<Error | undefined>;
-
 let services: LazyServices | undefined;
-
-/** Lets the hosts of entities reach workflows, which are built on them. */
-export let deliverToRun: RunDelivery = () => Promise.reject(notImported("reach a workflow"));
-
-/** Sets {@link deliverToRun}; called once by `mod.ts`. */
-export function setRunDelivery(deliver: RunDelivery): void {
-  deliverToRun = deliver;
-}
 
 /** Sets how to load the services; called once by `mod.ts`. */
 export function setServiceLoaders(
@@ -93,13 +77,10 @@ async function serviceOf<S extends object>(
     const made = (await loaded(service))(host);
     return machineOf(host.clock)?.adoptService(kind, made) ?? made;
   }
-  throw notImported("open a queue or topic of a system");
-}
-
-function notImported(action: string): PulsingRuntimeError {
-  return new PulsingRuntimeError(`Cannot ${action}: import "@pulsing/core" first`, {
-    kind: "unsupported",
-  });
+  throw new PulsingRuntimeError(
+    'Cannot open a queue or topic of a system: import "@pulsing/core" first',
+    { kind: "unsupported" },
+  );
 }
 
 async function loaded<S>(service: LazyService<S>): Promise<(host: ServiceHost) => S> {
