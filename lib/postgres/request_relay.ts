@@ -141,7 +141,12 @@ export class RequestRelay implements Disposable {
     return { id, state: "failed", error: error.message };
   }
 
-  /** Takes due requests, and reads all open ones of their targets. A start goes before all events. */
+  /**
+   * Takes due requests, and reads the open ones of their targets. A start goes before all events.
+   *
+   * The targets take turns, so that a run with very many waiting events cannot fill the result.
+   * `IS TRUE` makes the planner use the index of targets, and not that of all requests of a name.
+   */
   #takeStatement(): Statement {
     const table = this.#table;
     const sql = `WITH taken AS (
@@ -150,10 +155,11 @@ export class RequestRelay implements Disposable {
         ORDER BY due_at LIMIT ${TAKEN} FOR UPDATE SKIP LOCKED
       )) RETURNING target
     ) SELECT id, kind, target, event, value FROM (
-      SELECT r.*, sum(octet_length(value)) OVER (ORDER BY kind = 'event', serial, id) AS total
+      SELECT r.*, sum(octet_length(value)) OVER (ORDER BY turn, id) AS total
       FROM (SELECT DISTINCT target FROM taken) t, LATERAL (
-        SELECT * FROM ${table} WHERE target = t.target AND due_at IS NOT NULL OFFSET 0
-      ) r WHERE ${isFor("$1", "$2")}
+        SELECT *, row_number() OVER (ORDER BY kind = 'event', serial, id) AS turn FROM ${table} r
+        WHERE target = t.target AND due_at IS NOT NULL AND (${isFor("$1", "$2")}) IS TRUE
+      ) r
     ) open WHERE total - octet_length(value) < ${MAX_BYTES} ORDER BY total LIMIT ${MAX_REQUESTS}`;
     return [sql, ...this.#values()];
   }

@@ -51,7 +51,7 @@ export const REQUEST_TABLES: Tables = {
       "start_run(workflow text, id jsonb, args jsonb DEFAULT '[]') RETURNS void",
       `PERFORM check_run(workflow, id);
   PERFORM check_request(jsonb_typeof(args) = 'array',
-    'Cannot start the run: expected a JSON array of arguments');
+    format('Cannot start the run: expected a JSON array of arguments, got %s', coalesce(jsonb_typeof(args), 'NULL')));
   INSERT INTO requests (kind, name, target, value) VALUES ('start', workflow, id::text, args::text);`,
     ),
     functionOf(
@@ -68,7 +68,8 @@ export const REQUEST_TABLES: Tables = {
       "put_job(queue text, job jsonb, id text DEFAULT NULL) RETURNS text",
       `id := coalesce(id, gen_random_uuid()::text);
   PERFORM check_request(queue <> '', 'Cannot put the job: expected the name of a queue');
-  PERFORM check_request(jsonb_typeof(job) = 'object', 'Cannot put the job: expected a JSON object');
+  PERFORM check_request(jsonb_typeof(job) = 'object',
+    format('Cannot put the job: expected a JSON object, got %s', coalesce(jsonb_typeof(job), 'NULL')));
   PERFORM check_request(length(id) BETWEEN 1 AND 256,
     'Cannot put the job: expected an id of 1 to 256 characters');
   INSERT INTO requests (kind, name, target, value) VALUES ('job', queue, to_jsonb(id)::text, job::text);

@@ -10,6 +10,7 @@ import type { PostgresOptions } from "./options.ts";
 import { keyOf, type PostgresNode } from "./pool.ts";
 import { REQUEST_TABLES } from "./request_tables.ts";
 import { ensureTables } from "./tables.ts";
+import { untakenRequests } from "./untaken_requests.ts";
 
 /** How long a node that leaves tries to remove its row. */
 const LEAVE_MS = 500;
@@ -54,6 +55,7 @@ export class SharedSchema {
   prepare(): Promise<void> {
     this.#prepared ??= this.#prepare().then(() => {
       this.heartbeat.add(this.nodes.poll);
+      this.heartbeat.add(untakenRequests(this.client.options.schema, this.#node));
     });
     return this.#prepared;
   }

@@ -89,6 +89,34 @@ test("postgres: a transaction that commits after a later one is not missed", asy
   await eventually(() => jobs.join() === "fast,slow", PATIENT);
 });
 
+test("postgres: a run with many waiting events holds up no other run", async () => {
+  await using server = await PostgresProcess.start();
+  await using nodes = new Nodes();
+  const storage = storageAt(server.url);
+  const system = await nodes.start({ discovery: storage });
+  await server.sql(
+    `SELECT pulsing.send_event('once', '"never started"', 'next') FROM generate_series(1, 2000)`,
+    `SELECT pulsing.send_event('once', '"started"', 'next', '1')`,
+    `UPDATE pulsing.requests SET due_at = due_at - interval '1 s' WHERE target = '"started"'`,
+  );
+  const Once = pul.workflow("once", (run) => run.waitFor("next"), { ...storage, system });
+  await Once.at("started").start();
+  assert.equal(await Once.at("started").result(), 1);
+});
+
+test("postgres: requests that no node takes get a warning", async () => {
+  await using server = await PostgresProcess.start();
+  await using nodes = new Nodes();
+  await server.psql(await inThisProcess({})("sql").text());
+  await server.sql(
+    `SELECT pulsing.start_run('misspelt', '"a"')`,
+    "UPDATE pulsing.requests SET due_at = now() - interval '1 min'",
+  );
+  await nodes.start({ discovery: server.url });
+  await nodes.untilWarned(/requests from SQL have waited/);
+  assert.equal(nodes.warnings(/have waited/)[0]!.fields?.["name"], "misspelt");
+});
+
 test("postgres: wrong JSON or a wrong id fails the statement", async () => {
   await using server = await PostgresProcess.start();
   await using _system = await pul.actorSystem({ addr: "127.0.0.1:0", discovery: server.url });
@@ -100,7 +128,7 @@ test("postgres: wrong JSON or a wrong id fails the statement", async () => {
     "start_run('w', NULL)": /Cannot use the id/,
     "start_run('w', to_jsonb(repeat('ä', 512)))": /longer than 1024 bytes/,
     "start_run('a b', '\"a\"')": /Cannot name a workflow "a b"/,
-    "start_run('w', '\"a\"', '{}')": /array of arguments/,
+    "start_run('w', '\"a\"', '{}')": /array of arguments, got object/,
     "send_event('w', '\"a\"', '')": /expected a name/,
     "put_job('', '{}')": /name of a queue/,
     "put_job('q', '1')": /JSON object/,
