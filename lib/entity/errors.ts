@@ -43,6 +43,14 @@ export function replaced(actor: string): PulsingRuntimeError {
   );
 }
 
+/** Fails the calls of an instance that has a later revision than its storage. */
+export function writesLost(actor: string): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    `Cannot finish the call to ${actor}: its storage has lost confirmed writes, call it again`,
+    { kind: "not-owner", retryable: true, actor },
+  );
+}
+
 /** Fails a read on an instance whose key has moved to another owner. */
 export function moved(verb: string, actor: string): PulsingRuntimeError {
   return new PulsingRuntimeError(

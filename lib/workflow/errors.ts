@@ -159,3 +159,12 @@ export function hasUnsent(label: string): Error {
     { kind: "wrong-state", retryable: true },
   );
 }
+
+/** The error for a reader whose last event is no longer in the output. */
+export function outputChanged(index: number): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    `Cannot read the output after event ${index}: the run was replaced or its storage has lost ` +
+      "writes, begin at 0 again",
+    { kind: "wrong-state" },
+  );
+}

@@ -13,7 +13,7 @@ import { effectOfFailedCall } from "../failed_calls.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import { sleep } from "../world/clock.ts";
 import { NodeAttempts } from "./attempt/node_attempts.ts";
-import { finalErrors, needsUpgrade } from "./errors.ts";
+import { finalErrors, needsUpgrade, outputChanged } from "./errors.ts";
 import { withFields } from "./journal/error_fields.ts";
 import type { Outcome } from "./run/run_end.ts";
 import type { OutputEvent, RunStatus } from "./workflow_types.ts";
@@ -40,6 +40,12 @@ export type RunProxy =
   & AnyProxy
   & Record<RunMethod, AnyProxy[string]>;
 
+/** What is kept of an event to recognize it. It has no objects, since a reader may change those. */
+interface EventMark {
+  readonly index: number;
+  readonly parts: readonly unknown[];
+}
+
 /** How a handle reaches its run. */
 export interface RunAccess {
   /** The entity of the run. It has the options already. */
@@ -48,17 +54,32 @@ export interface RunAccess {
   services(): ServiceHost;
 }
 
-/** The events from an index on. Ends without an error when `cancelled` aborts. */
+/**
+ * The events from an index on. Ends without an error when `cancelled` aborts.
+ *
+ * A stream that is opened again begins with the last event once more. If that has changed, the storage
+ * has lost writes, and going on would skip the events that have replaced them.
+ */
 export async function* followOutput(
   access: RunAccess,
   from: number,
   cancelled: AbortSignal,
 ): AsyncGenerator<OutputEvent> {
+  let last: EventMark | undefined;
+  let expected: EventMark | undefined;
+  const open = (run: RunProxy) => {
+    expected = last;
+    return run.output(last?.index ?? from);
+  };
   try {
-    for await (const event of follow<OutputEvent>(access, (run) => run.output(from), cancelled)) {
-      from = event.index + 1;
-      yield event;
+    for await (const event of follow<OutputEvent>(access, open, cancelled)) {
+      if (expected === undefined) {
+        last = markOf(event);
+        yield event;
+      } else if (isSame(expected, markOf(event))) expected = undefined;
+      else break;
     }
+    if (expected !== undefined) throw outputChanged(expected.index);
   } catch (error) {
     if (!cancelled.aborted) throw error;
   }
@@ -153,6 +174,18 @@ async function* follow<T>(
     }
     await sleep(clock, pauses.next(), signal);
   }
+}
+
+function markOf(event: OutputEvent): EventMark {
+  const value = event.kind === "item" ? event.value : undefined;
+  const fields = Object(value).constructor === Object ? Object.values(Object(value)) : [value];
+  const primitives = fields.filter((field) => Object(field) !== field);
+  return { index: event.index, parts: [event.kind, event.step, ...primitives] };
+}
+
+function isSame({ parts }: EventMark, other: EventMark): boolean {
+  return parts.length === other.parts.length &&
+    parts.every((part, at) => Object.is(part, other.parts[at]));
 }
 
 function isTemporary(error: unknown): boolean {

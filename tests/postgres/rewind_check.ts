@@ -120,6 +120,62 @@ test("postgres: a lost write of an entity gets one warning, and a restart gets n
   assert.equal(nodes.warnings(LOST).length, 1);
 });
 
+test("postgres: a reader of a list that has lost items is told to begin again", async () => {
+  await using primary = await PostgresProcess.start();
+  await using endpoint = await Endpoint.to(primary);
+  await using stack = new AsyncDisposableStack();
+  await using nodes = new Nodes();
+  class Chat {
+    messages = pul.storedList<string>();
+    say(...texts: string[]) {
+      this.messages.push(...texts);
+    }
+    async *follow(from: number) {
+      yield* this.messages.follow(from);
+    }
+  }
+  const options = { ...storageAt(endpoint.url), system: await nodes.start(), staleReadMs: 60_000 };
+  const chat = pul.entity(Chat, options).at("a");
+  await chat.say("kept");
+  const standby = stack.use(await primary.copy());
+  await chat.say("lost");
+  const reader = await chat.follow(1);
+  assert.equal((await reader.next()).value, "lost");
+  const ended = assert.rejects(reader.next(), { kind: "wrong-state", message: /begin at 0 again/ });
+  endpoint.leadTo(standby);
+  await persist(() => chat.say("new-1", "new-2"));
+  await ended;
+  await using again = await chat.follow(1);
+  assert.equal((await again.next()).value, "new-1");
+});
+
+test("postgres: a reader of an output that has lost events is told to begin again", async () => {
+  await using primary = await PostgresProcess.start();
+  await using endpoint = await Endpoint.to(primary);
+  await using stack = new AsyncDisposableStack();
+  await using nodes = new Nodes();
+  const Echo = pul.workflow("echo", async (run) => {
+    for (let isLast = false; !isLast;) {
+      const words = await run.waitFor<string[]>("words");
+      await run.step("echo", ({ emit }) => Promise.all(words.map((word) => emit({ word }))));
+      isLast = words.length > 1;
+    }
+  }, { ...storageAt(endpoint.url), system: await nodes.start() });
+  const run = Echo.at("a");
+  await run.start();
+  const standby = stack.use(await primary.copy());
+  await run.send("words", ["lost"]);
+  const reader = run.output();
+  await reader.next();
+  endpoint.leadTo(standby);
+
+  // The reader comes back only when the output is longer than before.
+  await persist(() => run.send("words", ["new-1", "new-2"], { id: "new" }));
+  await run.result();
+  await assert.rejects(reader.next(), { kind: "wrong-state", message: /begin at 0 again/ });
+  assert.equal((await Array.fromAsync(run.output())).length, 2);
+});
+
 test("postgres: entities and buckets share nothing when the sequences start over", async () => {
   await using server = await PostgresProcess.start();
   class Chat {

@@ -24,6 +24,10 @@ import { InitialStateCall, load, loadRevision, start, wakesToDelete } from "./ac
 import type { EntityHost } from "./entity_host.ts";
 import { Grace } from "./grace.ts";
 
+/** One conflict is normal after a freeze or a partition. Only PostgreSQL shows another cluster. */
+const CONFLICT_REMEDY =
+  "if this keeps coming, another cluster uses the same storage: join the two, or give each its own";
+
 /** A slot exists while its key has calls or an instance. A sleeping entity has none. */
 export class Slot implements CellSlot, Runnable {
   readonly home: EntityHost;
@@ -147,8 +151,10 @@ export class Slot implements CellSlot, Runnable {
   }
 
   onFailure(error: Error): void {
-    if (isPulsingError(error, "not-owner")) this.home.counts.conflicts++;
-    this.home.warn("an entity has ended because it cannot store", { actor: this.#label, error });
+    const isConflict = isPulsingError(error, "not-owner");
+    if (isConflict) this.home.counts.conflicts++;
+    const fields = { actor: this.#label, error, ...(isConflict && { remedy: CONFLICT_REMEDY }) };
+    this.home.warn("an entity has ended because it cannot store", fields);
   }
 
   onProgress(cell: EntityCell): void {

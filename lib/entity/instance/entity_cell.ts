@@ -109,6 +109,7 @@ export class EntityCell extends ActorCell {
       revision,
       holds: home.holds,
       onFailure: (error) => this.#fail(error),
+      collections: this.collections,
     });
   }
 

@@ -13,8 +13,8 @@
  * @module
  */
 
-import type { Clock } from "../../world/clock.ts";
-import { replaced, storageFailed } from "../errors.ts";
+import { type Clock, endsWithin } from "../../world/clock.ts";
+import { replaced, storageFailed, writesLost } from "../errors.ts";
 import { dropsOf } from "../backup/staging.ts";
 import type {
   EntityRecord,
@@ -38,6 +38,8 @@ export interface RecordAccess {
   readonly revision: number;
   /** Called once, when the instance no longer knows what is stored. It must end. */
   onFailure(error: Error): void;
+  /** Its collections. Their readers are told if the record is gone or has gone back in time. */
+  readonly collections: { readonly areFollowed: boolean; notifyReset(): void };
 }
 
 /** A write of the record. */
@@ -56,6 +58,9 @@ export type ItemRead<R> = (read: ReadItems) => Promise<R>;
 
 /** The revision after a write; `undefined` if the key did not have the expected one. */
 type NewRevision = number | undefined;
+
+/** How long an instance that cannot store waits to learn the stored revision. */
+const LAST_READ_MS = 1_000;
 
 const checkedReads = new WeakSet<object>();
 
@@ -195,15 +200,18 @@ export class RecordWriter {
   }
 
   async #change(verb: string, change: () => NewRevision | Promise<NewRevision>): Promise<number> {
-    const { holds, key, label, clock, staleReadMs } = this.#access;
+    const { holds, key, label, clock, staleReadMs, collections } = this.#access;
     const began = clock.now();
     let revision: NewRevision;
     try {
       revision = await holds.write(key, change);
     } catch (error) {
+      // A failover fails the write that it interrupts, and may have lost earlier ones too.
+      const isRewound = collections.areFollowed && await this.#storedRevision() < this.#revision;
+      if (isRewound) collections.notifyReset();
       throw this.#fail(storageFailed(verb, label, error));
     }
-    if (revision === undefined) throw this.#fail(replaced(label));
+    if (revision === undefined) throw this.#failWith(await this.#storedRevision());
     this.#trustedUntil = began + staleReadMs;
     this.#revision = revision;
     return revision;
@@ -247,8 +255,24 @@ export class RecordWriter {
   }
 
   #compare(revision: number, began: number): void {
-    if (revision !== this.#revision) throw this.#fail(replaced(this.#access.label));
+    if (revision !== this.#revision) throw this.#failWith(revision);
     this.#trustedUntil = began + this.#access.staleReadMs;
+  }
+
+  /** The revision after a write has failed; `Infinity` if it cannot be read in time. */
+  async #storedRevision(): Promise<number> {
+    const { storage, key, clock } = this.#access;
+    const read = async () => await revisionOf(storage, key);
+    const revision = read().catch(() => Infinity);
+    return await endsWithin(clock, revision, LAST_READ_MS) ? revision : Infinity;
+  }
+
+  /** Ends an instance that has found another revision. A lower one means that writes were lost. */
+  #failWith(stored: number): Error {
+    const { label } = this.#access;
+    if (stored >= this.#revision) return this.#fail(replaced(label));
+    this.#access.collections.notifyReset();
+    return this.#fail(stored === 0 ? replaced(label) : writesLost(label));
   }
 
   #fail(error: Error): Error {

@@ -186,13 +186,16 @@ export class CollectionField {
     );
   }
 
-  /** Makes a delete or an import of the key fail the running stream. Returns how to stop that. */
+  /** Makes a delete, an import or a loss of writes fail the running stream. Returns how to stop that. */
   holdIndex(): () => void {
     const envelope = currentEnvelope();
     const { collections, runner } = this.#cell;
     return collections.addResetListener(() => {
       if (envelope === undefined) return;
-      runner.failStream(envelope, this.#invalidIndex("the key was deleted or imported"));
+      runner.failStream(
+        envelope,
+        this.#invalidIndex("the key has lost writes, or was deleted or imported"),
+      );
     });
   }
 

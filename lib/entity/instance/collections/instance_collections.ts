@@ -69,7 +69,12 @@ export class InstanceCollections {
     return () => this.#resetListeners?.delete(listener);
   }
 
-  /** Called at a delete or an import, after which the index that a `follow` has reached is invalid. */
+  /** Whether a `follow` is open, whose reader counts its items. */
+  get areFollowed(): boolean {
+    return (this.#resetListeners?.size ?? 0) > 0;
+  }
+
+  /** Called at a delete, an import or a loss of writes, which make the index of a `follow` invalid. */
   notifyReset(): void {
     this.#resetListeners?.forEach((listener) => listener());
   }
