@@ -9,6 +9,8 @@ import type { ConnectionWatcher } from "./connection_assembly.ts";
 export interface LoggingNode {
   readonly nodeId: NodeId;
   readonly logger: Logger;
+  /** Called whenever the connection is lost, or cannot be made. */
+  readonly onUnreachable?: (() => void) | undefined;
 }
 
 /**
@@ -21,10 +23,12 @@ const MAX_OUTAGES = 1_024;
 const outages = new Set<string>();
 
 /** Watches one connection to the servers at an address. */
-export function outageLog({ nodeId, logger }: LoggingNode, address: string): ConnectionWatcher {
+export function outageLog(node: LoggingNode, address: string): ConnectionWatcher {
+  const { nodeId, logger, onUnreachable } = node;
   const key = `${nodeId} ${address}`;
   return {
     lost(error) {
+      onUnreachable?.();
       if (outages.has(key)) return;
       if (outages.size === MAX_OUTAGES) outages.clear();
       outages.add(key);

@@ -122,6 +122,12 @@ export class PostgresClient {
     });
   }
 
+  /** Asks for the {@link SERVER_ID} of the primary. */
+  async serverId(): Promise<string> {
+    const [row] = await this.read([`SELECT ${SERVER_ID} AS server`]);
+    return String(row?.["server"]);
+  }
+
   /**
    * Runs statements as one transaction in one round trip. Resolves when it is durable.
    *

@@ -27,11 +27,6 @@ export class ServerHistory {
     this.#logger = logger;
   }
 
-  /** The {@link SERVER_ID} in the last answer. */
-  get server(): string {
-    return this.#server;
-  }
-
   /** @param check Makes a query that returns a row if the server lacks the write. */
   noteWrite(check: (() => Statement) | undefined): void {
     this.#lastWrite = check;

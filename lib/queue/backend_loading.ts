@@ -5,12 +5,15 @@ import { loadOutsideCalls } from "../world/async_scope.ts";
 import { BUILT_IN, listBackends, registeredBackend } from "./backends.ts";
 import type { QueueDefinition } from "./definition.ts";
 import { openMemoryBucket } from "./memory_storage.ts";
+import type { ServerProbe } from "./server_backend.ts";
 import type { Backend } from "./storage.ts";
 
 /** The option `backendOptions`. */
 export type BackendOptions = Readonly<Record<string, unknown>>;
 
 const loadSqlite = () => loadOutsideCalls(() => import("./sqlite/storage.ts"));
+const loadNats = () => loadOutsideCalls(() => import("./nats/storage.ts"));
+const loadPostgres = () => loadOutsideCalls(() => import("./postgres/storage.ts"));
 
 /**
  * Backends that need a database are loaded when they are first used.
@@ -23,9 +26,8 @@ const loadSqlite = () => loadOutsideCalls(() => import("./sqlite/storage.ts"));
 const builtIn: Readonly<Record<typeof BUILT_IN[number], () => Backend | Promise<Backend>>> = {
   memory: () => openMemoryBucket,
   sqlite: async () => (await loadSqlite()).openSqliteBucket,
-  nats: async () => (await loadOutsideCalls(() => import("./nats/storage.ts"))).openNatsBucket,
-  postgres: async () =>
-    (await loadOutsideCalls(() => import("./postgres/storage.ts"))).openPostgresBucket,
+  nats: async () => (await loadNats()).openNatsBucket,
+  postgres: async () => (await loadPostgres()).openPostgresBucket,
 };
 
 /**
@@ -44,6 +46,16 @@ export async function backendNamed(name: string): Promise<Backend> {
   );
 }
 
+/** Whether a backend keeps its records on a server, which one node may reach and another not. */
+export function hasServer(backend: string | undefined): boolean {
+  return (backend === "postgres" || backend === "nats") && registeredBackend(backend) === undefined;
+}
+
+/** Loads the probe of a backend that {@link hasServer}. */
+export async function probeOf(backend: string): Promise<ServerProbe> {
+  return backend === "nats" ? (await loadNats()).probeNats : (await loadPostgres()).probePostgres;
+}
+
 /** Names the places in which two sets of options keep their records, if those differ. */
 export async function differingPlaces(
   host: ServiceHost,
@@ -51,15 +63,14 @@ export async function differingPlaces(
   options: { readonly own: BackendOptions; readonly known: BackendOptions },
 ): Promise<[own: string, known: string] | undefined> {
   const { own, known } = options;
-  if (registeredBackend(backend) !== undefined) return undefined;
+  if (!hasServer(backend)) return undefined;
   if (backend === "postgres") {
     const code = await loadOutsideCalls(() => import("./postgres/place.ts"));
     return await code.differingPlaces(own, known, host);
   }
   const streamsOf = ({ prefix = "pulsing" }: BackendOptions) =>
     `the streams with prefix "${prefix}"`;
-  const differs = backend === "nats" && streamsOf(own) !== streamsOf(known);
-  return differs ? [streamsOf(own), streamsOf(known)] : undefined;
+  return streamsOf(own) === streamsOf(known) ? undefined : [streamsOf(own), streamsOf(known)];
 }
 
 /** Makes the folder of a queue in files absolute: each node may run in a different folder. */

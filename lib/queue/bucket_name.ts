@@ -25,8 +25,22 @@ export function bucketKey({ queue, bucketId }: BucketName): string {
   return `${queue}:bucket_${bucketId}`;
 }
 
-/** The path of the bucket's actor. Works for any name of a queue: unusual ones are hashed. */
+/** The path of the bucket's actor. */
 export function bucketActorName({ queue, bucketId }: BucketName): string {
-  const segment = PLAIN.test(queue) ? `q-${queue}` : `h-${md5Hex(queue)}`;
-  return `queue/${segment}/${bucketId}`;
+  return `${pathOf(queue)}/${bucketId}`;
+}
+
+/** The path of the actor with which a node announces that it cannot reach the server of a queue. */
+export function outageActorName(queue: string): string {
+  return `${pathOf(queue)}/outage`;
+}
+
+/** Whether a path is a result of {@link outageActorName}. */
+export function isOutageActor(path: string): boolean {
+  return /^queue\/[^/]+\/outage$/.test(path);
+}
+
+/** Works for any name of a queue: unusual ones are hashed. */
+function pathOf(queue: string): string {
+  return PLAIN.test(queue) ? `queue/q-${queue}` : `queue/h-${md5Hex(queue)}`;
 }

@@ -74,6 +74,16 @@ export class OwnOptions {
     );
     return { ...Object.fromEntries(settings), ...own };
   }
+
+  /** Whether this node has options for a bucket, and they are not those of its definition. */
+  async differFrom(queue: string, definition: FullDefinition): Promise<boolean> {
+    const own = await this.of(queue, definition);
+    if (own === undefined) return false;
+    const known = definition.backendOptions ?? {};
+    return Object.entries({ ...known, ...own }).some(([name, value]) =>
+      typeof value === "function" || JSON.stringify(own[name]) !== JSON.stringify(known[name])
+    );
+  }
 }
 
 /** Returns a definition that can travel: it has these options, apart from their functions. */

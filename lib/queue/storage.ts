@@ -245,8 +245,6 @@ export interface BucketOpening {
   readonly durability: "flush" | "always";
   /** The options that the user passed for this backend. */
   readonly backendOptions: Readonly<Record<string, unknown>>;
-  /** Set if this node has no `backendOptions` for the queue. Those of another one lack its functions. */
-  readonly areOptionsBorrowed?: true;
   /** The clock of the node. Use no other one: in a simulation time does not pass by itself. */
   readonly clock: Clock;
   /** The log of the node, for failures that no caller is told of. */

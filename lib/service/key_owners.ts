@@ -33,6 +33,8 @@ export interface KeyedActor<C extends ActorClass> {
   readonly cls: C;
   /** The arguments of the constructor. */
   readonly args: ConstructorParameters<C>;
+  /** Makes the name known to all nodes after all. */
+  readonly isPublic?: boolean;
 }
 
 /** The nodes that can own keys, as far as this node knows. Suspect nodes keep their keys. */
@@ -96,14 +98,14 @@ const NOBODY: ReadonlySet<NodeId> = new Set();
 export async function actorOn<C extends ActorClass>(
   host: ServiceHost,
   nodeId: NodeId,
-  { name, cls, args }: KeyedActor<C>,
+  { name, cls, args, isPublic = false }: KeyedActor<C>,
 ): Promise<ActorProxy<InstanceType<C>>> {
   const core = await coreOf(host, nodeId);
   const found = await core.find(name);
   if (found !== undefined) return found.asType(cls);
   try {
     // Not with `placement`: in a worker, the own node id means the worker's own thread.
-    const options = { name, args, public: false };
+    const options = { name, args, public: isPublic };
     return (await core.spawn({ className: definitionOf(cls).name, options })).asType(cls);
   } catch (error) {
     // The shutdown of another node is no reason for this one to give up: the key will move.

@@ -14,6 +14,7 @@ export class Endpoint implements AsyncDisposable {
   readonly requests: string[] = [];
   readonly #listener = createServer((client) => this.#accept(client));
   readonly #open = new Set<Socket>();
+  readonly #servers = new Set<Socket>();
   #port = 0;
 
   static async to(server: { port: number }): Promise<Endpoint> {
@@ -41,6 +42,11 @@ export class Endpoint implements AsyncDisposable {
     for (const socket of this.#open) socket.destroy();
   }
 
+  /** The server still gets the requests of the open connections. */
+  dropAnswers(): void {
+    for (const server of this.#servers) server.unpipe().resume();
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     this.cut();
     await new Promise((resolve) => this.#listener.close(resolve));
@@ -60,6 +66,7 @@ export class Endpoint implements AsyncDisposable {
       const server = connect(this.#port, "127.0.0.1").on("error", () => {});
       client.on("close", () => server.destroy());
       server.on("close", () => client.destroy());
+      this.#servers.add(server.on("close", () => this.#servers.delete(server)));
       client.setNoDelay().pipe(server.setNoDelay()).pipe(client);
       client.on("data", (piece: Buffer) => {
         if (!piece.subarray(-SYNC.length).equals(SYNC)) return;

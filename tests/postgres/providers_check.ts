@@ -82,6 +82,23 @@ test("postgres: a node's own password wins over the one that comes with a bucket
   assert.ok(Object.values(buckets).some(({ nodeId }) => nodeId === bare.nodeId));
 });
 
+test("postgres: a node's own password also wins for the buckets that it got before", async () => {
+  await using server = await withRole("old");
+  await using nodes = new Nodes();
+  const url = urlOf(server.address, "app", "");
+  const old = await nodes.start();
+  const options = { ...storageAt(url, { password: "old" }), numBuckets: 16 };
+  const first = await old.queue.write("orders", options);
+  const fresh = await nodes.join();
+  await first.put(RECORDS);
+  await old.shutdown();
+  await (await fresh.queue.read("orders")).get();
+  await server.sql("ALTER ROLE app PASSWORD 'new'");
+  const writer = await fresh.queue.write("orders", storageAt(url, { password: "new" }));
+  await server.endSessions();
+  await persist(() => writer.put(RECORDS));
+});
+
 test("postgres: a queue is refused in another schema or database than its cluster has", async () => {
   await using server = await PostgresProcess.start();
   await using endpoint = await Endpoint.to(server);
@@ -210,6 +227,45 @@ test("postgres: a node that alone has lost the server gives its keys up, and tak
   await persist(addAll);
   endpoint.refusal = undefined;
   await eventually(hasKeys, PATIENT);
+});
+
+test("postgres: a node that alone has lost the server gives its buckets up, and takes them back", async () => {
+  await using server = await PostgresProcess.start();
+  await using endpoint = await Endpoint.to(server);
+  await using nodes = new Nodes();
+  const healthy = await nodes.start();
+  const cut = await nodes.join();
+  const writer = await healthy.queue.write("orders", { ...storageAt(server.url), numBuckets: 16 });
+  await cut.queue.write("orders", storageAt(endpoint.url));
+  const done: unknown[] = [];
+  await cut.queue.work("orders", ({ id }) => void done.push(id));
+  const hasBuckets = async () =>
+    Object.values((await writer.stats()).buckets).some(({ nodeId }) => nodeId === cut.nodeId);
+  assert.ok(await hasBuckets());
+
+  // The server stores these puts, but its answers are lost with the route.
+  endpoint.refusal = "hang up";
+  endpoint.dropAnswers();
+  await writer.put(RECORDS, PATIENT);
+  assert.equal(nodes.warnings(/gives its buckets to others/).length, 1);
+  assert.ok(!await hasBuckets());
+  await eventually(() => new Set(done).size === RECORDS.length, PATIENT);
+
+  endpoint.refusal = undefined;
+  endpoint.cut();
+  await eventually(hasBuckets, PATIENT);
+  assert.equal((await (await cut.queue.read("orders")).get({ limit: 999 })).length, RECORDS.length);
+});
+
+test("postgres: a new node without the password leaves the buckets to the others", async () => {
+  await using server = await withRole("secret");
+  await using nodes = new Nodes();
+  const storage = storageAt(urlOf(server.address, "app", ""), { password: () => "secret" });
+  const writer = await (await nodes.start()).queue.write("orders", { ...storage, numBuckets: 16 });
+  await writer.put(RECORDS);
+  await nodes.join();
+  await nodes.untilWarned(/gives its buckets to others/);
+  await writer.put(RECORDS, PATIENT);
 });
 
 test("postgres: an idle node asks about once a second for all its classes, workflows and queues", async () => {

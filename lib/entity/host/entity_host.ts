@@ -4,6 +4,7 @@ import { waitingActors } from "../../actor/calls/ask_cycle.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { deadLetterOf } from "../../actor/dead_letters.ts";
 import type { PulsingRuntimeError } from "../../errors.ts";
+import { isAloneInOutage, type StorageProbes } from "../../service/lone_outage.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { Timer } from "../../world/clock.ts";
 import type { LogFields } from "../../world/logger.ts";
@@ -11,7 +12,7 @@ import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
 import type { EntityDefinition } from "../entity_types.ts";
 import { type CallAddress, RefusedAddresses } from "../call_address.ts";
 import type { CallRouter } from "../entity_target.ts";
-import { isKeyText } from "../key.ts";
+import { isKeyText, keyText } from "../key.ts";
 import { labelOf, malformedKey, notHere, stillAt } from "../errors.ts";
 import type { EntityHome } from "../instance/entity_cell.ts";
 import { ListField } from "../instance/collections/list_field.ts";
@@ -19,7 +20,6 @@ import { MapField } from "../instance/collections/map_field.ts";
 import { WriteHolds } from "../instance/write_holds.ts";
 import { MemoryStorage } from "../storage/memory_storage.ts";
 import type { KnownHost, KnownHosts } from "../ownership/known_hosts.ts";
-import { isAloneInOutage } from "../ownership/storage_outage.ts";
 import { RecordCodec, type RecordContent } from "../storage/record_codec.ts";
 import type { EntityStorage } from "../storage/entity_storage.ts";
 import { earliest } from "../timer_schedule.ts";
@@ -42,6 +42,8 @@ const FIRST_SWEEP_MS = 60_000;
 const SWEEP_MS = 3_600_000;
 /** After this many scans without an answer, the host checks whether others reach the storage. */
 const MAX_UNANSWERED_SCANS = 3;
+/** The key that is read for that check. It does not matter whether it exists. */
+const PROBED_KEY = "";
 /** A state above this size gets a warning, since each change writes all of it. */
 const LARGE_STATE_BYTES = 262_144;
 
@@ -319,8 +321,16 @@ export class EntityHost implements EntityHome, BackupHost {
 
   async #probeStorage(): Promise<void> {
     if (this.#isProbing || this.isLeaving) return;
+    const { clock, nodeId } = this.services;
+    const others = () => this.owners.current.filter((host) => host.nodeId !== nodeId);
+    if (others().length === 0) return;
+    const probes: StorageProbes = {
+      here: () => this.storage.load(keyText(PROBED_KEY)),
+      elsewhere: (options) =>
+        others().map(({ target }) => target.ask("inspect", [PROBED_KEY, "here"], options)),
+    };
     this.#isProbing = true;
-    if (await isAloneInOutage(this.storage, this.owners, this.closed)) this.onOutage?.();
+    if (await isAloneInOutage(clock, probes, this.closed)) this.onOutage?.();
     this.#isProbing = false;
   }
 

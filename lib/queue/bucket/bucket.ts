@@ -89,6 +89,9 @@ class Bucket {
           return ownership.open;
         },
         handOver: () => this.#handOver(),
+        checkOwner: () => this.#ownersChanged("nodes"),
+        useOwnOptions: () => ownership.useOwnOptions(),
+        abandon: () => this.#abandon(),
       }),
     };
   }
@@ -319,6 +322,13 @@ class Bucket {
   #stop(): void {
     this.#ended.abort();
     this.#runtime.actor.stop();
+  }
+
+  /** Callers learn that their calls were cut off, so the next owner checks what they send again. */
+  #abandon(): void {
+    this.#ownership.open?.log.abandon();
+    this.#host.system.kill(bucketActorName(this.#name));
+    this.onStop().catch(() => {}); // a kill skips it, and the storage may never answer
   }
 
   #ownersChanged(change: OwnersChange): void {

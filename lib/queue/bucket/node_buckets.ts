@@ -3,8 +3,10 @@
 import type { NodeId } from "../../address.ts";
 import { endsWithin } from "../../world/clock.ts";
 import { ownerOf, possibleOwners } from "../../service/key_owners.ts";
+import { runInBackground } from "../../service/run_outside_call.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
-import { bucketKey, type BucketName } from "../bucket_name.ts";
+import { hasServer } from "../backend_loading.ts";
+import { bucketKey, type BucketName, isOutageActor, outageActorName } from "../bucket_name.ts";
 import { isComplete, type QueueDefinition, withMissing } from "../definition.ts";
 import type { OwnedBucket } from "./ownership.ts";
 
@@ -21,6 +23,12 @@ export interface NodeBucket extends BucketName {
    * @returns Resolves when the next owner has everything, or no node takes it. Never rejects.
    */
   handOver(): Promise<void>;
+  /** Checks whether the bucket has another owner now. */
+  checkOwner(): void;
+  /** See `Ownership.useOwnOptions`. */
+  useOwnOptions(): Promise<void>;
+  /** Ends the bucket as a crash would, without waiting for its storage. */
+  abandon(): void;
 }
 
 /** Lists the buckets of one node. */
@@ -35,6 +43,9 @@ export class NodeBuckets {
   constructor(host: ServiceHost) {
     this.#host = host.inRoom("queue");
     host.onShutdown("hand-over", (timeoutMs) => this.#handOverAll(timeoutMs));
+    host.cluster.onChange((paths) => {
+      if (paths?.some(isOutageActor) ?? true) this.#followOutages();
+    });
   }
 
   /** Adds a bucket, until the result is disposed. */
@@ -72,7 +83,27 @@ export class NodeBuckets {
 
   /** The node that owns a bucket, as far as this node knows. */
   ownerOf(name: BucketName): NodeId {
-    return ownerOf(this.#host, bucketKey(name), this.#leaving);
+    return ownerOf(this.#host, bucketKey(name), this.#leaving.union(this.#inOutage(name.queue)));
+  }
+
+  /** The nodes that can have buckets of a queue. */
+  possibleOwners(queue: string): readonly NodeId[] {
+    const inOutage = this.#inOutage(queue);
+    return possibleOwners(this.#host).filter((nodeId) => !inOutage.has(nodeId));
+  }
+
+  /** Makes the buckets of a queue use the options with which this node has just opened it. */
+  useOwnOptions(queue: string): void {
+    for (const bucket of this.#buckets) {
+      if (bucket.queue !== queue) continue;
+      // The next call opens the bucket again, and gets the error.
+      runInBackground(() => bucket.useOwnOptions()).catch(() => {});
+    }
+  }
+
+  /** Ends the buckets of a queue at once. Their callers look for them again. */
+  abandon(queue: string): void {
+    for (const bucket of this.#buckets) if (bucket.queue === queue) bucket.abandon();
   }
 
   /** The nodes that announced to this one that they leave. */
@@ -90,6 +121,18 @@ export class NodeBuckets {
     const members = new Set(possibleOwners(this.#host));
     for (const gone of this.#leaving) if (!members.has(gone)) this.#leaving.delete(gone);
     this.#leaving.add(nodeId);
+  }
+
+  /** The nodes that cannot reach the server of a queue; see `queue_outages.ts`. */
+  #inOutage(queue: string): ReadonlySet<NodeId> {
+    const announced = this.#host.cluster.names.instances(outageActorName(queue));
+    return new Set(announced.map(({ nodeId }) => nodeId));
+  }
+
+  #followOutages(): void {
+    for (const bucket of this.#buckets) {
+      if (hasServer(bucket.open?.definition.backend)) bucket.checkOwner();
+    }
   }
 
   /**

@@ -24,8 +24,14 @@ import {
 import { remote, type RemoteClass } from "../../system/remote.ts";
 import { runtimeActor } from "../../system/services/runtime_actor_marks.ts";
 import { hostOf, type ServiceHost } from "../../system/services/service_host.ts";
-import { isComplete, type QueueDefinition, withMissing } from "../definition.ts";
+import {
+  type FullDefinition,
+  isComplete,
+  type QueueDefinition,
+  withMissing,
+} from "../definition.ts";
 import { NodeBuckets } from "./node_buckets.ts";
+import { probeServer } from "./open_log.ts";
 import { askUnlessSuspect } from "./peer_retries.ts";
 
 /** Answers for all buckets of one node. */
@@ -51,6 +57,13 @@ class Node {
     if (buckets.isLeaving(this.#host.nodeId)) return false;
     for (const nodeId of leaving) buckets.markLeaving(nodeId);
     return true;
+  }
+
+  /** Rejects unless this node reaches the server of a queue. */
+  async probeServer(queue: string, definition: FullDefinition): Promise<void> {
+    const host = this.#host;
+    const known = host.service(NodeBuckets).definitionOf(queue);
+    await probeServer(host, queue, { ...definition, ...known });
   }
 
   /** The queues that have an open bucket on this node. */
@@ -102,13 +115,21 @@ export async function startQueueNode(host: ServiceHost): Promise<void> {
   }
 }
 
+/** Finds the actor of a node, and starts it if it does not run yet. */
+export function queueNodeOn(
+  host: ServiceHost,
+  nodeId: NodeId,
+): ReturnType<typeof actorOn<typeof QueueNode>> {
+  return actorOn(host, nodeId, NODE);
+}
+
 /**
  * Tells the next owner of a bucket that this node leaves.
  *
  * @returns Whether that node can take the bucket over.
  */
 export async function announceLeaving(host: ServiceHost, nodeId: NodeId): Promise<boolean> {
-  return await (await actorOn(host, nodeId, NODE)).succeed(host.service(NodeBuckets).leaving);
+  return await (await queueNodeOn(host, nodeId)).succeed(host.service(NodeBuckets).leaving);
 }
 
 /**

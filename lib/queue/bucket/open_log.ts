@@ -3,12 +3,13 @@
 import { randomId } from "../../world/random.ts";
 import { isGone } from "../../service/key_owners.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
-import { backendNamed } from "../backend_loading.ts";
+import { backendNamed, probeOf } from "../backend_loading.ts";
 import { registeredBackend } from "../backends.ts";
 import { BucketLog, isVolatile, LASTING } from "../bucket_log.ts";
 import { type BucketName, STATE_SUFFIX } from "../bucket_name.ts";
 import { type FullDefinition, NUM_BUCKETS, type QueueDefinition } from "../definition.ts";
 import { OwnOptions, withPlainOptions } from "../own_options.ts";
+import type { ServerOpening } from "../server_backend.ts";
 import { BucketState } from "../state/bucket_state.ts";
 import { LARGE_PART_BYTES } from "../state/logged_table.ts";
 import type { BucketOpening, BucketStorage } from "../storage.ts";
@@ -18,36 +19,30 @@ import type { BucketPart } from "./takeover.ts";
 export interface OpenBucket {
   readonly log: BucketLog;
   readonly definition: FullDefinition;
+  /** Whether it was opened with the `backendOptions` of another node. */
+  readonly areOptionsBorrowed?: boolean;
 }
 
-/**
- * Opens a log.
- *
- * @param former The first part from the former owner: a log in memory continues from there.
- */
+/** What a log is opened with. */
+export interface LogRequest {
+  readonly definition: FullDefinition;
+  /** The first part from the former owner: a log in memory continues from there. */
+  readonly former?: BucketPart | undefined;
+  /** Called when the server of the queue does not answer. */
+  readonly onUnreachable?: () => void;
+}
+
+/** Opens a log. */
 export async function openLog(
   host: ServiceHost,
   name: BucketName,
-  given: FullDefinition,
-  former?: BucketPart,
+  { definition: given, former, onUnreachable }: LogRequest,
 ): Promise<OpenBucket> {
-  const { clock, random, logger, ended, limits: { maxMessageBytes } } = host;
+  const { random, limits: { maxMessageBytes } } = host;
   const open = await backendNamed(given.backend);
-  const own = await host.service(OwnOptions).of(name.queue, given);
-  const definition = withPlainOptions(given, own);
-  const opening: BucketOpening = {
-    ...name,
-    nodeId: host.nodeId,
-    isGone: (nodeId) => isGone(host, nodeId),
-    isMember: (nodeId) => host.isMember(nodeId),
-    storagePath: definition.storagePath,
-    durability: definition.durability ?? "flush",
-    backendOptions: own ?? definition.backendOptions ?? {},
-    ...(own === undefined && { areOptionsBorrowed: true }),
-    clock,
-    logger,
-    signal: ended,
-  };
+  const opening = { ...await openingOf(host, name, given), onUnreachable };
+  const { areOptionsBorrowed = false, backendOptions } = opening;
+  const definition = areOptionsBorrowed ? given : withPlainOptions(given, backendOptions);
   const storage = await open(opening);
   const options = { name, nodeId: host.nodeId, storage, maxMessageBytes };
   if (!isVolatile(storage)) {
@@ -58,12 +53,44 @@ export async function openLog(
     };
     const isBuiltIn = registeredBackend(definition.backend) === undefined;
     const state = new BucketState(storage, openStateLog, isBuiltIn ? LARGE_PART_BYTES : undefined);
-    return { log: new BucketLog({ ...options, id: LASTING, state }), definition };
+    const log = new BucketLog({ ...options, id: LASTING, state });
+    return { log, definition, areOptionsBorrowed };
   }
   checkDurability(name, definition, definition);
   if (former !== undefined) storage.startAt(former.start);
   const id = former?.logId ?? randomId(random);
   return { log: new BucketLog({ ...options, id }), definition };
+}
+
+/** Logs in to the server of a queue as {@link openLog} would. Rejects if that fails. */
+export async function probeServer(
+  host: ServiceHost,
+  queue: string,
+  definition: FullDefinition,
+): Promise<void> {
+  const probe = await probeOf(definition.backend);
+  await probe(await openingOf(host, { queue, bucketId: 0 }, definition));
+}
+
+async function openingOf(
+  host: ServiceHost,
+  name: BucketName,
+  definition: FullDefinition,
+): Promise<ServerOpening> {
+  const own = await host.service(OwnOptions).of(name.queue, definition);
+  return {
+    ...name,
+    nodeId: host.nodeId,
+    isGone: (nodeId) => isGone(host, nodeId),
+    isMember: (nodeId) => host.isMember(nodeId),
+    storagePath: definition.storagePath,
+    durability: definition.durability ?? "flush",
+    backendOptions: own ?? definition.backendOptions ?? {},
+    areOptionsBorrowed: own === undefined,
+    clock: host.clock,
+    logger: host.logger,
+    signal: host.ended,
+  };
 }
 
 /**

@@ -26,13 +26,22 @@
  */
 
 import type { NodeId } from "../../address.ts";
-import { otherOwners, possibleOwners } from "../../service/key_owners.ts";
+import { isPulsingError } from "../../errors.ts";
+import { otherOwners } from "../../service/key_owners.ts";
 import { runInBackground } from "../../service/run_outside_call.ts";
 import { endsWithin } from "../../world/clock.ts";
+import { hasServer } from "../backend_loading.ts";
 import { KnownBatches, type LogPart } from "../bucket_log.ts";
 import type { BucketName } from "../bucket_name.ts";
-import { isComplete, isEnoughToOpen, type QueueDefinition, withMissing } from "../definition.ts";
+import {
+  type FullDefinition,
+  isComplete,
+  isEnoughToOpen,
+  type QueueDefinition,
+  withMissing,
+} from "../definition.ts";
 import { Mutex } from "../mutex.ts";
+import { OwnOptions } from "../own_options.ts";
 import { notOwner } from "../ownership_error.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { keyAfter } from "../state/typed_rows.ts";
@@ -44,6 +53,7 @@ import { checkDurability, type OpenBucket, openLog } from "./open_log.ts";
 import { decideStep, type OwnershipStep } from "./ownership_step.ts";
 import { findDefinition, startQueueNode } from "./node_query_actor.ts";
 import { openFromParts } from "./open_from_parts.ts";
+import { QueueOutages } from "./queue_outages.ts";
 import { withStoredDefinition } from "./stored_definition.ts";
 import { type BucketPart, type FormerOwner, takeOver } from "./takeover.ts";
 
@@ -126,7 +136,7 @@ export class Ownership {
     const step = decideStep({
       self: this.#host.nodeId,
       owner: this.#owner,
-      members: possibleOwners(this.#host),
+      members: this.#host.service(NodeBuckets).possibleOwners(this.#name.queue),
       isOpen: this.open !== undefined,
       successor: this.#successor,
     });
@@ -160,7 +170,7 @@ export class Ownership {
       const known = withMissing(await this.#findDefinition(), requested);
       this.#checkOwner(); // the owner may have changed while other nodes were asked
       if (this.open === undefined) {
-        if (!isEnoughToOpen(known)) return undefined;
+        if (this.#opening === undefined && !isEnoughToOpen(known)) return undefined;
         this.#opening ??= runInBackground(() => this.#openBucket(known)).finally(() => {
           this.#opening = undefined;
         });
@@ -192,6 +202,21 @@ export class Ownership {
     if (!isShared) return;
     this.#drop();
     await this.take(definition);
+  }
+
+  /** Opens the log again, if this node had no options for it before. A new node gets buckets early. */
+  async useOwnOptions(): Promise<void> {
+    await this.settled();
+    const { open } = this;
+    if (!open?.areOptionsBorrowed) return;
+    const differ = await this.#host.service(OwnOptions).differFrom(
+      this.#name.queue,
+      open.definition,
+    );
+    if (!differ || this.open?.log !== open.log || !open.log.isOpen) return;
+    open.log.abandon();
+    await open.log.close();
+    await this.take(open.definition);
   }
 
   /**
@@ -309,10 +334,10 @@ export class Ownership {
 
   async #openBucket(requested: QueueDefinition): Promise<OwnedBucket> {
     await startQueueNode(this.#host); // first: failing after the takeover would lose records
-    const open = (part: BucketPart) => openLog(this.#host, this.#name, part.definition, part);
+    const open = (part: BucketPart) => this.#openLog(part.definition, part);
     const definition = { ...requested, backend: requested.backend ?? "memory" };
     const opened = await openFromParts(this.#name, this.#partsOfOthers(), open) ??
-      await openLog(this.#host, this.#name, definition);
+      await this.#openLog(definition);
     try {
       const complete = await withStoredDefinition(opened, this.#name, requested);
       const served = new ServedBucket(this.#host, this.#name, opened.log, this.#onIdle);
@@ -323,6 +348,18 @@ export class Ownership {
       return this.#open;
     } catch (error) {
       await opened.log.close();
+      throw error;
+    }
+  }
+
+  async #openLog(definition: FullDefinition, former?: BucketPart): Promise<OpenBucket> {
+    const host = this.#host;
+    const onUnreachable = () => host.service(QueueOutages).report(this.#name.queue, definition);
+    try {
+      return await openLog(host, this.#name, { definition, former, onUnreachable });
+    } catch (error) {
+      const mayPass = isPulsingError(error, "storage-failed") && error.retryable;
+      if (mayPass && hasServer(definition.backend)) onUnreachable();
       throw error;
     }
   }

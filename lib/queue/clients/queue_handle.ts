@@ -5,6 +5,7 @@ import type { QueueRetention, QueueWaitOptions } from "../../contracts/queue_opt
 import type { QueueStats } from "../../contracts/queues.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { WAIT_OPTIONS } from "../../system/services/waiting.ts";
+import { NodeBuckets } from "../bucket/node_buckets.ts";
 import { BucketClient, type FoundBucket, type KnownQueue } from "./bucket_client.ts";
 import { checkAgreement, type QueueDefinition, withMissing } from "../definition.ts";
 import { checkOptions } from "../../options.ts";
@@ -57,6 +58,7 @@ export class QueueHandle implements KnownQueue {
       const timeoutMs = DEFAULT_TIMEOUT_MS;
       const bucket = await this.bucket(0).run({ call, operation, timeoutMs, signal });
       await own.check(this.queue, bucket.definition, requested);
+      if (requested.backendOptions) this.#host.service(NodeBuckets).useOwnOptions(this.queue);
       return bucket;
     } catch (error) {
       undo();

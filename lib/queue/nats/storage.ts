@@ -86,6 +86,12 @@ export const openNatsBucket: Backend = async (opening) => {
   }
 };
 
+/** Logs in, and changes nothing. */
+export async function probeNats({ backendOptions, clock }: BucketOpening): Promise<void> {
+  const client = await NatsClient.connect(natsOptions(backendOptions), clock);
+  await client.close();
+}
+
 /** One bucket on a NATS server. */
 class NatsStorage implements BucketStorage {
   readonly upkeep: StorageUpkeep = {

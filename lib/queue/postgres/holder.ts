@@ -37,7 +37,8 @@ export class Holder {
   readonly #key: string;
   readonly #clock: Clock;
   readonly #holdMs: number;
-  readonly #claims = new Set<number>();
+  /** The claims, each with what to call when the server does not answer. */
+  readonly #claims = new Map<number, () => void>();
   readonly #renewals: Batcher<void, void>;
   #lastClaim = 0;
   /** The claims that are held, or are being released. */
@@ -71,10 +72,10 @@ export class Holder {
   }
 
   /** Returns the number of a new claim, which must be released. */
-  addClaim(): number {
+  addClaim(onUnreachable: () => void = () => {}): number {
     this.#users++;
     this.#lastClaim++;
-    this.#claims.add(this.#lastClaim);
+    this.#claims.set(this.#lastClaim, onUnreachable);
     return this.#lastClaim;
   }
 
@@ -125,10 +126,16 @@ export class Holder {
     if (this.#users === 0) return;
     this.#timer = this.#clock.setTimer(async () => {
       const isOverdue = this.#clock.now() - this.#renewedAt > OVERDUE * this.#holdMs;
-      // The pool logs an outage, and writes report it.
-      if (isOverdue || !this.#isListed) await this.#renewals.add().catch(() => {});
+      if (isOverdue || !this.#isListed) await this.#renewOrReport();
       this.#renewLater();
     }, this.#holdMs / CHECKS);
+  }
+
+  async #renewOrReport(): Promise<void> {
+    const report = () => this.#claims.forEach((onUnreachable) => onUnreachable());
+    const late = this.#clock.setTimer(report, this.#holdMs / 2);
+    await this.#renewals.add().catch(report);
+    late.cancel();
   }
 
   async #renew(since: number): Promise<void> {
@@ -138,7 +145,7 @@ export class Holder {
         VALUES ($1, $2, now() + $3 * interval '1 ms') ON CONFLICT (id)
         DO UPDATE SET claims = excluded.claims, held_until = excluded.held_until`,
       this.id,
-      [...this.#claims],
+      [...this.#claims.keys()],
       this.#holdMs,
     ]], since);
     this.#isListed = true;

@@ -37,7 +37,8 @@ export async function differingPlaces(
   return [`the database at ${one.address}`, `the one at ${other.address}`];
 }
 
-function optionsIn({ maxBytes: _, ...options }: Options): PostgresOptions {
+/** Checks the `backendOptions` of a queue, apart from those that only queues have. */
+export function optionsIn({ maxBytes: _, ...options }: Options): PostgresOptions {
   return postgresOptions(options);
 }
 
@@ -50,19 +51,21 @@ async function areTwoServers(
   other: PostgresOptions,
   node: PostgresNode,
 ): Promise<boolean> {
-  const servers = await Promise.all([serverOf(one, node), serverOf(other, node)]);
-  return !servers.includes(undefined) && servers[0] !== servers[1];
+  try {
+    const servers = await Promise.all([serverIdOf(one, node), serverIdOf(other, node)]);
+    return servers[0] !== servers[1];
+  } catch {
+    return false;
+  }
 }
 
-async function serverOf(options: PostgresOptions, node: PostgresNode): Promise<string | undefined> {
-  const pool = { ...options.pool, requestTimeoutMs: ANSWER_MS };
-  const quiet = { nodeId: node.nodeId, clock: node.clock, logger: silentLogger };
-  const client = new PostgresClient({ ...options, pool, retryForMs: 0 }, quiet);
+/** Asks a server which one it is. This has a connection of its own, and logs no outage. */
+export async function serverIdOf(options: PostgresOptions, node: PostgresNode): Promise<string> {
+  const pool = { ...options.pool, maxConnections: 1, requestTimeoutMs: ANSWER_MS };
+  const prober = { nodeId: `${node.nodeId} probe`, clock: node.clock, logger: silentLogger };
+  const client = new PostgresClient({ ...options, pool, retryForMs: 0 }, prober);
   try {
-    await client.read(["SELECT"]);
-    return client.history.server;
-  } catch {
-    return undefined;
+    return await client.serverId();
   } finally {
     await client.close();
   }

@@ -16,10 +16,11 @@ import { isPulsingError } from "../../errors.ts";
 import { integer, readOptions } from "../../options.ts";
 import { isLoginRefused, postgresError, RequestFailure } from "../../postgres/failure.ts";
 import { bytesOfName, nameOfBytes } from "../../postgres/names.ts";
-import { postgresOptions } from "../../postgres/options.ts";
+import type { PostgresOptions } from "../../postgres/options.ts";
 import { Pool } from "../../postgres/pool.ts";
 import { RequestRelay } from "../../postgres/request_relay.ts";
 import { committedByAll } from "../group_offsets.ts";
+import type { ServerOpening } from "../server_backend.ts";
 import type {
   BucketOpening,
   BucketStorage,
@@ -32,6 +33,7 @@ import { noRoom, NOT_OWNER, storageError } from "../storage_error.ts";
 import { BucketRows } from "./bucket_rows.ts";
 import { type BucketRow, claimBucket } from "./claim.ts";
 import { Holder } from "./holder.ts";
+import { optionsIn, serverIdOf } from "./place.ts";
 
 const OPTIONS = { maxBytes: integer(1) };
 
@@ -44,7 +46,7 @@ const TRIM_BYTES = 16 * 2 ** 20;
 /**
  * Opens a bucket, and creates the tables of queues if there are none.
  *
- * The `backendOptions` are those of {@link postgresOptions}, and `maxBytes` for the batches of each
+ * The `backendOptions` are those of `postgresOptions`, and `maxBytes` for the batches of each
  * bucket. While the server is unavailable, calls wait for `retryForMs` and then fail with a
  * retryable error.
  *
@@ -52,19 +54,14 @@ const TRIM_BYTES = 16 * 2 ** 20;
  * open; `"storage-failed"`: the server does not answer, or refuses.
  */
 export async function openPostgresBucket(
-  opening: BucketOpening,
+  opening: ServerOpening,
   holdMs: number = HOLD_MS,
 ): Promise<BucketStorage> {
-  const { maxBytes: given, ...others } = opening.backendOptions;
-  const { maxBytes = Infinity } = readOptions(
-    'the backend "postgres"',
-    { maxBytes: given },
-    OPTIONS,
-  );
-  const passed = postgresOptions(others);
-  const options = opening.areOptionsBorrowed ? Pool.withOwnPassword(passed, opening) : passed;
+  const own = { maxBytes: opening.backendOptions["maxBytes"] };
+  const { maxBytes = Infinity } = readOptions('the backend "postgres"', own, OPTIONS);
+  const options = optionsOf(opening);
   const holder = Holder.of(options, opening, holdMs);
-  const claim = holder.addClaim();
+  const claim = holder.addClaim(opening.onUnreachable);
   try {
     const row = await claimBucket(holder, claim, opening);
     return new PostgresStorage(opening, holder, row, opening.purpose ? Infinity : maxBytes);
@@ -74,6 +71,16 @@ export async function openPostgresBucket(
     if (lacksPassword && isLoginRefused(error)) throw noPassword(opening, options.address, error);
     throw explained("open", opening, holder, error);
   }
+}
+
+/** Logs in, and changes nothing. */
+export async function probePostgres(opening: ServerOpening): Promise<void> {
+  await serverIdOf(optionsOf(opening), opening);
+}
+
+function optionsOf(opening: ServerOpening): PostgresOptions {
+  const options = optionsIn(opening.backendOptions);
+  return opening.areOptionsBorrowed ? Pool.withOwnPassword(options, opening) : options;
 }
 
 /** One bucket in PostgreSQL. */

@@ -32,6 +32,7 @@ export interface HostedSystem {
   resolve(name: string, options: { readonly nodeId: NodeId }): Promise<ActorRef>;
   spawn(actor: Receiver): Promise<ActorRef>;
   stop(name: string): Promise<void>;
+  kill(name: string): void;
 }
 
 /** When a shutdown runs a task. */

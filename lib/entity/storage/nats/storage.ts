@@ -33,6 +33,7 @@ import type {
   EntityStorage,
   ItemChange,
   ItemQuery,
+  StoragePlace,
   StoredEntity,
   StoredItem,
 } from "../entity_storage.ts";
@@ -71,6 +72,8 @@ export const openNatsStorage: EntityBackend = async (opening) => {
 
 class NatsStorage implements EntityStorage {
   readonly id: string;
+  /** A stream has no lasting identity, so only the servers that have it show that it is a copy. */
+  readonly place: StoragePlace = { disk: "stream", currentMachine: () => this.#servers() };
   readonly #opening: EntityOpening;
   readonly #client: NatsClient;
   readonly #stream: EntityStream;
@@ -94,6 +97,15 @@ class NatsStorage implements EntityStorage {
   /** The stream of items is made with the same options as that of records. */
   get maxItemBytes(): number {
     return this.#stream.roomIn("") - MAX_SUBJECT_BYTES;
+  }
+
+  /** The name of the cluster that has the stream, or of its lone server. Elections change neither. */
+  async #servers(): Promise<string> {
+    const { cluster } = await this.#try("open", () => this.#stream.run(() => this.#stream.info()));
+    if (cluster !== undefined) return cluster.name ?? cluster.leader ?? "";
+    // An old lone server leaves that out.
+    const { isJetStreamRemote, connection } = this.#client;
+    return isJetStreamRemote ? "" : connection.info?.server_name ?? "";
   }
 
   async load(key: string): Promise<StoredEntity | undefined> {

@@ -94,13 +94,7 @@ export const openPostgresStorage: EntityBackend = async (opening) => {
 
 /** A physical copy has the same disk as its original, but another server process. */
 function placeOf(client: PostgresClient, disk: string): StoragePlace {
-  return {
-    disk: `${hashOf(disk)}`,
-    async currentMachine() {
-      await client.read(["SELECT"]);
-      return client.history.server;
-    },
-  };
+  return { disk: `${hashOf(disk)}`, currentMachine: () => client.serverId() };
 }
 
 /** Sets the sequence of revisions if it is unused although there are records, as in a logical copy. */
