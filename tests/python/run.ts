@@ -10,6 +10,7 @@
 
 // deno-lint-ignore-file no-console -- a command-line tool
 
+import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { homedir } from "node:os";
@@ -197,6 +198,8 @@ asyncio.run(main())`;
   for (const runtime of [DENO, BUN]) {
     await project.with({ PULSING_COMMAND: shellLine([runtime]) }).run(python, "-c", program);
   }
+  const onNode = project.with({ PULSING_COMMAND: NODE }).run(python, "-c", program);
+  await assert.rejects(onNode, /Node cannot fetch the npm packages/);
 }
 
 async function checkModel(project: Project, run: Command, specifier = config.name): Promise<void> {

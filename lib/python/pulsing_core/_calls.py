@@ -8,7 +8,7 @@ import functools
 import inspect
 import json
 import logging
-from collections.abc import AsyncIterable, Callable, Iterator
+from collections.abc import AsyncIterable, Callable, Coroutine, Iterator
 from typing import TYPE_CHECKING, Any, Final
 
 from ._encoder import encode, encode_stream
@@ -116,7 +116,7 @@ class IncomingCall:
         self.headers: dict[str, str] = {}
         self.is_cancelled = False
         self._label: str | None = None
-        self._task: asyncio.Task[None] | None = None
+        self._task: asyncio.Task[Any] | None = None
 
     def start(self, served: ServedObject, method: str, args: list[Any]) -> None:
         """Both kinds of methods start through the one queue of the loop, and so in their order."""
@@ -165,6 +165,13 @@ class IncomingCall:
             await self._complete(result)
 
     async def _complete(self, result: Any) -> None:
+        """Awaits or streams a result. The link keeps the task, since the loop does not."""
+        task = asyncio.current_task(self.link.loop)
+        assert task is not None  # it is one of `_start_task`
+        self._task = task
+        self.link.tasks.add(task)
+        if self.is_cancelled:
+            task.cancel()
         try:
             while type(result) not in _PLAIN_TYPES and inspect.isawaitable(result):
                 result = await result
@@ -174,6 +181,9 @@ class IncomingCall:
                 await self._stream(result)
         except BaseException as error:
             self.fail(error)
+        finally:  # a callback for the end of the task would cost a seventh of a call
+            self.link.tasks.discard(task)
+            self._task = None
 
     async def _stream(self, source: Any) -> None:
         link = self.link
@@ -189,15 +199,9 @@ class IncomingCall:
         finally:
             link.producers.pop(stream_id, None)
 
-    def _start_task(self, coroutine: Any) -> None:
+    def _start_task(self, coroutine: Coroutine[Any, Any, None]) -> None:
         # Not `create_task`: the loop of a program may start tasks at once, ahead of earlier calls.
-        self._task = asyncio.Task(coroutine, loop=self.link.loop)
-        self.link.tasks.add(self._task)
-        self._task.add_done_callback(self._forget_task)
-
-    def _forget_task(self, task: asyncio.Task[None]) -> None:
-        self.link.tasks.discard(task)
-        self._task = None
+        asyncio.Task(coroutine, loop=self.link.loop)
 
     def _reply(self, segments: list[Any]) -> None:
         self._finish()

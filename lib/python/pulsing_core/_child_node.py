@@ -93,12 +93,15 @@ def make_output_blocking() -> None:
 
 def _command(socket_path: str) -> list[str]:
     package = Path(__file__).parent
-    root = package / "node" if (package / "node").is_dir() else package.parents[2]  # a checkout
+    is_installed = (package / "node").is_dir()
+    root = package / "node" if is_installed else package.parents[2]  # a checkout
     runtime = shlex.split(os.environ.get("PULSING_COMMAND", "")) or ["deno"]
     name = os.path.basename(runtime[-1]).partition("@")[0]
     if name in ("bun", "bun.exe"):
         options = ["run", "--install=fallback"]
     elif name == "node":
+        if is_installed:
+            raise _failed(f"Node cannot fetch the npm packages that it needs; {_ADVICE}")
         options = []
     else:
         # The npm packages go into Deno's cache, since the folder of this package may be read-only.

@@ -55,15 +55,18 @@ class Frame:
 
     def varint(self) -> int:
         number = 0
-        for shift in range(0, 7 * _MAX_VARINT_BYTES, 7):
-            if self.position >= len(self.data):
-                raise protocol_violation("a frame is truncated")
-            byte = self.data[self.position]
-            self.position += 1
-            number |= (byte & 0x7F) << shift
-            if byte < 0x80:
-                return number
-        raise protocol_violation("a number is too long")
+        shift = 0
+        try:
+            while (byte := self.data[self.position]) >= 0x80:
+                self.position += 1
+                number |= (byte & 0x7F) << shift
+                shift += 7
+                if shift >= 7 * _MAX_VARINT_BYTES:
+                    raise protocol_violation("a number is too long")
+        except IndexError:
+            raise protocol_violation("a frame is truncated") from None
+        self.position += 1
+        return number | byte << shift
 
     def text(self) -> str:
         return self.take(self.varint()).decode("utf-8", "replace")

@@ -83,6 +83,8 @@ def varint(number: int) -> bytes:
         return _SMALL[number]
     if number < 0x4000:
         return _TWO_BYTES(number & 0x7F | 0x80, number >> 7)
+    if number < 0x200000:
+        return _THREE_BYTES(number & 0x7F | 0x80, number >> 7 & 0x7F | 0x80, number >> 14)
     digits = bytearray()
     while number >= 0x80:
         digits.append(number & 0x7F | 0x80)
@@ -99,3 +101,4 @@ def text_field(text: str) -> bytes:
 
 _SMALL: Final = [bytes([number]) for number in range(0x80)]
 _TWO_BYTES: Final = struct.Struct("BB").pack
+_THREE_BYTES: Final = struct.Struct("BBB").pack
