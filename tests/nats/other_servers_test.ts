@@ -62,3 +62,18 @@ natsTest(
     assert.equal((await (await cut.queue.read("orders")).get({ limit: 999 })).length, 128);
   },
 );
+
+natsTest("nats: a node that alone has lost the server gives its keys to the others", async () => {
+  await using server = await NatsProcess.start();
+  await using nodes = new Nodes();
+  await using route = new AsyncDisposableStack();
+  const relay = route.use(await Relay.to(server.address));
+  const healthy = await nodes.start();
+  const cut = await nodes.join();
+  const Counters = pul.entity(Counter, { ...storageAt(server.address), system: healthy });
+  pul.entity(Counter, { ...storageAt(relay.address), system: cut });
+  await healthy.resolve("system/entities/Counter", { nodeId: cut.nodeId, ...PATIENT });
+  await route.disposeAsync();
+  await nodes.untilWarned(/gives its keys to others/);
+  await Promise.all(Array.from({ length: 20 }, (_, n) => Counters.at(`key-${n}`).add()));
+});
