@@ -16,7 +16,7 @@ import { readArguments, runTool, UsageError } from "../../tests/tools/command_li
 import { inNamespace } from "../../tests/tools/network_namespace.ts";
 import { requestedRounds } from "../harness.ts";
 import { requestedRuntimes } from "../runtimes.ts";
-import { median } from "./commands.ts";
+import { type FanOutKind, median } from "./commands.ts";
 import { install, VERSIONS } from "./packages.ts";
 import { type Ask, isIsolated, postgresFolder, Stage } from "./stage.ts";
 
@@ -26,9 +26,9 @@ const HELP = `deno task bench workflows [--only PART] [--runtime deno|bun] [--ro
              step 10 000; tokens: the time from emit to a reader on another node; memory: new
              processes with 1 000 and with 100 000 waiting runs; growth: one process that starts
              them all; idle: the CPU time for 10 000 open steps that do nothing; children: a parent
-             with 1 000 children, beside DBOS on one PostgreSQL; teams: the cost of each child
-             among 10 and 10 000; backlog: what 100 000 queued runs cost another key. All when
-             absent, in about fifteen minutes
+             with 1 000 children, beside DBOS on one PostgreSQL; limits: the same with a limit for
+             each key; teams: the cost of each child among 10 and 10 000; backlog: what 100 000
+             queued runs cost another key. All when absent, in about twenty minutes
   --runtime  only this runtime; both when absent
   --rounds   rounds of each comparison, the warm-up not counted; 5 when absent
 
@@ -44,7 +44,8 @@ const OPTIONS = {
   help: { type: "boolean", short: "h" },
 } as const;
 
-const PARTS = { steps, length, tokens, memory, growth, idle, children, teams, backlog };
+const PARTS = { steps, length, tokens, memory, growth, idle, children, limits, teams, backlog };
+const WITH_PEERS = ["steps", "children", "limits"];
 const LOADS = [{ runs: 1, each: 500 }, { runs: 64, each: 50 }];
 const CHILDREN = 1_000;
 const WARM_ROUNDS = 2;
@@ -67,7 +68,7 @@ await runTool(async (args) => {
   const bun = given.bun ?? await bunCommand();
   const runtimes = requestedRuntimes(runtime)
     .map((name) => [name, name === "bun" ? [bun, "run"] : DENO] as const);
-  if (HAS_PEERS && given.bun === undefined && ["steps", "children"].includes(only ?? "steps")) {
+  if (HAS_PEERS && given.bun === undefined && parts.some(([name]) => WITH_PEERS.includes(name))) {
     install();
     const status = inNamespace([...DENO, fileURLToPath(import.meta.url), ...args, "--bun", bun]);
     if (status !== undefined) return status;
@@ -190,8 +191,16 @@ async function idle({ stage, runtimes }: Setting): Promise<void> {
   }));
 }
 
+function children(setting: Setting): Promise<void> {
+  return fanOut(setting, "free");
+}
+
+function limits(setting: Setting): Promise<void> {
+  return fanOut(setting, "limited");
+}
+
 /** Each child has one step, and one of ten keys. With limits, a key has five slots. */
-async function children({ stage, runtimes, rounds }: Setting): Promise<void> {
+async function fanOut({ stage, runtimes, rounds }: Setting, kind: FanOutKind): Promise<void> {
   const programs = postgresFolder();
   if (!HAS_PEERS || !programs) return console.log("SKIP children: DBOS needs Linux and PostgreSQL");
   const socket = await stage.postgres(programs);
@@ -201,15 +210,13 @@ async function children({ stage, runtimes, rounds }: Setting): Promise<void> {
     ),
     [`DBOS ${VERSIONS["@dbos-inc/dbos-sdk"]}`, stage.dbos(socket)] as const,
   ];
-  for (const kind of ["free", "limited"]) {
-    const measures = all.map(([, ask]) => () => ask("fanOut", kind, CHILDREN));
-    const times = await inTurns(measures, rounds, 1);
-    console.log(`\nSeconds for a parent with ${CHILDREN} ${kind} children; goal: less than DBOS`);
-    for (const [index, [name]] of all.entries()) {
-      const own = times[index] ?? [];
-      const ratios = own.map((seconds, at) => seconds / (times.at(-1)?.[at] ?? NaN));
-      print(name, spread(own), `${spread(ratios)} × DBOS`);
-    }
+  const measures = all.map(([, ask]) => () => ask("fanOut", kind, CHILDREN));
+  const times = await inTurns(measures, rounds, 1);
+  console.log(`\nSeconds for a parent with ${CHILDREN} ${kind} children; goal: less than DBOS`);
+  for (const [index, [name]] of all.entries()) {
+    const own = times[index] ?? [];
+    const ratios = own.map((seconds, at) => seconds / (times.at(-1)?.[at] ?? NaN));
+    print(name, spread(own), `${spread(ratios)} × DBOS`);
   }
 }
 
