@@ -9,9 +9,9 @@
 import { loadavg } from "node:os";
 import { whyNoNats } from "../../tests/nats/nats_server.ts";
 import { readCommandLine, runTool, UsageError } from "../../tests/tools/command_line.ts";
+import { contestantAt } from "../checkout.ts";
 import { requestedRounds } from "../harness.ts";
 import { outputOn, requestedRuntimes, type Runtime } from "../runtimes.ts";
-import { contestantAt } from "./checkout.ts";
 import { install } from "./packages.ts";
 import type { Plan, Results } from "./rounds.ts";
 import { type PeerRow, ROWS } from "./rows.ts";
@@ -52,7 +52,9 @@ await runTool(async (args) => {
   const others = requestedOthers(values.with);
   const runtimes = requestedRuntimes(values.runtime);
   const lengths = { rounds: requestedRounds(values.rounds), stretch: values.long ? 3 : 1 };
-  const commits = (values.against ?? []).map((name) => [`@${name}`, contestantAt(name)] as const);
+  const commits = (values.against ?? []).map((name) =>
+    [`@${name}`, contestantAt(name, "peers/contestants/pulsing.ts")] as const
+  );
   const measured = new Map<Runtime, RowResults>();
   install();
   for (const runtime of runtimes) {

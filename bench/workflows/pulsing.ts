@@ -12,7 +12,7 @@ import { hostOf } from "../../lib/system/services/service_host.ts";
 import { sleep } from "../../lib/world/clock.ts";
 import { collect } from "../../tests/leak/collector.ts";
 import { expectCount, inFlight } from "../harness.ts";
-import { median, obey, stepsASecond } from "./commands.ts";
+import { median, obey } from "./commands.ts";
 
 /** The steps of one measurement of their cost. */
 const BATCH = 100;
@@ -35,8 +35,6 @@ async function count(run: pul.WorkflowContext, steps: number): Promise<number> {
   while (sum < steps) sum = await run.step("add", () => sum + 1);
   return sum;
 }
-
-const Counts = pul.workflow("count", count, options);
 
 const Batches = pul.workflow("batches", async (run, before: number) => {
   await count(run, before);
@@ -68,11 +66,6 @@ pul.workflow("tokens", async (run, tokens: number) => {
 await obey({
   address: () => system.addr,
   end: () => system.shutdown(),
-
-  steps: stepsASecond(async (id, steps) => {
-    await Counts.at(id).start(steps);
-    return await Counts.at(id).result();
-  }),
 
   /** The wall and CPU time for each of the next steps of a run, which begins with `before` steps. */
   async stepCost(id: string, before: number): Promise<number[]> {

@@ -14,6 +14,7 @@ import { temporaryFolder } from "../../tests/temporary_folder.ts";
 import { bunCommand } from "../../tests/tools/bun_command.ts";
 import { readArguments, runTool, UsageError } from "../../tests/tools/command_line.ts";
 import { inNamespace } from "../../tests/tools/network_namespace.ts";
+import { contestantAt } from "../checkout.ts";
 import { requestedRounds } from "../harness.ts";
 import { requestedRuntimes } from "../runtimes.ts";
 import { type FanOutKind, median } from "./commands.ts";
@@ -22,13 +23,14 @@ import { type Ask, isIsolated, postgresFolder, Stage } from "./stage.ts";
 
 const HELP = `deno task bench workflows [--only PART] [--runtime deno|bun] [--rounds N]
 
-  --only     steps: steps a second, beside Restate and DBOS; length: the cost of step 100 and of
-             step 10 000; tokens: the time from emit to a reader on another node; memory: new
-             processes with 1 000 and with 100 000 waiting runs; growth: one process that starts
-             them all; idle: the CPU time for 10 000 open steps that do nothing; children: a parent
-             with 1 000 children, beside DBOS on one PostgreSQL; limits: the same with a limit for
-             each key; teams: the cost of each child among 10 and 10 000; backlog: what 100 000
-             queued runs cost another key. All when absent, in about twenty minutes
+  --only     steps: steps a second, beside Restate and DBOS; release: the same beside version 0.2.0;
+             length: the cost of step 100 and of step 10 000; tokens: the time from emit to a reader
+             on another node; memory: new processes with 1 000 and with 100 000 waiting runs;
+             growth: one process that starts them all; idle: the CPU time for 10 000 open steps that
+             do nothing; children: a parent with 1 000 children, beside DBOS on one PostgreSQL;
+             limits: the same with a limit for each key; teams: the cost of each child among 10 and
+             10 000; backlog: what 100 000 queued runs cost another key. All when absent, in about
+             twenty minutes
   --runtime  only this runtime; both when absent
   --rounds   rounds of each comparison, the warm-up not counted; 5 when absent
 
@@ -44,9 +46,23 @@ const OPTIONS = {
   help: { type: "boolean", short: "h" },
 } as const;
 
-const PARTS = { steps, length, tokens, memory, growth, idle, children, limits, teams, backlog };
+const PARTS = {
+  steps,
+  release,
+  length,
+  tokens,
+  memory,
+  growth,
+  idle,
+  children,
+  limits,
+  teams,
+  backlog,
+};
 const WITH_PEERS = ["steps", "children", "limits"];
 const LOADS = [{ runs: 1, each: 500 }, { runs: 64, each: 50 }];
+/** The commit of version 0.2.0. */
+const RELEASE = "a373f341";
 const CHILDREN = 1_000;
 const WARM_ROUNDS = 2;
 const TMPFS = 0x0102_1994;
@@ -89,7 +105,7 @@ async function steps({ stage, runtimes, rounds }: Setting): Promise<void> {
   const all = [
     ["control", stage.contestant(DENO, "control.ts")] as const,
     ...runtimes.map(([name, run]) =>
-      [`Pulsing, ${name}`, stage.contestant(run, "pulsing.ts")] as const
+      [`Pulsing, ${name}`, stage.contestant(run, "pulsing_steps.ts")] as const
     ),
     ...peers,
   ];
@@ -102,6 +118,20 @@ async function steps({ stage, runtimes, rounds }: Setting): Promise<void> {
       const own = rates[index] ?? [];
       const ratios = own.map((rate, at) => rate / Math.max(...ofPeers.map((one) => one[at] ?? 0)));
       print(name, spread(own), peers.length > 0 ? `${spread(ratios)} × the best peer` : "");
+    }
+  }
+}
+
+async function release({ stage, runtimes, rounds }: Setting): Promise<void> {
+  const files = ["pulsing_steps.ts", contestantAt(RELEASE, "workflows/pulsing_steps.ts")];
+  console.log("\nSteps a second now, with version 0.2.0, and their ratio; goal: 0.9");
+  for (const [name, runtime] of runtimes) {
+    const both = files.map((file) => stage.contestant(runtime, file));
+    for (const { runs, each } of LOADS) {
+      const measures = both.map((ask) => () => ask("steps", runs, each));
+      const [now = [], before = []] = await inTurns(measures, rounds);
+      const ratios = now.map((rate, at) => rate / (before[at] ?? NaN));
+      print(`${name}, ${runs} × ${each} steps`, spread(now), spread(before), spread(ratios));
     }
   }
 }

@@ -8,17 +8,18 @@ import { execFileSync } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
-import { UsageError } from "../../tests/tools/command_line.ts";
+import { UsageError } from "../tests/tools/command_line.ts";
 
-const ROOT = fileURLToPath(new URL("../../", import.meta.url));
+const ROOT = fileURLToPath(new URL("../", import.meta.url));
 
 /**
  * Unpacks the library of a commit into `dist/checkouts`, where it finds today's npm packages. It
  * gets today's benches, so that both do the same work.
  *
- * @returns The URL of its contestant.
+ * @param file The contestant, relative to `bench`.
+ * @returns The URL of that file in the checkout.
  */
-export function contestantAt(commit: string): string {
+export function contestantAt(commit: string, file: string): string {
   const id = idOf(commit);
   const folder = join(ROOT, "dist", "checkouts", id);
   if (!existsSync(join(folder, "bench"))) {
@@ -29,7 +30,7 @@ export function contestantAt(commit: string): string {
     rmSync(archive);
   }
   cpSync(join(ROOT, "bench"), join(folder, "bench"), { recursive: true });
-  return pathToFileURL(join(folder, "bench", "peers", "contestants", "pulsing.ts")).href;
+  return pathToFileURL(join(folder, "bench", file)).href;
 }
 
 function idOf(commit: string): string {
