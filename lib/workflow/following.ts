@@ -1,5 +1,5 @@
 /**
- * Reads the output or the result of a run, and finds the run again after a crash or a move.
+ * The calls of a handle that go on through crashes and moves, or that an older host may not know.
  *
  * @module
  */
@@ -18,8 +18,8 @@ import { withFields } from "./journal/error_fields.ts";
 import type { Outcome } from "./run/run_end.ts";
 import type { OutputEvent, RunStatus } from "./workflow_types.ts";
 
-/** How long a delete without a timeout waits for the run to deliver its messages. */
-const DELETE_MS = 60_000;
+/** For how long a cancel or a delete without a timeout is repeated. */
+const REPEAT_MS = 60_000;
 
 /** The methods of a run's entity that a handle calls. */
 type RunMethod =
@@ -115,24 +115,20 @@ export async function force({ proxy }: RunAccess, verb: "cancel" | "retry"): Pro
   }
 }
 
-/** Repeats a delete for as long as the run refuses it because it has messages to deliver. */
-export async function repeatDelete(
-  { proxy, options, services }: RunAccess,
-  refusal: unknown,
+/** Repeats a cancel whose host has died before its answer. A second cancel changes nothing. */
+export function repeatCancel(
+  access: RunAccess,
+  failure: unknown,
+  cancel: () => Promise<unknown>,
 ): Promise<void> {
-  const { clock, ended } = services();
-  const deadline = clock.now() + (options.timeoutMs ?? DELETE_MS);
-  const pauses = searchPauses();
-  while (isPulsingError(refusal, "wrong-state") && refusal.retryable && clock.now() < deadline) {
-    await sleep(clock, pauses.next(), options.signal ?? ended);
-    try {
-      await proxy.$delete();
-      return;
-    } catch (error) {
-      refusal = error;
-    }
-  }
-  throw refusal;
+  const isCutOff = (error: unknown) => effectOfFailedCall(error) === "maybe-done";
+  return repeat(access, cancel, { failure, mayPass: isCutOff });
+}
+
+/** Repeats a delete for as long as the run refuses it because it has messages to deliver. */
+export function repeatDelete(access: RunAccess, failure: unknown): Promise<void> {
+  const isTooEarly = (error: unknown) => isPulsingError(error, "wrong-state") && error.retryable;
+  return repeat(access, () => access.proxy.$delete(), { failure, mayPass: isTooEarly });
 }
 
 /** Asks for the status with its values. A node of version 0.2.0 ignores that, and leaves them out. */
@@ -143,6 +139,27 @@ export async function statusWithValues(
   const status: RunStatus = await proxy.status(lastSteps, "values");
   if (status.args !== undefined || status.state === "not-started") return status;
   throw needsUpgrade("read", "the status", "values");
+}
+
+/** Repeats a call that has failed, until it succeeds, fails otherwise, or the time is over. */
+async function repeat(
+  { options, services }: RunAccess,
+  call: () => Promise<unknown>,
+  { failure, mayPass }: { failure: unknown; mayPass: (error: unknown) => boolean },
+): Promise<void> {
+  const { clock, ended } = services();
+  const deadline = clock.now() + (options.timeoutMs ?? REPEAT_MS);
+  const pauses = searchPauses();
+  while (mayPass(failure) && clock.now() < deadline) {
+    await sleep(clock, pauses.next(), options.signal ?? ended);
+    try {
+      await call();
+      return;
+    } catch (error) {
+      failure = error;
+    }
+  }
+  throw failure;
 }
 
 /** Reads a stream of the run, and opens it again after each temporary failure. */

@@ -19,7 +19,14 @@
  */
 
 export { countRuns, listRuns, runKeys } from "./finding.ts";
-export { awaitResult, followOutput, force, repeatDelete, statusWithValues } from "./following.ts";
+export {
+  awaitResult,
+  followOutput,
+  force,
+  repeatCancel,
+  repeatDelete,
+  statusWithValues,
+} from "./following.ts";
 export { Limiter } from "./limits/limiter.ts";
 export { RunKeeper } from "./run/run_keeper.ts";
 export { deliverToRun } from "./stored_requests.ts";

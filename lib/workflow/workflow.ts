@@ -325,12 +325,8 @@ function handleOf(access: RunAccess): WorkflowRun {
     const what = () => `${method}() of ${proxy.$ref}`;
     return await (machine === undefined ? begin() : machine.perform(what, begin));
   };
-  const change = async (verb: "cancel" | "retry", options: ForceOptions | undefined) => {
-    // Not a value that a callback gets, as in `button.onclick = run.cancel`.
-    const { force } = isPlainObject(options)
-      ? readOptionBag(verb, options, { force: boolean })
-      : {};
-    if (force) await (code.loaded ?? await code.load()).force(access, verb);
+  const change = async (verb: "cancel" | "retry", isForced: boolean | undefined) => {
+    if (isForced) await (code.loaded ?? await code.load()).force(access, verb);
     else await proxy[verb]();
   };
   return {
@@ -367,8 +363,19 @@ function handleOf(access: RunAccess): WorkflowRun {
       if (!values) return await proxy.status(lastSteps);
       return await (code.loaded ?? await code.load()).statusWithValues(access, lastSteps);
     },
-    cancel: (options) => change("cancel", options),
-    retry: (options) => change("retry", options),
+    async cancel(options) {
+      const { force } = readForce("cancel", options);
+      const cancel = () => change("cancel", force);
+      try {
+        await cancel();
+      } catch (error) {
+        const repeat = async () => await (await code.load()).repeatCancel(access, error, cancel);
+        await perform("cancel", repeat);
+      }
+    },
+    async retry(options) {
+      await change("retry", readForce("retry", options).force);
+    },
     async $delete() {
       try {
         await proxy.$delete();
@@ -384,6 +391,8 @@ function handleOf(access: RunAccess): WorkflowRun {
   };
 }
 
-function isPlainObject(value: unknown): boolean {
-  return typeof value === "object" && value?.constructor === Object;
+/** Ignores a value that a callback gets, as in `button.onclick = run.cancel`. */
+function readForce(verb: string, options: ForceOptions | undefined): ForceOptions {
+  const isPlain = typeof options === "object" && options?.constructor === Object;
+  return isPlain ? readOptionBag(verb, options, { force: boolean }) : {};
 }

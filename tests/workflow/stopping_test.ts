@@ -134,3 +134,22 @@ test("the signal of a step ends it with its reason, running, pausing or not begu
   assert.deepEqual(await run.result(), [true, true, true]);
   assert.deepEqual([calls, seen], [["running", "pausing"], reason]);
 });
+
+test("a cancel reaches a run whose node dies during the call", async () => {
+  for (const force of [false, true]) {
+    let host = 0;
+    await using rig: Rig = await Rig.start((run) =>
+      run.step("model", () => {
+        host = rig.here;
+        return never();
+      }), { hosts: 2 });
+    const run = await rig.started();
+    await rig.cluster.advance(100);
+    rig.cluster.freeze(host);
+    const cancelled = run.cancel({ force });
+    await rig.cluster.advance(100);
+    rig.cluster.kill(host);
+    await cancelled;
+    assert.equal((await rig.until("cancelled")).steps.length, 1);
+  }
+});
