@@ -188,14 +188,10 @@ export class LoadedRun implements RunHome, SideWork {
     }
     if (this.relations?.slot?.isFarBack) this.entity.sleepIfIdle();
     if (callbacks.length === 0) return;
-    const callBack = () => {
-      for (const callback of callbacks) callback();
-      this.#recheck?.();
-    };
-    this.#writes++;
-    const { clock, node: { dispatcher } } = this.services;
-    if (this.#writes % WRITES_IN_A_ROW === 0 || dispatcher.isOutOfTime) clock.defer(callBack);
-    else callBack();
+    const pause = this.#pauseAfterWrite();
+    if (pause !== undefined) await pause;
+    for (const callback of callbacks) callback();
+    this.#recheck?.();
   }
 
   /** Leaves the run to the next instance. Its attempts go on, and report to that one. */
@@ -220,6 +216,14 @@ export class LoadedRun implements RunHome, SideWork {
     this.#isUnloaded = true;
     this.relations?.outbox.stop();
     this.#owner.unload();
+  }
+
+  /** Resolves when the event loop has had a turn; `undefined` if it needs none yet. */
+  #pauseAfterWrite(): Promise<void> | undefined {
+    const { clock, node: { dispatcher } } = this.services;
+    this.#writes++;
+    if (this.#writes % WRITES_IN_A_ROW !== 0) return dispatcher.countStep();
+    return new Promise((resolve) => clock.defer(resolve));
   }
 
   /** Whether the run needs a lease: no timer and no event would bring its work back after a crash. */
