@@ -64,7 +64,8 @@ export class Verdicts {
         const result = await schema.validate?.(value) ?? { success: true, value };
         if (wasValid === undefined || wasValid === result.success) return result;
         if (wasValid) return { success: true, value };
-        return { success: false, error: new TypeError("The schema has refused this input before") };
+        const error = new TypeError("Cannot use this input: an earlier schema has refused it");
+        return { success: false, error };
       },
     });
   }

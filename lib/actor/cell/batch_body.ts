@@ -12,7 +12,6 @@
 
 import { PulsingRuntimeError } from "../../errors.ts";
 import { isObject } from "../../options.ts";
-import { ZeroCopyDescriptor } from "../../wire/zero_copy.ts";
 import { type ActorHooks, isCallMessage } from "../actor_interfaces.ts";
 import type { Envelope } from "../calls/envelope.ts";
 import { LocalAsk } from "../calls/local_ask.ts";
@@ -195,12 +194,9 @@ function share(method: Method, parts: readonly Part[], result: unknown): Error |
   const count = parts.reduce((sum, { items }) => sum + items.length, 0);
   if (!isList(result) || result.length !== count) {
     const returned = isList(result) ? `a list of ${result.length}` : "no list";
-    const advice = result instanceof ZeroCopyDescriptor
-      ? "return the rows of the matrix, in Python with list(matrix)"
-      : "return a list with one result for each item";
     return new TypeError(
       `Cannot batch method "${method.name}": it got a list of ${count} and returned ${returned}, ` +
-        advice,
+        "return a list with one result for each item, in Python such as list(matrix)",
     );
   }
   let start = 0;
