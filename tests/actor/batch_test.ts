@@ -146,7 +146,7 @@ test("batch: a result of another length fails the calls, and restarts nothing", 
 
 test("batch: for a matrix, the error asks for its rows", async () => {
   await using rig = await start();
-  await assert.rejects(rig.actor.matrix(["a"]), /return the rows of the matrix/);
+  await assert.rejects(rig.actor.matrix(["a"]), /list\(matrix\)/);
 });
 
 test("batch: a first argument that is no array fails only its own call", async () => {

@@ -160,12 +160,13 @@ export const STREAM_CASES: readonly Case[] = [
       const streams = await scene.far(Streams);
       const web = (await streams.count(500)).toReadableStream();
       const all = [await readAll(streams.web(300)), await Array.fromAsync(web)];
-      const cut = (await streams.count(1_000_000)).toReadableStream().getReader();
+      const other = await scene.far(Streams); // the items so far are not ahead of anybody
+      const cut = (await other.count(1_000_000)).toReadableStream().getReader();
       const first = await cut.read();
       await cut.cancel("enough");
-      return [...all, first.value, await endOf(scene, streams)];
+      return [...all, first.value, await endOf(scene, other)];
     },
-    expected: [upTo(300), upTo(500), 0, { isAhead: false, finished: 2, aborted: 1 }],
+    expected: [upTo(300), upTo(500), 0, { isAhead: false, finished: 1, aborted: 1 }],
   },
   {
     name: "streams: several in one answer",
