@@ -24,6 +24,7 @@ export type ApprovalContext = Record<string, unknown>;
 
 type Tools = Record<string, Tool>;
 type Policy = ToolApprovalConfiguration<Tools, ApprovalContext>;
+type PolicyTable = Exclude<Policy, (...args: never[]) => unknown>;
 
 /** One call of a tool. */
 export interface ToolCall {
@@ -75,10 +76,8 @@ export class Approvals {
 
   /** Whether anything decides about the calls of a tool. */
   hasRule(name: string): boolean {
-    const policy = this.#policy;
-    if (typeof policy === "function") return true;
-    return Boolean(policy && Object.hasOwn(policy, name) && policy[name]) ||
-      Boolean(this.#tools[name]?.needsApproval);
+    if (typeof this.#policy === "function") return true;
+    return Boolean(entryOf(this.#policy, name) || this.#tools[name]?.needsApproval);
   }
 
   /**
@@ -141,7 +140,7 @@ export class Approvals {
       const toolCall = { type: "tool-call", toolCallId, toolName, input } as const;
       return await policy({ toolCall, tools: this.#tools, toolsContext, runtimeContext, messages });
     }
-    const own = policy && Object.hasOwn(policy, toolName) ? policy[toolName] : undefined;
+    const own = entryOf(policy, toolName);
     if (typeof own === "function") {
       const toolContext = context as never; // the SDK has checked it against the schema of the tool
       return await own(input, { toolCallId, messages, toolContext, runtimeContext });
@@ -153,4 +152,8 @@ export class Approvals {
       : needsApproval;
     return isNeeded ? "user-approval" : undefined;
   }
+}
+
+function entryOf(table: PolicyTable | undefined, name: string): PolicyTable[string] | undefined {
+  return table && Object.hasOwn(table, name) ? table[name] : undefined;
 }

@@ -22,11 +22,18 @@ export interface Verdict {
   readonly hasRule: boolean;
 }
 
+interface JudgedCall {
+  readonly name: string;
+  /** The input as JSON. The SDK tells a schema nothing else, so that identifies the call. */
+  readonly text: string | undefined;
+  readonly verdict: Verdict | undefined;
+}
+
 /** The verdicts on the calls of the latest answer, for one call of `durable`. */
 export class Verdicts {
   readonly #schemas: ReadonlyMap<string, Schema>;
   readonly #hasRule: (name: string) => boolean;
-  #calls: { readonly call: ToolCallPart; readonly verdict: Verdict | undefined }[] = [];
+  #calls: readonly JudgedCall[] = [];
 
   constructor(tools: Readonly<Record<string, Tool>>, hasRule: (name: string) => boolean) {
     const entries = Object.entries(tools);
@@ -46,12 +53,16 @@ export class Verdicts {
 
   /** Takes the stored verdicts of the answer that the SDK is about to get. */
   follow(parts: Parts, verdicts: readonly Verdict[]): void {
-    this.#calls = parts.filter(isToolCall).map((call, n) => ({ call, verdict: verdicts[n] }));
+    this.#calls = parts.filter(isToolCall).map((call, n) => ({
+      name: call.toolName,
+      text: JSON.stringify(inputOf(call)),
+      verdict: verdicts[n],
+    }));
   }
 
   /** Whether a call of this tool has to pass the step that decides about its approval. */
   hasRule(name: string): boolean {
-    const stored = this.#calls.find(({ call }) => call.toolName === name);
+    const stored = this.#calls.find((call) => call.name === name);
     return stored?.verdict?.hasRule ?? this.#hasRule(name);
   }
 
@@ -70,12 +81,9 @@ export class Verdicts {
     });
   }
 
-  /** The SDK tells a schema only the input, so that identifies the call. */
   #wasValid(name: string, input: unknown): boolean | undefined {
     const text = JSON.stringify(input);
-    const isSame = (call: ToolCallPart) =>
-      call.toolName === name && JSON.stringify(inputOf(call)) === text;
-    return this.#calls.find(({ call }) => isSame(call))?.verdict?.isValid;
+    return this.#calls.find((call) => call.name === name && call.text === text)?.verdict?.isValid;
   }
 
   async #isValid(call: ToolCallPart): Promise<boolean> {
