@@ -210,7 +210,9 @@ export interface EntityDefinition
   /** The highest version of a record that it reads as it is. Only for runs is that above `version`. */
   readonly latestVersion: number;
   /** For the class of a workflow: the `RequestHandler` of what other programs leave in its storage. */
-  readonly onRequest?: (request: StoredRequest, system: ActorSystem) => Promise<Error | undefined>;
+  readonly onRequest?:
+    | ((request: StoredRequest, system: ActorSystem) => Promise<Error | undefined>)
+    | undefined;
   /** The methods of its proxies. */
   readonly methods: MethodTable;
 }
