@@ -31,9 +31,8 @@ async function runCommands(): Promise<void> {
     steps.filter(([, line]) => line !== "fg").length,
     page.match(/curl .*:7800/g)?.length,
   );
-  // On Node, the name of the package refers to its compiled form.
   const runtime = ownRuntime === "node"
-    ? { command: process.execPath, args: ["--conditions=bun"] }
+    ? { command: process.execPath, args: ["--import", import.meta.resolve("./package_sources.ts")] }
     : ownRuntime;
   await using node = await startScript(
     runtime,
