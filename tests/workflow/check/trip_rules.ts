@@ -234,11 +234,21 @@ function* wrongCancels(story: Story): Iterable<string> {
   const cancels = calls.map(({ call }) => call).filter(({ method }) => method === "cancel");
   if (state === "cancelled" && cancels.length === 0) yield "nobody has asked";
   for (const cancel of cancels.filter(({ answer }) => answer && state !== "cancelled")) {
-    const wasOpenLater = calls.some(({ call, sight }) =>
-      call.began > cancel.ended! && ["running", "waiting"].includes(sight.status?.state ?? "")
-    );
-    if (wasOpenLater && !mayHaveRetried(story, cancel)) yield `it is ${state} after ${cancel.id}`;
+    const isIgnored = wasOpenAfter(story, cancel) && !mayHaveRetried(story, cancel);
+    if (isIgnored) yield `it is ${state} after ${cancel.id}`;
   }
+}
+
+/** Whether a later `status` found the run open, or the run took an event that was sent later. */
+function wasOpenAfter(story: Story, { ended }: Call): boolean {
+  const earlier = story.calls.filter(({ call }) => call.began < ended!);
+  const later = story.calls.filter(({ call }) => call.began > ended!);
+  const sentEarlier = new Set(earlier.map(({ sight }) => sight.event));
+  const trail = trailOf(story);
+  return later.some(({ sight: { status, event } }) => {
+    if (status !== undefined) return status.state === "running" || status.state === "waiting";
+    return !sentEarlier.has(event) && trail.includes(`took ${event}`);
+  });
 }
 
 /** Whether a `retry` may have taken effect after a call began. One that failed may do so late. */
