@@ -5,6 +5,7 @@ import { hostOf, runningNodes } from "../../lib/system/services/service_host.ts"
 import { TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { MemoryStorage } from "../../lib/entity/storage/memory_storage.ts";
+import { attachSideWork } from "../../lib/entity/workflow_support.ts";
 import { test } from "../harness.ts";
 import { Box, code, KEYS, pause, Rig } from "./rig.ts";
 
@@ -38,6 +39,30 @@ for (
     assert.deepEqual(await rig.run(rig.at(key).items()), ["slow", "later", "later"]);
   });
 }
+
+test("entity: side work that the last call begins after a move is ended, and the key moves", async () => {
+  class Worker extends Box {
+    isBusy = false;
+    onStart() {
+      attachSideWork(this);
+    }
+    finish() {
+      if (!this.isBusy) return undefined;
+      this.isBusy = false;
+      return Promise.resolve();
+    }
+  }
+  await using rig = await Rig.start(1, {}, Worker);
+  const begin = code(async (self) => {
+    await pause(8_000);
+    Object.assign(self, { isBusy: true });
+  });
+  const running = KEYS.map((key) => rig.at(key).run(begin));
+  rig.host((await rig.cluster.add()).index);
+  await rig.run(Promise.all(running));
+  const moved = rig.at(rig.keyOn(1)).$with({ timeoutMs: 3_000 });
+  assert.equal(await rig.run(moved.run(WHERE)), rig.cluster.at(1).system.nodeId);
+});
 
 test("entity in memory: a host that stops before gossip has brought the new hosts loses no state", async () => {
   for (let seed = 1; seed <= 6; seed++) {

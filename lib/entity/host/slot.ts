@@ -292,7 +292,11 @@ export class Slot implements CellSlot, Runnable {
     if (this.#waiting.some((one) => this.canPass(one))) return this.#confirm(cell);
     const readers = readersOf(cell);
     if (cell.state !== "running" || cell.inFlight > readers || cell.isSequential) return;
-    if (cell.sideWork?.isBusy) return;
+    if (cell.sideWork?.isBusy) {
+      // The last call began this work after the move. It might wait for the next owner.
+      if (cell.hasMoved) cell.onMoved();
+      return;
+    }
     const stop = () => {
       void cell.stop(this.#stopReason);
     };
