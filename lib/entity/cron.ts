@@ -7,7 +7,7 @@
 import { asError } from "../errors.ts";
 import { LateModule } from "../world/late_module.ts";
 
-const library = new LateModule(() => import("croner"));
+const library = new LateModule(() => import("croner"), "in simulations too");
 
 /** Loads the library that {@link nextCronTime} needs; `undefined` if it is already loaded. */
 export function loadCron(): Promise<unknown> | undefined {

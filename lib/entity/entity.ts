@@ -77,7 +77,7 @@ export const LATEST_VERSION: unique symbol = Symbol();
 /** The static field of a workflow's class that has its `EntityDefinition.onRequest`. */
 export const ON_REQUEST: unique symbol = Symbol();
 
-const code = new LateModule(() => import("./node_entities.ts"));
+const code = new LateModule(() => import("./node_entities.ts"), "in simulations too");
 /** How many calls wait for `node_entities.ts` to load. Later calls must not overtake them. */
 let waitingCalls = 0;
 

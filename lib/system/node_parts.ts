@@ -29,6 +29,7 @@ import type { NodeMonitor } from "./telemetry/node_monitor.ts";
 /** The code of reports, metrics and traces. */
 const monitorCode = new LateModule(
   () => import("./telemetry/node_monitor.ts"),
+  "in simulations too",
 );
 
 /** What a node is made from. */

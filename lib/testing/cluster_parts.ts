@@ -5,6 +5,7 @@ import { networkCode } from "../system/network/network_choice.ts";
 import { loadServices } from "../system/services/lazy_services.ts";
 import { outsideScopes } from "../world/async_scope.ts";
 import type { Environment } from "../world/environment.ts";
+import { loadSimulatedModules } from "../world/late_module.ts";
 import { checkArgument } from "../options.ts";
 import { countFrom } from "./argument_checks.ts";
 import { ClusterTime } from "./cluster_time.ts";
@@ -97,6 +98,7 @@ export class ClusterParts {
       // Loading code takes real time. During the run that would make equal seeds differ.
       await Promise.all([
         networkCode.load(),
+        loadSimulatedModules(),
         loadServices(),
         options.passphrase && loadCryptography(),
       ]);

@@ -128,7 +128,7 @@ const CONCURRENCY = {
 /** A run has entity version 1 until it stores something that version 0.2.0 would misread. */
 const LATEST_RUN_VERSION = 2;
 
-const code = new LateModule(() => import("./node_workflows.ts"));
+const code = new LateModule(() => import("./node_workflows.ts"), "in simulations too");
 
 /**
  * Declares an async function that survives its process.

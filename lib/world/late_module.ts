@@ -2,11 +2,10 @@
 
 import { loadOutsideCalls } from "./async_scope.ts";
 
+const simulated = new Set<LateModule<unknown>>();
+
 /**
  * Imports a module once, and gives synchronous access to it afterwards.
- *
- * Even a repeated `import()` takes real time. Here only the first use does, so a simulation that
- * has loaded the module before it begins stays repeatable.
  */
 export class LateModule<M> {
   /** The module; `undefined` until it is loaded. Code that imported it another way may set this. */
@@ -15,8 +14,9 @@ export class LateModule<M> {
   #loading: Promise<M> | undefined = undefined;
 
   /** @param load Calls `import()` with a literal, which caches, compilers and bundlers can see. */
-  constructor(load: () => Promise<M>) {
+  constructor(load: () => Promise<M>, use?: "in simulations too") {
     this.#load = load;
+    if (use !== undefined) simulated.add(this);
   }
 
   /** Imports the module unless it is loaded. Callers resume in the order in which they called. */
@@ -27,4 +27,14 @@ export class LateModule<M> {
     }
     return this.loaded;
   }
+}
+
+/**
+ * Loads the modules that are used in simulations too, and those that they declare in turn.
+ *
+ * An import within a run changes the order of its tasks, so the first seed of a process would
+ * differ from the same seed as a later one.
+ */
+export async function loadSimulatedModules(): Promise<void> {
+  for (const module of simulated) await module.load();
 }

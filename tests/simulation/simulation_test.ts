@@ -35,7 +35,13 @@ test("the scenarios have names of their own, and promise something", () => {
   for (const { name, promise } of SCENARIOS) assert.ok(name !== "" && promise !== "");
 });
 
-const REPEATED = ["black hole", "kills and retries", "join during a partition", "rolling upgrade"];
+const REPEATED = [
+  "black hole",
+  "kills and retries",
+  "join during a partition",
+  "rolling upgrade",
+  "children and limits under crashes, freezes, partitions and joins",
+];
 
 mixedTest(`two runs of one seed are the same, on ${otherRuntime} too, byte for byte`, async () => {
   for (const seed of [3, 8].slice(0, SEEDS)) {

@@ -47,8 +47,8 @@ const BYTES = check<Uint8Array | AsyncIterable<Uint8Array>>(
   (one) => one instanceof Uint8Array || Symbol.asyncIterator in Object(one),
 );
 
-const code = new LateModule(() => import("./operations.ts"));
-const routers = new LateModule(() => import("../node_entities.ts"));
+const code = new LateModule(() => import("./operations.ts"), "in simulations too");
+const routers = new LateModule(() => import("../node_entities.ts"), "in simulations too");
 
 /**
  * Builds `keys`, `export` and `import` for the class of this name.

@@ -34,7 +34,7 @@ import { load } from "./activation.ts";
 import { Cursors } from "../backup/cursors.ts";
 import type { EntityHost } from "./entity_host.ts";
 
-const managing = new LateModule(() => import("../backup/backup_work.ts"));
+const managing = new LateModule(() => import("../backup/backup_work.ts"), "in simulations too");
 
 /** The most keys in one answer to `handover`. */
 const MAX_BUSY_KEYS = 4_096;
