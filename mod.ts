@@ -336,6 +336,7 @@ export type {
   ActorStatus,
   CallFigures,
   DeadLetterReport,
+  DownServer,
   EntityFigures,
   FollowedCall,
   LinkReport,

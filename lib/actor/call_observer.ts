@@ -43,6 +43,8 @@ export interface CallObserver {
   begin(work: MessagingWork | RequestWork | StepWork): ObservedWork;
   /** Counts a run of a workflow that has started, or has ended after some time. */
   countRun(run: RunChange): void;
+  /** Counts a request to a router that has ended. */
+  countModelRequest(request: ModelRequest): void;
   /** Counts a call that was not sent, because no node had an actor for it. */
   countUnreached(): void;
   /** The span that the running code belongs to, with its `tracestate`, if it is traced. */
@@ -99,6 +101,21 @@ export interface RunChange {
   readonly state: "started" | "done" | "failed" | "cancelled";
   /** The time since its start. */
   readonly durationMs: number;
+}
+
+/** A request for a model that has ended. It has no times if the router did not admit it. */
+export interface ModelRequest {
+  readonly kind: "model-request";
+  /** `undefined` unless the request names a model that the router knows. */
+  readonly model: string | undefined;
+  /** A request that fails after its first token is `"broken"`. */
+  readonly outcome: "complete" | "cancelled" | "failed" | "broken";
+  /** The HTTP status of its error, even if a stream has carried that as an event. */
+  readonly status: number | undefined;
+  readonly queuedMs?: number;
+  /** The time from its arrival to its first token. */
+  readonly firstTokenMs?: number | undefined;
+  readonly completionTokens?: number | undefined;
 }
 
 /** Work that is measured, and that is a span if traces are on. */

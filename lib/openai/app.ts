@@ -1,8 +1,14 @@
 /** The routes of the OpenAI API. */
 
 import { BodyBudget } from "../http/body_budget.ts";
-import { type Context, type Hono, HttpApp, type RouteHandler } from "../http/http_app.ts";
-import type { HttpError } from "../http/http_error.ts";
+import {
+  type Context,
+  type Hono,
+  HttpApp,
+  type Identity,
+  type RouteHandler,
+} from "../http/http_app.ts";
+import { type HttpError, toHttpError } from "../http/http_error.ts";
 import { keepOpen } from "../http/long_response_settings.ts";
 import { Quota } from "../http/quota.ts";
 import { readJson } from "../http/request_body.ts";
@@ -16,9 +22,11 @@ import { forwardedOrder } from "./forwarding.ts";
 import { type OpenaiOptions, type Settings, settingsOf } from "./options.ts";
 import { chatOrder, embeddingOrder, type Order, responseOrder } from "./orders.ts";
 import { ItemCache } from "./responses/item_cache.ts";
+import type { RoutedModel } from "./routed_model.ts";
 import { RoutedRequest, type Router, type Visit } from "./routed_request.ts";
 import { Scheduler } from "./routing/scheduler.ts";
 import { ServedRequest } from "./served_request.ts";
+import { isFields, isText } from "./type_guards.ts";
 
 /** On an answer: the id of the node whose instance has written it. */
 const NODE_HEADER = "pulsing-node";
@@ -72,7 +80,7 @@ export function openai<User = undefined>(options: OpenaiOptions<User>): HonoApp 
   return new OpenaiApp(options as OpenaiOptions).http.hono; // callbacks only get users of `identify`
 }
 
-type Handler = (visit: Visit, context: Context) => Promise<Response>;
+type Handler = (catalog: Catalog, visit: Visit, context: Context) => Promise<Response>;
 
 /** Returns the request that `identify` sees. */
 type Credentials = (request: Request) => Request;
@@ -101,9 +109,8 @@ class OpenaiApp {
       const orderOf = (body: unknown, { request }: Visit) => forwardedOrder(route, body, request);
       this.#serve(`/v1/${route}`, orderOf, withKeyAsBearer);
     }
-    this.#route("GET", "/v1/models", (visit) => this.#routerOn(visit.system).catalog.list(visit));
-    this.#route("GET", "/v1/models/:name{.+}", async (visit, { req }) => {
-      const { catalog } = this.#routerOn(visit.system);
+    this.#get("/v1/models", (catalog, visit) => catalog.list(visit));
+    this.#get("/v1/models/:name{.+}", async (catalog, visit, { req }) => {
       return Response.json(catalog.describe(await catalog.find(req.param("name") ?? "", visit)));
     });
   }
@@ -111,22 +118,32 @@ class OpenaiApp {
   #routerOn(system: ActorSystem): Router {
     const known = this.#routers.get(system);
     if (known !== undefined) return known;
-    const { clock, logger } = hostOf(system).inRoom("http");
+    const host = hostOf(system).inRoom("http");
     const catalog = new Catalog(system, this.#settings, this.#options.allow);
     const scheduler = new Scheduler(system, () => catalog.all());
-    const router = { catalog, scheduler, warnings: new RateLimitedWarnings(clock, logger) };
+    const hasInstance = (model: RoutedModel) => scheduler.instancesOf(model).length > 0;
+    host.addFigures(() => ({ downServers: catalog.downServers(hasInstance) }));
+    const warnings = new RateLimitedWarnings(host.clock, host.logger);
+    const router = { catalog, scheduler, warnings };
     this.#routers.set(system, router);
     return router;
   }
 
-  #route(method: "GET" | "POST", path: string, handler: Handler, credentials?: Credentials): void {
+  /** @throws {HttpError} 401: the option `identify` knows no user. */
+  async #identify({ req, env }: Context, credentials?: Credentials): Promise<Identity> {
+    keepOpen(req.raw, env);
+    return await this.http.identify(credentials?.(req.raw) ?? req.raw);
+  }
+
+  /** Adds a route that the catalog answers. */
+  #get(path: string, handler: Handler): void {
     const answer: RouteHandler = async (context, system, requestId) => {
-      const request = context.req.raw;
-      keepOpen(request, context.env);
-      const identity = await this.http.identify(credentials?.(request) ?? request);
-      return await handler({ system, request, requestId, ...identity }, context);
+      const { catalog } = this.#routerOn(system);
+      const identity = await this.#identify(context);
+      const visit = { system, request: context.req.raw, requestId, ...identity };
+      return await handler(catalog, visit, context);
     };
-    this.http.route(path, method === "GET" ? { GET: answer, HEAD: answer } : { POST: answer });
+    this.http.route(path, { GET: answer, HEAD: answer });
   }
 
   /** Adds a route that a model answers. */
@@ -135,13 +152,17 @@ class OpenaiApp {
     orderOf: (body: unknown, visit: Visit) => Order,
     credentials?: Credentials,
   ): void {
-    const handler: Handler = async (visit, { req }) => {
-      // A request counts while its body is read, so that one user cannot take all room for bodies.
-      const leave = this.#users.take(visit.userKey);
+    const handler: RouteHandler = async (context, system, requestId) => {
+      const request = context.req.raw;
+      let leave: (() => void) | undefined;
+      let body: unknown;
       let served: ServedRequest | undefined;
       try {
-        const { clock } = hostOf(visit.system);
-        const body = await readJson(req, this.#settings.limits, clock, this.#bodies);
+        const visit = { system, request, requestId, ...await this.#identify(context, credentials) };
+        // A request counts while its body is read, so that one user cannot take all room for bodies.
+        leave = this.#users.take(visit.userKey);
+        const { clock } = hostOf(system);
+        body = await readJson(context.req, this.#settings.limits, clock, this.#bodies);
         const { model, answer } = orderOf(body, visit);
         served = await this.#admit(model, visit, leave);
         const response = await answer(served);
@@ -150,11 +171,29 @@ class OpenaiApp {
         return response;
       } catch (error) {
         if (served !== undefined) throw served.fail(error);
-        leave();
+        leave?.();
+        this.#countRefusal({ system, request }, body, error);
         throw error;
       }
     };
-    this.#route("POST", path, handler, credentials);
+    this.http.route(path, { POST: handler });
+  }
+
+  /** Counts a request that was not admitted. A name that no model has must not become a label. */
+  #countRefusal(
+    { system, request }: Pick<Visit, "system" | "request">,
+    body: unknown,
+    error: unknown,
+  ): void {
+    const { catalog } = this.#routerOn(system);
+    const name = isFields(body) && body["model"];
+    const hasLeft = request.signal.aborted;
+    hostOf(system).observer()?.countModelRequest({
+      kind: "model-request",
+      model: isText(name) ? catalog.named(name)?.name : undefined,
+      outcome: hasLeft ? "cancelled" : "failed",
+      status: hasLeft ? undefined : toHttpError(error).status,
+    });
   }
 
   async #admit(model: string, visit: Visit, onEnd: () => void): Promise<ServedRequest> {

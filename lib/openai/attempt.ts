@@ -54,6 +54,11 @@ export class Attempt {
     this.#progressAt = this.#startedAt;
   }
 
+  /** When its first piece arrived; `undefined` before that. */
+  get firstPieceAt(): number | undefined {
+    return this.#pieces > 0 ? this.#firstPieceAt : undefined;
+  }
+
   /** Calls a method. An answer that is no stream becomes the only item. */
   async open(method: string, args: readonly unknown[]): Promise<void> {
     this.#watch("firstTokenTimeoutMs");

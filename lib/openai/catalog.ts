@@ -3,6 +3,7 @@
 import { decide, HttpError } from "../http/http_error.ts";
 import { Quota } from "../http/quota.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
+import type { DownServer } from "../system/node_report.ts";
 import { hostOf, type ServiceHost } from "../system/services/service_host.ts";
 import { noInstance, noModelYet, unknownModel } from "./api_error.ts";
 import type { OpenaiLimits, OpenaiOptions, Settings } from "./options.ts";
@@ -10,9 +11,12 @@ import type { RoutedModel } from "./routed_model.ts";
 import type { Visit } from "./routed_request.ts";
 import { Discovery } from "./upstream/discovery.ts";
 import { ROUTER_HEADER } from "./upstream/offer_format.ts";
+import { outagesIn } from "./upstream/outage.ts";
 
 /** Ollama lists a model with this tag, and finds it without. */
 const USUAL_TAG = ":latest";
+
+const NO_ACTOR = "No node has an actor with this name";
 
 /** Finds models by their public names. A configured model hides a discovered one of its name. */
 export class Catalog {
@@ -46,9 +50,19 @@ export class Catalog {
     return [...this.#models.values(), ...offered.filter(({ name }) => !this.#models.has(name))];
   }
 
+  /** The model servers that are down, and the actors of configured models without an instance. */
+  downServers(hasInstance: (model: RoutedModel) => boolean): DownServer[] {
+    const unserved = [...this.#models.values()].filter((model) => !hasInstance(model));
+    const actors = unserved.flatMap(({ name, sources }) =>
+      sources().map(({ path }) => ({ server: path, models: name, problem: NO_ACTOR }))
+    );
+    if (this.#discovery === undefined) return actors;
+    return [...actors, ...outagesIn(this.#system.allNamedActors())];
+  }
+
   /** @throws {HttpError} 404: there is no such model. 403: the user may not use it. */
   async find(name: string, visit: Visit): Promise<RoutedModel> {
-    const model = this.#named(name) ?? await this.#findLater(name, visit.request.signal);
+    const model = this.named(name) ?? await this.#findLater(name, visit.request.signal);
     if (model === undefined) throw this.all().length === 0 ? noModelYet(name) : unknownModel(name);
     if (await this.#allows(model.name, visit)) return model;
     throw new HttpError(403, "forbidden", `Cannot use model "${name}": the user is not allowed to`);
@@ -97,7 +111,8 @@ export class Catalog {
     };
   }
 
-  #named(name: string): RoutedModel | undefined {
+  /** The model that a client's name stands for now, whoever may use it. */
+  named(name: string): RoutedModel | undefined {
     const exact = this.#models.get(name) ?? this.#discovery?.find(name);
     if (exact !== undefined || this.#models.has(name + USUAL_TAG)) return exact;
     return this.#discovery?.find(name + USUAL_TAG);
@@ -110,8 +125,8 @@ export class Catalog {
     const ageMs = this.all().length === 0 ? 0 : clock.now() - startedAt;
     const timeoutMs = this.#limits.instanceWaitMs - ageMs;
     if (timeoutMs <= 0) return undefined;
-    await this.#wait(undefined, () => this.#named(name) !== undefined, timeoutMs, signal);
-    return this.#named(name);
+    await this.#wait(undefined, () => this.named(name) !== undefined, timeoutMs, signal);
+    return this.named(name);
   }
 
   /** Resolves with `false`, at once, if too many requests wait already. */

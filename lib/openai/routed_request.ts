@@ -10,6 +10,7 @@ import { ClientCall } from "../http/client_call.ts";
 import type { Identity } from "../http/http_app.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { hostOf } from "../system/services/service_host.ts";
+import type { Clock } from "../world/clock.ts";
 import type { RateLimitedWarnings } from "../world/rate_limited_warnings.ts";
 import { draining, LimitError, nodesTooOld } from "./api_error.ts";
 import { Attempt } from "./attempt.ts";
@@ -59,10 +60,16 @@ export class RoutedRequest {
   nodeId: NodeId | undefined;
   readonly #router: Router;
   readonly #visit: Visit;
+  readonly #clock: Clock;
+  readonly #arrivedAt: number;
   readonly #ended = new AbortController();
   readonly #work: Disposable;
   readonly #onLeft = (): void => this.end();
   #attempt: Attempt | undefined;
+  /** The time of its waits for a slot that are over. */
+  #waitedMs = 0;
+  /** When its current wait began. */
+  #waitingSince: number | undefined;
 
   /** @throws {HttpError} 503: the system is shutting down. */
   constructor(router: Router, model: RoutedModel, visit: Visit) {
@@ -71,6 +78,8 @@ export class RoutedRequest {
     this.model = model;
     this.#router = router;
     this.#visit = visit;
+    this.#clock = hostOf(system).clock;
+    this.#arrivedAt = this.#clock.now();
     this.#work = hostOf(system).onShutdown("finish", () => this.#drain());
     request.signal.addEventListener("abort", this.#onLeft);
     if (request.signal.aborted) this.end();
@@ -81,12 +90,24 @@ export class RoutedRequest {
     return this.#ended.signal;
   }
 
+  /** How long it has waited for slots so far. */
+  get queuedMs(): number {
+    const since = this.#waitingSince;
+    return this.#waitedMs + (since === undefined ? 0 : this.#clock.now() - since);
+  }
+
+  /** The time from its arrival to the first token of its latest instance, if that has come. */
+  get firstTokenMs(): number | undefined {
+    const at = this.#attempt?.firstPieceAt;
+    return at === undefined ? undefined : at - this.#arrivedAt;
+  }
+
   /** Tries instances until one begins to answer. After that, the caller has to call `end`. */
   async start<T>(job: Job<T>): Promise<T> {
     try {
       return await this.#route(job);
     } catch (error) {
-      this.end();
+      this.end(error);
       throw error;
     }
   }
@@ -110,7 +131,10 @@ export class RoutedRequest {
     let demand = this.#demandOf(job, tried);
     let failure: Failure | undefined;
     for (let runs = 0; runs < model.limits.maxAttempts;) {
+      this.#waitingSince = this.#clock.now();
       const slot = await this.#take(demand, failure);
+      this.#waitedMs = this.queuedMs;
+      this.#waitingSince = undefined;
       const { ref, facts, server } = slot.instance;
       tried.add(ref.actorId);
       try {
@@ -167,10 +191,9 @@ export class RoutedRequest {
   }
 
   async #try<T>(slot: Slot, job: Job<T>): Promise<T> {
-    const { system, request, userJson } = this.#visit;
-    const { clock } = hostOf(system);
+    const { request, userJson } = this.#visit;
     const call = new ClientCall(userJson, traceContextOf(request.headers));
-    const attempt = new Attempt({ slot, call, clock, limits: this.model.limits });
+    const attempt = new Attempt({ slot, call, clock: this.#clock, limits: this.model.limits });
     this.#attempt = attempt;
     this.ended.throwIfAborted();
     await attempt.open(job.method, job.args);

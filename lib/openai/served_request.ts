@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { HttpError } from "../http/http_error.ts";
+import { type HttpError, toHttpError } from "../http/http_error.ts";
 import { hostOf, type ServiceHost } from "../system/services/service_host.ts";
 import type { Usage } from "./model.ts";
 import type { OpenaiLimits, UsageReport } from "./options.ts";
@@ -36,7 +36,7 @@ export interface ServedParts {
 
 const NO_USAGE: FullUsage = { prompt_tokens: 0, completion_tokens: 0, total_tokens: 0 };
 
-/** Reports the usage of a request once, also if it is ended by a timer, a shutdown or its client. */
+/** Counts and reports a request once, also if it is ended by a timer, a shutdown or its client. */
 export class ServedRequest {
   readonly routed: RoutedRequest;
   readonly host: ServiceHost;
@@ -45,6 +45,7 @@ export class ServedRequest {
   counts: { readonly usage: FullUsage } | undefined;
   readonly #parts: ServedParts;
   #outcome: Outcome | undefined;
+  #error: unknown;
 
   constructor(parts: ServedParts) {
     this.#parts = parts;
@@ -56,7 +57,10 @@ export class ServedRequest {
     const work = parts.onUsage && this.host.onShutdown("finish", () => reported.promise);
     const onEnded = async () => {
       parts.onEnd();
-      await this.#reportUsage();
+      const outcome = this.#outcome ??
+        (parts.visit.request.signal.aborted ? "cancelled" : "failed");
+      this.#count(outcome);
+      await this.#reportUsage(outcome);
       work?.[Symbol.dispose]();
       reported.resolve();
     };
@@ -85,14 +89,28 @@ export class ServedRequest {
 
   /** Ends the request, and returns what the client is told. */
   fail(error: unknown): HttpError {
+    this.#error = error;
     this.end("failed");
     return this.#parts.report(error);
   }
 
-  async #reportUsage(): Promise<void> {
-    const { visit: { user, request, requestId }, onUsage } = this.#parts;
+  #count(outcome: Outcome): void {
+    const { model, queuedMs, firstTokenMs, ended } = this.routed;
+    const hasFailed = outcome === "failed";
+    this.host.observer()?.countModelRequest({
+      kind: "model-request",
+      model: model.name,
+      outcome: hasFailed && firstTokenMs !== undefined ? "broken" : outcome,
+      status: hasFailed ? toHttpError(this.#error ?? ended.reason).status : undefined,
+      queuedMs,
+      firstTokenMs,
+      completionTokens: this.counts?.usage.completion_tokens,
+    });
+  }
+
+  async #reportUsage(outcome: Outcome): Promise<void> {
+    const { visit: { user, requestId }, onUsage } = this.#parts;
     const model = this.routed.model.name;
-    const outcome = this.#outcome ?? (request.signal.aborted ? "cancelled" : "failed");
     if (onUsage === undefined || outcome === "failed" && this.counts === undefined) return;
     const usage = { ...this.counts?.usage ?? NO_USAGE };
     try {

@@ -357,6 +357,22 @@ export interface ModelFigures {
 }
 
 /**
+ * A model server that offers no model, or the actor of a configured model that has no instance.
+ *
+ * @category Monitoring
+ */
+export interface DownServer {
+  /** The node beside the server; absent for an actor. */
+  readonly nodeId?: NodeId;
+  /** The URL of the model server without its scheme, or the path of the actor. */
+  readonly server: string;
+  /** The models that it had last, with commas between them. A long list is shortened. */
+  readonly models: string;
+  /** Why it is down. */
+  readonly problem: string;
+}
+
+/**
  * What queues, topics and entities report.
  *
  * @category Monitoring
@@ -404,6 +420,8 @@ export interface NodeReport extends ServiceFigures {
   readonly omitted?: Readonly<Record<keyof ServiceFigures | "groups", number>>;
   /** The models of a router, from its first request on. The busiest come first, as far as they fit. */
   readonly models?: readonly ModelFigures[];
+  /** The servers of a router that are down, as far as they fit; absent if there are none. */
+  readonly downServers?: readonly DownServer[];
   /** Empty unless the query asks for them. */
   readonly links: readonly LinkReport[];
   /** The longest-running work that matches the query, the oldest first. */

@@ -53,6 +53,17 @@ test("pulsing router and model serve a server's models to the holders of a key, 
   assert.deepEqual([await model.code, await router.code, router.stderr], [0, 0, ""]);
 });
 
+test("pulsing router reports a server that is down before any client has asked", async () => {
+  await using server = await MockServer.start();
+  server.ids = [];
+  const pulsing = inThisProcess({ PULSING_API_KEY: "key" });
+  await using router = pulsing("router --addr 127.0.0.1:0");
+  const { addr } = await router.value();
+  await using _model = pulsing(`model ${server.url} --seed ${addr}`);
+  const metrics = async () => await (await fetch(`http://${addr}/metrics`)).text();
+  await eventually(async () => /^pulsing_model_server_up\S* 0$/m.test(await metrics()));
+});
+
 test("pulsing router and model take slots, another id, times and the origins of pages", async () => {
   await using server = await MockServer.start();
   server.ids = ["qwen.gguf"];

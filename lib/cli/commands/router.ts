@@ -68,7 +68,10 @@ export const router: Command = {
     const secrets = { hasKey: keys.length > 0, hasPassphrase: options.passphrase !== undefined };
     for (const warning of warningsFor(options.addr, secrets)) output.note(warning);
     if (keys.length === 0 && args.has("max-requests-per-user")) output.note(ONE_USER);
-    await serveUntilSignal(invocation, { ...options, http }, async ({ nodeId, addr = "" }) => {
+    await serveUntilSignal(invocation, { ...options, http }, async (system) => {
+      // An app learns of its node at its first request, and has no metrics of servers until then.
+      await http(new Request("http://localhost/v1/models", { method: "HEAD" }), { system });
+      const { nodeId, addr = "" } = system;
       // The URL of a proxy in `--advertise` leads only to the path for nodes.
       const url = `http://${looksLikeUrl(addr) ? withListenHost(options.addr) : addr}/v1`;
       await output.result({ nodeId, addr, url }, () => [

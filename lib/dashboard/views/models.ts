@@ -1,16 +1,16 @@
-/** The models of each router, with its queue and the load and speed of each server. */
+/** The models of each router, with its queue and the state, load and speed of each server. */
 
 import { count, duration, percent, shortId } from "../../survey/number_formats.ts";
-import type { NodeRow } from "../../survey/snapshot.ts";
-import type { ModelFigures, ModelServerFigures } from "../../system/node_report.ts";
+import type { Located, NodeRow } from "../../survey/snapshot.ts";
+import type { DownServer, ModelFigures, ModelServerFigures } from "../../system/node_report.ts";
 import { markup, type Part } from "../page/html.ts";
 import { card, type Column, empty, figure, search, table, toned } from "../page/parts.ts";
 import type { View } from "../view.ts";
 
-/** A model at one server. A model without a server has one row without `instance`. */
+/** A model at one server. */
 interface Row {
   readonly model: ModelFigures;
-  readonly instance: ModelServerFigures | undefined;
+  readonly instance: ModelServerFigures;
   /** The address of the instance's node. */
   readonly addr: string;
   /** Whether it is the first row of its model. */
@@ -30,47 +30,68 @@ const COLUMNS: readonly Column<Row>[] = [
   {
     title: "Slots in use",
     kind: "number",
-    cell: ({ instance }) => instance && slotsCell(instance),
+    cell: ({ instance }) => slotsCell(instance),
   },
-  figure("Running", ({ instance }) => instance?.running, { kind: "minor" }),
-  figure("First token", ({ instance }) => instance?.firstTokenMs, { format: duration }),
+  figure("Running", ({ instance }) => instance.running, { kind: "minor" }),
+  figure("First token", ({ instance }) => instance.firstTokenMs, { format: duration }),
   figure("Cached prompt", ({ instance }) => cachedShare(instance), { format: percent }),
-  figure("Answers", ({ instance }) => instance?.answers, { kind: "minor" }),
+  figure("Answers", ({ instance }) => instance.answers, { kind: "minor" }),
+];
+
+const DOWN_COLUMNS: readonly Column<Located<DownServer>>[] = [
+  { title: "Model", cell: ({ models }) => models || toned("dim", "not known yet") },
+  { title: "Server", cell: ({ server }) => markedServer(server, "down") },
+  { title: "Node", kind: "extra", cell: ({ addr }) => toned("dim", addr) },
+  { title: "Reason", kind: "prose", cell: ({ problem }) => problem },
 ];
 
 export const models: View = {
   survey: ({ name }) => ({ query: name === "" ? {} : { service: name.slice(0, 256) } }),
   render({ snapshot: { nodes }, place }) {
-    const routers = nodes.filter(({ findings }) => findings?.models !== undefined);
+    const routers = nodes.filter(({ findings }) => findings?.models ?? findings?.downServers);
     const filter = search(place, "name", "Search models");
     if (routers.length === 0) {
-      const why = place.name ? "No model matches." : "No router has had a request for a model.";
+      const why = place.name ? "No model matches." : "No router reports a model or a server.";
       return card("Models", empty(why), filter);
     }
     const cards = routers.map((router, at) =>
-      card(`Router ${router.addr}`, table(COLUMNS, rowsOf(router, nodes), ""), at === 0 && filter)
+      card(`Router ${router.addr}`, tablesOf(router, nodes), at === 0 && filter)
     );
     return markup`${cards}`;
   },
 };
 
-function rowsOf({ findings }: NodeRow, nodes: readonly NodeRow[]): Row[] {
-  const byName = findings?.models?.toSorted((one, other) => one.name.localeCompare(other.name));
-  return (byName ?? []).flatMap((model): Row[] => {
-    if (model.servers.length === 0) {
-      return [{ model, instance: undefined, addr: "", isFirst: true }];
-    }
-    return model.servers.map((instance, at) => {
-      const node = nodes.find(({ nodeId }) => nodeId === instance.nodeId);
-      return { model, instance, addr: node?.addr ?? shortId(instance.nodeId), isFirst: at === 0 };
-    });
-  });
+/** The servers that are down come first, where a long list does not hide them. */
+function tablesOf({ findings }: NodeRow, nodes: readonly NodeRow[]): Part {
+  const { models = [], downServers = [] } = findings ?? {};
+  const down = downServers.map((one) => ({ ...one, addr: addressOf(one.nodeId, nodes) }));
+  const rows = rowsOf(models, nodes);
+  return [
+    down.length > 0 && table(DOWN_COLUMNS, down, ""),
+    rows.length > 0 && table(COLUMNS, rows, ""),
+  ];
 }
 
-function serverCell(instance: ModelServerFigures | undefined): Part {
-  if (instance === undefined) return toned("bad", "no instance");
-  if (!instance.isSetAside) return instance.server;
-  return markup`${toned("bad", instance.server)} ${toned("pill bad", "set aside")}`;
+function rowsOf(models: readonly ModelFigures[], nodes: readonly NodeRow[]): Row[] {
+  const byName = models.toSorted((one, other) => one.name.localeCompare(other.name));
+  return byName.flatMap((model) =>
+    model.servers.map((instance, at) => (
+      { model, instance, addr: addressOf(instance.nodeId, nodes), isFirst: at === 0 }
+    ))
+  );
+}
+
+function addressOf(nodeId: string | undefined, nodes: readonly NodeRow[]): string {
+  if (nodeId === undefined) return "";
+  return nodes.find((node) => node.nodeId === nodeId)?.addr ?? shortId(nodeId);
+}
+
+function serverCell({ server, isSetAside }: ModelServerFigures): Part {
+  return isSetAside ? markedServer(server, "set aside") : server;
+}
+
+function markedServer(server: string, state: string): Part {
+  return markup`${toned("bad", server)} ${toned("pill bad", state)}`;
 }
 
 function slotsCell({ slots, slotsInUse }: ModelServerFigures): Part {
@@ -79,6 +100,6 @@ function slotsCell({ slots, slotsInUse }: ModelServerFigures): Part {
   return toned(slotsInUse === 0 ? "dim" : "", text);
 }
 
-function cachedShare(instance: ModelServerFigures | undefined): number | undefined {
-  return instance?.promptTokens ? instance.cachedTokens / instance.promptTokens : undefined;
+function cachedShare({ promptTokens, cachedTokens }: ModelServerFigures): number | undefined {
+  return promptTokens > 0 ? cachedTokens / promptTokens : undefined;
 }

@@ -10,6 +10,7 @@ import { sleep } from "../../world/clock.ts";
 import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
 import { ModelServer } from "./model_server.ts";
 import { Offer, type OfferHost, type OfferTerms } from "./offer.ts";
+import { OutageNotice } from "./outage.ts";
 import { isRelayed, KEY_ADVICE, unavailable } from "./server_failure.ts";
 import type { Upstream, UpstreamSettings, UpstreamStatus } from "./upstream_options.ts";
 
@@ -32,6 +33,9 @@ export class ServerWatch implements Upstream {
   readonly #host: ServiceHost;
   readonly #offerHost: OfferHost;
   readonly #warnings: RateLimitedWarnings;
+  /** The server's URL without its scheme. */
+  readonly #name: string;
+  readonly #notice: OutageNotice;
   readonly #offers = new Map<string, Offer>();
   /** Withdrawn offers that still finish answers. */
   readonly #leaving = new Set<Offer>();
@@ -40,14 +44,19 @@ export class ServerWatch implements Upstream {
   /** Aborts when a request fails, which brings the next check forward. */
   #recheck = new AbortController();
   #status: UpstreamStatus | undefined;
+  /** The models that were offered last. An outage names them. */
+  #lastModels: readonly string[];
   #watching: Promise<void> = Promise.resolve();
 
   constructor(settings: UpstreamSettings) {
-    const { system, url, apiKey } = settings;
+    const { system, url, apiKey, as: alias } = settings;
     const host = hostOf(system).inRoom("http");
     this.#host = host;
     this.#settings = settings;
     this.#warnings = new RateLimitedWarnings(host.clock, host.logger);
+    this.#name = url.replace(/^https?:\/\/|\/v1$/g, "");
+    this.#notice = new OutageNotice(system);
+    this.#lastModels = alias === undefined ? [] : [alias];
     this.#ended = AbortSignal.any([this.#stop.signal, host.draining]);
     const onFailure = (model: string, error: unknown) => this.#onFailure(model, error);
     this.#offerHost = { system, server: new ModelServer(url, apiKey), onFailure };
@@ -77,6 +86,7 @@ export class ServerWatch implements Upstream {
     this.#stop.abort();
     await this.#watching;
     this.models.forEach((id) => this.#withdraw(id));
+    await this.#notice.set(undefined);
     const { shutdownTimeoutMs } = this.#host.limits;
     await Promise.all([...this.#leaving].map((offer) => offer.close(shutdownTimeoutMs)));
   }
@@ -122,6 +132,15 @@ export class ServerWatch implements Upstream {
       this.#offers.set(terms.id, offer);
     }
     this.#report({ models: this.models, problem: found.problem });
+    await this.#tellRouters(found.problem);
+  }
+
+  #tellRouters(problem: string | undefined): Promise<void> {
+    if (problem !== undefined) {
+      return this.#notice.set({ server: this.#name, models: this.#lastModels.join(", "), problem });
+    }
+    this.#lastModels = this.models;
+    return this.#notice.set(undefined);
   }
 
   /** `undefined` if the server is too busy to answer the check, but still sends other answers. */
@@ -165,11 +184,10 @@ export class ServerWatch implements Upstream {
       this.#warnings.warn("key", text, { url: server.url });
     }
     const told = await server.properties(signal);
-    const name = server.url.replace(/^https?:\/\/|\/v1$/g, "");
     const offers = models.map(({ id, contextLength = told.contextLength }) => ({
       id: alias ?? id,
       listedId: id,
-      server: { name, slots: slots ?? told.slots, contextLength },
+      server: { name: this.#name, slots: slots ?? told.slots, contextLength },
     }));
     return { offers };
   }

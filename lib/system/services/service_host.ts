@@ -59,9 +59,12 @@ export type ShutdownPhase =
 export type ShutdownTask = (timeoutMs: number) => Promise<unknown> | undefined;
 
 /** Reads figures from memory, for each report and each scrape. */
-export type ReadFigures = () => Partial<ServiceFigures> & Pick<NodeReport, "models"> & {
-  readonly workflows?: readonly SlotFigures[];
-};
+export type ReadFigures = () =>
+  & Partial<ServiceFigures>
+  & Pick<NodeReport, "models" | "downServers">
+  & {
+    readonly workflows?: readonly SlotFigures[];
+  };
 
 /** The slots and the queue of a workflow with limits. One node of the cluster has them. */
 export interface SlotFigures {

@@ -13,6 +13,8 @@ const DEFAULT_NAMES = 200;
 /** An upper bound for the bytes that the figures of one name take in a message. */
 const FIGURE_BYTES = 96;
 
+type RouterFigures = Pick<NodeReport, "models" | "downServers">;
+
 interface Named {
   readonly name: string;
 }
@@ -24,10 +26,10 @@ interface Named {
  * @param maxBytes The room for each of the lists.
  */
 export function listServices(
-  all: ServiceFigures & Pick<NodeReport, "models">,
+  all: ServiceFigures & RouterFigures,
   { names = DEFAULT_NAMES, service = "" }: ReportQuery,
   maxBytes: number,
-): ServiceFigures & Required<Pick<NodeReport, "omitted">> & Pick<NodeReport, "models"> {
+): ServiceFigures & Required<Pick<NodeReport, "omitted">> & RouterFigures {
   const matching = <T extends Named>(items: readonly T[]) =>
     items.filter(({ name }) => name.includes(service))
       .sort((one, other) => Number(other.name === service) - Number(one.name === service));
@@ -54,16 +56,27 @@ export function listServices(
     topics: topics.length - listed.topics.length,
     entities: entities.length - listed.entities.length,
   };
-  const models = busiestModels(matching(all.models ?? []), maxBytes);
-  return { ...listed, omitted, ...models.length > 0 && { models } };
+  const models = fitting(busiestFirst(matching(all.models ?? [])), maxBytes);
+  const down = (all.downServers ?? []).filter((one) => one.models.includes(service));
+  return {
+    ...listed,
+    omitted,
+    ...models.length > 0 && { models },
+    ...down.length > 0 && { downServers: fitting(down, maxBytes) },
+  };
 }
 
-function busiestModels(models: readonly ModelFigures[], maxBytes: number): ModelFigures[] {
+function busiestFirst(models: readonly ModelFigures[]): ModelFigures[] {
   const load = ({ queued, servers }: ModelFigures) =>
     servers.reduce((sum, { running }) => sum + running, queued);
+  return models.toSorted((one, other) => load(other) - load(one));
+}
+
+/** The first items, as far as they fit into a number of bytes. */
+function fitting<T>(items: readonly T[], maxBytes: number): T[] {
   let bytes = 0;
-  return models.toSorted((one, other) => load(other) - load(one)).filter((model) => {
-    bytes += 3 * JSON.stringify(model).length;
+  return items.filter((item) => {
+    bytes += 3 * JSON.stringify(item).length;
     return bytes <= maxBytes;
   });
 }

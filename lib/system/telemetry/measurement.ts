@@ -1,12 +1,20 @@
 /** What an observer finds out about finished work. Plain data, which workers send to their node. */
 
-import type { MessagingWork, RunChange, StepWork } from "../../actor/call_observer.ts";
+import type {
+  MessagingWork,
+  ModelRequest,
+  RunChange,
+  StepWork,
+} from "../../actor/call_observer.ts";
 import type { ActorId } from "../../address.ts";
 import { asError, isPulsingError, PulsingActorError } from "../../errors.ts";
 import type { FollowedCall } from "../node_report.ts";
 
 /** OpenTelemetry's label for values that are unknown, or that there are too many of. */
 export const OTHER = "_OTHER";
+
+/** OpenTelemetry's attribute for the name of a model. */
+export const MODEL = "gen_ai.request.model";
 
 const MAX_NAME_LENGTH = 100;
 
@@ -59,7 +67,8 @@ export type Measurement =
   | UnreachedCall
   | FinishedWork
   | FinishedStep
-  | RunChange;
+  | RunChange
+  | ModelRequest;
 
 /** Whether an `error.type` says that a call has found no way to its node, or has lost it. */
 export function isUnreached(type: string | undefined): boolean {

@@ -1,6 +1,6 @@
 /** Adds up what the buckets, brokers and entity hosts of a node report. */
 
-import type { ModelFigures, ServiceFigures } from "../node_report.ts";
+import type { DownServer, ModelFigures, ServiceFigures } from "../node_report.ts";
 import type { ReadFigures, SlotFigures } from "../services/service_host.ts";
 
 interface Named {
@@ -10,6 +10,7 @@ interface Named {
 /** The figures of all services of a node. */
 export interface AllFigures extends ServiceFigures {
   readonly models: readonly ModelFigures[];
+  readonly downServers: readonly DownServer[];
   readonly workflows: readonly SlotFigures[];
 }
 
@@ -17,6 +18,8 @@ export interface AllFigures extends ServiceFigures {
 export function readFigures(sources: Iterable<ReadFigures>): AllFigures {
   const all = [...sources].map((read) => read());
   const queues = all.flatMap(({ queues = [] }) => queues);
+  // Each app on the node reports the same servers.
+  const down = all.flatMap(({ downServers = [] }) => downServers);
   return {
     queues: byName(queues).map((parts) => ({
       ...sum(parts),
@@ -29,6 +32,7 @@ export function readFigures(sources: Iterable<ReadFigures>): AllFigures {
       ...sum(parts),
       servers: parts.flatMap(({ servers }) => servers),
     })),
+    downServers: [...new Map(down.map((one) => [JSON.stringify(one), one])).values()],
   };
 }
 

@@ -3,9 +3,10 @@
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { Member } from "../../cluster/membership/member.ts";
 import type { ProcessUsage } from "../../world/process_usage.ts";
-import type { LinkReport, ModelServerFigures, NodeMetrics } from "../node_report.ts";
+import type { DownServer, LinkReport, ModelServerFigures, NodeMetrics } from "../node_report.ts";
 import { isRuntimeActor } from "../services/runtime_actor_marks.ts";
 import type { SlotFigures } from "../services/service_host.ts";
+import { MODEL } from "./measurement.ts";
 import { Family, type Labels, type Metric, type Reading } from "./metric.ts";
 import type { AllFigures } from "./service_totals.ts";
 
@@ -32,7 +33,6 @@ export interface StateMetric extends Metric {
 }
 
 const DESTINATION = "messaging.destination.name";
-const MODEL = "gen_ai.request.model";
 const STATUSES = ["alive", "suspect", "dead", "left"] as const;
 
 /** All metrics of this kind. */
@@ -99,6 +99,7 @@ export const STATE_METRICS: readonly StateMetric[] = [
     "Tokens of prompts that were in the server's cache.",
     byInstance((one) => one.cachedTokens),
   ),
+  gauge("model_server.up", "Whether a server offers its models.", upOrDown),
   gauge(
     "model_server.slots",
     "Requests that a server takes at once.",
@@ -244,6 +245,14 @@ function byServer(read: (instance: ModelServerFigures) => number): Read {
   };
 }
 
-function serverLabels({ nodeId, server }: ModelServerFigures): Labels {
-  return { server, "server.node": nodeId };
+/** A server that is down can still have instances, which finish their answers. It counts as down. */
+function upOrDown({ models, downServers }: NodeState): ReturnType<Read> {
+  const up = models.flatMap(({ servers }) => servers).map((one) => [serverLabels(one), 1] as const);
+  const down = downServers.map((one) => [serverLabels(one), 0] as const);
+  const distinct = new Map([...up, ...down].map((sample) => [JSON.stringify(sample[0]), sample]));
+  return [...distinct.values()];
+}
+
+function serverLabels({ nodeId, server }: ModelServerFigures | DownServer): Labels {
+  return { server, ...(nodeId !== undefined && { "server.node": nodeId }) };
 }

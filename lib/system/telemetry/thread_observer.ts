@@ -12,6 +12,7 @@ import type {
   Callee,
   CallObserver,
   MessagingWork,
+  ModelRequest,
   ObservedWork,
   RequestWork,
   RunChange,
@@ -123,6 +124,10 @@ export class ThreadObserver implements CallObserver {
 
   countRun(run: RunChange): void {
     this.#sink.record(run, this.#clock.now());
+  }
+
+  countModelRequest(request: ModelRequest): void {
+    this.#sink.record(request, this.#clock.now());
   }
 
   countUnreached(): void {

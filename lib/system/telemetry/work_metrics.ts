@@ -1,6 +1,6 @@
 /** The metrics that are recorded when work ends. */
 
-import type { RunChange } from "../../actor/call_observer.ts";
+import type { ModelRequest, RunChange } from "../../actor/call_observer.ts";
 import {
   type AnsweredCall,
   type FinishedStep,
@@ -9,6 +9,8 @@ import {
   isUnreached,
   type Measurement,
   messagingAttributes,
+  MODEL,
+  OTHER,
   rpcAttributes,
 } from "./measurement.ts";
 import {
@@ -27,6 +29,9 @@ const FINE = [0.00001, 0.0001, 0.0005, 0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5,
 
 /** Buckets for steps and runs, which take from milliseconds to a month. */
 const LONG = [0.01, 0.1, 0.5, 1, 5, 15, 60, 300, 3_600, 86_400, 604_800, 2_592_000];
+
+/** Buckets for the waits of a request for a model, which may take ten minutes by default. */
+const PATIENT = [0.01, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 120, 300, 600];
 
 /** The labels of `pulsing.errors`. The list is closed, so that each series can begin at zero. */
 const SOURCES = ["server", "client", "unreached", "send", "process", "step", "run"] as const;
@@ -49,6 +54,7 @@ export class WorkMetrics {
   readonly #rpc: Readonly<Record<"served" | "answered" | "waited" | "handled", Family>>;
   readonly #messaging: Readonly<Record<"sending" | "processing" | "sent" | "consumed", Family>>;
   readonly #workflow: Readonly<Record<"started" | "runs" | "steps", Family>>;
+  readonly #model: Readonly<Record<"requests" | "tokens" | "queued" | "firstToken", Family>>;
   readonly #errors: Family;
   readonly #methods = new SeriesCache();
   readonly #work = {
@@ -84,6 +90,12 @@ export class WorkMetrics {
       runs: time("pulsing.workflow.run.duration", "Time from the start of a run to its end.", LONG),
       steps: time("pulsing.workflow.step.duration", "Time of each attempt of a step.", LONG),
     };
+    this.#model = {
+      requests: count("pulsing.model.requests", "Requests to this router that have ended."),
+      tokens: count("pulsing.model.completion_tokens", "Tokens of answers, also of partial ones."),
+      queued: time("pulsing.model.queue.duration", "Time that requests waited for slots.", PATIENT),
+      firstToken: time("pulsing.model.first_token.duration", "Time to the first token.", PATIENT),
+    };
     this.loopDelay = time("pulsing.event_loop.delay", "How late the event loop ran a timer.", FINE);
     this.#errors = count("pulsing.errors", "Calls, messages, steps and runs that have failed.");
     for (const source of SOURCES) this.#errors.series({ source }).add(0);
@@ -94,6 +106,7 @@ export class WorkMetrics {
     else if (measurement.kind === "answered") this.#answered(measurement);
     else if (measurement.kind === "step") this.#step(measurement);
     else if (measurement.kind === "run") this.#run(measurement);
+    else if (measurement.kind === "model-request") this.#modelRequest(measurement);
     else if (measurement.kind !== "unreached") this.#finished(measurement);
     const source = sourceOfError(measurement);
     if (source !== undefined) this.#errors.series({ source }).add(1);
@@ -109,6 +122,17 @@ export class WorkMetrics {
     for (const state of RUN_ENDS) runs.series({ workflow, state }); // so that they begin at zero
     if (state === "started") started.series({ workflow }).add(1);
     else runs.series({ workflow, state }).add(durationMs / 1_000);
+  }
+
+  #modelRequest(request: ModelRequest): void {
+    const { model = OTHER, outcome, status, queuedMs, firstTokenMs, completionTokens } = request;
+    const { requests, tokens, queued, firstToken } = this.#model;
+    const labels = { [MODEL]: model };
+    const ending = { outcome, ...(status !== undefined && { status: `${status}` }) };
+    requests.series({ ...labels, ...ending }).add(1);
+    if (completionTokens !== undefined) tokens.series(labels).add(completionTokens);
+    if (queuedMs !== undefined) queued.series(labels).add(queuedMs / 1_000);
+    if (firstTokenMs !== undefined) firstToken.series(labels).add(firstTokenMs / 1_000);
   }
 
   #handled(call: HandledCall): void {
@@ -151,6 +175,7 @@ export class WorkMetrics {
 /** Returns the source label for an error. The business error of a call does not count as one. */
 function sourceOfError(work: Measurement): typeof SOURCES[number] | undefined {
   if (work.kind === "unreached") return work.kind;
+  if (work.kind === "model-request") return undefined; // its calls are counted
   if (work.kind === "run") return work.state === "failed" ? work.kind : undefined;
   if (work.error === undefined || work.kind === "receive") return undefined;
   if (work.kind !== "handled" && work.kind !== "answered") return work.kind;

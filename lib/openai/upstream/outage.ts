@@ -1,0 +1,72 @@
+/**
+ * How a model server that is down appears among the names of a cluster.
+ *
+ * Its offers are withdrawn, so its node keeps one actor whose metadata says what is wrong. The name
+ * is not that of an offer, so no router sends it a request. Routers of version 0.2 ignore it.
+ *
+ * @module
+ */
+
+import { MAX_TEXT } from "../../actor/metadata.ts";
+import type { ActorPath } from "../../address.ts";
+import type { ActorSystem, NamedActor } from "../../system/actor_system.ts";
+import type { DownServer } from "../../system/node_report.ts";
+import { hostOf } from "../../system/services/service_host.ts";
+import { randomId } from "../../world/random.ts";
+
+const NAMESPACE = "upstream-outages/";
+
+/** What a node says about its server while that is down. */
+export type Outage = Omit<DownServer, "nodeId">;
+
+/** Tells the routers whether one server is down. */
+export class OutageNotice {
+  readonly #system: ActorSystem;
+  #current: { readonly path: ActorPath; readonly outage: Outage } | undefined;
+
+  constructor(system: ActorSystem) {
+    this.#system = system;
+  }
+
+  /** Publishes an outage, or ends it with `undefined`. Await one call before the next. */
+  async set(outage: Outage | undefined): Promise<void> {
+    const before = this.#current;
+    if (JSON.stringify(outage) === JSON.stringify(before?.outage)) return;
+    // The metadata of a name is read once, so another reason needs another actor.
+    this.#current = outage && { path: await this.#spawn(outage), outage };
+    if (before !== undefined) await this.#system.stop(before.path);
+  }
+
+  async #spawn(outage: Outage): Promise<ActorPath> {
+    const path = NAMESPACE + randomId(hostOf(this.#system).random).slice(0, 12);
+    await this.#system.spawnClass(UpstreamOutage, { name: path, args: [outage] });
+    return path;
+  }
+}
+
+/** The servers that their nodes report as down. */
+export function outagesIn(actors: readonly NamedActor[]): DownServer[] {
+  return actors.flatMap(({ path, instances: [first] }) => {
+    if (first === undefined || !path.startsWith(NAMESPACE)) return [];
+    const { server = "", models = "", problem = "" } = first.metadata;
+    return [{ nodeId: first.nodeId, server, models, problem }];
+  });
+}
+
+/** The actor, which has nothing but its metadata. */
+class UpstreamOutage {
+  readonly #outage: Outage;
+
+  constructor(outage: Outage) {
+    this.#outage = outage;
+  }
+
+  metadata(): Record<string, string> {
+    const { server, models, problem } = this.#outage;
+    return { server: fitted(server), models: fitted(models), problem: fitted(problem) };
+  }
+}
+
+function fitted(text: string): string {
+  return text.slice(0, MAX_TEXT).toWellFormed();
+}
