@@ -518,12 +518,31 @@ function isReadable(thrown: unknown): thrown is Error {
 export function asActorError(thrown: unknown, actor?: string): PulsingError {
   if (isPulsingError(thrown)) return thrown;
   const error = asError(thrown);
-  return new PulsingActorError(error.message, {
+  const wrapper = new PulsingActorError(error.message, {
     errorName: error.name,
     cause: thrown,
     ...(actor === undefined ? {} : { actor }),
   });
+  if (error === thrown) useStackOfCause(wrapper);
+  return wrapper;
 }
+
+/** Lets a wrapper's stack show where its cause was thrown. Its own frames are all the runtime's. */
+export function useStackOfCause(wrapper: Error): void {
+  Object.defineProperty(wrapper, "stack", STACK_OF_CAUSE);
+}
+
+/** An accessor, because the first read of a stack takes up to 0.2 ms on Deno. */
+const STACK_OF_CAUSE: PropertyDescriptor = {
+  configurable: true,
+  get(this: Error): string {
+    const frames = /\n {4}at .*/s.exec(Object(this.cause).stack)?.[0] ?? "";
+    return `${this.name}: ${this.message}${frames}`;
+  },
+  set(this: Error, value: unknown): void {
+    Object.defineProperty(this, "stack", { value, configurable: true, writable: true });
+  },
+};
 
 function brand(error: PulsingError, name: ErrorClassName): void {
   Object.defineProperty(error, BRAND, { value: name, configurable: true });

@@ -21,6 +21,7 @@ import {
   PulsingSystemError,
   PulsingTimeoutError,
   PulsingUnsupportedError,
+  useStackOfCause,
 } from "../errors.ts";
 import type { CodecHooks } from "./codec_hooks.ts";
 
@@ -137,13 +138,17 @@ export function toErrorRecord(
  */
 function framesOf(error: Error): string | undefined {
   const type = errorClassName(error);
-  const isWrapper = type === "PulsingActorError" && error.cause instanceof Error;
-  if (isWrapper || type === "PulsingRuntimeError" || type === "PulsingBusinessError") {
+  if (isWrapper(error) || type === "PulsingRuntimeError" || type === "PulsingBusinessError") {
     return undefined;
   }
   const { stack } = error;
   const start = typeof stack === "string" ? stack.indexOf("\n    at ") : -1;
   return start < 0 ? undefined : stack?.slice(start, start + MAX_STACK);
+}
+
+/** Whether an error only wraps the one that an actor has thrown. */
+function isWrapper(error: Error): boolean {
+  return errorClassName(error) === "PulsingActorError" && error.cause instanceof Error;
 }
 
 /** Makes the error that a caller gets for a record that has arrived; never throws. */
@@ -179,7 +184,8 @@ function restore(error: PulsingError, fields: Fields): PulsingError {
     }
   }
   if (fields.cause !== undefined) define(error, "cause", fields.cause);
-  defineStack(error, fields.stack);
+  if (isWrapper(error)) useStackOfCause(error);
+  else defineStack(error, fields.stack);
   return error;
 }
 

@@ -97,6 +97,7 @@ export async function awaitResult(access: RunAccess): Promise<unknown> {
     for await (const outcome of follow<Outcome>(access, (run) => run.result(), late.signal)) {
       if ("value" in outcome) return outcome.value;
       const error = asActorError(withFields(outcome.error, outcome.fields));
+      Error.captureStackTrace(error); // a stored error has no frames, and these reach the caller
       finalErrors.add(error);
       throw error;
     }

@@ -18,11 +18,33 @@ function noting(): { logger: pul.Logger; places: Map<string, string> } {
   return { logger: { debug: note, info: note, warn: note, error: note }, places };
 }
 
-/** The place in the stack of an error or of its cause. */
-function placeIn(error: unknown): string | undefined {
-  const { stack, cause } = error as Error;
-  return PLACE.exec(`${stack} ${(cause as Error | undefined)?.stack}`)?.[0];
+/** The place in the first frame of an error's stack. */
+function placeIn({ stack }: Error): string | undefined {
+  return PLACE.exec(`${stack?.split("\n")[1]}`)?.[0];
 }
+
+test("the stack of a failed call has the frames of its cause, and can be replaced", async () => {
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  const faulty = await Faulty.spawn({ system });
+  const error = await faulty.label({}).catch((error) => error);
+  assert.equal(error.stack, error.cause.stack.replace(/^\w+/, "PulsingActorError"));
+  error.stack = "replaced";
+  assert.equal(error.stack, "replaced");
+  assert.ok(!Object.keys(error).includes("stack"));
+});
+
+test("the stack of a failed run leads to the code that awaits its result", async () => {
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  const runs = pul.workflow("w", () => Promise.reject(new TypeError("x")), {
+    system,
+    backend: "memory",
+  });
+  await runs.at("a").start();
+  async function caller() {
+    await runs.at("a").result();
+  }
+  await assert.rejects(caller(), { stack: /at async caller / });
+});
 
 for (const placement of ["local", "worker"] as const) {
   test(`${placement}: error and log name the line that threw`, async () => {
