@@ -11,7 +11,7 @@
  */
 
 import assert from "node:assert/strict";
-import { readFileSync, writeFileSync } from "node:fs";
+import { globSync, readFileSync, writeFileSync } from "node:fs";
 import { posix } from "node:path";
 import process from "node:process";
 import { TESTED_VERSIONS } from "../lib/testing/processes/child_process.ts";
@@ -48,6 +48,14 @@ test("package.json and deno.json name the same entry points", () => {
     [name, source],
   ) => [name, source.replace(/\.ts$/, ".js")]);
   assert.deepEqual(Object.entries(readJson<{ exports: object }>("package.json").exports), expected);
+});
+
+test("the npm package has each page and image of the manual that the README links to", () => {
+  const { files } = readJson<{ files: string[] }>("package.json");
+  const packed = files.flatMap((pattern) => globSync(pattern, { cwd: ROOT }))
+    .map((path) => path.replaceAll("\\", "/"));
+  const linked = readFileSync(`${ROOT}README.md`, "utf8").match(/(?<=\]\()docs\/[^#)]+/g)!;
+  assert.deepEqual(linked.filter((path) => !packed.includes(path)), []);
 });
 
 test("the workflow installs the tested version of each runtime", () => {

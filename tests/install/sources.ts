@@ -23,7 +23,7 @@ export const NODE: string = (await runtimeCommand("node")).command;
 export type Source = "jsr" | "tarball" | "git" | "path";
 
 /** What of a checkout matters to an install, besides the published files. */
-const OTHER_FILES = ["package.json", "deno.lock", ".gitignore", ".ci", "pyproject.toml"];
+const OTHER_FILES = ["package.json", "deno.lock", ".gitignore", ".ci", "docs", "pyproject.toml"];
 
 /** Makes each source and each install once, when it is first needed. */
 export class Sources implements AsyncDisposable {
