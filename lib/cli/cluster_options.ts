@@ -41,6 +41,7 @@ export const COMMON_FLAGS: Flags = {
   json: { help: "Print JSON, one value per line; the default in a pipe" },
   text: { help: "Print for people; the default on a terminal" },
   verbose: { help: "Log what the runtime does to the standard error" },
+  version: { help: "Print the version of the package" },
   help: { short: "h", help: "Show the options and examples of a command" },
 };
 

@@ -10,6 +10,7 @@ import { CommandError, EXIT, type Outcome, outcomeOf, OUTPUT_CLOSED } from "./ex
 import { helpOf, overview } from "./help.ts";
 import { Output } from "./output.ts";
 import type { Terminal } from "./terminal.ts";
+import { VERSION } from "./version.ts";
 import { dialFailures, visit } from "../system/visitor.ts";
 
 const MAX_HELP_WIDTH = 100;
@@ -29,6 +30,10 @@ export async function runCommandLine(
     // After `--passphrase`, the unknown name may be the secret. `Arguments` refuses that flag.
     if (name !== undefined && !command && !has("passphrase")) throw unknownCommand(name);
     const args = new Arguments(given, { ...COMMON_FLAGS, ...command?.flags });
+    if (has("version")) {
+      await output.lines([[VERSION]]);
+      return EXIT.ok;
+    }
     if (command && first !== "help" && !has("help")) {
       return EXIT[await run(command, args, terminal, output)];
     }

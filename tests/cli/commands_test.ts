@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import config from "../../deno.json" with { type: "json" };
 import { Arguments } from "../../lib/cli/arguments.ts";
 import { COMMANDS } from "../../lib/cli/commands/all_commands.ts";
 import { COMMON_FLAGS } from "../../lib/cli/cluster_options.ts";
@@ -25,6 +26,14 @@ for (const [name, check] of Object.entries(PIPE_CHECKS)) {
     assert.equal(one.members().length, 2);
   });
 }
+
+test("pulsing --version prints the version of deno.json, without a cluster", async () => {
+  for (const words of ["--version", "status --version"]) {
+    const command = inThisProcess()(words);
+    assert.equal(await command.code, 0);
+    assert.equal(command.stdout, `${config.version}\n`);
+  }
+});
 
 test("pulsing finds the node of PULSING_ADDR, a WebSocket seed, and private names", async () => {
   await using system = await pul.actorSystem(NODE);
