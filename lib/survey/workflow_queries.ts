@@ -74,6 +74,11 @@ export function stepLabel({ name, step }: StepStatus): string {
   return step === `${name}#1` ? name : step;
 }
 
+/** Whether a step is a wait that an event of its name would end now. */
+export function isOpenWait({ waitingFor }: RunStatus, { kind, state, name }: StepStatus): boolean {
+  return kind === "wait" && state === "waiting" && waitingFor.includes(name);
+}
+
 /** What an open step, sleep or wait is waiting for. */
 export function outlookOf(step: StepStatus, now: number): string | undefined {
   const { kind, state, dueAt, isHeldBack } = step;

@@ -317,6 +317,18 @@ test("durable: toolApproval decides before needsApproval, and is not asked again
   assert.deepEqual(seen, ["acme", "acme", "acme"]);
 });
 
+test("durable: a run that waits for an approval shows the tool and its input", async () => {
+  const { model } = scripted(() => [["pay", { cents: 7 }]]);
+  const inputSchema = z.object({ cents: z.number() });
+  const pay = ai.tool({ inputSchema, needsApproval: true, execute: () => "paid" });
+  await using rig = await Rig.start((run) => LOOPS.generateText(run, { model, tools: { pay } }));
+  const run = await rig.started();
+  await rig.until("waiting");
+  const { steps } = await run.status({ values: true });
+  const request = steps.find(({ name }) => name === "pay:approval");
+  assert.deepEqual(Object(request?.value).input, { cents: 7 });
+});
+
 test("durable: the event true approves a call, and any other plain value denies it", async () => {
   for (const event of [true, false, "yes"]) {
     let sent = 0;

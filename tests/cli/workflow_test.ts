@@ -81,6 +81,23 @@ test("pulsing workflow lists, shows, sends, retries, cancels and deletes", async
   await pulsing("workflow re/fund").error(2);
 });
 
+test("pulsing workflow prints the command that answers a wait, while that wait is open", async () => {
+  await using system = await node();
+  const { pulsing } = await refundsOn(system);
+  const run = 'workflow refund ["acme","b"]';
+  const lastLine = async () => {
+    const report = pulsing(`${run} --text`);
+    await report.code;
+    return report.stdout.trimEnd().split("\n").at(-1)!;
+  };
+  assert.equal(
+    await lastLine(),
+    `To answer: pulsing workflow refund '["acme","b"]' --send 'approval' --value <json>`,
+  );
+  await pulsing(`${run} --send approval --value true`).values();
+  await eventually(async () => !(await lastLine()).includes("--send"));
+});
+
 test("pulsing workflow cancels and retries with --force, and shows a cancel that is ignored", async () => {
   await using system = await node();
   let isBroken = true;

@@ -88,6 +88,32 @@ test("the page cancels and retries a run, and offers force where that has not he
   await runs.at("fails").result();
 });
 
+test("a page with buttons sends a run the event that it waits for, and no other", async () => {
+  await using cluster = await TestCluster.start(1, { logger: pul.silentLogger });
+  const { system } = cluster.at(0);
+  const runs = pul.workflow("w", async (run) => {
+    const answer = await run.waitFor("approval");
+    await run.sleep("rest", { afterMs: 60_000 });
+    return answer;
+  }, { system, backend: "memory" });
+  const run = runs.at(["acme", "a"]);
+  await run.start();
+  await cluster.advance(100);
+  const place = 'view=workflows&name=w&key=["acme","a"]';
+  const withoutButtons = dashboard({ system, identify: () => "ann", allow: () => true });
+  const plain = await cluster.run(Promise.resolve(withoutButtons.request(`/?known&${place}`)));
+  assert.match(await plain.text(), /^(?!.*<form).*waits for this event/s);
+
+  const page = viewerOf(cluster);
+  const [, text] = /<form[^>]*data-order="([^"]*)"/.exec(await page.html(place))!;
+  const order = { ...JSON.parse(unescaped(text!)), value: { by: "ann" } };
+  assert.match(await page.steer(order), /^Sent "approval"/);
+  assert.match(await page.steer(order), /no longer waits/);
+  assert.doesNotMatch(await page.html(place), /<form/);
+  await cluster.advance(60_000);
+  assert.deepEqual(await run.result(), { by: "ann" });
+});
+
 test("a late or missing count of failed jobs neither hides the buttons nor contradicts the list", async () => {
   await using system = await pul.actorSystem({ logger: pul.silentLogger });
   await (await Desk.spawn({ name: "desk", system })).fill("q", "bounced");

@@ -12,7 +12,7 @@ import { type Action, chooseAction } from "../action.ts";
 import type { Command, Invocation } from "../command.ts";
 import { CommandError } from "../exit_codes.ts";
 import { wholeValuesOf } from "../input_values.ts";
-import { familyReport } from "../text/run_family.ts";
+import { familyReport, sendCommands } from "../text/run_family.ts";
 import { countTable, runReport, runTable, workflowTable } from "../text/workflow_tables.ts";
 
 /** Rows of a table without `--limit`. JSON has no such bound, since it is not kept in memory. */
@@ -112,14 +112,14 @@ async function show(found: Found): Promise<void> {
   const { output, terminal: { clock } } = found;
   const status = started(found, await inspectRun(runOf(found), limitOf(found)));
   await output.result(status, (width) => runReport(status, clock.wallTime(), width));
-  if (!output.isJson) await showFamily(found, status);
+  if (!output.isJson) await showRelated(found, status);
 }
 
-async function showFamily(found: Found, status: RunStatus): Promise<void> {
+async function showRelated(found: Found, status: RunStatus): Promise<void> {
   const { system, name, id, output, timeoutMs, terminal: { clock, signal } } = found;
   const root = { workflow: name, id: parseKey(id), status };
   const tree = await readTree(system, root, { timeoutMs, signal });
-  const lines = familyReport(status, tree, clock.wallTime());
+  const lines = [...familyReport(status, tree, clock.wallTime()), ...sendCommands(root, status)];
   if (lines.length > 0) await output.lines(lines);
 }
 

@@ -1,9 +1,8 @@
-/** The parent and the children of a run as text. */
+/** The parent and the children of a run as text, and the commands that lead on from it. */
 
-import type { EntityKey } from "../../actor/entity_context.ts";
 import { shownKey } from "../../survey/entity_queries.ts";
 import { causeIn, linesOf, type RunTree } from "../../survey/run_tree.ts";
-import { RUN_TONES, timeTaken } from "../../survey/workflow_queries.ts";
+import { isOpenWait, RUN_TONES, timeTaken } from "../../survey/workflow_queries.ts";
 import type { RunAddress, RunStatus } from "../../workflow/workflow_types.ts";
 import { type Line, toned } from "./style.ts";
 
@@ -16,7 +15,8 @@ export function familyReport(
   const cause = causeIn(tree, failedStep);
   const branches = linesOf(tree).map((line): Line => {
     if ("text" in line) {
-      const command = `pulsing workflow ${line.workflow} --prefix ${quoted(line.prefix)}`;
+      const prefix = quoted(shownKey(line.prefix));
+      const command = `pulsing workflow ${line.workflow} --prefix ${prefix}`;
       return [toned("dim", `${line.indent}${line.text}: ${command}`)];
     }
     const { step, workflow, state } = line.branch;
@@ -35,11 +35,20 @@ export function familyReport(
   return lines;
 }
 
-function commandFor({ workflow, id }: RunAddress): string {
-  return `pulsing workflow ${workflow} ${quoted(id)}`;
+/** The command that sends its event, for each open wait among the steps that are shown. */
+export function sendCommands(run: RunAddress, status: RunStatus): Line[] {
+  const events = status.steps.filter((step) => isOpenWait(status, step)).map(({ name }) => name);
+  const lines = [...new Set(events)].map((event) => [
+    `To answer: ${commandFor(run)} --send ${quoted(event)} --value <json>`,
+  ]);
+  return lines.length > 0 ? [[], ...lines] : [];
 }
 
-/** An id as one word for a POSIX shell. */
-function quoted(id: EntityKey): string {
-  return `'${shownKey(id).replaceAll("'", "'\\''")}'`;
+function commandFor({ workflow, id }: RunAddress): string {
+  return `pulsing workflow ${workflow} ${quoted(shownKey(id))}`;
+}
+
+/** A text as one word for a POSIX shell. */
+function quoted(text: string): string {
+  return `'${text.replaceAll("'", "'\\''")}'`;
 }

@@ -148,15 +148,15 @@ function print(output, className, text) {
   output.append(Object.assign(document.createElement("pre"), { className, textContent }));
 }
 
-function argumentsIn(text) {
+function jsonIn(text, advice) {
   const rounded = text.match(/"[^"\\]*(?:\\.[^"\\]*)*"|[\d.eE+-]+/g)?.find((token) =>
     /^-?\d+$/.test(token) ? !Number.isSafeInteger(+token) : Math.abs(token) === Infinity
   );
   if (rounded) throw new Error(rounded + " would be rounded. Put it in quotes to pass a string.");
   try {
-    return JSON.parse("[" + text + "]");
+    return JSON.parse(text);
   } catch {
-    throw new Error('Write the arguments as JSON values with commas between them: "tea", 2');
+    throw new Error(advice);
   }
 }
 
@@ -167,7 +167,8 @@ async function call(form) {
   form.querySelector("output").replaceWith(output);
   const [fields, begunAt] = [Object.fromEntries(new FormData(form)), performance.now()];
   try {
-    const body = JSON.stringify({ ...fields, args: argumentsIn(fields.args) });
+    const advice = 'Write the arguments as JSON values with commas between them: "tea", 2';
+    const body = JSON.stringify({ ...fields, args: jsonIn("[" + fields.args + "]", advice) });
     for await (const { value, error } of linesOf(await post({}, body, own.signal))) {
       if (error) throw new Error(error.message + " (" + (error.code ?? error.kind) + ")");
       if (output.childElementCount === MAX_ITEMS) throw new Error("Stopped after " + MAX_ITEMS + " items");
@@ -186,6 +187,15 @@ function tell(className, textContent) {
   clearTimeout(fading);
   Object.assign(outcome, { className, textContent });
   if (className === "good") fading = setTimeout(tell, OUTCOME_MS, "", "");
+}
+
+function send({ dataset, elements }) {
+  try {
+    const value = jsonIn(elements.value.value, 'Write the value as JSON: true, "tea" or {"count": 2}');
+    actions.steer({ dataset: { order: JSON.stringify({ ...JSON.parse(dataset.order), value }) } });
+  } catch (error) {
+    tell("bad", error.message);
+  }
 }
 
 const actions = {
@@ -235,6 +245,7 @@ addEventListener("input", ({ target }) => {
 });
 addEventListener("submit", (event) => {
   event.preventDefault();
+  if (event.target.matches(".send")) return send(event.target);
   if (event.target !== login) return call(event.target);
   sessionStorage.pulsingToken = login.elements.token.value.trim();
   schedule(0);

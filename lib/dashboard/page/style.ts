@@ -142,6 +142,8 @@ h3 { padding: 4px 0; color: var(--muted); font-size: 12px; font-weight: 500; }
   gap: 4px 14px; padding: 10px var(--pad); border-top: 1px solid var(--line); font-size: 13px; }
 .stage .name { font-weight: 550; overflow-wrap: anywhere; }
 .stage p { grid-column: 3 / -1; max-height: 9em; overflow: auto; overflow-wrap: anywhere; }
+.send { grid-column: 3 / -1; display: flex; gap: 8px; margin-top: 6px; }
+.send input { flex: 0 1 320px; min-width: 0; }
 .stage .pause { opacity: .35; }
 .relative { margin: 0 var(--pad) 14px; font-size: 13px; overflow-wrap: anywhere; }
 .branches { padding: 8px 0 12px; }
@@ -196,6 +198,6 @@ output { flex-basis: 100%; }
   .pair { grid-template-columns: minmax(0, 1fr); }
   .step { grid-template-columns: minmax(0, 1fr) 20% 54px; gap: 8px; }
   .stage { grid-template-columns: minmax(0, 1fr) auto 54px; gap: 6px 8px; }
-  .stage svg, .stage p { grid-column: 1 / -1; order: 1; }
+  .stage svg, .stage p, .send { grid-column: 1 / -1; order: 1; }
 }
 `;

@@ -10,7 +10,7 @@ import {
 import { counted } from "../../survey/number_formats.ts";
 import { preview } from "../../survey/run_values.ts";
 import type { StepStatus } from "../../workflow/workflow_types.ts";
-import { type Html, markup } from "../page/html.ts";
+import { type Html, markup, type Part } from "../page/html.ts";
 import { toned } from "../page/parts.ts";
 
 /** The most that one pause takes of the axis, relative to all the time in which steps ran. */
@@ -26,9 +26,15 @@ export interface Axis {
   readonly isShortened: boolean;
 }
 
-export function timeline(steps: readonly StepStatus[], now: number): Html {
+/** @param actionFor What the viewer can do with a step. It is shown below that step. */
+export function timeline(
+  steps: readonly StepStatus[],
+  now: number,
+  actionFor: (step: StepStatus) => Part,
+): Html {
   const axis = axisOf(steps, now);
-  return markup`<div class="timeline">${steps.map((step) => row(step, axis, now))}${
+  const rows = steps.map((step) => row(step, axis, now, actionFor(step)));
+  return markup`<div class="timeline">${rows}${
     axis.isShortened && markup`<p class="legend dim">Long waits are drawn shorter.</p>`
   }</div>`;
 }
@@ -60,7 +66,7 @@ export function axisOf(steps: readonly StepStatus[], now: number): Axis {
   };
 }
 
-function row(step: StepStatus, { places }: Axis, now: number): Html {
+function row(step: StepStatus, { places }: Axis, now: number, action: Part): Html {
   const { kind, state, attempts, history } = step;
   const bar = (tone: string, span: Pick<StepStatus, "startedAt" | "endedAt">, label: string) => {
     const [from = 0, to = 0] = [span.startedAt, span.endedAt ?? now].map((at) => places.get(at));
@@ -86,5 +92,6 @@ function row(step: StepStatus, { places }: Axis, now: number): Html {
     markup`<p class="dim"><code>${preview(step.value, MAX_VALUE_LENGTH)}</code></p>`
   }
     ${outlook && markup`<p class="warn">${outlook}</p>`}
+    ${action}
   </div>`;
 }

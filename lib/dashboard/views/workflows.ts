@@ -6,6 +6,7 @@ import { readTree } from "../../survey/run_tree.ts";
 import { inspectRun, preview, valuesOf } from "../../survey/run_values.ts";
 import {
   findWorkflow,
+  isOpenWait,
   pendingCancelOf,
   RUN_TONES,
   timeTaken,
@@ -15,7 +16,7 @@ import {
 } from "../../survey/workflow_queries.ts";
 import { hostOf } from "../../system/services/service_host.ts";
 import { workflow } from "../../workflow/workflow.ts";
-import type { RunStatus } from "../../workflow/workflow_types.ts";
+import type { RunStatus, StepStatus } from "../../workflow/workflow_types.ts";
 import { type Html, markup } from "../page/html.ts";
 import {
   button,
@@ -29,6 +30,7 @@ import {
   time,
   toned,
 } from "../page/parts.ts";
+import type { Order } from "../steering.ts";
 import type { Scene, View } from "../view.ts";
 import { relatives, treeCard } from "./run_family.ts";
 import { runsCard } from "./run_list.ts";
@@ -68,6 +70,8 @@ async function runCard(scene: Scene): Promise<Html> {
   const now = hostOf(system).clock.wallTime();
   if (state === "not-started") return card(title, empty("There is no run with this id."));
   const tree = await readTree(system, { workflow: name, id: parseKey(key), status }, { timeoutMs });
+  const actionFor = (step: StepStatus) =>
+    canSteer && isOpenWait(status, step) && eventForm(scene, step);
   const body = [
     error !== undefined && markup`<p class="alert bad">${error}</p>`,
     relatives(status, tree),
@@ -75,7 +79,7 @@ async function runCard(scene: Scene): Promise<Html> {
       markup`<p class="value"><b>${title}</b> <code>${preview(value, MAX_VALUE_LENGTH)}</code></p>`
     ),
     steps.length < stepCount && empty(`${counted(stepCount - steps.length, "step")} before these`),
-    steps.length > 0 ? timeline(steps, now) : empty("No step has begun."),
+    steps.length > 0 ? timeline(steps, now, actionFor) : empty("No step has begun."),
     note(pendingCancelOf(status, now)),
     note(untakenIn(status)),
   ];
@@ -104,4 +108,14 @@ function buttonsFor({ place }: Scene, { state, cancelledAt, endedAt }: RunStatus
   }
   const question = "End this run at once, without the rest of its clean-up?";
   return [button("Force cancel", { kind: "cancelRun", ...run, force: true }, question)];
+}
+
+/** The value has no default, since it may decide about an approval. */
+function eventForm({ place }: Scene, { name, step }: StepStatus): Html {
+  const order: Order = { kind: "send", workflow: place.name, id: place.key, event: name };
+  return markup`<form class="send" id="send ${place.name} ${place.key} ${step}"
+    data-order="${JSON.stringify(order)}" autocapitalize="off" spellcheck="false">
+    <input name="value" aria-label="Value of ${name}" placeholder="Value as JSON: true" required>
+    <button class="primary">Send</button>
+  </form>`;
 }
