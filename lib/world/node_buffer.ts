@@ -14,10 +14,17 @@ const globals = globalThis as { readonly Buffer?: BufferClass };
 
 let NodeBuffer: BufferClass | undefined;
 
-/** Whether an array is a `Buffer`. */
+/**
+ * Whether an array is a `Buffer`.
+ *
+ * Built-in arrays do not load the class. On Deno, loading it can run the pending microtasks, which
+ * would then find an encoder in the middle of a value.
+ */
 export function isNodeBuffer(bytes: object): boolean {
+  const prototype = Object.getPrototypeOf(bytes);
+  if (!(prototype instanceof Uint8Array)) return false;
   NodeBuffer ??= globals.Buffer;
-  return NodeBuffer !== undefined && Object.getPrototypeOf(bytes) === NodeBuffer.prototype;
+  return prototype === NodeBuffer?.prototype;
 }
 
 /** Makes a `Buffer` of the same memory; without the class, the array stays as it is. */

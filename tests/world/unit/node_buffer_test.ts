@@ -1,0 +1,21 @@
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { execFileSync } from "node:child_process";
+import { runtimeCommand } from "../../../lib/testing/processes/child_process.ts";
+import { isNodeBuffer } from "../../../lib/world/node_buffer.ts";
+import { sourceTest, test } from "../../harness.ts";
+
+test("isNodeBuffer tells a Buffer from other arrays and their subclasses", () => {
+  const others = [new Uint8Array(1), new Float32Array(1), new class extends Uint8Array {}(1)];
+  assert.deepEqual([Buffer.alloc(1), ...others].map(isNodeBuffer), [true, false, false, false]);
+});
+
+sourceTest("isNodeBuffer does not make Deno load Buffer for a built-in array", async () => {
+  const url = new URL("../../../lib/world/node_buffer.ts", import.meta.url);
+  const script = `import { isNodeBuffer } from "${url}";
+    Object.defineProperty(globalThis, "Buffer", { get: () => console.log("loaded") });
+    console.log(String([new Uint8Array(1), new Float32Array(1)].some(isNodeBuffer)));`;
+  const { command } = await runtimeCommand("deno");
+  const output = execFileSync(command, ["eval", "--no-config", script], { encoding: "utf8" });
+  assert.equal(output, "false\n");
+});
