@@ -24,13 +24,13 @@ export const COMMON_FLAGS: Flags = {
   seed: {
     value: "address",
     short: "s",
-    help: `A node; default PULSING_SEEDS, else ${DEFAULT_ADDRESS}`,
+    help: `A node of the cluster; default PULSING_SEEDS, else ${DEFAULT_ADDRESS}`,
   },
   discovery: {
     value: "url",
     help: "The PostgreSQL database that lists the nodes; or set PULSING_DISCOVERY",
   },
-  head: { value: "address", help: "The head, in a cluster that has one" },
+  head: { value: "address", help: "The head node, if the cluster has one" },
   cluster: { value: "name", help: "The name of the cluster, if its nodes set one" },
   "passphrase-file": {
     value: "path",
@@ -39,7 +39,7 @@ export const COMMON_FLAGS: Flags = {
   transport: { value: "name", help: "tcp or websocket; a ws:// or wss:// seed means websocket" },
   timeout: { value: "time", help: "How long to wait for the cluster; default 10s" },
   json: { help: "Print JSON, one value per line; the default in a pipe" },
-  text: { help: "Print for people; the default on a terminal" },
+  text: { help: "Print text and tables; the default on a terminal" },
   verbose: { help: "Log what the runtime does to the standard error" },
   version: { help: "Print the version of the package" },
   help: { short: "h", help: "Show the options and examples of a command" },

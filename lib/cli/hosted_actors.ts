@@ -72,10 +72,12 @@ function* usualSpawns(
   for (const [exported, cls] of classes) {
     if (hosted(system).some(({ className }) => className === definitionOf(cls).name)) continue;
     const name = exported.replace(/^[A-Z]+(?![a-z])|^[A-Z]/, (start) => start.toLowerCase());
-    if (cls.length === 0) yield { name, exported, args: [] };
-    else {note(
-        `${exported} is not spawned, since it takes arguments: use --spawn '${name}=${exported}[…]'.`,
-      );}
+    if (cls.length === 0) {
+      yield { name, exported, args: [] };
+    } else {
+      const flag = `--spawn '${name}=${exported}[…]'`;
+      note(`${exported} is not spawned, since it takes arguments: use ${flag}.`);
+    }
   }
 }
 

@@ -18,7 +18,7 @@ const DEFAULT_DRAIN_MS = 60_000;
 
 /** The flags of the commands that serve models, besides `--addr`. */
 export const SERVING_FLAGS: Flags = {
-  advertise: { value: "address", help: "Where the other nodes reach this one" },
+  advertise: { value: "address", help: "The address at which other nodes reach this one" },
   drain: { value: "time", help: "How long running answers may take after Ctrl+C; default 60s" },
 };
 

@@ -59,11 +59,11 @@ export const actors: Command = {
   usage: "[name]",
   summary: "List the actors of all nodes",
   details:
-    "With a name, lists those whose name, key, class or id contains it, and exits with 4 if there are none. Their ten newest errors follow the table. To sort by load, calls, errors, busy or streams, it measures for two seconds.",
+    "With a name, lists those whose name, key, class or id contains it, and exits with 4 if there are none. Their ten newest errors follow the table. Sorting by load, calls, errors, busy or streams takes a sample of two seconds.",
   flags: {
     node: { value: "node", help: "Only this node: its address, or the start of its id" },
     sort: { value: "by", help: ACTOR_SORTS.join(", ") },
-    limit: { value: "n", help: "Only the first n" },
+    limit: { value: "n", help: "List only the first n actors" },
     all: { help: "Include the runtime's own actors, such as the buckets of queues" },
   },
   examples: {

@@ -39,14 +39,14 @@ export const bench: Command = {
     "The calls are real, and go to all instances in turn. Without a name, pings the nodes. A stream " +
     "is read to its end. One call before the measurement checks that the method works. Exits with 1 if a call fails.",
   flags: {
-    concurrency: { value: "n", short: "c", help: "Calls in flight; default 16" },
-    duration: { value: "time", short: "d", help: "Default 5s" },
+    concurrency: { value: "n", short: "c", help: "The number of concurrent calls; default 16" },
+    duration: { value: "time", short: "d", help: "How long to measure; default 5s" },
     count: { value: "n", short: "n", help: "Stop after n calls" },
     node: { value: "node", help: "Only the instance on this node" },
   },
   examples: {
     "Measure the round trip to the nodes": "bench -c 1",
-    "Load one of your actors": "bench counter add 1 -c 64 -d 30s",
+    "Put load on one of your actors": "bench counter add 1 -c 64 -d 30s",
   },
   async run({ args, words, output, terminal, timeoutMs, visit }) {
     if (words.length === 1) {

@@ -17,9 +17,9 @@ export const call: Command = {
     'Each argument is JSON; a plain word is a string, and "-" is the standard input. The items of ' +
     "a stream are printed as they arrive. Ctrl+C cancels the call. It has a deadline only with --timeout.",
   flags: {
-    node: { value: "node", help: "The instance on this node; finds private names too" },
-    key: { value: "key", help: "Call the entity with this key; the name is that of its class" },
-    wait: { value: "time", help: "Wait for the name to appear" },
+    node: { value: "node", help: "Call the instance on this node, even if its name is private" },
+    key: { value: "key", help: "Call the entity with this key; <name> is then its class" },
+    wait: { value: "time", help: "Wait this long for an actor with the name to appear" },
     raw: { help: "Print strings without quotes and line breaks" },
   },
   examples: {

@@ -49,13 +49,13 @@ export const calls: Command = {
   usage: "[name]",
   summary: "List the running calls, streams, jobs and steps, the oldest first",
   details:
-    "With a name, lists those of the actors, queues and workflows whose name contains it. Of those with the same node, actor and method only the oldest is listed, and ALIKE counts them.",
+    "With a name, lists those of the actors, queues and workflows whose name contains it. Calls with the same node, actor and method share one row, which shows the oldest. The column ALIKE counts them.",
   flags: {
-    each: { help: "List each of those that are alike" },
+    each: { help: "List every call in its own row" },
     node: { value: "node", help: "Only this node: its address, or the start of its id" },
-    limit: { value: "n", help: "Only the oldest n; default 50, at most 1000" },
+    limit: { value: "n", help: "List only the oldest n; default 50, at most 1000" },
     all: { help: "Include the calls of the runtime's own actors" },
-    cancel: { value: "id", help: "Cancel the one with this id; may be repeated" },
+    cancel: { value: "id", help: "Cancel the call with this id; may be repeated" },
   },
   examples: {
     "See what has been running for longest": "calls",

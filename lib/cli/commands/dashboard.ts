@@ -12,11 +12,16 @@ export const dashboard: Command = {
   usage: "",
   summary: "Serve the live page on 127.0.0.1",
   details:
-    "Everybody on this machine can open the page, and nobody else. Only those who have the printed URL can change anything.",
+    "Every user of this machine can open the page; other machines cannot. The buttons need the token in the printed URL.",
   flags: {
-    port: { value: "port", short: "p", help: "Default 7790; 0 takes a free one" },
+    port: {
+      value: "port",
+      short: "p",
+      help: "The port to listen on; default 7790, and 0 picks a free one",
+    },
     "allow-calls": {
-      help: "Let the page call actors, cancel calls, and retry or remove failed jobs",
+      help:
+        "Let the page call actors, cancel calls, control workflow runs, and retry or remove failed jobs",
     },
   },
   examples: {

@@ -62,13 +62,19 @@ export const entity: Command = {
   details:
     "Without a class, lists the classes. With one, lists its stored keys; with a key, shows what is stored for it. A key is a word, or a JSON list of strings.",
   flags: {
-    prefix: { value: "key", help: "List or export only the keys that begin like this" },
+    prefix: { value: "key", help: "List or export only the keys with this prefix" },
     limit: { value: "n", help: "List only the first n keys" },
     delete: { help: "Delete the state, collections and timers of the key" },
-    export: { value: "file", help: 'Back the class up while it runs; "-" writes to the output' },
-    import: { value: "file", help: 'Store the entities of an export; "-" reads the input' },
+    export: {
+      value: "file",
+      help: 'Back up the class while it is in use; "-" is the standard output',
+    },
+    import: { value: "file", help: 'Restore the entities of an export; "-" is the standard input' },
     replace: { help: "With --import: replace the keys that exist, instead of skipping them" },
-    from: { value: "class", help: "With --import: the class that was exported, if it is another" },
+    from: {
+      value: "class",
+      help: "With --import: the class that was exported, if its name differs",
+    },
   },
   examples: {
     "List the keys of one tenant": "entity Chat --prefix acme",

@@ -22,11 +22,11 @@ export const log: Command = {
   usage: "[text]",
   summary: "Print the warnings and errors of all nodes",
   details:
-    "With a text, prints the entries that contain it. Each node keeps 50 entries, and the deaths of other nodes for a day. For people, entries with the same node, message and subject are one line.",
+    "With a text, prints the entries that contain it. Each node keeps 50 entries, and remembers dead nodes for a day. In text output, repeated entries are printed as one line with a count.",
   flags: {
-    follow: { short: "f", help: "Go on, and print new entries until Ctrl+C" },
+    follow: { short: "f", help: "Keep printing new entries until Ctrl+C" },
     each: { help: "Print every entry on a line of its own" },
-    interval: { value: "time", help: "With --follow: between two questions; default 2s" },
+    interval: { value: "time", help: "With --follow: how often to poll the nodes; default 2s" },
   },
   examples: {
     "See what has gone wrong": "log",

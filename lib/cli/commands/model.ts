@@ -27,13 +27,14 @@ export const model: Command = {
     },
     slots: {
       value: "n",
-      help: "Requests that the server works on at once; default what llama.cpp tells, else 64",
+      help:
+        "How many requests the server handles at once; default the number that llama.cpp reports, else 64",
     },
     as: { value: "id", help: "Offer the server's only model under this id" },
     addr: {
       value: "address",
       help:
-        "Default PULSING_ADDR, else a free port: on all interfaces if a seed is on another machine",
+        "Where to listen; default PULSING_ADDR, else a free port: on all interfaces if a seed is on another machine",
     },
     ...SERVING_FLAGS,
   },

@@ -42,7 +42,7 @@ export const queue: Command = {
   flags: {
     read: { help: "Print the stored records" },
     follow: { short: "f", help: "Print new records as they are put" },
-    limit: { value: "n", help: "Stop after n records or failed jobs; of jobs, 1000 by default" },
+    limit: { value: "n", help: "Stop after n records or failed jobs; default 1000 for jobs" },
     put: { value: "json", help: 'Put a record; "-" puts each input line' },
     failed: { help: "List the jobs that have used up their attempts, the newest first" },
     retry: { value: "job", help: "Run a failed job again" },

@@ -33,21 +33,41 @@ export const router: Command = {
     'It balances requests over the servers that "pulsing model" adds. Clients and other nodes ' +
     "use the same port. Without seeds it starts a new cluster. Ctrl+C and SIGTERM let running answers finish.",
   flags: {
-    addr: { value: "address", help: `Default PULSING_ADDR, else ${DEFAULT_ADDRESS}` },
+    addr: {
+      value: "address",
+      help: `Where to listen; default PULSING_ADDR, else ${DEFAULT_ADDRESS}`,
+    },
     "api-key-file": {
       value: "path",
       help: "The keys of the clients, one on each line; or set PULSING_API_KEY",
     },
     "max-requests-per-instance": {
       value: "n",
-      help: "Open requests for each model of a server, in place of slots and the queue",
+      help: "Limit the open requests per model of a server; replaces the slots and the queue",
     },
-    "max-requests-per-user": { value: "n", help: "Open requests for each key; default no limit" },
-    "queue-timeout": { value: "time", help: "The wait for a free slot, then 429; default 10m" },
-    "first-token-timeout": { value: "time", help: "Then the next server is tried; default 10m" },
-    "idle-timeout": { value: "time", help: "The longest pause within an answer; default 10m" },
-    cors: { value: "origin", help: "A web page that may use the API, or *; can be repeated" },
-    "prefix-affinity": { help: "Also keep different chats with the same beginning on one server" },
+    "max-requests-per-user": {
+      value: "n",
+      help: "Limit the open requests per API key; default no limit",
+    },
+    "queue-timeout": {
+      value: "time",
+      help: "How long a request waits for a free slot before it gets 429; default 10m",
+    },
+    "first-token-timeout": {
+      value: "time",
+      help: "How long to wait for the first token before trying the next server; default 10m",
+    },
+    "idle-timeout": {
+      value: "time",
+      help: "The longest pause allowed within an answer; default 10m",
+    },
+    cors: {
+      value: "origin",
+      help: "An origin whose web pages may use the API, or *; can be repeated",
+    },
+    "prefix-affinity": {
+      help: "Prefer the same server for chats that begin alike, such as with one system prompt",
+    },
     ...SERVING_FLAGS,
   },
   examples: {

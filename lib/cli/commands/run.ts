@@ -21,22 +21,26 @@ export const run: Command = {
   usage: "<module…>",
   summary: "Start a node with the actors of your modules",
   details:
-    "Each exported remote() class gets one actor: Counter is called counter. A module can also " +
+    "Each exported remote() class gets one actor: that of the class Counter is named counter. A module can also " +
     "spawn actors itself, and must not call init() with options. The node is a " +
     "member of the cluster. Without seeds it starts a new cluster. Ctrl+C and SIGTERM drain the node.",
   flags: {
     addr: {
       value: "address",
-      help: `Default PULSING_ADDR, else ${DEFAULT_ADDRESS}, or a free local port with seeds`,
+      help:
+        `Where to listen; default PULSING_ADDR, else ${DEFAULT_ADDRESS}, or a free local port with seeds`,
     },
-    advertise: { value: "address", help: "Where the other nodes reach this one" },
+    advertise: { value: "address", help: "The address at which other nodes reach this one" },
     spawn: {
       value: "name=Class",
       help: "Spawn only these actors; a JSON list of arguments may follow",
     },
     "no-spawn": { help: "Only register the classes, for other nodes to place actors here" },
     "no-stacks": { help: "Send errors to callers without their stacks" },
-    watch: { short: "w", help: "Restart when a source file beside or below a module changes" },
+    watch: {
+      short: "w",
+      help: "Restart when a source file changes in a module's folder or its subfolders",
+    },
   },
   examples: {
     "Develop an actor": "run counter.ts --watch",

@@ -11,8 +11,11 @@ export const sql: Command = {
     "Nodes do this themselves if their role may create tables. Otherwise an administrator runs " +
     "the output. It adds only what is missing, and nodes can go on running meanwhile.",
   flags: {
-    schema: { value: "name", help: "The option schema of the backend; default pulsing" },
-    role: { value: "name", help: "Also grant this role what nodes need" },
+    schema: {
+      value: "name",
+      help: "The schema, as in the backend's schema option; default pulsing",
+    },
+    role: { value: "name", help: "Also grant this role the privileges that nodes need" },
   },
   examples: {
     "Prepare a database for the role app": "sql --role app | psql -v ON_ERROR_STOP=1 $ADMIN_URL",

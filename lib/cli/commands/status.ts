@@ -25,8 +25,8 @@ export const status: Command = {
   usage: "",
   summary: "List the members and their health",
   details:
-    "Also names what needs attention: nodes that died within a day, blocked event loops, hot and failing actors, failed jobs, and what has run for over 30 s. Exits with 1 if a member is suspect, does not answer, or is dead and not replaced by a node at the same address.",
-  flags: { expect: { value: "n", help: "Instead, exit with 1 if fewer than n members are alive" } },
+    "Also lists what needs attention: nodes that died within a day, blocked event loops, hot and failing actors, failed jobs, and work that has run for over 30 s. Exits with 1 if a member is suspect, does not answer, or is dead and not replaced by a node at the same address.",
+  flags: { expect: { value: "n", help: "Exit with 1 only if fewer than n members are alive" } },
   examples: {
     "Look at a cluster": "status --seed 10.0.0.1:7700",
     "Stop a deployment unless three nodes are alive": "status --expect 3 || exit",

@@ -20,11 +20,14 @@ export const top: Command = {
   usage: "[name]",
   summary: "Watch the busiest actors, live",
   details:
-    "With a name, shows the actors whose name, class or id contains it. In a pipe, prints one sample after another. LOOP is the longest delay of the event loop in five seconds, and BUSY the share of the time for which an actor has held its thread.",
+    "With a name, shows the actors whose name, class or id contains it. In a pipe, prints one sample after another. LOOP is the longest delay of the event loop in five seconds, and BUSY is the share of time in which an actor kept its thread busy.",
   flags: {
     sort: { value: "by", help: ACTOR_SORTS.join(", ") },
-    limit: { value: "n", help: "How many actors; default 50" },
-    interval: { value: "time", help: "Between two samples; default 2s, more in large clusters" },
+    limit: { value: "n", help: "Show at most n actors; default 50" },
+    interval: {
+      value: "time",
+      help: "The time between samples; default 2s, more in large clusters",
+    },
     count: { value: "n", short: "n", help: "Print n samples without redrawing, then exit" },
     all: { help: "Include the runtime's own actors" },
   },

@@ -43,27 +43,34 @@ export const workflow: Command = {
     "Without a name, lists the workflows. With one, lists its runs, the newest first; with an id, shows that run with its arguments, steps, results and errors. An id is a word, or a JSON list of strings.",
   flags: {
     state: { value: "a,b", help: `List only the runs in these states: ${RUN_STATES.join(", ")}` },
-    prefix: { value: "id", help: "Only the runs of this tenant, or whose ids begin like this" },
+    prefix: { value: "id", help: "Only the runs of this tenant, or with this id prefix" },
     counts: { help: "Count the runs in each state" },
     limit: {
       value: "n",
-      help: "The newest n runs, or the last n steps; in a table 100 by default",
+      help: "Show the newest n runs, or the last n steps; default 100 in a table",
     },
     send: { value: "event", help: "Send the run an event, for a waitFor of that name" },
-    value: { value: "json", help: 'With --send: the value of the event; "-" reads the input' },
-    "event-id": { value: "id", help: "With --send: the run ignores an id that it has seen" },
+    value: {
+      value: "json",
+      help: 'With --send: the value of the event; "-" is the standard input',
+    },
+    "event-id": { value: "id", help: "With --send: the run ignores later events with the same id" },
     cancel: { help: "Cancel the run; its catch and finally blocks still run" },
     retry: { help: "Continue a failed run at its failed step" },
-    force: { help: "With --cancel: skip the clean-up. With --retry: forget the steps in its way" },
-    delete: { help: "Delete the run, without any clean-up of its own" },
+    force: {
+      help:
+        "With --cancel: skip the clean-up. With --retry: discard the recorded steps that prevent the retry, such as a clean-up",
+    },
+    delete: { help: "Delete the run; its catch and finally blocks do not run" },
   },
   examples: {
     "Find the runs that have failed": "workflow refund --state failed",
-    "Count those of one tenant": "workflow refund --counts --prefix acme",
-    "See the steps of one": "workflow refund order-7",
-    "The same for an id with a tenant": `workflow refund '["acme","order-7"]'`,
-    "Send it the event that it waits for": "workflow refund order-7 --send approval --value true",
-    "Try its failed step again": "workflow refund order-7 --retry",
+    "Count the runs of one tenant": "workflow refund --counts --prefix acme",
+    "See the steps of one run": "workflow refund order-7",
+    "See a run whose id includes a tenant": `workflow refund '["acme","order-7"]'`,
+    "Send a run the event that it waits for":
+      "workflow refund order-7 --send approval --value true",
+    "Try the failed step of a run again": "workflow refund order-7 --retry",
   },
   async run(invocation) {
     const { words: [name, id = ""], output, terminal: { signal }, timeoutMs, visit } = invocation;
