@@ -29,11 +29,12 @@ export function deepFreeze(value: unknown): unknown {
   if (typeof value !== "object" || value === null || refOfProxy(value) !== undefined) return value;
   if (!Object.isExtensible(value)) return value; // it was reached on another path already
   if (Array.isArray(value)) {
+    const items = value.slice(); // Bun reads a frozen list slowly
     freezeWith(value, LIST_CHANGES);
-    for (const item of value) deepFreeze(item);
+    for (const item of items) deepFreeze(item);
   } else if (isPlain(value)) {
     Object.freeze(value);
-    for (const field of Object.values(value)) deepFreeze(field);
+    for (const name in value) deepFreeze(Reflect.get(value, name));
   } else if (value instanceof Map) {
     freezeWith(value, MAP_CHANGES);
     for (const entry of value) entry.forEach(deepFreeze);
