@@ -321,8 +321,7 @@ export class LoadedRun implements RunHome, SideWork {
     const isLeasedOut = this.attempts.size > 0 || this.#lease.isForeign;
     if (isWorking) this.#lease.hold();
     else if (isIdle || end !== undefined || !isLeasedOut) this.#lease.release();
-    if (this.#lease.stored === undefined) delete state.lease;
-    else state.lease = this.#lease.stored;
+    if (state.lease !== this.#lease.stored) state.lease = this.#lease.stored;
     if (journal.history.children !== undefined) this.relations ??= new Relations(this, state);
     const resendAt = this.relations?.store(state, this.#activity) ?? Infinity;
     const openState = isIdle && this.#execution?.isWaiting ? "waiting" : "running";

@@ -187,7 +187,7 @@ export class OpenAttempts {
    */
   checkpoint(): (() => void) | undefined {
     if (this.#touched.size === 0) return undefined;
-    const receipts = Array.from(this.#touched, (open) => ({
+    const receipts = [...this.#touched].map((open) => ({
       attempt: open.local as Attempt, // only local ones are touched
       receipt: this.#receiptOf(open),
     }));

@@ -48,7 +48,7 @@ export class Relations {
     if (slot !== undefined) state.slot = slot.stored;
     outbox.flush();
     if (outbox.isEmpty) {
-      delete state.hasUnsent;
+      if (state.hasUnsent) state.hasUnsent = undefined;
       return Infinity;
     }
     const now = this.#run.services.clock.wallTime();

@@ -14,20 +14,25 @@ import type { StoredLease } from "./lease.ts";
 /** The name of the stored timer, and of its method. */
 export const TIMER = "wake";
 
-/** The `state` of the entity: what can be known about a run without waking it. */
+/**
+ * The `state` of the entity: what can be known about a run without waking it.
+ *
+ * Fields are cleared and not deleted. After a `delete`, V8 compiles the check for changes again and
+ * again, which costs a tenth of a short step.
+ */
 export interface RunSummary {
   state: RunState;
   startedAt?: number;
   endedAt?: number | undefined;
   /** Present while the run works. Version 0.2.0 neither reads nor renews it. */
-  lease?: StoredLease;
+  lease?: StoredLease | undefined;
   /** The run that has started this one as its child. The fields from here on need version 2. */
   parent?: RunAddress;
   link?: ParentLink;
   /** Present if its workflow had limits when it started. */
   slot?: StoredSlot;
   /** Present while it has messages for other entities. It is not deleted before they arrive. */
-  hasUnsent?: true;
+  hasUnsent?: true | undefined;
 }
 
 /** The state and the two lists. */
