@@ -7,24 +7,19 @@ interface BufferClass {
   from(memory: ArrayBuffer, byteOffset: number, length: number): Uint8Array;
 }
 
-/**
- * `Buffer` is read from the globals, because browsers lack the module. Deno loads it on first use.
- */
+/** `Buffer` is read from the globals, because browsers lack the module. A page may add it later. */
 const globals = globalThis as { readonly Buffer?: BufferClass };
 
-let NodeBuffer: BufferClass | undefined;
-
 /**
- * Whether an array is a `Buffer`.
- *
- * Built-in arrays do not load the class. On Deno, loading it can run the pending microtasks, which
- * would then find an encoder in the middle of a value.
+ * Read at once, although that takes some milliseconds on Deno. Its first read there runs the pending
+ * microtasks, which must not find an encoder or a decoder in the middle of a value.
  */
+let NodeBuffer = globals.Buffer;
+
+/** Whether an array is a `Buffer`. */
 export function isNodeBuffer(bytes: object): boolean {
-  const prototype = Object.getPrototypeOf(bytes);
-  if (!(prototype instanceof Uint8Array)) return false;
   NodeBuffer ??= globals.Buffer;
-  return prototype === NodeBuffer?.prototype;
+  return NodeBuffer !== undefined && Object.getPrototypeOf(bytes) === NodeBuffer.prototype;
 }
 
 /** Makes a `Buffer` of the same memory; without the class, the array stays as it is. */

@@ -10,12 +10,19 @@ test("isNodeBuffer tells a Buffer from other arrays and their subclasses", () =>
   assert.deepEqual([Buffer.alloc(1), ...others].map(isNodeBuffer), [true, false, false, false]);
 });
 
-sourceTest("isNodeBuffer does not make Deno load Buffer for a built-in array", async () => {
-  const url = new URL("../../../lib/world/node_buffer.ts", import.meta.url);
-  const script = `import { isNodeBuffer } from "${url}";
-    Object.defineProperty(globalThis, "Buffer", { get: () => console.log("loaded") });
-    console.log(String([new Uint8Array(1), new Float32Array(1)].some(isNodeBuffer)));`;
-  const { command } = await runtimeCommand("deno");
-  const output = execFileSync(command, ["eval", "--no-config", script], { encoding: "utf8" });
-  assert.equal(output, "false\n");
-});
+for (const name of ["isNodeBuffer", "toNodeBuffer"]) {
+  sourceTest(`the first call of ${name} runs no pending microtasks on Deno`, async () => {
+    const url = new URL("../../../lib/world/node_buffer.ts", import.meta.url);
+    const script = `import { ${name} } from "${url}";
+      import { randomBytes } from "node:crypto";
+      const bytes = randomBytes(1);
+      setTimeout(() => {
+        queueMicrotask(() => console.log("microtask"));
+        ${name}(bytes);
+        console.log("returned");
+      });`;
+    const { command } = await runtimeCommand("deno");
+    const output = execFileSync(command, ["eval", "--no-config", script], { encoding: "utf8" });
+    assert.equal(output, "returned\nmicrotask\n");
+  });
+}
