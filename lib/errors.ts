@@ -536,13 +536,20 @@ export function useStackOfCause(wrapper: Error): void {
 const STACK_OF_CAUSE: PropertyDescriptor = {
   configurable: true,
   get(this: Error): string {
-    const frames = /\n {4}at .*/s.exec(Object(this.cause).stack)?.[0] ?? "";
-    return `${this.name}: ${this.message}${frames}`;
+    return `${this.name}: ${this.message}${framesOfCause(this)}`;
   },
   set(this: Error, value: unknown): void {
     Object.defineProperty(this, "stack", { value, configurable: true, writable: true });
   },
 };
+
+function framesOfCause(wrapper: Error): string {
+  try {
+    return /\n {4}at .*/s.exec(Object(wrapper.cause).stack)?.[0] ?? "";
+  } catch {
+    return ""; // the stack of the cause is a getter that throws, or is no text
+  }
+}
 
 function brand(error: PulsingError, name: ErrorClassName): void {
   Object.defineProperty(error, BRAND, { value: name, configurable: true });

@@ -33,6 +33,15 @@ test("the stack of a failed call has the frames of its cause, and can be replace
   assert.ok(!Object.keys(error).includes("stack"));
 });
 
+test("a failed call has a stack even if that of its cause cannot be read", async () => {
+  await using system = await pul.actorSystem({ logger: noting().logger });
+  for (const stack of [{ get: () => assert.fail("unreadable") }, { value: Object.create(null) }]) {
+    const thrown = Object.defineProperty(new Error("odd"), "stack", stack);
+    const actor = await system.spawn({ receive: () => Promise.reject(thrown) });
+    await assert.rejects(actor.ask("hello"), { stack: "PulsingActorError: odd" });
+  }
+});
+
 test("the stack of a failed run leads to the code that awaits its result", async () => {
   await using system = await pul.actorSystem({ logger: pul.silentLogger });
   const runs = pul.workflow("w", () => Promise.reject(new TypeError("x")), {
