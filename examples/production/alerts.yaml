@@ -60,3 +60,8 @@ groups:
       - alert: PulsingJobsDropped
         expr: sum by (job, messaging_destination_name) (increase(pulsing_jobs_dropped_total[1h])) > 0
         annotations: { summary: Retention has deleted unfinished jobs in the last hour }
+      # A server also counts as down while it loads its model.
+      - alert: PulsingModelServerDown
+        expr: max by (job, server, server_node) (pulsing_model_server_up) == 0
+        for: 5m
+        annotations: { summary: "A model server offers no model; the Models tab of the live page says why" }

@@ -65,6 +65,8 @@ const TROUBLES: readonly (readonly [string, readonly Node[], readonly string[]])
   ["a group falls behind", beside({ pulsing_queue_lag: "0+9x50" }), ["GroupFallsBehind"]],
   ["a job fails", beside({ pulsing_jobs_failed: "0x9 1x40" }), ["JobsFailed"]],
   ["retention drops jobs", beside({ pulsing_jobs_dropped_total: "0x9 3x40" }), ["JobsDropped"]],
+  ["a model server restarts", beside({ pulsing_model_server_up: "1x9 0x2 1x37" }), []],
+  ["a model server dies", beside({ pulsing_model_server_up: "1x9 0x40" }), ["ModelServerDown"]],
 ];
 
 /** Also checks that each alert fires in some trouble. */
