@@ -4,16 +4,17 @@ import { loadOutsideCalls } from "./async_scope.ts";
 
 const simulated = new Set<LateModule<unknown>>();
 
-/**
- * Imports a module once, and gives synchronous access to it afterwards.
- */
+/** Imports a module once, and gives synchronous access to it afterwards. */
 export class LateModule<M> {
   /** The module; `undefined` until it is loaded. Code that imported it another way may set this. */
   loaded: M | undefined = undefined;
   readonly #load: () => Promise<M>;
   #loading: Promise<M> | undefined = undefined;
 
-  /** @param load Calls `import()` with a literal, which caches, compilers and bundlers can see. */
+  /**
+   * @param load Calls `import()` with a literal, which caches, compilers and bundlers can see.
+   * @param use Makes {@link loadSimulatedModules} load it before a simulation begins.
+   */
   constructor(load: () => Promise<M>, use?: "in simulations too") {
     this.#load = load;
     if (use !== undefined) simulated.add(this);

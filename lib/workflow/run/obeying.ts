@@ -1,7 +1,8 @@
 /**
  * Carries out the order of a parent, in the entity that has the child's id.
  *
- * That call waits for the parent. No call of a parent ever waits for a child, so they cannot deadlock.
+ * That call waits for the parent. No call of a parent ever waits for a child, and a parent that moves
+ * does not wait for the answers to its orders. So they cannot deadlock.
  *
  * @module
  */
