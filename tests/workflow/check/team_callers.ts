@@ -31,6 +31,8 @@ const DISTURBANCES: readonly Method[] = [
 /** A backlog may take long. It is a violation once no step has run for so many looks. */
 const QUIET_LOOKS = 4;
 
+const PASSING: readonly pul.ErrorKind[] = ["wrong-state", "storage-failed"];
+
 type Inspect = (id: pul.EntityKey) => Promise<InspectedEntity | undefined>;
 
 interface Root {
@@ -158,8 +160,10 @@ export abstract class TeamCallers extends Callers<Method, true> {
     try {
       return { id, state, result: await this.#at(id, access.system).result(), children };
     } catch (error) {
-      if (!pul.isPulsingError(error, "wrong-state")) throw error;
-      return await this.#read(id, plan, access); // it was deleted meanwhile
+      // It was deleted meanwhile, or the call has waited for a wake that began in an outage.
+      const hasPassed = pul.isPulsingError(error) && PASSING.includes(error.kind);
+      if (!hasPassed) throw error;
+      return await this.#read(id, plan, access);
     }
   }
 
