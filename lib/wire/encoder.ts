@@ -361,6 +361,9 @@ export class Encoder {
   }
 
   #buffer(value: ArrayBuffer | ArrayBufferView): void {
+    if (isPlainBytes(value) && value.length < this.#outOfBandFrom) {
+      return writeBuffer(this.#writer, UINT8_VIEW, value);
+    }
     const kind = viewOf(value);
     if (kind < 0) throw this.#refuse("a buffer of an unknown kind", "send a typed array");
     const whole = value instanceof ArrayBuffer ? value : value.buffer;
@@ -396,6 +399,16 @@ export class Encoder {
       { kind: "not-encodable", ...(cause !== undefined && { cause }) },
     );
   }
+}
+
+/**
+ * Whether a value is a `Uint8Array` of no subclass that has bytes, and so is not detached.
+ *
+ * Its `buffer` then need not be read, which makes Bun move a small array to new memory.
+ */
+function isPlainBytes(value: object): value is Uint8Array {
+  if (!(value instanceof Uint8Array)) return false;
+  return value.length > 0 && Object.getPrototypeOf(value) === Uint8Array.prototype;
 }
 
 /** Whether a value can always be encoded, so that no error message needs its place. */

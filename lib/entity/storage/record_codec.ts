@@ -27,6 +27,8 @@ export const FORMAT = 2;
 /** The format byte and the checksum. */
 const HEAD_BYTES = 5;
 
+type FillHead = (bytes: Uint8Array) => void;
+
 /** What a record says about a stored list or map. The items are kept beside it, under the `id`. */
 export interface CollectionHead {
   /** The field of the class. */
@@ -75,13 +77,18 @@ export class RecordCodec {
     this.#decoder = new Decoder(DEFAULT_LIMITS, hooks);
   }
 
-  /** @throws {PulsingRuntimeError} Kind `"not-encodable"`. */
-  encode(value: unknown, headBytes = 0): Uint8Array {
+  /**
+   * @param headBytes The room before the value.
+   * @param fillHead Gets all bytes before they are copied. A first view of the copy is slow on Bun.
+   * @throws {PulsingRuntimeError} Kind `"not-encodable"`.
+   */
+  encode(value: unknown, headBytes = 0, fillHead: FillHead | undefined = undefined): Uint8Array {
     if (this.#encoder.isBusy) throw notStorable("a getter in it sends a message");
     const writer = this.#writer;
     try {
       for (let left = headBytes; left > 0; left--) writer.byte(0);
       this.#encoder.encode(value, writer);
+      fillHead?.(writer.bytes.subarray(writer.indexOf(0), writer.position));
       return writer.bytes.slice(writer.indexOf(0), writer.position);
     } catch (error) {
       if (!isPulsingError(error, "not-encodable")) throw error;
@@ -109,10 +116,13 @@ export class RecordCodec {
    */
   toRecord(content: RecordContent): EntityRecord {
     const { version, state, timers, ...more } = content;
-    const bytes = this.encode({ version, state, timers, ...more }, HEAD_BYTES);
+    const fillHead = (record: Uint8Array) => {
+      const head = new DataView(record.buffer, record.byteOffset);
+      head.setUint8(0, newFeatureOf(content) === undefined ? 1 : FORMAT);
+      head.setUint32(1, checksumOf([record.subarray(HEAD_BYTES)]));
+    };
+    const bytes = this.encode({ version, state, timers, ...more }, HEAD_BYTES, fillHead);
     this.#movable("state", bytes);
-    bytes[0] = newFeatureOf(content) === undefined ? 1 : FORMAT;
-    new DataView(bytes.buffer).setUint32(1, checksumOf([bytes.subarray(HEAD_BYTES)]));
     return { bytes, dueAt: earliest(timers)?.dueAt };
   }
 
