@@ -40,7 +40,7 @@ export class Snapshot {
     for (const value of found) {
       if (value instanceof ActorRef || refOfProxy(value) !== undefined) continue;
       if (Array.isArray(value)) this.#addList(value, found);
-      else if (isPlain(value)) this.#addObject(value as Fields, found); // it is a plain one
+      else if (isPlain(value)) this.#addObject(value, found);
       else this.#addOther(value, found);
     }
   }
@@ -184,7 +184,7 @@ function isObject(value: unknown): value is object {
 }
 
 /** Whether an object is a plain one, and not an instance of a class. */
-export function isPlain(value: object): boolean {
+export function isPlain(value: object): value is Fields {
   const prototype: unknown = Object.getPrototypeOf(value);
   return prototype === Object.prototype || prototype === null;
 }

@@ -34,7 +34,7 @@ export function deepFreeze(value: unknown): unknown {
     for (const item of items) deepFreeze(item);
   } else if (isPlain(value)) {
     Object.freeze(value);
-    for (const name in value) deepFreeze(Reflect.get(value, name));
+    for (const name in value) deepFreeze(value[name]);
   } else if (value instanceof Map) {
     freezeWith(value, MAP_CHANGES);
     for (const entry of value) entry.forEach(deepFreeze);

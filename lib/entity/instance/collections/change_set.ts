@@ -39,7 +39,8 @@ export class ChangeSet {
   }
 
   toArray(): ItemChange[] {
-    const changes: ItemChange[] = [...this.#removals.values()];
+    const changes: ItemChange[] = [];
+    for (const removal of this.#removals.values()) changes.push(removal);
     for (const items of this.#items.values()) for (const one of items.values()) changes.push(one);
     return changes;
   }
