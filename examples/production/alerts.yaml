@@ -64,4 +64,6 @@ groups:
       - alert: PulsingModelServerDown
         expr: max by (job, server, server_node) (pulsing_model_server_up) == 0
         for: 5m
-        annotations: { summary: "A model server offers no model; the Models tab of the live page says why" }
+        annotations: {
+          summary: "A model server offers no model; the Models tab of the live page says why",
+        }
