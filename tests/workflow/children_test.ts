@@ -5,6 +5,7 @@ import * as pul from "../../mod.ts";
 import { Envelope } from "../../lib/actor/calls/envelope.ts";
 import { TraceChain } from "../../lib/actor/calls/trace_chain.ts";
 import { runAcrossTurns } from "../../lib/actor/current_call.ts";
+import { MemoryStorage } from "../../lib/entity/storage/memory_storage.ts";
 import { test } from "../harness.ts";
 import { type Body, DAY, fail, never, ONCE, pause } from "./rig.ts";
 import { Kid, stateOf, Team } from "./team.ts";
@@ -41,6 +42,45 @@ test("a child gets its arguments and its id, and its parent gets the result", as
     id: ["acme", "r1"],
   });
   assert.deepEqual(team.warnings, []);
+});
+
+test("a child that waits for its parent's confirmation stops waiting when its node drains", async () => {
+  const records = new MemoryStorage();
+  const reads = Promise.withResolvers<void>();
+  let isHanging = false;
+  const backend = (): pul.EntityStorage => ({
+    async load(key) {
+      if (isHanging) await reads.promise;
+      return records.load(key);
+    },
+    store: (...write) => records.store(...write),
+    commit: (...write) => records.commit(...write),
+    delete: (...write) => records.delete(...write),
+    readItems: (key, query) => records.readItems(key, query),
+    due: (until) => records.due(until),
+    count: () => records.count(),
+    close() {},
+  });
+  const body: Body = async (run) => {
+    await run.sleep("rest", { afterMs: 100 });
+    isHanging = true;
+    return run.child("ask", Kid);
+  };
+  await using team = await Team.start({
+    parent: { on: 1, body, backend },
+    kid: { on: 2, body: () => "answer" },
+  }, { hosts: 2 });
+  const run = await team.started("parent");
+  await team.cluster.advance(500);
+  const queued = team.kid("ask#1").$with({ timeoutMs: 1_000 }).send("go");
+  const answered = assert.rejects(queued, { kind: "wrong-state" });
+  await team.cluster.advance(100);
+  const stopped = team.cluster.stop(2);
+  await answered;
+  reads.resolve();
+  await stopped;
+  await team.cluster.restart(2);
+  assert.equal(await run.result(), "answer");
 });
 
 test("the output of a parent says when a child has been started, and how it has ended", async () => {

@@ -1,8 +1,8 @@
 /**
  * Carries out the order of a parent, in the entity that has the child's id.
  *
- * That call waits for the parent. No call of a parent ever waits for a child, and a parent that moves
- * does not wait for the answers to its orders. So they cannot deadlock.
+ * That call waits for the parent, but no call of a parent ever waits for a child. Neither waits for
+ * the other once its key moves, since the next owner may be waiting for that key.
  *
  * @module
  */
@@ -36,7 +36,8 @@ async function takeOn(keeper: RunKeeper, order: Order, args: Uint8Array): Promis
   const { services, values, entity, label } = keeper;
   const argument = { ...childIdOf(order), wish: order.wish };
   const question = { to: order.parent, method: "confirmOrders", argument };
-  if (!await callInBatch<boolean>(services, question)) return "later";
+  const isConfirmed = await keeper.unlessMoving(callInBatch<boolean>(services, question));
+  if (!isConfirmed) return "later";
   const { state } = keeper.fields;
   const cancelledAt = await keeper.openCancelledAt();
   const decision = decideOrder(order, {

@@ -82,6 +82,9 @@ export class RunKeeper implements RunOwner, SideWork {
   #end: { readonly record: JournalRecord; readonly length: number } | undefined = undefined;
   /** What `status` has read so far. */
   #stored: History | undefined = undefined;
+  #isMoving = false;
+  /** Ends the last wait of {@link unlessMoving}. */
+  #onMove: (() => void) | undefined = undefined;
 
   constructor(fields: RunFields, definition: WorkflowDefinition) {
     const entity = attachSideWork(this);
@@ -120,6 +123,15 @@ export class RunKeeper implements RunOwner, SideWork {
   /** The order of a parent. */
   obey(order: Order): Promise<OrderAnswer> {
     return obey(this, order);
+  }
+
+  /** In a call: resolves with an answer, or with `undefined` as soon as the key begins to move. */
+  unlessMoving<T>(answer: Promise<T>): Promise<T | undefined> {
+    return new Promise((resolve, reject) => {
+      this.#onMove = () => resolve(undefined);
+      if (this.#isMoving) this.#onMove();
+      answer.then(resolve, reject);
+    });
   }
 
   /** A child that is cancelled before its start is stored too, so that no late order starts it. */
@@ -324,6 +336,8 @@ export class RunKeeper implements RunOwner, SideWork {
   }
 
   finish(): Promise<void> | undefined {
+    this.#isMoving = true;
+    this.#onMove?.();
     if (!this.#keepsKey) return this.#run?.finish();
     return this.services.service(NodeAttempts).whenRunClosed(this.label).then(() => this.finish());
   }
