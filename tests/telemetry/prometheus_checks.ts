@@ -27,8 +27,10 @@ export async function checkPromtool({ addresses }: ShopCluster): Promise<string>
   execFileSync("promtool", ["check", "rules", ALERTS]);
   const examples = readFileSync(ALERTS, "utf8") + readFileSync(DASHBOARD, "utf8");
   const named = examples.match(/\bpulsing_\w+|\w+_(?:total|count|bucket|bytes)\b/g)!;
-  // The shop has no workflow; metrics_test.ts covers their metrics.
-  const missing = named.filter((name) => !served.has(name) && !name.startsWith("pulsing_workflow"));
+  // The shop has no workflow and no router. The files metrics_test.ts cover their metrics.
+  const missing = named.filter((name) =>
+    !served.has(name) && !/^pulsing_(workflow|model)/.test(name)
+  );
   assert.deepEqual(missing, []);
   return `${served.size} names`;
 }
