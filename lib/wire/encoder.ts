@@ -408,7 +408,8 @@ export class Encoder {
  */
 function isPlainBytes(value: object): value is Uint8Array {
   if (!(value instanceof Uint8Array)) return false;
-  return value.length > 0 && Object.getPrototypeOf(value) === Uint8Array.prototype;
+  const isPlain = Object.getPrototypeOf(value) === Uint8Array.prototype;
+  return isPlain && value.length > 0 && value.length === value.byteLength;
 }
 
 /** Whether a value can always be encoded, so that no error message needs its place. */

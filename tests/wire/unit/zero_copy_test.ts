@@ -188,6 +188,13 @@ test("a detached buffer is not sent as an empty one", () => {
   }
 });
 
+test("an array with a length of its own sends its bytes, and no others", () => {
+  for (const value of [1, 64]) {
+    const bytes = Object.defineProperty(Uint8Array.of(1, 2, 3), "length", { value });
+    assert.deepEqual(decodeValue(encodeValue([bytes])), [Uint8Array.of(1, 2, 3)]);
+  }
+});
+
 test("a whole ArrayBuffer beside the body arrives as the buffer itself", () => {
   const limits = resolveLimits({ chunkThresholdBytes: 4 });
   const writer = new ByteWriter();
