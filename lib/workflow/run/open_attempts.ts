@@ -98,11 +98,8 @@ export class OpenAttempts {
     const { journal, services } = this.#run;
     const { entries, start, generations } = journal.history;
     const attempts = services.service(NodeAttempts);
-    const { nodeId } = services;
-    const token = attempts.nextToken();
-    const id = { step, nodeId, token };
-    const record = { kind: "attempt", step, nodeId, token } as const;
-    journal.add(group === undefined ? record : { ...record, group });
+    const id = { step, nodeId: services.nodeId, token: attempts.nextToken() };
+    journal.add({ kind: "attempt", ...id, ...(group !== undefined && { group }) });
     const entry = entries.get(step) as Entry; // the record has made it
     const generation = generations.get(step);
     const open = this.#add(id);

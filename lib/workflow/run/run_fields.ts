@@ -18,7 +18,7 @@ export const TIMER = "wake";
  * The `state` of the entity: what can be known about a run without waking it.
  *
  * Fields are cleared and not deleted. After a `delete`, V8 compiles the check for changes again and
- * again, which costs a tenth of a short step.
+ * again, which costs 6 % of a short step.
  */
 export interface RunSummary {
   state: RunState;
