@@ -1,7 +1,6 @@
 /** `ClusterParts`: builds, starts and ends what a `TestCluster` consists of. */
 
 import { loadCryptography } from "../link/handshake/passphrase_proofs.ts";
-import { networkCode } from "../system/network/network_choice.ts";
 import { loadServices } from "../system/services/lazy_services.ts";
 import { outsideScopes } from "../world/async_scope.ts";
 import type { Environment } from "../world/environment.ts";
@@ -97,7 +96,6 @@ export class ClusterParts {
       if (checkArgument("size", size, countFrom(0)) > 0) checkSeeds(options);
       // Loading code takes real time. During the run that would make equal seeds differ.
       await Promise.all([
-        networkCode.load(),
         loadSimulatedModules(),
         loadServices(),
         options.passphrase && loadCryptography(),

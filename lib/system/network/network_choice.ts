@@ -7,8 +7,9 @@ import type { SystemOptions } from "../options/system_options.ts";
 import { LoneNetwork } from "./lone_network.ts";
 
 /** Links and gossip. They are loaded when the first system of the thread needs them. */
-export const networkCode: LateModule<typeof import("./cluster_network.ts")> = new LateModule(() =>
-  import("./cluster_network.ts")
+export const networkCode: LateModule<typeof import("./cluster_network.ts")> = new LateModule(
+  () => import("./cluster_network.ts"),
+  "in simulations too",
 );
 
 /** Loads the code that the options need, and derives the keys of their passphrase. */
