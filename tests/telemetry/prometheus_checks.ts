@@ -29,7 +29,7 @@ export async function checkPromtool({ addresses }: ShopCluster): Promise<string>
   const named = examples.match(/\bpulsing_\w+|\w+_(?:total|count|bucket|bytes)\b/g)!;
   // The shop has no workflow and no router. The files metrics_test.ts cover their metrics.
   const missing = named.filter((name) =>
-    !served.has(name) && !/^pulsing_(workflow|model)/.test(name)
+    !served.has(name) && !/^pulsing_(workflow|model_server_up$)/.test(name)
   );
   assert.deepEqual(missing, []);
   return `${served.size} names`;
