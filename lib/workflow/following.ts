@@ -9,7 +9,7 @@ import type { AnyProxy } from "../actor/classes/proxy.ts";
 import { captureSender } from "../actor/current_call.ts";
 import { searchPauses } from "../entity/workflow_support.ts";
 import { asActorError, isPulsingError, PulsingTimeoutError } from "../errors.ts";
-import { effectOfFailedCall } from "../failed_calls.ts";
+import { causeOfFailedCall, effectOfFailedCall } from "../failed_calls.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import { sleep } from "../world/clock.ts";
 import { NodeAttempts } from "./attempt/node_attempts.ts";
@@ -18,7 +18,7 @@ import { withFields } from "./journal/error_fields.ts";
 import type { Outcome } from "./run/run_end.ts";
 import type { OutputEvent, RunStatus } from "./workflow_types.ts";
 
-/** For how long a cancel or a delete without a timeout is repeated. */
+/** For how long a cancel, a delete or a status call without a timeout is repeated. */
 const REPEAT_MS = 60_000;
 
 /** The methods of a run's entity that a handle calls. */
@@ -120,7 +120,7 @@ export async function force({ proxy }: RunAccess, verb: "cancel" | "retry"): Pro
 export function repeatCancel(
   access: RunAccess,
   failure: unknown,
-  cancel: () => Promise<unknown>,
+  cancel: () => Promise<void>,
 ): Promise<void> {
   const isCutOff = (error: unknown) => effectOfFailedCall(error) === "maybe-done";
   return repeat(access, cancel, { failure, mayPass: isCutOff });
@@ -130,6 +130,19 @@ export function repeatCancel(
 export function repeatDelete(access: RunAccess, failure: unknown): Promise<void> {
   const isTooEarly = (error: unknown) => isPulsingError(error, "wrong-state") && error.retryable;
   return repeat(access, () => access.proxy.$delete(), { failure, mayPass: isTooEarly });
+}
+
+/** Asks for the status again if a delete, a move or a crash has ended the instance that was asked. */
+export function repeatStatus(
+  access: RunAccess,
+  failure: unknown,
+  ask: () => Promise<RunStatus>,
+): Promise<RunStatus> {
+  const hasLostInstance = (error: unknown) => {
+    const cause = causeOfFailedCall(error);
+    return cause === "gone" || cause === "moved" || cause === "cut-off";
+  };
+  return repeat(access, ask, { failure, mayPass: hasLostInstance });
 }
 
 /** Asks for the status with its values. A node of version 0.2.0 ignores that, and leaves them out. */
@@ -143,19 +156,18 @@ export async function statusWithValues(
 }
 
 /** Repeats a call that has failed, until it succeeds, fails otherwise, or the time is over. */
-async function repeat(
+async function repeat<R>(
   { options, services }: RunAccess,
-  call: () => Promise<unknown>,
+  call: () => Promise<R>,
   { failure, mayPass }: { failure: unknown; mayPass: (error: unknown) => boolean },
-): Promise<void> {
+): Promise<R> {
   const { clock, ended } = services();
   const deadline = clock.now() + (options.timeoutMs ?? REPEAT_MS);
   const pauses = searchPauses();
   while (mayPass(failure) && clock.now() < deadline) {
     await sleep(clock, pauses.next(), options.signal ?? ended);
     try {
-      await call();
-      return;
+      return await call();
     } catch (error) {
       failure = error;
     }

@@ -25,6 +25,7 @@ export {
   force,
   repeatCancel,
   repeatDelete,
+  repeatStatus,
   statusWithValues,
 } from "./following.ts";
 export { Limiter } from "./limits/limiter.ts";

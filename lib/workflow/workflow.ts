@@ -360,8 +360,16 @@ function handleOf(access: RunAccess): WorkflowRun {
     async status(options) {
       const table = { lastSteps: integer(0), values: boolean };
       const { lastSteps, values } = readOptionBag("status", options, table);
-      if (!values) return await proxy.status(lastSteps);
-      return await (code.loaded ?? await code.load()).statusWithValues(access, lastSteps);
+      const ask = async () => {
+        if (!values) return await proxy.status(lastSteps);
+        return await (code.loaded ?? await code.load()).statusWithValues(access, lastSteps);
+      };
+      try {
+        return await ask();
+      } catch (error) {
+        const repeat = async () => await (await code.load()).repeatStatus(access, error, ask);
+        return await perform("status", repeat);
+      }
     },
     async cancel(options) {
       const { force } = readForce("cancel", options);

@@ -31,4 +31,10 @@ export const WORKFLOW_SCENARIOS: readonly Scenario[] = [
     share: 0.25,
     run: (trial) => restartInTurn(trial, trips(traceInMemory())),
   },
+  {
+    name: "trees of runs in a rolling restart",
+    promise: "no call with a deadline of 10 s fails, on shared storage and in memory",
+    share: 0.25,
+    run: (trial) => restartInTurn(trial, teams(traceInMemory())),
+  },
 ];

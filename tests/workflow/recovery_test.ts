@@ -2,7 +2,9 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
+import { SimulatedStorage } from "../entity/check/simulated_storage.ts";
 import { test } from "../harness.ts";
+import { Draws } from "../simulation/draws.ts";
 import { type Body, never, pause, Rig } from "./rig.ts";
 
 test("a run continues by itself after a crash in each step, and no stored step runs again", async () => {
@@ -166,6 +168,33 @@ test("a delete aborts the step of a recovered run, and fails its result", async 
   await run.$delete();
   await result;
   assert.equal(signal?.aborted, true);
+});
+
+test("a status call that a delete interrupts says that the run is not started", async () => {
+  const { backend } = new SimulatedStorage(new Draws(1, "delays"), 50);
+  await using rig = await Rig.start(async (run) => {
+    await Promise.all(Array.from({ length: 100 }, () => run.step("a", () => 1)));
+  }, { backend });
+  const run = await rig.started();
+  await run.result();
+  const reading = run.status({ values: true }); // it takes several reads, and the delete comes between
+  await run.$delete();
+  assert.equal((await reading).state, "not-started");
+});
+
+test("a status call is answered when the node of its run dies during the call", async () => {
+  let host = 0;
+  await using rig: Rig = await Rig.start(async (run) => {
+    await run.step("where", () => host = rig.here);
+    await run.waitFor("go");
+  }, { hosts: 2 });
+  const run = await rig.started();
+  await rig.until("waiting");
+  rig.cluster.freeze(host);
+  const status = run.status();
+  await rig.cluster.advance(100);
+  rig.cluster.kill(host);
+  assert.equal((await status).state, "waiting");
 });
 
 test("an export of a waiting run continues after its import", async () => {
