@@ -21,6 +21,26 @@ import type { OutputEvent, RunStatus } from "./workflow_types.ts";
 /** For how long a cancel, a delete or a status call without a timeout is repeated. */
 const REPEAT_MS = 60_000;
 
+/** The calls that a handle repeats, and after which failures. */
+const IS_REPEATED_AFTER = {
+  /** Its host has died before the answer. A second cancel changes nothing. */
+  cancel: (error: unknown): boolean => effectOfFailedCall(error) === "maybe-done",
+  /** The run refuses it for as long as it has messages to deliver. */
+  $delete: (error: unknown): boolean => isPulsingError(error, "wrong-state") && error.retryable,
+  /** A delete, a move or a crash has ended the instance that was asked. */
+  status(error: unknown): boolean {
+    const cause = causeOfFailedCall(error);
+    return cause === "gone" || cause === "moved" || cause === "cut-off";
+  },
+};
+
+/** The first try of a call that a handle repeats. */
+export interface FailedCall {
+  readonly method: keyof typeof IS_REPEATED_AFTER;
+  readonly startedAt: number;
+  readonly failure: unknown;
+}
+
 /** The methods of a run's entity that a handle calls. */
 type RunMethod =
   | "start"
@@ -108,7 +128,7 @@ export async function awaitResult(access: RunAccess): Promise<unknown> {
 }
 
 /** Cancels or retries with `force`. These are methods of their own, so that no old node ignores it. */
-export async function force({ proxy }: RunAccess, verb: "cancel" | "retry"): Promise<void> {
+export async function force(proxy: RunProxy, verb: "cancel" | "retry"): Promise<void> {
   try {
     await (verb === "cancel" ? proxy.forceCancel() : proxy.forceRetry());
   } catch (error) {
@@ -116,38 +136,9 @@ export async function force({ proxy }: RunAccess, verb: "cancel" | "retry"): Pro
   }
 }
 
-/** Repeats a cancel whose host has died before its answer. A second cancel changes nothing. */
-export function repeatCancel(
-  access: RunAccess,
-  failure: unknown,
-  cancel: () => Promise<void>,
-): Promise<void> {
-  const isCutOff = (error: unknown) => effectOfFailedCall(error) === "maybe-done";
-  return repeat(access, cancel, { failure, mayPass: isCutOff });
-}
-
-/** Repeats a delete for as long as the run refuses it because it has messages to deliver. */
-export function repeatDelete(access: RunAccess, failure: unknown): Promise<void> {
-  const isTooEarly = (error: unknown) => isPulsingError(error, "wrong-state") && error.retryable;
-  return repeat(access, () => access.proxy.$delete(), { failure, mayPass: isTooEarly });
-}
-
-/** Asks for the status again if a delete, a move or a crash has ended the instance that was asked. */
-export function repeatStatus(
-  access: RunAccess,
-  failure: unknown,
-  ask: () => Promise<RunStatus>,
-): Promise<RunStatus> {
-  const hasLostInstance = (error: unknown) => {
-    const cause = causeOfFailedCall(error);
-    return cause === "gone" || cause === "moved" || cause === "cut-off";
-  };
-  return repeat(access, ask, { failure, mayPass: hasLostInstance });
-}
-
 /** Asks for the status with its values. A node of version 0.2.0 ignores that, and leaves them out. */
 export async function statusWithValues(
-  { proxy }: RunAccess,
+  proxy: RunProxy,
   lastSteps: number | undefined,
 ): Promise<RunStatus> {
   const status: RunStatus = await proxy.status(lastSteps, "values");
@@ -155,20 +146,25 @@ export async function statusWithValues(
   throw needsUpgrade("read", "the status", "values");
 }
 
-/** Repeats a call that has failed, until it succeeds, fails otherwise, or the time is over. */
-async function repeat<R>(
-  { options, services }: RunAccess,
-  call: () => Promise<R>,
-  { failure, mayPass }: { failure: unknown; mayPass: (error: unknown) => boolean },
+/** Repeats a call that has failed, until it succeeds, fails otherwise, or its time is over. */
+export async function repeat<R>(
+  access: RunAccess,
+  call: (proxy: RunProxy) => Promise<R>,
+  { method, startedAt, failure }: FailedCall,
 ): Promise<R> {
-  const { clock, ended } = services();
-  const deadline = clock.now() + (options.timeoutMs ?? REPEAT_MS);
+  const { clock, ended } = access.services();
+  const { timeoutMs, signal = ended } = access.options;
+  const deadline = timeoutMs === undefined ? clock.now() + REPEAT_MS : startedAt + timeoutMs;
   const pauses = searchPauses();
-  while (mayPass(failure) && clock.now() < deadline) {
-    await sleep(clock, pauses.next(), options.signal ?? ended);
+  while (IS_REPEATED_AFTER[method](failure)) {
+    const pauseMs = pauses.next();
+    const leftMs = deadline - clock.now() - pauseMs;
+    if (leftMs <= 0) break;
+    await sleep(clock, pauseMs, signal);
     try {
-      return await call();
+      return await call(access.proxy.$with({ timeoutMs: leftMs }));
     } catch (error) {
+      if (isPulsingError(error, "timeout")) break; // the earlier failure says more
       failure = error;
     }
   }

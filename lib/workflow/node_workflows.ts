@@ -19,15 +19,7 @@
  */
 
 export { countRuns, listRuns, runKeys } from "./finding.ts";
-export {
-  awaitResult,
-  followOutput,
-  force,
-  repeatCancel,
-  repeatDelete,
-  repeatStatus,
-  statusWithValues,
-} from "./following.ts";
+export { awaitResult, followOutput, force, repeat, statusWithValues } from "./following.ts";
 export { Limiter } from "./limits/limiter.ts";
 export { RunKeeper } from "./run/run_keeper.ts";
 export { deliverToRun } from "./stored_requests.ts";

@@ -39,7 +39,7 @@ import {
 import type { ActorSystem } from "../system/actor_system.ts";
 import { machineOf } from "../world/clock.ts";
 import { LateModule } from "../world/late_module.ts";
-import type { RunAccess, RunProxy } from "./following.ts";
+import type { FailedCall, RunAccess, RunProxy } from "./following.ts";
 import type { AttemptId, Report } from "./attempt/reports.ts";
 import type { ChildEnd, Order } from "./children/orders.ts";
 import type { Limiter } from "./limits/limiter.ts";
@@ -325,9 +325,21 @@ function handleOf(access: RunAccess): WorkflowRun {
     const what = () => `${method}() of ${proxy.$ref}`;
     return await (machine === undefined ? begin() : machine.perform(what, begin));
   };
-  const change = async (verb: "cancel" | "retry", isForced: boolean | undefined) => {
-    if (isForced) await (code.loaded ?? await code.load()).force(access, verb);
-    else await proxy[verb]();
+  const persist = async <R>(method: FailedCall["method"], call: (run: RunProxy) => Promise<R>) => {
+    const startedAt = access.services().clock.now();
+    try {
+      return await call(proxy);
+    } catch (failure) {
+      const first = { method, startedAt, failure };
+      return await perform(
+        method,
+        async () => await (await code.load()).repeat(access, call, first),
+      );
+    }
+  };
+  const change = async (run: RunProxy, verb: "cancel" | "retry", isForced: boolean | undefined) => {
+    if (isForced) await (code.loaded ?? await code.load()).force(run, verb);
+    else await run[verb]();
   };
   return {
     start: (...args) => proxy.start(args),
@@ -360,36 +372,20 @@ function handleOf(access: RunAccess): WorkflowRun {
     async status(options) {
       const table = { lastSteps: integer(0), values: boolean };
       const { lastSteps, values } = readOptionBag("status", options, table);
-      const ask = async () => {
-        if (!values) return await proxy.status(lastSteps);
-        return await (code.loaded ?? await code.load()).statusWithValues(access, lastSteps);
-      };
-      try {
-        return await ask();
-      } catch (error) {
-        const repeat = async () => await (await code.load()).repeatStatus(access, error, ask);
-        return await perform("status", repeat);
-      }
+      return await persist("status", async (run) => {
+        if (!values) return await run.status(lastSteps);
+        return await (code.loaded ?? await code.load()).statusWithValues(run, lastSteps);
+      });
     },
     async cancel(options) {
       const { force } = readForce("cancel", options);
-      const cancel = () => change("cancel", force);
-      try {
-        await cancel();
-      } catch (error) {
-        const repeat = async () => await (await code.load()).repeatCancel(access, error, cancel);
-        await perform("cancel", repeat);
-      }
+      await persist("cancel", (run) => change(run, "cancel", force));
     },
     async retry(options) {
-      await change("retry", readForce("retry", options).force);
+      await change(proxy, "retry", readForce("retry", options).force);
     },
     async $delete() {
-      try {
-        await proxy.$delete();
-      } catch (error) {
-        await perform("$delete", async () => await (await code.load()).repeatDelete(access, error));
-      }
+      await persist("$delete", (run) => run.$delete());
     },
     $with(given: CallOptions) {
       checkCallOptions(given);

@@ -197,6 +197,23 @@ test("a status call is answered when the node of its run dies during the call", 
   assert.equal((await status).state, "waiting");
 });
 
+test("timeoutMs bounds a repeated call with all of its tries", async () => {
+  await using rig = await Rig.start((run) => run.waitFor("go"), { hosts: 2 });
+  const run = (await rig.started()).$with({ timeoutMs: 1_000 });
+  const { cluster } = rig;
+  cluster.freeze(1);
+  cluster.freeze(2);
+  const began = cluster.now();
+  const calls = Promise.allSettled([run.status(), run.cancel()]);
+  await cluster.advance(600);
+  cluster.kill(1);
+  cluster.kill(2);
+  for (const outcome of await calls) {
+    assert.ok(outcome.status === "rejected" && pul.isPulsingError(outcome.reason, "node-lost"));
+  }
+  assert.ok(cluster.now() - began <= 1_001, `it took ${cluster.now() - began} ms`);
+});
+
 test("an export of a waiting run continues after its import", async () => {
   await using from = await Rig.start((run) => run.waitFor("go"));
   await from.started();
