@@ -65,8 +65,7 @@ async function survives(stage: ResearchStage): Promise<void> {
   const kills = 2;
   for (let kill = 0; kill < kills; kill++) {
     await moreRequests(stage, 15);
-    await stage.kill();
-    await stage.start();
+    await stage.replace();
   }
   assert.ok(stage.requests.length < tenants.length * REQUESTS_PER_RUN, "the kills came too late");
   for (const tenant of tenants) {

@@ -35,6 +35,7 @@ export class ResearchStage implements AsyncDisposable {
   readonly #model = createServer((request, response) => {
     this.#answer(request, response).catch(() => response.destroy()); // its node was killed
   });
+  #replaced = Promise.resolve();
 
   constructor(runtime: Runtime, storage: string) {
     this.#runtime = runtime;
@@ -62,9 +63,10 @@ export class ResearchStage implements AsyncDisposable {
     this.#nodes.push({ child, address: await ready.promise });
   }
 
-  /** Ends the oldest node as `kill -9` does. */
-  async kill(): Promise<void> {
-    await this.#nodes.shift()?.child[Symbol.asyncDispose]();
+  /** Kills the oldest node and starts another. The model waits, so that no run ends meanwhile. */
+  replace(): Promise<void> {
+    this.#replaced = this.#kill().then(() => this.start());
+    return this.#replaced;
   }
 
   /** Connects a tenant to the gateway of the newest node. */
@@ -73,8 +75,13 @@ export class ResearchStage implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    while (this.#nodes.length > 0) await this.kill();
+    while (this.#nodes.length > 0) await this.#kill();
     this.#model.close();
+  }
+
+  /** Ends the oldest node as `kill -9` does. */
+  async #kill(): Promise<void> {
+    await this.#nodes.shift()?.child[Symbol.asyncDispose]();
   }
 
   async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
@@ -85,6 +92,7 @@ export class ResearchStage implements AsyncDisposable {
       request.socket.once("close", () => this.held--);
       return;
     }
+    await this.#replaced;
     const answer = await scriptedModel(new Request("http://model", { method: "POST", body }));
     response.writeHead(200, { "content-type": "application/json" }).end(await answer.text());
   }

@@ -132,7 +132,8 @@ const rollingFaults: Scenario = async (cluster, { open }, queue) => {
 
 /** The contract of entities, and their full streams. */
 const entities: Scenario = async ({ backendOptions }) => {
-  await using storages = new Storages(backendOptions);
+  // A server that a busy machine stalls must not cause a reconnect, which is a warning.
+  await using storages = new Storages({ ...backendOptions, pingInterval: 60_000 });
   const checks = Object.entries(entityStorageChecks);
   for (const [n, [title, check]] of checks.entries()) {
     const [one, other] = [await storages.open({}, `C${n}`), await storages.open({}, `C${n}`)];

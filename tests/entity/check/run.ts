@@ -75,10 +75,11 @@ await runTool(async (args) => {
   const { backendOptions } = nats ?? postgres ?? {};
   const place = backendOptions ? { backendOptions } : { storagePath: folder.path };
   const tracePath = values.workflows ? `${folder.path}/trace` : undefined;
+  const limits = short ? { shutdownTimeoutMs: PATIENT_MS / 2 } : {};
   await using cluster = await ProcessCluster.start({
     script: new URL("./node_script.ts", import.meta.url),
     runtimes: short ? ["deno", "bun"] : ["deno", "bun", "bun"],
-    args: [JSON.stringify({ backend, ...place, idleMs: 500, tracePath })],
+    args: [JSON.stringify({ backend, ...place, idleMs: 500, tracePath, limits })],
     system: { logger: pul.silentLogger },
     startTimeoutMs: PATIENT_MS,
     stopTimeoutMs: PATIENT_MS,

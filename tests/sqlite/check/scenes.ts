@@ -50,11 +50,15 @@ function record(kind: string, name: string, token: string | undefined) {
 
 const answer = (subject: string, token: unknown) => record("answer", subject, token as string);
 
+let changeCount = 0;
+
 /** Answers for a change that writes no token, by the next commit to a file. */
 async function answerChange(subject: string, file: string, change: () => Promise<unknown>) {
-  record("asking", join(storagePath, file), `<${subject}>`);
+  changeCount++;
+  const token = `<${subject}-${changeCount}>`;
+  record("asking", join(storagePath, file), token);
   await change();
-  answer(subject, `<${subject}>`);
+  answer(subject, token);
 }
 
 /** Repeats a look until some work has ended. */
@@ -120,9 +124,11 @@ async function records() {
     for (const { token } of await reader.get()) answer("read of a queue", token);
   };
   await Promise.all([during(puts, showEnd), during(puts, showRecords)]);
-  await writer.put({ id: ROUNDS });
-  await reader.get();
-  await answerChange("commit", "records/bucket_0.sqlite", () => reader.commit());
+  for (let n = 0; n < ROUNDS; n++) {
+    await writer.put({ id: ROUNDS + n });
+    await reader.get();
+    await answerChange("commit", "records/bucket_0.sqlite", () => reader.commit());
+  }
 }
 
 async function flushes() {
