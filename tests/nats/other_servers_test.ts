@@ -5,6 +5,7 @@ import { cp } from "node:fs/promises";
 import * as pul from "../../mod.ts";
 import { eventually, skip, test } from "../harness.ts";
 import { Counter, Nodes, PATIENT } from "../postgres/nodes.ts";
+import { readAll } from "../queue/read_all.ts";
 import { NatsProcess, whyNoNats } from "./nats_server.ts";
 import { Relay } from "./relay.ts";
 
@@ -59,7 +60,7 @@ natsTest(
     await route.disposeAsync();
     await writer.put(records, PATIENT);
     await eventually(() => nodes.warnings(/gives its buckets to others/).length === 1);
-    assert.equal((await (await cut.queue.read("orders")).get({ limit: 999 })).length, 128);
+    assert.equal((await readAll(await cut.queue.read("orders"))).length, 128);
   },
 );
 

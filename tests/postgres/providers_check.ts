@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { eventually } from "../harness.ts";
+import { readAll } from "../queue/read_all.ts";
 import { Endpoint } from "./endpoint.ts";
 import { Counter, Nodes, PATIENT, persist, storageAt } from "./nodes.ts";
 import { PgBouncerProcess, PostgresProcess, urlOf } from "./server.ts";
@@ -254,7 +255,7 @@ test("postgres: a node that alone has lost the server gives its buckets up, and 
   endpoint.refusal = undefined;
   endpoint.cut();
   await eventually(hasBuckets, PATIENT);
-  assert.equal((await (await cut.queue.read("orders")).get({ limit: 999 })).length, RECORDS.length);
+  assert.equal((await readAll(await cut.queue.read("orders"))).length, RECORDS.length);
 });
 
 test("postgres: a new node without the password leaves the buckets to the others", async () => {

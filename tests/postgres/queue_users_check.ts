@@ -7,6 +7,7 @@ import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
 import { eventually } from "../harness.ts";
 import { refusal } from "../nats/refusal.ts";
+import { readAll } from "../queue/read_all.ts";
 import { test } from "./buckets.ts";
 import { PASSWORD, urlOf } from "./server.ts";
 
@@ -58,7 +59,7 @@ test("puts and jobs go on over a crash of the server", async ({ server }) => {
   await Promise.all([put(50), server.restart()]);
   await eventually(() => done.size === 100, { timeoutMs: 120_000 });
   const reader = await system.queue.read("work");
-  assert.equal((await reader.get({ limit: 1_000 })).length, 100);
+  assert.equal((await readAll(reader)).length, 100);
   assert.ok(logged.some(({ message }) => message === "no connection to PostgreSQL"));
   assert.ok(!inspect(logged, { depth: 9 }).includes(SECRET));
 });

@@ -8,6 +8,7 @@ import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
 import { eventually } from "../harness.ts";
 import { startScript } from "../other_runtime.ts";
+import { readAll } from "../queue/read_all.ts";
 import { isLong } from "../test_length.ts";
 import { Nodes, PATIENT, persist, storageAt } from "./nodes.ts";
 import { PgBouncerProcess, PostgresProcess, urlOf } from "./server.ts";
@@ -227,7 +228,7 @@ for (const way of isLong ? ["directly", "through PgBouncer"] : ["through PgBounc
         );
       }
       const reader = await system.queue.read<{ n: number }>("jobs");
-      const jobs = await reader.get({ limit: 2 * transactions });
+      const jobs = await readAll(reader);
       assert.deepEqual(jobs.map(({ n }) => n).sort((a, b) => a - b), committed);
     },
     { timeoutMs: 1_200_000 },

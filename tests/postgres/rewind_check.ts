@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { eventually } from "../harness.ts";
+import { readAll } from "../queue/read_all.ts";
 import { Endpoint } from "./endpoint.ts";
 import { Counter, Nodes, PATIENT, persist, storageAt } from "./nodes.ts";
 import { PostgresProcess } from "./server.ts";
@@ -98,7 +99,7 @@ test("postgres: a bucket that has lost records unnoticed can move to another nod
   endpoint.leadTo(standby);
   const second = await nodes.join();
   await (await second.queue.write("orders")).put(records, PATIENT);
-  assert.equal((await (await second.queue.read("orders")).get({ limit: 999 })).length, 128);
+  assert.equal((await readAll(await second.queue.read("orders"))).length, 128);
 });
 
 test("postgres: a lost write of an entity gets one warning, and a restart gets none", async () => {

@@ -1,6 +1,7 @@
 /** A program that calls entities, runs and queues without a pause. Any version can run it. */
 
 import type { ActorSystem } from "../../mod.ts";
+import { readAll } from "../queue/read_all.ts";
 import { pul, startSystem } from "../released/package.ts";
 
 export interface RollingHost {
@@ -59,7 +60,7 @@ export async function start(url: string, seeds: string[]): Promise<RollingHost> 
     leave: () => system.shutdown(),
     async stored() {
       const lines = await Promise.all([0, 1, 2, 3, 4, 5, 6, 7].map((n) => Logs.at(`${n}`).all()));
-      const records = await (await system.queue.read("jobs")).get({ limit: 1_000_000 });
+      const records = await readAll(await system.queue.read("jobs"));
       return [lines.flat().sort(), records.map(({ id }) => id).sort()];
     },
   };
