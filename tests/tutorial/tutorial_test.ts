@@ -3,7 +3,14 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
 import { delimiter, dirname, join } from "node:path";
 import process from "node:process";
@@ -156,6 +163,7 @@ function link(folder: string, packages: readonly string[] = []): void {
     .map(([name, file]) => [config.name + name.slice(1), pathToFileURL(ROOT + file).href]);
   const imports = { ...config.imports, ...Object.fromEntries(entries) };
   writeFileSync(join(folder, "deno.json"), JSON.stringify({ imports }));
+  copyFileSync(join(ROOT, "deno.lock"), join(folder, "deno.lock"));
 }
 
 async function freePort(): Promise<string> {

@@ -58,7 +58,7 @@ export async function installServer(): Promise<string> {
   const path = join(prefix, "bin", "llama-server");
   if (existsSync(path)) return path;
   console.log(`Installing llama.cpp with micromamba into ${prefix}`);
-  const args = ["create", "-y", "-q", "-p", prefix, "-c", "conda-forge", "llama.cpp=*=cpu*"];
+  const args = ["create", "-y", "-q", "-p", prefix, "-c", "conda-forge", "llama.cpp=9222=cpu*"];
   await promisify(execFile)("micromamba", args, { timeout: FETCH_MS });
   return path;
 }

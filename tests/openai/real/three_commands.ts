@@ -33,7 +33,7 @@ const QUESTION = {
   max_completion_tokens: 10,
 };
 const CLIENTS = 4;
-const TOKENS = 24;
+const TOKENS = 64;
 
 /** Both servers must be running. The second one is dead afterwards. */
 export async function checkCommands(
