@@ -6,7 +6,7 @@
 
 import type { CallOptions } from "../actor/calls/call_options.ts";
 import type { AnyProxy } from "../actor/classes/proxy.ts";
-import { captureSender } from "../actor/current_call.ts";
+import { captureSender, type Sender } from "../actor/current_call.ts";
 import { searchPauses } from "../entity/workflow_support.ts";
 import { asActorError, isPulsingError, PulsingTimeoutError } from "../errors.ts";
 import { causeOfFailedCall, effectOfFailedCall } from "../failed_calls.ts";
@@ -23,9 +23,9 @@ const REPEAT_MS = 60_000;
 
 /** The calls that a handle repeats, and after which failures. */
 const IS_REPEATED_AFTER = {
-  /** Its host has died before the answer. A second cancel changes nothing. */
+  /** The run's host has died before the answer. A second cancel changes nothing. */
   cancel: (error: unknown): boolean => effectOfFailedCall(error) === "maybe-done",
-  /** The run refuses it for as long as it has messages to deliver. */
+  /** The run refuses a delete while it has messages to deliver. */
   $delete: (error: unknown): boolean => isPulsingError(error, "wrong-state") && error.retryable,
   /** A delete, a move or a crash has ended the instance that was asked. */
   status(error: unknown): boolean {
@@ -37,7 +37,9 @@ const IS_REPEATED_AFTER = {
 /** The first try of a call that a handle repeats. */
 export interface FailedCall {
   readonly method: keyof typeof IS_REPEATED_AFTER;
-  readonly startedAt: number;
+  readonly services: ServiceHost;
+  /** Captured before the first try, so that its timeout covers all of them. */
+  readonly sender: Sender;
   readonly failure: unknown;
 }
 
@@ -148,23 +150,21 @@ export async function statusWithValues(
 
 /** Repeats a call that has failed, until it succeeds, fails otherwise, or its time is over. */
 export async function repeat<R>(
-  access: RunAccess,
+  proxy: RunProxy,
   call: (proxy: RunProxy) => Promise<R>,
-  { method, startedAt, failure }: FailedCall,
+  { method, services: { clock, ended }, sender, failure }: FailedCall,
 ): Promise<R> {
-  const { clock, ended } = access.services();
-  const { timeoutMs, signal = ended } = access.options;
-  const deadline = timeoutMs === undefined ? clock.now() + REPEAT_MS : startedAt + timeoutMs;
+  const hasTimeout = sender.timeLeft() < Infinity;
+  const deadline = clock.now() + (hasTimeout ? sender.timeLeft() : REPEAT_MS);
+  const signal = sender.signal ?? ended;
   const pauses = searchPauses();
   while (IS_REPEATED_AFTER[method](failure)) {
     const pauseMs = pauses.next();
-    const leftMs = deadline - clock.now() - pauseMs;
-    if (leftMs <= 0) break;
+    if (clock.now() + pauseMs >= deadline) break;
     await sleep(clock, pauseMs, signal);
     try {
-      return await call(access.proxy.$with({ timeoutMs: leftMs }));
+      return await call(proxy.$with(sender.optionsLeft() ?? {}));
     } catch (error) {
-      if (isPulsingError(error, "timeout")) break; // the earlier failure says more
       failure = error;
     }
   }

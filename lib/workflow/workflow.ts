@@ -8,7 +8,7 @@
  */
 
 import { type CallOptions, checkCallOptions } from "../actor/calls/call_options.ts";
-import { currentEnvelope } from "../actor/current_call.ts";
+import { captureSender, currentEnvelope } from "../actor/current_call.ts";
 import { ReplyStream } from "../actor/reply_stream.ts";
 import type { StoredRequest } from "../contracts/stored_requests.ts";
 import { entity, LATEST_VERSION, ON_REQUEST, servicesOf } from "../entity/entity.ts";
@@ -320,21 +320,23 @@ function workflowsOf(
 function handleOf(access: RunAccess): WorkflowRun {
   const { proxy } = access;
   // The simulator must see this as one wait, including the pauses between two tries.
-  const perform = async <R>(method: string, begin: () => Promise<R>) => {
-    const machine = machineOf(access.services().clock);
+  const perform = async <R>(method: string, begin: () => Promise<R>, on = access.services()) => {
+    const machine = machineOf(on.clock);
     const what = () => `${method}() of ${proxy.$ref}`;
     return await (machine === undefined ? begin() : machine.perform(what, begin));
   };
-  const persist = async <R>(method: FailedCall["method"], call: (run: RunProxy) => Promise<R>) => {
-    const startedAt = access.services().clock.now();
+  const callRepeatedly = async <R>(
+    method: FailedCall["method"],
+    call: (run: RunProxy) => Promise<R>,
+  ) => {
+    const services = access.services();
+    const sender = captureSender(services.node, access.options);
     try {
       return await call(proxy);
     } catch (failure) {
-      const first = { method, startedAt, failure };
-      return await perform(
-        method,
-        async () => await (await code.load()).repeat(access, call, first),
-      );
+      const first = { method, services, sender, failure };
+      const repeat = async () => await (await code.load()).repeat(proxy, call, first);
+      return await perform(method, repeat, services);
     }
   };
   const change = async (run: RunProxy, verb: "cancel" | "retry", isForced: boolean | undefined) => {
@@ -372,20 +374,20 @@ function handleOf(access: RunAccess): WorkflowRun {
     async status(options) {
       const table = { lastSteps: integer(0), values: boolean };
       const { lastSteps, values } = readOptionBag("status", options, table);
-      return await persist("status", async (run) => {
+      return await callRepeatedly("status", async (run) => {
         if (!values) return await run.status(lastSteps);
         return await (code.loaded ?? await code.load()).statusWithValues(run, lastSteps);
       });
     },
     async cancel(options) {
       const { force } = readForce("cancel", options);
-      await persist("cancel", (run) => change(run, "cancel", force));
+      await callRepeatedly("cancel", (run) => change(run, "cancel", force));
     },
     async retry(options) {
       await change(proxy, "retry", readForce("retry", options).force);
     },
     async $delete() {
-      await persist("$delete", (run) => run.$delete());
+      await callRepeatedly("$delete", (run) => run.$delete());
     },
     $with(given: CallOptions) {
       checkCallOptions(given);

@@ -413,6 +413,8 @@ export interface WorkflowRun<Args extends unknown[] = unknown[], Result = unknow
   /**
    * Tells what is stored, and runs no code of the workflow.
    *
+   * If the run is deleted or its node dies meanwhile, the call is repeated.
+   *
    * @param options `lastSteps` lists only so many steps. `values` adds `args`, `user` and the `value`
    * of each listed step; a gateway refuses it.
    */
@@ -438,7 +440,7 @@ export interface WorkflowRun<Args extends unknown[] = unknown[], Result = unknow
   retry(options?: ForceOptions): Promise<void>;
   /** Deletes the run in any state. Its steps are aborted, its children cancelled, and no `finally` runs. */
   $delete(): Promise<void>;
-  /** Returns the same run with options for its calls. `timeoutMs` bounds the whole of `result`. */
+  /** Returns the same run with options for its calls. `timeoutMs` covers all tries of a call. */
   $with(options: CallOptions): WorkflowRun<Args, Result>;
 }
 

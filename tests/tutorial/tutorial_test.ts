@@ -163,7 +163,7 @@ function link(folder: string, packages: readonly string[] = []): void {
     .map(([name, file]) => [config.name + name.slice(1), pathToFileURL(ROOT + file).href]);
   const imports = { ...config.imports, ...Object.fromEntries(entries) };
   writeFileSync(join(folder, "deno.json"), JSON.stringify({ imports }));
-  copyFileSync(join(ROOT, "deno.lock"), join(folder, "deno.lock"));
+  copyFileSync(join(ROOT, "deno.lock"), join(folder, "deno.lock")); // pins the packages
 }
 
 async function freePort(): Promise<string> {

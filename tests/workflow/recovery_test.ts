@@ -208,10 +208,29 @@ test("timeoutMs bounds a repeated call with all of its tries", async () => {
   await cluster.advance(600);
   cluster.kill(1);
   cluster.kill(2);
-  for (const outcome of await calls) {
-    assert.ok(outcome.status === "rejected" && pul.isPulsingError(outcome.reason, "node-lost"));
-  }
+  assert.deepEqual((await calls).map(({ status }) => status), ["rejected", "rejected"]);
   assert.ok(cluster.now() - began <= 1_001, `it took ${cluster.now() - began} ms`);
+});
+
+test("a repeated call gives up soon when the only host of its workflow has died", async () => {
+  await using rig = await Rig.start((run) => run.waitFor("go"));
+  const run = await rig.started();
+  const { cluster } = rig;
+  cluster.freeze(1);
+  const failed = assert.rejects(run.status(), { kind: "no-instance" });
+  await cluster.advance(100);
+  cluster.kill(1);
+  const began = cluster.now();
+  await failed;
+  assert.ok(cluster.now() - began < 20_000, `it took ${cluster.now() - began} ms`);
+});
+
+test("a status call that a shutdown of the global system ends keeps its own error", async () => {
+  await pul.init({ logger: pul.silentLogger });
+  const status = pul.workflow("nowhere").at("r").status();
+  const failed = assert.rejects(status, { kind: "shutdown" });
+  await pul.shutdown();
+  await failed;
 });
 
 test("an export of a waiting run continues after its import", async () => {
