@@ -47,7 +47,7 @@ export function durableModel(given: Exclude<LanguageModel, string>, plan: ModelP
 
   async function take<T>(
     request: ModelRequest,
-    body: (request: ModelRequest, show: Show) => Promise<T>,
+    body: (request: ModelRequest & { abortSignal: AbortSignal }, show: Show) => Promise<T>,
   ): Promise<T> {
     try {
       return await steps.take(
@@ -77,7 +77,7 @@ export function durableModel(given: Exclude<LanguageModel, string>, plan: ModelP
         const { parts, response, calls } = await take(params, async (request, show) => {
           const { stream, response } = await model.doStream(request);
           const parts: ModelPart[] = [];
-          await showParts(stream.pipeThrough(recording(parts)), { tools, show });
+          await showParts(recording(stream, parts, request.abortSignal), { tools, show });
           return { parts, response, calls: await verdicts.judge(parts) };
         });
         verdicts.follow(parts, calls);
@@ -99,15 +99,31 @@ async function partsOf(
   return (await model.doStream(request)).stream;
 }
 
-/** Passes parts on and keeps them. It fails if the stream ends before the answer does. */
-function recording(parts: ModelPart[]): TransformStream<ModelPart, ModelPart> {
-  return new TransformStream({
-    transform(part, controller) {
-      appendPart(parts, part);
-      controller.enqueue(part);
-    },
-    flush() {
-      if (parts.some(({ type }) => type === "finish" || type === "error")) return;
+/**
+ * Passes parts on and keeps them. It fails if the stream ends before the answer does.
+ *
+ * The provider has the signal too, but on Deno a `fetch` ignores its signal once its `Response` has
+ * been garbage collected. Cancelling the stream still closes the connection.
+ */
+function recording(
+  stream: ReadableStream<ModelPart>,
+  parts: ModelPart[],
+  signal: AbortSignal,
+): ReadableStream<ModelPart> {
+  const reader = stream.getReader();
+  const cancel = () => reader.cancel(signal.reason).catch(() => {}); // the abort may have failed it
+  if (signal.aborted) void cancel();
+  else signal.addEventListener("abort", cancel);
+  return new ReadableStream({
+    async pull(controller) {
+      const { done, value: part } = await reader.read();
+      if (!done) {
+        appendPart(parts, part);
+        return controller.enqueue(part);
+      }
+      if (parts.some(({ type }) => type === "finish" || type === "error")) {
+        return controller.close();
+      }
       throw new Error("Cannot read the answer of the model: its stream has ended too early");
     },
   });

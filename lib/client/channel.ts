@@ -86,6 +86,8 @@ export const fetchChannel: OpenChannel = (url, host, init) => {
     const reader = response.body?.getReader();
     const id = response.headers.get(CONNECTION_HEADER);
     if (!id || !reader) throw new Error(`Cannot use ${url}: it is not a gateway`);
+    // On Deno, a `fetch` ignores its signal once its `Response` has been garbage collected.
+    closing.signal.addEventListener("abort", () => reader.cancel().catch(() => {}));
     headers[CONNECTION_HEADER] = id;
     channel.hasOpened = true;
     channel.flush();
