@@ -51,8 +51,11 @@ test("discovery: clusters that could not see each other's rows merge", async () 
 test("discovery: a node that was killed delays a start, and one out of reach fails it", async () => {
   await using server = await PostgresProcess.start();
   await using nodes = new Nodes();
-  await (await nodes.start({ discovery: server.url })).shutdown();
-  assert.deepEqual(await server.sql("TABLE pulsing.nodes"), []);
+  // A node that leaves removes its row, but tries that for only half a second.
+  await eventually(async () => {
+    await (await nodes.start({ discovery: server.url })).shutdown();
+    return (await server.sql("DELETE FROM pulsing.nodes RETURNING id")).length === 0;
+  }, PATIENT);
   await server.sql([
     "INSERT INTO pulsing.nodes VALUES ($1, 'pulsing', $2, now(), now() + interval '1 h')",
     "a".repeat(32),

@@ -162,7 +162,8 @@ for (const way of ["directly", "through PgBouncer"]) {
     const hasty = { url, maxConnections: 2, requestTimeoutMs: 500, retryForMs: 0 };
     const storage = await persist(() => storages.open(hasty));
     await server.waitForStandby("always");
-    for (let key = 0; key < 6; key++) {
+    const hasRows = async () => (await server.sql("SELECT 1 FROM pulsing.entities")).length > 0;
+    for (let key = 0; key < 6 || (key < 100 && !await hasRows()); key++) {
       await assert.rejects(async () => await storage.store(`${key}`, record(1), 0));
     }
     await eventually(async () => (await server.sql(WAITING)).length <= 2, PATIENT);

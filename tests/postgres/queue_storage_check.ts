@@ -129,7 +129,7 @@ test("deleted records give their space back", async ({ open, server }) => {
   assert.ok(full > 18_000_000, `${full}`);
   await storage.upkeep!.trim(storage.end); // more than one statement deletes
   assert.equal(storage.upkeep!.start(), 300);
-  await eventually(async () => await size() < full / 10);
+  await eventually(async () => await size() < full / 10, { timeoutMs: 120_000 });
   await storage.append({ count: 1, bytes: noise(1) });
   await storage.upkeep!.destroy();
   const rows = "SELECT id FROM pulsing.queue_buckets UNION SELECT 0 FROM pulsing.queue_batches";

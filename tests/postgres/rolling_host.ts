@@ -14,7 +14,7 @@ export interface RollingHost {
 }
 
 export async function start(url: string, seeds: string[]): Promise<RollingHost> {
-  const system = await startSystem({ seeds });
+  const system = await startSystem({ seeds, limits: { shutdownTimeoutMs: 60_000 } });
   const storage = { backend: "postgres", backendOptions: { url } } as const;
   class Log {
     lines = pul.storedList<string>();

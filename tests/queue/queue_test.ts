@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
 import { NamedNodes } from "../cluster/named_nodes.ts";
+import { readAll } from "./read_all.ts";
 
 /** What `queue.write` puts a value into, for 2, 3, 4, 8 and 16 buckets; made with Python. */
 const VECTORS: readonly (readonly [unknown, ...number[]])[] = [
@@ -65,7 +66,7 @@ test("a list has a place for each record, and is read before it is flushed", asy
   const places = await writer.put(numbered(10));
   assert.equal(places.length, 10);
   const reader = await system.queue.read("q");
-  assert.deepEqual(byNumber(await reader.get()), byNumber(numbered(10)));
+  assert.deepEqual(byNumber(await readAll(reader)), byNumber(numbered(10)));
   await writer.flush();
   for (const [index, { bucketId, offset }] of places.entries()) {
     reader.setOffset(offset, bucketId);
@@ -82,7 +83,7 @@ test("readers with a rank share all buckets and no one twice", async () => {
   const readers = [0, 1].map((rank) => system.queue.read("q", { rank, worldSize: 2 }));
   const [one, other] = await Promise.all(readers);
   assert.deepEqual([one?.bucketIds, other?.bucketIds], [[0, 2], [1, 3]]);
-  const records = [...await one!.get({ limit: 200 }), ...await other!.get({ limit: 200 })];
+  const records = [...await readAll(one!), ...await readAll(other!)];
   assert.deepEqual(byNumber(records), byNumber(numbered(100)));
   const three = await Promise.all(
     [0, 1, 2].map((rank) => system.queue.read("q", { rank, worldSize: 3 })),
@@ -101,7 +102,7 @@ test("a reader goes on where it was, and begins again after reset", async () => 
   reader.reset();
   assert.deepEqual(await reader.get({ limit: 5 }), first);
   reader.reset();
-  assert.deepEqual(byNumber(await reader.get({ limit: 100 })), byNumber(numbered(20)));
+  assert.deepEqual(byNumber(await readAll(reader)), byNumber(numbered(20)));
 });
 
 test("a get that waits ends when its time is over, and with the first record", async () => {

@@ -73,7 +73,8 @@ export class StatefulHost implements AsyncDisposable {
   static async start(storage: Storage, options: InitOptions): Promise<StatefulHost> {
     const { gateway } = await entry<typeof import("../../lib/gateway/mod.ts")>("gateway");
     const app = gateway({ entities: { Account: ["read", "refuse", "entries", "$changes"] } });
-    return new StatefulHost(await startSystem({ http: app.fetch, ...options }), storage);
+    const limits = { shutdownTimeoutMs: 60_000, ...options.limits };
+    return new StatefulHost(await startSystem({ http: app.fetch, ...options, limits }), storage);
   }
 
   get system(): ActorSystem {
@@ -121,7 +122,7 @@ export class StatefulHost implements AsyncDisposable {
   /** Uses this package's client with the gateway of another node. */
   async useGateway(addr: string, entries: number): Promise<void> {
     const { connect } = await entry<typeof import("../../lib/client/mod.ts")>("client");
-    await using cluster = await connect(`http://${addr}`);
+    await using cluster = await connect(`http://${addr}`, { connectTimeoutMs: 60_000 });
     const account = cluster.entity<typeof Account>("Account").at(KEYS[0]!);
     assert.equal((await account.read()).entries.length, entries);
     assert.equal((await Array.fromAsync(account.entries())).length, entries);

@@ -168,14 +168,26 @@ async function failedSyncs() {
     await using reader = await pul.queue.read("failing", always);
     for (const { token } of await reader.get({ timeoutMs: 200 })) answer(subject, token);
   };
+  /** A single failure may hit a sync in the background instead. The write must then be durable. */
+  const failWrite = async (name: "fail-once" | "fail", index: number) => {
+    const write = writes[index]!;
+    for (let n = 0; n < ROUNDS; n++) {
+      const token = `<${name}-${index}-${n}>`;
+      await write(token.replace("<", "<before-")); // the first sync of an empty log is SQLite's own
+      using _failing = fault(name);
+      try {
+        await write(token);
+      } catch (error) {
+        assert.ok(pul.isPulsingError(error, "storage-failed"), `${error}`);
+        return await Promise.race([read().catch(() => {}), sleep(300)]);
+      }
+      answer(subject, token);
+    }
+    assert.fail("no write has failed with its sync");
+  };
   for (const name of ["fail-once", "fail"] as const) {
     for (const [index, write] of writes.entries()) {
-      await write(`<before-${name}-${index}>`); // the first sync of an empty log is SQLite's own
-      {
-        using _failing = fault(name);
-        await assert.rejects(write(`<${name}-${index}>`), { kind: "storage-failed" });
-        await Promise.race([read().catch(() => {}), sleep(300)]);
-      }
+      await failWrite(name, index);
       await read();
       await write(`<after-${name}-${index}>`);
       answer(subject, `<after-${name}-${index}>`);
