@@ -89,7 +89,6 @@ async def main():
     parser.add_argument("--seconds", type=float, default=20)
     parser.add_argument("--seed", type=int, default=random.randrange(2**32))
     flags = parser.parse_args()
-    rng = random.Random(flags.seed)
     logging.disable()
     unhandled = []
     asyncio.get_running_loop().set_exception_handler(lambda _, facts: unhandled.append(facts))
@@ -98,6 +97,7 @@ async def main():
     calls = [upload, ask(b"count", b""), *(ask(b"echo", b"\x91" + value) for value in values)]
     link, _node = bare_link()
     for attempt, corpus in [(try_value, values), (try_link, [*vectors("frames").values(), *calls])]:
+        rng = random.Random(flags.seed)
         outcomes = set()
         count = 0
         deadline = time.monotonic() + flags.seconds / 2

@@ -32,7 +32,7 @@ Runs ruff, mypy and the fuzzer; the tests on the oldest and the newest Python of
 manual's program with a virtual environment and with uv; the pip package; and a real model in
 projects that have installed the package. "deno task install:python" installs what it needs.
 
---short    fewer tests on each Python, and the model in one project
+--short    fewer tests on each Python, a fixed seed for the fuzzer, and the model in one project
 --seconds  how long the fuzzer runs (default 60, with --short 5)
 WORD       only the checks that have one of the words in their name`;
 
@@ -60,9 +60,10 @@ const CHECKS: Readonly<Record<string, (setting: Setting) => Promise<unknown>>> =
     await checkout.run(PYTHON, "-m", "ruff", "format", "--diff");
   },
   "mypy": () => checkout.run(pythonWith("mypy"), "-m", "mypy"),
-  async "the wire vectors and the fuzzer, with numpy"({ seconds }) {
+  async "the wire vectors and the fuzzer, with numpy"({ isShort, seconds }) {
     await checkout.run(pythonWith("numpy"), "tests/python/vectors.py");
-    console.log(await checkout.run(PYTHON, "tests/python/fuzz.py", `--seconds=${seconds}`));
+    const flags = [`--seconds=${seconds}`, ...isShort ? ["--seed=1"] : []];
+    console.log(await checkout.run(PYTHON, "tests/python/fuzz.py", ...flags));
   },
   "the tests on the oldest Python": (setting) => testOn(setting, (all) => all.find(isOldest)),
   "the tests on the newest Python": (setting) => testOn(setting, (all) => all.at(-1)),

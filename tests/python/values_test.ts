@@ -157,7 +157,7 @@ plainPythonTest(
 
 if (isTurnOf("deno")) {
   plainPythonTest("Python reads the wire vectors, and survives a second of fuzzing", async () => {
-    for (const [script, ...args] of [["vectors.py"], ["fuzz.py", "--seconds=1"]]) {
+    for (const [script, ...args] of [["vectors.py"], ["fuzz.py", "--seconds=1", "--seed=1"]]) {
       const path = fileURLToPath(new URL(script!, import.meta.url));
       await promisify(execFile)(PYTHON, [path, ...args]);
     }

@@ -9,6 +9,7 @@ from bare_link import LIMITS, bare_link, vectors
 
 # isort: split
 from pulsing_core import PulsingError
+from pulsing_core._calls import ServedObject
 from pulsing_core._connection import Connection
 from pulsing_core._decoder import decode
 from pulsing_core._encoder import encode
@@ -95,6 +96,29 @@ def frames_in(data, step):
     return found
 
 
+class Reader:
+    async def read(self, items):
+        return [item async for item in items]
+
+
+async def check_ids_in_use():
+    """A second call or stream must not take the place of an open one, which would never end."""
+
+    def upload(call_id):
+        ask = bytes([0x11, call_id]) + b"\1\0\1t\0\4read" + bytes.fromhex("91d70b4008000000000000")
+        return len(ask).to_bytes(4, "big") + ask
+
+    link, node = bare_link()
+    link.objects["t"] = ServedObject(Reader())
+    with node:
+        node.sendall(upload(1) + upload(5))
+        link.connection.receive()
+        assert list(link.calls) == [1]
+        node.sendall(upload(1))
+        link.connection.receive()
+        assert not link.connection.is_open
+
+
 async def main():
     link, node = bare_link()
     with node:
@@ -110,6 +134,7 @@ async def main():
     assert in_chunks == [(0x13, b"\x09", [b"\xaa0123456789"])]
     ((_, _, (body, *buffers)),) = frames_in(frames["bulk, a buffer beside the body"], 5)
     assert decode(body, 0, buffers, LIMITS, link).tolist() == [1, 2]
+    await check_ids_in_use()
 
 
 asyncio.run(main())

@@ -117,7 +117,7 @@ def described_array(fields: list[Any], max_bytes: int) -> Any:
         raise not_decodable("a descriptor has too many bytes")
     is_usable = len(parts) == 1 and not parts[0].readonly and parts[0].nbytes > 0
     data = parts[0].cast("B") if is_usable else bytearray().join(parts)
-    if checksum is not None and checksum != zlib.crc32(data):
+    if checksum is not None and (type(checksum) is not int or checksum != zlib.crc32(data)):
         raise not_decodable("the buffers of a descriptor do not have its checksum")
     if isinstance(dtype, str) and dtype in _TORCH_ONLY_DTYPES:
         raise not_decodable(f'numpy has no dtype "{dtype}", send the bytes as "uint8"')

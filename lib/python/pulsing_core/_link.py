@@ -18,7 +18,7 @@ from ._calls import TRACESTATE_HEADER, USER_HEADER, IncomingCall, ServedObject, 
 from ._connection import Connection, Frame
 from ._decoder import decode
 from ._encoder import encode
-from ._errors import PulsingError, failure_of, protocol_violation
+from ._errors import PulsingError, failure_of, not_decodable, protocol_violation
 from ._proxy import Proxy
 from ._streams import Producer, Receiver, Stream
 from ._wire import Flag, Kind, Limits, text_field, varint
@@ -119,6 +119,8 @@ class Link:
         return Proxy(self, fields)
 
     def attach_stream(self, stream_id: int) -> Stream:
+        if stream_id in self.receivers:
+            raise not_decodable("the id of a stream is in use")
         receiver = Receiver(self, stream_id)
         self.receivers[stream_id] = receiver
         return Stream(receiver)
@@ -194,6 +196,8 @@ class Link:
 
     def _on_ask(self, frame: Frame) -> None:
         call = IncomingCall(self, frame.varint())
+        if call.id in self.calls:
+            raise protocol_violation("the id of a call is in use")
         flags = frame.varint()
         served = self.objects.get(self._name(frame))
         method = self._name(frame) if flags & Flag.METHOD else ""
