@@ -150,12 +150,11 @@ export async function statusWithValues(
 
 /** Repeats a call that has failed, until it succeeds, fails otherwise, or its time is over. */
 export async function repeat<R>(
-  proxy: RunProxy,
+  { proxy, options: { timeoutMs } }: RunAccess,
   call: (proxy: RunProxy) => Promise<R>,
   { method, services: { clock, ended }, sender, failure }: FailedCall,
 ): Promise<R> {
-  const hasTimeout = sender.timeLeft() < Infinity;
-  const deadline = clock.now() + (hasTimeout ? sender.timeLeft() : REPEAT_MS);
+  const deadline = clock.now() + (timeoutMs === undefined ? REPEAT_MS : sender.timeLeft());
   const signal = sender.signal ?? ended;
   const pauses = searchPauses();
   while (IS_REPEATED_AFTER[method](failure)) {
@@ -165,7 +164,8 @@ export async function repeat<R>(
     try {
       return await call(proxy.$with(sender.optionsLeft() ?? {}));
     } catch (error) {
-      failure = error;
+      const isLate = isPulsingError(error, "timeout") && timeoutMs !== undefined;
+      failure = isLate ? new PulsingTimeoutError(method, timeoutMs, { actor: error.actor }) : error;
     }
   }
   throw failure;

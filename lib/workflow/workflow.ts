@@ -320,8 +320,12 @@ function workflowsOf(
 function handleOf(access: RunAccess): WorkflowRun {
   const { proxy } = access;
   // The simulator must see this as one wait, including the pauses between two tries.
-  const perform = async <R>(method: string, begin: () => Promise<R>, on = access.services()) => {
-    const machine = machineOf(on.clock);
+  const perform = async <R>(
+    method: string,
+    begin: () => Promise<R>,
+    services = access.services(),
+  ) => {
+    const machine = machineOf(services.clock);
     const what = () => `${method}() of ${proxy.$ref}`;
     return await (machine === undefined ? begin() : machine.perform(what, begin));
   };
@@ -335,7 +339,7 @@ function handleOf(access: RunAccess): WorkflowRun {
       return await call(proxy);
     } catch (failure) {
       const first = { method, services, sender, failure };
-      const repeat = async () => await (await code.load()).repeat(proxy, call, first);
+      const repeat = async () => await (await code.load()).repeat(access, call, first);
       return await perform(method, repeat, services);
     }
   };

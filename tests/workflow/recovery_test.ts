@@ -204,11 +204,15 @@ test("timeoutMs bounds a repeated call with all of its tries", async () => {
   cluster.freeze(1);
   cluster.freeze(2);
   const began = cluster.now();
-  const calls = Promise.allSettled([run.status(), run.cancel()]);
+  const late = { kind: "timeout", durationMs: 1_000 };
+  const calls = Promise.all([
+    assert.rejects(run.status(), late),
+    assert.rejects(run.cancel(), late),
+  ]);
   await cluster.advance(600);
   cluster.kill(1);
   cluster.kill(2);
-  assert.deepEqual((await calls).map(({ status }) => status), ["rejected", "rejected"]);
+  await calls;
   assert.ok(cluster.now() - began <= 1_001, `it took ${cluster.now() - began} ms`);
 });
 
