@@ -77,11 +77,11 @@ test("a client that has used plain HTTP for long leaves no open response", async
     return site.app.fetch(request, env);
   };
   await using site: Site = await startSite({}, "node port", { http });
-  const client = await connect(site.url, { transport: "http" });
+  await using client = await connect(site.url, { transport: "http" });
   const desk = await client.resolve<typeof Desk>("desk");
   // The loop that reads the response lets go of it only once it has been optimized.
   for (let call = 0; call < 2_000; call++) await desk.add(1, 2);
   await collectThoroughly();
   await client.close();
   await eventually(() => requests[0]!.signal.aborted);
-}, { timeoutMs: 180_000 });
+});

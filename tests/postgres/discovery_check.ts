@@ -52,10 +52,11 @@ test("discovery: a node that was killed delays a start, and one out of reach fai
   await using server = await PostgresProcess.start();
   await using nodes = new Nodes();
   // A node that leaves removes its row, but tries that for only half a second.
-  await eventually(async () => {
+  for (let tries = 1;; tries++) {
     await (await nodes.start({ discovery: server.url })).shutdown();
-    return (await server.sql("DELETE FROM pulsing.nodes RETURNING id")).length === 0;
-  }, PATIENT);
+    if ((await server.sql("DELETE FROM pulsing.nodes RETURNING id")).length === 0) break;
+    assert.ok(tries < 5, "a node that leaves keeps its row");
+  }
   await server.sql([
     "INSERT INTO pulsing.nodes VALUES ($1, 'pulsing', $2, now(), now() + interval '1 h')",
     "a".repeat(32),

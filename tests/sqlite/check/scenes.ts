@@ -181,6 +181,7 @@ async function failedSyncs() {
         assert.ok(pul.isPulsingError(error, "storage-failed"), `${error}`);
         return await Promise.race([read().catch(() => {}), sleep(300)]);
       }
+      assert.equal(name, "fail-once");
       answer(subject, token);
     }
     assert.fail("no write has failed with its sync");
