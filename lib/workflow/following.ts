@@ -164,8 +164,11 @@ export async function repeat<R>(
     try {
       return await call(proxy.$with(sender.optionsLeft() ?? {}));
     } catch (error) {
-      const isLate = isPulsingError(error, "timeout") && timeoutMs !== undefined;
-      failure = isLate ? new PulsingTimeoutError(method, timeoutMs, { actor: error.actor }) : error;
+      failure = error;
+      if (timeoutMs !== undefined && isPulsingError(error, "timeout")) {
+        // The error of the try has only the time that was left.
+        throw new PulsingTimeoutError(method, timeoutMs, { actor: `${proxy.$ref}` });
+      }
     }
   }
   throw failure;

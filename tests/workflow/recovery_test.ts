@@ -204,7 +204,7 @@ test("timeoutMs bounds a repeated call with all of its tries", async () => {
   cluster.freeze(1);
   cluster.freeze(2);
   const began = cluster.now();
-  const late = { kind: "timeout", durationMs: 1_000 };
+  const late = { kind: "timeout", durationMs: 1_000, actor: 'workflow-w("r")' };
   const calls = Promise.all([
     assert.rejects(run.status(), late),
     assert.rejects(run.cancel(), late),
