@@ -22,6 +22,28 @@ LIMITS = Limits(
     stream_window_bytes=65_536,
 )
 
+# A list of arguments that has only the stream with the id 3.
+STREAM_ARGUMENT = bytes.fromhex("91d70b4008000000000000")
+
+
+class Target:
+    def echo(self, *values):
+        return values
+
+    async def read(self, items):
+        return [item async for item in items]
+
+    def count(self):
+        yield from range(100)
+
+
+def frame(kind, payload):
+    return (len(payload) + 1).to_bytes(4, "big") + bytes([kind]) + payload
+
+
+def ask(method, body, call_id=1):
+    return frame(0x11, bytes([call_id]) + b"\1\0\1t\0" + bytes([len(method)]) + method + body)
+
 
 def vectors(name):
     hexes = json.loads((ROOT / "tests" / "vectors" / f"{name}.json").read_text())

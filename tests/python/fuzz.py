@@ -12,7 +12,7 @@ import re
 import sys
 import time
 
-from bare_link import LIMITS, bare_link, vectors
+from bare_link import LIMITS, STREAM_ARGUMENT, Target, ask, bare_link, frame, vectors
 
 # isort: split
 from pulsing_core import PulsingError
@@ -25,25 +25,6 @@ MAX_SECONDS = 5
 MAX_INPUT_BYTES = 20_000
 MAX_CORPUS = 5_000
 EDGES = [b"\0", b"\x7f", b"\x80", b"\xff", b"\xff" * 4, b"\x7f" + b"\xff" * 7, b"\x91" * 300]
-
-
-class Target:
-    def echo(self, *values):
-        return values
-
-    async def read(self, items):
-        return [item async for item in items]
-
-    def count(self):
-        yield from range(100)
-
-
-def frame(kind, payload):
-    return (len(payload) + 1).to_bytes(4, "big") + bytes([kind]) + payload
-
-
-def ask(method, body):
-    return frame(0x11, b"\1\1\0\1t\0" + bytes([len(method)]) + method + body)
 
 
 def mutated(rng, corpus):
@@ -93,7 +74,7 @@ async def main():
     unhandled = []
     asyncio.get_running_loop().set_exception_handler(lambda _, facts: unhandled.append(facts))
     values = [*vectors("codec").values(), bytes.fromhex("c7090c090000000000000008")]
-    upload = ask(b"read", bytes.fromhex("91d70b4008000000000000")) + frame(0x20, b"\3\0\1")
+    upload = ask(b"read", STREAM_ARGUMENT) + frame(0x20, b"\3\0\1")
     calls = [upload, ask(b"count", b""), *(ask(b"echo", b"\x91" + value) for value in values)]
     link, _node = bare_link()
     for attempt, corpus in [(try_value, values), (try_link, [*vectors("frames").values(), *calls])]:

@@ -5,7 +5,7 @@ import importlib.util
 import socket
 from datetime import datetime, timezone
 
-from bare_link import LIMITS, bare_link, vectors
+from bare_link import LIMITS, STREAM_ARGUMENT, Target, ask, bare_link, vectors
 
 # isort: split
 from pulsing_core import PulsingError
@@ -96,25 +96,15 @@ def frames_in(data, step):
     return found
 
 
-class Reader:
-    async def read(self, items):
-        return [item async for item in items]
-
-
 async def check_ids_in_use():
     """A second call or stream must not take the place of an open one, which would never end."""
-
-    def upload(call_id):
-        ask = bytes([0x11, call_id]) + b"\1\0\1t\0\4read" + bytes.fromhex("91d70b4008000000000000")
-        return len(ask).to_bytes(4, "big") + ask
-
     link, node = bare_link()
-    link.objects["t"] = ServedObject(Reader())
+    link.objects["t"] = ServedObject(Target())
     with node:
-        node.sendall(upload(1) + upload(5))
+        node.sendall(ask(b"read", STREAM_ARGUMENT) + ask(b"read", STREAM_ARGUMENT, call_id=5))
         link.connection.receive()
         assert list(link.calls) == [1]
-        node.sendall(upload(1))
+        node.sendall(ask(b"read", STREAM_ARGUMENT))
         link.connection.receive()
         assert not link.connection.is_open
 

@@ -11,16 +11,14 @@ import { NatsProcess, whyNoNats } from "../nats/nats_server.ts";
 import { PostgresProcess, whyNoPostgres } from "../postgres/server.ts";
 import { temporaryFolder } from "../temporary_folder.ts";
 import { NamedNodes } from "../cluster/named_nodes.ts";
+import { readAll } from "./read_all.ts";
 
 const records = Array.from({ length: 500 }, (_, n) => ({ id: `r${n}`, n }));
 
 /** Reads all that there is, in the order of their numbers. */
-async function readAll(system: pul.ActorSystem, queue: string): Promise<unknown[]> {
+async function readInOrder(system: pul.ActorSystem, queue: string): Promise<unknown[]> {
   await using reader = await system.queue.read(queue, { numBuckets: 4 });
-  const found: pul.QueueRecord[] = [];
-  for (let more = await reader.get(); more.length > 0; more = await reader.get()) {
-    found.push(...more);
-  }
+  const found = await readAll(reader);
   return found.sort((one, other) => Number(one.n) - Number(other.n));
 }
 
@@ -35,11 +33,11 @@ async function outlivesNodes(options: Options): Promise<void> {
   await writer.put(records.slice(0, 300));
   await one.shutdown();
   await writer.put(records.slice(300));
-  assert.deepEqual(await readAll(two, "orders"), records);
+  assert.deepEqual(await readInOrder(two, "orders"), records);
   await two.shutdown();
   await using three = await pul.actorSystem();
   await three.queue.write("orders", options);
-  assert.deepEqual(await readAll(three, "orders"), records);
+  assert.deepEqual(await readInOrder(three, "orders"), records);
 }
 
 test("a custom backend gets the state of jobs in batches of at most 32 KiB", async () => {
@@ -164,7 +162,7 @@ test("a program that is no member is refused the files of a living one", async (
     return true;
   });
   await writer.put({ id: "last", n: 500 });
-  assert.equal((await readAll(owner, "orders")).length, 501);
+  assert.equal((await readInOrder(owner, "orders")).length, 501);
 });
 
 test("an outage gets the whole timeout, also after a wait for a program that is no member", async () => {
@@ -198,7 +196,7 @@ test("opening a queue with conflicting options leaves its files free for others"
   await assert.rejects(wrong, /it has another one/);
   await using next = await pul.actorSystem();
   await next.queue.write("orders", options);
-  assert.deepEqual(await readAll(next, "orders"), records);
+  assert.deepEqual(await readInOrder(next, "orders"), records);
 });
 
 /** The disks of several machines: what a node has stored only it finds again. */
