@@ -8,7 +8,7 @@
 
 import { getHeapStatistics } from "node:v8";
 import * as pul from "../mod.ts";
-import { collect } from "../tests/leak/collector.ts";
+import { collect } from "../tests/robustness/leak/collector.ts";
 
 const ACTORS = 100_000;
 

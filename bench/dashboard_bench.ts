@@ -18,7 +18,7 @@ import { visit } from "../lib/system/visitor.ts";
 import { serveDashboard } from "../lib/dashboard/mod.ts";
 import { ownRuntime } from "../lib/testing/processes/child_process.ts";
 import * as pul from "../mod.ts";
-import { startScript } from "../tests/other_runtime.ts";
+import { startScript } from "../tests/tools/other_runtime.ts";
 
 const ACTORS = 10_000;
 const HOUR_MS = 3_600_000;

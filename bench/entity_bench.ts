@@ -9,7 +9,7 @@
 
 import * as pul from "../mod.ts";
 import { NatsProcess, whyNoNats } from "../tests/nats/nats_server.ts";
-import { temporaryFolder } from "../tests/temporary_folder.ts";
+import { temporaryFolder } from "../tests/tools/temporary_folder.ts";
 import { Chat } from "./entity_server.ts";
 import { compare, inFlight, oneAtATime, report, type Row } from "./harness.ts";
 import { Peer } from "./processes.ts";

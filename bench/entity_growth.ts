@@ -13,9 +13,9 @@ import { join } from "node:path";
 import process from "node:process";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import * as pul from "../mod.ts";
-import { collect } from "../tests/leak/collector.ts";
+import { collect } from "../tests/robustness/leak/collector.ts";
 import { NatsProcess, whyNoNats } from "../tests/nats/nats_server.ts";
-import { temporaryFolder } from "../tests/temporary_folder.ts";
+import { temporaryFolder } from "../tests/tools/temporary_folder.ts";
 import { readArguments, runTool, UsageError } from "../tests/tools/command_line.ts";
 
 const HELP = `Compares entities with 100, 10 000 and many messages of 100 bytes, in one process.

@@ -9,8 +9,8 @@
 import process from "node:process";
 import * as pul from "../mod.ts";
 import { sleep } from "../lib/world/clock.ts";
-import { collect } from "../tests/leak/collector.ts";
-import { temporaryFolder } from "../tests/temporary_folder.ts";
+import { collect } from "../tests/robustness/leak/collector.ts";
+import { temporaryFolder } from "../tests/tools/temporary_folder.ts";
 import { Chat } from "./entity_server.ts";
 import { inFlight } from "./harness.ts";
 

@@ -11,7 +11,7 @@
 import process from "node:process";
 import * as pul from "../mod.ts";
 import { readArguments, runTool } from "../tests/tools/command_line.ts";
-import { temporaryFolder } from "../tests/temporary_folder.ts";
+import { temporaryFolder } from "../tests/tools/temporary_folder.ts";
 
 const HELP =
   `Puts a backlog into a queue in files, and lets one worker with concurrency 32 finish it.

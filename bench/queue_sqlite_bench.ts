@@ -13,7 +13,7 @@ import { systemClock } from "../lib/world/clock.ts";
 import { silentLogger } from "../lib/world/logger.ts";
 import { openSqliteBucket } from "../lib/queue/sqlite/storage.ts";
 import type { BucketOpening, BucketStorage } from "../lib/queue/storage.ts";
-import { temporaryFolder } from "../tests/temporary_folder.ts";
+import { temporaryFolder } from "../tests/tools/temporary_folder.ts";
 import * as pul from "../mod.ts";
 import { compare, type Comparison, expectCount, report, type Row } from "./harness.ts";
 

@@ -38,7 +38,7 @@ const BENCHES: NamedCommands = {
     isPlain: true,
   },
   start: {
-    ...script("tests/install/start.ts", "download size and start-up time of a hello world"),
+    ...script("tests/e2e/install/start.ts", "download size and start-up time of a hello world"),
     isPlain: true,
   },
 };

@@ -36,9 +36,15 @@ const CHECKS: NamedCommands = {
     isPlain: true,
   },
   examples: script("examples/run.ts", "the output of every example, on Deno and Bun"),
-  fuzz: script("tests/fuzz/run.ts", "input from peers that crashes or hangs a node"),
-  matrix: script("tests/distances/matrix.ts", "one suite over every distance and runtime"),
-  soak: script("tests/soak/run.ts", "losses, duplicates and memory under load and faults"),
+  fuzz: script("tests/robustness/fuzz/run.ts", "input from peers that crashes or hangs a node"),
+  matrix: script(
+    "tests/compatibility/distances/matrix.ts",
+    "one suite over every distance and runtime",
+  ),
+  soak: script(
+    "tests/robustness/soak/run.ts",
+    "losses, duplicates and memory under load and faults",
+  ),
   queue: script("tests/queue/check/run.ts", "a queue in real processes under faults"),
   leases: script("tests/queue/check/blocking.ts", "leases of jobs that block their event loop"),
   entities: script("tests/entity/check/run.ts", "entities in real processes under faults"),
@@ -53,25 +59,34 @@ const CHECKS: NamedCommands = {
     "tests/postgres/run.ts",
     "PostgreSQL and PgBouncer: outages, roles, TLS, faults",
   ),
-  networks: script("tests/networks/run.ts", "NAT, cuts and proxies; needs Linux and root"),
-  operations: script("tests/telemetry/run.ts", "OTLP, a real Prometheus, and a rolling update"),
+  networks: script("tests/e2e/networks/run.ts", "NAT, cuts and proxies; needs Linux and root"),
+  operations: script(
+    "tests/e2e/operations/run.ts",
+    "OTLP, a real Prometheus, and a rolling update",
+  ),
   python: script("tests/openai/python_requests.ts", "Python's openai package on every runtime"),
   "python-actors": script(
     "tests/python/run.ts",
     "ruff, mypy, the oldest and newest Python, pip, uv and a real model",
   ),
-  browser: script("tests/browser/run.ts", "the client and the live page in Chromium"),
-  agent: script("tests/agent/run.ts", "the agent example in Chromium, with MCP and Python"),
-  research: script("tests/agent/research.ts", "the research example on two nodes that are killed"),
+  browser: script("tests/e2e/browser/run.ts", "the client and the live page in Chromium"),
+  agent: script("tests/e2e/agent/run.ts", "the agent example in Chromium, with MCP and Python"),
+  research: script(
+    "tests/e2e/agent/research.ts",
+    "the research example on two nodes that are killed",
+  ),
   cli: script("tests/cli/run.ts", "the command line as processes, in a pipe and in tmux"),
   models: script(
-    "tests/openai/real/run.ts",
+    "tests/e2e/models/run.ts",
     "real llama.cpp servers, and the chat example's model",
   ),
-  codex: script("tests/openai/codex/run.ts", "the real Codex CLI against a router"),
-  sdks: script("tests/openai/sdks/run.ts", "the SDKs for the OpenAI API against a router"),
-  install: script("tests/install/run.ts", "every way to install the package, and every part"),
-  released: script("tests/released/run.ts", "the tests of the releases, with the current code"),
+  codex: script("tests/e2e/codex/run.ts", "the real Codex CLI against a router"),
+  sdks: script("tests/e2e/sdks/run.ts", "the SDKs for the OpenAI API against a router"),
+  install: script("tests/e2e/install/run.ts", "every way to install the package, and every part"),
+  released: script(
+    "tests/compatibility/released/run.ts",
+    "the tests of the releases, with the current code",
+  ),
 };
 
 await runTool((args) => runNamed("check", CHECKS, args));

@@ -6,8 +6,8 @@
  */
 
 import process from "node:process";
-import { type Need, whyNotOn } from "./needs.ts";
-import { isLong } from "./test_length.ts";
+import { type Need, whyNotOn } from "./tools/needs.ts";
+import { isLong } from "./tools/test_length.ts";
 
 /** The runtime that executes this file. */
 export const runtime: "deno" | "bun" = "Bun" in globalThis ? "bun" : "deno";

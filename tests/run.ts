@@ -27,7 +27,7 @@ import { type Part, partsOf, testFiles, TIMED } from "./tools/parts.ts";
 import { closingLines, type Counts, readReport, readStrayErrors } from "./tools/report.ts";
 import { putRuntimesOnPath } from "./tools/runtime_path.ts";
 import { selectFiles } from "./tools/selection.ts";
-import { isLong } from "./test_length.ts";
+import { isLong } from "./tools/test_length.ts";
 import { runtimeCommand } from "../lib/testing/processes/child_process.ts";
 import { readCommandLine, runTool, UsageError } from "./tools/command_line.ts";
 
@@ -43,7 +43,7 @@ const OPTIONS = { long: { type: "boolean" }, help: { type: "boolean", short: "h"
 
 /** The test files that also run on Node. */
 const ON_NODE =
-  /^tests\/(?:gateway\/|distances\/async_values_|world\/busy_loop_|python\/|transports\/(?:http_handler|hand_over)_|openai\/(?:official_client_|upstream\/))/;
+  /^tests\/(?:gateway\/|compatibility\/distances\/async_values_|world\/busy_loop_|python\/|transports\/(?:http_handler|hand_over)_|openai\/(?:official_client_|upstream\/))/;
 
 /** Processes that run tests at the same time: more than two, as most of their time they wait. */
 const PROCESSES = 6;
@@ -72,7 +72,7 @@ const commands: Readonly<Record<string, Command>> = {
     // The tasks have installed the packages, so no worker thread needs to check them again.
     "--node-modules-dir=manual",
     // For each file that it is given, `deno test` starts an isolate, which loads all modules.
-    ...["tests/several_files.ts", "--", ...files],
+    ...["tests/tools/several_files.ts", "--", ...files],
   ],
   bun: (report, files) => [
     ...["bun", "test", "--reporter=junit", `--reporter-outfile=${report}`],

@@ -11,7 +11,7 @@ import { basename } from "node:path";
 import process from "node:process";
 import type { QueueStorageOptions } from "../../mod.ts";
 import { PostgresProcess, whyNoPostgres } from "../../tests/postgres/server.ts";
-import { temporaryFolder } from "../../tests/temporary_folder.ts";
+import { temporaryFolder } from "../../tests/tools/temporary_folder.ts";
 import { bunCommand } from "../../tests/tools/bun_command.ts";
 import { readArguments, runTool, UsageError } from "../../tests/tools/command_line.ts";
 import { requestedRounds } from "../harness.ts";

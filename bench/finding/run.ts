@@ -12,7 +12,7 @@ import { resolve } from "node:path";
 import { serveDashboard } from "../../lib/dashboard/mod.ts";
 import * as pul from "../../mod.ts";
 import { whyNoPostgres } from "../../tests/postgres/server.ts";
-import { temporaryFolder } from "../../tests/temporary_folder.ts";
+import { temporaryFolder } from "../../tests/tools/temporary_folder.ts";
 import { readArguments, runTool, UsageError } from "../../tests/tools/command_line.ts";
 import { median } from "../workflows/commands.ts";
 import { type BulkStorage, postgresStorage, sqliteStorage } from "./bulk_storage.ts";

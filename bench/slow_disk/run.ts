@@ -10,14 +10,14 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { visit } from "../../lib/system/visitor.ts";
 import * as pul from "../../mod.ts";
-import { startScript } from "../../tests/other_runtime.ts";
+import { startScript } from "../../tests/tools/other_runtime.ts";
 import {
   buildSlowDisk,
   readCounts,
   slowDiskEnv,
   whyNoSlowDisk,
 } from "../../tests/sqlite/slow_disk.ts";
-import { temporaryFolder } from "../../tests/temporary_folder.ts";
+import { temporaryFolder } from "../../tests/tools/temporary_folder.ts";
 import { readCommandLine, runTool, UsageError } from "../../tests/tools/command_line.ts";
 import { requestedRuntimes, type Runtime } from "../runtimes.ts";
 import { Bystander, LOADS } from "./loads.ts";

@@ -10,7 +10,7 @@ import { RecordCodec } from "../../lib/entity/storage/record_codec.ts";
 import { openSqliteStorage } from "../../lib/entity/storage/sqlite/storage.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";
 import { sleep } from "../../lib/world/clock.ts";
-import { collect } from "../../tests/leak/collector.ts";
+import { collect } from "../../tests/robustness/leak/collector.ts";
 import { expectCount, inFlight } from "../harness.ts";
 import { median, obey } from "./commands.ts";
 

@@ -8,7 +8,7 @@
 import process from "node:process";
 import * as pul from "../../mod.ts";
 import { sleep } from "../../lib/world/clock.ts";
-import { collect } from "../../tests/leak/collector.ts";
+import { collect } from "../../tests/robustness/leak/collector.ts";
 import { expectCount, inFlight } from "../harness.ts";
 import { type FanOutKind, fanOutSeconds, KEYS, median, obey, PER_KEY } from "./commands.ts";
 

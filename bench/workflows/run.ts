@@ -10,7 +10,7 @@ import { spawnSync } from "node:child_process";
 import { statfsSync } from "node:fs";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
-import { temporaryFolder } from "../../tests/temporary_folder.ts";
+import { temporaryFolder } from "../../tests/tools/temporary_folder.ts";
 import { bunCommand } from "../../tests/tools/bun_command.ts";
 import { readArguments, runTool, UsageError } from "../../tests/tools/command_line.ts";
 import { inNamespace } from "../../tests/tools/network_namespace.ts";

@@ -6,8 +6,8 @@ import type { ActorRef } from "../../lib/actor/actor_ref.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
-import { repetitions } from "../test_length.ts";
-import { BareNode } from "../leak/bare_node.ts";
+import { repetitions } from "../tools/test_length.ts";
+import { BareNode } from "../robustness/leak/bare_node.ts";
 import { Observer } from "./one_node.ts";
 
 const BACKOFF_MS = 100;

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
-import { CountedSignal } from "../leak/counted_signal.ts";
+import { CountedSignal } from "../robustness/leak/counted_signal.ts";
 import { type ManualNode, ManualNodes } from "../link/manual_nodes.ts";
 
 /** What the actors of one chain have seen, the first actor's first. */

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
-import { recordingLogger } from "../leak/bare_node.ts";
+import { recordingLogger } from "../robustness/leak/bare_node.ts";
 import { type ManualNode, ManualNodes } from "../link/manual_nodes.ts";
 
 class Subject {

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
-import { recordingLogger } from "../leak/bare_node.ts";
+import { recordingLogger } from "../robustness/leak/bare_node.ts";
 
 /** A system and what is seen of it. */
 export interface OneNode extends AsyncDisposable {

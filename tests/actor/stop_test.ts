@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
-import { recordingLogger } from "../leak/bare_node.ts";
+import { recordingLogger } from "../robustness/leak/bare_node.ts";
 import { outcomeOf } from "./one_node.ts";
 
 async function started(options: pul.InitOptions = {}) {

@@ -6,8 +6,8 @@ import { ManualClock } from "../../lib/testing/mod.ts";
 import { FrameKind } from "../../lib/wire/frame.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
-import { fields, rawFrame, RawPeer } from "../hostile/raw_peer.ts";
-import { BareNode, recordingLogger } from "../leak/bare_node.ts";
+import { fields, rawFrame, RawPeer } from "../robustness/hostile/raw_peer.ts";
+import { BareNode, recordingLogger } from "../robustness/leak/bare_node.ts";
 import { Mortal } from "../link/mortal_transport.ts";
 import { Observer } from "./one_node.ts";
 

@@ -11,7 +11,7 @@ import { ManualClock } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
 import { randomOf } from "../world/random_of_clock.ts";
-import { BareNode } from "../leak/bare_node.ts";
+import { BareNode } from "../robustness/leak/bare_node.ts";
 import { Mortal } from "../link/mortal_transport.ts";
 import { Observer, oneNode, outcomeOf } from "./one_node.ts";
 

@@ -10,8 +10,8 @@ import { z } from "zod";
 import * as pul from "../../mod.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { test } from "../harness.ts";
-import { ROOT } from "../source_file.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
+import { ROOT } from "../tools/source_file.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { DAY, never } from "../workflow/rig.ts";
 
 const PAGE = readFileSync(`${ROOT}docs/agents.md`, "utf8").replaceAll("\r\n", "\n");

@@ -1,6 +1,6 @@
 /** A Ray head that is none, in a process of its own: see `fake_gcs_script.ts`. */
 
-import { type ReadyChild, startScript } from "../other_runtime.ts";
+import { type ReadyChild, startScript } from "../tools/other_runtime.ts";
 
 const SCRIPT = new URL("./fake_gcs_script.ts", import.meta.url);
 

@@ -10,7 +10,7 @@ import { RaySeedLog } from "../../lib/bootstrap/ray/seed_log.ts";
 import { decodeRecord, encodeRecord } from "../../lib/bootstrap/election/seed_log.ts";
 import { FakeGcs, type GcsState } from "./fake_gcs.ts";
 import { eventually, test } from "../harness.ts";
-import { repetitions } from "../test_length.ts";
+import { repetitions } from "../tools/test_length.ts";
 import { freeAddress } from "../transports/loopback.ts";
 
 const ADDRESS = "127.0.0.1:0";

@@ -6,7 +6,7 @@ import type { Terminal } from "../../lib/cli/terminal.ts";
 import { ManualClock } from "../../lib/testing/time/manual_clock.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { inThisProcess } from "./running_command.ts";
 
 class Chat {

@@ -8,7 +8,7 @@ import { linesOf } from "../../lib/cli/input_values.ts";
 import type { Terminal } from "../../lib/cli/terminal.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { Desk } from "./desk.ts";
 import { inThisProcess } from "./running_command.ts";
 

@@ -12,7 +12,7 @@ import { join } from "node:path";
 import { printedBy, type Runtime } from "../../lib/testing/processes/child_process.ts";
 import { readCommandLine, runTool } from "../tools/command_line.ts";
 import { eventually } from "../harness.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { shellLine } from "../tools/shell_line.ts";
 import { PIPE_CHECKS } from "./pipe_checks.ts";
 import { asProcess, commandOn, type Pulsing } from "./running_command.ts";

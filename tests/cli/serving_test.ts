@@ -5,7 +5,7 @@ import { warningsFor } from "../../lib/cli/commands/router.ts";
 import { eventually, runtime, test } from "../harness.ts";
 import { outcomeOf } from "../openai/serving.ts";
 import { chunk, DONE, MockServer } from "../openai/upstream/mock_server.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { asProcess, inThisProcess } from "./running_command.ts";
 
 const BODY = JSON.stringify({

@@ -6,7 +6,7 @@ import type { Link } from "../../lib/link/link.ts";
 import { openLink } from "../../lib/link/handshake/link_opening.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import { eventually, test } from "../harness.ts";
-import { BareNode } from "../leak/bare_node.ts";
+import { BareNode } from "../robustness/leak/bare_node.ts";
 import { randomOf } from "../world/random_of_clock.ts";
 import { Mortal } from "../link/mortal_transport.ts";
 import { freeAddress } from "../transports/loopback.ts";

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { eventually, runtime, test } from "../harness.ts";
-import { otherRuntime, startScript } from "../other_runtime.ts";
+import { otherRuntime, startScript } from "../tools/other_runtime.ts";
 import { NamedNodes } from "./named_nodes.ts";
 
 let isSick = false;

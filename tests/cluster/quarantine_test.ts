@@ -5,7 +5,7 @@ import * as pul from "../../mod.ts";
 import type { MemberStatus } from "../../lib/cluster/membership/member.ts";
 import { isRejected } from "../../lib/link/handshake/handshake_messages.ts";
 import { test } from "../harness.ts";
-import type { BareNode } from "../leak/bare_node.ts";
+import type { BareNode } from "../robustness/leak/bare_node.ts";
 import { ManualNodes } from "../link/manual_nodes.ts";
 
 class Subject {

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { mixedTest } from "../harness.ts";
-import { rollingRestart } from "../soak/rolling_restart.ts";
+import { rollingRestart } from "../robustness/soak/rolling_restart.ts";
 
 mixedTest("a rolling restart of three workers breaks no call, no stream and no job", async () => {
   const streamMs = 3_000;

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { resolveClusterSettings } from "../../lib/cluster/settings.ts";
 import { eventually, test } from "../harness.ts";
-import { repetitions } from "../test_length.ts";
+import { repetitions } from "../tools/test_length.ts";
 import { assertAlive, assertJoined, membersOf, type Started, systemOf, Town } from "./town.ts";
 
 const RANDOM_SEEDS = [1, 2, 3, 4, 5, 6, 7, 8]; // either node has the smaller id in some of them

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
-import { SoakTransport } from "../soak/soak_transport.ts";
+import { SoakTransport } from "../robustness/soak/soak_transport.ts";
 import { NamedNodes } from "./named_nodes.ts";
 
 class Service {

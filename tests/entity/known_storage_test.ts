@@ -6,7 +6,7 @@ import * as pul from "../../mod.ts";
 import { MemoryStorage } from "../../lib/entity/storage/memory_storage.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { eventually, test } from "../harness.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { Box, KEYS, Rig } from "./rig.ts";
 
 const REFUSED = { kind: "storage-failed", retryable: true, message: /set "adoptStorage"/ };

@@ -11,7 +11,7 @@ import { TestCluster } from "../../lib/testing/mod.ts";
 import { sleep } from "../../lib/world/clock.ts";
 import { skip, test } from "../harness.ts";
 import { NatsProcess, whyNoNats } from "../nats/nats_server.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { Rig } from "./rig.ts";
 
 const logger = pul.silentLogger;

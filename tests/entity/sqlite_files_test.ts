@@ -12,7 +12,7 @@ import { ManualClock } from "../../lib/testing/time/manual_clock.ts";
 import { randomInteger, seededRandom } from "../../lib/world/random.ts";
 import { type Clock, silentLogger, systemClock, systemRandom } from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 
 const POSIX = { needs: ["POSIX signals"] } as const; // Windows lets nobody touch an open file
 const [LIST, MAP] = ["1".repeat(32), "2".repeat(32)];

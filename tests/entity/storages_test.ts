@@ -14,7 +14,7 @@ import { ManualClock } from "../../lib/testing/mod.ts";
 import { fromHex } from "../../lib/world/hex.ts";
 import { skip, test } from "../harness.ts";
 import { NatsProcess, whyNoNats } from "../nats/nats_server.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { Box, code, KEYS, Rig } from "./rig.ts";
 import { WorkerCaller } from "./worker_caller.ts";
 

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { skip, test } from "../harness.ts";
 import { NatsProcess, whyNoNats } from "../nats/nats_server.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { Book, bookAt, contents, EMPTY, fill, FILLED, startBooks } from "./book.ts";
 import { type Box, code, KEYS } from "./rig.ts";
 

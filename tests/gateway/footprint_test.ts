@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { posix } from "node:path";
 import { gzipSync } from "node:zlib";
-import { staticImports } from "../architecture_rules.ts";
-import { bundle } from "../browser/bundle.ts";
+import { staticImports } from "../project/architecture_rules.ts";
+import { bundle } from "../e2e/browser/bundle.ts";
 import { mixedTest } from "../harness.ts";
-import { type SourceFile, sourceFiles } from "../source_file.ts";
+import { type SourceFile, sourceFiles } from "../tools/source_file.ts";
 
 /** The files, packages and built-in modules that an entry point leads to. */
 function reached(entry: string, importsOf: (file: SourceFile) => string[]): string[] {
@@ -24,7 +24,7 @@ mixedTest("the client has no dependencies, and at most 21.2 kB minified and gzip
     reached("lib/client/mod.ts", staticImports).filter((path) => !path.startsWith("lib/")),
     [],
   );
-  const code = await bundle("tests/browser/without_chat.ts");
+  const code = await bundle("tests/e2e/browser/without_chat.ts");
   assert.doesNotMatch(code, /reset-step|keep-running/);
   const { length } = gzipSync(code);
   assert.ok(length > 5_000 && length <= 21_200, `${length} bytes`);

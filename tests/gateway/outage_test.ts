@@ -7,7 +7,7 @@ import process from "node:process";
 import { type ClientState, connect, PulsingBusinessError } from "../../lib/client/mod.ts";
 import { entity } from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
-import { startScript } from "../other_runtime.ts";
+import { startScript } from "../tools/other_runtime.ts";
 import { ownRuntime } from "../../lib/testing/processes/child_process.ts";
 import { startRelay } from "./relay.ts";
 import { byToken, startSite } from "./site.ts";

@@ -7,8 +7,8 @@ import process from "node:process";
 import { GATEWAY_LIMITS } from "../../lib/gateway/gateway_limits.ts";
 import { ownRuntime, printedBy } from "../../lib/testing/processes/child_process.ts";
 import { eventually, skip, test } from "../harness.ts";
-import { startScript } from "../other_runtime.ts";
-import { ROOT } from "../source_file.ts";
+import { startScript } from "../tools/other_runtime.ts";
+import { ROOT } from "../tools/source_file.ts";
 
 const page = readFileSync(`${ROOT}docs/gateway.md`, "utf8");
 const TITLE = "each curl command of docs/gateway.md prints what the page shows";

@@ -12,7 +12,7 @@ import { Encoder } from "../../lib/wire/encoder.ts";
 import { toHex } from "../../lib/world/hex.ts";
 import { silentLogger } from "../../lib/world/logger.ts";
 import { eventually, test } from "../harness.ts";
-import { repetitions } from "../test_length.ts";
+import { repetitions } from "../tools/test_length.ts";
 import { Desk, METHODS } from "./desk.ts";
 import { RawConnection } from "./raw_connection.ts";
 

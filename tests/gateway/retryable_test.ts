@@ -6,7 +6,7 @@ import * as pul from "../../mod.ts";
 import { connect } from "../../lib/client/mod.ts";
 import { silentLogger } from "../../lib/world/logger.ts";
 import { test } from "../harness.ts";
-import { ROOT } from "../source_file.ts";
+import { ROOT } from "../tools/source_file.ts";
 import { Desk } from "./desk.ts";
 import { startSite } from "./site.ts";
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { DEFAULT_LIMITS, type Limits, resolveLimits } from "../../lib/limits.ts";
 import { test } from "../harness.ts";
-import { ROOT } from "../source_file.ts";
+import { ROOT } from "../tools/source_file.ts";
 
 const names = Object.keys(DEFAULT_LIMITS) as (keyof Limits)[]; // exactly the interface's names
 

@@ -5,7 +5,7 @@ import * as pul from "../../mod.ts";
 import { currentEnvelope } from "../../lib/actor/current_call.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import { eventually, test } from "../harness.ts";
-import { BareNode } from "../leak/bare_node.ts";
+import { BareNode } from "../robustness/leak/bare_node.ts";
 
 class Subject {
   readonly heard: unknown[] = [];

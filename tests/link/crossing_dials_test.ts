@@ -8,8 +8,8 @@ import type { Link } from "../../lib/link/link.ts";
 import { proofsWith } from "../../lib/link/handshake/passphrase.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import { test } from "../harness.ts";
-import { repetitions } from "../test_length.ts";
-import { BareNode } from "../leak/bare_node.ts";
+import { repetitions } from "../tools/test_length.ts";
+import { BareNode } from "../robustness/leak/bare_node.ts";
 
 class Subject {
   echo(value: unknown): unknown {

@@ -10,8 +10,8 @@ import {
 import { ManualClock } from "../../lib/testing/mod.ts";
 import { FrameKind, MAGIC } from "../../lib/wire/frame.ts";
 import { test } from "../harness.ts";
-import { BareNode } from "../leak/bare_node.ts";
-import { RecordingConnection } from "../vectors/recording_connection.ts";
+import { BareNode } from "../robustness/leak/bare_node.ts";
+import { RecordingConnection } from "../compatibility/vectors/recording_connection.ts";
 import { ManualNodes } from "./manual_nodes.ts";
 
 const { linkIdleMs, linkTimeoutMs } = pul.DEFAULT_LIMITS;

@@ -4,7 +4,7 @@ import * as pul from "../../mod.ts";
 import type { ActorCell } from "../../lib/actor/cell/actor_cell.ts";
 import { Spawning } from "../../lib/system/spawning.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
-import { BareNode, type BareNodeOptions } from "../leak/bare_node.ts";
+import { BareNode, type BareNodeOptions } from "../robustness/leak/bare_node.ts";
 
 /** The parts of the nodes that a test may choose. */
 export type ManualNodesOptions = Pick<

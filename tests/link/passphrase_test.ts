@@ -7,7 +7,7 @@ import { isRejected } from "../../lib/link/handshake/handshake_messages.ts";
 import { proofsWith } from "../../lib/link/handshake/passphrase.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { test } from "../harness.ts";
-import { repetitions } from "../test_length.ts";
+import { repetitions } from "../tools/test_length.ts";
 import { ManualNodes } from "./manual_nodes.ts";
 import { assertJoined, systemOf, Town } from "../cluster/town.ts";
 import { assertJoinFails } from "../cluster/failed_join.ts";

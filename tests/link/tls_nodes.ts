@@ -5,7 +5,7 @@
  */
 
 import * as pul from "../../mod.ts";
-import { recordingLogger } from "../leak/bare_node.ts";
+import { recordingLogger } from "../robustness/leak/bare_node.ts";
 
 /** The transports that encrypt. */
 export const ENCRYPTING = ["tcp", "websocket"] as const;

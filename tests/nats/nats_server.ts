@@ -8,7 +8,7 @@ import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import process from "node:process";
-import { type TemporaryFolder, temporaryFolder } from "../temporary_folder.ts";
+import { type TemporaryFolder, temporaryFolder } from "../tools/temporary_folder.ts";
 import { freePort } from "../transports/loopback.ts";
 
 const { PULSING_TEST_NATS } = process.env;

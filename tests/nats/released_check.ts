@@ -1,6 +1,6 @@
 /** What 0.2.0 stores on a NATS server opens whole, and its nodes share that server with today's. */
 
-import { backendTests, SERVER_CHECKS } from "../released/durable/backend_tests.ts";
+import { backendTests, SERVER_CHECKS } from "../compatibility/released/durable/backend_tests.ts";
 import { NatsProcess, whyNoNats } from "./nats_server.ts";
 
 backendTests("nats", SERVER_CHECKS, async (stack) => {

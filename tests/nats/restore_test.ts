@@ -5,7 +5,7 @@ import { cp, rm } from "node:fs/promises";
 import { type LogEntry, loggerOf } from "../../lib/world/logger.ts";
 import * as pul from "../../mod.ts";
 import { eventually, skip, test } from "../harness.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { NatsProcess, whyNoNats } from "./nats_server.ts";
 
 const NAME = "nats: after a restore, lost jobs can be put again and readers skip nothing";

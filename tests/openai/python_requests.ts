@@ -13,7 +13,7 @@ import { homedir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
-import { startScript } from "../other_runtime.ts";
+import { startScript } from "../tools/other_runtime.ts";
 import { readCommandLine, runTool, UsageError } from "../tools/command_line.ts";
 
 const HELP = `Sends 10000 requests of Python's openai package to a node on each runtime, each on a

@@ -10,7 +10,7 @@ import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
 import { eventually } from "../harness.ts";
 import { LOCALHOST } from "../nats/localhost_certificate.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { freeAddress } from "../transports/loopback.ts";
 import { PASSWORD, PgBouncerProcess, PostgresProcess, urlOf } from "./server.ts";
 import { fails, record, serverTest as test, Storages } from "./storages.ts";

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { scriptOfAllParts } from "../../lib/cli/postgres_parts.ts";
 import { skip, test as testAnywhere } from "../harness.ts";
-import { isLong } from "../test_length.ts";
+import { isLong } from "../tools/test_length.ts";
 import {
   assertFound,
   checkFinding,

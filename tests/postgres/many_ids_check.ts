@@ -7,7 +7,7 @@ import { Labels } from "../../lib/queue/jobs/labels.ts";
 import { LoggedTable } from "../../lib/queue/state/logged_table.ts";
 import { MemoryTable } from "../../lib/queue/state/memory_table.ts";
 import * as pul from "../../mod.ts";
-import { isLong } from "../test_length.ts";
+import { isLong } from "../tools/test_length.ts";
 import { test } from "./buckets.ts";
 import { storageAt } from "./nodes.ts";
 

@@ -15,8 +15,8 @@ import { refusal } from "../nats/refusal.ts";
 import { Relay } from "../nats/relay.ts";
 import { ALL, isNotOwner, OTHER } from "../queue/contract/bucket_storage_contract.ts";
 import { batchAt, expectWhole } from "../queue/storage_batches.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
-import { whyNoMount } from "../small_disk.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
+import { whyNoMount } from "../tools/small_disk.ts";
 import { SUCCESSOR, test } from "./buckets.ts";
 import { PASSWORD, type PostgresProcess, urlOf, whyNoPostgres } from "./server.ts";
 

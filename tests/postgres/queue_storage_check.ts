@@ -15,7 +15,7 @@ import {
 } from "../queue/contract/bucket_storage_contract.ts";
 import { postgresPlace } from "../queue/contract/postgres_place.ts";
 import { storageUpkeepContract } from "../queue/contract/storage_upkeep_contract.ts";
-import { isLong } from "../test_length.ts";
+import { isLong } from "../tools/test_length.ts";
 import { SUCCESSOR, test } from "./buckets.ts";
 import { whyNoPgBouncer } from "./server.ts";
 

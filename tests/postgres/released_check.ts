@@ -1,6 +1,6 @@
 /** The tables of 0.2.0 open whole, and its nodes share them with today's. */
 
-import { backendTests, SERVER_CHECKS } from "../released/durable/backend_tests.ts";
+import { backendTests, SERVER_CHECKS } from "../compatibility/released/durable/backend_tests.ts";
 import { PostgresProcess, whyNoPostgres } from "./server.ts";
 
 backendTests("postgres", SERVER_CHECKS, async (stack) => {

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { eventually } from "../harness.ts";
-import { startNode, type Version } from "../released/node_process.ts";
-import { test } from "../released/release.ts";
+import { startNode, type Version } from "../compatibility/released/node_process.ts";
+import { test } from "../compatibility/released/release.ts";
 import { PATIENT } from "./nodes.ts";
 import type { start } from "./rolling_host.ts";
 import { PostgresProcess, whyNoPostgres } from "./server.ts";

@@ -2,7 +2,7 @@
 
 import type { ActorSystem } from "../../mod.ts";
 import { readAll } from "../queue/read_all.ts";
-import { pul, startSystem } from "../released/package.ts";
+import { pul, startSystem } from "../compatibility/released/package.ts";
 
 export interface RollingHost {
   readonly system: ActorSystem;

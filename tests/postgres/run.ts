@@ -32,7 +32,7 @@ const STEPS: readonly Step[] = [
   {
     name: "tests on Deno",
     forms: ["short", "long"],
-    command: [DENO, "test", "-A", "--no-check", "tests/several_files.ts", "--", ...FILES],
+    command: [DENO, "test", "-A", "--no-check", "tests/tools/several_files.ts", "--", ...FILES],
   },
   { name: "tests on Bun", forms: ["long"], command: [BUN, "test", ...FILES] },
   step("long", "entities --backend postgres --pgbouncer --short"),

@@ -17,7 +17,7 @@ import { postgresOptions } from "../../lib/postgres/options.ts";
 import type { Row, Statement } from "../../lib/postgres/statement.ts";
 import { systemClock } from "../../lib/world/clock.ts";
 import { silentLogger } from "../../lib/world/logger.ts";
-import { type TemporaryFolder, temporaryFolder } from "../temporary_folder.ts";
+import { type TemporaryFolder, temporaryFolder } from "../tools/temporary_folder.ts";
 import { freePort } from "../transports/loopback.ts";
 
 /** The password of the superuser "postgres". It has what a URL must encode. */

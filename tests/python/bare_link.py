@@ -46,7 +46,7 @@ def ask(method, body, call_id=1):
 
 
 def vectors(name):
-    hexes = json.loads((ROOT / "tests" / "vectors" / f"{name}.json").read_text())
+    hexes = json.loads((ROOT / "tests" / "compatibility" / "vectors" / f"{name}.json").read_text())
     return {what: bytes.fromhex(text) for what, text in hexes.items()}
 
 

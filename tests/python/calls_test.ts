@@ -9,7 +9,7 @@ import { openai } from "../../lib/openai/mod.ts";
 import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
 import { eventually } from "../harness.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { actorClass, plainPythonTest as test } from "./interpreter.ts";
 
 const TRACE = "0af7651916cd43dd8448eb211c80319c";

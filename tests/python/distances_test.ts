@@ -3,14 +3,14 @@
 import assert from "node:assert/strict";
 import { ownRuntime } from "../../lib/testing/processes/child_process.ts";
 import * as pul from "../../mod.ts";
-import { behave, CASES } from "../distances/behaviour.ts";
-import { differenceOf } from "../distances/differences.ts";
-import { LINKS, nodeOptions } from "../distances/node_options.ts";
-import { shown } from "../distances/outcome.ts";
-import type { Distance, Place } from "../distances/scene.ts";
-import { FAILURES } from "../distances/strange.ts";
+import { behave, CASES } from "../compatibility/distances/behaviour.ts";
+import { differenceOf } from "../compatibility/distances/differences.ts";
+import { LINKS, nodeOptions } from "../compatibility/distances/node_options.ts";
+import { shown } from "../compatibility/distances/outcome.ts";
+import type { Distance, Place } from "../compatibility/distances/scene.ts";
+import { FAILURES } from "../compatibility/distances/strange.ts";
 import { sourceTest } from "../harness.ts";
-import { isLong } from "../test_length.ts";
+import { isLong } from "../tools/test_length.ts";
 import { BARE_PYTHON, plainPythonTest } from "./interpreter.ts";
 
 /** Why a case does not apply, and the cases for which that is so. */

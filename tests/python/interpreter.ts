@@ -10,7 +10,7 @@ import process from "node:process";
 import { ownRuntime, type Runtime } from "../../lib/testing/processes/child_process.ts";
 import * as pul from "../../mod.ts";
 import { skip, test, type TestOptions } from "../harness.ts";
-import { isLong } from "../test_length.ts";
+import { isLong } from "../tools/test_length.ts";
 
 const NAMED = process.env.PULSING_PYTHON ?? "python3";
 const PROBE = "import sys; assert sys.version_info >= (3, 10); print(sys.executable)";

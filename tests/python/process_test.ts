@@ -12,8 +12,8 @@ import { BOOT, PACKAGE } from "../../lib/python/python_sources.ts";
 import { ownRuntime, runtimeCommand } from "../../lib/testing/processes/child_process.ts";
 import * as pul from "../../mod.ts";
 import { eventually, sourceTest, test } from "../harness.ts";
-import { startScript } from "../other_runtime.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
+import { startScript } from "../tools/other_runtime.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { readSources } from "./embed_sources.ts";
 import { actorClass, BARE_PYTHON, isAlive, plainPythonTest, PYTHON } from "./interpreter.ts";
 

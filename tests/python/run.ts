@@ -19,10 +19,10 @@ import process from "node:process";
 import config from "../../deno.json" with { type: "json" };
 import { isBefore } from "../../lib/world/runtime.ts";
 import { canImport, PYTHON, type PythonPackage } from "../bootstrap/python.ts";
-import { type Command, Project } from "../install/project.ts";
-import { BUN, DENO, NODE, Sources } from "../install/sources.ts";
-import { ROOT } from "../source_file.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
+import { type Command, Project } from "../e2e/install/project.ts";
+import { BUN, DENO, NODE, Sources } from "../e2e/install/sources.ts";
+import { ROOT } from "../tools/source_file.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { readCommandLine, runTool } from "../tools/command_line.ts";
 import { shellLine } from "../tools/shell_line.ts";
 
@@ -154,7 +154,7 @@ async function testOn(
   const files = names.map((name) => `tests/python/${name}_test.ts`);
   // The tests that need packages have an interpreter of their own, and are skipped here.
   const variables = { PULSING_PYTHON: found.path, PULSING_TEST_PYTHON: "false" };
-  const inOneIsolate = ["tests/several_files.ts", "--", ...files];
+  const inOneIsolate = ["tests/tools/several_files.ts", "--", ...files];
   await checkout.with(variables).run(DENO, "test", "-A", "--no-check", ...inOneIsolate);
 }
 

@@ -8,7 +8,7 @@ import { promisify } from "node:util";
 import fc from "fast-check";
 import * as pul from "../../mod.ts";
 import { pythonTest } from "../bootstrap/python.ts";
-import { repetitions } from "../test_length.ts";
+import { repetitions } from "../tools/test_length.ts";
 import { actorClass, BARE_PYTHON, isTurnOf, plainPythonTest, PYTHON } from "./interpreter.ts";
 
 const RUNS = { numRuns: repetitions({ short: 300, long: 10_000 }) };

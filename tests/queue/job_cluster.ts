@@ -4,8 +4,8 @@ import * as pul from "../../mod.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { sleep } from "../../lib/world/clock.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";
-import { Shelf } from "../simulation/shelf.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
+import { Shelf } from "../robustness/simulation/shelf.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 
 /** "shelf" is a backend with none of the optional members. */
 export type JobBackend = "memory" | "sqlite" | "shelf";

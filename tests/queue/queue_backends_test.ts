@@ -9,7 +9,7 @@ import * as pul from "../../mod.ts";
 import { eventually, skip, test } from "../harness.ts";
 import { NatsProcess, whyNoNats } from "../nats/nats_server.ts";
 import { PostgresProcess, whyNoPostgres } from "../postgres/server.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { NamedNodes } from "../cluster/named_nodes.ts";
 import { readAll } from "./read_all.ts";
 

@@ -7,7 +7,7 @@ import { keepAtOwners } from "../../lib/queue/bucket/node_query_actor.ts";
 import { actorOn } from "../../lib/service/key_owners.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { test } from "../harness.ts";
-import { Shelf } from "../simulation/shelf.ts";
+import { Shelf } from "../robustness/simulation/shelf.ts";
 import { jobCluster, numbered } from "./job_cluster.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";
 

@@ -5,7 +5,7 @@ import * as pul from "../../mod.ts";
 import { oneNode } from "../actor/one_node.ts";
 import { NamedNodes } from "../cluster/named_nodes.ts";
 import { test } from "../harness.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { stuck } from "./stuck_storage.ts";
 
 const small = { numBuckets: 1, backendOptions: { maxBytes: 10_000 } };

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { ProcessCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { mixedTest } from "../harness.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 
 interface Numbered extends pul.QueueRecord {
   readonly n: number;

@@ -14,9 +14,9 @@ import {
   runtimeCommand,
 } from "../../lib/testing/processes/child_process.ts";
 import { eventually, test } from "../harness.ts";
-import { repetitions } from "../test_length.ts";
-import { collectInto, otherRuntime } from "../other_runtime.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
+import { repetitions } from "../tools/test_length.ts";
+import { collectInto, otherRuntime } from "../tools/other_runtime.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { expectWhole } from "./storage_batches.ts";
 
 /** For each durability on each runtime. */

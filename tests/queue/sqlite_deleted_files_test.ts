@@ -17,7 +17,7 @@ import * as pul from "../../mod.ts";
 import { openSqliteBucket } from "../../lib/queue/sqlite/storage.ts";
 import { ManualClock } from "../../lib/testing/time/manual_clock.ts";
 import { test } from "../harness.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 
 /** Windows deletes no open file. */
 const POSIX = { needs: ["sh"] } as const;

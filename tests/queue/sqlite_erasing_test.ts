@@ -5,7 +5,7 @@ import { Buffer } from "node:buffer";
 import { execFileSync } from "node:child_process";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 
 const SECRET = "4111-1111-1111";
 const PATIENT = { timeoutMs: 60_000 };

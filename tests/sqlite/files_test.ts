@@ -9,7 +9,7 @@ import { SqliteFiles } from "../../lib/queue/sqlite/files.ts";
 import { hasWalResetBug, storedName, warnOfWalReset } from "../../lib/sqlite/files.ts";
 import * as pul from "../../mod.ts";
 import { skip, test } from "../harness.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 
 const DEVICES = ["con", "aux", "nul", "prn", "com1", "lpt9", "Con.sqlite", safeName("NUL")];
 

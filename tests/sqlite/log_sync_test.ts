@@ -13,7 +13,7 @@ import { systemClock } from "../../lib/world/clock.ts";
 import { silentLogger } from "../../lib/world/logger.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 
 const ON_LINUX = { needs: ["syncs on another thread"] } as const;
 const BYTES = Uint8Array.of(1, 2, 3);

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { ChildProcess, runtimeCommand } from "../../lib/testing/processes/child_process.ts";
 import { eventually, runtime, test } from "../harness.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { freeAddress } from "../transports/loopback.ts";
 
 const WATCHING = { deno: ["run", "--watch", "-A"], bun: ["--watch", "run"] };

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { ownRuntime } from "../../lib/testing/processes/child_process.ts";
 import { test } from "../harness.ts";
-import { startScript } from "../other_runtime.ts";
+import { startScript } from "../tools/other_runtime.ts";
 
 /** What the script uses, in its order, and a module that this loads. */
 const USED: Readonly<Record<string, string>> = {

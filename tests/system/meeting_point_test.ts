@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
-import { recordingLogger } from "../leak/bare_node.ts";
+import { recordingLogger } from "../robustness/leak/bare_node.ts";
 import { test } from "../harness.ts";
 
 const ADDRESS = "127.0.0.1:0";

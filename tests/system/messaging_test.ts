@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { Message, StreamMessage } from "../../lib/system/messaging.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
-import { BareNode } from "../leak/bare_node.ts";
+import { BareNode } from "../robustness/leak/bare_node.ts";
 
 const isClosed = (error: unknown) => pul.isPulsingError(error, "stream-closed");
 

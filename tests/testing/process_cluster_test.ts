@@ -13,7 +13,7 @@ import {
 import { parseHostPort } from "../../lib/address.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
-import { startScript } from "../other_runtime.ts";
+import { startScript } from "../tools/other_runtime.ts";
 import { GOSSIP, Subject } from "./process_script.ts";
 
 const script = new URL("./process_script.ts", import.meta.url);

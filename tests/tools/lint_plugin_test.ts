@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { runtime, test } from "../harness.ts";
 import { join } from "node:path";
-import { ROOT } from "../source_file.ts";
+import { ROOT } from "./source_file.ts";
 import plugin from "./lint_plugin.ts";
 
 // Only Deno has the linter.

@@ -15,7 +15,7 @@ export interface Part {
 }
 
 /** Tests that measure time: nothing else may run beside them. */
-export const TIMED = "tests/timed/";
+export const TIMED = "tests/robustness/timed/";
 
 /** Stands for the files that are in none of the other folders below. */
 const OTHERS = "others";
@@ -25,15 +25,15 @@ const OTHERS = "others";
  * a lot come first, and short ones that compute come last, so that no core is idle at the end.
  */
 const PARTS: Readonly<Record<string, number>> = {
-  "tests/interop/": 2,
-  "tests/distances/": 1,
+  "tests/e2e/interop/": 2,
+  "tests/compatibility/distances/": 1,
   "tests/python/": 1, // it declares the classes of distances/, whose names other tests use too
   [OTHERS]: 7,
-  "tests/hostile/": 2,
-  "tests/released/": 1,
-  "tests/simulation/": 1,
+  "tests/robustness/hostile/": 2,
+  "tests/compatibility/released/": 1,
+  "tests/robustness/simulation/": 1,
   "/unit/": 1,
-  "tests/leak/": 2,
+  "tests/robustness/leak/": 2,
 };
 
 /** Fewer of the other files than this are not divided: each process loads the package anew. */

@@ -11,7 +11,7 @@ import type { Connection, Listener } from "../../lib/contracts/transport.ts";
 import { MAGIC } from "../../lib/wire/frame.ts";
 import { tcp } from "../../transports/tcp.ts";
 import { test } from "../harness.ts";
-import { repetitions } from "../test_length.ts";
+import { repetitions } from "../tools/test_length.ts";
 import type { Cut, Visit } from "./chopping_client.ts";
 import { makeCredentials } from "./contract/secured_transport.ts";
 

@@ -7,8 +7,8 @@ import {
   runtimeCommand,
 } from "../../lib/testing/processes/child_process.ts";
 import { eventually, test } from "../harness.ts";
-import { collectInto } from "../other_runtime.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
+import { collectInto } from "../tools/other_runtime.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 
 const SCRIPT = new URL("stuck_worker_script.ts", import.meta.url);
 

@@ -8,8 +8,8 @@ import { join } from "node:path";
 import { currentEnvelope } from "../../lib/actor/current_call.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
-import { repetitions } from "../test_length.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
+import { repetitions } from "../tools/test_length.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { Counter, Fragile, Herald, Relay } from "./worker_actors.ts";
 
 const placement = "worker";

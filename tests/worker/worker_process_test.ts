@@ -7,7 +7,7 @@ import {
   runtimeCommand,
 } from "../../lib/testing/processes/child_process.ts";
 import { eventually, test } from "../harness.ts";
-import { collectInto } from "../other_runtime.ts";
+import { collectInto } from "../tools/other_runtime.ts";
 
 const SCRIPT = new URL("worker_script.ts", import.meta.url);
 /** What is logged of a thread that computes while the system shuts down. */

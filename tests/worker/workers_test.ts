@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
-import { Keeper } from "../distances/keeper.ts";
+import { Keeper } from "../compatibility/distances/keeper.ts";
 import { Counter, Relay } from "./worker_actors.ts";
 
 const placement = "worker";

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { NO_RUNS } from "../../lib/workflow/workflow.ts";
 import * as pul from "../../mod.ts";
 import { eventually } from "../harness.ts";
-import { isLong } from "../test_length.ts";
+import { isLong } from "../tools/test_length.ts";
 
 type Storage = Pick<pul.WorkflowOptions, "backend" | "storagePath" | "backendOptions">;
 type Fate = "done" | "failed" | "waiting";

@@ -9,7 +9,7 @@ import { workflowRows } from "../../lib/survey/workflow_queries.ts";
 import { NO_RUNS } from "../../lib/workflow/workflow.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 import {
   checkFinding,
   checkManyRuns,

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { SimulatedStorage } from "../entity/check/simulated_storage.ts";
 import { test } from "../harness.ts";
-import { Draws } from "../simulation/draws.ts";
+import { Draws } from "../robustness/simulation/draws.ts";
 import { type Body, never, pause, Rig } from "./rig.ts";
 
 test("a run continues by itself after a crash in each step, and no stored step runs again", async () => {

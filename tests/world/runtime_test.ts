@@ -7,7 +7,7 @@ import { fileURLToPath } from "node:url";
 import { oldRuntimeError } from "../../lib/world/runtime.ts";
 import * as pul from "../../mod.ts";
 import { runtime, test } from "../harness.ts";
-import { temporaryFolder } from "../temporary_folder.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 
 const PROGRAM = fileURLToPath(new URL("./limited_program.ts", import.meta.url));
 

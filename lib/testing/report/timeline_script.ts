@@ -2,7 +2,7 @@
  * The code that draws the timeline in the browser.
  *
  * It is a text because a package on JSR has no other files at run time than its modules.
- * `tests/browser/timeline.ts` runs it.
+ * `tests/e2e/browser/timeline.ts` runs it.
  *
  * @module
  */

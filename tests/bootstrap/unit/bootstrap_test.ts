@@ -8,7 +8,7 @@ import { PulsingRuntimeError } from "../../../lib/errors.ts";
 import { ManualClock } from "../../../lib/testing/mod.ts";
 import * as pul from "../../../mod.ts";
 import { test } from "../../harness.ts";
-import { recordingLogger } from "../../leak/bare_node.ts";
+import { recordingLogger } from "../../robustness/leak/bare_node.ts";
 
 const OPTIONS = { environment: new Map<string, string>() };
 

@@ -6,7 +6,7 @@ import { writeFile } from "node:fs/promises";
 import { rayToken } from "../../../lib/bootstrap/ray/credentials.ts";
 import { readText } from "../../../lib/bootstrap/ray/read_text.ts";
 import { test } from "../../harness.ts";
-import { temporaryFolder } from "../../temporary_folder.ts";
+import { temporaryFolder } from "../../tools/temporary_folder.ts";
 
 test("a token file may have a byte order mark or UTF-16, and is never read garbled", async () => {
   await using folder = await temporaryFolder();

@@ -2,7 +2,7 @@
 
 import * as pul from "../../../mod.ts";
 import { type Clock, sleep } from "../../../lib/world/clock.ts";
-import type { Draws } from "../../simulation/draws.ts";
+import type { Draws } from "../../robustness/simulation/draws.ts";
 
 /** The deadline within which no call of a rolling restart may fail. */
 const DEADLINE_MS = 10_000;

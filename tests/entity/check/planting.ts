@@ -1,9 +1,9 @@
 /** Plants faults, and expects the simulation to find them. */
 
 import assert from "node:assert/strict";
-import { underFaults } from "../../simulation/entity_scenarios.ts";
-import { runScenario } from "../../simulation/scenario.ts";
-import type { Trial } from "../../simulation/trial.ts";
+import { underFaults } from "../../robustness/simulation/entity_scenarios.ts";
+import { runScenario } from "../../robustness/simulation/scenario.ts";
+import type { Trial } from "../../robustness/simulation/trial.ts";
 import type { Tamper } from "./simulated_storage.ts";
 import type { Subject } from "./subjects.ts";
 

@@ -14,8 +14,8 @@ import { NatsCluster } from "../../nats/nats_cluster.ts";
 import { whyNoNats } from "../../nats/nats_server.ts";
 import { whyNoPgBouncer, whyNoPostgres } from "../../postgres/server.ts";
 import { startSetup } from "../../postgres/setup.ts";
-import { Draws } from "../../simulation/draws.ts";
-import { temporaryFolder } from "../../temporary_folder.ts";
+import { Draws } from "../../robustness/simulation/draws.ts";
+import { temporaryFolder } from "../../tools/temporary_folder.ts";
 import type { Callers } from "./callers.ts";
 import { subjectsOf } from "./subjects.ts";
 

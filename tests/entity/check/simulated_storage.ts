@@ -4,7 +4,7 @@ import type * as pul from "../../../mod.ts";
 import { MemoryStorage } from "../../../lib/entity/storage/memory_storage.ts";
 import { RecordCodec } from "../../../lib/entity/storage/record_codec.ts";
 import { sleep } from "../../../lib/world/clock.ts";
-import type { Draws } from "../../simulation/draws.ts";
+import type { Draws } from "../../robustness/simulation/draws.ts";
 import type { Ledger } from "./ledger.ts";
 
 /** The items that one request reads. */

@@ -1,7 +1,7 @@
 /** What the checks put under load. */
 
 import * as pul from "../../../mod.ts";
-import type { Draws } from "../../simulation/draws.ts";
+import type { Draws } from "../../robustness/simulation/draws.ts";
 import { teams } from "../../workflow/check/teams.ts";
 import { traceInFile } from "../../workflow/check/trace.ts";
 import { trips } from "../../workflow/check/trips.ts";

@@ -12,7 +12,7 @@ import {
 import { skip, test } from "../../harness.ts";
 import { NatsProcess, whyNoNats } from "../../nats/nats_server.ts";
 import { PostgresProcess, whyNoPostgres } from "../../postgres/server.ts";
-import { temporaryFolder } from "../../temporary_folder.ts";
+import { temporaryFolder } from "../../tools/temporary_folder.ts";
 
 const NODE = { nodeId: "", clock: systemClock, random: systemRandom, logger: silentLogger };
 

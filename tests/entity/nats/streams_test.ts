@@ -10,7 +10,7 @@ import { eventually } from "../../harness.ts";
 import { SLOW_DIAL } from "../../nats/buckets.ts";
 import { NatsProcess } from "../../nats/nats_server.ts";
 import { refusal } from "../../nats/refusal.ts";
-import { temporaryFolder } from "../../temporary_folder.ts";
+import { temporaryFolder } from "../../tools/temporary_folder.ts";
 import { freePort } from "../../transports/loopback.ts";
 import { fillAndFree } from "./full_streams.ts";
 import {

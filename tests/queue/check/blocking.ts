@@ -12,8 +12,8 @@ import type { Runtime } from "../../../lib/testing/mod.ts";
 import { sleep, systemClock } from "../../../lib/world/clock.ts";
 import * as pul from "../../../mod.ts";
 import { readArguments, runTool } from "../../tools/command_line.ts";
-import { startScript } from "../../other_runtime.ts";
-import { temporaryFolder } from "../../temporary_folder.ts";
+import { startScript } from "../../tools/other_runtime.ts";
+import { temporaryFolder } from "../../tools/temporary_folder.ts";
 
 const HELP = `Checks that a job keeps its lease while it blocks its event loop, on Deno and Bun.
 A process that is frozen must lose it.

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { SoakTransport } from "../../soak/soak_transport.ts";
+import type { SoakTransport } from "../../robustness/soak/soak_transport.ts";
 import { putJobs, takeJobs, workOnJobs } from "./job_users.ts";
 import { readAlone, readInGroup, type UserParts, write } from "./queue_users.ts";
 

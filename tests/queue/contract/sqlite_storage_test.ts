@@ -1,5 +1,5 @@
 import { openSqliteBucket } from "../../../lib/queue/sqlite/storage.ts";
-import { temporaryFolder } from "../../temporary_folder.ts";
+import { temporaryFolder } from "../../tools/temporary_folder.ts";
 import { bucketStorageContract, type StoragePlace } from "./bucket_storage_contract.ts";
 import { storageUpkeepContract } from "./storage_upkeep_contract.ts";
 

@@ -6,7 +6,7 @@ import { openMemoryBucket } from "../../../lib/queue/memory_storage.ts";
 import { openSqliteBucket } from "../../../lib/queue/sqlite/storage.ts";
 import type * as pul from "../../../mod.ts";
 import { test } from "../../harness.ts";
-import { temporaryFolder } from "../../temporary_folder.ts";
+import { temporaryFolder } from "../../tools/temporary_folder.ts";
 
 test("a commit to a bucket that has just closed fails with not-owner, so that it is retried", async () => {
   await using folder = await temporaryFolder();

@@ -9,8 +9,8 @@
 import { mkdtempSync, readFileSync, realpathSync } from "node:fs";
 import { join } from "node:path";
 import type { Runtime } from "../../../lib/testing/mod.ts";
-import { startScript } from "../../other_runtime.ts";
-import { temporaryFolder } from "../../temporary_folder.ts";
+import { startScript } from "../../tools/other_runtime.ts";
+import { temporaryFolder } from "../../tools/temporary_folder.ts";
 import { readArguments, runTool } from "../../tools/command_line.ts";
 import { buildSlowDisk, type SlowDisk, slowDiskEnv, whyNoSlowDisk } from "../slow_disk.ts";
 import { eventsIn, judge, type Verdict } from "./trace.ts";

@@ -8,7 +8,7 @@ import { isPulsingError, PulsingBusinessError } from "../../../lib/errors.ts";
 import { DEFAULT_LIMITS, resolveLimits } from "../../../lib/limits.ts";
 import { ByteWriter } from "../../../lib/wire/byte_writer.ts";
 import { Decoder, decodeValue, Encoder, encodeValue } from "../../../lib/wire/codec.ts";
-import { shown } from "../../distances/outcome.ts";
+import { shown } from "../../compatibility/distances/outcome.ts";
 import { test } from "../../harness.ts";
 
 const copyOf = (value: unknown) => decodeValue(encodeValue(value));

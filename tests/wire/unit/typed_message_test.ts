@@ -8,7 +8,7 @@ import { Decoder, decodeValue, Encoder, encodeValue } from "../../../lib/wire/co
 import { Message, type MessageStream } from "../../../lib/wire/typed_message.ts";
 import { writtenStream } from "../../../lib/actor/stream_writer.ts";
 import { test } from "../../harness.ts";
-import { sourceFiles } from "../../source_file.ts";
+import { sourceFiles } from "../../tools/source_file.ts";
 
 const isKind = (kind: Parameters<typeof isPulsingError>[1]) => (error: unknown) =>
   isPulsingError(error, kind);

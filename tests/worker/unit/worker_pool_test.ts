@@ -7,7 +7,7 @@ import { WorkerPool } from "../../../lib/worker/worker_pool.ts";
 import type { WorkerSettings, WorkerThread } from "../../../lib/contracts/worker_thread.ts";
 import { memory, MemoryNetwork, silentLogger } from "../../../mod.ts";
 import { test } from "../../harness.ts";
-import { BareNode } from "../../leak/bare_node.ts";
+import { BareNode } from "../../robustness/leak/bare_node.ts";
 
 /** A pool whose workers are sent names until the test ends that. */
 function setUp() {

@@ -12,7 +12,7 @@ import { ProcessCluster } from "../../../lib/testing/mod.ts";
 import { sleep, systemClock as clock } from "../../../lib/world/clock.ts";
 import { whyNoPostgres } from "../../postgres/server.ts";
 import { PostgresSetup } from "../../postgres/setup.ts";
-import { temporaryFolder } from "../../temporary_folder.ts";
+import { temporaryFolder } from "../../tools/temporary_folder.ts";
 import { readArguments, runTool, UsageError } from "../../tools/command_line.ts";
 import type { NodeSettings, StepNote } from "./deploy_node.ts";
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { RateLimitedWarnings } from "../../../lib/world/rate_limited_warnings.ts";
 import { ManualClock } from "../../../lib/testing/mod.ts";
 import { test } from "../../harness.ts";
-import { recordingLogger } from "../../leak/bare_node.ts";
+import { recordingLogger } from "../../robustness/leak/bare_node.ts";
 
 test("RateLimitedWarnings: logs one warning a minute of each kind, and counts the suppressed ones", async () => {
   const clock = new ManualClock();

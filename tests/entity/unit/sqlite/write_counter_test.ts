@@ -6,7 +6,7 @@ import { DatabaseSync } from "node:sqlite";
 import { WriteCounter } from "../../../../lib/entity/storage/sqlite/write_counter.ts";
 import * as pul from "../../../../mod.ts";
 import { test } from "../../../harness.ts";
-import { temporaryFolder } from "../../../temporary_folder.ts";
+import { temporaryFolder } from "../../../tools/temporary_folder.ts";
 
 /** What one process has of a file. */
 function open(path: string) {

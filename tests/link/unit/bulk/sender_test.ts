@@ -9,7 +9,7 @@ import { SlabPool } from "../../../../lib/link/frames/slab_pool.ts";
 import { ManualClock } from "../../../../lib/testing/mod.ts";
 import { FrameKind } from "../../../../lib/wire/frame.ts";
 import { test } from "../../../harness.ts";
-import { RecordingConnection } from "../../../vectors/recording_connection.ts";
+import { RecordingConnection } from "../../../compatibility/vectors/recording_connection.ts";
 
 const BYTES = 200_000;
 

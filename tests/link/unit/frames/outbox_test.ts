@@ -5,7 +5,7 @@ import { Outbox } from "../../../../lib/link/frames/outbox.ts";
 import { FrameKind, LENGTH_BYTES } from "../../../../lib/wire/frame.ts";
 import { systemClock } from "../../../../lib/world/clock.ts";
 import { test } from "../../../harness.ts";
-import { RecordingConnection } from "../../../vectors/recording_connection.ts";
+import { RecordingConnection } from "../../../compatibility/vectors/recording_connection.ts";
 
 test("the first 128 calls of each burst are written ahead, and smaller bursts are not split", async () => {
   const writes: number[] = [];

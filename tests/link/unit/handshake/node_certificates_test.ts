@@ -5,7 +5,7 @@ import type { CertificateRequest, Credentials } from "../../../../lib/contracts/
 import { NodeCertificates } from "../../../../lib/link/handshake/node_certificates.ts";
 import { ManualClock } from "../../../../lib/testing/mod.ts";
 import { test } from "../../../harness.ts";
-import { recordingLogger } from "../../../leak/bare_node.ts";
+import { recordingLogger } from "../../../robustness/leak/bare_node.ts";
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;

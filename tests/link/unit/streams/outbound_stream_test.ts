@@ -7,7 +7,7 @@ import type { StreamLink } from "../../../../lib/link/streams/stream_link.ts";
 import { FrameKind, LENGTH_BYTES } from "../../../../lib/wire/frame.ts";
 import { systemClock } from "../../../../lib/world/clock.ts";
 import { test } from "../../../harness.ts";
-import { RecordingConnection } from "../../../vectors/recording_connection.ts";
+import { RecordingConnection } from "../../../compatibility/vectors/recording_connection.ts";
 
 const nextTurn = () => new Promise<void>((resolve) => systemClock.defer(resolve));
 

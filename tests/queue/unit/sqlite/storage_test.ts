@@ -25,8 +25,8 @@ import { openSqliteBucket } from "../../../../lib/queue/sqlite/storage.ts";
 import type { BucketOpening, BucketStorage } from "../../../../lib/queue/storage.ts";
 import { ManualClock } from "../../../../lib/testing/time/manual_clock.ts";
 import { skip, test } from "../../../harness.ts";
-import { whyNoMount } from "../../../small_disk.ts";
-import { temporaryFolder } from "../../../temporary_folder.ts";
+import { whyNoMount } from "../../../tools/small_disk.ts";
+import { temporaryFolder } from "../../../tools/temporary_folder.ts";
 import { refusal } from "../../../nats/refusal.ts";
 
 const ALL = { records: Infinity, bytes: Infinity };

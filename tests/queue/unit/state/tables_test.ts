@@ -11,7 +11,7 @@ import type { BucketStorage } from "../../../../lib/queue/storage.ts";
 import { randomInteger, seededRandom } from "../../../../lib/world/random.ts";
 import { isNotOwner, Opener } from "../../contract/bucket_storage_contract.ts";
 import { test } from "../../../harness.ts";
-import { temporaryFolder } from "../../../temporary_folder.ts";
+import { temporaryFolder } from "../../../tools/temporary_folder.ts";
 
 const openLog = (backendOptions = {}) =>
   new Opener({

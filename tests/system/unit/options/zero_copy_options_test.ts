@@ -5,7 +5,7 @@ import { silentLogger } from "../../../../lib/world/logger.ts";
 import { resolveOptions } from "../../../../lib/system/options/init_option_checks.ts";
 import { zeroCopyVariables } from "../../../../lib/system/options/zero_copy_options.ts";
 import { test } from "../../../harness.ts";
-import { recordingLogger } from "../../../leak/bare_node.ts";
+import { recordingLogger } from "../../../robustness/leak/bare_node.ts";
 
 const MODE = "PULSING_ZEROCOPY";
 const THRESHOLD = "PULSING_ZEROCOPY_STREAM_THRESHOLD";

@@ -7,7 +7,7 @@ import {
   type RegisterOperation,
 } from "../../../../lib/testing/mod.ts";
 import { test } from "../../../harness.ts";
-import { repetitions } from "../../../test_length.ts";
+import { repetitions } from "../../../tools/test_length.ts";
 
 interface Span {
   readonly operation: RegisterOperation;

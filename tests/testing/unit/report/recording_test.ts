@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { entity, type Interceptor } from "../../../../mod.ts";
 import { TestCluster } from "../../../../lib/testing/mod.ts";
 import { test } from "../../../harness.ts";
-import { temporaryFolder } from "../../../temporary_folder.ts";
+import { temporaryFolder } from "../../../tools/temporary_folder.ts";
 import { counterFrom, onStart, reportOf } from "../counter.ts";
 
 test("an interceptor that only observes does not change the run", async () => {

@@ -1,0 +1,96 @@
+/**
+ * Errors: what is thrown in an actor, as its caller sees it.
+ *
+ * @module
+ */
+
+import * as pul from "../../../mod.ts";
+import { anId, type Case, failureOf, kindOf, wrapped } from "./scene.ts";
+import { FAILURES, make } from "./strange.ts";
+import { Subject } from "./subjects.ts";
+
+/** What arrives as something else than it was thrown. */
+const ARRIVES: Readonly<Record<string, () => unknown>> = {
+  "a refusal whose details cannot leave": () => new pul.PulsingBusinessError(409, "busy"),
+  "a chain of causes": () => wrapped(make("a chain of causes")),
+  "a cause of the family": () => wrapped(make("a cause of the family")),
+  "a class of its own": () => wrapped(named("OutOfStock", "none left")),
+  "several errors": () => wrapped(make("several errors")),
+  "an empty message": () => wrapped(new Error("")),
+  "an abort": () => wrapped(named("AbortError", "enough")),
+  "a text": () => wrapped(new Error("just text"), "just text"),
+  "a record": () => wrapped(new Error("[object Object]"), { code: 7 }),
+  "nothing": () => new pul.PulsingActorError("undefined", { errorName: "Error", actor: anId }),
+};
+
+const THROWN: readonly Case[] = Object.keys(FAILURES).map((what) => ({
+  name: `errors: ${what}, thrown at once and later`,
+  async act(scene) {
+    const subject = await scene.far(Subject);
+    const failures = [
+      await failureOf(subject.fail(what)),
+      await failureOf(subject.failLater(what)),
+    ];
+    return [...failures, await subject.add()];
+  },
+  get expected() {
+    // Not one object: one cause that is in both would be shown as the same one.
+    return [expectedOf(what), expectedOf(what), 1];
+  },
+}));
+
+/** All of them. */
+export const ERROR_CASES: readonly Case[] = [
+  ...THROWN,
+  {
+    name: "errors: those of an actor behind the actor pass through",
+    async act(scene) {
+      const subject = await scene.far(Subject);
+      const near = await scene.near(Subject);
+      const failures: unknown[] = [];
+      for (const what of ["a refusal", "a chain of causes", "an empty message"] as const) {
+        failures.push(await failureOf(subject.relay(near.$any(), "fail", [what])));
+      }
+      return failures;
+    },
+    get expected() {
+      const all = ["a refusal", "a chain of causes", "an empty message"] as const;
+      return all.map(expectedOf);
+    },
+  },
+  {
+    name: "errors: a caller that does not look at them harms nobody",
+    async act(scene) {
+      const subject = await scene.far(Subject);
+      const many = Array.from({ length: 100 }, () => subject.fail("a refusal"));
+      const settled = await Promise.allSettled(many);
+      const codes = settled.map((one) => one.status === "rejected" && one.reason.code);
+      return [new Set(codes).size, codes[0], await subject.add()];
+    },
+    expected: [1, 402, 1],
+  },
+  {
+    name: "errors: options that are none are refused at once",
+    async act(scene) {
+      const subject = await scene.far(Subject);
+      const odd: readonly object[] = [{ timeout: 1 }, { signal: {} }, { headers: { n: 1 } }];
+      const names = odd.map((options) => {
+        try {
+          return subject.$with(options);
+        } catch (error) {
+          return kindOf(error);
+        }
+      });
+      return [...names, await subject.add()];
+    },
+    expected: ["TypeError", "TypeError", "TypeError", 1],
+  },
+];
+
+function expectedOf(what: string): unknown {
+  return what in ARRIVES ? ARRIVES[what]?.() : make(what);
+}
+
+function named(name: string, message: string): Error {
+  return Object.defineProperty(new Error(message), "name", { value: name });
+}

@@ -1,0 +1,26 @@
+/** The matrix in docs/measurements.md is that of the suite. */
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "../../harness.ts";
+import { CASES } from "./behaviour.ts";
+import { completeCells, isComplete, matrixTable } from "./matrix_table.ts";
+
+const PAGE = new URL("../../../docs/measurements.md", import.meta.url);
+
+test("docs/measurements.md shows the matrix that a complete run prints", () => {
+  const table = matrixTable(completeCells());
+  assert.ok(
+    readFileSync(PAGE, "utf8").includes(table),
+    `"deno task check matrix" prints\n${table}`,
+  );
+});
+
+test("matrixTable shows what is missing", () => {
+  const [first, ...others] = completeCells();
+  assert.ok(first !== undefined && isComplete([first, ...others]));
+  const less = [{ ...first, passed: first.passed - 1 }, ...others];
+  assert.ok(!isComplete(less) && !isComplete(others));
+  assert.match(matrixTable(less), new RegExp(` ${CASES.length - 1} of ${CASES.length} `));
+  assert.match(matrixTable(others), new RegExp(` 0 of ${CASES.length} `));
+});

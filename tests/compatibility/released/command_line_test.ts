@@ -1,0 +1,33 @@
+/** Nodes of the release accept the command line, although they know neither visitors nor reports. */
+
+import assert from "node:assert/strict";
+import { inThisProcess } from "../../cli/running_command.ts";
+import { isLong } from "../../tools/test_length.ts";
+import { startWithRelease, test } from "./release.ts";
+
+const CLUSTERS = {
+  gossip: { passphrase: "" },
+  ...(isLong && { "head, passphrase": { isHeadNode: true, passphrase: "q3Vt9sXw-7Lr2-mBd8Kp5z" } }),
+};
+
+for (const [kind, options] of Object.entries(CLUSTERS)) {
+  test(`the command line uses a node of the release without joining it (${kind})`, async () => {
+    const script = new URL("./node_script.ts", import.meta.url);
+    await using child = await startWithRelease(script, ["release", JSON.stringify(options)]);
+    const pulsing = inThisProcess({
+      PULSING_SEEDS: child.line,
+      PULSING_PASSPHRASE: options.passphrase,
+    });
+    assert.equal((await pulsing("status").values())[0].nodes[0].state, "alive");
+    assert.equal((await pulsing("actors").values())[0].length, 3);
+    assert.deepEqual(await pulsing("call release count 2").values(), [0, 1]);
+    const [{ actors, alert }] = await pulsing("top Peer -n 1 --interval 1ms").values();
+    assert.ok(actors.length === 2 && alert.includes("too old"));
+    await using reader = pulsing("topic news --limit 1");
+    await reader.noted("Reading");
+    await pulsing("topic news --publish hello").values();
+    assert.deepEqual(await reader.values(), ["hello"]);
+    await pulsing("queue nothing").error(4);
+    assert.equal((await pulsing("call system/core members").values())[0].length, 1);
+  });
+}

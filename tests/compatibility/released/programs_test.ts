@@ -1,0 +1,78 @@
+/** Programs that were written for the releases do the same with the sources of today. */
+
+import assert from "node:assert/strict";
+import { runtime } from "../../harness.ts";
+import { ROOT } from "../../tools/source_file.ts";
+import {
+  checkTypes,
+  copyPrograms,
+  entryPoints,
+  expectedOutputs,
+  runExamples,
+  sameExamples,
+} from "./programs.ts";
+import { publicNames } from "./public_names.ts";
+import { type Release, releaseFolder, RELEASES, test } from "./release.ts";
+
+/** An output of the release that relied on a fault. */
+interface Mended {
+  readonly example: string;
+  /** What is right today. */
+  readonly reason: string;
+  /** The end of the output then, and what stands there today. */
+  readonly then: string;
+  readonly today: string;
+}
+
+const MENDED: Readonly<Record<Release, readonly Mended[]>> = {
+  first: [{
+    example: "07_supervision",
+    reason: "an answer sets the count of restarts to zero, so that failures far apart end no actor",
+    then: "failed again\ngone: actor-stopped because of true\nan instance ends: failed\n",
+    today: "an instance ends: failed\nfailed again\na new instance starts\n" +
+      "an instance ends: shutdown\n",
+  }],
+  second: [],
+  "0.2.0": [],
+};
+
+let namesOfToday: Promise<string[]> | undefined;
+
+for (const release of Object.keys(RELEASES) as Release[]) {
+  test(`the examples of the ${release} release print what they printed`, async () => {
+    await using programs = await copyPrograms(release, "examples");
+    const expected = await expectedOutputs(programs);
+    for (const { example, reason, then, today } of MENDED[release]) {
+      const output = `${expected[example]}`;
+      assert.ok(output.endsWith(then), reason);
+      expected[example] = output.replace(then, today);
+    }
+    // An example that the latest release has unchanged is run with that release.
+    const unchanged = release === "second" ? await sameExamples(release, "0.2.0") : [];
+    for (const name of unchanged) delete expected[name];
+    // Some allow a peer 300 ms or less, and cannot be changed. A real difference shows in every run.
+    const outputs = await runExamples(programs, Object.keys(expected));
+    const differing = Object.keys(expected).filter((name) => outputs[name] !== expected[name]);
+    if (differing.length > 0) Object.assign(outputs, await runExamples(programs, differing));
+    assert.deepEqual(outputs, expected);
+  });
+
+  if (runtime === "deno") { // on Bun they would look at the same sources
+    test(`the examples of the ${release} release, and its tests of types, have no type errors`, async () => {
+      await using programs = await copyPrograms(release, "examples", "tests/types");
+      const files = ["examples/*_*.ts", "tests/types/*_types_test.ts", "tests/types/*/*.ts"];
+      assert.equal(await checkTypes(programs, ...files), "");
+    });
+
+    test(`every name that the ${release} release exports is there, with its members`, async () => {
+      namesOfToday ??= names(ROOT);
+      const today = new Set(await namesOfToday);
+      const gone = (await names(await releaseFolder(release))).filter((name) => !today.has(name));
+      assert.deepEqual(gone, []);
+    });
+  }
+}
+
+async function names(path: string): Promise<string[]> {
+  return await publicNames(path, Object.values(await entryPoints(path)));
+}

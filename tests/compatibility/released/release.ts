@@ -1,0 +1,103 @@
+/**
+ * The sources of the releases: this package as its users have it.
+ *
+ * @module
+ */
+
+import { execFile, execFileSync } from "node:child_process";
+import { access, mkdir, mkdtemp, rename, rm } from "node:fs/promises";
+import { homedir } from "node:os";
+import { dirname, join } from "node:path";
+import process from "node:process";
+import { pathToFileURL } from "node:url";
+import { promisify } from "node:util";
+import { runtimeCommand } from "../../../lib/testing/processes/child_process.ts";
+import { skip, test as testAnywhere } from "../../harness.ts";
+import { type ReadyChild, startScript } from "../../tools/other_runtime.ts";
+import { ROOT } from "../../tools/source_file.ts";
+
+/** Programs that were written for these commits, and nodes that run them, must go on working. */
+export const RELEASES = {
+  /** It has no jobs, entities, gateway or command line. Tests use it unless they name another. */
+  first: "cf40ad4f40ee314fa161798d07f47d581c353244",
+  /** It has no stored collections, workflows, exports or PostgreSQL. */
+  second: "2bfb0f3569183af75958357a71ab9d5a26282044",
+  "0.2.0": "a373f3410bfe4a3354229c71f492b9323f5db126",
+} as const;
+
+/** The name of a release. */
+export type Release = keyof typeof RELEASES;
+
+const CACHE = process.env.XDG_CACHE_HOME ?? join(homedir(), ".cache");
+
+const execute = promisify(execFile);
+
+const missing = Object.values(RELEASES).find((commit) => !hasCommit(commit));
+
+/** Why the sources of the releases cannot be had; `undefined` where they can. */
+const whyNoRelease = missing &&
+  `the history lacks commit ${missing.slice(0, 7)}, run "git fetch --unshallow"`;
+
+/**
+ * Registers a test that needs the release. Without it, the test is skipped with the reason.
+ *
+ * @param name What must hold, in plain words.
+ * @param body The test.
+ * @param whyNot Another reason to skip it.
+ */
+export function test(name: string, body: () => Promise<void>, whyNot?: string): void {
+  const reason = whyNoRelease ?? whyNot;
+  if (reason === undefined) testAnywhere(name, body);
+  else skip(name, reason);
+}
+
+/** The folder with the sources of a release. They are unpacked once for all checkouts. */
+export async function releaseFolder(release: Release = "first"): Promise<string> {
+  const commit = RELEASES[release];
+  const kept = join(CACHE, `pulsing-test-release-${commit.slice(0, 7)}`);
+  if (await exists(kept)) return kept;
+  await mkdir(dirname(kept), { recursive: true });
+  const folder = await mkdtemp(`${kept}-`);
+  try {
+    const archive = join(folder, "release.tar");
+    await execute("git", ["-C", ROOT, "archive", `--output=${archive}`, commit]);
+    await execute("tar", ["-xf", archive, "-C", folder]);
+    await rm(archive);
+    await rename(folder, kept);
+  } catch (error) {
+    await rm(folder, { recursive: true });
+    if (!await exists(kept)) throw error; // else another process was faster
+  }
+  return kept;
+}
+
+/**
+ * Starts a script of this folder with the package of the release, on Deno.
+ *
+ * The script gets the package from `package.ts`.
+ */
+export async function startWithRelease(
+  script: URL,
+  args: readonly string[] = [],
+  release: Release = "first",
+): Promise<ReadyChild> {
+  const folder = await releaseFolder(release);
+  const { command, args: run } = await runtimeCommand("deno");
+  // Its npm packages are those of its own lock file, in Deno's cache.
+  const options = [`--config=${join(folder, "deno.json")}`, "--node-modules-dir=none"];
+  const env = { PULSING_TEST_PACKAGE: pathToFileURL(join(folder, "mod.ts")).href };
+  return await startScript({ command, args: [...run, ...options] }, script, args, env);
+}
+
+async function exists(path: string): Promise<boolean> {
+  return await access(path).then(() => true, () => false);
+}
+
+function hasCommit(commit: string): boolean {
+  try {
+    execFileSync("git", ["-C", ROOT, "cat-file", "-e", `${commit}^{tree}`], { stdio: "ignore" });
+    return true;
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,50 @@
+/** Routers and models of 0.2.0 work with those of today. */
+
+import assert from "node:assert/strict";
+import OpenAI from "openai";
+import { eventually, runtime } from "../../harness.ts";
+import { isLong } from "../../tools/test_length.ts";
+import { startNode } from "./node_process.ts";
+import { test } from "./release.ts";
+import { start } from "./router_host.ts";
+
+const PROGRAM = new URL("./router_host.ts", import.meta.url);
+
+for (const router of isLong || runtime === "deno" ? ["today", "0.2.0"] : []) {
+  const model = router === "today" ? "0.2.0" : "today";
+  test(`a router of ${router} serves a model on a node of ${model}`, async () => {
+    await using old = await startNode<typeof start>("0.2.0", PROGRAM, []);
+    const today = await start([old.addr]);
+    await using system = today.system;
+    await (router === "today" ? old.host : today).serve();
+    const baseURL = `http://${router === "today" ? system.addr : old.addr}/v1`;
+    await useModel(new OpenAI({ baseURL, apiKey: "unused", maxRetries: 0 }));
+  });
+}
+
+async function useModel(client: OpenAI): Promise<void> {
+  const model = "parrot";
+  const ask = (content: string) => ({ model, messages: [{ role: "user" as const, content }] });
+  const whole = await eventually(() => client.chat.completions.create(ask("hi")), {
+    timeoutMs: 60_000,
+  });
+  assert.equal(whole.choices[0]?.message.content, "You said: hi");
+  assert.equal(whole.usage?.total_tokens, 7);
+
+  const tools = [{ type: "function" as const, function: { name: "look" } }];
+  const streamed = await client.chat.completions.stream({ ...ask("go"), tools }).finalMessage();
+  assert.equal(streamed.content, "You said: go");
+  const calls = streamed.tool_calls?.map((call) =>
+    call.type === "function" && [call.function.name, call.function.arguments]
+  );
+  assert.deepEqual(calls, [["look", '{"at":1}']]);
+
+  const response = await client.responses.create({ model, input: "again" });
+  assert.equal(response.output_text, "You said: again");
+  const { data } = await client.embeddings.create({ model, input: ["a", "abc"] });
+  assert.deepEqual(data.map(({ embedding }) => embedding), [[1, 0.5], [3, 0.5]]);
+  await assert.rejects(client.chat.completions.create(ask("refuse")), {
+    status: 400,
+    message: /too long/,
+  });
+}

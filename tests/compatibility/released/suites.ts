@@ -1,0 +1,117 @@
+/**
+ * How the tests of each release are put in front of today's sources.
+ *
+ * @module
+ */
+
+import { OUTDATED, type OutdatedTests } from "./outdated_tests.ts";
+
+/** The tests of one release. All paths are below the root of the project. */
+export interface Suite {
+  /** The folders of `tests/` to run. The others test single modules, the wire, or speed. */
+  readonly folders: readonly string[];
+  /** Files in those folders that read the sources of the package, or test only a tool. */
+  readonly excluded: readonly string[];
+  /** Modules whose place today's take: the entry points, and what they export. */
+  readonly replaced: readonly string[];
+  /** Inner modules with which tests look at a system, and where they are today. */
+  readonly probes: Readonly<Record<string, string>>;
+  /** Modules of the release that its tests use as tools, such as to wait or to start processes. */
+  readonly tools: readonly string[];
+  /** Changes to the copied tests: file, text, and its replacement. */
+  readonly patches: readonly (readonly [string, string, string])[];
+  readonly outdated: readonly OutdatedTests[];
+}
+
+const FIRST: Suite = {
+  folders: ["distances", "integration", "interop", "simulation"],
+  excluded: [],
+  replaced: [
+    ...["mod.ts", "lib/system/messaging.ts", "lib/testing/mod.ts"],
+    "lib/errors.ts",
+    ...["transports/memory.ts", "transports/tcp.ts", "transports/websocket.ts"],
+  ],
+  probes: {
+    "lib/actor/context.ts": "lib/actor/current_call.ts",
+    "lib/actor/proxy.ts": "lib/actor/classes/proxy.ts",
+    "lib/system/key_owners.ts": "tests/compatibility/released/key_owners.ts",
+    "lib/system/spawning.ts": "lib/system/spawning.ts",
+    "lib/transport.ts": "lib/contracts/transport.ts",
+    "lib/wire/message.ts": "lib/wire/typed_message.ts",
+    "tests/leak/bare_node.ts": "tests/robustness/leak/bare_node.ts",
+  },
+  tools: [
+    ...["lib/address.ts", "lib/clock.ts", "lib/limits.ts", "lib/logger.ts", "lib/random.ts"],
+    ...["lib/cluster/settings.ts", "lib/queue/bucket_name.ts", "lib/wire/frame.ts"],
+    ...["lib/testing/child_process.ts", "lib/testing/until.ts"],
+  ],
+  patches: [
+    // Such names throw only when they are called. The case is a part of the test of every distance,
+    // so listing those tests as outdated would hide all other cases.
+    [
+      "tests/distances/call_cases.ts",
+      '() => loose._secret, () => Reflect.get(subject, "missing")',
+      '() => loose._secret(), () => Reflect.get(subject, "missing")()',
+    ],
+    ["tests/integration/kubernetes_test.ts", '"../../deno.json"', '"../../../deno.json"'],
+    ["tests/integration/watch_limits_test.ts", "cell.life.ties", "cell.lifecycle.relationCount"],
+    // Off a terminal, a line of the log begins with its time now.
+    ["tests/integration/stuck_worker_test.ts", 'startsWith("pulsing ")', 'includes("Z pulsing ")'],
+    // One test loads modules while its clock stands still. On Bun it hangs with the release too.
+    [
+      "tests/integration/life_faults_test.ts",
+      "\ntest(",
+      '\nawait (await import("../../../lib/system/services/lazy_services.ts")).loadServices();\ntest(',
+    ],
+  ],
+  outdated: OUTDATED.first,
+};
+
+const V0_2_0: Suite = {
+  folders: [
+    ...["actor", "cli", "cluster", "dashboard", "distances", "entity", "gateway", "interop"],
+    ...["nats", "openai", "queue", "system", "telemetry", "testing", "topic", "worker", "workflow"],
+  ],
+  excluded: [
+    "tests/gateway/footprint_test.ts",
+    "tests/gateway/retryable_test.ts",
+    "tests/queue/check/checker_test.ts",
+    "tests/queue/check/job_checker_test.ts",
+    "tests/queue/check/stages_test.ts",
+    "tests/queue/contract/sqlite_storage_test.ts",
+    "tests/system/loading_test.ts",
+  ],
+  replaced: [
+    ...FIRST.replaced,
+    ...["cli", "client", "dashboard", "gateway", "openai"].map((name) => `lib/${name}/mod.ts`),
+  ],
+  probes: {
+    "lib/actor/calls/envelope.ts": "lib/actor/calls/envelope.ts",
+    "lib/actor/calls/trace_chain.ts": "lib/actor/calls/trace_chain.ts",
+    "lib/actor/classes/proxy.ts": "lib/actor/classes/proxy.ts",
+    "lib/actor/current_call.ts": "lib/actor/current_call.ts",
+    "lib/cli/command_line.ts": "lib/cli/command_line.ts",
+    "lib/entity/node_entities.ts": "tests/compatibility/released/probes.ts",
+    "lib/service/key_owners.ts": "lib/service/key_owners.ts",
+    "lib/system/services/service_host.ts": "lib/system/services/service_host.ts",
+    "lib/system/spawning.ts": "lib/system/spawning.ts",
+    "lib/testing/time/manual_clock.ts": "lib/testing/time/manual_clock.ts",
+    "lib/world/clock.ts": "lib/world/clock.ts",
+    "tests/leak/bare_node.ts": "tests/robustness/leak/bare_node.ts",
+  },
+  tools: [
+    ...["lib/address.ts", "lib/limits.ts", "lib/world/logger.ts", "lib/world/random.ts"],
+    ...["lib/cluster/settings.ts", "lib/queue/bucket_name.ts", "lib/wire/frame.ts"],
+    ...["lib/testing/processes/child_process.ts", "lib/testing/time/wait_until.ts"],
+    ...["lib/client/protocol/frames.ts", "lib/client/protocol/values.ts"],
+    ...["lib/fixed_limits.ts", "lib/gateway/gateway_limits.ts", "lib/openai/options.ts"],
+    ...["lib/queue/record_bucket.ts", "lib/workflow/run/journal_records.ts"],
+    // To today's code, these are backends that a user has written for 0.2.0.
+    ...["lib/entity/memory_storage.ts", "lib/queue/sqlite/storage.ts"],
+  ],
+  patches: [],
+  outdated: OUTDATED["0.2.0"],
+};
+
+/** The tests of the second release are left out: 0.2.0 has them too. */
+export const SUITES: Readonly<Record<"first" | "0.2.0", Suite>> = { first: FIRST, "0.2.0": V0_2_0 };

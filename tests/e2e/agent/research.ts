@@ -1,0 +1,100 @@
+/** The research example on two nodes and PostgreSQL, with real processes that are killed. */
+
+// deno-lint-ignore-file no-console -- a command-line tool
+
+import assert from "node:assert/strict";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Runtime } from "../../../lib/testing/processes/child_process.ts";
+import { eventually } from "../../harness.ts";
+import { PostgresProcess, whyNoPostgres } from "../../postgres/server.ts";
+import { readArguments, runTool } from "../../tools/command_line.ts";
+import { EXAMPLE, ResearchStage } from "./research_stage.ts";
+import { check, closeChecks, denoIn } from "./verdicts.ts";
+
+const HELP = `deno task check research [--short]
+
+Installs the packages of examples/research, checks its style and types, and runs it on two nodes and
+PostgreSQL while each node is killed: on Deno and on Bun.
+
+--short  only on Deno, and without the types`;
+
+const AGENTS_PER_TENANT = 5;
+/** The plan, two for each of the 20 agents, and the report. */
+const REQUESTS_PER_RUN = 42;
+const timeoutMs = 120_000;
+
+const deno = denoIn(EXAMPLE);
+
+await runTool(async (args) => {
+  const { short, help } = readArguments(args, {
+    short: { type: "boolean" },
+    help: { type: "boolean" },
+  });
+  if (help) {
+    console.log(HELP);
+    return 0;
+  }
+  const obstacle = whyNoPostgres ?? await deno("install").then(() => undefined, String);
+  if (obstacle !== undefined) {
+    console.log(`SKIP  THE RESEARCH EXAMPLE: ${obstacle}`);
+    return 0;
+  }
+  await check("the style of the example", () => deno("fmt", "--check").then(() => deno("lint")));
+  if (!short) await check("the types of the example", () => deno("check"));
+  await runOn("deno");
+  if (!short) await runOn("bun");
+  return closeChecks();
+});
+
+async function runOn(runtime: Runtime): Promise<void> {
+  console.log(`== the research example on ${runtime}`);
+  await using postgres = await PostgresProcess.start();
+  await using stage = new ResearchStage(runtime, postgres.url);
+  const isOk = await check("two nodes start", () => stage.start().then(() => stage.start())) &&
+    await check("the runs of two tenants survive kill -9 of each node", () => survives(stage)) &&
+    await check("after a cancel the model gets no further request", () => stops(stage));
+  if (!isOk) console.log(stage.lines.slice(-40).join("\n"));
+}
+
+async function survives(stage: ResearchStage): Promise<void> {
+  const tenants = ["acme", "globex"];
+  for (const tenant of tenants) {
+    await using client = await stage.connect(tenant);
+    await client.workflow("research").at([tenant, "bees"]).start(`the bees of ${tenant}`);
+  }
+  const kills = 2;
+  for (let kill = 0; kill < kills; kill++) {
+    await moreRequests(stage, 15);
+    await stage.replace();
+  }
+  assert.ok(stage.requests.length < tenants.length * REQUESTS_PER_RUN, "the kills came too late");
+  for (const tenant of tenants) {
+    await using client = await stage.connect(tenant);
+    const run = client.workflow("research").at([tenant, "bees"]).$with({ timeoutMs });
+    assert.match(String(await run.result()), /sum up 20 findings/);
+  }
+  // Only the requests that were open at a kill may be repeated.
+  const most = tenants.length * (REQUESTS_PER_RUN + kills * AGENTS_PER_TENANT);
+  assert.ok(stage.requests.length <= most, `the model got ${stage.requests.length} requests`);
+}
+
+/** Five agents wait for the model at the cancel, and the others for the slots that it frees. */
+async function stops(stage: ResearchStage): Promise<void> {
+  await using client = await stage.connect("acme");
+  const run = client.workflow("research").at(["acme", "ants"]).$with({ timeoutMs });
+  await run.start("ants");
+  await moreRequests(stage, 3);
+  stage.isHolding = true;
+  await eventually(() => stage.held === AGENTS_PER_TENANT, { what: "five agents", timeoutMs });
+  const before = stage.requests.length;
+  await run.cancel();
+  await assert.rejects(run.result(), { kind: "cancelled" });
+  await eventually(() => stage.held === 0, { what: "the aborts of the requests", timeoutMs });
+  await sleep(2_000);
+  assert.equal(stage.requests.length - before, 0, "requests after the cancel");
+}
+
+async function moreRequests({ requests }: ResearchStage, count: number): Promise<void> {
+  const goal = requests.length + count;
+  await eventually(() => requests.length >= goal, { what: "requests to the model", timeoutMs });
+}

@@ -1,0 +1,13 @@
+/** All of the client but `chatTransport`, as a bundler keeps it for a page without a chat. */
+
+export {
+  connect,
+  isPulsingError,
+  PulsingActorError,
+  PulsingBusinessError,
+  PulsingError,
+  PulsingRuntimeError,
+  PulsingSystemError,
+  PulsingTimeoutError,
+  PulsingUnsupportedError,
+} from "../../../lib/client/mod.ts";

@@ -1,0 +1,129 @@
+/**
+ * Where users get the package from, all made of the working tree: registry, tarball and repository.
+ *
+ * @module
+ */
+
+import { cpSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import config from "../../../deno.json" with { type: "json" };
+import { runtimeCommand } from "../../../lib/testing/processes/child_process.ts";
+import { ROOT } from "../../tools/source_file.ts";
+import { NPM_NAME, npmAnswers, sourceAnswers } from "./jsr_layout.ts";
+import { type Files, Project, type Variables } from "./project.ts";
+import { Registry } from "./registry.ts";
+
+/** The executables of the runtimes. */
+export const DENO: string = Deno.execPath();
+export const BUN: string = (await runtimeCommand("bun")).command;
+export const NODE: string = (await runtimeCommand("node")).command;
+
+/** What a package manager is told to install. */
+export type Source = "jsr" | "tarball" | "git" | "path";
+
+/** What of a checkout matters to an install, besides the published files. */
+const OTHER_FILES = ["package.json", "deno.lock", ".gitignore", ".ci", "docs", "pyproject.toml"];
+
+/** Makes each source and each install once, when it is first needed. */
+export class Sources implements AsyncDisposable {
+  readonly registry: Registry = new Registry();
+  readonly #folder: string;
+  readonly #env: Variables;
+  readonly #dependencies = new Map<Source, string>();
+  readonly #installs = new Map<string, Project>();
+  #projects = 0;
+
+  /** @param folder An empty folder, which gets all projects and the caches of Deno and Bun. */
+  constructor(folder: string, env: Variables = {}) {
+    this.#folder = folder;
+    this.#env = {
+      ...env,
+      NO_COLOR: "1",
+      JSR_URL: this.registry.url,
+      DENO_NO_UPDATE_CHECK: "1",
+      DENO_DIR: join(folder, "deno"),
+      BUN_INSTALL_CACHE_DIR: join(folder, "bun"),
+      npm_config_audit: "false",
+    };
+    this.registry.add(sourceAnswers(this.checkout()));
+  }
+
+  /** A new, empty folder. Its name has a space, as those of many users have. */
+  empty(): Project {
+    return new Project(join(this.#folder, `project ${++this.#projects}`), this.#env);
+  }
+
+  /** A new folder with `probe.ts` and `hello.ts`, which import the package under this name. */
+  project(files: Files = {}, name: string = config.name): Project {
+    const project = this.empty().write(files);
+    for (const file of ["probe.ts", "hello.ts"]) {
+      const text = readFileSync(new URL(file, import.meta.url), "utf8");
+      project.write({ [file]: text.replaceAll(`"${config.name}`, `"${name}`) });
+    }
+    return project;
+  }
+
+  /** A new copy of the working tree, without its tests. */
+  checkout(): Project {
+    const checkout = new Project(join(this.#folder, `checkout${++this.#projects}`), this.#env);
+    for (const path of [...config.publish.include, ...OTHER_FILES]) {
+      cpSync(ROOT + path, join(checkout.path, path), { recursive: true });
+    }
+    return checkout;
+  }
+
+  /** The project in which a package manager has installed the package, beside `others`. */
+  async installed(
+    manager: "bun" | "npm",
+    source: Source,
+    others: Variables = {},
+  ): Promise<Project> {
+    const key = JSON.stringify([manager, source, others]);
+    const known = this.#installs.get(key);
+    if (known !== undefined) return known;
+    const dependency = this.#dependencies.get(source) ?? await this.#make(source);
+    this.#dependencies.set(source, dependency);
+    const project = this.project({
+      ".npmrc": `@jsr:registry=${this.registry.url}`,
+      "package.json": { type: "module", dependencies: { [config.name]: dependency, ...others } },
+    });
+    if (manager === "bun") await project.run(BUN, "install");
+    else await project.run("npm", "install", "--install-links");
+    this.#installs.set(key, project);
+    return project;
+  }
+
+  /** The URL of a new repository with the working tree. */
+  gitUrl(): Promise<string> {
+    return this.#make("git");
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.registry[Symbol.asyncDispose]();
+  }
+
+  /** Returns what a `package.json` names the source by. */
+  async #make(source: Source): Promise<string> {
+    const checkout = this.checkout();
+    switch (source) {
+      case "jsr":
+        this.registry.add(await npmAnswers(checkout, this.empty(), this.registry.url));
+        return `npm:${NPM_NAME}@${config.version}`;
+      case "tarball":
+        return `file:${join(checkout.path, await checkout.run("npm", "pack", "--silent"))}`;
+      case "git":
+        await commitAll(checkout);
+        return `git+${pathToFileURL(checkout.path)}`;
+      case "path":
+        return `file:${checkout.path}`;
+    }
+  }
+}
+
+async function commitAll(checkout: Project): Promise<void> {
+  const settings = ["user.name=test", "user.email=test@example.invalid", "commit.gpgsign=false"];
+  await checkout.run("git", "init");
+  await checkout.run("git", "add", ".");
+  await checkout.run("git", ...settings.flatMap((one) => ["-c", one]), "commit", "-m", "test");
+}

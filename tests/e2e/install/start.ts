@@ -1,0 +1,124 @@
+/**
+ * Measures what a hello world with the installed package costs: its download, and its time.
+ *
+ * ```sh
+ * deno task bench start
+ * deno run -A tests/e2e/install/start.ts npm # only the bundles of the npm package
+ * ```
+ *
+ * @module
+ */
+
+// deno-lint-ignore-file no-console -- a command-line tool
+
+import { globSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { gzipSync } from "node:zlib";
+import config from "../../../deno.json" with { type: "json" };
+import { temporaryFolder } from "../../tools/temporary_folder.ts";
+import type { Command, Project } from "./project.ts";
+import { BUN, DENO, NODE, Sources } from "./sources.ts";
+
+const ROUNDS = 20;
+
+await using folder = await temporaryFolder();
+await using sources = new Sources(folder.path);
+
+if (!Deno.args.includes("npm")) await measureJsr();
+await measurePackage();
+
+async function measureJsr(): Promise<void> {
+  const deno = sources.project({
+    "deno.json": { imports: { [config.name]: `jsr:${config.name}` } },
+  });
+  await deno.run(DENO, "run", "hello.ts");
+  await printDownload(deno, sources.registry.served);
+  const bun = await sources.installed("bun", "jsr");
+  await printTime("Deno", deno, [DENO, "run"]);
+  await printTime("Deno, lazy dynamic imports", deno, [
+    DENO,
+    "run",
+    "--unstable-lazy-dynamic-imports",
+  ]);
+  await printTime("Deno, as a node", deno, [DENO, "run", "--allow-net"], asNode(deno));
+  await printTime("Bun", bun, [BUN]);
+  await printTime("Bun, as a node", bun, [BUN], asNode(bun));
+  await bun.run(BUN, "build", "--target=bun", "--splitting", "--outdir=.", "hello.ts");
+  await printTime("Bun, bundled", bun, [BUN], "hello.js");
+  await measureNode("Node", await sources.installed("npm", "jsr"));
+}
+
+async function measurePackage(): Promise<void> {
+  await measureNode("Node, npm package", await sources.installed("npm", "tarball"));
+  const bun = await sources.installed("bun", "tarball");
+  await printTime("Bun, npm package", bun, [BUN]);
+  await printTime("Bun, npm package, as a node", bun, [BUN], asNode(bun));
+}
+
+async function measureNode(name: string, project: Project): Promise<void> {
+  await printTime(name, project, [NODE], await compiled(project, "hello.ts"));
+  await printTime(`${name}, as a node`, project, [NODE], await compiled(project, asNode(project)));
+}
+
+/** Removes the types of a script, which costs Node more than its own start. Returns the new name. */
+async function compiled(project: Project, script: string): Promise<string> {
+  const name = script.replace(/\.ts$/, ".mjs");
+  await project.run(BUN, "build", "--no-bundle", script, `--outfile=${name}`);
+  return name;
+}
+
+/** Writes a hello world that listens on a port, and returns the name of its file. */
+function asNode(project: Project): string {
+  const hello = readFileSync(join(project.path, "hello.ts"), "utf8");
+  project.write({ "node.ts": hello.replace("init()", 'init({ addr: "127.0.0.1:0" })') });
+  return "node.ts";
+}
+
+/** What Deno has fetched into an empty cache. Texts count as compressed with gzip. */
+async function printDownload(project: Project, served: readonly (string | Uint8Array)[]) {
+  const { npm } = JSON.parse(readFileSync(join(project.path, "deno.lock"), "utf8"));
+  const packages = Object.keys(npm).map((id) => id.replace(/(?<=@[\d.]+)_.*/, "")); // without peers
+  const packed = await project.run("npm", "pack", "--dry-run", "--json", ...packages);
+  const tarballs: readonly { id: string; size: number }[] = JSON.parse(packed);
+  const listings = globSync(`${project.env.DENO_DIR}/npm/**/registry.json`);
+  const rows: readonly (readonly [string, number])[] = [
+    [`${served.length} files from JSR`, compressed(served)],
+    ...tarballs.map(({ id, size }) => [id, size] as const),
+    ["lists of versions, as cached", compressed(listings.map((path) => readFileSync(path)))],
+  ];
+  const total = rows.reduce((sum, [, bytes]) => sum + bytes, 0);
+  for (const [what, bytes] of [...rows, ["download", total] as const]) {
+    console.log(`${what.padEnd(32)}${(bytes / 1e3).toFixed(0).padStart(6)} kB`);
+  }
+}
+
+function compressed(bodies: readonly (string | Uint8Array)[]): number {
+  return bodies.reduce((sum, body) => sum + gzipSync(body).length, 0);
+}
+
+/** Runs an empty script and the hello world in turn, after two rounds that fill the caches. */
+async function printTime(name: string, project: Project, command: Command, hello = "hello.ts") {
+  const nothing = hello.endsWith(".mjs") ? "empty.mjs" : "empty.ts";
+  project.write({ [nothing]: "export {};" });
+  const rounds = [];
+  for (let round = -2; round < ROUNDS; round++) {
+    const empty = await timeOf(project, [...command, nothing]);
+    const full = await timeOf(project, [...command, hello]);
+    if (round >= 0) rounds.push({ empty, full });
+  }
+  const empty = median(rounds.map(({ empty }) => empty));
+  const full = median(rounds.map(({ full }) => full));
+  const ratio = `${(full / empty).toFixed(1)} times an empty script (${empty.toFixed(1)} ms)`;
+  console.log(`${name.padEnd(32)}${full.toFixed(0).padStart(6)} ms, ${ratio}`);
+}
+
+async function timeOf({ path: cwd, env }: Project, [program, ...args]: Command): Promise<number> {
+  const began = performance.now();
+  const { success } = await new Deno.Command(program, { args, cwd, env }).output();
+  if (!success) throw new Error(`Cannot run "${program} ${args.join(" ")}"`);
+  return performance.now() - began;
+}
+
+function median(values: readonly number[]): number {
+  return values.toSorted((one, other) => one - other)[values.length >> 1] ?? NaN;
+}

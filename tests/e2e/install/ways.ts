@@ -1,0 +1,238 @@
+/**
+ * The ways to install the package, and what must work after each.
+ *
+ * Deno itself installs neither tarballs nor git URLs. There it uses what npm has installed.
+ *
+ * @module
+ */
+
+import { globSync, renameSync } from "node:fs";
+import { delimiter, dirname, join } from "node:path";
+import process from "node:process";
+import config from "../../../deno.json" with { type: "json" };
+import type { Checks } from "./checks.ts";
+import type { Command, Project } from "./project.ts";
+import { BUN, DENO, NODE, type Source, type Sources } from "./sources.ts";
+
+/** One way to install the package, on one runtime. */
+export interface Way {
+  readonly name: string;
+  /** What `--short` runs of it: all parts, the few that depend most on the way, or nothing. */
+  readonly short: "all" | "few" | "none";
+  check(sources: Sources, checks: Checks): Promise<void>;
+}
+
+const JSR = `jsr:${config.name}@${config.version}`;
+
+const RUN = { Deno: [DENO, "run", "-q", "-A"], Bun: [BUN], Node: [NODE] } as const;
+
+const ESBUILD_PACKAGE = ["-y", "esbuild@0.28.2"];
+
+const ESBUILD: Command = [
+  "npx",
+  ...[...ESBUILD_PACKAGE, "--bundle", "--format=esm", "--platform=node"],
+  // Every ES module of esbuild needs this if it contains CommonJS packages, here ws and pg.
+  '--banner:js=const require = process.getBuiltinModule("module").createRequire(import.meta.url);',
+];
+
+/** Well above what the bundles need, and far below a file for each module. */
+const MOST_FILES = 200;
+
+/** Fails unless the runtime's frames match its argument, and the log names the user's line. */
+const STACKS = `import * as pul from "${config.name}";
+import assert from "node:assert/strict";
+assert.throws(() => pul.context(), ({ stack }) => RegExp(process.argv[2]).test(stack));
+const logged = [];
+const log = (_, fields) => logged.push(JSON.stringify(fields));
+const system = await pul.actorSystem({ logger: { debug: log, info: log, warn: log, error: log } });
+const actor = await system.spawn({ receive() { pul.context().delayed("soon").run(); } });
+await actor.tell(1);
+await actor.ask(1).catch(() => {});
+await system.shutdown();
+assert.match(logged.join(), /stacks\\.mjs:7/);`;
+
+/** Bytecode is CommonJS, which has no top-level await. */
+const BYTECODE = `import * as pul from "${config.name}";
+pul.actorSystem({ addr: "127.0.0.1:0" }).then(async (system) => {
+  const jobs = await system.queue.write("jobs");
+  await jobs.put({ id: 1 });
+  await new Promise((resolve) => system.queue.work("jobs", resolve));
+  await system.shutdown();
+});`;
+
+const PROBE_TEST = `import { parts } from "./probe.ts";
+for (const name of Deno.args) {
+  Deno.test(name, () => parts[name]().then(() => console.log("OK    " + name)));
+}`;
+
+/** Deno's own ways. */
+const OF_DENO: readonly Way[] = [{
+  name: "jsr, one file, cached and then offline, on Deno",
+  short: "all",
+  async check(sources, checks) {
+    const project = sources.project({}, JSR); // the first way, so the cache is empty
+    await project.run(DENO, "cache", "probe.ts");
+    await checks.probe(project, [...RUN.Deno, "--cached-only", "probe.ts"]);
+    await checks.succeeds("local actors need no permission", project, [DENO, "run", "hello.ts"]);
+  },
+}, {
+  name: "jsr, with the permissions of the manual, on Deno",
+  short: "none",
+  async check(sources, checks) {
+    const allowed = ["--allow-net", "--allow-env", "--allow-read", "--allow-write"];
+    const command: Command = [DENO, "run", "-q", ...allowed, "probe.ts"];
+    await checks.probe(sources.project({}, JSR), command, ["processes", "blocking job"]);
+  },
+}, {
+  name: "jsr, deno add and deno test",
+  short: "few",
+  async check(sources, checks) {
+    const project = sources.project({ "deno.json": {}, "probe_test.ts": PROBE_TEST });
+    await project.run(DENO, "add", `jsr:${config.name}`);
+    await checks.probe(project, [DENO, "test", "-A", "--no-check", "--"]);
+    await checks.commandLine(project, [...RUN.Deno, `jsr:${config.name}/cli`], config.name);
+  },
+}, {
+  name: "jsr, deno add with node_modules and vendor",
+  short: "none",
+  async check(sources, checks) {
+    const project = sources.project({ "deno.json": { nodeModulesDir: "auto", vendor: true } });
+    await project.run(DENO, "add", `jsr:${config.name}`);
+    await checks.probe(project, [...RUN.Deno, "probe.ts"]);
+  },
+}, {
+  name: "jsr, deno compile",
+  short: "few",
+  async check(sources, checks) {
+    if (process.env.DENORT_BIN === undefined) {
+      return checks.note("SKIP", "set DENORT_BIN to the denort of this version of Deno");
+    }
+    const [project, elsewhere] = [sources.project({}, JSR), sources.empty()];
+    const program = join(elsewhere.path, "probe");
+    await project.run(DENO, "compile", "-A", "--no-check", "-o", program, "probe.ts");
+    renameSync(project.path, `${project.path} gone`);
+    // A compiled program has no script for other processes.
+    await checks.probe(elsewhere.with({ DENO_DIR: elsewhere.path }), [program], [
+      "processes",
+      "blocking job",
+    ]);
+  },
+}, {
+  name: "path, links, on Deno",
+  short: "few",
+  async check(sources, checks) {
+    const settings = { imports: { [config.name]: JSR }, links: [sources.checkout().path] };
+    const project = sources.project({ "deno.json": settings });
+    const JSR_URL = `${sources.registry.url}nothing/`;
+    await checks.probe(project.with({ JSR_URL }), [...RUN.Deno, "probe.ts"]);
+  },
+}];
+
+/** All ways to run the package, in the order in which they are checked. */
+export const WAYS: readonly Way[] = [
+  ...OF_DENO,
+  installed("jsr", "Bun", "all"),
+  installed("jsr", "Node", "all"),
+  installed("jsr", "Deno", "none"),
+  installed("tarball", "Bun", "none"),
+  installed("tarball", "Node", "few"),
+  installed("tarball", "Deno", "none"),
+  installed("git", "Bun", "few"),
+  installed("git", "Node", "none"),
+  installed("git", "Deno", "none"),
+  installed("path", "Bun", "none"),
+  installed("path", "Node", "none"),
+  bundled("bun build", "Bun", [BUN, "build", "--target=bun"], `--external=${config.name}`),
+  bundled("esbuild", "Node", ESBUILD, `--external:${config.name}`),
+  asBytecode("jsr", "none"),
+  asBytecode("tarball", "few"),
+  {
+    name: "tarball, its files",
+    short: "all",
+    async check(sources, checks) {
+      const project = await sources.installed("npm", "tarball");
+      const folder = join(project.path, "node_modules", config.name);
+      const count = globSync("**/*.{js,ts,map}", { cwd: folder }).length;
+      checks.note(count <= MOST_FILES ? "OK" : "FAIL", `${count} scripts, declarations and maps`);
+      project.write({ "page.js": `export * from "${config.name}/client";` });
+      const forBrowsers: Command = ["npx", ...ESBUILD_PACKAGE, "--bundle", "page.js"];
+      await checks.succeeds("the client needs nothing of Node", project, forBrowsers);
+    },
+  },
+];
+
+function installed(source: Source, runtime: keyof typeof RUN, short: Way["short"]): Way {
+  const manager = runtime === "Bun" ? "bun" : "npm";
+  return {
+    name: `${source}, ${manager} install, on ${runtime}`,
+    short,
+    async check(sources, checks) {
+      const project = await sources.installed(manager, source);
+      await checks.probe(project, [...RUN[runtime], "probe.ts"]);
+      if (source === "tarball") await checkStacks(project, checks, runtime);
+      if (runtime === "Deno") return; // it runs the command from JSR
+      const isSource = runtime === "Bun" && (source === "git" || source === "path");
+      const module = `node_modules/${config.name}/lib/cli/mod.${isSource ? "ts" : "js"}`;
+      const hasBin = source !== "jsr" && runtime === "Node";
+      const pulsing: Command = hasBin
+        ? [join(project.path, "node_modules/.bin/pulsing")]
+        : [...RUN[runtime], module];
+      const PATH = `${dirname(NODE)}${delimiter}${process.env.PATH}`;
+      await checks.commandLine(project.with({ PATH }), pulsing, config.name);
+      if (source === "jsr" && runtime === "Node") await withoutDriver(project, checks);
+    },
+  };
+}
+
+async function checkStacks(project: Project, checks: Checks, runtime: keyof typeof RUN) {
+  project.write({ "stacks.mjs": STACKS });
+  const script = runtime === "Node" // the others do not read the source maps of packages
+    ? ["--enable-source-maps", "stacks.mjs", "lib.actor.context.ts:"]
+    : ["stacks.mjs", "currentContext"];
+  await checks.succeeds("stack traces", project, [...RUN[runtime], ...script]);
+}
+
+function asBytecode(source: Source, short: Way["short"]): Way {
+  return {
+    name: `bundle, bytecode from ${source}, on Bun`,
+    short,
+    async check(sources, checks) {
+      const project = (await sources.installed("bun", source)).write({ "quick.ts": BYTECODE });
+      const elsewhere = sources.empty();
+      const options = ["--bytecode", "--target=bun", `--outdir=${elsewhere.path}`];
+      await project.run(BUN, "build", ...options, "quick.ts");
+      await checks.succeeds("a node runs a job", elsewhere, [BUN, "quick.js"]);
+    },
+  };
+}
+
+/** Only the backend "postgres" loads its driver. */
+async function withoutDriver(project: Project, checks: Checks): Promise<void> {
+  const [driver, probe] = [join(project.path, "node_modules/pg"), [NODE, "probe.ts"] as const];
+  renameSync(driver, `${driver} gone`);
+  try {
+    const others: Command = [...probe, "local", "queue sqlite", "entity sqlite"];
+    await checks.succeeds("other backends need no driver of PostgreSQL", project, others);
+    await checks.advises('needs the package "pg"', project, [...probe, "entity postgres"]);
+  } finally {
+    renameSync(`${driver} gone`, driver);
+  }
+}
+
+/** In a bundle everything works but threads. The error of a worker says what makes them work. */
+function bundled(name: string, runtime: "Bun" | "Node", bundler: Command, external: string): Way {
+  return {
+    name: `bundle, ${name}, on ${runtime}`,
+    short: "few",
+    async check(sources, checks) {
+      const project = await sources.installed(runtime === "Bun" ? "bun" : "npm", "jsr");
+      const elsewhere = sources.empty();
+      await project.run(...bundler, "probe.ts", `--outfile=${join(elsewhere.path, "whole.mjs")}`);
+      const whole: Command = [...RUN[runtime], "whole.mjs"];
+      await checks.probe(elsewhere, whole, ["worker", "blocking job"]);
+      await checks.advises(`mark "${config.name}" as external`, elsewhere, [...whole, "worker"]);
+      await project.run(...bundler, "probe.ts", external, "--outfile=own.mjs");
+      await checks.probe(project, [...RUN[runtime], "own.mjs"]);
+    },
+  };
+}

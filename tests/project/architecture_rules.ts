@@ -1,0 +1,556 @@
+/**
+ * The house rules that are checked on the source itself: who may import whom, how files are
+ * called, who may read the world, and which constructs of the language are not used.
+ *
+ * Each rule takes one file and tells what is wrong with it.
+ *
+ * @module
+ */
+
+import { builtinModules } from "node:module";
+import { posix } from "node:path";
+import { lineAt, type SourceFile } from "../tools/source_file.ts";
+
+/** Finds what breaks one rule in a file; nothing found is an empty list. */
+export type Rule = (file: SourceFile) => string[];
+
+/**
+ * The rooms, bottom up, and what each may import besides itself; a `.ts` entry is one file.
+ *
+ * Every room may import `lib/contracts`.
+ *
+ * A room includes its inner rooms; what those may import of each other is in {@link INNER_ROOMS}.
+ */
+const ROOMS: Readonly<Record<string, readonly string[]>> = {
+  "lib": [],
+  "lib/world": ["lib"],
+  "lib/contracts": ["lib"],
+  "lib/actor": ["lib", "lib/world"],
+  "lib/wire": ["lib", "lib/world"],
+  "lib/nats": ["lib", "lib/world"],
+  "lib/postgres": ["lib", "lib/world"],
+  "lib/sqlite": ["lib", "lib/world"],
+  "lib/link": ["lib", "lib/world", "lib/actor", "lib/wire"],
+  "lib/cluster": ["lib", "lib/world", "lib/actor", "lib/wire", "lib/link"],
+  "lib/worker": ["lib", "lib/world", "lib/actor", "lib/wire", "lib/link", "lib/cluster"],
+  "lib/system": [
+    ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/link", "lib/cluster", "lib/worker"],
+  ],
+  "lib/service": ["lib", "lib/world", "lib/actor", "lib/wire", "lib/cluster", "lib/system"],
+  "lib/queue": [
+    ...["lib", "lib/world", "lib/system", "lib/service"],
+    ...["lib/nats", "lib/postgres", "lib/sqlite"],
+  ],
+  "lib/topic": ["lib", "lib/world", "lib/system", "lib/service", "lib/actor/call_observer.ts"],
+  "lib/entity": [
+    ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/system", "lib/service"],
+    ...["lib/nats", "lib/postgres", "lib/sqlite"],
+  ],
+  "lib/workflow": [
+    ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/system", "lib/service"],
+    // Of entities: the public declarations, and the one file for all that goes beyond them.
+    ...["lib/entity/entity.ts", "lib/entity/entity_types.ts", "lib/entity/stored_collections.ts"],
+    ...[
+      "lib/entity/key.ts",
+      "lib/entity/backup/entity_management.ts",
+      "lib/entity/workflow_support.ts",
+    ],
+  ],
+  "lib/python": [
+    ...["lib", "lib/world", "lib/actor", "lib/link", "lib/worker", "lib/system"],
+    ...["transports/sockets/socket_connection.ts", "mod.ts"], // the child node is a program
+  ],
+  "lib/bootstrap": ["lib", "lib/world", "lib/system", "lib/postgres"],
+  "lib/client": [
+    "lib",
+    "lib/world",
+    "lib/wire",
+    "lib/actor/reply_stream.ts",
+    "lib/actor/classes/proxy.ts",
+    "lib/workflow/workflow_types.ts",
+  ],
+  "lib/ai": [
+    "lib",
+    "lib/world",
+    "lib/workflow/workflow_types.ts",
+    "lib/client/chat/answer_stream.ts",
+  ],
+  "lib/gateway": [
+    ...["lib", "lib/world", "lib/actor", "lib/system", "lib/http", "lib/client"],
+    ...["lib/wire/codec_hooks.ts", "lib/wire/decoder.ts"],
+    ...["lib/entity/entity.ts", "lib/entity/key.ts"],
+    ...["lib/workflow/workflow.ts", "lib/workflow/workflow_types.ts"],
+    ...["lib/queue/bucket_name.ts", "transports/port/request_target.ts"],
+  ],
+  "lib/http": ["lib", "lib/world", "lib/actor", "lib/system", "transports/port/request_target.ts"],
+  "lib/openai": [
+    "lib",
+    "lib/world",
+    "lib/actor",
+    "lib/system",
+    "lib/http",
+    "lib/cluster/policies/cache_aware.ts",
+  ],
+  "lib/survey": [
+    ...["lib", "lib/world", "lib/actor", "lib/system"],
+    ...[
+      "lib/cluster/membership/member.ts",
+      "lib/entity",
+      "lib/workflow",
+      "lib/gateway/plain/json.ts",
+    ],
+  ],
+  "lib/dashboard": [
+    ...["lib", "lib/world", "lib/actor", "lib/system", "lib/http", "lib/survey"],
+    ...["lib/gateway/plain/json.ts", "lib/entity/protocol.ts", "lib/entity/key.ts"],
+    ...["lib/workflow/workflow.ts", "lib/workflow/workflow_types.ts"],
+    "transports/port/listener.ts",
+  ],
+  "lib/cli": [
+    ...["lib/postgres", "lib/entity/storage/postgres/tables.ts", "lib/queue/postgres/tables.ts"],
+    "lib/entity/storage/postgres/run_tables.ts",
+    "lib/bootstrap/discovery.ts",
+    ...["lib/entity/entity.ts", "lib/entity/backup/entity_management.ts"],
+    ...["lib", "lib/world", "lib/actor", "lib/system", "lib/survey"],
+    ...[
+      "lib/cluster/membership/member.ts",
+      "lib/dashboard/own_port.ts",
+      "lib/openai/mod.ts",
+      "lib/workflow/workflow.ts",
+      "lib/workflow/workflow_types.ts",
+      "mod.ts",
+    ],
+  ],
+  "lib/testing": [
+    ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/link", "lib/cluster", "lib/worker"],
+    ...["lib/system", "transports/memory.ts", "transports/tcp.ts", "mod.ts"],
+    "lib/entity/storage/entity_storage.ts",
+    "lib/entity/key.ts",
+    "lib/entity/storage/storage_methods.ts",
+    "lib/http/page_theme.ts",
+  ],
+  "transports": [
+    ...["lib", "lib/world", "lib/wire/frame.ts", "lib/wire/big_endian.ts"],
+    "lib/system/workers/worker_system.ts", // the entry of a thread puts it together, as mod.ts does
+    "lib/queue/workers/keeper_renewals.ts", // the same for the keeper thread
+  ],
+};
+
+/**
+ * The rooms inside of rooms, and which of their siblings each may import.
+ *
+ * What lies directly in a room is the vocabulary of its inner rooms and what puts them together: both
+ * may import each other.
+ */
+const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
+  "lib/actor/calls": [],
+  "lib/actor/classes": ["lib/actor/calls"],
+  "lib/actor/cell": ["lib/actor/calls", "lib/actor/classes"],
+  "lib/link/frames": [],
+  "lib/link/bulk": ["lib/link/frames"],
+  "lib/link/streams": ["lib/link/frames", "lib/link/bulk"],
+  "lib/link/calls": ["lib/link/frames", "lib/link/bulk", "lib/link/streams"],
+  "lib/link/handshake": ["lib/link/streams"],
+  "lib/link/dialling": ["lib/link/handshake"],
+  "lib/cluster/membership": [],
+  "lib/cluster/gossip": ["lib/cluster/membership"],
+  "lib/cluster/views": ["lib/cluster/membership", "lib/cluster/gossip"],
+  "lib/cluster/joining": [],
+  "lib/cluster/policies": [],
+  "lib/system/options": [],
+  "lib/system/builders": ["lib/system/options"],
+  "lib/system/node": ["lib/system/options"],
+  "lib/system/resolving": ["lib/system/builders", "lib/system/node"],
+  "lib/system/network": ["lib/system/options", "lib/system/node"],
+  "lib/system/workers": [
+    "lib/system/options",
+    "lib/system/node",
+    "lib/system/network",
+    "lib/system/services",
+    "lib/system/telemetry",
+  ],
+  "lib/system/services": ["lib/system/options/system_options.ts", "lib/system/node"],
+  "lib/system/telemetry": ["lib/system/node", "lib/system/services"],
+  "lib/openai/responses": [],
+  "lib/queue/sqlite": [],
+  "lib/queue/nats": [],
+  "lib/queue/postgres": [],
+  "lib/queue/groups": [],
+  "lib/queue/state": [],
+  "lib/queue/upkeep": [],
+  "lib/queue/jobs": ["lib/queue/state"],
+  "lib/queue/bucket": ["lib/queue/groups", "lib/queue/state", "lib/queue/upkeep", "lib/queue/jobs"],
+  "lib/queue/clients": ["lib/queue/groups", "lib/queue/upkeep", "lib/queue/bucket"],
+  "lib/queue/workers": ["lib/queue/bucket", "lib/queue/clients"],
+  "lib/entity/storage": [
+    "lib/entity/storage/sqlite",
+    "lib/entity/storage/nats",
+    "lib/entity/storage/postgres",
+  ],
+  "lib/entity/storage/sqlite": ["lib/entity/storage"],
+  "lib/entity/storage/nats": ["lib/entity/storage"],
+  "lib/entity/storage/postgres": ["lib/entity/storage"],
+  "lib/entity/ownership": ["lib/entity/storage"],
+  "lib/entity/calls": ["lib/entity/storage", "lib/entity/ownership"],
+  "lib/entity/backup": [
+    "lib/entity/storage",
+    "lib/entity/ownership",
+  ],
+  "lib/entity/instance": [
+    "lib/entity/storage",
+    "lib/entity/ownership",
+    "lib/entity/backup/staging.ts",
+    "lib/entity/instance/collections",
+  ],
+  "lib/entity/instance/collections": ["lib/entity/storage", "lib/entity/instance"],
+  "lib/entity/host": [
+    "lib/entity/storage",
+    "lib/entity/ownership",
+    "lib/entity/backup",
+    "lib/entity/instance",
+    "lib/entity/instance/collections",
+  ],
+  "lib/workflow/journal": [],
+  "lib/workflow/attempt": ["lib/workflow/journal"],
+  "lib/workflow/messages": [],
+  "lib/workflow/children": [
+    "lib/workflow/journal",
+    "lib/workflow/attempt",
+    "lib/workflow/messages",
+  ],
+  "lib/workflow/limits": ["lib/workflow/journal", "lib/workflow/attempt", "lib/workflow/messages"],
+  "lib/workflow/run": [
+    ...["lib/workflow/journal", "lib/workflow/attempt", "lib/workflow/messages"],
+    ...["lib/workflow/children", "lib/workflow/limits"],
+  ],
+  "lib/topic/broker": [],
+  "lib/topic/session": ["lib/topic/broker"],
+  "lib/bootstrap/election": [],
+  "lib/bootstrap/ray": ["lib/bootstrap/election"],
+  "lib/bootstrap/torchrun": ["lib/bootstrap/election"],
+  "lib/openai/routing": [],
+  "lib/openai/upstream": [],
+  "lib/cli/machine": [],
+  "lib/cli/text": [],
+  "lib/cli/commands": ["lib/cli/machine", "lib/cli/text"],
+  "lib/dashboard/page": [],
+  "lib/dashboard/views": ["lib/dashboard/page"],
+  "lib/client/protocol": [],
+  "lib/client/chat": [],
+  "lib/gateway/calls": [],
+  "lib/gateway/plain": ["lib/gateway/calls"],
+  "lib/gateway/connections": ["lib/gateway/calls"],
+  "lib/testing/trace": [],
+  "lib/testing/history": ["lib/testing/trace"],
+  "lib/testing/disk": ["lib/testing/time", "lib/testing/trace"],
+  "lib/testing/machine": ["lib/testing/time", "lib/testing/trace", "lib/testing/disk"],
+  "lib/testing/report": ["lib/testing/trace", "lib/testing/history"],
+  "lib/testing/series": [
+    ...["lib/testing/time", "lib/testing/network", "lib/testing/trace", "lib/testing/history"],
+    ...["lib/testing/machine", "lib/testing/report"],
+  ],
+  "lib/testing/time": [],
+  "lib/testing/network": ["lib/testing/time"],
+  "lib/testing/processes": ["lib/testing/time"],
+  "transports/sockets": [],
+  "transports/threads": [],
+  "transports/websockets": ["transports/sockets"],
+  "transports/port": ["transports/sockets", "transports/websockets"],
+};
+
+/** The npm packages of the published code, and the folders that hide each. */
+const PACKAGES: Readonly<Record<string, string | readonly string[]>> = {
+  "@nats-io/jetstream": ["lib/nats", "lib/queue/nats", "lib/entity/storage/nats"],
+  "@nats-io/transport-node": ["lib/nats", "lib/queue/nats", "lib/entity/storage/nats"],
+  "@opentelemetry/api": "lib/system/telemetry",
+  "ai": "lib/ai",
+  "asn1js": "transports/sockets",
+  "eventsource-parser": "lib/openai/upstream",
+  "croner": "lib/entity",
+  "hono": "lib/http",
+  "pg": "lib/postgres",
+  "pkijs": "transports/sockets",
+  "ws": "transports/websockets",
+};
+
+/**
+ * Who may read the world: rank 0's sources, the runtime's checksum, memory and key derivation,
+ * the sockets, the files of queues and entities, and both ends of a process.
+ */
+const WORLD_READERS =
+  /^(?:lib\/world\/|transports\/|lib\/(?:cli\/(?:arguments|machine\/\w+)|http\/body_stream|link\/handshake\/crypto_primitives|testing\/(?:processes\/(?:child|parent)_process|machine\/(?:globals|outside_world|global_patching|timers)|series\/(?:rejections|test_process)|time\/real_time)|bootstrap\/ray\/(?:http2_connection|read_text)|python\/(?:python_process|child_node|socket_line)|nats\/transport|postgres\/driver|(?:queue\/)?sqlite\/files|sqlite\/(?:file_locks|log_sync|(?:guarded_)?connection)|entity\/storage\/sqlite\/(?:file|write_counter))\.ts$)/;
+
+/**
+ * What a room loads only when it is used: whoever simulates starts no process, who has no
+ * passphrase needs no cryptography and no certificates, a node whom only nodes call no HTTP, and a
+ * queue in memory no database. Most programs use neither queues nor topics.
+ */
+const LOADED_LATE: Readonly<Record<string, RegExp>> = {
+  "mod.ts": /^lib\/(?:(?:queue|topic)\/system_\w+|python\/\w+)\.ts$/,
+  "lib/entity":
+    /^lib\/(?:(?:entity\/storage\/)?(?:sqlite|nats|postgres)\/\w+|entity\/(?:node_entities|workflow_support))\.ts$/,
+  "lib/workflow": /^lib\/workflow\/(?!workflow(?:_types)?\.ts$)/,
+  "lib/link": /^lib\/link\/handshake\/passphrase\.ts$/,
+  "lib/openai":
+    /^lib\/(?:openai\/upstream\/(?:server_(?:watch|events|dialect)|forwarded_dialect|model_server|offer)|world\/direct_request)\.ts$/,
+  "lib/queue": /^lib\/(?:queue\/)?(?:sqlite|nats|postgres)\/\w+\.ts$/,
+  "lib/system":
+    /^lib\/(?:link\/handshake\/passphrase|world\/termination|system\/telemetry\/\w+)\.ts$/,
+  "lib/bootstrap": /^lib\/bootstrap\/(?:ray\/ray|torchrun\/torchrun|discovery)\.ts$/,
+  "transports":
+    /^transports\/(?:sockets\/(?:certificates|tls)|port\/web\w+|websockets\/websocket_\w+)\.ts$/,
+  "lib/testing":
+    /^(?:lib\/testing\/processes\/(?:child|parent)_process|lib\/link\/handshake\/passphrase|transports\/tcp)\.ts$/,
+};
+
+const STATIC_IMPORT =
+  /(?<![.\w$])(?:import|export)\b(?!\s*type\b)\s*(?:[\w*{][^;"'`()]*?\bfrom\s*)?(?=["'`])/g;
+
+const WORLD: readonly RegExp[] = [
+  /\bDate\s*\.\s*now\b|\bnew\s+Date\s*(?:\(\s*\)|(?![\s(]))|(?<!\bnew\s+|[.\w$#])Date\s*\(/g,
+  /\bTemporal\s*\.\s*Now\b|\bAbortSignal\s*\.\s*timeout\b|\bMath\s*\.\s*random\b/g,
+  /(?:\bglobalThis\s*(?:\?\.|\.)\s*|(?<![.\w$#]))(?:set|clear)(?:Timeout|Interval|Immediate)\b/g,
+  /(?:\bglobalThis\s*(?:\?\.|\.)\s*|(?<![.\w$#]))(?:performance|crypto|console|Deno|Bun|process)(?=\s*(?:\?\.|[.[;]))/g,
+];
+
+/** What makes code of data. */
+const EVALUATION: readonly RegExp[] = [
+  /(?<![.\w$#])eval\s*\(|\bglobalThis\s*(?:\?\.|\.)\s*eval\b/g,
+  /\bnew\s+Function\b|(?<![.\w$#])Function\s*\(/g,
+  /(?<![.\w$#])importScripts\b|\bcreateRequire\b|(?<![.\w$#])require\s*\(/g,
+  /\bset(?:Timeout|Interval)\s*\(\s*["'`]/g,
+];
+
+/** Where a module is imported whose name is not written there, and who names it. */
+const NAMED_ELSEWHERE: readonly string[] = [
+  "lib/cli/machine/user_module.ts", // the user, on the command line
+  "lib/system/workers/parent_node.ts", // the code of this process, with `remote(cls, { module })`
+];
+
+const LANGUAGE: Readonly<Record<string, RegExp>> = {
+  "the type any": /(?:[:<|&,=]|\bas|\bextends|\bkeyof)\s*any\b(?!\s*[(.:?])/g,
+  "a default export": /\bexport\s+default\b|\bas\s+default\b/g,
+  "an enum": /(?<![.\w$#])enum\s+\w+\s*\{/g,
+  "a private member": /(?<![.\w$#])(?:private|protected)\s+[\w#[*]/g,
+  "a namespace": /(?<![.\w$#])namespace\s+\w[\w.]*\s*\{|\bdeclare\s+global\b/g,
+};
+
+/** Deno loads a lint plugin only from a default export. */
+const LINT_PLUGIN = "tests/tools/lint_plugin.ts";
+
+const ANY_EXCUSED = /^\s*\/\/ deno-lint-ignore no-explicit-any -- \w/;
+
+const FILE_NAME = /^_?[a-z0-9]+(?:_[a-z0-9]+)*\.ts$/;
+const FOLDER_NAME = /^[a-z0-9]+(?:_[a-z0-9]+)*$/;
+const VAGUE_NAMES = ["src", "util", "utils", "helper", "helpers", "common", "core", "shared"];
+const BANNED_FILES = ["types.ts", "constants.ts", "index.ts"];
+const BARRELS = [
+  "mod.ts",
+  "lib/ai/mod.ts",
+  "lib/cli/mod.ts",
+  "lib/client/mod.ts",
+  "lib/dashboard/mod.ts",
+  "lib/gateway/mod.ts",
+  "lib/openai/mod.ts",
+  "lib/testing/mod.ts",
+];
+
+/** Imports go down only, as in the tables of rooms. */
+export const rooms: Rule = (file) => {
+  const room = roomOf(file.path);
+  if (room === undefined) return [];
+  const inner = posix.dirname(file.path);
+  if (!(room in ROOMS)) return [`${file.path}: the room "${room}" is not in the table`];
+  if (inner !== room && !(inner in INNER_ROOMS)) {
+    return [`${file.path}: the inner room "${inner}" is not in the table`];
+  }
+  return localImports(file)
+    .filter((target) => !isAllowed(target, room, inner))
+    .map((target) => `${file.path}: may not import ${target}`);
+};
+
+function isAllowed(target: string, room: string, inner: string): boolean {
+  const folder = posix.dirname(target);
+  const allows = (names: readonly string[] = [], name = "") =>
+    [name, target].some((one) => names.includes(one));
+  if (roomOf(target) === "lib/contracts") return room !== "lib";
+  if (roomOf(target) !== room) return allows(ROOMS[room], roomOf(target));
+  return folder === inner || folder === room || inner === room ||
+    allows(INNER_ROOMS[inner], folder);
+}
+
+/** The published code imports only npm packages it names, each in the room that hides it. */
+export const packages: Rule = (file) => {
+  if (roomOf(file.path) === undefined) return [];
+  return file.imports
+    .filter((name) => !name.startsWith(".") && !isBuiltin(name))
+    .filter((name) => ![PACKAGES[packageOf(name)]].flat().includes(posix.dirname(file.path)))
+    .map((name) => `${file.path}: may not import the package "${name}"`);
+};
+
+/** A file that starts with `_` is imported from its own folder only. */
+export const underscores: Rule = (file) =>
+  localImports(file)
+    .filter((target) => posix.basename(target).startsWith("_"))
+    .filter((target) => posix.dirname(target) !== posix.dirname(file.path))
+    .map((target) => `${file.path}: may not import ${target} of another folder`);
+
+/** Files and folders are `snake_case` and say what they hold. */
+export const names: Rule = ({ path }) => {
+  const folders = path.split("/");
+  const name = folders.pop() ?? "";
+  const stem = name.replace(/^_|(?:_test)?\.ts$/g, "");
+  const wrong = !FILE_NAME.test(name) || BANNED_FILES.includes(name) ||
+    folders.some((folder) => !FOLDER_NAME.test(folder)) ||
+    [stem, ...folders].some((part) => VAGUE_NAMES.includes(part)) ||
+    (name === "mod.ts" && !BARRELS.includes(path));
+  return wrong ? [`${path}: is not a name of this house`] : [];
+};
+
+/** Time, timers, randomness, the console and the runtime come in through parameters. */
+export const world: Rule = (file) => {
+  if (roomOf(file.path) === undefined && file.path !== "mod.ts") return [];
+  if (WORLD_READERS.test(file.path)) return [];
+  return [
+    ...WORLD.flatMap((pattern) => findAll(file, pattern)).map((found) => `${found} is the world`),
+    ...file.imports.filter(isBuiltin).map((name) => `${file.path}: may not import "${name}"`),
+  ];
+};
+
+/**
+ * Nothing that arrives becomes code: no text is evaluated, and what is imported late is named in
+ * the source.
+ */
+export const dataOnly: Rule = (file) => {
+  if (roomOf(file.path) === undefined && file.path !== "mod.ts") return [];
+  const imports = [...file.code.matchAll(/(?<![.\w$#])import\s*\(\s*/g)]
+    .filter(() => !NAMED_ELSEWHERE.includes(file.path))
+    .filter((match) => isOpen(file.literals.get(match.index + match[0].length)?.value))
+    .map(({ index }) => `${file.path}:${lineAt(file, index)}: imports what is not named there`);
+  const found = EVALUATION.flatMap((pattern) => findAll(file, pattern));
+  return [...imports, ...found.map((text) => `${text} makes code of data`)];
+};
+
+/** Heavy files are imported only where they are used. */
+export const lateImports: Rule = (file) => {
+  const late = LOADED_LATE[roomOf(file.path) ?? file.path];
+  if (late === undefined || late.test(file.path)) return [];
+  return staticImports(file)
+    .filter((target) => late.test(target))
+    .map((target) => `${file.path}: may import ${target} only where it is used`);
+};
+
+/** What is imported late is imported outside of all calls: a runtime mixes them up otherwise. */
+export const apart: Rule = (file) => {
+  const room = roomOf(file.path);
+  if ((room === undefined && file.path !== "mod.ts") || room === "lib/testing") return [];
+  if (NAMED_ELSEWHERE.includes(file.path)) return [];
+  return findAll(
+    file,
+    /(?<![.\w$#]|\btypeof |\b(?:loadOutsideCalls|LateModule)\(\s*\(\) =>\s+)import\s*\(/g,
+  )
+    .map((found) => `${found} is not in loadOutsideCalls`);
+};
+
+/** No default export, enum, `private` or namespace, and no `any` without a written reason. */
+export const language: Rule = (file) =>
+  Object.entries(LANGUAGE)
+    .filter(([what]) => what !== "a default export" || file.path !== LINT_PLUGIN)
+    .flatMap(([what, pattern]) =>
+      findAll(withoutExcused(file), pattern).map((found) => `${found} is ${what}`)
+    );
+
+/** The `pathname` of a file's URL is no path: it has `%20` for a space, and `/C:` on Windows. */
+export const filePaths: Rule = (file) =>
+  findAll(file, /\bnew URL\([^;()]*(?:import\.meta\.url|[fF]older|root|ROOT),?\s*\)\s*\.pathname/g)
+    .map((found) => `${found} is no path, use fileURLToPath`);
+
+/** Blanks the lines whose `any` is excused by the linter's directive with a reason. */
+function withoutExcused(file: SourceFile): SourceFile {
+  const lines = file.text.split("\n");
+  const code = file.code.split("\n").map((line, index) =>
+    ANY_EXCUSED.test(lines[index - 1] ?? "") ? line.replace(/\bany\b/g, "   ") : line
+  );
+  return { ...file, code: code.join("\n") };
+}
+
+/** Whether a name is none of the source, or has a hole. */
+function isOpen(name: string | undefined): boolean {
+  return name === undefined || name.includes("…");
+}
+
+/** The outer room of a file. */
+function roomOf(path: string): string | undefined {
+  return /^(?:transports|lib\/\w+(?=\/)|lib)(?=\/)/.exec(path)?.[0];
+}
+
+export function localImports(file: SourceFile): string[] {
+  return file.imports
+    .filter((name) => name.startsWith("."))
+    .map((name) => posix.join(posix.dirname(file.path), name));
+}
+
+/** Finds the circles among the imports that exist at run time, each as the paths along it. */
+export function circles(
+  files: readonly SourceFile[],
+): string[] {
+  const unvisited = new Map(files.map((file) => [file.path, staticImports(file)]));
+  const visit = (path: string, trail: readonly string[]): string[] => {
+    if (trail.includes(path)) return [[...trail.slice(trail.indexOf(path)), path].join(" -> ")];
+    const imports = unvisited.get(path) ?? [];
+    unvisited.delete(path);
+    return imports.flatMap((next) => visit(next, [...trail, path]));
+  };
+  return files.flatMap(({ path }) => visit(path, []));
+}
+
+/**
+ * Finds the circles of imports that span several inner rooms, each as the list of those rooms.
+ *
+ * Imports of types and late imports count too: a reader has to follow them all. A folder inside an
+ * inner room counts as part of it.
+ */
+export function circlesAcrossRooms(files: readonly SourceFile[]): string[] {
+  const imports = new Map(files.map((file) => [file.path, localImports(file)]));
+  const reachable = new Map(files.map(({ path }) => [path, reachableFrom(path, imports)]));
+  const found = new Map<string, string>();
+  for (const [path, targets] of reachable) {
+    const circle = [...targets].filter((target) => reachable.get(target)?.has(path)).sort();
+    const inner = new Set(circle.flatMap((member) => innerRoomOf(member) ?? []));
+    if (inner.size > 1) found.set(circle.join(), [...inner].join(", "));
+  }
+  return [...found.values()].sort();
+}
+
+function reachableFrom(path: string, imports: ReadonlyMap<string, readonly string[]>): Set<string> {
+  const reached = new Set(imports.get(path));
+  for (const one of reached) for (const next of imports.get(one) ?? []) reached.add(next);
+  return reached;
+}
+
+/** The inner room of a file; `undefined` if it lies directly in its room. */
+function innerRoomOf(path: string): string | undefined {
+  return /^(?:transports|lib\/\w+)\/\w+(?=\/)/.exec(path)?.[0];
+}
+
+/** What is loaded together with a file: paths of files, and names of packages and built-ins. */
+export function staticImports(file: SourceFile): string[] {
+  return [...file.code.matchAll(STATIC_IMPORT)]
+    .map((match) => file.literals.get(match.index + match[0].length)?.value ?? "")
+    .map((name) => name.startsWith(".") ? posix.join(posix.dirname(file.path), name) : name);
+}
+
+/** The package of a path into it. */
+function packageOf(name: string): string {
+  return name.split("/", name.startsWith("@") ? 2 : 1).join("/");
+}
+
+function isBuiltin(name: string): boolean {
+  return name.startsWith("node:") || name.startsWith("bun:") || builtinModules.includes(name);
+}
+
+function findAll(file: SourceFile, pattern: RegExp): string[] {
+  return [...file.code.matchAll(pattern)].map(({ index, 0: found }) =>
+    `${file.path}:${lineAt(file, index)}: "${found.replace(/\s+/g, " ")}"`
+  );
+}

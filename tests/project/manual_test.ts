@@ -1,0 +1,112 @@
+/** The pages are complete, name files that are there, and promise what tests hold. */
+
+import assert from "node:assert/strict";
+import { existsSync, readFileSync } from "node:fs";
+import { posix } from "node:path";
+import { DEFAULT_LIMITS } from "../../lib/limits.ts";
+import { Ext } from "../../lib/wire/codec_hooks.ts";
+import { FrameKind } from "../../lib/wire/frame.ts";
+import { test } from "../harness.ts";
+import { anchorOf, faultsOf, findTests, readPages, readTests } from "./promises.ts";
+import { ROOT } from "../tools/source_file.ts";
+
+const pages = readPages();
+
+test("every promise of the manual names tests that are there", () => {
+  const tests = readTests();
+  const count = Object.values(tests).flatMap(Object.keys).length;
+  assert.ok(count > 200, `${count} promises were found`);
+  assert.deepEqual(faultsOf(pages, tests, findTests()).map(({ text }) => text), []);
+});
+
+test("docs/errors.md explains every kind of error, in the order of errors.ts", () => {
+  const source = readFileSync(`${ROOT}lib/errors.ts`, "utf8");
+  const [, union = ""] = /type ErrorKind =([^;]*);/.exec(source) ?? [];
+  const [, section = ""] = /^## Error kinds$(.*?)^Kinds that/ms.exec(pages.get("errors.md")!) ?? [];
+  const kinds = [...union.matchAll(/"([a-z-]+)"/g)].map(([, kind]) => kind);
+  assert.ok(kinds.length > 30, `${kinds.length} kinds were found`);
+  const rows = [...section.matchAll(/^\| `"([a-z-]+)"`/gm)].map(([, kind]) => kind);
+  assert.deepEqual(rows, kinds);
+});
+
+test("docs/limits.md has every limit with its default", () => {
+  const units: Readonly<Record<string, number>> = {
+    "": 1,
+    ms: 1,
+    s: 1_000,
+    KiB: 1_024,
+    MiB: 1_024 ** 2,
+    GiB: 1_024 ** 3,
+  };
+  const rows = pages.get("limits.md")!.matchAll(/^\| `(\w+)` +\| ([\d ]+?) ?([A-Za-z]*) *\|/gm);
+  const limits = [...rows].map(([, name, digits = "", unit = ""]) =>
+    [name, Number(digits.replaceAll(" ", "")) * (units[unit] ?? NaN)] as const
+  );
+  assert.deepEqual(Object.fromEntries(limits), { ...DEFAULT_LIMITS });
+});
+
+test("docs/protocol.md has every kind of frame and every extension, with their numbers", () => {
+  const protocol = pages.get("protocol.md")!;
+  const frames = [...protocol.matchAll(/^\| `([0-9a-f]{2})` \| (\w+)/gm)]
+    .map(([, number = "", name]) => [name, parseInt(number, 16)]);
+  assert.deepEqual(Object.fromEntries(frames), { ...FrameKind });
+  const types = [...protocol.matchAll(/^\| (\d+) +\| /gm)].map(([, type]) => Number(type));
+  assert.deepEqual(types, Object.values(Ext));
+});
+
+test("all pages name files, folders and headings that are there", () => {
+  const paths = [...pages.keys()].map((name) => `docs/${name}`);
+  const missing = ["README.md", ".github/CONTRIBUTING.md", ...paths].flatMap((path) => {
+    const text = readFileSync(ROOT + path, "utf8");
+    const quoted = text.matchAll(/`((?:lib|tests|transports|examples|bench)\/[\w./-]*)`/g);
+    const linked = text.matchAll(/\]\(([\w./-]*)(#[\w-]*)?\)/g);
+    const targets = [
+      ...[...quoted].map(([, file = ""]) => file),
+      ...[...linked].map(([, file, anchor = ""]) =>
+        (file ? posix.join(posix.dirname(path), file) : path) + anchor
+      ),
+    ];
+    return targets.filter((target) => !isThere(target)).map((target) => `${path}: ${target}`);
+  });
+  assert.deepEqual(missing, []);
+});
+
+test("docs/README.md leads to every page", () => {
+  const table = pages.get("README.md")!;
+  assert.deepEqual([...pages.keys()].filter((name) => !table.includes(`(${name})`)), ["README.md"]);
+});
+
+test("faultsOf finds promises without tests, tests without promises, and renamed ones", () => {
+  const page = "- **Order.** Kept.\n- **Tell.** Sent.\n\n**Ask.** Answered.\n\n**Take care.**\n";
+  const files = new Map([["an ask is answered once", ["tests/a_test.ts"]]]);
+  const tests = { "a.md": { Order: ["a tell is kept"], Stream: ["answered"], Ask: ["an ask"] } };
+  const faults = faultsOf(new Map([["a.md", page]]), tests, files);
+  assert.deepEqual(faults.map(({ text }) => text.split(":")[0]), [
+    '"Tell" in a.md names no test',
+    'no test is named "a tell is kept", the most similar one is "an ask is answered once"',
+    '"Stream" is not in a.md',
+  ]);
+});
+
+test("faultsOf follows a renamed test only if one name clearly matches", () => {
+  const newNameAmong = (...names: string[]) => {
+    const pages = new Map([["a.md", "- **Order.** Kept.\n"]]);
+    const files = new Map(names.map((name) => [name, ["tests/a_test.ts"]]));
+    const tests = { "a.md": { Order: ["tells to one actor kept their order"] } };
+    return faultsOf(pages, tests, files)[0]?.renamed?.to;
+  };
+  const renamed = "tells to one actor keep their order";
+  const unrelated = "an actor answers one ask";
+  assert.equal(newNameAmong(unrelated, renamed), renamed);
+  assert.equal(newNameAmong(unrelated), undefined);
+  assert.equal(newNameAmong(renamed, "asks to one actor kept their order"), undefined);
+});
+
+/** Whether a file exists, and has the heading that follows a `#`. */
+function isThere(target: string): boolean {
+  const [file = "", anchor] = target.split("#");
+  if (!existsSync(ROOT + file)) return false;
+  if (anchor === undefined) return true;
+  const headings = readFileSync(ROOT + file, "utf8").matchAll(/^#+ (.*)/gm);
+  return [...headings].some(([, heading = ""]) => anchorOf(heading) === anchor);
+}

@@ -1,0 +1,33 @@
+/**
+ * A clock that a test can look at.
+ *
+ * @module
+ */
+
+import { type Clock, systemClock, type Timer } from "../../../lib/world/clock.ts";
+
+/** The machine's clock with its timers counted. */
+export class CountedClock implements Clock {
+  pendingTimers: number = 0;
+  now: Clock["now"] = systemClock.now;
+  wallTime: Clock["wallTime"] = systemClock.wallTime;
+  defer: Clock["defer"] = systemClock.defer;
+  setTimer(callback: () => void, delayMs: number): Timer {
+    this.pendingTimers++;
+    let isPending = true;
+    const over = () => {
+      if (isPending) this.pendingTimers--;
+      isPending = false;
+    };
+    const timer = systemClock.setTimer(() => {
+      over();
+      callback();
+    }, delayMs);
+    return {
+      cancel: () => {
+        over();
+        timer.cancel();
+      },
+    };
+  }
+}

@@ -1,0 +1,40 @@
+/** Workflows whose nodes crash, freeze, join, leave and lose sight of each other. */
+
+import assert from "node:assert/strict";
+import { teams } from "../../workflow/check/teams.ts";
+import { traceInMemory } from "../../workflow/check/trace.ts";
+import { trips } from "../../workflow/check/trips.ts";
+import { restartInTurn, underFaults } from "./entity_scenarios.ts";
+import type { Scenario } from "./scenario.ts";
+
+/** What happens to workflows. */
+export const WORKFLOW_SCENARIOS: readonly Scenario[] = [
+  {
+    name: "workflows under crashes, freezes, partitions and joins",
+    promise: "a stored step never runs again, a live attempt is neither lost nor doubled, all " +
+      "readers see the same, events are taken once and in order, and every run ends",
+    async run(trial) {
+      assert.deepEqual((await underFaults(trial, trips(traceInMemory()))).slice(0, 5), []);
+    },
+  },
+  {
+    name: "children and limits under crashes, freezes, partitions and joins",
+    promise: "each child starts once and does not outlive its parent, no limit is exceeded, no " +
+      "slot leaks, and every queued run gets its turn",
+    async run(trial) {
+      assert.deepEqual((await underFaults(trial, teams(traceInMemory()))).slice(0, 5), []);
+    },
+  },
+  {
+    name: "workflows in a rolling restart",
+    promise: "no call with a deadline of 10 s fails, on shared storage and in memory",
+    share: 0.25,
+    run: (trial) => restartInTurn(trial, trips(traceInMemory())),
+  },
+  {
+    name: "trees of runs in a rolling restart",
+    promise: "no call with a deadline of 10 s fails, on shared storage and in memory",
+    share: 0.25,
+    run: (trial) => restartInTurn(trial, teams(traceInMemory())),
+  },
+];

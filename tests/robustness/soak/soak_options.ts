@@ -1,0 +1,14 @@
+/**
+ * What all nodes of the soak are made with.
+ *
+ * @module
+ */
+
+import type { TestNodeOptions } from "../../../lib/testing/mod.ts";
+import * as pul from "../../../mod.ts";
+
+/** Options of a node over a transport. */
+export function soakOptions(transport: pul.Transport): TestNodeOptions {
+  const passphrase = "a passphrase of the soak that is long enough";
+  return { transport, passphrase, gossip: "local", logger: pul.silentLogger };
+}
