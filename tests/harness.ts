@@ -22,6 +22,12 @@ export interface TestOptions {
   readonly timeoutMs?: number;
   /** What it needs of the operating system. Where that is missing it is skipped, with the reason. */
   readonly needs?: readonly Need[];
+  /**
+   * Moves the test to the second tier. A `"slow"` test is a stress test or starts many processes. A
+   * `"timed"` one can fail on a slow machine, so nothing runs beside it. Write the value as a
+   * literal in the test file, where the runner looks for it.
+   */
+  readonly tier?: "slow" | "timed";
 }
 
 /** How {@link eventually} waits. */
@@ -40,23 +46,31 @@ type TestBody = () => void | Promise<void>;
 
 interface Runner {
   test(name: string, fn: TestBody, timeoutMs: number): void;
+  /** Registers a test that may leave resources open. */
+  check(name: string, fn: TestBody, timeoutMs: number): void;
   skip(name: string): void;
+  afterAll(fn: TestBody): void;
 }
 
-interface BunTest {
-  (name: string, fn: TestBody, timeoutMs: number): void;
-  skip(name: string, fn: TestBody): void;
+interface BunTestModule {
+  readonly test: Runner["test"] & { skip(name: string, fn: TestBody): void };
+  afterAll(fn: TestBody, timeoutMs: number): void;
 }
 
 /** For what hangs: on a busy machine some tests take a minute. */
 const DEFAULT_TIMEOUT_MS = 180_000;
 const POLL_MS = 5;
 
+const { PULSING_TEST_MARK: MARK, PULSING_TEST_ONLY: ONLY = "" } = process.env;
+
 const runner: Runner = runtime === "bun"
   ? await bunRunner()
   : "Deno" in globalThis
   ? denoRunner()
   : await nodeRunner();
+
+/** What {@link shared} has opened. */
+let sharedResources: AsyncDisposableStack | undefined;
 
 /**
  * Registers a test.
@@ -68,9 +82,33 @@ const runner: Runner = runtime === "bun"
  * @param options How long it may take, and what it needs.
  */
 export function test(name: string, fn: TestBody, options: TestOptions = {}): void {
-  const whyNot = whyNotOn(process.platform, options.needs ?? []);
-  if (whyNot === undefined) runner.test(name, fn, options.timeoutMs ?? DEFAULT_TIMEOUT_MS);
-  else skip(name, whyNot);
+  register("test", name, fn, options);
+}
+
+/** Registers a test of a `*_check.ts` file. Leaks do not fail it, so it can use {@link shared}. */
+export function check(name: string, fn: TestBody, options: TestOptions = {}): void {
+  register("check", name, fn, options);
+}
+
+/**
+ * Declares a resource that several checks use, such as a server. Call it at the top level.
+ *
+ * @returns A function that opens the resource at its first call. The resources are closed after the
+ * last test, in reverse order.
+ */
+export function shared<T extends AsyncDisposable | Disposable>(
+  open: () => T | Promise<T>,
+): () => Promise<T> {
+  if (sharedResources === undefined) {
+    sharedResources = new AsyncDisposableStack();
+    runner.afterAll(() => sharedResources?.disposeAsync());
+  }
+  const resources = sharedResources;
+  let opened: Promise<T> | undefined;
+  return () => {
+    opened ??= Promise.resolve().then(open).then((resource) => resources.use(resource));
+    return opened;
+  };
 }
 
 /**
@@ -96,7 +134,12 @@ export const simulatorTest: typeof test = mixedTest;
  * @param reason Why it cannot run here.
  */
 export function skip(name: string, reason: string): void {
-  runner.skip(`${name} [skipped: ${reason}]`);
+  if (isSelected(name, {})) runner.skip(skippedName(name, reason));
+}
+
+/** Registers a failed test for a file that cannot be loaded, whichever tests are selected. */
+export function failToLoad(file: string, error: unknown): void {
+  runner.test(`${file} can be loaded`, () => Promise.reject(error), DEFAULT_TIMEOUT_MS);
 }
 
 /**
@@ -127,6 +170,23 @@ export async function eventually<T>(
   }
 }
 
+function register(kind: "test" | "check", name: string, fn: TestBody, options: TestOptions): void {
+  if (!isSelected(name, options)) return;
+  const whyNot = whyNotOn(process.platform, options.needs ?? []);
+  if (whyNot === undefined) runner[kind](name, fn, options.timeoutMs ?? DEFAULT_TIMEOUT_MS);
+  else runner.skip(skippedName(name, whyNot));
+}
+
+/** Whether `tests/run.ts` has asked this process for the test. Without that runner, all tests run. */
+function isSelected(name: string, { tier }: TestOptions): boolean {
+  if (MARK && MARK !== (tier ?? "none")) return false;
+  return name.includes(ONLY);
+}
+
+function skippedName(name: string, reason: string): string {
+  return `${name} [skipped: ${reason}]`;
+}
+
 interface Attempt<T> {
   readonly value?: T;
   readonly error?: unknown;
@@ -144,26 +204,33 @@ async function attempt<T>(condition: () => T | Promise<T>): Promise<Attempt<T>> 
 
 function denoRunner(): Runner {
   const sanitizers = { sanitizeOps: true, sanitizeResources: true, sanitizeExit: true };
+  const onlyExit = { sanitizeOps: false, sanitizeResources: false, sanitizeExit: true };
   return {
     test: (name, fn, timeout) => Deno.test({ name, fn, timeout, ...sanitizers }),
+    check: (name, fn, timeout) => Deno.test({ name, fn, timeout, ...onlyExit }),
     skip: (name) => Deno.test({ name, fn() {}, ignore: true }),
+    afterAll: (fn) => Deno.test.afterAll(fn),
   };
 }
 
 /** Only for the files of `deno task test node`, which do not read {@link runtime}. */
 async function nodeRunner(): Promise<Runner> {
-  const { test } = await import("node:test");
+  const { test, after } = await import("node:test");
   return {
     test: (name, fn, timeout) => void test(name, { timeout }, fn),
+    check: (name, fn, timeout) => void test(name, { timeout }, fn),
     skip: (name) => void test.skip(name),
+    afterAll: (fn) => after(fn),
   };
 }
 
 async function bunRunner(): Promise<Runner> {
   const bunTest = "bun:test"; // in a variable, so that Deno does not resolve it
-  const { test } = await import(bunTest) as { test: BunTest }; // Bun's documented module
+  const { test, afterAll } = await import(bunTest) as BunTestModule; // Bun's documented module
   return {
     test: (name, fn, timeoutMs) => test(name, fn, timeoutMs),
+    check: (name, fn, timeoutMs) => test(name, fn, timeoutMs),
     skip: (name) => test.skip(name, () => {}),
+    afterAll: (fn) => afterAll(fn, DEFAULT_TIMEOUT_MS),
   };
 }

@@ -1,12 +1,11 @@
 /**
- * Runs the tests on Deno and on Bun, and ends with one line that counts both.
+ * Runs tests or checks on Deno and on Bun, and ends with one line that counts both.
  *
  * ```sh
- * deno task test                                  # both
- * deno task test bun                              # one of them
- * deno task test entity                           # one folder of tests/
+ * deno task test                                  # the first tier
+ * deno task test --slow                           # the second tier
+ * deno task test entity                           # one folder of tests/, in both tiers
  * deno task test deno tests/lib/address_test.ts   # one file on one runtime
- * deno task test --long                           # the long form of the stress tests
  * ```
  *
  * Needs no more than npm: a Bun of another version than the pinned one is left alone and the
@@ -16,37 +15,48 @@
  * One process runs many test files, and some processes run at the same time, since many tests wait.
  * The output of each comes when it has ended. Where an error outside of a test, or a crash, ends such
  * a process early, it counts as a failure, and each of its files is run in a process of its own.
- * Tests whose promise is a time come last, one runtime after the other.
+ * Timed tests and checks come last, one process at a time.
  *
  * @module
  */
 
 // deno-lint-ignore-file no-console -- a command-line tool
 
-import { type Part, partsOf, testFiles, TIMED } from "./tools/parts.ts";
-import { closingLines, type Counts, readReport, readStrayErrors } from "./tools/report.ts";
+import { readCommandLine, runTool, UsageError } from "./tools/command_line.ts";
+import { partsOf, testFiles } from "./tools/parts.ts";
+import { closingLines } from "./tools/report.ts";
 import { putRuntimesOnPath } from "./tools/runtime_path.ts";
 import { selectFiles } from "./tools/selection.ts";
-import { isLong } from "./tools/test_length.ts";
-import { runtimeCommand } from "../lib/testing/processes/child_process.ts";
-import { readCommandLine, runTool, UsageError } from "./tools/command_line.ts";
+import { type Job, runProcess, RUNTIMES } from "./tools/test_process.ts";
+import { selectTier, type Tier } from "./tools/tiers.ts";
 
-const HELP = `deno task test [deno] [bun] [node] [FOLDER|FILE...] [--long] [--help]
+const HELP = `deno task test [deno] [bun] [node] [FOLDER|FILE...] [OPTION...]
 
-  deno, bun  the tests on this runtime; both if none is named
-  node       the tests of the gateway, the client, the node's port, the OpenAI router and Python on Node
-  FOLDER     only the tests in this folder of tests/, such as entity or queue/unit
-  FILE       only this test file, such as tests/lib/address_test.ts
-  --long     the long form of the stress tests`;
+Runs the first tier of the tests, or both tiers of the given folders and files.
 
-const OPTIONS = { long: { type: "boolean" }, help: { type: "boolean", short: "h" } } as const;
+  deno, bun    the tests on this runtime; both if none is named
+  node         the tests of the gateway, the client, the node's port, the router and Python on Node
+  FOLDER       only the tests in this folder of tests/, such as entity or queue/unit
+  FILE         only this file, such as tests/lib/address_test.ts; it may be a *_check.ts
+  --slow       only the second tier: stress tests, many processes, and bounds on real time
+  --all        both tiers
+  --long       both tiers in their long form, with a fresh seed unless PULSING_TEST_SEED is set
+  --only TEXT  only the tests whose name contains this text`;
+
+const OPTIONS = {
+  slow: { type: "boolean" },
+  all: { type: "boolean" },
+  long: { type: "boolean" },
+  only: { type: "string" },
+  help: { type: "boolean", short: "h" },
+} as const;
 
 /** The test files that also run on Node. */
 const ON_NODE =
   /^tests\/(?:gateway\/|compatibility\/distances\/async_values_|world\/busy_loop_|python\/|transports\/(?:http_handler|hand_over)_|openai\/(?:official_client_|upstream\/))/;
 
 /** Processes that run tests at the same time: more than two, as most of their time they wait. */
-const PROCESSES = 6;
+const PROCESSES = 4;
 
 /**
  * Each of these saves a tenth of Bun's processor time in the short form: it keeps free memory for ten
@@ -54,37 +64,13 @@ const PROCESSES = 6;
  */
 const THRIFTY_BUN = { MIMALLOC_PURGE_DELAY: "10000", BUN_JSC_useFTLJIT: "0" };
 
-/** A part on a runtime. */
-interface Job extends Part {
-  readonly runtime: string;
+/** What the command line asks for. */
+interface Request {
+  readonly runtimes: readonly Job["runtime"][];
+  readonly tiers: readonly Tier[];
+  readonly tests: readonly string[];
+  readonly checks: readonly string[];
 }
-
-/** The command that runs test files. */
-type Command = (
-  report: string,
-  files: readonly string[],
-) => readonly string[] | Promise<readonly string[]>;
-
-const commands: Readonly<Record<string, Command>> = {
-  deno: (report, files) => [
-    // Types are checked by `deno task check types`.
-    ...[Deno.execPath(), "test", "-A", "--no-check", `--junit-path=${report}`],
-    // The tasks have installed the packages, so no worker thread needs to check them again.
-    "--node-modules-dir=manual",
-    // For each file that it is given, `deno test` starts an isolate, which loads all modules.
-    ...["tests/tools/several_files.ts", "--", ...files],
-  ],
-  bun: (report, files) => [
-    ...["bun", "test", "--reporter=junit", `--reporter-outfile=${report}`],
-    ...files.map((file) => `./${file}`), // without "./" it is a part of a name
-  ],
-  node: async (report, files) => [
-    ...[(await runtimeCommand("node")).command, "--test", "--test-isolation=none"],
-    ...["--test-reporter=spec", "--test-reporter-destination=stdout"],
-    ...["--test-reporter=junit", `--test-reporter-destination=${report}`],
-    ...files,
-  ],
-};
 
 const folder = await Deno.makeTempDir();
 const skipped: string[] = [];
@@ -98,43 +84,76 @@ async function main(args: readonly string[]): Promise<number> {
     console.log(HELP);
     return 0;
   }
-  const runtimes = positionals.filter((name) => Object.hasOwn(commands, name));
-  const places = positionals.filter((name) => !runtimes.includes(name));
-  const files = selectFiles(testFiles("tests/"), places);
-  if (runtimes.includes("node") && !files.some((file) => ON_NODE.test(file))) {
-    throw new UsageError(`Cannot run "${places.join(" ")}" on Node: none of its tests run there`);
-  }
+  const request = readRequest(positionals, values);
   if (values.long) Deno.env.set("PULSING_TEST_LONG", "1");
-  else if (!isLong) { for (const entry of Object.entries(THRIFTY_BUN)) Deno.env.set(...entry); }
+  Deno.env.set("PULSING_TEST_ONLY", values.only ?? "");
   await putRuntimesOnPath(folder);
-  await runAll(files, runtimes.length > 0 ? runtimes : ["deno", "bun"]);
+  await runAll(request);
+  if (passed + failed.length + skipped.length === 0) {
+    throw new UsageError(`Cannot run "${args.join(" ")}": it selects no test`);
+  }
   console.log(["", ...closingLines({ passed, failed, skipped })].join("\n"));
   return failed.length === 0 ? 0 : 1;
 }
 
-async function runAll(files: readonly string[], runtimes: readonly string[]): Promise<void> {
-  const names = runtimes.filter((runtime) => runtime !== "node");
-  const jobs = partsOf(files).flatMap((part) => names.map((runtime) => ({ ...part, runtime })));
-  if (runtimes.includes("node")) {
-    jobs.push({ name: "HTTP", runtime: "node", files: files.filter((file) => ON_NODE.test(file)) });
-  }
-  const waiting = jobs.values();
-  const runJobs = async () => {
-    for (const job of waiting) await run(job);
+function readRequest(
+  names: readonly string[],
+  flags: { readonly slow?: boolean; readonly all?: boolean; readonly long?: boolean },
+): Request {
+  const runtimes = RUNTIMES.filter((runtime) => names.includes(runtime));
+  const places = names.filter((name) => !runtimes.some((runtime) => runtime === name));
+  const checks = places.filter((place) => place.endsWith("_check.ts"));
+  const files = selectFiles([...testFiles("tests/"), ...checks], places);
+  const tiers: Tier[] = flags.slow && !flags.all ? [] : ["quick"];
+  if (flags.slow || flags.all || flags.long || places.length > 0) tiers.push("slow", "timed");
+  return {
+    runtimes: runtimes.length > 0 ? runtimes : ["deno", "bun"],
+    tiers,
+    tests: files.filter((file) => !checks.includes(file)),
+    checks,
   };
-  await Promise.all(Array.from({ length: PROCESSES }, runJobs));
-  for (const name of Object.keys(THRIFTY_BUN)) Deno.env.delete(name);
-  const timed = { name: TIMED, files: files.filter((file) => file.startsWith(TIMED)) };
-  for (const runtime of names) await run({ ...timed, runtime });
 }
 
-/** Runs a part and counts its tests. */
+async function runAll(request: Request): Promise<void> {
+  for (const tier of request.tiers) {
+    const waiting = jobsOf(tier, request).values();
+    const runJobs = async () => {
+      for (const job of waiting) await run(job);
+    };
+    await Promise.all(Array.from({ length: tier === "timed" ? 1 : PROCESSES }, runJobs));
+  }
+  if (request.runtimes.includes("node")) {
+    const files = request.tests.filter((file) => ON_NODE.test(file));
+    await run({ name: "both tiers", runtime: "node", files, env: {}, isLive: true });
+  }
+  for (const runtime of request.runtimes) {
+    await run({ name: "checks", runtime, files: request.checks, env: {}, isLive: true });
+  }
+}
+
+/** The processes of Deno and Bun that run one tier. */
+function jobsOf(tier: Tier, request: Request): readonly Job[] {
+  const runtimes = request.runtimes.filter((runtime) => runtime !== "node");
+  const isLive = tier === "timed";
+  const env = tier === "timed" || Deno.env.get("PULSING_TEST_LONG") ? {} : THRIFTY_BUN;
+  const jobs: Job[] = [];
+  for (const { files, mark } of selectTier(tier, request.tests, Deno.readTextFileSync)) {
+    for (const part of partsOf(files)) {
+      const name = `${tier}: ${part.name}`;
+      jobs.push(...runtimes.map((runtime) => ({ ...part, name, mark, runtime, env, isLive })));
+    }
+  }
+  return jobs;
+}
+
+/** Runs a job and counts its tests. */
 async function run(job: Job): Promise<void> {
-  if (job.files.length === 0) return; // told no file, Bun would run all
+  if (job.files.length === 0) return;
   const began = performance.now();
-  const { counts, output, faults, isCut } = await runFiles(job);
+  const { counts, output, faults, isCut } = await runProcess(job, folder);
   const seconds = Math.round((performance.now() - began) / 1_000);
-  console.log(`\n----- ${job.name} on ${job.runtime}, ${seconds} s -----\n${output}`);
+  if (!job.isLive) console.log(output);
+  console.log(`----- end of ${job.name} on ${job.runtime}, ${seconds} s -----\n`);
   const on = (test: string) => `on ${job.runtime}: ${test}`;
   failed.push(...faults.map((fault) => on(`${job.name}: ${fault}`)));
   if (isCut && job.files.length > 1) {
@@ -145,41 +164,4 @@ async function run(job: Job): Promise<void> {
   skipped.push(...counts.skipped.map(on));
   const notRun = counts.cancelled.map((test) => `${test}\n    was not run, an error came first`);
   failed.push(...[...counts.failed, ...notRun].map(on));
-}
-
-/** What came of some test files. */
-interface Outcome {
-  readonly counts: Counts;
-  readonly output: string;
-  /** What went wrong outside of tests. */
-  readonly faults: readonly string[];
-  /** Whether it ended before all tests were run. */
-  readonly isCut: boolean;
-}
-
-async function runFiles({ runtime, files }: Job): Promise<Outcome> {
-  const report = await Deno.makeTempFile({ dir: folder, prefix: runtime, suffix: ".xml" });
-  const { code, output } = await execute(await commands[runtime]?.(report, files) ?? []);
-  const counts = readReport(await Deno.readTextFile(report).catch(() => ""));
-  const strayErrors = readStrayErrors(output).map((error) => `an error outside of tests${error}`);
-  const hasReport = counts.passed + counts.failed.length + counts.skipped.length > 0;
-  const isExplained = strayErrors.length > 0 ||
-    hasReport && (code === 0 || counts.failed.length > 0);
-  const why = isExplained ? [] : [`it ended with code ${code} and no failed test`];
-  const isCut = !hasReport || counts.cancelled.length > 0;
-  return { counts, output, faults: [...strayErrors, ...why], isCut };
-}
-
-/** Runs a program; 127 when it cannot be started, as shells do. */
-async function execute(
-  [program = "", ...args]: readonly string[],
-): Promise<{ readonly code: number; readonly output: string }> {
-  try {
-    const command = new Deno.Command(program, { args, stdin: "null" });
-    const { code, stdout, stderr } = await command.output();
-    const texts = [stdout, stderr].map((bytes) => new TextDecoder().decode(bytes));
-    return { code, output: texts.join("") };
-  } catch (error) {
-    return { code: 127, output: String(error) };
-  }
 }

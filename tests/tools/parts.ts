@@ -1,9 +1,13 @@
 /**
  * Which test files one process runs together, so that it loads and compiles their modules once.
  *
+ * The files of a process share its registered class names. So a file's part follows from its path
+ * alone, and a new file never moves another one.
+ *
  * @module
  */
 
+import { createHash } from "node:crypto";
 import { readdirSync } from "node:fs";
 
 /** Some test files that one process runs. */
@@ -14,9 +18,6 @@ export interface Part {
   readonly files: readonly string[];
 }
 
-/** Tests that measure time: nothing else may run beside them. */
-export const TIMED = "tests/robustness/timed/";
-
 /** Stands for the files that are in none of the other folders below. */
 const OTHERS = "others";
 
@@ -25,31 +26,26 @@ const OTHERS = "others";
  * a lot come first, and short ones that compute come last, so that no core is idle at the end.
  */
 const PARTS: Readonly<Record<string, number>> = {
-  "tests/e2e/interop/": 2,
+  "tests/e2e/interop/": 1,
   "tests/compatibility/distances/": 1,
+  "tests/compatibility/released/": 1,
   "tests/python/": 1, // it declares the classes of distances/, whose names other tests use too
   [OTHERS]: 7,
   "tests/robustness/hostile/": 2,
-  "tests/compatibility/released/": 1,
   "tests/robustness/simulation/": 1,
   "/unit/": 1,
   "tests/robustness/leak/": 2,
 };
 
-/** Fewer of the other files than this are not divided: each process loads the package anew. */
-const FILES_PER_PART = 12;
-
-/** Divides test files into parts; those that measure time are not among them. */
+/** Divides test files into parts. */
 export function partsOf(files: readonly string[]): readonly Part[] {
-  const folders = [TIMED, ...Object.keys(PARTS)];
+  const folders = Object.keys(PARTS).filter((folder) => folder !== OTHERS);
   const folderOf = (file: string) => folders.find((folder) => file.includes(folder)) ?? OTHERS;
-  return Object.entries(PARTS).flatMap(([folder, most]) => {
+  return Object.entries(PARTS).flatMap(([folder, count]) => {
     const own = files.filter((file) => folderOf(file) === folder);
-    const count = folder === OTHERS ? Math.min(most, Math.ceil(own.length / FILES_PER_PART)) : most;
     return Array.from({ length: count }, (_, share) => ({
       name: count === 1 ? folder : `${folder} ${share + 1} of ${count}`,
-      // Neighbours in the alphabet test similar things and take as long: they are dealt out.
-      files: own.filter((_, index) => index % count === share),
+      files: own.filter((file) => hashOf(file) % count === share),
     }));
   }).filter(({ files }) => files.length > 0);
 }
@@ -61,4 +57,8 @@ export function testFiles(folder: string): readonly string[] {
     .filter((file) => file.endsWith("_test.ts"))
     .map((file) => folder + file.replaceAll("\\", "/"))
     .sort();
+}
+
+function hashOf(path: string): number {
+  return createHash("sha256").update(path).digest().readUInt32BE();
 }

@@ -1,23 +1,21 @@
 /**
- * Runs several test files in one isolate of Deno, which loads the modules they share once.
+ * Runs the test files that `PULSING_TEST_FILES` lists as if they were one, in that order.
  *
- * ```sh
- * deno test -A tests/tools/several_files.ts -- tests/tools/harness_test.ts tests/tools/report_test.ts
- * ```
+ * Given the files themselves, Deno would load the modules that they share once for each, and Bun
+ * would close shared resources after the first.
  *
  * A file that cannot be loaded is a failed test, and the others run.
  *
  * @module
  */
 
-import { test } from "../harness.ts";
+import process from "node:process";
+import { failToLoad } from "../harness.ts";
 
-for (const file of Deno.args) {
+for (const file of process.env.PULSING_TEST_FILES?.split(" ") ?? []) {
   try {
     await import(new URL(`../../${file}`, import.meta.url).href);
   } catch (error) {
-    test(`${file} can be loaded`, () => {
-      throw error;
-    });
+    failToLoad(file, error);
   }
 }
