@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { isWildcardHost, parseHostPort } from "../../lib/address.ts";
 import { eventually, test } from "../harness.ts";
+import { freeAddress } from "../transports/loopback.ts";
 import { assertJoined, membersOf, systemOf, Town } from "./town.ts";
 
 const HEAD = { isHeadNode: true };
@@ -221,8 +222,8 @@ test("on sockets: head and workers that listen everywhere call each other's acto
 
 test("on sockets: a head that is replaced is found, and knows what its workers have", async () => {
   const common = { logger: pul.silentLogger, gossip: "local" } as const;
-  const first = await pul.actorSystem({ ...common, addr: "127.0.0.1:0", ...HEAD });
-  const headAddr = first.addr ?? "";
+  const headAddr = await freeAddress();
+  const first = await pul.actorSystem({ ...common, addr: headAddr, ...HEAD });
   await using one = await pul.actorSystem({ ...common, addr: "127.0.0.1:0", headAddr });
   await using two = await pul.actorSystem({ ...common, addr: "127.0.0.1:0", headAddr });
   await one.spawnClass(Subject, { name: "subject" });

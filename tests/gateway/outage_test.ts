@@ -13,6 +13,7 @@ import { startRelay } from "./relay.ts";
 import { byToken, startSite } from "./site.ts";
 import { CONNECTION_HEADER, Frame, FrameBatch } from "../../lib/client/protocol/frames.ts";
 import { encode } from "../../lib/client/protocol/values.ts";
+import { freeAddress } from "../transports/loopback.ts";
 
 const NEWS = { topics: { news: ["read", "write"] } } as const;
 const never = () => new Promise<never>(() => {});
@@ -27,7 +28,7 @@ function isRunning(pid: number): boolean {
 
 for (const transport of ["websocket", "http"] as const) {
   test(`client by ${transport}: reports each change of its state, and reconnects without a call`, async () => {
-    await using site = await startSite();
+    await using site = await startSite({}, "node port", { addr: await freeAddress() });
     await using relay = await startRelay(site.addr);
     const seen: string[] = [];
     const onState = (state: ClientState, reason: unknown) =>
@@ -75,7 +76,7 @@ for (const transport of ["websocket", "http"] as const) {
 }
 
 test("client: it is closed when it has given up, and the next call tries again", async () => {
-  await using site = await startSite(NEWS);
+  await using site = await startSite(NEWS, "node port", { addr: await freeAddress() });
   await using cluster = await connect(site.url, { reconnectMs: 50 });
   const news = await cluster.read("news", { onGap() {} });
   const failing = assert.rejects(news.next(), { kind: "node-unreachable" });
@@ -112,7 +113,7 @@ test("client: subscriptions outlast a restart, and end at once when told to duri
     state = { lines: 0 };
   };
   const init = { limits: { shutdownTimeoutMs: 50 } };
-  await using site = await startSite(options, "node port", init);
+  await using site = await startSite(options, "node port", { ...init, addr: await freeAddress() });
   entity(Room, { system: site.system });
   await using cluster = await connect(site.url, { reconnectMs: Infinity });
   const stop = new AbortController();

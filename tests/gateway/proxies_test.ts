@@ -11,7 +11,7 @@ import { printedBy } from "../../lib/testing/processes/child_process.ts";
 import { eventually, skip, test } from "../harness.ts";
 import { ROOT } from "../tools/source_file.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
-import { freePort, quietPort } from "../transports/loopback.ts";
+import { freePort } from "../transports/loopback.ts";
 import { head, RawHttp } from "../transports/raw_http.ts";
 import { statusOf, UPGRADE } from "./all_apps.ts";
 import { SERVERS } from "./servers.ts";
@@ -73,7 +73,7 @@ for (const proxy of PROXIES) {
   }
   if (!isInstalled) continue;
   test(`an EventSource behind ${proxy.program} outlasts a restart of the gateway`, async () => {
-    await using front = await startProxy(proxy, `127.0.0.1:${await quietPort()}`);
+    await using front = await startProxy(proxy, `127.0.0.1:${await freePort()}`);
     const answer = async (method: string, accept: string) => {
       const url = `http://${front.addr}/topics/news.html`;
       const response = await fetch(url, { method, headers: { accept } });

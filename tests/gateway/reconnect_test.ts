@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { connect } from "../../lib/client/mod.ts";
 import { eventually, test } from "../harness.ts";
+import { freeAddress } from "../transports/loopback.ts";
 import type { Desk } from "./desk.ts";
 import { startRelay } from "./relay.ts";
 import { byToken, startSite } from "./site.ts";
@@ -38,7 +39,7 @@ for (const transport of ["websocket", "http"] as const) {
   });
 
   test(`client by ${transport}: no call fails or runs twice when one of two gateways shuts down`, async () => {
-    await using one = await startSite();
+    await using one = await startSite({}, "node port", { addr: await freeAddress() });
     await using two = await startSite();
     await using cluster = await connect([one.url, two.url], { transport, reconnectMs: 100 });
     const desk = await cluster.resolve<typeof Desk>("desk");

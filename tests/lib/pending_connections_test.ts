@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "../tools/fast_check.ts";
 import { PendingConnections } from "../../lib/pending_connections.ts";
 import { test } from "../harness.ts";
 

@@ -362,6 +362,11 @@ test("architecture: no unexplained any, default export, enum, private or namespa
 
 test("architecture: no URL of a file is used as a path", () => holds(filePaths, EVERYTHING));
 
+test("architecture: property tests get fast-check from the module that sets its seed", () => {
+  const importers = sourceFiles("tests").filter(({ imports }) => imports.includes("fast-check"));
+  assert.deepEqual(importers.map(({ path }) => path), ["tests/tools/fast_check.ts"]);
+});
+
 function holds(rule: Rule, places: readonly string[]): void {
   const files = sourceFiles(...places);
   assert.ok(files.length > 10, "the scan found the project's files");

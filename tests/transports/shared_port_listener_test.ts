@@ -13,7 +13,7 @@ import { MAGIC } from "../../lib/wire/frame.ts";
 import { tcp } from "../../transports/tcp.ts";
 import { websocket } from "../../transports/websocket.ts";
 import { eventually, runtime, test } from "../harness.ts";
-import { quietPort } from "./loopback.ts";
+import { freePort } from "./loopback.ts";
 
 class Heard {
   bytes: number[] = [];
@@ -38,7 +38,7 @@ async function answer(request: Request): Promise<Response> {
 async function open(handshakeTimeoutMs = 5_000) {
   const accepted: { connection: Connection; heard: Heard }[] = [];
   const listener: Listener = await tcp().listen({
-    address: `127.0.0.1:${await quietPort()}`,
+    address: `127.0.0.1:${await freePort()}`,
     handshakeTimeoutMs,
     maxPending: 1_024,
     http: answer,

@@ -1,7 +1,7 @@
 /** Restart decisions: backoff, windows and limits, and the options that set them. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "../../tools/fast_check.ts";
 import {
   backoffMs,
   decideRestart,

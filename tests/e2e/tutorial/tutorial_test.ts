@@ -11,7 +11,6 @@ import {
   symlinkSync,
   writeFileSync,
 } from "node:fs";
-import { type AddressInfo, createServer } from "node:net";
 import { delimiter, dirname, join } from "node:path";
 import process from "node:process";
 import { pathToFileURL } from "node:url";
@@ -21,6 +20,7 @@ import { eventually, runtime, skip, test } from "../../harness.ts";
 import { ROOT } from "../../tools/source_file.ts";
 import { temporaryFolder } from "../../tools/temporary_folder.ts";
 import { isLong } from "../../tools/test_length.ts";
+import { freePort } from "../../transports/loopback.ts";
 import { LeadModel } from "./lead_model.ts";
 import { isShown, type Step, stepsOf } from "./steps.ts";
 
@@ -39,7 +39,7 @@ test("each step of the tutorial prints what the page shows", async () => {
   await using folder = await temporaryFolder();
   link(folder.path);
   await using reader = new Reader(folder.path);
-  const steps = stepsOf(PAGE.replaceAll("7700", await freePort()));
+  const steps = stepsOf(PAGE.replaceAll("7700", String(await freePort())));
   assert.equal(new Set(steps.map(({ kind }) => kind)).size, 4);
   for (const step of steps) await reader.follow(step);
   if (isLong && runtime === "deno") {
@@ -164,12 +164,4 @@ function link(folder: string, packages: readonly string[] = []): void {
   const imports = { ...config.imports, ...Object.fromEntries(entries) };
   writeFileSync(join(folder, "deno.json"), JSON.stringify({ imports }));
   copyFileSync(join(ROOT, "deno.lock"), join(folder, "deno.lock")); // pins the packages
-}
-
-async function freePort(): Promise<string> {
-  const server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const { port } = server.address() as AddressInfo; // it listens on TCP
-  await once(server.close(), "close");
-  return String(port);
 }

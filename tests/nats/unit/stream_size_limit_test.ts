@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "../../tools/fast_check.ts";
 import { admit } from "../../../lib/nats/stream_size_limit.ts";
 import { test } from "../../harness.ts";
 

@@ -12,7 +12,7 @@ import { makeCredentials, STRANGE_AUTHORITY } from "../../transports/contract/se
 import { eventually, test } from "../../harness.ts";
 import { ENCRYPTING, SECRET, startNode } from "../../link/tls_nodes.ts";
 import { BareNode } from "../leak/bare_node.ts";
-import { quietPort } from "../../transports/loopback.ts";
+import { freePort } from "../../transports/loopback.ts";
 import { rawFrame } from "./raw_peer.ts";
 
 const TRANSPORTS = { tcp: pul.tcp, websocket: pul.websocket } as const;
@@ -43,7 +43,7 @@ class Impostor implements AsyncDisposable {
   }
 
   async listen(): Promise<string> {
-    const port = await quietPort();
+    const port = await freePort();
     await new Promise<void>((resolve) => this.#server.listen(port, "127.0.0.1", () => resolve()));
     return `127.0.0.1:${port}`;
   }

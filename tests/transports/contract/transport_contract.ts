@@ -15,7 +15,7 @@ import type {
 } from "../../../lib/contracts/transport.ts";
 import { MAGIC } from "../../../lib/wire/frame.ts";
 import { eventually, test } from "../../harness.ts";
-import { quietPort } from "../loopback.ts";
+import { freePort } from "../loopback.ts";
 
 /** One end of a connection, and everything that it has received. */
 class End implements ConnectionHandler {
@@ -117,7 +117,7 @@ export function transportContract(
   make: () => Transport,
   carries: "bytes" | "buffers" = "bytes",
 ): void {
-  const open = async () => await new Network(make()).open(`127.0.0.1:${await quietPort()}`);
+  const open = async () => await new Network(make()).open(`127.0.0.1:${await freePort()}`);
 
   test(`${name}: bytes of any length arrive in order, in both directions`, async () => {
     await using network = await open();

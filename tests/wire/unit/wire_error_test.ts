@@ -1,7 +1,7 @@
 /** Errors keep their class and fields when they are sent, and a malformed record does no harm. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "../../tools/fast_check.ts";
 import {
   type PulsingActorError,
   PulsingBusinessError,

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import fc from "fast-check";
+import * as fc from "../../tools/fast_check.ts";
 import { decodeText, LineDecoder } from "../../../lib/world/text_decoding.ts";
 import { test } from "../../harness.ts";
 

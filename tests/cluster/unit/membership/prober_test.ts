@@ -1,7 +1,7 @@
 /** Which members are probed when, and what follows if they do not answer. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "../../../tools/fast_check.ts";
 import type { NodeId } from "../../../../lib/address.ts";
 import type { ClusterMessage } from "../../../../lib/cluster/messages.ts";
 import {

@@ -1,13 +1,14 @@
 /** Calls with the same key go to the same actor. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "../../../tools/fast_check.ts";
 import {
   type ConsistentHashOptions,
   ConsistentHashPolicy,
 } from "../../../../lib/cluster/policies/consistent_hash.ts";
 import type { Candidate, PolicyCall } from "../../../../lib/cluster/policies/policies.ts";
 import { test } from "../../../harness.ts";
+import { cpuMsOf } from "../../../world/cpu_time.ts";
 
 const three = candidates("http://w1:8000", "http://w2:8000", "http://w3:8000");
 
@@ -124,9 +125,12 @@ test("ConsistentHashPolicy chooses among the given candidates, not those of the 
 
 test("ConsistentHashPolicy builds its ring once for the same candidates", () => {
   const policy = new ConsistentHashPolicy({ virtualNodes: 10_000 });
-  policy.choose(three, { payload: "a" });
-  // Building the ring for each call would take milliseconds.
-  for (let number = 0; number < 5_000; number++) policy.choose([...three], { payload: number });
+  const firstMs = cpuMsOf(() => policy.choose(three, { payload: "a" }));
+  const laterMs = cpuMsOf(() => {
+    for (let number = 0; number < 5_000; number++) policy.choose([...three], { payload: number });
+  });
+  // A ring for each call would cost thousands of times as much as the first.
+  assert.ok(laterMs < 100 * firstMs, `${laterMs} ms after ${firstMs} ms`);
 });
 
 function candidates(...nodeIds: string[]): Candidate[] {

@@ -1,7 +1,7 @@
 /** Which label owns a key, and which keys move. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "../../../tools/fast_check.ts";
 import { HashRing } from "../../../../lib/cluster/policies/consistent_hash.ts";
 import { seededRandom, shuffled } from "../../../../lib/world/random.ts";
 import { test } from "../../../harness.ts";

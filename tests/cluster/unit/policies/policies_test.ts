@@ -1,7 +1,7 @@
 /** How the simple policies choose. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "../../../tools/fast_check.ts";
 import {
   type Candidate,
   Policies,

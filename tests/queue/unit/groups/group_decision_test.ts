@@ -1,7 +1,7 @@
 /** Which reader of a group has a bucket. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "../../../tools/fast_check.ts";
 import {
   decideGroup,
   encodeGrant,

@@ -14,7 +14,7 @@ import * as pul from "../../../../mod.ts";
 import { TestCluster } from "../../../../lib/testing/mod.ts";
 import { test } from "../../../harness.ts";
 import { pause, reportOf, unwrapped } from "../counter.ts";
-import { quietPort } from "../../../transports/loopback.ts";
+import { freePort } from "../../../transports/loopback.ts";
 
 class Ordinary {
   readonly born = [Date.now(), Math.random()];
@@ -89,7 +89,7 @@ test("code outside of the nodes keeps real time, and the globals come back", asy
 test("a node that uses the real network fails the run, even if it catches the error", async () => {
   let connections = 0;
   const server = net.createServer((socket) => connections += Number(socket.destroy().destroyed));
-  const port = await quietPort();
+  const port = await freePort();
   await new Promise<void>((resolve) => server.listen(port, "127.0.0.1", resolve));
   await using _ = server;
   const uses: [() => unknown, RegExp][] = [

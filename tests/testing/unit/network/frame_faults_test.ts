@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import fc from "fast-check";
+import * as fc from "../../../tools/fast_check.ts";
 import { FrameFaults } from "../../../../lib/testing/network/frame_faults.ts";
 import { FrameKind, MAGIC } from "../../../../lib/wire/frame.ts";
 import { test } from "../../../harness.ts";
