@@ -4,7 +4,7 @@
  * @module
  */
 
-import { isNodeUrl } from "../lib/node_url.ts";
+import { isNodeUrl } from "../lib/wire/node_url.ts";
 import { loadOutsideCalls } from "../lib/world/async_scope.ts";
 import type { Connection, DialOptions } from "../lib/contracts/transport.ts";
 import { dialSocket } from "./sockets/connect.ts";

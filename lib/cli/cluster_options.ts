@@ -2,7 +2,7 @@
 
 import { formatHostPort, isWildcardHost, parseHostPort, withListenHost } from "../address.ts";
 import { asError } from "../errors.ts";
-import { looksLikeUrl } from "../node_url.ts";
+import { looksLikeUrl } from "../wire/node_url.ts";
 import { TRANSPORT_NAMES } from "../system/options/named_transports.ts";
 import type { InitOptions } from "../system/options/init_options.ts";
 import { seedsIn, variableOptions } from "../system/options/environment_options.ts";

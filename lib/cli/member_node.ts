@@ -5,7 +5,7 @@
  */
 
 import { isLoopbackHost, parseHostPort } from "../address.ts";
-import { looksLikeUrl } from "../node_url.ts";
+import { looksLikeUrl } from "../wire/node_url.ts";
 import { ActorSystem } from "../system/actor_system.ts";
 import type { InitOptions } from "../system/options/init_options.ts";
 import { defaultTransport } from "../system/options/named_transports.ts";

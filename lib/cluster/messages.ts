@@ -1,7 +1,7 @@
 /** The messages with which the nodes of a cluster exchange members, names and loads. */
 
 import { isIdText, type NodeId } from "../address.ts";
-import { isNodeUrl, toWireAddress } from "../node_url.ts";
+import { isNodeUrl, toWireAddress } from "../wire/node_url.ts";
 import { type Load, readLoad } from "./gossip/loads.ts";
 import type { NameList, RegistryEntry } from "./gossip/owned_names.ts";
 import { readEntry } from "./gossip/registry.ts";

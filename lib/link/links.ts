@@ -14,7 +14,7 @@ import type { NodeId } from "../address.ts";
 import type { TrustFault } from "../contracts/tls_credentials.ts";
 import { PulsingRuntimeError } from "../errors.ts";
 import type { Limits } from "../limits.ts";
-import { PendingConnections } from "../pending_connections.ts";
+import { PendingConnections } from "../world/pending_connections.ts";
 import type { Connection, Transport } from "../contracts/transport.ts";
 import type { Clock } from "../world/clock.ts";
 import { Dialler } from "./dialling/dialler.ts";

@@ -8,7 +8,7 @@
 import { PulsingRuntimeError } from "../errors.ts";
 import { DEFAULT_BUCKET_BYTES } from "../fixed_limits.ts";
 import { integer, readOptions, withDefault } from "../options.ts";
-import { partitionPoint } from "../partition_point.ts";
+import { partitionPoint } from "../world/partition_point.ts";
 import { committedByAll, committedOffsets } from "./group_offsets.ts";
 import type {
   Backend,

@@ -1,6 +1,6 @@
 /** A set that keeps its items in order, for the backends that store in memory. */
 
-import { partitionPoint } from "../partition_point.ts";
+import { partitionPoint } from "../world/partition_point.ts";
 
 /** A longer chunk is split in half, so that an insertion moves few items. */
 const MAX_CHUNK = 512;

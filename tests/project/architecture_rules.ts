@@ -110,6 +110,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     ...["lib/postgres", "lib/entity/storage/postgres/tables.ts", "lib/queue/postgres/tables.ts"],
     "lib/entity/storage/postgres/run_tables.ts",
     "lib/bootstrap/discovery.ts",
+    "lib/wire/node_url.ts",
     ...["lib/entity/entity.ts", "lib/entity/backup/entity_management.ts"],
     ...["lib", "lib/world", "lib/actor", "lib/system", "lib/survey"],
     ...[
@@ -130,7 +131,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/http/page_theme.ts",
   ],
   "transports": [
-    ...["lib", "lib/world", "lib/wire/frame.ts", "lib/wire/big_endian.ts"],
+    ...["lib", "lib/world", "lib/wire/frame.ts", "lib/wire/big_endian.ts", "lib/wire/node_url.ts"],
     "lib/system/workers/worker_system.ts", // the entry of a thread puts it together, as mod.ts does
     "lib/queue/workers/keeper_renewals.ts", // the same for the keeper thread
   ],

@@ -17,7 +17,7 @@
 import { createServer, type Server } from "node:net";
 import { formatHostPort, parseHostPort } from "../../lib/address.ts";
 import { asError, PulsingRuntimeError } from "../../lib/errors.ts";
-import { PendingConnections } from "../../lib/pending_connections.ts";
+import { PendingConnections } from "../../lib/world/pending_connections.ts";
 import type { Listener, ListenOptions } from "../../lib/contracts/transport.ts";
 import { checkPermission, isOutOfFiles, reasonOf } from "../../lib/world/runtime.ts";
 import { checkHandOver } from "./hand_over.ts";

@@ -11,7 +11,7 @@ import type {
   HttpApplication,
   SocketEvents,
 } from "../../lib/contracts/http_handler.ts";
-import { PendingConnections } from "../../lib/pending_connections.ts";
+import { PendingConnections } from "../../lib/world/pending_connections.ts";
 import { endsWithin, systemClock } from "../../lib/world/clock.ts";
 import { makeUpgradeServer, type UpgradeServer, type WebSocketLike } from "../websockets/ws.ts";
 import { answerOnSocket, toRequest } from "./fetch_handler_adapter.ts";

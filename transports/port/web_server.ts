@@ -6,7 +6,7 @@
 
 import { createServer, type IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
-import { WEBSOCKET_PATH } from "../../lib/node_url.ts";
+import { WEBSOCKET_PATH } from "../../lib/wire/node_url.ts";
 import type { ListenOptions } from "../../lib/contracts/transport.ts";
 import type { HttpSocket } from "./http_sockets.ts";
 import { answerWith, notFound } from "./fetch_handler_adapter.ts";

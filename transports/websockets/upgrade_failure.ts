@@ -5,7 +5,7 @@
  */
 
 import { PulsingRuntimeError } from "../../lib/errors.ts";
-import { upgradeUrlOf } from "../../lib/node_url.ts";
+import { upgradeUrlOf } from "../../lib/wire/node_url.ts";
 import { unreachable } from "../sockets/unreachable.ts";
 
 /** Makes the error of a dial from that of the WebSocket library. */

@@ -6,7 +6,7 @@
 
 import { parseHostPort } from "../../lib/address.ts";
 import { type Credentials, isTrusted } from "../../lib/contracts/tls_credentials.ts";
-import { isNodeUrl, upgradeUrlOf } from "../../lib/node_url.ts";
+import { isNodeUrl, upgradeUrlOf } from "../../lib/wire/node_url.ts";
 import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
 import type { Connection, DialOptions } from "../../lib/contracts/transport.ts";
 import { type Dialled, dialSocket } from "../sockets/connect.ts";

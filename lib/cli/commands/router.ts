@@ -5,7 +5,7 @@
  */
 
 import { withListenHost } from "../../address.ts";
-import { looksLikeUrl } from "../../node_url.ts";
+import { looksLikeUrl } from "../../wire/node_url.ts";
 import type { OpenaiOptions } from "../../openai/mod.ts";
 import { loadOutsideCalls } from "../../world/async_scope.ts";
 import { apiKeys, userOf } from "../api_keys.ts";

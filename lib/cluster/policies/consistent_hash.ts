@@ -1,7 +1,7 @@
 /** The policy that sends all calls with the same key to the same actor, and its hash ring. */
 
 import { callback, integer, type OptionTable, readOptions, withDefault } from "../../options.ts";
-import { partitionPoint } from "../../partition_point.ts";
+import { partitionPoint } from "../../world/partition_point.ts";
 import { compareHashes, type Hash64, murmurHash64A } from "./murmur_hash.ts";
 import type { Candidate, Policy, PolicyCall } from "./policies.ts";
 import { type TextOf, textReader } from "./call_text.ts";

@@ -4,7 +4,7 @@ import { isPulsingError } from "../../errors.ts";
 import type { HttpApp, Identity } from "../../http/http_app.ts";
 import { HttpError, notHandled } from "../../http/http_error.ts";
 import { Quota } from "../../http/quota.ts";
-import { originOf } from "../../pending_connections.ts";
+import { originOf } from "../../world/pending_connections.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { hostOf, type ServiceHost } from "../../system/services/service_host.ts";
 import type { Rule, Target } from "../exposure.ts";

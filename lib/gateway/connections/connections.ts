@@ -7,7 +7,7 @@ import { badRequest, notFound } from "../../http/http_error.ts";
 import { keepOpen, STREAM_HEADERS } from "../../http/long_response_settings.ts";
 import { inTime, readBytes } from "../../http/request_body.ts";
 import type { AcceptedSocket } from "../../contracts/http_handler.ts";
-import { PendingConnections } from "../../pending_connections.ts";
+import { PendingConnections } from "../../world/pending_connections.ts";
 import { randomId } from "../../world/random.ts";
 import type { GatewayState } from "../calls/gateway_state.ts";
 import { acceptWebSocket, remoteAddressOf } from "../server_differences.ts";

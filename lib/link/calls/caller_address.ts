@@ -9,7 +9,7 @@
  */
 
 import type { ActorRef, ActorTarget } from "../../actor/actor_ref.ts";
-import { toWireAddress } from "../../node_url.ts";
+import { toWireAddress } from "../../wire/node_url.ts";
 import type { RefRecord } from "../../wire/codec.ts";
 import { faultOf } from "./ref_checks.ts";
 

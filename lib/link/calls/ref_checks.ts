@@ -1,7 +1,7 @@
 /** Checks references that arrive from a peer, before anything is made of them. */
 
 import { hostPortOf, isId, isPath } from "../../address.ts";
-import { faultOfNodeUrl, isNodeUrl } from "../../node_url.ts";
+import { faultOfNodeUrl, isNodeUrl } from "../../wire/node_url.ts";
 import type { RefRecord } from "../../wire/codec.ts";
 
 /** Longest `host:port` that is accepted, in UTF-16 units; a host name has at most 253. */

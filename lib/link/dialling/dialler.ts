@@ -13,7 +13,7 @@
 import type { NodeId } from "../../address.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { Limits } from "../../limits.ts";
-import { isNodeUrl } from "../../node_url.ts";
+import { isNodeUrl } from "../../wire/node_url.ts";
 import type { Connection, Transport } from "../../contracts/transport.ts";
 import { abortAfter, type Clock, sleep, type TimeLimit } from "../../world/clock.ts";
 import { type Introduction, isRejected } from "../handshake/handshake_messages.ts";

@@ -22,7 +22,7 @@
 
 import { isIdText, type NodeId } from "../../address.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
-import { toWireAddress } from "../../node_url.ts";
+import { toWireAddress } from "../../wire/node_url.ts";
 import { decodeValue, encodeValue } from "../../wire/codec.ts";
 import type { Credit } from "../streams/credit.ts";
 import { NONCE_BYTES } from "./passphrase_proofs.ts";

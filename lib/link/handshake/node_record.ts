@@ -24,7 +24,7 @@
  */
 
 import { isIdText, type NodeId } from "../../address.ts";
-import { fromWireAddress } from "../../node_url.ts";
+import { fromWireAddress } from "../../wire/node_url.ts";
 import { isCount } from "../../options.ts";
 
 /** What a node tells the others about itself. */

@@ -8,7 +8,7 @@
  */
 
 import { formatHostPort, hostPortOf, isLoopbackHost, isWildcardHost } from "../../address.ts";
-import { isNodeUrl } from "../../node_url.ts";
+import { isNodeUrl } from "../../wire/node_url.ts";
 
 const HOST_AND_PORT = /^(?:\[([^[\]\s]+)\]|([^[\]\s]+)):\d{1,5}$/;
 const IPV6 = /^(?:[\da-f]{0,4}:){2,7}(?:[\da-f]{0,4}|\d{1,3}(?:\.\d{1,3}){3})(?:%\w+)?$/i;

@@ -1,6 +1,6 @@
 /** Finds the buckets of a reader that have fetched records, without looking at all of them. */
 
-import { partitionPoint } from "../../partition_point.ts";
+import { partitionPoint } from "../../world/partition_point.ts";
 import type { BucketCursor } from "./bucket_cursor.ts";
 
 /** What the index needs of a cursor. */

@@ -1,7 +1,7 @@
 /** The network of a node with an address: its port, its links and its part in the cluster. */
 
 import { isLoopbackHost, parseHostPort } from "../../address.ts";
-import { isNodeUrl } from "../../node_url.ts";
+import { isNodeUrl } from "../../wire/node_url.ts";
 import { Cluster, type ClusterOptions } from "../../cluster/cluster.ts";
 import { addInMemory } from "../../cluster/gossip/loads.ts";
 import { Links, type LinksHost } from "../../link/links.ts";

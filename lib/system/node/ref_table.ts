@@ -5,7 +5,7 @@ import { refOfProxy } from "../../actor/classes/proxy.ts";
 import { definitionNamed } from "../../actor/classes/remote_class.ts";
 import { StoppedTarget } from "../../actor/cell/stopped_target.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
-import { fromWireAddress, toWireAddress } from "../../node_url.ts";
+import { fromWireAddress, toWireAddress } from "../../wire/node_url.ts";
 import { faultOf } from "../../link/calls/ref_checks.ts";
 import {
   type RemoteActor,

@@ -2,7 +2,7 @@
 
 import { type HostPort, parseHostPort, withListenHost } from "../../address.ts";
 import type { NodeRole } from "../../link/handshake/handshake_messages.ts";
-import { faultOfNodeUrl, looksLikeUrl } from "../../node_url.ts";
+import { faultOfNodeUrl, looksLikeUrl } from "../../wire/node_url.ts";
 import type { InitOptions } from "./init_options.ts";
 
 /**

@@ -1,7 +1,7 @@
 /** Options of the global system that environment variables can set. */
 
 import { hostPortOf, withListenHost } from "../../address.ts";
-import { faultOfNodeUrl, looksLikeUrl } from "../../node_url.ts";
+import { faultOfNodeUrl, looksLikeUrl } from "../../wire/node_url.ts";
 import { type Environment, settingOf, systemEnvironment } from "../../world/environment.ts";
 import { isPostgresUrl } from "./discovery_options.ts";
 import type { InitOptions } from "./init_options.ts";

@@ -1,7 +1,7 @@
 /** The batches of a topic that a reader may still need. */
 
 import { MAX_TOPIC_HISTORY, MAX_TOPIC_HISTORY_BYTES } from "../../fixed_limits.ts";
-import { partitionPoint } from "../../partition_point.ts";
+import { partitionPoint } from "../../world/partition_point.ts";
 import type { BrokerBatch, PublishedBatch } from "../broker_protocol.ts";
 
 /** A batch, with the size of all batches before it. */

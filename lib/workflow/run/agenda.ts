@@ -4,7 +4,7 @@
  * @module
  */
 
-import { partitionPoint } from "../../partition_point.ts";
+import { partitionPoint } from "../../world/partition_point.ts";
 
 /** A sorted array: most items arrive in order, and are added at its end. */
 export class Agenda<T> {

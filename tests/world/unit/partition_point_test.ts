@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { partitionPoint } from "../../lib/partition_point.ts";
-import { test } from "../harness.ts";
+import { partitionPoint } from "../../../lib/world/partition_point.ts";
+import { test } from "../../harness.ts";
 
 test("partitionPoint finds the first item that fails, from any start", () => {
   for (let length = 0; length < 10; length++) {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import * as fc from "../tools/fast_check.ts";
-import { PendingConnections } from "../../lib/pending_connections.ts";
-import { test } from "../harness.ts";
+import * as fc from "../../tools/fast_check.ts";
+import { PendingConnections } from "../../../lib/world/pending_connections.ts";
+import { test } from "../../harness.ts";
 
 /** Connections that a test adds by name, and the names of the evicted ones. */
 function pendingOf(capacity: number) {

@@ -1,11 +1,11 @@
 /** The URLs of nodes behind proxies. */
 
 import assert from "node:assert/strict";
-import { parseHostPort } from "../../lib/address.ts";
-import { fromWireAddress, toWireAddress, upgradeUrlOf } from "../../lib/node_url.ts";
-import { resolveOptions } from "../../lib/system/options/init_option_checks.ts";
-import { variableOptions } from "../../lib/system/options/environment_options.ts";
-import { test } from "../harness.ts";
+import { parseHostPort } from "../../../lib/address.ts";
+import { fromWireAddress, toWireAddress, upgradeUrlOf } from "../../../lib/wire/node_url.ts";
+import { resolveOptions } from "../../../lib/system/options/init_option_checks.ts";
+import { variableOptions } from "../../../lib/system/options/environment_options.ts";
+import { test } from "../../harness.ts";
 
 test("the URL of a node is requested as it is, and /pulsing if it has no path", () => {
   assert.equal(upgradeUrlOf("wss://example.com/a/b"), "wss://example.com/a/b");
