@@ -14,7 +14,7 @@ import { currentEnvelope } from "../actor/current_call.ts";
 import type { EntityKey } from "../actor/entity_context.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import type { LogFields } from "../world/logger.ts";
-import { RunSearch } from "./backup/run_search.ts";
+import { RunSearch } from "./runs/run_search.ts";
 import type { ListField } from "./instance/collections/list_field.ts";
 import type { EntityCell } from "./instance/entity_cell.ts";
 import { breakCycles, SideEnvelope, type SideWork, turnBeside } from "./instance/side_work.ts";

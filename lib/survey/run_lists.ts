@@ -6,7 +6,7 @@
  * @module
  */
 
-import { newestFirst, NewestRuns } from "../entity/newest_runs.ts";
+import { newestFirst, NewestRuns } from "../entity/runs/newest_runs.ts";
 import { type IndexedRun, runSearch } from "../entity/workflow_support.ts";
 import type { StateCounts } from "../entity/storage/run_index.ts";
 import { prefixText } from "../entity/key.ts";

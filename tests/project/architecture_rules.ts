@@ -197,6 +197,7 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/entity/storage",
     "lib/entity/ownership",
   ],
+  "lib/entity/runs": ["lib/entity/storage", "lib/entity/ownership", "lib/entity/backup"],
   "lib/entity/instance": [
     "lib/entity/storage",
     "lib/entity/ownership",
@@ -208,6 +209,7 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/entity/storage",
     "lib/entity/ownership",
     "lib/entity/backup",
+    "lib/entity/runs",
     "lib/entity/instance",
     "lib/entity/instance/collections",
   ],

@@ -30,7 +30,7 @@ import type { BackupHost } from "../backup/backup_host.ts";
 import { sweepStaged } from "../backup/backup_work.ts";
 import { takeProbe } from "./probes.ts";
 import { maxMovedBytes, RecordMover } from "./record_mover.ts";
-import { RunIndexer } from "./run_indexer.ts";
+import { RunIndexer } from "../runs/run_indexer.ts";
 import { Slot } from "./slot.ts";
 import { ChangeWatchers } from "./change_watchers.ts";
 

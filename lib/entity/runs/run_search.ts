@@ -6,7 +6,7 @@
 
 import type { EntityKey } from "../../actor/entity_context.ts";
 import { isPulsingError } from "../../errors.ts";
-import { NewestRuns, runOf } from "../newest_runs.ts";
+import { NewestRuns, runOf } from "./newest_runs.ts";
 import type { KnownHost, KnownHosts } from "../ownership/known_hosts.ts";
 import type { InspectedEntity } from "../protocol.ts";
 import {
@@ -15,8 +15,8 @@ import {
   type RunQuery,
   type StateCounts,
 } from "../storage/run_index.ts";
-import { HostCalls } from "./host_calls.ts";
-import { keyPages } from "./listing.ts";
+import { HostCalls } from "../backup/host_calls.ts";
+import { keyPages } from "../backup/listing.ts";
 
 /** The records that a scan reads at a time. */
 const BATCH = 64;

@@ -10,7 +10,7 @@ import { endsWithin } from "../../world/clock.ts";
 import type { BackupHost } from "../backup/backup_host.ts";
 import { labelOf, notHere } from "../errors.ts";
 import { WORKFLOW_PREFIX } from "../key.ts";
-import { NewestRuns, runOf } from "../newest_runs.ts";
+import { NewestRuns, runOf } from "./newest_runs.ts";
 import {
   INDEX_PAGE,
   type IndexedRun,

@@ -4,8 +4,8 @@
  * @module
  */
 
-import { compareUtf8 } from "./sorted_keys.ts";
-import type { IndexedRun, RunPosition, RunQuery, StateCounts } from "./storage/run_index.ts";
+import { compareUtf8 } from "../sorted_keys.ts";
+import type { IndexedRun, RunPosition, RunQuery, StateCounts } from "../storage/run_index.ts";
 
 /** Keeps at most twice the `limit` of its query in memory. */
 export class NewestRuns {
