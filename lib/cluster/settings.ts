@@ -158,9 +158,6 @@ export const CLUSTER_PRESETS: Readonly<Record<ClusterPreset, ClusterSettings>> =
   }),
 });
 
-/** The default settings. */
-export const DEFAULT_CLUSTER_SETTINGS: ClusterSettings = CLUSTER_PRESETS.lan;
-
 /**
  * Completes the option `gossip` with the settings of its preset.
  *

@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { parseHostPort } from "../../lib/address.ts";
-import { proofsWith } from "../../lib/link/handshake/passphrase.ts";
 import { test } from "../harness.ts";
 import { type ManualNode, ManualNodes, type ManualNodesOptions } from "./manual_nodes.ts";
+import { proofsWith } from "./proofs.ts";
 
 /** Dials another node by a name that is not its address. */
 function dialByName(near: ManualNode, far: ManualNode) {

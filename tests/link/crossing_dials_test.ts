@@ -5,11 +5,11 @@ import * as fc from "../tools/fast_check.ts";
 import * as pul from "../../mod.ts";
 import { sleep } from "../../lib/world/clock.ts";
 import type { Link } from "../../lib/link/link.ts";
-import { proofsWith } from "../../lib/link/handshake/passphrase.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import { test } from "../harness.ts";
 import { repetitions } from "../tools/test_length.ts";
 import { BareNode } from "../robustness/leak/bare_node.ts";
+import { proofsWith } from "./proofs.ts";
 
 class Subject {
   echo(value: unknown): unknown {

@@ -4,13 +4,13 @@ import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { loadCryptography } from "../../lib/link/handshake/passphrase_proofs.ts";
 import { isRejected } from "../../lib/link/handshake/handshake_messages.ts";
-import { proofsWith } from "../../lib/link/handshake/passphrase.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { test } from "../harness.ts";
 import { repetitions } from "../tools/test_length.ts";
 import { ManualNodes } from "./manual_nodes.ts";
 import { assertJoined, systemOf, Town } from "../cluster/town.ts";
 import { assertJoinFails } from "../cluster/failed_join.ts";
+import { proofsWith } from "./proofs.ts";
 
 await loadCryptography(); // towns stand still while something is loaded
 

@@ -76,12 +76,10 @@ export function deriveKey(passphrase: string, cluster: string): Uint8Array {
  *
  * @param key Makes the proofs of this side, and is valid for the other side.
  * @param accepted Further keys that are valid for the other side.
+ * @param former The keys as older nodes derive them, which are valid too. The first one makes the
+ *   proofs for such nodes.
  */
-export function proofsWith(key: Uint8Array, ...accepted: readonly Uint8Array[]): PassphraseProofs {
-  return proofsFor(key, accepted, []);
-}
-
-function proofsFor(
+export function proofsFor(
   key: Uint8Array,
   accepted: readonly Uint8Array[],
   former: readonly Uint8Array[],

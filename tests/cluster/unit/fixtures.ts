@@ -4,12 +4,10 @@ import { GossipView } from "../../../lib/cluster/views/gossip_view.ts";
 import type { ClusterMessage } from "../../../lib/cluster/messages.ts";
 import type { Member, MemberStatus } from "../../../lib/cluster/membership/member.ts";
 import type { RegistryEntry } from "../../../lib/cluster/gossip/owned_names.ts";
-import {
-  type ClusterSettings,
-  DEFAULT_CLUSTER_SETTINGS as SETTINGS,
-} from "../../../lib/cluster/settings.ts";
+import type { ClusterSettings } from "../../../lib/cluster/settings.ts";
 import { type Limits, resolveLimits } from "../../../lib/limits.ts";
 import { seededRandom } from "../../../lib/world/random.ts";
+import { DEFAULT_CLUSTER_SETTINGS as SETTINGS } from "../default_settings.ts";
 
 /** The id for a number; like random ids, they differ in their first digits. */
 export const id = (n: number): string => n.toString(16).padStart(8, "0").repeat(4);

@@ -6,10 +6,10 @@ import {
   CLUSTER_PRESETS,
   type ClusterPreset,
   type ClusterSettings,
-  DEFAULT_CLUSTER_SETTINGS,
   resolveClusterSettings,
 } from "../../../lib/cluster/settings.ts";
 import { test } from "../../harness.ts";
+import { DEFAULT_CLUSTER_SETTINGS } from "../default_settings.ts";
 
 test("resolveClusterSettings completes settings with those of the preset lan", () => {
   assert.deepEqual(resolveClusterSettings(), CLUSTER_PRESETS.lan);

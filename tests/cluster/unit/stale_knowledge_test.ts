@@ -4,10 +4,10 @@ import assert from "node:assert/strict";
 import { GossipView } from "../../../lib/cluster/views/gossip_view.ts";
 import type { ClusterMessage } from "../../../lib/cluster/messages.ts";
 import type { Member } from "../../../lib/cluster/membership/member.ts";
-import { DEFAULT_CLUSTER_SETTINGS } from "../../../lib/cluster/settings.ts";
 import { DEFAULT_LIMITS } from "../../../lib/limits.ts";
 import { seededRandom } from "../../../lib/world/random.ts";
 import { test } from "../../harness.ts";
+import { DEFAULT_CLUSTER_SETTINGS } from "../default_settings.ts";
 
 const { deadMemberRetentionMs } = DEFAULT_CLUSTER_SETTINGS;
 

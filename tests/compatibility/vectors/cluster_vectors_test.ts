@@ -8,9 +8,9 @@ import type { Member, MemberUpdate } from "../../../lib/cluster/membership/membe
 import { Membership } from "../../../lib/cluster/membership/membership.ts";
 import type { RegistryEntry } from "../../../lib/cluster/gossip/owned_names.ts";
 import { Registry } from "../../../lib/cluster/gossip/registry.ts";
-import { DEFAULT_CLUSTER_SETTINGS as SETTINGS } from "../../../lib/cluster/settings.ts";
 import { seededRandom } from "../../../lib/world/random.ts";
 import { decodeValue, encodeValue } from "../../../lib/wire/codec.ts";
+import { DEFAULT_CLUSTER_SETTINGS as SETTINGS } from "../../cluster/default_settings.ts";
 import { test } from "../../harness.ts";
 import vectors from "./cluster.json" with { type: "json" };
 

@@ -16,11 +16,12 @@ import {
   WRONG_PASSPHRASE,
 } from "../../../lib/link/handshake/handshake_messages.ts";
 import { openLink } from "../../../lib/link/handshake/link_opening.ts";
-import { deriveKey, proofsWith, secretOf } from "../../../lib/link/handshake/passphrase.ts";
+import { deriveKey, secretOf } from "../../../lib/link/handshake/passphrase.ts";
 import { ManualClock } from "../../../lib/testing/mod.ts";
 import { encodeValue } from "../../../lib/wire/codec.ts";
 import { FrameKind, MAGIC } from "../../../lib/wire/frame.ts";
 import { memory, MemoryNetwork } from "../../../transports/memory.ts";
+import { proofsWith } from "../../link/proofs.ts";
 import { makeCredentials } from "../../transports/contract/secured_transport.ts";
 import { test } from "../../harness.ts";
 import { BareNode } from "../../robustness/leak/bare_node.ts";

@@ -13,11 +13,11 @@ import {
   PROTOCOL,
 } from "../../../lib/link/handshake/handshake_messages.ts";
 import { openLink } from "../../../lib/link/handshake/link_opening.ts";
-import { proofsWith } from "../../../lib/link/handshake/passphrase.ts";
 import { ManualClock } from "../../../lib/testing/mod.ts";
 import { memory, MemoryNetwork } from "../../../transports/memory.ts";
 import { encodeValue } from "../../../lib/wire/codec.ts";
 import { MAGIC } from "../../../lib/wire/frame.ts";
+import { proofsWith } from "../../link/proofs.ts";
 import { rawFrame } from "../hostile/raw_peer.ts";
 import { BareNode } from "../leak/bare_node.ts";
 import vectors from "../../compatibility/vectors/handshake.json" with { type: "json" };

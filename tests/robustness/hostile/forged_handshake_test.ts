@@ -8,9 +8,9 @@ import {
   encodeIntroduction,
   type Introduction,
 } from "../../../lib/link/handshake/handshake_messages.ts";
-import { proofsWith } from "../../../lib/link/handshake/passphrase.ts";
 import { FrameKind, MAGIC } from "../../../lib/wire/frame.ts";
 import { eventually, test } from "../../harness.ts";
+import { proofsWith } from "../../link/proofs.ts";
 import { BareNode } from "../leak/bare_node.ts";
 import { Arena, askOf, helloOf } from "./arena.ts";
 import { rawFrame, type RawPeer } from "./raw_peer.ts";

@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import * as pul from "../../../mod.ts";
 import { encodeRejection, type Rejection } from "../../../lib/link/handshake/handshake_messages.ts";
-import { proofsWith } from "../../../lib/link/handshake/passphrase.ts";
 import { FrameKind } from "../../../lib/wire/frame.ts";
 import { eventually, test } from "../../harness.ts";
+import { proofsWith } from "../../link/proofs.ts";
 import { recordingLogger } from "../leak/bare_node.ts";
 import { Arena } from "./arena.ts";
 import { rawFrame, RawPeer } from "./raw_peer.ts";

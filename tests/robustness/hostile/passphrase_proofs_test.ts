@@ -10,11 +10,11 @@ import {
   type Introduction,
   isRejected,
 } from "../../../lib/link/handshake/handshake_messages.ts";
-import { proofsWith } from "../../../lib/link/handshake/passphrase.ts";
 import { encodeValue } from "../../../lib/wire/codec.ts";
 import { FrameKind, MAGIC } from "../../../lib/wire/frame.ts";
 import { ManualClock } from "../../../lib/testing/mod.ts";
 import { test } from "../../harness.ts";
+import { proofsWith } from "../../link/proofs.ts";
 import { BareNode, recordingLogger } from "../leak/bare_node.ts";
 import { fields, rawFrame, RawPeer } from "./raw_peer.ts";
 

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import * as pul from "../../../mod.ts";
 import { MAGIC } from "../../../lib/wire/frame.ts";
 import { eventually, test } from "../../harness.ts";
+import { proofsWith } from "../../link/proofs.ts";
 import { BareNode } from "../leak/bare_node.ts";
 import { Arena, helloOf } from "./arena.ts";
 import type { RawPeer } from "./raw_peer.ts";
@@ -137,7 +138,6 @@ test("slowloris: what has become a link is never turned out", async () => {
 });
 
 test("slowloris: a node with a passphrase links while others do not confirm", async () => {
-  const { proofsWith } = await import("../../../lib/link/handshake/passphrase.ts");
   const proofs = proofsWith(new Uint8Array(32).fill(1));
   await using at = await Arena.open({ proofs, limits: { maxHandshakes: 10 } });
   const nonce = new Uint8Array(32);

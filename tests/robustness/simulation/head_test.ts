@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../../mod.ts";
-import { DEFAULT_CLUSTER_SETTINGS } from "../../../lib/cluster/settings.ts";
 import { convergence, TestCluster, type TestClusterOptions } from "../../../lib/testing/mod.ts";
+import { DEFAULT_CLUSTER_SETTINGS } from "../../cluster/default_settings.ts";
 import { test } from "../../harness.ts";
 
 const HEAD = "node-0:7000";

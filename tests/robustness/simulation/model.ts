@@ -9,9 +9,10 @@ import type { NodeId } from "../../../lib/address.ts";
 import { GossipView } from "../../../lib/cluster/views/gossip_view.ts";
 import type { ClusterMessage } from "../../../lib/cluster/messages.ts";
 import { isReachable, type MemberStatus } from "../../../lib/cluster/membership/member.ts";
-import { type ClusterSettings, DEFAULT_CLUSTER_SETTINGS } from "../../../lib/cluster/settings.ts";
+import type { ClusterSettings } from "../../../lib/cluster/settings.ts";
 import { DEFAULT_LIMITS } from "../../../lib/limits.ts";
 import { type Random, randomFraction, randomId, seededRandom } from "../../../lib/world/random.ts";
+import { DEFAULT_CLUSTER_SETTINGS } from "../../cluster/default_settings.ts";
 
 /** What a model is made of. */
 export interface ModelOptions {

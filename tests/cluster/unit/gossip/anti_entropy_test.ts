@@ -9,9 +9,9 @@ import { isReachable, type MemberStatus } from "../../../../lib/cluster/membersh
 import { Membership } from "../../../../lib/cluster/membership/membership.ts";
 import type { RegistryEntry } from "../../../../lib/cluster/gossip/owned_names.ts";
 import { Registry } from "../../../../lib/cluster/gossip/registry.ts";
-import { DEFAULT_CLUSTER_SETTINGS as SETTINGS } from "../../../../lib/cluster/settings.ts";
 import { seededRandom } from "../../../../lib/world/random.ts";
 import { test } from "../../../harness.ts";
+import { DEFAULT_CLUSTER_SETTINGS as SETTINGS } from "../../default_settings.ts";
 import { entry, id, member } from "../fixtures.ts";
 
 /** One side of a comparison; it handles messages as {@link GossipView} does. */

@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import type { MemberUpdate } from "../../../../lib/cluster/membership/member.ts";
 import { Membership } from "../../../../lib/cluster/membership/membership.ts";
-import { DEFAULT_CLUSTER_SETTINGS as SETTINGS } from "../../../../lib/cluster/settings.ts";
 import { seededRandom } from "../../../../lib/world/random.ts";
 import { test } from "../../../harness.ts";
 import { withZone } from "../../../link/unit/handshake/zone_field.ts";
+import { DEFAULT_CLUSTER_SETTINGS as SETTINGS } from "../../default_settings.ts";
 import { id, member } from "../fixtures.ts";
 
 /** The table of node 1, which knows members 2 to `size`. */

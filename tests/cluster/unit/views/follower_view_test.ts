@@ -6,12 +6,12 @@ import type { SummaryRow } from "../../../../lib/cluster/messages.ts";
 import { HeadView } from "../../../../lib/cluster/views/head_view.ts";
 import type { Member, MemberStatus } from "../../../../lib/cluster/membership/member.ts";
 import type { ClusterView } from "../../../../lib/cluster/views/cluster_view.ts";
-import { DEFAULT_CLUSTER_SETTINGS } from "../../../../lib/cluster/settings.ts";
 import type { ViewOptions } from "../../../../lib/cluster/views/view_tables.ts";
 import { FollowerView } from "../../../../lib/cluster/views/follower_view.ts";
 import { DEFAULT_LIMITS } from "../../../../lib/limits.ts";
 import { seededRandom } from "../../../../lib/world/random.ts";
 import { test } from "../../../harness.ts";
+import { DEFAULT_CLUSTER_SETTINGS } from "../../default_settings.ts";
 
 const [HEAD, ONE, TWO, THREE] = ["0", "1", "2", "3"].map((digit) => digit.repeat(32)) as [
   NodeId,

@@ -10,7 +10,6 @@ import {
   type Member,
   readMember,
 } from "../../../../lib/cluster/membership/member.ts";
-import { DEFAULT_CLUSTER_SETTINGS as SETTINGS } from "../../../../lib/cluster/settings.ts";
 import {
   type Random,
   randomFraction,
@@ -18,6 +17,7 @@ import {
   seededRandom,
 } from "../../../../lib/world/random.ts";
 import { test } from "../../../harness.ts";
+import { DEFAULT_CLUSTER_SETTINGS as SETTINGS } from "../../default_settings.ts";
 import { entry, id, member, sent, settle, viewOf } from "../fixtures.ts";
 
 const SWEEP = SETTINGS.pushPullIntervalMs;

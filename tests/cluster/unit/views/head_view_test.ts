@@ -6,10 +6,10 @@ import type { ClusterMessage, OutgoingMessage } from "../../../../lib/cluster/me
 import { HeadView } from "../../../../lib/cluster/views/head_view.ts";
 import type { Member, MemberStatus } from "../../../../lib/cluster/membership/member.ts";
 import type { RegistryEntry } from "../../../../lib/cluster/gossip/owned_names.ts";
-import { DEFAULT_CLUSTER_SETTINGS } from "../../../../lib/cluster/settings.ts";
 import { DEFAULT_LIMITS } from "../../../../lib/limits.ts";
 import { seededRandom } from "../../../../lib/world/random.ts";
 import { test } from "../../../harness.ts";
+import { DEFAULT_CLUSTER_SETTINGS } from "../../default_settings.ts";
 
 const [HEAD, ONE, TWO, THREE] = ["0", "1", "2", "3"].map((digit) => digit.repeat(32)) as [
   NodeId,

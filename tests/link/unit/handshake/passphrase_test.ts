@@ -11,8 +11,9 @@ import {
   type Secret,
   type Side,
 } from "../../../../lib/link/handshake/passphrase_proofs.ts";
-import { deriveKey, proofsWith, secretOf } from "../../../../lib/link/handshake/passphrase.ts";
+import { deriveKey, secretOf } from "../../../../lib/link/handshake/passphrase.ts";
 import { test } from "../../../harness.ts";
+import { proofsWith } from "../../proofs.ts";
 
 const HELLO = Uint8Array.of(1, 2, 3);
 const ANSWER = Uint8Array.of(4, 5);
