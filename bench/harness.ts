@@ -12,6 +12,7 @@
 
 import process from "node:process";
 import { UsageError } from "../tests/tools/command_line.ts";
+import { median } from "../tests/tools/median.ts";
 
 /** How long a row runs in one round at least, in milliseconds. */
 const SAMPLE_MS = 300;
@@ -225,7 +226,7 @@ async function sample(row: Row, forMs: number = SAMPLE_MS): Promise<Sample> {
 }
 
 function summary(name: string, samples: readonly Sample[]): RowResult {
-  const rate = median(samples.map((one) => one.rate).sort(ascending));
+  const rate = median(samples.map((one) => one.rate));
   const latencies = samples.flatMap((one) => one.latencies).sort(ascending);
   if (latencies.length === 0) return { name, rate };
   return { name, rate, p50Ms: quantile(latencies, 0.5), p99Ms: quantile(latencies, 0.99) };
@@ -265,10 +266,6 @@ function duration(ms: number): string {
   if (ms >= 1) return `${ms.toFixed(2)} ms`;
   if (ms >= 0.001) return `${(ms * 1e3).toFixed(1)} us`;
   return `${(ms * 1e6).toFixed(0)} ns`;
-}
-
-function median(sorted: readonly number[]): number {
-  return quantile(sorted, 0.5);
 }
 
 function quantile(sorted: readonly number[], share: number): number {

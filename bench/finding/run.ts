@@ -12,9 +12,9 @@ import { resolve } from "node:path";
 import { serveDashboard } from "../../lib/dashboard/mod.ts";
 import * as pul from "../../mod.ts";
 import { whyNoPostgres } from "../../tests/postgres/server.ts";
+import { median } from "../../tests/tools/median.ts";
 import { temporaryFolder } from "../../tests/tools/temporary_folder.ts";
 import { readArguments, runTool, UsageError } from "../../tests/tools/command_line.ts";
-import { median } from "../workflows/commands.ts";
 import { type BulkStorage, postgresStorage, sqliteStorage } from "./bulk_storage.ts";
 
 const HELP = `deno task bench runs [--backend sqlite|postgres] [--runs N] [--keep FOLDER]

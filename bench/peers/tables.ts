@@ -6,6 +6,7 @@
  * @module
  */
 
+import { median } from "../../tests/tools/median.ts";
 import type { Runtime } from "../runtimes.ts";
 import type { Phase, Results, Sample } from "./rounds.ts";
 import type { PeerRow } from "./rows.ts";
@@ -126,11 +127,6 @@ function ratioWithRange(values: readonly number[]): string {
 
 function medianOf(results: Results, name: string, phase: Phase, read: (one: Sample) => number) {
   return median((results[name] ?? []).map((round) => read(round[phase])));
-}
-
-function median(values: readonly number[]): number {
-  const sorted = values.toSorted((one, other) => one - other);
-  return ((sorted[(sorted.length - 1) >> 1] ?? NaN) + (sorted[sorted.length >> 1] ?? NaN)) / 2;
 }
 
 function figure(value: number): string {

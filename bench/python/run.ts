@@ -20,6 +20,7 @@ import { cpuTimeMs } from "../../lib/world/runtime.ts";
 import * as pul from "../../mod.ts";
 import { canImport, PYTHON } from "../../tests/bootstrap/python.ts";
 import { readArguments, runTool, UsageError } from "../../tests/tools/command_line.ts";
+import { median } from "../../tests/tools/median.ts";
 import { freePort } from "../../tests/transports/loopback.ts";
 
 const BATCH_ROW = "short texts, 64 callers";
@@ -194,10 +195,6 @@ async function turn(
   const seconds = (performance.now() - began) / 1_000;
   const cpuMs = await side.cpuMs() + cpuTimeMs() - cpuBefore;
   return { rate: calls * units / seconds, cpuMs: cpuMs / calls };
-}
-
-function median(values: readonly number[]): number {
-  return values.toSorted((one, other) => one - other)[values.length >> 1] ?? NaN;
 }
 
 function line(name: string, ours: string, theirs: string, ratio: string, byCpu: string): string {

@@ -12,11 +12,11 @@ import { once } from "node:events";
 import { dirname, join } from "node:path";
 import { eventually } from "../../tests/harness.ts";
 import { installForPython } from "../../tests/e2e/sdks/installation.ts";
+import { median } from "../../tests/tools/median.ts";
 import { startScript } from "../../tests/tools/other_runtime.ts";
 import { readArguments, runTool } from "../../tests/tools/command_line.ts";
 import { freePort } from "../../tests/transports/loopback.ts";
 import { requestedRounds } from "../harness.ts";
-import { median } from "../workflows/commands.ts";
 import { SimulatedServer } from "./simulated_server.ts";
 import { ANSWER_TOKENS, type Chat, type Workload, WORKLOADS } from "./workloads.ts";
 

@@ -36,11 +36,6 @@ export function stepsASecond(count: Count): (runs: number, steps: number) => Pro
   };
 }
 
-/** The middle value, or the upper of the two. */
-export function median(values: readonly number[]): number {
-  return values.toSorted((a, b) => a - b)[values.length >> 1] ?? NaN;
-}
-
 /** The children of a parent have this many keys. With limits, each key has that many slots. */
 export const KEYS = 10;
 export const PER_KEY = 5;

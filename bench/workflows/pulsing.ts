@@ -11,8 +11,9 @@ import { openSqliteStorage } from "../../lib/entity/storage/sqlite/storage.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";
 import { sleep } from "../../lib/world/clock.ts";
 import { collect } from "../../tests/robustness/leak/collector.ts";
+import { median } from "../../tests/tools/median.ts";
 import { expectCount, inFlight } from "../harness.ts";
-import { median, obey } from "./commands.ts";
+import { obey } from "./commands.ts";
 
 /** The steps of one measurement of their cost. */
 const BATCH = 100;

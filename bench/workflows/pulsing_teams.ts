@@ -9,8 +9,9 @@ import process from "node:process";
 import * as pul from "../../mod.ts";
 import { sleep } from "../../lib/world/clock.ts";
 import { collect } from "../../tests/robustness/leak/collector.ts";
+import { median } from "../../tests/tools/median.ts";
 import { expectCount, inFlight } from "../harness.ts";
-import { type FanOutKind, fanOutSeconds, KEYS, median, obey, PER_KEY } from "./commands.ts";
+import { type FanOutKind, fanOutSeconds, KEYS, obey, PER_KEY } from "./commands.ts";
 
 const place = `${process.argv.at(-1)}`;
 const [, socket] = place.split("postgres:");

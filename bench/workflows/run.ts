@@ -10,6 +10,7 @@ import { spawnSync } from "node:child_process";
 import { statfsSync } from "node:fs";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
+import { median } from "../../tests/tools/median.ts";
 import { temporaryFolder } from "../../tests/tools/temporary_folder.ts";
 import { bunCommand } from "../../tests/tools/bun_command.ts";
 import { readArguments, runTool, UsageError } from "../../tests/tools/command_line.ts";
@@ -17,7 +18,7 @@ import { inNamespace } from "../../tests/tools/network_namespace.ts";
 import { contestantAt } from "../checkout.ts";
 import { requestedRounds } from "../harness.ts";
 import { requestedRuntimes } from "../runtimes.ts";
-import { type FanOutKind, median } from "./commands.ts";
+import type { FanOutKind } from "./commands.ts";
 import { install, VERSIONS } from "./packages.ts";
 import { type Ask, isIsolated, postgresFolder, Stage } from "./stage.ts";
 

@@ -15,6 +15,7 @@ import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import config from "../../../deno.json" with { type: "json" };
+import { median } from "../../tools/median.ts";
 import { temporaryFolder } from "../../tools/temporary_folder.ts";
 import type { Command, Project } from "./project.ts";
 import { BUN, DENO, NODE, Sources } from "./sources.ts";
@@ -117,8 +118,4 @@ async function timeOf({ path: cwd, env }: Project, [program, ...args]: Command):
   const { success } = await new Deno.Command(program, { args, cwd, env }).output();
   if (!success) throw new Error(`Cannot run "${program} ${args.join(" ")}"`);
   return performance.now() - began;
-}
-
-function median(values: readonly number[]): number {
-  return values.toSorted((one, other) => one - other)[values.length >> 1] ?? NaN;
 }

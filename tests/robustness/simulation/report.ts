@@ -14,6 +14,7 @@ import type { ClusterPreset } from "../../../lib/cluster/settings.ts";
 import { seededRandom } from "../../../lib/world/random.ts";
 import { TestCluster, type TestClusterOptions } from "../../../lib/testing/mod.ts";
 import { encodeValue } from "../../../lib/wire/codec.ts";
+import { median } from "../../tools/median.ts";
 import { Model, PLAIN_SWIM } from "./model.ts";
 import { stallSome } from "./stalls.ts";
 
@@ -334,10 +335,6 @@ function dead(cluster: TestCluster): number {
 
 function sum(values: readonly number[]): number {
   return values.reduce((total, value) => total + value, 0);
-}
-
-function median(values: readonly number[]): number {
-  return values.toSorted((one, other) => one - other)[values.length >> 1] ?? 0;
 }
 
 function seconds(ms: number): string {
