@@ -132,9 +132,10 @@ export const simulatorTest: typeof test = mixedTest;
  *
  * @param name The test's name.
  * @param reason Why it cannot run here.
+ * @param options The options that it would run with, so that it is listed in its own tier.
  */
-export function skip(name: string, reason: string): void {
-  if (isSelected(name, {})) runner.skip(skippedName(name, reason));
+export function skip(name: string, reason: string, options: TestOptions = {}): void {
+  if (isSelected(name, options)) runner.skip(skippedName(name, reason));
 }
 
 /** Registers a failed test for a file that cannot be loaded, whichever tests are selected. */

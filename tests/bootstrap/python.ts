@@ -100,9 +100,9 @@ export function pythonTest(
   const isThere = known.get(name) ?? canImport(name);
   known.set(name, isThere);
   if (!isThere) {
-    skip(title, `${PYTHON} cannot import ${name}, "deno task install:python" installs it`);
+    skip(title, `${PYTHON} cannot import ${name}, "deno task install:python" installs it`, options);
   } else if (name === "ray" && !canIsolate()) {
-    skip(title, "Ray needs a network namespace here: Linux, unshare and ip");
+    skip(title, "Ray needs a network namespace here: Linux, unshare and ip", options);
   } else test(title, () => body(PYTHON), { needs: ["sh"], timeoutMs: TIMEOUT_MS, ...options });
 }
 

@@ -70,6 +70,7 @@ for (const backend of ["libuv", "legacy"]) {
         await ended;
       }
     },
+    { tier: "slow" },
   );
 }
 

@@ -93,7 +93,7 @@ for (const [name, transport] of Object.entries(TRANSPORTS)) {
     assert.deepEqual(client.allNamedActors(), []);
     const later = await failureOf(subject.echo(1));
     assert.ok(pul.isPulsingError(later) && later.retryable, String(later));
-  });
+  }, { tier: "timed" });
 
   test(`over ${name}: an announced leave is seen within a gossip round`, async () => {
     await using both = await pair(transport());

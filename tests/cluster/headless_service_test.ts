@@ -52,21 +52,25 @@ test("pods that start before their service has any record end as one cluster", a
   }
 });
 
-test("a cluster outlives all of its first pods while the records of its service change", async () => {
-  for (const seed of RANDOM_SEEDS) {
-    await using service = new Service(seed);
-    const pods: (readonly [string, Started])[] = [];
-    for (let index = 0; index < 3 * PODS; index++) {
-      const host = `10.0.0.${index}`;
-      pods.push([host, service.start(host)]);
-      await service.tell("add", host);
+test(
+  "a cluster outlives all of its first pods while the records of its service change",
+  async () => {
+    for (const seed of RANDOM_SEEDS) {
+      await using service = new Service(seed);
+      const pods: (readonly [string, Started])[] = [];
+      for (let index = 0; index < 3 * PODS; index++) {
+        const host = `10.0.0.${index}`;
+        pods.push([host, service.start(host)]);
+        await service.tell("add", host);
+        await service.town.clock.advance(10_000);
+        if (pods.length <= PODS) continue;
+        const [gone, pod] = pods.shift()!;
+        await service.stop(pod);
+        await service.tell("delete", gone);
+      }
       await service.town.clock.advance(10_000);
-      if (pods.length <= PODS) continue;
-      const [gone, pod] = pods.shift()!;
-      await service.stop(pod);
-      await service.tell("delete", gone);
+      for (const [, pod] of pods) assertAlive(pod, PODS);
     }
-    await service.town.clock.advance(10_000);
-    for (const [, pod] of pods) assertAlive(pod, PODS);
-  }
-});
+  },
+  { tier: "slow" },
+);

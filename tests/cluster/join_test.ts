@@ -268,15 +268,19 @@ async function server(greet: (socket: Socket) => void) {
 }
 
 // It took a second more: the connection was closed, and a seed that is silent does not close its end.
-test("over tcp: a seed that accepts and says nothing is waited for until joinTimeoutMs", async () => {
-  await using silent = await server(() => {});
-  const { now } = pul.systemClock;
-  await eventually(async () => { // a busy machine may slow one try, the fault slowed all
-    const begun = now();
-    await assertJoinFails({ seeds: [silent.addr] }, /did not answer in time/);
-    return now() - begun < 900;
-  }, { what: "a join that fails within 900 ms" });
-});
+test(
+  "over tcp: a seed that accepts and says nothing is waited for until joinTimeoutMs",
+  async () => {
+    await using silent = await server(() => {});
+    const { now } = pul.systemClock;
+    await eventually(async () => { // a busy machine may slow one try, the fault slowed all
+      const begun = now();
+      await assertJoinFails({ seeds: [silent.addr] }, /did not answer in time/);
+      return now() - begun < 900;
+    }, { what: "a join that fails within 900 ms" });
+  },
+  { tier: "timed" },
+);
 
 // "Cannot read frame of 1213486160 bytes"
 test("over tcp: a seed that speaks HTTP is not a Pulsing node", async () => {

@@ -319,22 +319,26 @@ async function deaf(dialling: Promise<pul.Connection>): Promise<pul.Connection> 
 
 for (const make of [pul.tcp, pul.websocket]) {
   const transport = make();
-  test(`over ${transport.name}: nodes join through the name of the machine, and itself`, async () => {
-    const common = { transport, logger: pul.silentLogger };
-    await using one = await pul.actorSystem({ ...common, addr: "localhost:0" });
-    const seeds = [one.addr!.replace("127.0.0.1", "localhost")];
-    await using two = await pul.actorSystem({ ...common, addr: "127.0.0.1:0", seeds });
-    await eventually(() => two.members().length === 2, { what: "both members" });
-    await assert.rejects(
-      pul.actorSystem({
-        ...common,
-        addr: "127.0.0.1:0",
-        seeds: ["nobody..invalid:1"], // with an empty label, no name server is asked
-        joinTimeoutMs: 2_000,
-      }),
-      (error) =>
-        pul.isPulsingError(error, "join-failed") &&
-        error.message.includes("nobody..invalid:1 (Cannot look up nobody..invalid:1: "),
-    );
-  });
+  test(
+    `over ${transport.name}: nodes join through the name of the machine, and itself`,
+    async () => {
+      const common = { transport, logger: pul.silentLogger };
+      await using one = await pul.actorSystem({ ...common, addr: "localhost:0" });
+      const seeds = [one.addr!.replace("127.0.0.1", "localhost")];
+      await using two = await pul.actorSystem({ ...common, addr: "127.0.0.1:0", seeds });
+      await eventually(() => two.members().length === 2, { what: "both members" });
+      await assert.rejects(
+        pul.actorSystem({
+          ...common,
+          addr: "127.0.0.1:0",
+          seeds: ["nobody..invalid:1"], // with an empty label, no name server is asked
+          joinTimeoutMs: 2_000,
+        }),
+        (error) =>
+          pul.isPulsingError(error, "join-failed") &&
+          error.message.includes("nobody..invalid:1 (Cannot look up nobody..invalid:1: "),
+      );
+    },
+    { tier: "timed" },
+  );
 }

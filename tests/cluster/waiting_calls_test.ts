@@ -158,20 +158,24 @@ test("options that are wrong fail a call at once, also if it had to wait", async
   await assert.rejects($ref.ask(1, { timeoutMs: 5, retry: 1 } as pul.CallOptions), TypeError);
 });
 
-test("a call does not wait out its deadline for an actor whose link was down for a moment", async () => {
-  const options = { addr: "127.0.0.1:0", logger: pul.silentLogger };
-  const transport = new SoakTransport();
-  await using one = await pul.actorSystem(options);
-  await one.spawnClass(Service, { name: "service" });
-  await using two = await pul.actorSystem({ ...options, transport, seeds: [one.addr!] });
-  const references = [lazyOf(two), (await two.resolve("service")).asType(Service)];
-  transport.isolate(200);
-  await assert.rejects(lazyOf(two).where());
-  const began = performance.now();
-  await Promise.allSettled(references.map((ref) => ref.$with({ timeoutMs: 20_000 }).where()));
-  assert.ok(performance.now() - began < 10_000);
-  for (const ref of references) assert.equal(await eventually(() => ref.where()), one.nodeId);
-});
+test(
+  "a call does not wait out its deadline for an actor whose link was down for a moment",
+  async () => {
+    const options = { addr: "127.0.0.1:0", logger: pul.silentLogger };
+    const transport = new SoakTransport();
+    await using one = await pul.actorSystem(options);
+    await one.spawnClass(Service, { name: "service" });
+    await using two = await pul.actorSystem({ ...options, transport, seeds: [one.addr!] });
+    const references = [lazyOf(two), (await two.resolve("service")).asType(Service)];
+    transport.isolate(200);
+    await assert.rejects(lazyOf(two).where());
+    const began = performance.now();
+    await Promise.allSettled(references.map((ref) => ref.$with({ timeoutMs: 20_000 }).where()));
+    assert.ok(performance.now() - began < 10_000);
+    for (const ref of references) assert.equal(await eventually(() => ref.where()), one.nodeId);
+  },
+  { tier: "timed" },
+);
 
 test("refer finds the actor that has a name on another node, and not the one before it", async () => {
   await using all = await NamedNodes.start(2);

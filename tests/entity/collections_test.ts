@@ -73,38 +73,42 @@ function compare(one: string, other: string): number {
   return Buffer.compare(Buffer.from(one), Buffer.from(other));
 }
 
-test("entity collections: act as an array and a map through reads, sends, throws and sleeps", async () => {
-  await using rig = await startBooks(1, { idleMs: 50 });
-  const ending = fc.constantFrom("return", "throw", "sleep");
-  const calls = fc.array(fc.tuple(fc.array(STEP, { maxLength: 14 }), ending), { maxLength: 6 });
-  let keys = 0;
-  const check = fc.asyncProperty(calls, async (calls) => {
-    const book = bookAt(rig, `${keys++}`);
-    let stored = new Model();
-    for (const [steps, ending] of calls) {
-      const model = stored.copy();
-      const failure = await rig.run(book.run(async (self) => {
-        const reads = []; // they are not awaited, so later steps must not show in them
-        for (const step of steps) {
-          if (step[0] === "save") await pul.context().save();
-          if (step[0] === "send") void rig.at("other").items();
-          if (step[0] === "save" || step[0] === "send") stored = model.copy();
-          reads.push(model.step(self, step) ?? []);
-        }
-        for (const [read, wanted] of reads) assert.deepEqual(await read, wanted);
-        if (ending === "throw") throw new Error("planned");
-        stored = model;
-      })).catch((error) => error);
-      if (failure && !/planned/.test(`${failure}`)) throw failure;
-      if (ending === "sleep") await rig.cluster.advance(200);
-      const [pages, notes] = [stored.list.slice(stored.first), stored.entries()];
-      assert.deepEqual(await rig.run(book.look(contents)), { items: [], pages, notes });
-      const left = [...rig.records.allItems(`"${keys - 1}"`)].length;
-      assert.equal(left, pages.length + notes.length, "what was removed is freed");
-    }
-  });
-  await fc.assert(check, { numRuns: 150 });
-});
+test(
+  "entity collections: act as an array and a map through reads, sends, throws and sleeps",
+  async () => {
+    await using rig = await startBooks(1, { idleMs: 50 });
+    const ending = fc.constantFrom("return", "throw", "sleep");
+    const calls = fc.array(fc.tuple(fc.array(STEP, { maxLength: 14 }), ending), { maxLength: 6 });
+    let keys = 0;
+    const check = fc.asyncProperty(calls, async (calls) => {
+      const book = bookAt(rig, `${keys++}`);
+      let stored = new Model();
+      for (const [steps, ending] of calls) {
+        const model = stored.copy();
+        const failure = await rig.run(book.run(async (self) => {
+          const reads = []; // they are not awaited, so later steps must not show in them
+          for (const step of steps) {
+            if (step[0] === "save") await pul.context().save();
+            if (step[0] === "send") void rig.at("other").items();
+            if (step[0] === "save" || step[0] === "send") stored = model.copy();
+            reads.push(model.step(self, step) ?? []);
+          }
+          for (const [read, wanted] of reads) assert.deepEqual(await read, wanted);
+          if (ending === "throw") throw new Error("planned");
+          stored = model;
+        })).catch((error) => error);
+        if (failure && !/planned/.test(`${failure}`)) throw failure;
+        if (ending === "sleep") await rig.cluster.advance(200);
+        const [pages, notes] = [stored.list.slice(stored.first), stored.entries()];
+        assert.deepEqual(await rig.run(book.look(contents)), { items: [], pages, notes });
+        const left = [...rig.records.allItems(`"${keys - 1}"`)].length;
+        assert.equal(left, pages.length + notes.length, "what was removed is freed");
+      }
+    });
+    await fc.assert(check, { numRuns: 150 });
+  },
+  { tier: "slow" },
+);
 
 test("entity collections: state, timers and items are one write, and a failed one stores none", async () => {
   await using rig = await startBooks(1);

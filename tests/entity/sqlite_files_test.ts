@@ -256,14 +256,18 @@ for (const occasion of ["a delete", "ten minutes"]) {
   });
 }
 
-test("entity sqlite: VACUUM erases the stray copies of a file that is too large to rebuild", async () => {
-  await using folder = await temporaryFolder();
-  const storage = await open(folder.path);
-  await storage.store("ballast", recordOf(" ".repeat(17 * 1_048_576)), 0);
-  const kept = await churn(storage).finally(() => storage.close());
-  {
-    using database = new DatabaseSync(`${folder.path}/Box.sqlite`);
-    database.exec("VACUUM");
-  }
-  assert.deepEqual([...churnedIn(folder.path).difference(kept)], []);
-});
+test(
+  "entity sqlite: VACUUM erases the stray copies of a file that is too large to rebuild",
+  async () => {
+    await using folder = await temporaryFolder();
+    const storage = await open(folder.path);
+    await storage.store("ballast", recordOf(" ".repeat(17 * 1_048_576)), 0);
+    const kept = await churn(storage).finally(() => storage.close());
+    {
+      using database = new DatabaseSync(`${folder.path}/Box.sqlite`);
+      database.exec("VACUUM");
+    }
+    assert.deepEqual([...churnedIn(folder.path).difference(kept)], []);
+  },
+  { tier: "slow" },
+);

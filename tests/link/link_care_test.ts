@@ -54,17 +54,21 @@ function hub() {
   return { clock, node, dial, [Symbol.asyncDispose]: dispose };
 }
 
-test("a thousand idle links to members set no timer of their own and send nothing in an hour", async () => {
-  await using at = hub();
-  const { clock, node, dial } = at;
-  assert.equal(clock.pendingTimers, 0, "without links there is nothing to look at");
-  const connections = Array.from({ length: 1_000 }, (_, n) => dial(n, `10.0.0.1:${n + 1}`));
-  await clock.settle();
-  assert.deepEqual([node.links.all.length, clock.pendingTimers], [1_000, 1]);
-  await clock.advance(HOUR);
-  assert.deepEqual([node.links.all.length, clock.pendingTimers], [1_000, 1]);
-  assert.ok(connections.every((connection) => connection.take().length === 0));
-});
+test(
+  "a thousand idle links to members set no timer of their own and send nothing in an hour",
+  async () => {
+    await using at = hub();
+    const { clock, node, dial } = at;
+    assert.equal(clock.pendingTimers, 0, "without links there is nothing to look at");
+    const connections = Array.from({ length: 1_000 }, (_, n) => dial(n, `10.0.0.1:${n + 1}`));
+    await clock.settle();
+    assert.deepEqual([node.links.all.length, clock.pendingTimers], [1_000, 1]);
+    await clock.advance(HOUR);
+    assert.deepEqual([node.links.all.length, clock.pendingTimers], [1_000, 1]);
+    assert.ok(connections.every((connection) => connection.take().length === 0));
+  },
+  { tier: "slow" },
+);
 
 test("a link to a node that is no member is asked for signs of life and given up", async () => {
   await using at = hub();

@@ -408,7 +408,7 @@ test("256 MiB arrive over TCP without having been copied", async () => {
   const { copied, chunked } = await both.served();
   assert.ok(copied < BODY && chunked >= length, `copied ${copied}, chunked ${chunked}`);
   assert.ok(heapBytes() - before < 4 * length, "one here, one there, one to compare");
-});
+}, { tier: "slow" });
 
 test("given buffers wait for a dial without being copied", async () => {
   const transport = memory();

@@ -143,7 +143,7 @@ if (ownRuntime === "deno") {
     const { stdout } = await runScript(["run", ...needed]);
     assert.match(stdout, /^\d+ \d+ \d+\n$/);
     await allEnd(stdout.split(" ").map(Number));
-  }, { needs: ["/proc"] });
+  }, { needs: ["/proc"], tier: "slow" });
 }
 
 plainPythonTest(

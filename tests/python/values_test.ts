@@ -204,6 +204,7 @@ pythonTest(
     const items = await Array.fromAsync<Float32Array>(values.reused(3));
     assert.deepEqual(items.map((item) => [item[0], item.at(-1)]), [[0, 0], [1, 1], [2, 2]]);
   },
+  { tier: "slow" },
 );
 
 if (isTurnOf("bun")) {
@@ -217,7 +218,7 @@ if (isTurnOf("bun")) {
     assert.deepEqual(await evaluate("arange(4).reshape(2, 2).T"), columns);
     const half = descriptor(Uint8Array.of(0x80, 0x3f), "bfloat16", []);
     assert.deepEqual(await evaluate("tensor(1.0).bfloat16()"), half);
-  });
+  }, { tier: "slow" });
 }
 
 function descriptor(buffer: ArrayBufferView, dtype: pul.DType, shape: number[]) {

@@ -138,4 +138,4 @@ test("one job at a time uses a high rate limit, on the owner and on another node
     assert.equal(overfullWindow(starts, rateLimit), undefined);
     assert.ok(usedShare(starts, rateLimit, 2) >= 0.9, `${starts.length} starts`);
   }
-});
+}, { tier: "slow" });

@@ -293,7 +293,7 @@ test("shutdown: a worker whose call hangs is held to the same deadline", async (
   const tookMs = performance.now() - beganAt;
   assert.ok(tookMs > 0.9 * shutdownTimeoutMs && tookMs < 1.9 * shutdownTimeoutMs, `${tookMs} ms`);
   assert.equal(await hanging, "call-interrupted");
-});
+}, { tier: "timed" });
 
 test("shutdown: GET /ready answers 503 from its begin on, and GET /health 200", async () => {
   await using nodes = await twoNodes();

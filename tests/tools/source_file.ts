@@ -33,10 +33,15 @@ export interface SourceFile {
 /** The project's root folder, ending with `/`. */
 export const ROOT: string = fileURLToPath(new URL("../../", import.meta.url));
 
+/** The files that were read, by path. Many tests look at all of them. */
+const scanned = new Map<string, SourceFile>();
+
 /** Every TypeScript file below the named folders or files of the project. */
 export function sourceFiles(...places: string[]): SourceFile[] {
   return places.flatMap(listFiles).sort().map((path) => {
-    return sourceFile(path, readFileSync(ROOT + path, "utf8"));
+    const file = scanned.get(path) ?? sourceFile(path, readFileSync(ROOT + path, "utf8"));
+    scanned.set(path, file);
+    return file;
   });
 }
 

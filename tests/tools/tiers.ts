@@ -19,10 +19,55 @@ export interface Selection {
 }
 
 /** Folders and files of stress tests, and of tests that start many processes. */
-export const SLOW: readonly string[] = [];
+export const SLOW: readonly string[] = [
+  "tests/bootstrap/ray_test.ts",
+  "tests/cluster/rolling_restart_test.ts",
+  "tests/compatibility/distances/async_values_test.ts",
+  "tests/compatibility/released/",
+  "tests/compatibility/types/bun_project_test.ts",
+  "tests/compatibility/types/decorators_test.ts",
+  "tests/e2e/examples/picture_test.ts",
+  "tests/e2e/interop/",
+  "tests/e2e/tutorial/",
+  "tests/entity/check/",
+  "tests/entity/nats/",
+  "tests/nats/access_test.ts",
+  "tests/nats/leaf_node_test.ts",
+  "tests/nats/limits_test.ts",
+  "tests/nats/other_servers_test.ts",
+  "tests/nats/outages_test.ts",
+  "tests/nats/restore_test.ts",
+  "tests/nats/runs_test.ts",
+  "tests/openai/official_client_test.ts",
+  "tests/python/distances_test.ts",
+  "tests/python/programs_test.ts",
+  "tests/queue/check/queue_check_test.ts",
+  "tests/queue/contract/nats_storage_test.ts",
+  "tests/queue/contract/postgres_storage_test.ts",
+  "tests/queue/queue_processes_test.ts",
+  "tests/queue/sqlite_crash_test.ts",
+  "tests/robustness/hostile/floods_test.ts",
+  "tests/robustness/hostile/link_fuzz_test.ts",
+  "tests/robustness/hostile/log_flood_test.ts",
+  "tests/robustness/hostile/slowloris_test.ts",
+  "tests/robustness/leak/",
+  "tests/robustness/simulation/simulation_test.ts",
+  "tests/robustness/soak/soak_test.ts",
+  "tests/system/development_test.ts",
+  "tests/system/signal_test.ts",
+  "tests/testing/process_cluster_test.ts",
+  "tests/transports/hand_over_test.ts",
+  "tests/worker/worker_faults_test.ts",
+  "tests/worker/worker_paths_test.ts",
+  "tests/workflow/check/",
+];
 
 /** Folders and files of tests that put an upper bound on real time. */
-export const TIMED: readonly string[] = ["tests/robustness/timed/"];
+export const TIMED: readonly string[] = [
+  "tests/robustness/timed/",
+  "tests/worker/stuck_worker_test.ts",
+  "tests/worker/worker_stop_test.ts",
+];
 
 /** Finds the tests of a tier among some files. Every test belongs to exactly one tier. */
 export function selectTier(

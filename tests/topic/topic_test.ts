@@ -435,7 +435,7 @@ test("topics that nobody uses any more leave a bounded number of actors", async 
     await reader.stop();
   }
   await eventually(async () => (await core.metrics()).actors <= 2 * 1_024 + 1);
-});
+}, { tier: "slow" });
 
 test("a message is encoded once, however many readers and nodes there are", async () => {
   const options = { addr: "127.0.0.1:0", logger: silentLogger };

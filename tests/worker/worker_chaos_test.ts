@@ -98,7 +98,7 @@ for (const seed of [1, 2, 3]) {
     await system.shutdown();
     assert.ok(performance.now() - startedAt < 4_000);
     assert.ok(left.every(({ path }) => path !== undefined), "only named children are left");
-  });
+  }, { tier: "timed" });
 }
 
 async function readSome(actor: pul.AnyProxy | undefined, n: number): Promise<void> {

@@ -271,7 +271,7 @@ test("worker faults: a new actor goes to an idle worker rather than a busy one",
     assert.equal(await (await Counter.spawn({ system, placement })).incr(), 1);
   }
   assert.ok(performance.now() - startedAt < 14_000);
-});
+}, { tier: "timed" });
 
 for (const how of ["spin", "spinLater"] as const) {
   test(`worker faults: the kill of its neighbour costs no actor its long job: ${how}`, async () => {
@@ -344,7 +344,7 @@ test("worker faults: other workers do not wait for an abandoned worker or its ac
   assert.ok(pul.isPulsingError(await waiting, "node-lost"));
   assert.equal(await relay.callOther(actor.$any(), "incr"), 1, "made anew");
   assert.ok(performance.now() - startedAt < 14_000);
-});
+}, { tier: "timed" });
 
 test("worker faults: shutdown under load ends in time, and every call is settled", async () => {
   const { system } = await logged({ workers: 2, limits: { shutdownTimeoutMs: 1_000 } });
@@ -361,7 +361,7 @@ test("worker faults: shutdown under load ends in time, and every call is settled
   await system.shutdown();
   assert.ok(performance.now() - startedAt < 4_500);
   assert.equal((await settled).length, 20 * 101);
-});
+}, { tier: "timed" });
 
 test("worker faults: a spawn that is given up leaves nothing", async () => {
   const { system } = await logged();
@@ -378,25 +378,29 @@ test("worker faults: a spawn that is given up leaves nothing", async () => {
   assert.equal(await actor.incr(), 1);
 });
 
-test("worker faults: a spawn that is given up as it starts leaves no unreachable actor", async () => {
-  const folder = await mkdtemp(join(tmpdir(), "pulsing-"));
-  await using _folder = { [Symbol.asyncDispose]: () => rm(folder, { recursive: true }) };
-  const file = join(folder, "started");
-  await writeFile(file, "");
-  await using system = await pul.actorSystem({ workers: 1 });
-  const relay = await Relay.spawn({ system, placement });
-  const controller = new AbortController();
-  const { signal } = controller;
-  const spawning = Herald.spawn({ system, placement, args: [file], signal });
-  for (let i = 0; i < 100; i++) await Promise.resolve(); // the order leaves in this turn
-  const startedAt = performance.now();
-  let id = "";
-  while (id === "" && performance.now() - startedAt < 3_500) id = readFileSync(file, "utf8");
-  controller.abort(new Error("enough")); // its answer has come, and was not read yet
-  await assert.rejects(spawning, /enough/);
-  assert.match(id, /^[0-9a-f]{32}$/);
-  await assert.rejects(relay.callById(id, "hello"), (error) => pul.isPulsingError(error));
-});
+test(
+  "worker faults: a spawn that is given up as it starts leaves no unreachable actor",
+  async () => {
+    const folder = await mkdtemp(join(tmpdir(), "pulsing-"));
+    await using _folder = { [Symbol.asyncDispose]: () => rm(folder, { recursive: true }) };
+    const file = join(folder, "started");
+    await writeFile(file, "");
+    await using system = await pul.actorSystem({ workers: 1 });
+    const relay = await Relay.spawn({ system, placement });
+    const controller = new AbortController();
+    const { signal } = controller;
+    const spawning = Herald.spawn({ system, placement, args: [file], signal });
+    for (let i = 0; i < 100; i++) await Promise.resolve(); // the order leaves in this turn
+    const startedAt = performance.now();
+    let id = "";
+    while (id === "" && performance.now() - startedAt < 3_500) id = readFileSync(file, "utf8");
+    controller.abort(new Error("enough")); // its answer has come, and was not read yet
+    await assert.rejects(spawning, /enough/);
+    assert.match(id, /^[0-9a-f]{32}$/);
+    await assert.rejects(relay.callById(id, "hello"), (error) => pul.isPulsingError(error));
+  },
+  { tier: "timed" },
+);
 
 test("worker faults: a worker that dies while a named actor starts in it frees the name", async () => {
   const { system } = await logged();

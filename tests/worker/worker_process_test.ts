@@ -35,14 +35,14 @@ async function run(word: string, options = {}): Promise<{ lines: string[]; how: 
 
 test("worker process: one file is the program and the module of its worker", async () => {
   assert.deepEqual((await run("guarded")).lines, ["hello", "down"]);
-});
+}, { tier: "timed" });
 
 test("worker process: a program that begins again in its worker is told what to do", async () => {
   const { lines } = await run("unguarded");
   assert.equal(lines.at(-1), "down");
   assert.ok(lines.every((line) => line === "down" || line.includes("if (import.meta.main)")));
   assert.ok(lines.length === 3, lines.join("\n"));
-});
+}, { tier: "timed" });
 
 test("worker process: one that forgets to shut down ends when nobody waits any more", async () => {
   assert.deepEqual((await run("forgets")).lines, ["hello"]);
@@ -52,7 +52,7 @@ test("worker process: shutdown is in time also when a worker computes for ever",
   const { lines } = await run("spins");
   assert.deepEqual([lines[0], lines.at(-1)], ["hello", "down"]);
   assert.match(lines[1] ?? "", FORCED);
-});
+}, { tier: "timed" });
 
 test("worker process: shutdown ends even if a worker is busy after its goodbye", async () => {
   await eventually(async () => { // on a busy machine it may be ended before it begins to compute
@@ -60,7 +60,7 @@ test("worker process: shutdown ends even if a worker is busy after its goodbye",
     assert.deepEqual([lines[0], lines.at(-1)], ["hello", "down"]);
     return FORCED.test(lines[1] ?? "");
   }, { what: "the line about a worker that computes", timeoutMs: 60_000 });
-});
+}, { tier: "timed" });
 
 if (ownRuntime === "deno") {
   test("worker process: without the right to read modules the spawn says which", async () => {

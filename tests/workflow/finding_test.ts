@@ -32,7 +32,7 @@ for (const backend of ["sqlite", "memory"] as const) {
   test(`arguments, events and results may have 16 MiB (${backend})`, async () => {
     await using folder = await temporaryFolder();
     await checkValues(storageIn(folder.path), 16 * MIB, 17 * MIB);
-  });
+  }, { tier: "slow" });
 
   test(`list wakes no run, and finds those of all hosts while one leaves (${backend})`, async () => {
     let replays = 0;
@@ -59,7 +59,7 @@ for (const backend of ["sqlite", "memory"] as const) {
 test("list shows a run once its result has settled, among more than a page of runs", async () => {
   await using folder = await temporaryFolder();
   await checkManyRuns({ storagePath: folder.path });
-});
+}, { tier: "slow" });
 
 test("list names the parent of a child, and counts queued runs but not their queue", async () => {
   await using rig = await Rig.start(

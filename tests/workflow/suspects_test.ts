@@ -110,17 +110,21 @@ test("a run whose own code kills its process fails, and the runs beside it do no
   }
 });
 
-test("a promise that rejects before it is awaited kills a real process only a few times", async () => {
-  await using folder = await temporaryFolder();
-  const script = fileURLToPath(new URL("./late_await_script.ts", import.meta.url));
-  const run = runtime === "deno" ? ["run", "-A", "--no-check"] : ["run"];
-  let printed = "";
-  for (let start = 0; start < 7 && printed === ""; start++) {
-    const args = [...run, script, folder.path, `${start}`];
-    printed = spawnSync(process.execPath, args, { encoding: "utf8", timeout: 60_000 }).stdout;
-  }
-  assert.match(printed, /its code has killed its process 3 times/);
-});
+test(
+  "a promise that rejects before it is awaited kills a real process only a few times",
+  async () => {
+    await using folder = await temporaryFolder();
+    const script = fileURLToPath(new URL("./late_await_script.ts", import.meta.url));
+    const run = runtime === "deno" ? ["run", "-A", "--no-check"] : ["run"];
+    let printed = "";
+    for (let start = 0; start < 7 && printed === ""; start++) {
+      const args = [...run, script, folder.path, `${start}`];
+      printed = spawnSync(process.execPath, args, { encoding: "utf8", timeout: 60_000 }).stdout;
+    }
+    assert.match(printed, /its code has killed its process 3 times/);
+  },
+  { tier: "slow" },
+);
 
 test("crashes that come long after its replays never fail a run", async () => {
   await using rig = await Rig.start((run) =>

@@ -71,7 +71,7 @@ if (runtime === "deno") {
       queue: /--allow-write/,
       entity: /--allow-write/,
     });
-  });
+  }, { tier: "slow" });
 
   test(
     "at a terminal, Deno asks for the network and for files, and never for variables",
@@ -104,5 +104,5 @@ if (runtime === "deno") {
     assert.match((await warnings()).join("\n"), /^.*passphrase.* --allow-env.*$/);
     assert.equal((await warnings("--allow-env=PULSING_ADDR")).length, 1);
     assert.deepEqual(await warnings("--allow-env=PULSING_*"), []);
-  });
+  }, { tier: "slow" });
 }

@@ -24,6 +24,7 @@ for (const one of CASES) test(one.name, () => check(IN_ISOLATE, [one]));
 for (const distance of NEAR.filter((one) => one !== IN_ISOLATE)) {
   test(`${distance.name}: every case ends as in one isolate`, () => check(distance), {
     timeoutMs: TIMEOUT_MS,
+    tier: "slow",
   });
 }
 
@@ -36,6 +37,7 @@ for (const [link, distance] of distancesTo(otherRuntime).entries()) {
     () => check(distance, shareOfCases(half, 2)),
     {
       timeoutMs: TIMEOUT_MS,
+      tier: "slow",
     },
   );
 }
@@ -47,6 +49,7 @@ for (const [link, distance] of distancesTo(runtime).entries()) {
     () => check(distance, shareOfCases(link, LINKS.length)),
     {
       timeoutMs: TIMEOUT_MS,
+      tier: "slow",
     },
   );
 }

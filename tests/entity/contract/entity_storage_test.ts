@@ -75,7 +75,7 @@ else {
   test("entity storage on NATS keeps the contract", async () => {
     await using server = await NatsProcess.start();
     await checkAll("nats", { backendOptions: { servers: server.address } });
-  });
+  }, { tier: "slow" });
 }
 
 if (whyNoPostgres !== undefined) skip("entity storage on PostgreSQL", whyNoPostgres);
@@ -83,5 +83,5 @@ else {
   test("entity storage on PostgreSQL keeps the contract", async () => {
     await using server = await PostgresProcess.start();
     await checkAll("postgres", { backendOptions: { url: server.url } });
-  });
+  }, { tier: "slow" });
 }

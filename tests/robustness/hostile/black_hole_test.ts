@@ -53,23 +53,27 @@ async function arena() {
 
 for (const swallows of ["to", "from", "both"] as const satisfies readonly Swallowed[]) {
   const name = { to: "half-open towards", from: "half-open from", both: "a black hole before" };
-  test(`${name[swallows]} a node: calls and streams fail in time, and its side ends too`, async () => {
-    await using place = await arena();
-    const { server, client, hole, victim } = place;
-    const stream = victim.count()[Symbol.asyncIterator]();
-    assert.equal((await stream.next()).value, 0);
-    const call = assert.rejects(victim.wait(), (error) => pul.isPulsingError(error, "node-lost"));
-    await eventually(() => server.pendingCount === 2, { what: "the call at its callee" });
-    hole.swallows = swallows;
-    const read = async () => {
-      while ((await stream.next()).done !== true);
-    };
-    const start = performance.now();
-    await Promise.all([call, assert.rejects(read, { kind: "node-lost" })]);
-    assert.ok(performance.now() - start < 5_000);
-    await eventually(() => Victim.ended === 2, { what: "the end of call and stream" });
-    await eventually(() => client.pendingCount + server.pendingCount === 0);
-  });
+  test(
+    `${name[swallows]} a node: calls and streams fail in time, and its side ends too`,
+    async () => {
+      await using place = await arena();
+      const { server, client, hole, victim } = place;
+      const stream = victim.count()[Symbol.asyncIterator]();
+      assert.equal((await stream.next()).value, 0);
+      const call = assert.rejects(victim.wait(), (error) => pul.isPulsingError(error, "node-lost"));
+      await eventually(() => server.pendingCount === 2, { what: "the call at its callee" });
+      hole.swallows = swallows;
+      const read = async () => {
+        while ((await stream.next()).done !== true);
+      };
+      const start = performance.now();
+      await Promise.all([call, assert.rejects(read, { kind: "node-lost" })]);
+      assert.ok(performance.now() - start < 5_000);
+      await eventually(() => Victim.ended === 2, { what: "the end of call and stream" });
+      await eventually(() => client.pendingCount + server.pendingCount === 0);
+    },
+    { tier: "timed" },
+  );
 }
 
 test("a black hole that gives way is dialled through again", async () => {
@@ -81,17 +85,21 @@ test("a black hole that gives way is dialled through again", async () => {
   await eventually(() => victim.echo(2), { what: "an answer over a new link" });
 });
 
-test("a dial into a black hole ends in time, and so does one whose answer is swallowed", async () => {
-  await using place = await arena();
-  const { hole, client } = place;
-  for (const link of client.links.all) link.close();
-  for (const swallows of ["both", "from"] as const) {
-    hole.swallows = swallows;
-    const start = performance.now();
-    await assert.rejects(client.links.dial(hole.address), { kind: "node-unreachable" });
-    assert.ok(performance.now() - start < 5_000, swallows);
-  }
-});
+test(
+  "a dial into a black hole ends in time, and so does one whose answer is swallowed",
+  async () => {
+    await using place = await arena();
+    const { hole, client } = place;
+    for (const link of client.links.all) link.close();
+    for (const swallows of ["both", "from"] as const) {
+      hole.swallows = swallows;
+      const start = performance.now();
+      await assert.rejects(client.links.dial(hole.address), { kind: "node-unreachable" });
+      assert.ok(performance.now() - start < 5_000, swallows);
+    }
+  },
+  { tier: "timed" },
+);
 
 test("a shutdown whose goodbye is swallowed ends in time, on both sides", async () => {
   await using place = await arena();
@@ -104,7 +112,7 @@ test("a shutdown whose goodbye is swallowed ends in time, on both sides", async 
   assert.ok(performance.now() - start < 5_000);
   await call;
   await eventually(() => server.links.all.length === 0, { what: "the server's end of the link" });
-});
+}, { tier: "timed" });
 
 for (const fault of ["cut", "clog"] as const) {
   test(`a simulated ${fault} in one direction fails what is pending, others go on`, async () => {

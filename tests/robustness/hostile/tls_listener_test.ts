@@ -219,7 +219,7 @@ test("a slow TLS handshake has as long as any other", async () => {
   clearInterval(timer);
   assert.ok(performance.now() - start < 4_000);
   await assertLetsIn(at);
-});
+}, { tier: "timed" });
 
 test("more arrivals than may wait push out the oldest, and a node still gets in", async () => {
   await using at = await arena({ limits: { handshakeTimeoutMs: 30_000 } });
@@ -234,4 +234,4 @@ test("more arrivals than may wait push out the oldest, and a node still gets in"
   await assertLetsIn(at);
   for (const { socket } of states) socket.destroy();
   await eventually(() => states.every(({ isEnded }) => isEnded), { what: "the end of all" });
-});
+}, { tier: "slow" });

@@ -59,24 +59,30 @@ async function repair(cluster: TestCluster): Promise<void> {
   if (cluster.at(0).state !== "running") await cluster.restart(0);
 }
 
-test("head and workers agree in the end, whatever is lost, cut, killed, frozen, restarted", async () => {
-  await simulate(
-    { seeds: repetitions({ short: 10, long: 30 }), name: "head mode" },
-    async (seed, run) => {
-      await using cluster = await run.start(SIZE, withHead);
-      const random = seededRandom(seed);
-      if (seed % 3 === 0) cluster.loss(0.2);
-      if (seed % 4 === 0) cluster.duplicate(0.2);
-      for (let step = 0; step < STEPS; step++) {
-        await disturb(cluster, random, step);
-        const isLong = randomInteger(random, 4) === 0;
-        await cluster.advance(randomInteger(random, isLong ? 90_000 : 3_000));
-      }
-      await repair(cluster);
-      const differences = () => convergence(cluster.history.entries);
-      await cluster.until(() => differences().length === 0, { withinMs: 120_000, stepMs: 500 })
-        .catch((error) => assert.fail(`${error.message}\n${differences().slice(0, 3).join("\n")}`));
-      assert.deepEqual(noResurrection(cluster.history.entries), []);
-    },
-  );
-});
+test(
+  "head and workers agree in the end, whatever is lost, cut, killed, frozen, restarted",
+  async () => {
+    await simulate(
+      { seeds: repetitions({ short: 10, long: 30 }), name: "head mode" },
+      async (seed, run) => {
+        await using cluster = await run.start(SIZE, withHead);
+        const random = seededRandom(seed);
+        if (seed % 3 === 0) cluster.loss(0.2);
+        if (seed % 4 === 0) cluster.duplicate(0.2);
+        for (let step = 0; step < STEPS; step++) {
+          await disturb(cluster, random, step);
+          const isLong = randomInteger(random, 4) === 0;
+          await cluster.advance(randomInteger(random, isLong ? 90_000 : 3_000));
+        }
+        await repair(cluster);
+        const differences = () => convergence(cluster.history.entries);
+        await cluster.until(() => differences().length === 0, { withinMs: 120_000, stepMs: 500 })
+          .catch((error) =>
+            assert.fail(`${error.message}\n${differences().slice(0, 3).join("\n")}`)
+          );
+        assert.deepEqual(noResurrection(cluster.history.entries), []);
+      },
+    );
+  },
+  { tier: "slow" },
+);

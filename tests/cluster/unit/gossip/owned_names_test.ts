@@ -193,4 +193,4 @@ test("100 000 changes in order are fast below 100 000 others that are out of ord
   });
   assert.deepEqual([names.floor, names.size], [100_000, 200_000]);
   assert.ok(cpuMs < 10_000, `${cpuMs} ms`);
-});
+}, { tier: "slow" });
