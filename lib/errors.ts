@@ -481,7 +481,7 @@ export class PulsingUnsupportedError extends PulsingActorError {
  */
 export function isPulsingError(value: unknown, kind?: ErrorKind): value is PulsingError {
   if (errorClassName(value) === undefined) return false;
-  return kind === undefined || (value as PulsingError).kind === kind; // its brand was checked
+  return kind === undefined || (value as PulsingError).kind === kind; // the brand was checked
 }
 
 /** The class of an error of the family, also of another copy of the package; else `undefined`. */

@@ -139,7 +139,7 @@ export class Sender {
   /** The message that the sender was handling; `undefined` if the sender is not an actor. */
   readonly from: Envelope | undefined = currentEnvelope();
   readonly #clock: Clock;
-  /** These include the active span of OpenTelemetry. */
+  /** The sender's async context, which includes the active span of OpenTelemetry. */
   readonly #values: AsyncValues | undefined = captureValues();
   readonly #options: CallOptions | undefined;
   readonly #deadline: number;

@@ -63,7 +63,7 @@ export class DeadLetters implements AsyncIterable<DeadLetter> {
   #isClosed = false;
 
   /**
-   * Made by the system; see `system.deadLetters`.
+   * Creates the dead letters of a system. Only the system calls this; use `system.deadLetters`.
    *
    * @param capacity Dead letters that are kept for each iteration.
    * @param onLetter Called with each dead letter, or with at least the last 1 024 of a burst.

@@ -46,7 +46,9 @@ export interface EntityTimer extends Pick<ScheduleOptions, "everyMs" | "cron" | 
   readonly name: string;
   /** The method that it calls. */
   readonly method: string;
-  /** Its next run, in milliseconds since 1970. After a failure it is the time of the retry. */
+  /**
+   * The timer's next run, in milliseconds since 1970. After a failure it is the time of the retry.
+   */
   readonly dueAt: number;
 }
 

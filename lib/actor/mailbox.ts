@@ -11,11 +11,11 @@ import type { Envelope } from "./calls/envelope.ts";
  */
 export type MailboxOverflow =
   /**
-   * Its sender waits for room. Once `limits.mailboxWaiters` senders wait, this acts like
+   * The sender waits for room. Once `limits.mailboxWaiters` senders wait, this acts like
    * `"reject"`.
    */
   | "wait"
-  /** It is refused: its sender gets a `"mailbox-full"` error. */
+  /** The new message is refused: its sender gets a `"mailbox-full"` error. */
   | "reject"
   /** The oldest message is refused instead, and its sender gets a `"mailbox-full"` error. */
   | "drop-oldest";

@@ -8,15 +8,18 @@ import type { ActorId, ActorPath, NodeId } from "../address.ts";
  * @category Actors
  */
 export type TerminationReason =
-  /** It was stopped, or it stopped itself. */
+  /** The actor was stopped, or it stopped itself. */
   | "stopped"
-  /** It failed and had no restart left. */
+  /** The actor failed and had no restart left. */
   | "failed"
-  /** It was ended at once, in the middle of its work. */
+  /** The actor was ended at once, in the middle of its work. */
   | "killed"
-  /** Its node was lost. If only the network failed, the actor may still run there for a while. */
+  /**
+   * The actor's node was lost. If only the network failed, the actor may still run there for a
+   * while.
+   */
   | "node-lost"
-  /** Its node was shut down. */
+  /** The actor's node was shut down. */
   | "shutdown";
 
 /** All reasons. The index of each is its number on the wire. */

@@ -86,7 +86,7 @@ export async function readAnswer<Tools extends ToolSet, Message extends UIMessag
   await chunks.pipeTo(new WritableStream());
   const message = await ended.promise;
   const saveStep = async (step: StepContext) => {
-    await save?.(message, step); // its result is not stored
+    await save?.(message, step); // the result of `save` is not stored
   };
   if (save !== undefined) await run.step("save", saveStep, { cancellable: false });
   run.signal.throwIfAborted();

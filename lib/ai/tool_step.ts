@@ -100,7 +100,7 @@ async function callInWorkflow(
 async function finalOutput(result: unknown, toolCallId: string, show?: Show): Promise<unknown> {
   if (!(Symbol.asyncIterator in Object(result))) return await result;
   let last: unknown;
-  for await (const output of result as AsyncIterable<unknown>) { // it has that method
+  for await (const output of result as AsyncIterable<unknown>) { // checked above
     last = output;
     await show?.({ ...outputChunk(toolCallId, plainData(output)), preliminary: true });
   }

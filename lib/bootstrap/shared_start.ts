@@ -30,7 +30,8 @@ export class SharedStart {
     start: (signal: AbortSignal) => Promise<ActorSystem>,
   ): Promise<ActorSystem> {
     signal.throwIfAborted();
-    while (this.#current?.isEnding) await this.#current.system.catch(() => {}); // its callers know
+    // The callers of that start get its error.
+    while (this.#current?.isEnding) await this.#current.system.catch(() => {});
     const { joinTimeoutMs: _, environment: __, ...own } = options;
     const current = this.#current;
     if (current?.address === address && current && isSameOptions(current.options, own)) {
@@ -89,7 +90,7 @@ class PendingStart {
     this.isEnding = true;
     this.#cancelled.abort(signal.reason);
     try {
-      return await this.system; // it may have started at the last moment
+      return await this.system; // the system may have started at the last moment
     } finally {
       this.isEnding = false;
     }

@@ -22,7 +22,10 @@ export interface Invocation {
 /** One command, with its help. */
 export interface Command {
   readonly name: string;
-  /** Its words, which are counted by this text: `<required>`, `[optional]`, `[repeated…]`. */
+  /**
+   * The command's positional arguments: `<required>`, `[optional]`, `[repeated…]`. This text also
+   * decides how many are accepted.
+   */
   readonly usage: string;
   readonly summary: string;
   readonly details: string;

@@ -65,7 +65,7 @@ async function listMethods(
 }
 
 function framesOf(error: PulsingActorError): readonly string[] | undefined {
-  if (error.kind === "timeout") return undefined; // its stack may be that of the command
+  if (error.kind === "timeout") return undefined; // a timeout's stack may be that of the command
   const { stack } = error.cause instanceof Error ? error.cause : error;
   return stack?.match(/(?<=^ {4}at ).*/gm) ?? undefined;
 }

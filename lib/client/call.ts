@@ -140,7 +140,7 @@ export class Call implements Exchange {
   #onOpen(streamId: unknown): void {
     this.#connection?.unanswered.delete(this.#id);
     this.#host.dispatch();
-    if (this.#items) return; // it has resumed
+    if (this.#items) return; // the stream has resumed
     this.#timer?.cancel();
     this.#streamId = streamId;
     this.#args = NO_BYTES;

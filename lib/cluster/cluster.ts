@@ -318,7 +318,8 @@ export class Cluster {
     if (rejection?.reason === "taken") {
       const { nodeId, addr: address } = theirs;
       const fields = { nodeId, addr: member?.addr, address };
-      this.#warnings.warn("taken", "two nodes have one id", fields); // it tries again and again
+      // The other node tries again and again.
+      this.#warnings.warn("taken", "two nodes have one id", fields);
     }
     return rejection;
   }

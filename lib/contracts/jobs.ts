@@ -194,13 +194,18 @@ export interface QueueWorker extends AsyncDisposable {
 export interface JobFailure {
   /** The name of the error. */
   readonly name: string;
-  /** Its message, cut off after 2 000 characters. */
+  /** The error's message, cut off after 2 000 characters. */
   readonly message: string;
-  /** Its `code`, if that is a string or a number. */
+  /** The error's `code`, if that is a string or a number. */
   readonly code?: string | number;
-  /** Its stack, if it has one. Stacks and causes together are cut off after 8 000 characters. */
+  /**
+   * The error's stack, if it has one. Stacks and causes together are cut off after 8 000
+   * characters.
+   */
   readonly stack?: string;
-  /** Its `cause`, or the first error of an `AggregateError`. At most four causes are kept. */
+  /**
+   * The error's `cause`, or the first error of an `AggregateError`. At most four causes are kept.
+   */
   readonly cause?: JobFailure;
 }
 

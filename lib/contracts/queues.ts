@@ -42,9 +42,9 @@ export type QueueRecord = Readonly<Record<string, unknown>>;
  * @category Queues
  */
 export interface RecordPlace {
-  /** The number of its bucket, from 0. */
+  /** The number of the record's bucket, from 0. */
   readonly bucketId: number;
-  /** Its position in the bucket. The next record has the next higher offset. */
+  /** The record's position in its bucket. The next record has the next higher offset. */
   readonly offset: number;
 }
 

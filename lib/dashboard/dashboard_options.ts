@@ -10,7 +10,7 @@ export interface DashboardCall<User = unknown> {
   readonly actor: string;
   /** The name of the method. */
   readonly method: string;
-  /** Its arguments. */
+  /** The arguments of the call. */
   readonly args: readonly unknown[];
 }
 

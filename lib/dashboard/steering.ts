@@ -31,7 +31,7 @@ export type Order =
 interface RunOrder {
   readonly kind: "cancelRun" | "retryRun";
   readonly workflow: string;
-  /** As it is shown. */
+  /** The run's id, as the page shows it. */
   readonly id: string;
   readonly force: boolean;
 }

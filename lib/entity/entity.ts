@@ -154,7 +154,7 @@ export function entity(cls: EntityClass | string, options: EntityOptions = {}): 
 export function attachEntity({ form, path = "", className }: RefRecord, system: unknown): unknown {
   try {
     const name = checkClassName(path.slice(HOST_PREFIX.length));
-    const options = { system: system as ActorSystem }; // that of the receiving node
+    const options = { system: system as ActorSystem }; // the system of the receiving node
     const ref = refAt(name, JSON.parse(`${className}`), options);
     return form === "ref" ? ref : ref.asAny();
   } catch (cause) {

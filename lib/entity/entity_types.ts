@@ -76,7 +76,8 @@ export interface EntityOptions<State = unknown, Method extends string = any> {
    */
   readonly maxAwake?: number;
   /**
-   * The same limit for the total encoded size of their states.
+   * The most bytes that the encoded states of this class's awake entities take on one node. Above
+   * it, the least recently used entities sleep.
    *
    * @default 67_108_864
    */

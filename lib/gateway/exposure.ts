@@ -145,7 +145,7 @@ export class Exposure {
     readKey: () => unknown,
     method: string,
   ): Target | undefined {
-    if (kind === "workflow" && method === "list") return undefined; // it is for no single run
+    if (kind === "workflow" && method === "list") return undefined; // `list` is for no single run
     const target = this.find(kind, name, method);
     try {
       // Frozen, so that the entity is the one that `allow` has seen.

@@ -81,7 +81,7 @@ export const bunWebSocketHandler: BunWebSocketHandler = {
         return socket.getBufferedAmount();
       },
       send(bytes) {
-        if (socket.send(bytes) === 0) socket.close(); // it was dropped
+        if (socket.send(bytes) === 0) socket.close(); // the message was dropped
       },
       close: () => socket.close(),
     });

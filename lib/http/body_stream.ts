@@ -7,7 +7,8 @@ import type { HonoRequest } from "./http_app.ts";
 import { badRequest, HttpError, overLimit } from "./http_error.ts";
 
 /**
- * These grow a thousandfold at most. With Brotli or Zstandard, one packet could fill any limit.
+ * The decompressor for each accepted encoding. These formats grow a thousandfold at most. With
+ * Brotli or Zstandard, one packet could fill any limit.
  *
  * `DecompressionStream` does not fit: on Deno it inflates a whole chunk before a limit can apply.
  */

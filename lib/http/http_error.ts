@@ -129,7 +129,7 @@ export function toHttpError(cause: unknown): HttpError {
     : new HttpError(500, kind, "Cannot finish the call: it failed on the server", { cause });
 }
 
-/** The same answer, with the message and the stack of its cause. */
+/** Returns an error whose answer shows the message and the stack of its cause. */
 export function withCauseShown(error: HttpError): HttpError {
   if (error.cause === undefined) return error;
   const cause = asError(error.cause);

@@ -123,7 +123,8 @@ function withoutStreams(hooks: CodecHooks): CodecHooks {
     ...hooks,
     detach: (value) => {
       if (!isStream(value)) return hooks.detach(value);
-      throw new TypeError("Cannot encode error: it holds a stream"); // its details are left out
+      // The error's details are left out.
+      throw new TypeError("Cannot encode error: it holds a stream");
     },
   };
 }

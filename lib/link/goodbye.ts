@@ -49,7 +49,7 @@ export class Goodbye {
   /** Takes a `goodbye` frame. */
   received(): void {
     if (this.#timer !== undefined) return this.#end();
-    if (this.hasBegun) return; // it was answered
+    if (this.hasBegun) return; // the goodbye was answered
     this.hasBegun = true;
     // Small frames overtake large messages, and the goodbye must come last.
     this.#link.whenIdle(() => this.#link.sendGoodbye());

@@ -19,7 +19,7 @@ const CALL_COST = 8;
 /** How many bytes of a body cost as much to decode as one item, as a power of 2. */
 const BODY_SHIFT = 9;
 
-/** The same for the bytes of a chunk, which are only copied. */
+/** How many bytes of a chunk, which are only copied, cost as much as one item, as a power of 2. */
 const CHUNK_SHIFT = 12;
 
 /**

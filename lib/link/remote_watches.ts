@@ -9,11 +9,11 @@ import type { RemoteActor } from "./calls/remote_target.ts";
 
 /** What membership knows of another node. */
 export type NodeStanding =
-  /** It is a member, perhaps a suspect one. */
+  /** The node is a member, perhaps a suspect one. */
   | "member"
-  /** It was a member and is dead or has left. */
+  /** The node was a member and is dead or has left. */
   | "gone"
-  /** It was never a member, as far as this node remembers. */
+  /** The other node was never a member, as far as this node remembers. */
   | "unknown";
 
 /** The parts of a node that its watches need. */

@@ -15,7 +15,10 @@ export type NewStream = Partial<StreamConfig> & { readonly name: string };
 
 type Warn = (message: string, fields: Readonly<Record<string, unknown>>) => void;
 
-/** Its methods send each request once. Callers retry them with {@link NatsStream.run}. */
+/**
+ * A stream on a NATS server, whose methods send each request once. Callers retry them with
+ * {@link NatsStream.run}.
+ */
 export class NatsStream<Plan extends StreamNeeds = StreamNeeds> {
   readonly client: NatsClient;
   readonly plan: Plan;

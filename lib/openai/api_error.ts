@@ -45,7 +45,7 @@ export function errorBody(error: HttpError): { readonly error: Fields } {
   return { error: { message, type, param, code: String(code), stack, ...relayed } };
 }
 
-/** The same in the form of Anthropic's API. */
+/** The body of an error answer or event, in the form of Anthropic's API. */
 export function anthropicErrorBody(error: HttpError): Fields {
   const { status } = error;
   const usual = status < 500 ? "invalid_request_error" : "api_error";

@@ -222,7 +222,8 @@ export interface OpenaiLimits extends BodyLimits {
    */
   readonly maxCachedChars: number;
   /**
-   * The same for one identified user, who then loses the items that were used least recently.
+   * Characters of the recent output items that `/v1/responses` keeps for one identified user. Above
+   * it, that user loses the items that were used least recently.
    *
    * @default 4_194_304
    */

@@ -21,7 +21,10 @@ export interface Rule {
 /** What each field of a body must be. */
 export type Rules = Readonly<Record<string, Rule>>;
 
-/** The same limit as OpenAI's, so clients already split their batches at it. */
+/**
+ * The most texts in one request for embeddings. OpenAI has the same limit, so clients already split
+ * their batches at it.
+ */
 const MAX_TEXTS = 2_048;
 
 /** Well below the default of `limits.maxDepth`, and far above any schema of a tool. */

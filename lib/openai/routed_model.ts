@@ -36,8 +36,8 @@ export interface Routing {
 
 /** A configured or a discovered model. */
 export interface RoutedModel extends Routing {
-  /** Its public name. */
+  /** The model's public name. */
   readonly name: string;
-  /** Where its instances are now. */
+  /** Where the model's instances are now. */
   sources(): readonly ModelSource[];
 }

@@ -205,7 +205,8 @@ export class RoutedRequest {
 
   #logFailure({ name: server, nodeId }: Server, error: unknown): void {
     const { system, requestId } = this.#visit;
-    const why = error instanceof LimitError ? error.message : error; // its stack tells nothing
+    // A limit's stack tells nothing.
+    const why = error instanceof LimitError ? error.message : error;
     const fields = { requestId, model: this.model.name, server, nodeId, error: why };
     hostOf(system).inRoom("http").logger.warn("an instance failed to answer a request", fields);
   }

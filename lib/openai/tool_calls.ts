@@ -21,7 +21,7 @@ interface Call {
   readonly hasOwnId: boolean;
   readonly name: string;
   readonly json: JsonProgress;
-  /** Its pieces that wait for an earlier call. */
+  /** The pieces of this tool call that wait for an earlier call. */
   readonly held: ToolCallPiece[];
 }
 

@@ -86,7 +86,7 @@ export class PostgresClient {
     // The server gives up on a lock before this side gives up on the server.
     const all = { bytea_output: "hex", lock_timeout: Math.ceil(requestTimeoutMs / 2), ...own };
     const settings = Object.entries(all).map(([name, value]) => set(name, value)).join(" || ");
-    // It also ends the transaction of a frozen node before others give up on its locks.
+    // The server also ends the transaction of a frozen node before others give up on its locks.
     const idle = set("idle_in_transaction_session_timeout", Math.ceil(requestTimeoutMs / 3));
     const durable = `CASE current_setting('synchronous_commit')
       WHEN 'off' THEN ${set("synchronous_commit", "on")} END`;

@@ -192,7 +192,8 @@ export class Connection {
     this.#wasCancelled = true;
     this.#cancelling = new AbortController();
     using limit = abortAfter(this.#clock, this.#timeoutMs, [this.#cancelling.signal]);
-    await cancelStatement(this.server, this.#driver, limit.signal).catch(() => {}); // it is only a try
+    // Cancelling is best effort.
+    await cancelStatement(this.server, this.#driver, limit.signal).catch(() => {});
     this.#cancelling = undefined;
     this.destroy();
   }

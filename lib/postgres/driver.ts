@@ -122,7 +122,7 @@ export async function cancelStatement(
     ? connect(`${host}/.s.PGSQL.${port}`)
     : connect(port, connection.stream.remoteAddress ?? host);
   signal.addEventListener("abort", () => socket.destroy());
-  socket.on("error", () => {}); // it closes next
+  socket.on("error", () => {}); // the socket closes next
   socket.resume();
   socket.write(new Uint8Array(message.buffer));
   await new Promise((resolve) => socket.once("close", resolve));

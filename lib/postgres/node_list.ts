@@ -31,7 +31,7 @@ const STRANGER_HEARTBEATS = 4;
 /** How a node with `discovery` is reached. */
 export interface Listing {
   readonly cluster: string;
-  /** They are tried in this order. */
+  /** The node's addresses, in the order in which they are tried. */
   readonly addresses: readonly string[];
 }
 

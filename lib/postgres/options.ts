@@ -105,7 +105,7 @@ export interface TlsSettings {
 
 /** The options that affect connections. Storages of a node that agree on them share a pool. */
 export interface PoolOptions {
-  /** They are tried in turn, until one is the primary. */
+  /** The database servers, which are tried in turn until one is the primary. */
   readonly servers: readonly Server[];
   readonly user: string;
   readonly password: Password | undefined;

@@ -13,7 +13,7 @@ export interface PostgresNode {
   readonly nodeId: NodeId;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Once it has aborted, a client tries each request only once. */
+  /** Ends retries: after this signal has aborted, a client tries each request only once. */
   readonly signal?: AbortSignal | undefined;
   /** Whether another node is a member of its cluster. */
   isMember?(nodeId: NodeId): boolean;

@@ -19,7 +19,7 @@ const schemas = new Map<string, SharedSchema>();
 
 /** Has the heartbeat and the list of nodes. It lives from the first `join` to the last `leave`. */
 export class SharedSchema {
-  /** It tries each request once. */
+  /** A client that tries each request only once. */
   readonly client: PostgresClient;
   readonly heartbeat: Heartbeat;
   readonly nodes: NodeList;

@@ -13,7 +13,7 @@ import type { Row, Statement } from "./statement.ts";
  * goes into a new part.
  */
 export interface Tables {
-  /** Its row in the table of versions, such as `"entities"`. */
+  /** The name of the part in the table of versions, such as `"entities"`. */
   readonly part: string;
   /** For each version from 1 on, the statements that lead to it. `schema` is in quotes. */
   readonly versions: (schema: string) => readonly (readonly string[])[];

@@ -90,7 +90,7 @@ class Instance {
     const { batch, concurrency } = actor.declaration.options;
     const hooks: ActorHooks = {
       onStart: (id, { signal }) => {
-        const cell = hostOf(actor.system).node.cellWithId(id) as ActorCell; // it is starting
+        const cell = hostOf(actor.system).node.cellWithId(id) as ActorCell; // the actor is starting
         // Outside of the hook, or all that the socket delivers would run in its context.
         return runAcrossTurns(undefined, () => this.#start(cell, signal));
       },
@@ -107,7 +107,7 @@ class Instance {
     const actor = this.#actor;
     const { clock, limits } = cell.node;
     try {
-      await actor.process?.exited; // it may hold the memory of a GPU
+      await actor.process?.exited; // the former process may hold the memory of a GPU
       signal.throwIfAborted();
       const { declaration, options: { env } } = actor;
       const child = new PythonProcess({ declaration, env, clock, limits });
@@ -161,7 +161,7 @@ class Instance {
       if (this.#python.isInDef && reason !== "failed") this.#actor.process?.kill();
       else if (link?.isUp) await askProcess(link, "stop");
     } finally {
-      // It fails only if the process ends anyway.
+      // The request to exit fails only if the process ends anyway.
       if (link?.isUp) await askProcess(link, "exit").catch(() => {});
       await this.#ended.promise;
     }
@@ -191,7 +191,7 @@ class Instance {
     };
     // Before the link ends, so that running calls get this error and not that of the link.
     if (cell.state === "running") report();
-    else node.clock.defer(report); // its start may just have succeeded
+    else node.clock.defer(report); // the actor's start may just have succeeded
     this.#link?.abort(new Error(`Cannot use link to ${peerNameOf(cell)}: it ${how}`));
     this.#ended.resolve(how);
   }

@@ -89,7 +89,7 @@ export class PythonProcess {
         resolve("did not start");
       });
       this.#child.on("exit", (code, signal) => {
-        this.kill(); // its children
+        this.kill(); // ends the children of the process
         resolve(signal === null ? `exited with code ${code}` : `was ended by ${signal}`);
       });
     });

@@ -21,7 +21,7 @@ const SINES: Int32Array = Int32Array.from(
 );
 
 const encoder = new TextEncoder();
-/** These buffers are shared by all calls, which is safe because they are synchronous. */
+/** Scratch buffers that all hashes share, which is safe because hashing is synchronous. */
 const short: Uint8Array = new Uint8Array(BLOCK_BYTES);
 const words: Int32Array = new Int32Array(BLOCK_BYTES / 4);
 const state: Int32Array = new Int32Array(4);

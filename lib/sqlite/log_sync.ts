@@ -173,7 +173,10 @@ export class LogSync {
     this.#durable = covers;
   }
 
-  /** It is only a precaution, so a full disk or a long reader does not fail the sync. */
+  /**
+   * Tries to empty a log that has commits from before the opening. This is only a precaution, so a
+   * full disk or a long reader does not fail the sync.
+   */
   async #emptyInherited(): Promise<void> {
     await this.#repairWithin(PRECAUTION_MS).catch(() => {});
     this.#isInherited = false;

@@ -16,7 +16,10 @@ const MAX_LOGGED = 50;
 const MAX_FOLLOWED = 200;
 /** A node whose reports have no running calls refuses these orders. */
 const LATER_SORTS: readonly ReportQuery["sort"][] = ["busy", "streams"];
-/** Such a node does not put failing and overloaded actors first. These orders find them. */
+/**
+ * The sort orders that find failing and overloaded actors on a node whose reports have no running
+ * calls. Such a node does not put them first.
+ */
 const TROUBLE_SORTS = ["errors", "mailbox"] as const;
 
 /** A report whose lists continue those before it. A node of version 0.1 fills only a few fields. */

@@ -25,7 +25,7 @@ const COUNT_MS = 500;
 
 /** Selects runs. */
 export interface TypedFilter extends Omit<RunFilter, "prefix"> {
-  /** As a person has typed it. */
+  /** The start of the runs' ids, as a person has typed it. */
   readonly prefix?: string | undefined;
   readonly signal: AbortSignal;
 }

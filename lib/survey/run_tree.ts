@@ -20,7 +20,7 @@ const READ_MS = 2_000;
 
 /** A run in a tree. */
 export interface Branch extends RunAddress, Span {
-  /** Its entry in its parent, such as `"ask#3"`. */
+  /** The run's entry in its parent, such as `"ask#3"`. */
   readonly step: string;
   readonly state: RunState;
   /** The step or child whose failure has ended it. */
@@ -31,7 +31,7 @@ export interface Branch extends RunAddress, Span {
 /** The children of one run, in the order in which they began. */
 export interface RunTree {
   readonly branches: readonly Branch[];
-  /** Those that are left out. Those that have failed or are open are shown first. */
+  /** The children that are left out of `branches`. Failed and open children are shown first. */
   readonly omitted: readonly RunAddress[];
 }
 
@@ -70,7 +70,7 @@ export async function readTree(
   };
   const branchOf = async (entry: ChildEntry): Promise<Branch> => {
     const own = await statusOf(entry, { ...options, timeoutMs: READ_MS }).catch(() => undefined);
-    const status = own?.parent === undefined ? undefined : own; // it may have been deleted
+    const status = own?.parent === undefined ? undefined : own; // the child may have been deleted
     const { state, startedAt, endedAt } = status ?? entry;
     const below = status === undefined ? { branches: [], omitted: [] } : await treeOf(status);
     const { workflow, id, step } = entry;

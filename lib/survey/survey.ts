@@ -35,7 +35,7 @@ const LINK_REPORTS = 10;
 /** A node lists this many times its even share of the actors. */
 const SHARES = 3;
 
-/** The same factor until the busy nodes are known. */
+/** How many times its even share of the actors a node lists until the busy nodes are known. */
 const FIRST_SHARES = 10;
 
 const HISTORY_LENGTH = 60;

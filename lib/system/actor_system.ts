@@ -218,7 +218,7 @@ export class ActorSystem implements AsyncDisposable {
   }
 
   /**
-   * The same as {@link ActorSystem.spawn} with the option `name`.
+   * Spawns an actor under a name, as {@link ActorSystem.spawn} does with the option `name`.
    *
    * @param name Without `/` it means `actors/<name>`.
    * @param actor An object with `receive`, or a function that makes one.
@@ -233,7 +233,7 @@ export class ActorSystem implements AsyncDisposable {
   }
 
   /**
-   * The same as {@link ActorSystem.spawnNamed} with a function that makes the actor.
+   * Spawns a named actor from a function that makes it, as {@link ActorSystem.spawnNamed} can too.
    *
    * @param name Without `/` it means `actors/<name>`.
    * @param factory Makes the object with `receive`, at the start and at each restart.
@@ -404,7 +404,8 @@ export class ActorSystem implements AsyncDisposable {
     try {
       const cell = this.#cellOf(name);
       if (cell === undefined) return Promise.resolve(this.#threads.stop(name));
-      const refuses = cell.mailboxLength > 0; // their senders get the errors before this resolves
+      // The senders of waiting messages get their errors before this resolves.
+      const refuses = cell.mailboxLength > 0;
       const stopped = cell.stop("stopped", currentEnvelope());
       if (refuses) return stopped.then(microtasksDone).then(() => this.#threads.onStopped(cell));
       if (cell.state !== "stopped") return stopped.then(() => this.#threads.onStopped(cell));

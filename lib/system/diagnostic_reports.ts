@@ -83,7 +83,7 @@ export interface DeathReport {
   readonly at: number;
   /** The id of the dead node. */
   readonly nodeId: NodeId;
-  /** Its address. */
+  /** The address of the dead node. */
   readonly addr: string;
   /** What was lost, as readable text, such as `about 120 records in memory; actors/cart`. */
   readonly lost: string;
@@ -99,6 +99,6 @@ export interface ErrorReport {
   readonly at: number;
   /** Absent for a message to `receive`. */
   readonly method?: string | undefined;
-  /** Its class and message, cut to 300 characters. */
+  /** The error's class and message, cut to 300 characters. */
   readonly text: string;
 }

@@ -372,7 +372,7 @@ export async function refer(actorId: ActorId): Promise<ActorRef> {
  * ```
  */
 export function context(): ActorContext {
-  return currentContext() as ActorContext; // its `system` is an `ActorSystem`
+  return currentContext() as ActorContext; // the context's `system` is an `ActorSystem`
 }
 
 function startGlobal(options: InitOptions): Promise<ActorSystem> {

@@ -292,7 +292,7 @@ function jsonOf(value: unknown): string {
   try {
     return JSON.stringify(value, replace) ?? "null";
   } catch {
-    return JSON.stringify(formatValue(value)); // it has a cycle, or throws when it is read
+    return JSON.stringify(formatValue(value)); // the value has a cycle, or throws when it is read
   }
 }
 

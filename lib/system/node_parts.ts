@@ -35,7 +35,7 @@ const monitorCode = new LateModule(
 /** What a node is made from. */
 export interface NodePlan<N extends Network> {
   readonly options: SystemOptions;
-  /** The same options, except in a worker thread. */
+  /** The node's options: `options` in the node's own thread, and absent in a worker thread. */
   readonly nodeOptions?: SystemOptions | undefined;
   readonly network: MakeNetwork<N>;
   readonly threads: OtherThreads;

@@ -292,7 +292,7 @@ export interface QueueFigures {
 export interface TopicFigures {
   /** The name of the topic. */
   readonly name: string;
-  /** Its readers on all nodes. */
+  /** The number of the topic's readers on all nodes. */
   readonly readers: number;
   /** Messages that the broker has accepted. */
   readonly published: number;
@@ -326,7 +326,7 @@ export interface ModelServerFigures {
   readonly slots: number;
   /** The router's requests at the server, for all its models. */
   readonly slotsInUse: number;
-  /** Those for this model. */
+  /** The router's requests at the server for this model. */
   readonly running: number;
   /** Whether the server comes last, because it has failed. */
   readonly isSetAside: boolean;
@@ -338,7 +338,7 @@ export interface ModelServerFigures {
   readonly firstTokenMs?: number | undefined;
   /** The prompt tokens of complete answers. */
   readonly promptTokens: number;
-  /** Those of them that the server had in its cache, if it says so. */
+  /** The prompt tokens of complete answers that the server had in its cache, if it says so. */
   readonly cachedTokens: number;
 }
 
@@ -352,7 +352,7 @@ export interface ModelFigures {
   readonly name: string;
   /** Requests that wait in the router for a slot. */
   readonly queued: number;
-  /** Its instances. */
+  /** The model's instances. */
   readonly servers: readonly ModelServerFigures[];
 }
 
@@ -398,7 +398,7 @@ export interface NodeReport extends ServiceFigures {
   readonly at: number;
   /** Whether the node is shutting down. */
   readonly isDraining: boolean;
-  /** Its process; absent in a simulation. */
+  /** The node's process; absent in a simulation. */
   readonly process?: {
     /** For example `"deno 2.9.6"`. */
     readonly runtime: string;

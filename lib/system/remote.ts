@@ -240,7 +240,8 @@ export function python<
   checkOptions(`Python class "${className}"`, options, { ...table, python: interpreter });
   resolveSupervision(options);
   const declaration = { file, className, options };
-  const proxyOf = (ref: ActorRef) => standInProxy(ref) as ActorProxy<T>; // it has every method
+  // A stand-in has every method.
+  const proxyOf = (ref: ActorRef) => standInProxy(ref) as ActorProxy<T>;
   return {
     spawn: (spawnOptions: PythonSpawnOptions<A> = {}) =>
       observeWait(async () => {

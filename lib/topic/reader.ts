@@ -59,7 +59,8 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
 
   onMessage(callback: MessageCallback<T>): Disposable {
     checkArgument("callback", callback, aFunction);
-    const own: MessageCallback<T> = (message) => callback(message); // it may be added twice
+    // One callback may be added twice.
+    const own: MessageCallback<T> = (message) => callback(message);
     this.#callbacks = [...this.#callbacks, own];
     return {
       [Symbol.dispose]: () => {

@@ -153,7 +153,7 @@ export class ByteReader {
     return copyOf(this.#bytes, start, start + length);
   }
 
-  /** Made on first use: only floats and integers of 64 bits need it. */
+  /** A view of the bytes, made on first use: only floats and integers of 64 bits need it. */
   get #view(): DataView {
     if (this.#lastView !== undefined) return this.#lastView;
     const { buffer, byteOffset, byteLength } = this.#bytes;

@@ -55,7 +55,7 @@ export class WorkerMonitor {
 
   /** Probes a worker, or judges its silence; returns whether to give it up. */
   #check(worker: PoolWorker): boolean {
-    if (!worker.hasStarted && !worker.mayRunKilled) return false; // it still loads its code
+    if (!worker.hasStarted && !worker.mayRunKilled) return false; // the worker still loads its code
     const { workerSilentProbes } = this.#host.limits;
     const { state, action } = checkProbe(worker.probeState, worker.isNeeded, workerSilentProbes);
     worker.probeState = state;

@@ -153,7 +153,7 @@ export class AsyncScope<T> {
     b: B,
   ): R {
     const run = kept === undefined ? quickRunOver : plainRunOver;
-    return run(values, this.#storage as Storage<V>, value, body, a, b); // it only sets a `V`
+    return run(values, this.#storage as Storage<V>, value, body, a, b); // `run` only sets a `V`
   }
 
   /**

@@ -64,7 +64,7 @@ async function shortBodyOf({ body }: Response): Promise<Uint8Array | undefined> 
   if (body === null) return new Uint8Array();
   const reader = body.getReader();
   const cancel = () => {
-    reader.cancel().catch(() => {}); // it may have failed by itself
+    reader.cancel().catch(() => {}); // the body may have failed by itself
   };
   let isLate = false;
   const timer = setTimeout(() => {

@@ -164,7 +164,7 @@ function trustOf(socket: TLSSocket, { formerKeyIds = [] }: Credentials): Trust {
 /** Distinguishes connection errors, which have a code like "ECONNRESET", from TLS errors. */
 function failure(address: string, cause: Error): PulsingRuntimeError {
   if (/access.?denied/i.test(cause.message)) return new PeerWithoutPassphraseError(address, cause);
-  const { code } = cause as { readonly code?: unknown }; // its type is checked below
+  const { code } = cause as { readonly code?: unknown }; // the type is checked below
   const isOfConnection = typeof code === "string" && /^E[A-Z]+$/.test(code);
   return isOfConnection ? unreachable(address, cause) : notPulsing(address, cause);
 }

@@ -13,7 +13,7 @@ import { isAwaited, type Wait } from "./await_detection.ts";
 /** An actor that handles no other message until its current call is done. */
 export interface WaitingActor {
   readonly actorId: ActorId;
-  /** Its path or id. */
+  /** The actor's path or id. */
   readonly label: string;
   /** Identifies the call that the actor is handling. */
   readonly serial: number;

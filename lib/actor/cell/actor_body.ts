@@ -32,7 +32,10 @@ export interface ActorProcess {
   readonly runtime: string;
   /** The id of the process, on the machine of the node. */
   readonly pid: number;
-  /** Its memory in RAM. Known only on Linux, and on Deno only with all permissions. */
+  /**
+   * The memory that the process has in RAM. Known only on Linux, and on Deno only with all
+   * permissions.
+   */
   readonly residentBytes?: number;
 }
 

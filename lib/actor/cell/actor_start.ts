@@ -13,7 +13,9 @@ export class ActorStart {
   /** The wait of the handler that spawns the actor; `undefined` for a restart. */
   wait: Wait | undefined = undefined;
   readonly #cell: ActorCell;
-  /** Made on first use: a start that succeeds synchronously needs no promise. */
+  /**
+   * The promise of the start, made on first use: a start that succeeds synchronously needs none.
+   */
   #resolvers: PromiseWithResolvers<unknown> | undefined = undefined;
   /** Whether `onStart` was called, so that the start can be aborted. */
   #hasHook = false;

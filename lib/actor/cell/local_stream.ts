@@ -17,7 +17,7 @@ export class LocalStream implements StreamSource<unknown> {
   readonly #cell: ActorCell;
   readonly #runner: ActorRunner;
   readonly #envelope: Envelope;
-  /** Those of the call, whoever reads or closes the stream. */
+  /** The async context of the call. The producer runs in it, whoever reads or closes the stream. */
   readonly #values: AsyncValues | undefined;
   readonly #iterator: AsyncIterator<unknown> | Iterator<unknown>;
   readonly #isAsync: boolean;
@@ -202,7 +202,8 @@ export class LocalStream implements StreamSource<unknown> {
 
   #isolated(result: IteratorResult<unknown>): Step | Promise<Step> {
     const { clone } = this.#cell.node;
-    if (clone === undefined) return result as IteratorYieldResult<unknown>; // it is not done
+    // The result is not done.
+    if (clone === undefined) return result as IteratorYieldResult<unknown>;
     try {
       return { done: false, value: clone(result.value) };
     } catch (error) {

@@ -79,7 +79,7 @@ export function makeIterable(reply: Promise<unknown>): AnyCall {
  * return a stream.
  */
 export function makeStreamLike(reply: Promise<unknown>): AnyCall {
-  return Object.assign(reply, STREAM_METHODS) as AnyCall; // these make it iterable too
+  return Object.assign(reply, STREAM_METHODS) as AnyCall; // the methods make it iterable too
 }
 
 const streams = new WeakMap<Promise<unknown>, ReplyStream<unknown>>();

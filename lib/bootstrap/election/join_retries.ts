@@ -11,7 +11,7 @@ export interface JoinLimit {
   readonly timeoutMs: number;
   /** The shortest and the longest pause between two tries, in milliseconds. */
   readonly pauseMs: readonly [number, number];
-  /** Each of them ends the tries. */
+  /** The tries end when one of these signals aborts. */
   readonly signals: readonly (AbortSignal | undefined)[];
 }
 

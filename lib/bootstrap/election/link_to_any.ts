@@ -33,7 +33,7 @@ export async function linkToAny(
   const linked = Promise.any(nodes.map(dial)).then(() => true, () => false);
   const done = new AbortController();
   const late = sleep(clock, ROUND_MS, AbortSignal.any([done.signal, signal])).then(() => false);
-  late.catch(() => {}); // it rejects after the race, when nobody awaits it any more
+  late.catch(() => {}); // `late` rejects after the race, when nobody awaits it any more
   if (await Promise.race([linked, late]).finally(() => done.abort())) return undefined;
   const refusal = failures.find(isRefusal); // counts even if the other nodes have not answered
   if (refusal !== undefined) throw refusal;

@@ -40,7 +40,7 @@ export class SeedKeeper implements AsyncDisposable {
     this.#newcomer = newcomer;
     this.#last = last;
     this.#checkedAt = newcomer.clock.now();
-    this.#ended = this.#run().catch(() => {}); // it rejects when the node shuts down
+    this.#ended = this.#run().catch(() => {}); // the loop rejects when the node shuts down
   }
 
   /** Makes another member the seed, if this node is the seed. */

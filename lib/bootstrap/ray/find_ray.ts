@@ -76,7 +76,7 @@ function variableAddress(environment: Environment): string {
 
 /** The raylet is the process of Ray that runs on each machine and starts the others. */
 interface Raylet {
-  /** Its command-line options, by their names without dashes. */
+  /** The raylet's command-line options, by their names without dashes. */
   readonly flags: ReadonlyMap<string, string>;
   /** Why the options could not be read, although there is a raylet. */
   readonly problem?: string;

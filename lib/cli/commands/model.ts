@@ -58,7 +58,8 @@ export const model: Command = {
       const onChange = (status: UpstreamStatus) => {
         void output.result({ addr: system.addr, ...status }, () => [lineOf(status)]);
       };
-      await serveUpstream({ ...server, system, onChange, signal }); // it ends with the system
+      // The upstream ends with the system.
+      await serveUpstream({ ...server, system, onChange, signal });
     });
   },
 };

@@ -77,7 +77,8 @@ export const workflow: Command = {
     const action = chooseAction<Found>(ACTIONS, invocation, ["a workflow", "run id"]);
     const repeated = ["send", "value"].find((flag) => invocation.args.all(flag).length > 1);
     if (repeated) throw new CommandError("usage", `Cannot use --${repeated} twice: send one event`);
-    if (invocation.args.has("send") && !invocation.args.has("value")) { // it would decline an approval
+    // An event without a value would decline an approval.
+    if (invocation.args.has("send") && !invocation.args.has("value")) {
       throw new CommandError("usage", "Cannot use --send alone: add --value, such as true or null");
     }
     await using visitor = await visit();

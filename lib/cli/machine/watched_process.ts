@@ -41,7 +41,7 @@ export function startWatched(onExit: () => void): AsyncDisposable {
   const env = { ...process.env, [WATCHER]: String(process.pid) };
   const child = spawn(process.execPath, args, { env, stdio: ["pipe", "inherit", "inherit"] });
   const ended = new Promise((resolve) => child.once("exit", resolve).once("error", resolve));
-  child.once("exit", onExit).stdin.on("error", () => {}); // it has ended already
+  child.once("exit", onExit).stdin.on("error", () => {}); // the child has ended already
   return {
     async [Symbol.asyncDispose]() {
       child.off("exit", onExit).stdin.end();

@@ -16,7 +16,7 @@ export interface ChatMessage {
   readonly id: string;
   /** Who has written it. */
   readonly role: string;
-  /** Its texts and calls of tools. */
+  /** The texts and tool calls of the message. */
   readonly parts: readonly { readonly type: string }[];
 }
 

@@ -83,7 +83,7 @@ export interface Failure {
   readonly code?: number | string;
   readonly details?: unknown;
   readonly stack?: string;
-  /** As a caller on a node would see it. Older gateways leave it out. */
+  /** The error's `retryable`, as a caller on a node would see it. Older gateways leave it out. */
   readonly retryable?: boolean;
 }
 

@@ -67,7 +67,8 @@ export class InitialSync {
   }
 
   /**
-   * The same as {@link InitialSync.ofAny} for a node that may be the first of its cluster.
+   * Waits until a linked member has sent its complete state, or until no member is linked. This
+   * suits a node that may be the first of its cluster.
    *
    * @throws {PulsingRuntimeError} kind `"join-failed"`, retryable: members are linked, and none has
    *   sent its complete state within `timeoutMs`.

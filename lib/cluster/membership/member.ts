@@ -11,13 +11,13 @@ import { isObject } from "../../options.ts";
  * @category Clusters
  */
 export type MemberStatus =
-  /** It answers. */
+  /** The member answers. */
   | "alive"
-  /** It could not be reached, and still has time to refute the suspicion. */
+  /** The member could not be reached, and still has time to refute the suspicion. */
   | "suspect"
-  /** It did not refute the suspicion in time. */
+  /** The member did not refute the suspicion in time. */
   | "dead"
-  /** It has announced that it leaves. */
+  /** The member has announced that it leaves. */
   | "left";
 
 /**

@@ -236,7 +236,7 @@ export class Membership {
   /** Forgets members that died or left at least `retentionMs` ago. */
   forget(now: number, retentionMs: number): void {
     for (const [nodeId, since] of this.#goneSince) {
-      if (now - since < retentionMs) return; // those after it are gone for a shorter time
+      if (now - since < retentionMs) return; // later entries are more recent
       this.#goneSince.delete(nodeId);
       this.#members.delete(nodeId);
       this.#touch();

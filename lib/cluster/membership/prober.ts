@@ -55,11 +55,11 @@ export interface ProberHost {
 
 /** Why a member is probed. */
 type Reason =
-  /** It has its turn. */
+  /** The member is next in the regular round of probes. */
   | "turn"
   /** Something has indicated that it may be unreachable. */
   | "recheck"
-  /** Its time to refute a suspicion has ended. */
+  /** The member's time to refute a suspicion has ended. */
   | "final";
 
 interface Probe {

@@ -45,8 +45,8 @@ export interface CacheAwareOptions {
    */
   readonly balanceAbs?: number;
   /**
-   * The same as a ratio to the calls of the least busy actor, 1 or more. Whichever of the two
-   * allows more counts.
+   * How busy an actor may be and still get a text that it knows, as a ratio to the calls of the
+   * least busy actor; 1 or more. Of this option and `balanceAbs`, the one that allows more applies.
    *
    * @default 1.0001
    */
@@ -72,7 +72,7 @@ interface History {
 /** A candidate with everything that decides whether it is chosen. */
 interface RatedCandidate<C> {
   readonly candidate: C;
-  /** Its calls in flight. */
+  /** The candidate's calls in flight. */
   readonly load: number;
   readonly history: History;
   /** The part of the text that it knows, 0 to 1; 0 if that is not above the threshold. */

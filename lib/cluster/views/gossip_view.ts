@@ -349,7 +349,7 @@ export class GossipView extends ViewTables implements ClusterView {
       this.#prober.cancel(nodeId);
       this.memberGone(change);
     } else if (nodeId === this.self.nodeId) {
-      this.#prober.health.adjust(1); // it was suspected, so it may be slow
+      this.#prober.health.adjust(1); // this node was suspected, so it may be slow
     } else if (change.status === "suspect") this.#recheckSuspect(nodeId, now);
     if (this.membership.revivals > this.#revivalsSeen) this.#heal(now);
   }

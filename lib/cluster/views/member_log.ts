@@ -36,7 +36,7 @@ export class MemberLog {
     if (this.#gone.get(nodeId) === status) return;
     this.#gone.set(nodeId, status);
     if (status === "left") {
-      this.#deaths.forgetDeaths((id) => id === nodeId); // it was only taken for dead
+      this.#deaths.forgetDeaths((id) => id === nodeId); // the member was only taken for dead
       return this.#logger.info("member has left", fieldsOf(member));
     }
     this.#deaths.addDeath({ nodeId, addr, lost });

@@ -11,7 +11,10 @@ const MAX_TEXT_LENGTH = 20_000;
 /** One column of a table. */
 export interface Column<Row> {
   readonly title: Part;
-  /** Its classes: `number` aligns right, `minor` is hidden on phones, `extra` on tablets too. */
+  /**
+   * The column's CSS classes: `number` aligns right, `minor` is hidden on phones, `extra` on
+   * tablets too.
+   */
   readonly kind?: string;
   cell(row: Row): Part;
 }

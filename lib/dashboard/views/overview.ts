@@ -108,7 +108,10 @@ function tiles({ snapshot: { totals, nodes }, survey: { history } }: Scene): rea
   ];
 }
 
-/** Its scale starts at zero. The outline closes outside of the picture, so only its top shows. */
+/**
+ * Draws values as a small chart whose scale starts at zero. The outline closes outside of the
+ * picture, so only its top shows.
+ */
 function sparkline(values: readonly number[]): Html {
   const max = Math.max(...values) || 1;
   const heights = values.map((value) => (27 - 23 * value / max).toFixed(1));

@@ -124,7 +124,7 @@ export class Import {
     const { owner, step: first } = await this.#begin(entity);
     let step = first;
     const send = async (input: unknown) => {
-      if (step.cursor === undefined) return; // it is skipped
+      if (step.cursor === undefined) return; // the entity is skipped
       step = await this.#calls.ask<typeof step>(owner, "resume", step.cursor, input).catch(
         (error) => {
           throw isElsewhere(error)

@@ -104,7 +104,7 @@ class Changes implements StreamSource<unknown> {
         throw error;
       }
     });
-    this.#lastPull = step.catch(() => {}); // its reader gets the error
+    this.#lastPull = step.catch(() => {}); // the step's reader gets the error
     return step;
   }
 

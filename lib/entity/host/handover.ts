@@ -28,7 +28,10 @@ import { Backoff } from "../../world/backoff.ts";
 const ANSWER_MS = 3_000;
 /** How long another host may disagree about the owners before it is skipped. */
 const DISAGREEMENT_MS = 5_000;
-/** The same during a shutdown. Hosts that all shut down never agree: each sees only itself. */
+/**
+ * How long another host may disagree about the owners during a shutdown. Hosts that all shut down
+ * never agree: each sees only itself.
+ */
 const DRAINING_DISAGREEMENT_MS = 250;
 /** How long to wait for gossip about an unknown host, counted from its last poll. */
 const NEWCOMER_MS = 1_000;

@@ -141,7 +141,7 @@ export class HostLifecycle {
     const ended = AbortSignal.any([closed, this.#leaving.signal]);
     if (onRequest === undefined || storage.takeRequests === undefined || ended.aborted) return;
     const workflow = name.slice(WORKFLOW_PREFIX.length);
-    const system = this.#services.system as ActorSystem; // that of a node always is one
+    const system = this.#services.system as ActorSystem; // a node's system always is one
     const requests = storage.takeRequests(workflow, (request) => onRequest(request, system));
     ended.addEventListener("abort", () => requests[Symbol.dispose]());
   }

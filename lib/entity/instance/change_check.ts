@@ -142,7 +142,7 @@ export class Snapshot {
   }
 }
 
-/** The same as `Object.is`, but faster where the engine does not know the types. */
+/** Compares two values as `Object.is` does, but faster where the engine does not know the types. */
 function isSame(one: unknown, other: unknown): boolean {
   return (one === other && one !== 0) || Object.is(one, other);
 }

@@ -253,7 +253,7 @@ export class EntityBody implements ActorBody, TurnEnd {
     if (typeof hook !== "function" || this.#cell.isBare) return undefined;
     const { writer, runner } = this.#cell;
     const body = () => hook.apply(this.#instance, args);
-    if (!writer.isOpen) return body(); // it can still release what the instance holds
+    if (!writer.isOpen) return body(); // the hook can still release what the instance holds
     return this.#turn(currentEnvelope() ?? runner.hookEnvelope, body, HOOK_END);
   }
 }

@@ -220,7 +220,7 @@ export class EntityCell extends ActorCell {
     void this.stop("stopped");
   }
 
-  /** The same before its time, unless it has something to do. */
+  /** Stops the instance now if it is idle, without waiting for `idleMs`. */
   sleepIfIdle(): void {
     if (this.writer.isOpen && this.#slot.isIdle) this.sleep();
   }

@@ -27,7 +27,7 @@ const FROZEN_MESSAGE =
 /** Makes each change to a value throw a `TypeError`. Only bytes and errors stay changeable. */
 export function deepFreeze(value: unknown): unknown {
   if (typeof value !== "object" || value === null || refOfProxy(value) !== undefined) return value;
-  if (!Object.isExtensible(value)) return value; // it was reached on another path already
+  if (!Object.isExtensible(value)) return value; // frozen on another path already
   if (Array.isArray(value)) {
     const items = value.slice(); // Bun reads a frozen list slowly
     freezeWith(value, LIST_CHANGES);

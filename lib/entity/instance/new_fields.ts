@@ -37,7 +37,7 @@ export function compareFields(
   return { fields, missing: names.length === 0 ? undefined : { names, initial } };
 }
 
-/** Those of the fields that a state could have, but does not. */
+/** Returns the fields among `names` that a state could have, but does not. */
 export function lacking(state: unknown, names: readonly string[]): readonly string[] {
   if (state === undefined) return names; // the class had no state
   return isFields(state) ? names.filter((name) => !Object.hasOwn(state, name)) : [];

@@ -38,7 +38,10 @@ export interface RecordAccess {
   readonly revision: number;
   /** Called once, when the instance no longer knows what is stored. It must end. */
   onFailure(error: Error): void;
-  /** Its collections. Their readers are told if the record is gone or has gone back in time. */
+  /**
+   * The entity's collections. Their readers are told if the record is gone or has gone back in
+   * time.
+   */
   readonly collections: { readonly areFollowed: boolean; notifyReset(): void };
 }
 

@@ -40,7 +40,7 @@ export class TimerRun implements TurnEnd {
   readonly #cell: EntityCell;
   readonly #state: WorkingState;
   readonly #due: StoredTimer;
-  /** The same timer as the state has it now. */
+  /** The due timer as the state has it now, which differs once its retry is stored in advance. */
   #running: StoredTimer;
 
   constructor(cell: EntityCell, state: WorkingState, timer: StoredTimer) {

@@ -36,7 +36,9 @@ export interface StateStore {
 
 /** Calls change the working state. A commit hands it to the writer, and streams see it once stored. */
 export class WorkingState {
-  /** That of the class, unless the record has been given a later one. */
+  /**
+   * The version of the state: the class's version, unless the record has been given a later one.
+   */
   version: number;
   timers: Timers;
   collections: readonly CollectionHead[] | undefined;

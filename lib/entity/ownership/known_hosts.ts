@@ -27,7 +27,7 @@ export interface KnownHost extends Host, Claimant {
   readonly format: number;
   /** The highest version of a record that it can read. */
   readonly latestVersion: number;
-  /** Its read-only methods, or as many as fit into its metadata. */
+  /** The read-only methods of the host's class, or as many as fit into the host's metadata. */
   readonly readOnly: readonly string[];
 }
 

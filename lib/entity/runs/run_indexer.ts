@@ -141,7 +141,7 @@ export class RunIndexer {
     if (this.#next !== undefined) return this.#next;
     const earlier = this.#last;
     const update: Promise<boolean> = runInBackground(async () => {
-      await earlier?.catch(() => {}); // its own callers get the error
+      await earlier?.catch(() => {}); // the earlier update's own callers get the error
       this.#next = undefined;
       try {
         return await this.#catchUp();

@@ -116,7 +116,10 @@ export type ItemQuery =
 export interface StoragePlace {
   /** Stays the same through restarts, and differs in a copy. */
   readonly disk: string;
-  /** The same for all nodes that can have the storage open at one time, if that is known. */
+  /**
+   * Identifies the machine, if it is known. All nodes that can have the storage open at one time
+   * have the same value.
+   */
   readonly machine?: string | undefined;
   /** Asks for the `machine` of a storage that can move to another one while it is open. */
   currentMachine?(): Promise<string>;
@@ -132,7 +135,10 @@ export interface StoragePlace {
  * @category Storage backends
  */
 export interface EntityStorage {
-  /** The same on all nodes that share the records. A node with another id gets no keys. */
+  /**
+   * Identifies the storage, and is equal on all nodes that share the records. A node with another
+   * id gets no keys.
+   */
   readonly id?: string;
   /** A node that has the same `id` in another place has a copy, and gets no keys either. */
   readonly place?: StoragePlace | undefined;

@@ -15,12 +15,12 @@ export const INDEX_PAGE = 500;
 
 /** What is known about a run without its journal. */
 export interface IndexedRun {
-  /** As JSON. */
+  /** The run's key, as JSON. */
   readonly key: string;
   readonly state: string;
   readonly startedAt: number;
   readonly endedAt: number | null;
-  /** As JSON. */
+  /** The run's parent, as JSON. */
   readonly parent: string | null;
 }
 

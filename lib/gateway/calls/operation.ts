@@ -291,7 +291,7 @@ export class Operation<T extends Encoded> implements Work {
     const find = () => this.#gatewayState.store.find(streamId, { userKey, target, encode });
     await this.#checked(() => this.#authorize(find().args));
     this.checkWanted();
-    const { stream, args } = find(); // it may have expired meanwhile
+    const { stream, args } = find(); // the stream may have expired meanwhile
     this.#items = stream.attach(Number(seen));
     this.#streamArgs = args;
     this.#end();

@@ -58,7 +58,10 @@ export class ClientConnection implements SocketEvents, Work {
   #heardAt = 0;
   /** Bytes in both directions since the last request for a token. */
   #movedBytes = 0;
-  /** Those before that request, less one piece for each round that the token has been late. */
+  /**
+   * Bytes that excuse a late token: those moved between the last two requests for one, less one
+   * piece for each round that the token has been late.
+   */
   #excusedBytes = 0;
   #flushAt = 0;
   #isClosed = false;

@@ -37,7 +37,10 @@ export interface BulkMessage {
   readonly head: Uint8Array;
   /** Bytes of the body, then of each of its out-of-band buffers. */
   readonly lengths: readonly number[];
-  /** The same bytes. The sender of the message can write to its buffers until they are sent. */
+  /**
+   * The bytes of the body and of its out-of-band buffers. The sender of the message can write to
+   * its buffers until they are sent.
+   */
   readonly content: BulkContent;
   /** Whether buffers were transferred with the message, so that it cannot be sent again. */
   readonly hasTransferredBuffers: boolean;

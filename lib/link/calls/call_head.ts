@@ -114,7 +114,7 @@ function writeTrace(writer: ByteWriter, { trace, span, flags }: TracePoint): voi
   const { view } = writer;
   let { position } = writer;
   for (let index = 0; index < 4; index++, position += 4) {
-    view.setUint32(position, trace[index] as number); // it has four words
+    view.setUint32(position, trace[index] as number); // a trace has four words
   }
   view.setUint32(position, span[0]);
   view.setUint32(position + 4, span[1]);

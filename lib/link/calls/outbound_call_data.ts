@@ -123,6 +123,7 @@ function withStateOf(
 
 /** The payload to encode: none for a method that is called without arguments. */
 function bodyOf(method: string | undefined, payload: unknown): unknown {
-  const isEmpty = method !== undefined && (payload as unknown[]).length === 0; // its arguments
+  // The payload of a method is its arguments.
+  const isEmpty = method !== undefined && (payload as unknown[]).length === 0;
   return isEmpty ? undefined : payload;
 }

@@ -167,7 +167,7 @@ export class Dialler {
       return await this.#dialOnce(attempt, fields);
     } catch (error) {
       if (!isRejected(error, "dead")) throw error;
-      const { incarnation = 0 } = error; // it is set with this reason
+      const { incarnation = 0 } = error; // always set with this reason
       host.onDeclaredDead(incarnation);
       // The incarnation of a node that has left does not rise.
       if (host.introduce().incarnation <= incarnation) throw error;

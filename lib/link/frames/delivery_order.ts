@@ -98,7 +98,7 @@ export class DeliveryOrder {
 
   #complete(bulkId: number, deliver: () => void): void {
     const entry = this.#bulk.get(bulkId);
-    if (entry === undefined) return deliver(); // its kind of frame has no lane
+    if (entry === undefined) return deliver(); // this kind of frame has no lane
     this.#bulk.delete(bulkId);
     entry.deliver = deliver;
     const { lane } = entry;

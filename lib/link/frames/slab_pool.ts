@@ -22,7 +22,7 @@ const FIRST_BYTES = 262_144;
 
 /** A part of a large message. */
 export interface Piece {
-  /** Its bytes; a copy has {@link HEAD_ROOM} bytes in front of it in its buffer. */
+  /** The piece's bytes; a copy has {@link HEAD_ROOM} bytes in front of it in its buffer. */
   readonly bytes: Uint8Array;
   /**
    * Whose memory it is: a copy in a slab, a buffer that was given to this node, or a buffer of the

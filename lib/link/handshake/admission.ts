@@ -38,7 +38,7 @@ export class Admission {
   /** Decides about a dialler when its `hello` has arrived. */
   refuseHello(theirs: Introduction): Rejection | undefined {
     const { nodeId, isDialling, isReplacing } = this.#options;
-    // Such a `hello` cannot be taken back, so it counts as a link that this node has dialled.
+    // A replacing `hello` cannot be taken back, so it counts as a link that this node has dialled.
     const link = isReplacing(theirs) ? { isDialler: true } : this.#linkTo(theirs);
     return this.#refuse(theirs) ??
       refuseHello(nodeId, theirs, link, () => isDialling(theirs));

@@ -107,7 +107,8 @@ export const WRONG_PASSPHRASE: Rejection = Object.freeze({
 
 /** Whether a rejection only counts together with a proof of the passphrase. */
 export function needsProof({ reason }: Rejection): boolean {
-  return reason === "dead"; // it makes the other node raise its incarnation, which is permanent
+  // This reason makes the other node raise its incarnation, which is permanent.
+  return reason === "dead";
 }
 
 /** Writes the body of a `hello` or `welcome` frame. */

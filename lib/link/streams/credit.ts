@@ -49,7 +49,7 @@ export class ReceiveWindow {
   /** Items for which no credit was given back. */
   #items = 0;
   #bytes = 0;
-  /** Those of them that were read. */
+  /** Items that were read, and for which no credit was given back yet. */
   #readItems = 0;
   #readBytes = 0;
 

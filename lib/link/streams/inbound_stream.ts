@@ -165,7 +165,7 @@ export class InboundStream implements StreamSource<unknown> {
    * @throws {PulsingRuntimeError} kind `"protocol-violation"`: out of order.
    */
   item(sequence: number, item: ArrivedItem): void {
-    if (this.#isOver) { // it ended while the item waited behind a large one
+    if (this.#isOver) { // the stream ended while the item waited behind a large one
       this.#load.remove(item.cost);
       return cancelUnread(item.streams);
     }

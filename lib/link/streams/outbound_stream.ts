@@ -34,7 +34,7 @@ export class OutboundStream {
   readonly local: LocalStream | undefined;
   readonly #link: StreamLink;
   readonly #iterator: AnyIterator;
-  /** The same as `local`, if that can push its items. */
+  /** The `local` stream, if it can push its items. */
   readonly #source: LocalStream | undefined;
   readonly #credit: SendCredit;
   #sequence = 0;
@@ -183,7 +183,7 @@ export class OutboundStream {
 
   #end(): void {
     this.#isOver = true;
-    this.#pause?.cancel(); // it would outlive a shutdown
+    this.#pause?.cancel(); // the timer would outlive a shutdown
     this.#link.forget(this.id);
   }
 

@@ -27,7 +27,9 @@ import type { ResponseRequest } from "./response_request.ts";
 export interface ResponseParts {
   readonly request: ResponseRequest;
   readonly head: CompletionHead;
-  /** Also bounds a stream, whose last events repeat the whole answer. */
+  /**
+   * The most characters of an answer, even of a stream: its last events repeat the whole answer.
+   */
   readonly maxChars: number;
   readonly clock: Clock;
   newId(): string;

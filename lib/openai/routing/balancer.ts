@@ -3,7 +3,9 @@
 /** An instance counts as slower from this ratio on. Smaller differences are often noise. */
 const SLOWER_RATIO = 1.5;
 
-/** The same as a difference, in milliseconds for each token. */
+/**
+ * Milliseconds per token that an instance may take beyond `SLOWER_RATIO` and still count as fast.
+ */
 const SLOWER_MS = 2;
 
 /** What the balancer knows about an instance. */

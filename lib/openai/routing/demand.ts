@@ -10,16 +10,16 @@ import type { Instance } from "./instance.ts";
 export interface Demand {
   readonly model: RoutedModel;
   readonly userKey: string | undefined;
-  /** Its conversation, if it is for a model server. */
+  /** The request's turn in its conversation, if the request is for a model server. */
   readonly turn: Turn | undefined;
-  /** Its messages, if it is a chat. */
+  /** The request's messages, if it is a chat. */
   readonly messages: readonly ChatMessage[] | undefined;
-  /** The instances that have failed it. */
+  /** The instances that have failed the request. */
   readonly tried: ReadonlySet<ActorId>;
   /** Which instances can answer it; `undefined` if all can. */
   readonly fits: ((instance: Instance) => boolean) | undefined;
   readonly signal: AbortSignal;
-  /** Its size. Only a request that has to wait is measured. */
+  /** Measures the size of the request. Only a request that has to wait is measured. */
   bytes(): number;
 }
 

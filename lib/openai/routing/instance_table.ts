@@ -48,7 +48,10 @@ export class InstanceTable {
     );
   }
 
-  /** The same as `system.resolving().list`, but in this turn: a free slot is passed on at once. */
+  /**
+   * Lists the actors at a path. Unlike `system.resolving().list` it is synchronous, so that a free
+   * slot is passed on at once.
+   */
   #actorsAt(path: ActorPath): ActorRef[] {
     const { node, cluster, refs } = hostOf(this.#system);
     const own = node.privateCellAt(path);

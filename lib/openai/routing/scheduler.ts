@@ -76,7 +76,7 @@ export class Scheduler {
    */
   async take(demand: Demand): Promise<Slot | undefined> {
     demand.signal.throwIfAborted();
-    this.#dispatch(); // those who wait come first
+    this.#dispatch(); // waiting requests come first
     const options = this.#optionsOf(demand);
     if (options === undefined) return undefined;
     if (options.length > 0) return this.#occupy(options, demand);

@@ -16,7 +16,7 @@ const LONGEST_PAUSE_MS = 300_000;
 /** A model server with all its models, or an actor that is a model. */
 export class Server {
   readonly key: string;
-  /** Its URL without the scheme, or the path of the actor. */
+  /** The server's URL without the scheme, or the path of the actor. */
   readonly name: string;
   readonly nodeId: NodeId;
   /** The slots that this router's requests have taken. */

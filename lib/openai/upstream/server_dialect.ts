@@ -16,7 +16,7 @@ const MAX_MODELS = 1_024;
 /** The fields of a chunk that the router writes itself. All others are extras. */
 const CHUNK_FIELDS = new Set(["id", "object", "created", "model", "choices", "usage"]);
 
-/** The same for a choice. */
+/** The fields of a choice that the router writes itself. All others are extras. */
 const CHOICE_FIELDS = new Set(["index", "delta", "message", "logprobs", "finish_reason"]);
 
 /** The fields of a delta that a server may send before it generates. */

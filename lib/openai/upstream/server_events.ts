@@ -12,7 +12,7 @@ const MAX_EVENT_CHARS = 16_777_216;
 
 /** One event of a stream. */
 export interface ServerEvent {
-  /** Its name, if it has one. */
+  /** The event's name, if it has one. */
   readonly event?: string | undefined;
   readonly data: string;
 }

@@ -92,7 +92,7 @@ export function reported(status: number | undefined, body: unknown): Error {
   const error = errorIn(body);
   const { code, message } = error;
   status ??= isCount(code) && code >= 400 ? code : 500;
-  // These bodies may quote a part of the key.
+  // The body of a 401 or 403 may quote a part of the key.
   if (status === 401 || status === 403) {
     return failure(`it refuses the API key with ${status}; ${KEY_ADVICE}`, { status: 502 });
   }

@@ -167,7 +167,7 @@ export async function keepFromNode(
   signal: AbortSignal,
 ): Promise<void> {
   const node = await actorOn(host, host.nodeId, NODE);
-  node.$with({ signal }).keepLeasesOf(holder).catch(() => {}); // it ends by being cancelled
+  node.$with({ signal }).keepLeasesOf(holder).catch(() => {}); // the call ends by being cancelled
 }
 
 /** Asks the owners of a queue's buckets to renew the leases of a holder. Waits for none of them. */

@@ -132,7 +132,8 @@ export class Ownership {
 
   /** Decides what to do with the bucket. If the successor is gone, this node serves again. */
   nextStep(): OwnershipStep {
-    if (this.#opening !== undefined) return "keep"; // it may be receiving the only copy of records
+    // The bucket may be receiving the only copy of records.
+    if (this.#opening !== undefined) return "keep";
     const step = decideStep({
       self: this.#host.nodeId,
       owner: this.#owner,
@@ -291,7 +292,7 @@ export class Ownership {
 
   #resume(): void {
     this.#successor = undefined;
-    if (this.#open?.log.volatile === undefined) this.#open = undefined; // its log is closed
+    if (this.#open?.log.volatile === undefined) this.#open = undefined; // the log is closed
     else this.#open.log.resume();
   }
 

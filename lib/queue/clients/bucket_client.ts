@@ -120,7 +120,7 @@ export class BucketClient {
     const { clock, ended } = this.#host;
     const turn = this.turn();
     if (turn !== undefined) await turn;
-    // Made only for a wait: most calls have none, and a combined signal is expensive.
+    // The signals are combined only for a wait: most calls have none, and combining is expensive.
     const either = () => signal === undefined ? ended : AbortSignal.any([signal, ended]);
     const deadline = clock.now() + timeoutMs;
     let heldSince: number | undefined;
@@ -176,7 +176,7 @@ export class BucketClient {
   /** The actor of a bucket; throws as {@link BucketClient.runNew} does. */
   withJobs(verb: string, bucket: FoundBucket, feature: BucketFeature = "jobs"): BucketProxy {
     if (feature === "jobs" ? bucket.hasJobs : bucket.hasRateLimits) return bucket.actor;
-    this.forget(bucket); // it may have a newer owner next time
+    this.forget(bucket); // the bucket may have a newer owner next time
     const state = `its owner is too old for ${feature}, upgrade all nodes`;
     throw storageError(verb, this.name, { kind: "unsupported", retryable: true, state });
   }

@@ -121,7 +121,7 @@ export class QueueHandle implements KnownQueue {
         signal,
       ).catch((error) => {
         if (!isPulsingError(error, "unsupported") || !error.retryable) throw error;
-        // Its owner is too old. The next one gets the retention with the definition.
+        // The bucket's owner is too old. The next one gets the retention with the definition.
       });
     }));
     this.learn({ retention });

@@ -127,7 +127,7 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
   rewind(): void {
     this.#buckets.rewind();
     this.#taker?.giveBack();
-    this.#watches.cancel(); // they wait at the old offsets
+    this.#watches.cancel(); // the watches wait at the old offsets
   }
 
   reset(): void {
@@ -153,7 +153,7 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
       );
     }
     for (const cursor of cursors) cursor.seek(offset);
-    this.#watches.cancel(); // they wait at the old offsets
+    this.#watches.cancel(); // the watches wait at the old offsets
   }
 
   commit(options: QueueWaitOptions = {}): Promise<void> {
@@ -189,7 +189,7 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
     const filled = this.#filled;
     const index = filled.next(this.#turn);
     if (index < 0) return this.#waitForNext();
-    const cursor = filled.all[index] as BucketCursor; // it was found there
+    const cursor = filled.all[index] as BucketCursor; // `next` returns an index of `all`
     cursor.prepare(1);
     this.#turn = (index + 1) % filled.all.length;
     this.#received(1);
@@ -281,7 +281,8 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
   #take(limit: number): T[] {
     const all = this.#cursors;
     const indexes = this.#filled.several(this.#turn, limit);
-    const cursors = indexes.map((index) => all[index] as BucketCursor); // they were found there
+    // `several` returns indexes of `all`.
+    const cursors = indexes.map((index) => all[index] as BucketCursor);
     const first = indexes.filter((index) => index < this.#turn).length;
     const counts = shares(cursors.map(({ available }) => available), limit, first);
     // Decode everything before anything is taken: taken records are never given out again.

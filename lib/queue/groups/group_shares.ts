@@ -15,7 +15,7 @@ export interface ShareRequest {
   readonly group: string;
   readonly reader: string;
   readonly numBuckets: number;
-  /** Its last share, if it lost the connection. */
+  /** The reader's last share, if it lost the connection. */
   readonly had: readonly number[];
 }
 

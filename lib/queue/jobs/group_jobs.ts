@@ -84,7 +84,8 @@ export class GroupJobs implements Disposable {
     const stored = report && await this.#addReport(step, report);
     const jobs = await ledger.take(step, request);
     if (report !== undefined || jobs.length > 0 || ledger.hasMore) await ledger.finish(step);
-    for (const { offset } of jobs) this.#renew(holder, [offset, serial]); // it may be a repetition
+    // The request may be a repetition.
+    for (const { offset } of jobs) this.#renew(holder, [offset, serial]);
     const { hasMore } = ledger;
     const watcher = this.#watchers.get(holder);
     if (watcher !== undefined) watcher.isTold = hasMore;

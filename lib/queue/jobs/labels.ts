@@ -130,7 +130,7 @@ export class Labels {
       const isNeeded = offset + count > start && (hasId || dueAt > now);
       if (!isNeeded) this.#labels.delete(changes, keyOf(label));
       if (jobId === undefined || this.#ids.get(textKey(jobId))?.freeAt !== undefined) continue;
-      this.release(changes, jobId, offset, now); // it has ended without a worker
+      this.release(changes, jobId, offset, now); // the job has ended without a worker
     }
     const last = committed.at(-1);
     if (last !== undefined) this.#tidied.set(changes, "", last.offset + last.count);

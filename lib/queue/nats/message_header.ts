@@ -6,7 +6,10 @@
 
 /** What is known of one message of a bucket. */
 export interface Entry {
-  /** Its sequence number in the stream, which all buckets of the queue share; 0 for no message. */
+  /**
+   * The message's sequence number in the stream, which all buckets of the queue share; 0 for no
+   * message.
+   */
   readonly sequence: number;
   /** The writer: the id of its node, a dot, and an id for each time that the bucket is opened. */
   readonly writer: string;

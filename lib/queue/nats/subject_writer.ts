@@ -24,7 +24,9 @@ export type Outcome =
   | "overtaken"
   /** Not stored: an earlier message, whose sender had given up, has arrived after all. */
   | "late"
-  /** Its answer was lost, and the place where it would be has since been deleted. */
+  /**
+   * The server's answer was lost, and the place where the message would be has since been deleted.
+   */
   | "unknown";
 
 /**

@@ -15,7 +15,7 @@ export interface BatchRow {
   /** The offset behind its last record. */
   readonly end: number;
   readonly count: number;
-  /** Its bytes, and those of the batches before it in the list. */
+  /** The bytes of this batch and of the batches before it in the list. */
   readonly total: number;
 }
 

@@ -264,7 +264,10 @@ class PostgresStorage implements BucketStorage {
   }
 }
 
-/** It is retryable: a node that has just started gets buckets before its program opens the queue. */
+/**
+ * Makes the error for a node that has no password. It is retryable: a node that has just started
+ * gets buckets before its program opens the queue.
+ */
 function noPassword(opening: BucketOpening, address: string, cause: unknown): Error {
   const state = `node "${opening.nodeId}" has no password for PostgreSQL at ${address}, ` +
     'open the queue with its "backendOptions" on every node';

@@ -75,7 +75,9 @@ export class SqliteStorage implements BucketStorage {
   #end: number;
   /** The size limit of the batches, if the file as a whole has none. */
   #maxBatchBytes: number | undefined = undefined;
-  /** Made at the first delete. */
+  /**
+   * Decides when the file is rebuilt to erase copies of deleted rows. The first delete creates it.
+   */
   #strays: StrayCopies | undefined = undefined;
   #isClosed = false;
   /** Whether something was written that may not have reached the disk. */

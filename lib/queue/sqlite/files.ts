@@ -79,7 +79,7 @@ export class SqliteFiles implements Disposable {
   #lock: Database | undefined;
   /** The inode of the "-wal" file when the bucket was locked. */
   #walInode: string | undefined;
-  /** Made for the first sync, since it keeps one more file open. */
+  /** Syncs the "-wal" file. The first sync creates it, since it keeps one more file open. */
   #sync: LogSync | undefined = undefined;
 
   /**

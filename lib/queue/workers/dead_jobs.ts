@@ -127,6 +127,6 @@ function valueIfReadable<T>(record: JobRecord): T | undefined {
   try {
     return valueOf(record);
   } catch {
-    return undefined; // that may be why it is a dead letter
+    return undefined; // an unreadable value may be why the job is a dead letter
   }
 }

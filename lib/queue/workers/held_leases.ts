@@ -43,7 +43,10 @@ export class HeldJob {
   /** Whether the user has got it. If not, giving it back costs no attempt. */
   hasBegun = false;
   readonly #leases: HeldLeases;
-  /** Made on demand: it is the most expensive part of a job, and most handlers never use it. */
+  /**
+   * The controller of the job's signal, made on demand: it is the most expensive part of a job, and
+   * most handlers never use it.
+   */
   #controller: AbortController | undefined = undefined;
 
   constructor(leases: HeldLeases, leased: LeasedJob, serial: number, validUntil: number) {
@@ -184,7 +187,7 @@ export class HeldLeases {
       this.#onChange();
     }
     const settled = new Promise<boolean>((answer) => this.#reports.push([job, outcome, answer]));
-    if (isReturned) this.ahead.giveBack(); // they come after it in the log
+    if (isReturned) this.ahead.giveBack(); // the jobs fetched ahead come later in the log
     return settled;
   }
 

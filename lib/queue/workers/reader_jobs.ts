@@ -18,7 +18,7 @@ import { failureOf, jobOf, postponement, valueOf } from "./job_conversion.ts";
 
 const RETRIED = { name: "Retried", message: "the job was given back in its last attempt" };
 
-/** Made when a reader first takes records. */
+/** Leases records as jobs for `reader.take`. A reader creates it when it first takes records. */
 export class ReaderJobs<T> implements JobTaker<T> {
   readonly #host: ServiceHost;
   readonly #handle: QueueHandle;

@@ -9,13 +9,13 @@ const NODE_PATHS: ReadonlySet<string> = new Set(["/health", "/ready", "/metrics"
 
 /** Whether a node wants new work. */
 export type Readiness =
-  /** It is looking for the other nodes. */
+  /** The node is looking for the other nodes. */
   | "joining"
-  /** It has never reached the storage of one of its entities or workflows. */
+  /** The node has never reached the storage of one of its entities or workflows. */
   | "opening storage"
-  /** It has joined them, or runs alone. */
+  /** The node has joined the other nodes, or runs alone. */
   | "ready"
-  /** It is shutting down, and only finishes running work. */
+  /** The node is shutting down, and only finishes running work. */
   | "shutting down";
 
 /** What a node reports about itself over HTTP. */

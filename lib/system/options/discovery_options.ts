@@ -12,7 +12,7 @@ import type { MeetingPoint } from "../meeting_point.ts";
 export type Discovery = string | {
   /** Only PostgreSQL is supported. */
   readonly backend: "postgres";
-  /** The same as for entities and queues. */
+  /** How to connect to PostgreSQL, as in the `backendOptions` of entities and queues. */
   readonly backendOptions?: Readonly<Record<string, unknown>>;
 };
 

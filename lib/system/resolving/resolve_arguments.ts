@@ -69,7 +69,7 @@ export function placeOf(name: string, steps: ResolveSteps): Place {
 }
 
 /**
- * The same as {@link placeOf} for what needs a name.
+ * Reads a name, a path or an address like {@link placeOf}, for a caller that needs a name.
  *
  * @throws {TypeError} Also if the address has the id of one actor and no name.
  */

@@ -63,7 +63,7 @@ export class Resolver implements Resolving {
     );
   }
 
-  /** The same as {@link Resolver.candidates}, for a policy. */
+  /** The actors of a name on reachable nodes, in the form from which a policy chooses. */
   choices(path: ActorPath, steps: ResolveSteps): readonly Choice[] {
     return this.candidates(path, steps).map(({ actorId, nodeId, path, address, className }) => {
       return {
@@ -157,7 +157,7 @@ export class Resolver implements Resolving {
     return this.#cluster.onChange(wake);
   }
 
-  /** The same as {@link Resolver.candidates}, with the metadata of the actors. */
+  /** The actors of a name on reachable nodes, with their metadata. */
   instances(path: ActorPath): readonly LocatedActor[] {
     const isTold = path !== SYSTEM_ACTOR_PATH && this.#node.privateCellAt(path) === undefined;
     if (isTold) return this.#cluster.names.instances(path);

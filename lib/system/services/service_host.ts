@@ -184,7 +184,7 @@ export class ServiceHost {
     return this.node.observer;
   }
 
-  /** The same host, with a logger whose entries belong to a room. */
+  /** Returns a view of this host, with a logger whose entries belong to a room. */
   inRoom(room: LogRoom): ServiceHost {
     const { views } = this.#registry;
     const view = views.get(room) ??
@@ -196,7 +196,7 @@ export class ServiceHost {
   /** The one instance of a class that this system has. The first call makes it. */
   service<S>(kind: new (host: ServiceHost) => S): S {
     const { services } = this.#registry;
-    let service = services.get(kind) as S | undefined; // it was made from `kind`
+    let service = services.get(kind) as S | undefined; // the service was made from `kind`
     if (service === undefined) {
       service = new kind(this.#root);
       services.set(kind, service);

@@ -184,5 +184,5 @@ function producerIn(span: OpenSpan, producer: Producer): Producer {
     return: () => span.run(() => producer.return?.()),
     ...(Symbol.asyncIterator in producer && { [Symbol.asyncIterator]: (): unknown => steps }),
   };
-  return steps as Producer; // its steps are async if those of `producer` are
+  return steps as Producer; // the steps are async if those of `producer` are
 }

@@ -175,7 +175,7 @@ export class WorkMetrics {
 /** Returns the source label for an error. The business error of a call does not count as one. */
 function sourceOfError(work: Measurement): typeof SOURCES[number] | undefined {
   if (work.kind === "unreached") return work.kind;
-  if (work.kind === "model-request") return undefined; // its calls are counted
+  if (work.kind === "model-request") return undefined; // the request's calls are counted
   if (work.kind === "run") return work.state === "failed" ? work.kind : undefined;
   if (work.error === undefined || work.kind === "receive") return undefined;
   if (work.kind !== "handled" && work.kind !== "answered") return work.kind;

@@ -76,7 +76,7 @@ export class NodePool {
     // Do this at once, so that the next actor is not placed in a worker that is busy with this one.
     const kill = () => {
       worker.relayed.delete(actorId);
-      worker.kill(actorId); // it may have started meanwhile
+      worker.kill(actorId); // the actor may have started meanwhile
     };
     try {
       const { node } = this.#parts;

@@ -23,7 +23,7 @@ export function threadHost(
     proofs: undefined,
     certificates: undefined,
     zeroCopy: node.zeroCopy,
-    sendsStacks: true, // they stay within the process
+    sendsStacks: true, // stacks stay within the process
     counters: node.bytes,
     slabs: new SlabPool(node.limits),
     endOf: (actorId) => node.endOf(actorId),

@@ -57,8 +57,10 @@ export class WorkerRequestHandler {
     const { actorId, path, className, mailboxCapacity, mailboxOverflow } = reservation;
     const { node } = this.#parts;
     const former = node.cellAt(path);
-    if (former?.state === "stopping") await former.stop(); // its instance has ended already
-    if (!this.#worker.link.isOpen) throw notStarted(); // its loss would not be reported to the cell
+    // The former cell's instance has ended already.
+    if (former?.state === "stopping") await former.stop();
+    // The worker's loss would not be reported to the cell.
+    if (!this.#worker.link.isOpen) throw notStarted();
     const instance = Promise.withResolvers<StartedInstance>();
     const start = async (id: ActorId, actor: RelayedActor) => {
       const { relayed } = this.#worker;

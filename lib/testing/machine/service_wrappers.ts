@@ -13,7 +13,10 @@ type Methods = Record<PropertyKey, AnyFunction>;
 
 /** The methods of a system that may wait for its clock or its network. */
 const SYSTEM_METHODS = ["spawn", "spawnClass", "resolve", "refer", "stop"];
-/** The same for writers, readers, workers, jobs and dead letters. */
+/**
+ * The methods of writers, readers, workers, jobs and dead letters that may wait for the clock or
+ * the network.
+ */
 const HANDLE_METHODS = [
   ...["put", "publish", "flush", "get", "take", "commit", "rewind", "stats", "start"],
   ...["ack", "fail", "list", "retry", "retryAll", "remove", "removeAll"],

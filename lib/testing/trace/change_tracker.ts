@@ -19,7 +19,7 @@ export interface ShownActor {
   key: string;
   /** The user's object, once there is one. */
   object: object | undefined;
-  /** Its fields at the last look. Unset while it starts. */
+  /** The actor's fields at the last look. Unset while it starts. */
   fields?: Fields | undefined;
   /** Whose code has run since then. */
   author?: Author;

@@ -18,7 +18,7 @@ export type Fields = ReadonlyMap<string, Field>;
 
 /** A field that has got another value. */
 export interface Change {
-  /** Such as `balance`, or `state.accounts["ann"]`. */
+  /** The path of the field, such as `balance` or `state.accounts["ann"]`. */
   readonly field: string;
   readonly from: string;
   readonly to: string;

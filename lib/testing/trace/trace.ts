@@ -56,7 +56,7 @@ export interface TraceEvent extends Place {
     readonly isFirst: boolean;
     /** How its fields differ from the last ones of its predecessor. */
     readonly undone: readonly Change[];
-    /** The same, without the work of calls that never finished. */
+    /** The changes in `undone`, without the work of calls that never finished. */
     readonly lost: readonly Change[];
   };
   /** For checks, invariants and `sometimes`: which one, and its state from here on. */

@@ -58,7 +58,7 @@ export class AwaitedMessages {
       if (at < from || writerId === readerId) continue;
       waiting.add(subscriber);
       const lost = failed.indexOf(readerId);
-      if (lost >= 0) failed.splice(lost, 1); // it counted as failed since it was lost
+      if (lost >= 0) failed.splice(lost, 1); // the reader counted as failed since it was lost
     }
   }
 

@@ -229,7 +229,8 @@ export class ResendBuffer {
     if (batch === this.#filling) this.#seal(); // later messages need a new batch
     this.#unsent.splice(index, 1);
     batch.timer?.cancel();
-    if (batch.end !== undefined) return; // it was accepted by a lost broker, and not counted since
+    // The batch was accepted by a lost broker, and not counted since.
+    if (batch.end !== undefined) return;
     this.#waiting -= batch.publications.length;
     this.#waitingBytes -= batch.sealed?.bytes.length ?? 0;
   }

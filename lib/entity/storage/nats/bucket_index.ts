@@ -149,7 +149,7 @@ export class BucketIndex {
 
   #inTurn<T>(work: () => Promise<T>): Promise<T> {
     const done = this.#reading.then(work);
-    this.#reading = done.catch(() => {}); // its caller gets the error
+    this.#reading = done.catch(() => {}); // the caller gets the error
     return done;
   }
 }

@@ -54,7 +54,8 @@ export interface Write {
 }
 
 /**
- * Its methods retry their requests while the servers are unavailable, and trust only the leader.
+ * A NATS stream of an entity class. Its methods retry their requests while the servers are
+ * unavailable, and trust only the leader.
  */
 export class EntityStream extends NatsStream<EntityStreamPlan> {
   readonly #opening: EntityOpening;
@@ -319,7 +320,7 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
     const sent = this.#turn.then(() =>
       this.client.isConnected ? send() : Promise.reject(notCurrent())
     );
-    this.#turn = sent.catch(() => {}); // its sender gets the error
+    this.#turn = sent.catch(() => {}); // the sender gets the error
     return sent;
   }
 }

@@ -210,7 +210,7 @@ export class Items {
     const parts: Uint8Array[] = [];
     while (parts.length < spill.parts) {
       const part = await this.#get(this.#spillRootOf(key, spill.path) + parts.length, applied);
-      if (!part?.data.length) return changes; // it has been applied
+      if (!part?.data.length) return changes; // the spill has been applied
       parts.push(part.data);
     }
     return merge(fromParts(parts), changes);

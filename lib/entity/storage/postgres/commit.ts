@@ -76,7 +76,8 @@ async function commitOnce(
   if (!isRepeat) return new Map(writes.map(({ key }) => [key, revisions.get(key)]));
   const open = writes.filter(({ key }) => !revisions.has(key));
   const recalled = await client.write(recallStatements(target, open, writeId), since)
-    .then(({ results }) => revisionsIn(results), () => undefined); // their outcome stays unknown
+    // The outcome of these writes stays unknown.
+    .then(({ results }) => revisionsIn(results), () => undefined);
   const unknown = new RequestFailure(
     new Problem("passing", "has lost the connection during a commit"),
     "unknown",

@@ -35,11 +35,11 @@ interface Found {
   readonly key: string;
   /** `undefined` if it is deleted, or is no run. */
   readonly run: IndexedRun | undefined;
-  /** As in its mark, if it has one. */
+  /** The count of writes in the record's row of `changed_runs`, if it has one. */
   readonly writes: number | undefined;
 }
 
-/** It shares the client of its storage. */
+/** The index of a workflow's runs in PostgreSQL. It shares the client of its storage. */
 export class PostgresRunIndex implements RunIndex {
   readonly #client: PostgresClient;
   readonly #target: Target;

@@ -61,7 +61,9 @@ const CHANGED = `SELECT key, record FROM changed_runs CROSS JOIN entities USING 
 const DELETE_OUTDATED = `DELETE FROM runs
   WHERE key = ? AND (state, started_at, ended_at, parent) IS NOT (?, ?, ?, ?)`;
 
-/** It shares the connection and the transactions of its storage. */
+/**
+ * The index of a workflow's runs in SQLite. It shares its storage's connection and transactions.
+ */
 export class SqliteRunIndex implements RunIndex {
   readonly #file: Connection;
   readonly #session: Session;

@@ -169,7 +169,7 @@ export class Session {
     for (const answer of answers) answer();
   }
 
-  /** Its errors are final: the work before it must not be repeated. */
+  /** Makes the commits so far durable. An error is final: their work must not be repeated. */
   #makeDurable(verb: string): Promise<void> | undefined {
     const fail = (cause: unknown) => {
       throw explained(verb, this.#opening, cause);
