@@ -22,7 +22,7 @@ import type { DashboardOptions } from "./dashboard_options.ts";
 import { answerCall } from "./manual_call.ts";
 import { shell } from "./page/shell.ts";
 import { placeOf } from "./place.ts";
-import { carryOut, readOrder } from "./steering.ts";
+import { carryOut, readCommand } from "./steering.ts";
 
 const OPTIONS = { identify: callback, allow: callback, system: APP_OPTIONS.system };
 
@@ -108,8 +108,8 @@ export function pageApp(
     }
     keepOpen(req.raw, env);
     if (!isToken || !query.has("steer")) return await answerCall(req, { system, identity, allow });
-    const order = readOrder(await readJson(req, BODY_LIMITS, hostOf(system).clock));
-    const done = await carryOut(system, order).finally(() => systems.get(system)?.outdate());
+    const command = readCommand(await readJson(req, BODY_LIMITS, hostOf(system).clock));
+    const done = await carryOut(system, command).finally(() => systems.get(system)?.outdate());
     return Response.json({ done }, { headers: HEADERS });
   };
   app.route("/", { GET: show, HEAD: show, POST: call });

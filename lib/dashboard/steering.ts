@@ -21,14 +21,14 @@ import type { WorkflowRun } from "../workflow/workflow_types.ts";
 const TIMEOUT_MS = 10_000;
 
 /** What a button asks for. */
-export type Order =
+export type SteeringCommand =
   | { readonly kind: "retry" | "remove"; readonly jobId: string } & Group
   | { readonly kind: "retryAll" | "removeAll" } & Group
   | { readonly kind: "cancel"; readonly id: string }
-  | RunOrder
-  | EventOrder;
+  | RunCommand
+  | EventCommand;
 
-interface RunOrder {
+interface RunCommand {
   readonly kind: "cancelRun" | "retryRun";
   readonly workflow: string;
   /** The run's id, as the page shows it. */
@@ -36,7 +36,7 @@ interface RunOrder {
   readonly force: boolean;
 }
 
-interface EventOrder extends Pick<RunOrder, "workflow" | "id"> {
+interface EventCommand extends Pick<RunCommand, "workflow" | "id"> {
   readonly kind: "send";
   readonly event: string;
   /** The script adds what the viewer has typed. */
@@ -48,8 +48,8 @@ interface Group {
   readonly group: string;
 }
 
-/** The texts that each kind of order must have. */
-const FIELDS: Readonly<Record<Order["kind"], readonly string[]>> = {
+/** The texts that each kind of command must have. */
+const FIELDS: Readonly<Record<SteeringCommand["kind"], readonly string[]>> = {
   retry: ["queue", "group", "jobId"],
   remove: ["queue", "group", "jobId"],
   retryAll: ["queue", "group"],
@@ -61,47 +61,47 @@ const FIELDS: Readonly<Record<Order["kind"], readonly string[]>> = {
 };
 
 /** @throws {HttpError} 400. */
-export function readOrder(body: unknown): Order {
-  const order = Object(checkShape(body));
-  const fields = Object.entries(FIELDS).find(([kind]) => kind === order.kind)?.[1];
+export function readCommand(body: unknown): SteeringCommand {
+  const command = Object(checkShape(body));
+  const fields = Object.entries(FIELDS).find(([kind]) => kind === command.kind)?.[1];
   if (fields === undefined) throw badRequest(`"kind" is none of ${Object.keys(FIELDS).join(", ")}`);
-  if (fields.every((name) => isText(order[name]) && order[name] !== "")) return order;
+  if (fields.every((name) => isText(command[name]) && command[name] !== "")) return command;
   throw badRequest(`expected the texts ${fields.join(", ")}`);
 }
 
 /**
- * Carries out an order, and says what has happened.
+ * Carries out a command, and says what has happened.
  *
  * @throws {HttpError} 409 with the cause, which the operator may see.
  */
-export async function carryOut(system: ActorSystem, order: Order): Promise<string> {
+export async function carryOut(system: ActorSystem, command: SteeringCommand): Promise<string> {
   try {
-    if (isForRun(order)) return await changeRun(system, order);
-    if (order.kind === "send") return await sendEvent(system, order);
-    if (order.kind !== "cancel") return await changeJobs(system, order);
-    const wasRunning = await cancelRunning(system, order.id, { timeoutMs: TIMEOUT_MS });
+    if (isForRun(command)) return await changeRun(system, command);
+    if (command.kind === "send") return await sendEvent(system, command);
+    if (command.kind !== "cancel") return await changeJobs(system, command);
+    const wasRunning = await cancelRunning(system, command.id, { timeoutMs: TIMEOUT_MS });
     return wasRunning ? "Cancelled." : "It has ended already.";
   } catch (error) {
     throw new HttpError(409, isPulsingError(error) ? error.kind : "system", asError(error).message);
   }
 }
 
-function isForRun(order: Order): order is RunOrder {
-  return order.kind === "cancelRun" || order.kind === "retryRun";
+function isForRun(command: SteeringCommand): command is RunCommand {
+  return command.kind === "cancelRun" || command.kind === "retryRun";
 }
 
-async function changeRun(system: ActorSystem, order: RunOrder): Promise<string> {
-  const { kind, id } = order;
-  const force = order.force === true;
-  const run = runOf(system, order);
+async function changeRun(system: ActorSystem, command: RunCommand): Promise<string> {
+  const { kind, id } = command;
+  const force = command.force === true;
+  const run = runOf(system, command);
   await (kind === "cancelRun" ? run.cancel({ force }) : run.retry({ force }));
   return kind === "cancelRun" ? `Cancelled run "${id}".` : `Run "${id}" continues.`;
 }
 
 /** A run keeps an event that it does not wait for, so a second click would answer a later wait. */
-async function sendEvent(system: ActorSystem, order: EventOrder): Promise<string> {
-  const { id, event, value } = order;
-  const run = runOf(system, order);
+async function sendEvent(system: ActorSystem, command: EventCommand): Promise<string> {
+  const { id, event, value } = command;
+  const run = runOf(system, command);
   const { waitingFor } = await run.status({ lastSteps: 0 });
   if (!waitingFor.includes(event)) {
     throw new Error(`Cannot send "${event}" to run "${id}": it no longer waits for this event`);
@@ -110,19 +110,22 @@ async function sendEvent(system: ActorSystem, order: EventOrder): Promise<string
   return `Sent "${event}" to run "${id}".`;
 }
 
-function runOf(system: ActorSystem, order: RunOrder | EventOrder): WorkflowRun {
-  return workflow(order.workflow).at(parseKey(order.id), { system })
+function runOf(system: ActorSystem, command: RunCommand | EventCommand): WorkflowRun {
+  return workflow(command.workflow).at(parseKey(command.id), { system })
     .$with({ timeoutMs: TIMEOUT_MS });
 }
 
-async function changeJobs({ queue }: ActorSystem, order: Extract<Order, Group>): Promise<string> {
-  const dead = await queue.deadLetters(order.queue, { group: order.group });
-  const verb = order.kind.startsWith("retry") ? "Retried" : "Removed";
-  if (order.kind === "retry" || order.kind === "remove") {
-    const { kind, jobId } = order;
+async function changeJobs(
+  { queue }: ActorSystem,
+  command: Extract<SteeringCommand, Group>,
+): Promise<string> {
+  const dead = await queue.deadLetters(command.queue, { group: command.group });
+  const verb = command.kind.startsWith("retry") ? "Retried" : "Removed";
+  if (command.kind === "retry" || command.kind === "remove") {
+    const { kind, jobId } = command;
     return await dead[kind](jobId)
       ? `${verb} job "${jobId}".`
       : `No failed job has the id "${jobId}" any more.`;
   }
-  return `${verb} ${counted(await dead[order.kind](), "job")}.`;
+  return `${verb} ${counted(await dead[command.kind](), "job")}.`;
 }

@@ -2,9 +2,9 @@
  * The entities of each system: a router for every class that it calls, a host for those it runs.
  *
  * ```text
- * EntityTarget ─► Router ─► Lane ═ call_address ═► EntityHost ─► Slot ─► EntityCell ─► the method
- *                   │                                │   │                   │
- *                   └────────── KnownHosts ──────────┘   Handover, Alarms    RecordWriter ─► storage
+ * EntityTarget ─► Router ─► Lane ═ call_address ═► EntityHost ─► KeySlot ─► EntityCell ─► method
+ *                   │                                │   │                      │
+ *                   └────────── KnownHosts ──────────┘   Handover, Alarms  RecordWriter ─► storage
  * ```
  *
  * A call can wait in three places. In the lane it waits for its key to have an owner. In the slot

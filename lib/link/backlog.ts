@@ -27,14 +27,14 @@ export interface EncodedCall {
  * A handle for a call in the backlog. The sender keeps it until the answer, but it releases the
  * call's bytes once they are sent.
  */
-class Ticket implements BulkTransfer {
+class BacklogTicket implements BulkTransfer {
   isWithheld = true;
   /** The rest of a large call that has left the backlog. */
   rest: BulkTransfer | undefined = undefined;
   readonly #onSettled: ((isSent: boolean) => void)[] = [];
-  readonly #withdraw: (ticket: Ticket) => void;
+  readonly #withdraw: (ticket: BacklogTicket) => void;
 
-  constructor(withdraw: (ticket: Ticket) => void) {
+  constructor(withdraw: (ticket: BacklogTicket) => void) {
     this.#withdraw = withdraw;
   }
 
@@ -67,7 +67,7 @@ export class Backlog {
    * certain to come.
    */
   readonly #resumeBytes: number;
-  readonly #calls = new Map<Ticket, EncodedCall>();
+  readonly #calls = new Map<BacklogTicket, EncodedCall>();
   /** The number of waiting calls for each actor. */
   readonly #targets = new Map<string, number>();
   readonly #onEmpty: (() => void)[] = [];
@@ -112,7 +112,7 @@ export class Backlog {
   /** Adds a call for which there is no {@link Backlog.refusal}. */
   add(call: EncodedCall): BulkTransfer {
     if (this.#calls.size === 0) this.#pumpSoon();
-    const ticket = new Ticket(this.#withdraw);
+    const ticket = new BacklogTicket(this.#withdraw);
     this.#calls.set(ticket, call);
     this.#count(call, 1);
     return ticket;
@@ -151,7 +151,7 @@ export class Backlog {
     return this.#leaving === 0 || !this.#isBulkFull;
   }
 
-  #send(ticket: Ticket, call: EncodedCall): void {
+  #send(ticket: BacklogTicket, call: EncodedCall): void {
     this.#calls.delete(ticket);
     this.#count(call, -1);
     ticket.isWithheld = false;
@@ -165,7 +165,7 @@ export class Backlog {
     });
   }
 
-  readonly #withdraw = (ticket: Ticket): void => {
+  readonly #withdraw = (ticket: BacklogTicket): void => {
     const call = this.#calls.get(ticket);
     if (call === undefined) return;
     this.#calls.delete(ticket);

@@ -18,12 +18,17 @@ import { RateLimitedWarnings } from "../world/rate_limited_warnings.ts";
 import { anthropicErrorBody, errorBody, LimitError, tooManyOfUser } from "./api_error.ts";
 import { Catalog } from "./catalog.ts";
 import { FORWARDED_ROUTES, isAnthropic } from "./forwarded_routes.ts";
-import { forwardedOrder } from "./forwarding.ts";
+import { parseForwardedRequest } from "./forwarding.ts";
 import { type OpenaiOptions, type Settings, settingsOf } from "./options.ts";
-import { chatOrder, embeddingOrder, type Order, responseOrder } from "./orders.ts";
+import {
+  parseChatRequest,
+  type ParsedRequest,
+  parseEmbeddingRequest,
+  parseResponseRequest,
+} from "./parsed_request.ts";
 import { ItemCache } from "./responses/item_cache.ts";
 import type { RoutedModel } from "./routed_model.ts";
-import { RoutedRequest, type Router, type Visit } from "./routed_request.ts";
+import { type RequestContext, RoutedRequest, type Router } from "./routed_request.ts";
 import { Scheduler } from "./routing/scheduler.ts";
 import { ServedRequest } from "./served_request.ts";
 import { isFields, isText } from "./type_guards.ts";
@@ -80,7 +85,7 @@ export function openai<User = undefined>(options: OpenaiOptions<User>): HonoApp 
   return new OpenaiApp(options as OpenaiOptions).http.hono; // callbacks only get users of `identify`
 }
 
-type Handler = (catalog: Catalog, visit: Visit, context: Context) => Promise<Response>;
+type Handler = (catalog: Catalog, context: RequestContext, hono: Context) => Promise<Response>;
 
 /** Returns the request that `identify` sees. */
 type Credentials = (request: Request) => Request;
@@ -102,16 +107,20 @@ class OpenaiApp {
     this.#users = new Quota(limits.maxRequestsPerUser, tooManyOfUser);
     this.http = new HttpApp(options, errorJson, { hasRequestIds: true });
     const items = new ItemCache(limits);
-    this.#serve("/v1/chat/completions", chatOrder);
-    this.#serve("/v1/responses", (body, visit) => responseOrder(body, { ...visit, items, limits }));
-    this.#serve("/v1/embeddings", embeddingOrder);
+    this.#serve("/v1/chat/completions", parseChatRequest);
+    this.#serve(
+      "/v1/responses",
+      (body, context) => parseResponseRequest(body, { ...context, items, limits }),
+    );
+    this.#serve("/v1/embeddings", parseEmbeddingRequest);
     for (const route of discover === undefined ? [] : FORWARDED_ROUTES) {
-      const orderOf = (body: unknown, { request }: Visit) => forwardedOrder(route, body, request);
-      this.#serve(`/v1/${route}`, orderOf, withKeyAsBearer);
+      const parse = (body: unknown, { request }: RequestContext) =>
+        parseForwardedRequest(route, body, request);
+      this.#serve(`/v1/${route}`, parse, withKeyAsBearer);
     }
-    this.#get("/v1/models", (catalog, visit) => catalog.list(visit));
-    this.#get("/v1/models/:name{.+}", async (catalog, visit, { req }) => {
-      return Response.json(catalog.describe(await catalog.find(req.param("name") ?? "", visit)));
+    this.#get("/v1/models", (catalog, context) => catalog.list(context));
+    this.#get("/v1/models/:name{.+}", async (catalog, context, { req }) => {
+      return Response.json(catalog.describe(await catalog.find(req.param("name") ?? "", context)));
     });
   }
 
@@ -137,11 +146,11 @@ class OpenaiApp {
 
   /** Adds a route that the catalog answers. */
   #get(path: string, handler: Handler): void {
-    const answer: RouteHandler = async (context, system, requestId) => {
+    const answer: RouteHandler = async (hono, system, requestId) => {
       const { catalog } = this.#routerOn(system);
-      const identity = await this.#identify(context);
-      const visit = { system, request: context.req.raw, requestId, ...identity };
-      return await handler(catalog, visit, context);
+      const identity = await this.#identify(hono);
+      const context = { system, request: hono.req.raw, requestId, ...identity };
+      return await handler(catalog, context, hono);
     };
     this.http.route(path, { GET: answer, HEAD: answer });
   }
@@ -149,22 +158,22 @@ class OpenaiApp {
   /** Adds a route that a model answers. */
   #serve(
     path: string,
-    orderOf: (body: unknown, visit: Visit) => Order,
+    parse: (body: unknown, context: RequestContext) => ParsedRequest,
     credentials?: Credentials,
   ): void {
-    const handler: RouteHandler = async (context, system, requestId) => {
-      const request = context.req.raw;
+    const handler: RouteHandler = async (hono, system, requestId) => {
+      const request = hono.req.raw;
       let leave: (() => void) | undefined;
       let body: unknown;
       let served: ServedRequest | undefined;
       try {
-        const visit = { system, request, requestId, ...await this.#identify(context, credentials) };
+        const context = { system, request, requestId, ...await this.#identify(hono, credentials) };
         // A request counts while its body is read, so that one user cannot take all room for bodies.
-        leave = this.#users.take(visit.userKey);
+        leave = this.#users.take(context.userKey);
         const { clock } = hostOf(system);
-        body = await readJson(context.req, this.#settings.limits, clock, this.#bodies);
-        const { model, answer } = orderOf(body, visit);
-        served = await this.#admit(model, visit, leave);
+        body = await readJson(hono.req, this.#settings.limits, clock, this.#bodies);
+        const { model, answer } = parse(body, context);
+        served = await this.#admit(model, context, leave);
         const response = await answer(served);
         const { nodeId } = served.routed;
         if (nodeId !== undefined) response.headers.set(NODE_HEADER, nodeId);
@@ -181,7 +190,7 @@ class OpenaiApp {
 
   /** Counts a request that was not admitted. A name that no model has must not become a label. */
   #countRefusal(
-    { system, request }: Pick<Visit, "system" | "request">,
+    { system, request }: Pick<RequestContext, "system" | "request">,
     body: unknown,
     error: unknown,
   ): void {
@@ -196,10 +205,10 @@ class OpenaiApp {
     });
   }
 
-  async #admit(model: string, visit: Visit, onEnd: () => void): Promise<ServedRequest> {
-    const { system, requestId } = visit;
+  async #admit(model: string, context: RequestContext, onEnd: () => void): Promise<ServedRequest> {
+    const { system, requestId } = context;
     const router = this.#routerOn(system);
-    const routed = new RoutedRequest(router, await router.catalog.find(model, visit), visit);
+    const routed = new RoutedRequest(router, await router.catalog.find(model, context), context);
     const report = (error: unknown) => {
       if (error instanceof LimitError) {
         const fields = { requestId, model, limit: error.limit, problem: error.message };
@@ -207,7 +216,7 @@ class OpenaiApp {
       }
       return this.http.report(error, system, { requestId, model });
     };
-    return new ServedRequest({ visit, routed, report, onEnd, onUsage: this.#options.onUsage });
+    return new ServedRequest({ context, routed, report, onEnd, onUsage: this.#options.onUsage });
   }
 }
 

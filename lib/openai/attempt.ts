@@ -7,7 +7,7 @@ import { tooSlow } from "./api_error.ts";
 import { isFaultOfInstance } from "./failover_decision.ts";
 import type { Usage } from "./model.ts";
 import type { OpenaiLimits } from "./options.ts";
-import type { Slot } from "./routing/demand.ts";
+import type { ServerSlot } from "./routing/slot_request.ts";
 import { fromUpstream } from "./upstream/server_failure.ts";
 
 /** An answer with fewer pieces says nothing about the speed of its instance. */
@@ -22,7 +22,7 @@ const PATIENCE_MS = 5_000;
 
 /** What an {@link Attempt} is made of. */
 export interface AttemptParts {
-  readonly slot: Slot;
+  readonly slot: ServerSlot;
   readonly call: ClientCall;
   readonly clock: Clock;
   readonly limits: OpenaiLimits;
@@ -30,7 +30,7 @@ export interface AttemptParts {
 
 /** Holds a slot until {@link Attempt.end}, and notes how well its instance does. */
 export class Attempt {
-  readonly #slot: Slot;
+  readonly #slot: ServerSlot;
   readonly #call: ClientCall;
   readonly #clock: Clock;
   readonly #limits: OpenaiLimits;

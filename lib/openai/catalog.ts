@@ -8,7 +8,7 @@ import { hostOf, type ServiceHost } from "../system/services/service_host.ts";
 import { noInstance, noModelYet, unknownModel } from "./api_error.ts";
 import type { OpenaiLimits, OpenaiOptions, Settings } from "./options.ts";
 import type { RoutedModel } from "./routed_model.ts";
-import type { Visit } from "./routed_request.ts";
+import type { RequestContext } from "./routed_request.ts";
 import { Discovery } from "./upstream/discovery.ts";
 import { ROUTER_HEADER } from "./upstream/offer_format.ts";
 import { outagesIn } from "./upstream/outage.ts";
@@ -61,10 +61,10 @@ export class Catalog {
   }
 
   /** @throws {HttpError} 404: there is no such model. 403: the user may not use it. */
-  async find(name: string, visit: Visit): Promise<RoutedModel> {
-    const model = this.named(name) ?? await this.#findLater(name, visit.request.signal);
+  async find(name: string, context: RequestContext): Promise<RoutedModel> {
+    const model = this.named(name) ?? await this.#findLater(name, context.request.signal);
     if (model === undefined) throw this.all().length === 0 ? noModelYet(name) : unknownModel(name);
-    if (await this.#allows(model.name, visit)) return model;
+    if (await this.#allows(model.name, context)) return model;
     throw new HttpError(403, "forbidden", `Cannot use model "${name}": the user is not allowed to`);
   }
 
@@ -83,11 +83,11 @@ export class Catalog {
   }
 
   /** The answer of `/v1/models`. */
-  async list(visit: Visit): Promise<Response> {
+  async list(context: RequestContext): Promise<Response> {
     const models = this.all();
     const allowed = await Promise.all(
       models.map(({ name }) =>
-        this.#allows(name, visit).catch((error) => {
+        this.#allows(name, context).catch((error) => {
           if (error instanceof HttpError && error.status === 403) return false;
           throw error;
         })
@@ -148,7 +148,7 @@ export class Catalog {
     }
   }
 
-  async #allows(model: string, { user, request }: Visit): Promise<boolean> {
+  async #allows(model: string, { user, request }: RequestContext): Promise<boolean> {
     const allow = this.#allow;
     return allow === undefined || await decide(() => allow({ user, model, request })) === true;
   }

@@ -19,14 +19,18 @@ import {
   isStreamed,
 } from "./forwarded_routes.ts";
 import type { Usage } from "./model.ts";
-import type { Order } from "./orders.ts";
+import type { ParsedRequest } from "./parsed_request.ts";
 import { BOOLEAN, checked, MODEL } from "./requests.ts";
 import { type FullUsage, fullUsage, type ServedRequest } from "./served_request.ts";
 import { streamedResponse } from "./streamed_response.ts";
 import { isFields, isText } from "./type_guards.ts";
 
 /** Reads a request to a forwarded route. The server checks all fields but `model` and `stream`. */
-export function forwardedOrder(route: ForwardedRoute, given: unknown, { headers }: Request): Order {
+export function parseForwardedRequest(
+  route: ForwardedRoute,
+  given: unknown,
+  { headers }: Request,
+): ParsedRequest {
   const body = checked(given, { model: MODEL, stream: BOOLEAN });
   const request = { route, body, headers: forwardedHeaders(headers) };
   const answer = (served: ServedRequest) => {

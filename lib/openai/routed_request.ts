@@ -19,7 +19,7 @@ import { type Failure, failureOf } from "./failover_decision.ts";
 import type { ChatMessage, Usage } from "./model.ts";
 import type { RoutedModel } from "./routed_model.ts";
 import { turnOf } from "./routing/conversations.ts";
-import type { Demand, Slot } from "./routing/demand.ts";
+import type { ServerSlot, SlotRequest } from "./routing/slot_request.ts";
 import type { Instance } from "./routing/instance.ts";
 import type { Scheduler } from "./routing/scheduler.ts";
 import type { Server } from "./routing/server.ts";
@@ -34,7 +34,7 @@ export interface Router {
 }
 
 /** Who asks, and on which node. */
-export interface Visit extends Identity {
+export interface RequestContext extends Identity {
   readonly system: ActorSystem;
   readonly request: Request;
   /** The `x-request-id` of the answer. */
@@ -42,7 +42,7 @@ export interface Visit extends Identity {
 }
 
 /** What to ask of an instance. */
-export interface Job<T> {
+export interface ModelCall<T> {
   readonly method: "chat" | "embed" | "forward";
   readonly args: readonly unknown[];
   /** The body, if the request can be a turn of a conversation. */
@@ -59,7 +59,7 @@ export class RoutedRequest {
   /** The node of the instance that answers; `undefined` while another one can still take over. */
   nodeId: NodeId | undefined;
   readonly #router: Router;
-  readonly #visit: Visit;
+  readonly #context: RequestContext;
   readonly #clock: Clock;
   readonly #arrivedAt: number;
   readonly #ended = new AbortController();
@@ -72,12 +72,12 @@ export class RoutedRequest {
   #waitingSince: number | undefined;
 
   /** @throws {HttpError} 503: the system is shutting down. */
-  constructor(router: Router, model: RoutedModel, visit: Visit) {
-    const { system, request } = visit;
+  constructor(router: Router, model: RoutedModel, context: RequestContext) {
+    const { system, request } = context;
     if (hostOf(system).draining.aborted) throw draining();
     this.model = model;
     this.#router = router;
-    this.#visit = visit;
+    this.#context = context;
     this.#clock = hostOf(system).clock;
     this.#arrivedAt = this.#clock.now();
     this.#work = hostOf(system).onShutdown("finish", () => this.#drain());
@@ -103,9 +103,9 @@ export class RoutedRequest {
   }
 
   /** Tries instances until one begins to answer. After that, the caller has to call `end`. */
-  async start<T>(job: Job<T>): Promise<T> {
+  async start<T>(call: ModelCall<T>): Promise<T> {
     try {
-      return await this.#route(job);
+      return await this.#route(call);
     } catch (error) {
       this.end(error);
       throw error;
@@ -121,30 +121,30 @@ export class RoutedRequest {
   end(reason?: unknown): void {
     this.#ended.abort(reason);
     this.#attempt?.end(this.#ended.signal.reason);
-    this.#visit.request.signal.removeEventListener("abort", this.#onLeft);
+    this.#context.request.signal.removeEventListener("abort", this.#onLeft);
     this.#work[Symbol.dispose]();
   }
 
-  async #route<T>(job: Job<T>): Promise<T> {
+  async #route<T>(call: ModelCall<T>): Promise<T> {
     const { model } = this;
     const tried = new Set<ActorId>();
-    let demand = this.#demandOf(job, tried);
+    let slotRequest = this.#slotRequestOf(call, tried);
     let failure: Failure | undefined;
     for (let runs = 0; runs < model.limits.maxAttempts;) {
       this.#waitingSince = this.#clock.now();
-      const slot = await this.#take(demand, failure);
+      const slot = await this.#take(slotRequest, failure);
       this.#waitedMs = this.queuedMs;
       this.#waitingSince = undefined;
       const { ref, facts, server } = slot.instance;
       tried.add(ref.actorId);
       try {
-        return await this.#try(slot, job);
+        return await this.#try(slot, call);
       } catch (error) {
         this.#attempt?.end(error);
         this.ended.throwIfAborted();
-        failure = failureOf(error, job.method);
+        failure = failureOf(error, call.method);
         if (isTooLong(error) && facts?.contextLength !== undefined) {
-          demand = { ...demand, fits: hasContextAbove(facts.contextLength) };
+          slotRequest = { ...slotRequest, fits: hasContextAbove(facts.contextLength) };
           continue;
         }
         if (!failure.canRetry) break;
@@ -156,10 +156,10 @@ export class RoutedRequest {
     throw failure?.error;
   }
 
-  #demandOf(job: Job<unknown>, tried: ReadonlySet<ActorId>): Demand {
-    const { method, args, prompt, messages } = job;
+  #slotRequestOf(call: ModelCall<unknown>, tried: ReadonlySet<ActorId>): SlotRequest {
+    const { method, args, prompt, messages } = call;
     const { model } = this;
-    const { userKey } = this.#visit;
+    const { userKey } = this.#context;
     return {
       model,
       userKey,
@@ -172,39 +172,44 @@ export class RoutedRequest {
     };
   }
 
-  async #take(demand: Demand, last: Failure | undefined): Promise<Slot> {
+  async #take(slotRequest: SlotRequest, last: Failure | undefined): Promise<ServerSlot> {
     const { catalog, scheduler } = this.#router;
-    const { model, signal } = demand;
-    const slot = await scheduler.take(demand);
+    const { model, signal } = slotRequest;
+    const slot = await scheduler.take(slotRequest);
     if (slot !== undefined) return slot;
     if (last !== undefined && !last.isGone) throw last.error;
-    const isTooOld = last === undefined && demand.fits === canForward &&
+    const isTooOld = last === undefined && slotRequest.fits === canForward &&
       scheduler.instancesOf(model).length > 0;
     if (isTooOld) throw nodesTooOld(model.name);
-    const hasInstance = () => scheduler.instancesFor(demand).length > 0;
+    const hasInstance = () => scheduler.instancesFor(slotRequest).length > 0;
     const noInstance = await catalog.waitForInstance(model, hasInstance, signal);
-    const later = await scheduler.take(demand);
+    const later = await scheduler.take(slotRequest);
     if (later !== undefined) return later;
     // The refusal of an instance that has left since says less than that there is none.
     const isEmpty = scheduler.instancesOf(model).length === 0;
     throw last === undefined || isEmpty && !last.hasRun ? noInstance : last.error;
   }
 
-  async #try<T>(slot: Slot, job: Job<T>): Promise<T> {
-    const { request, userJson } = this.#visit;
-    const call = new ClientCall(userJson, traceContextOf(request.headers));
-    const attempt = new Attempt({ slot, call, clock: this.#clock, limits: this.model.limits });
+  async #try<T>(slot: ServerSlot, call: ModelCall<T>): Promise<T> {
+    const { request, userJson } = this.#context;
+    const clientCall = new ClientCall(userJson, traceContextOf(request.headers));
+    const attempt = new Attempt({
+      slot,
+      call: clientCall,
+      clock: this.#clock,
+      limits: this.model.limits,
+    });
     this.#attempt = attempt;
     this.ended.throwIfAborted();
-    await attempt.open(job.method, job.args);
-    const begun = await job.begin(attempt);
+    await attempt.open(call.method, call.args);
+    const begun = await call.begin(attempt);
     attempt.commit((error) => this.end(error));
     this.nodeId = slot.instance.ref.nodeId;
     return begun;
   }
 
   #logFailure({ name: server, nodeId }: Server, error: unknown): void {
-    const { system, requestId } = this.#visit;
+    const { system, requestId } = this.#context;
     // A limit's stack tells nothing.
     const why = error instanceof LimitError ? error.message : error;
     const fields = { requestId, model: this.model.name, server, nodeId, error: why };
@@ -214,7 +219,7 @@ export class RoutedRequest {
   /** Resolves at the end of the request, which comes by force when the shutdown runs out of time. */
   #drain(): Promise<unknown> {
     const { signal } = this.#ended;
-    const { ended } = hostOf(this.#visit.system);
+    const { ended } = hostOf(this.#context.system);
     ended.addEventListener("abort", () => this.end(ended.reason), { signal });
     return new Promise((resolve) => signal.addEventListener("abort", resolve));
   }

@@ -8,7 +8,7 @@ import { type HttpError, toHttpError } from "../http/http_error.ts";
 import { hostOf, type ServiceHost } from "../system/services/service_host.ts";
 import type { Usage } from "./model.ts";
 import type { OpenaiLimits, UsageReport } from "./options.ts";
-import type { RoutedRequest, Visit } from "./routed_request.ts";
+import type { RequestContext, RoutedRequest } from "./routed_request.ts";
 
 type Outcome = UsageReport["outcome"];
 
@@ -25,7 +25,7 @@ export function fullUsage(usage: Usage, pieces: number): FullUsage {
 
 /** What a {@link ServedRequest} is made of. */
 export interface ServedParts {
-  readonly visit: Visit;
+  readonly context: RequestContext;
   readonly routed: RoutedRequest;
   readonly onUsage: ((report: UsageReport) => unknown) | undefined;
   /** Returns what the client is told about an error. */
@@ -51,14 +51,14 @@ export class ServedRequest {
     this.#parts = parts;
     this.routed = parts.routed;
     this.limits = parts.routed.model.limits;
-    this.host = hostOf(parts.visit.system);
+    this.host = hostOf(parts.context.system);
     const { ended } = parts.routed;
     const reported = Promise.withResolvers<void>();
     const work = parts.onUsage && this.host.onShutdown("finish", () => reported.promise);
     const onEnded = async () => {
       parts.onEnd();
       const outcome = this.#outcome ??
-        (parts.visit.request.signal.aborted ? "cancelled" : "failed");
+        (parts.context.request.signal.aborted ? "cancelled" : "failed");
       this.#count(outcome);
       await this.#reportUsage(outcome);
       work?.[Symbol.dispose]();
@@ -109,7 +109,7 @@ export class ServedRequest {
   }
 
   async #reportUsage(outcome: Outcome): Promise<void> {
-    const { visit: { user, requestId }, onUsage } = this.#parts;
+    const { context: { user, requestId }, onUsage } = this.#parts;
     const model = this.routed.model.name;
     if (onUsage === undefined || outcome === "failed" && this.counts === undefined) return;
     const usage = { ...this.counts?.usage ?? NO_USAGE };

@@ -2,7 +2,7 @@
 
 import { count } from "../../survey/number_formats.ts";
 import { linkTo, type Place } from "../place.ts";
-import type { Order } from "../steering.ts";
+import type { SteeringCommand } from "../steering.ts";
 import { type Html, markup, type Part } from "./html.ts";
 
 const MAX_ROWS = 300;
@@ -85,8 +85,8 @@ export function verbatim(text: string, maxLength: number = MAX_TEXT_LENGTH): Htm
 }
 
 /** @param question Asks the viewer to confirm an action that cannot be undone. */
-export function button(text: string, order: Order, question?: string): Html {
-  return markup`<button data-action="steer" data-order="${JSON.stringify(order)}"
+export function button(text: string, command: SteeringCommand, question?: string): Html {
+  return markup`<button data-action="steer" data-order="${JSON.stringify(command)}"
     data-question="${question}" class="${question !== undefined && "danger"}">${text}</button>`;
 }
 

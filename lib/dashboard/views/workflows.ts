@@ -30,7 +30,7 @@ import {
   time,
   toned,
 } from "../page/parts.ts";
-import type { Order } from "../steering.ts";
+import type { SteeringCommand } from "../steering.ts";
 import type { Scene, View } from "../view.ts";
 import { relatives, treeCard } from "./run_family.ts";
 import { runsCard } from "./run_list.ts";
@@ -112,9 +112,14 @@ function buttonsFor({ place }: Scene, { state, cancelledAt, endedAt }: RunStatus
 
 /** The value has no default, since it may decide about an approval. */
 function eventForm({ place }: Scene, { name, step }: StepStatus): Html {
-  const order: Order = { kind: "send", workflow: place.name, id: place.key, event: name };
+  const command: SteeringCommand = {
+    kind: "send",
+    workflow: place.name,
+    id: place.key,
+    event: name,
+  };
   return markup`<form class="send" id="send ${place.name} ${place.key} ${step}"
-    data-order="${JSON.stringify(order)}" autocapitalize="off" spellcheck="false">
+    data-order="${JSON.stringify(command)}" autocapitalize="off" spellcheck="false">
     <input name="value" aria-label="Value of ${name}" placeholder="Value as JSON: true" required>
     <button class="primary">Send</button>
   </form>`;

@@ -31,7 +31,7 @@ import { sweepStaged } from "../backup/backup_work.ts";
 import { takeProbe } from "./probes.ts";
 import { maxMovedBytes, RecordMover } from "./record_mover.ts";
 import { RunIndexer } from "../runs/run_indexer.ts";
-import { Slot } from "./slot.ts";
+import { KeySlot } from "./key_slot.ts";
 import { ChangeWatchers } from "./change_watchers.ts";
 
 /** The time between two scans for due timers. */
@@ -58,7 +58,7 @@ export class EntityHost implements EntityHome, BackupHost {
   readonly codec: RecordCodec;
   readonly router: CallRouter;
   readonly owners: KnownHosts;
-  readonly slots: Map<string, Slot> = new Map();
+  readonly slots: Map<string, KeySlot> = new Map();
   readonly holds: WriteHolds = new WriteHolds();
   readonly awake: AwakeEntities;
   readonly handover: Handover;
@@ -142,16 +142,16 @@ export class EntityHost implements EntityHome, BackupHost {
   }
 
   /** Returns the slot of a key. Post a message to a new slot, or it is never removed. */
-  slotOf(key: string): Slot {
+  slotOf(key: string): KeySlot {
     let slot = this.slots.get(key);
     if (slot === undefined) {
-      slot = new Slot(this, key);
+      slot = new KeySlot(this, key);
       this.slots.set(key, slot);
     }
     return slot;
   }
 
-  remove(slot: Slot): void {
+  remove(slot: KeySlot): void {
     if (this.slots.get(slot.key) !== slot) return;
     this.slots.delete(slot.key);
     this.mover?.move([slot.key]);
@@ -204,14 +204,14 @@ export class EntityHost implements EntityHome, BackupHost {
     envelope.done();
   }
 
-  onAwake(slot: Slot): void {
+  onAwake(slot: KeySlot): void {
     if (this.isLeaving) slot.cell?.onMoved();
     this.counts.wakes++;
     if (this.counts.wakes === 1) this.#checkFields(slot.cell?.body?.shown ?? {});
     this.awake.add(slot, slot.cell?.body?.state.stored.state.length ?? 0);
   }
 
-  onStored(slot: Slot, { state, timers }: RecordContent, revision: number): void {
+  onStored(slot: KeySlot, { state, timers }: RecordContent, revision: number): void {
     this.counts.writes++;
     this.awake.resize(slot, state.length);
     this.#alarms.update(slot.key, earliest(timers)?.dueAt);

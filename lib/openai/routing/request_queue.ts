@@ -2,15 +2,15 @@
 
 import type { Clock } from "../../world/clock.ts";
 import { queueFull, queueTimedOut } from "../api_error.ts";
-import type { Demand, Slot } from "./demand.ts";
+import type { ServerSlot, SlotRequest } from "./slot_request.ts";
 
 /** A request in the queue. Both methods take it out. */
 export interface Waiter {
-  readonly demand: Demand;
+  readonly request: SlotRequest;
   /** How many later requests have gone first. */
   overtaken: number;
   /** Ends the wait, and sends its user behind the others. */
-  resolve(slot: Slot | undefined): void;
+  resolve(slot: ServerSlot | undefined): void;
   reject(error: unknown): void;
 }
 
@@ -36,23 +36,23 @@ export class RequestQueue {
    * @returns What its {@link Waiter} is resolved with.
    * @throws {HttpError} 429: the queue is full, or the wait was too long.
    */
-  async wait(demand: Demand): Promise<Slot | undefined> {
-    const { userKey, signal, model, tried } = demand;
+  async wait(request: SlotRequest): Promise<ServerSlot | undefined> {
+    const { userKey, signal, model, tried } = request;
     const { queueTimeoutMs, maxQueuedRequests, maxQueuedBytes } = model.limits;
     // A request that an instance has failed was admitted before, and has had its wait.
     const isRetry = tried.size > 0;
     if (!isRetry && this.#size >= maxQueuedRequests) throw queueFull(model, "maxQueuedRequests");
-    const bytes = demand.bytes();
+    const bytes = request.bytes();
     if (!isRetry && this.#bytes + bytes > maxQueuedBytes) throw queueFull(model, "maxQueuedBytes");
 
-    const outcome = Promise.withResolvers<Slot | undefined>();
+    const outcome = Promise.withResolvers<ServerSlot | undefined>();
     const leave = () => {
       timer.cancel();
       signal.removeEventListener("abort", onLeft);
       this.#remove(waiter, bytes);
     };
     const waiter: Waiter = {
-      demand,
+      request,
       overtaken: 0,
       resolve: (slot) => {
         leave();
@@ -81,7 +81,7 @@ export class RequestQueue {
   }
 
   #add(waiter: Waiter, bytes: number, end: "front" | "back"): void {
-    const { userKey } = waiter.demand;
+    const { userKey } = waiter.request;
     const line = this.#lines.get(userKey) ?? [];
     if (end === "front") line.unshift(waiter);
     else line.push(waiter);
@@ -91,7 +91,7 @@ export class RequestQueue {
   }
 
   #remove(waiter: Waiter, bytes: number): void {
-    const { userKey } = waiter.demand;
+    const { userKey } = waiter.request;
     const line = this.#lines.get(userKey) ?? [];
     line.splice(line.indexOf(waiter), 1);
     if (line.length === 0) this.#lines.delete(userKey);

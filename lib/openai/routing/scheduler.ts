@@ -15,7 +15,7 @@ import { allBusy, draining } from "../api_error.ts";
 import type { RoutedModel } from "../routed_model.ts";
 import { availableOf, type Candidate, leastFilled } from "./balancer.ts";
 import { Conversations } from "./conversations.ts";
-import type { Demand, Slot } from "./demand.ts";
+import type { ServerSlot, SlotRequest } from "./slot_request.ts";
 import type { Instance } from "./instance.ts";
 import { InstanceTable } from "./instance_table.ts";
 import { PrefixAffinity } from "./prefix_affinity.ts";
@@ -61,7 +61,7 @@ export class Scheduler {
   }
 
   /** The instances that could answer a request, whether they have room or not. */
-  instancesFor({ model, tried, fits }: Demand): readonly Instance[] {
+  instancesFor({ model, tried, fits }: SlotRequest): readonly Instance[] {
     return this.instancesOf(model).filter((one) =>
       !tried.has(one.ref.actorId) && (fits === undefined || fits(one))
     );
@@ -74,15 +74,15 @@ export class Scheduler {
    * @throws {HttpError} 429: there is no queue, it is full, or the wait was too long. 503: the
    * router is shutting down.
    */
-  async take(demand: Demand): Promise<Slot | undefined> {
-    demand.signal.throwIfAborted();
+  async take(request: SlotRequest): Promise<ServerSlot | undefined> {
+    request.signal.throwIfAborted();
     this.#dispatch(); // waiting requests come first
-    const options = this.#optionsOf(demand);
+    const options = this.#optionsOf(request);
     if (options === undefined) return undefined;
-    if (options.length > 0) return this.#occupy(options, demand);
-    if (demand.model.limits.queueTimeoutMs === 0) throw allBusy(demand.model.name);
+    if (options.length > 0) return this.#occupy(options, request);
+    if (request.model.limits.queueTimeoutMs === 0) throw allBusy(request.model.name);
     if (this.#host.draining.aborted) throw draining();
-    const waiting = this.#queue.wait(demand);
+    const waiting = this.#queue.wait(request);
     this.#keepRechecking();
     try {
       return await waiting;
@@ -91,11 +91,11 @@ export class Scheduler {
     }
   }
 
-  #optionsOf(demand: Demand): Options {
-    const { model } = demand;
+  #optionsOf(request: SlotRequest): Options {
+    const { model } = request;
     const { cluster, clock } = this.#host;
     const now = clock.now();
-    const candidates = this.instancesFor(demand).map((instance) => ({
+    const candidates = this.instancesFor(request).map((instance) => ({
       instance,
       hasRoom: hasRoom(instance, model),
       fill: instance.fill,
@@ -107,15 +107,15 @@ export class Scheduler {
     return availableOf(candidates, { canWait: model.limits.queueTimeoutMs > 0 });
   }
 
-  #occupy(options: readonly Option[], demand: Demand): Slot {
-    const instance = this.#withLastTurn(options, demand) ?? this.#withPrefix(options, demand) ??
+  #occupy(options: readonly Option[], request: SlotRequest): ServerSlot {
+    const instance = this.#withLastTurn(options, request) ?? this.#withPrefix(options, request) ??
       leastFilled(options).instance;
     const { server } = instance;
     instance.open++;
     server.open++;
     this.#turns++;
     server.lastTurn = this.#turns;
-    if (demand.turn !== undefined) this.#conversations.remember(demand.turn, server.key);
+    if (request.turn !== undefined) this.#conversations.remember(request.turn, server.key);
     const release = () => {
       instance.open--;
       server.open--;
@@ -125,13 +125,13 @@ export class Scheduler {
   }
 
   /** The option whose server has the last turn of the request's conversation. */
-  #withLastTurn(options: readonly Option[], { turn }: Demand): Instance | undefined {
+  #withLastTurn(options: readonly Option[], { turn }: SlotRequest): Instance | undefined {
     const key = this.#conversations.serverOf(turn);
     return options.find(({ instance }) => instance.server.key === key)?.instance;
   }
 
   /** The choice of `prefixAffinity`, if the model has that option. */
-  #withPrefix(options: readonly Option[], { model, messages }: Demand): Instance | undefined {
+  #withPrefix(options: readonly Option[], { model, messages }: SlotRequest): Instance | undefined {
     if (!model.prefixAffinity || messages === undefined) return undefined;
     const prefixes = this.#prefixes.get(model) ?? new PrefixAffinity(model);
     this.#prefixes.set(model, prefixes);
@@ -159,7 +159,7 @@ export class Scheduler {
       const next = this.#next();
       if (next === undefined) return;
       const { waiter, options } = next;
-      waiter.resolve(options && this.#occupy(options, waiter.demand));
+      waiter.resolve(options && this.#occupy(options, waiter.request));
     }
   }
 
@@ -173,16 +173,16 @@ export class Scheduler {
     const fullModels = new Set<RoutedModel>();
     const passed: { waiter: Waiter; options: Options }[] = [];
     for (const waiter of this.#queue.inTurn()) {
-      const { demand } = waiter;
-      const takesAny = demand.tried.size === 0 && demand.fits === undefined;
-      if (takesAny && fullModels.has(demand.model)) continue;
-      const options = this.#optionsOf(demand);
+      const { request } = waiter;
+      const takesAny = request.tried.size === 0 && request.fits === undefined;
+      if (takesAny && fullModels.has(request.model)) continue;
+      const options = this.#optionsOf(request);
       if (options === undefined) return { waiter, options };
       if (options.length === 0) {
-        if (takesAny) fullModels.add(demand.model);
+        if (takesAny) fullModels.add(request.model);
         continue;
       }
-      if (!this.#losesCache(options, demand) || waiter.overtaken >= MAX_OVERTAKEN) {
+      if (!this.#losesCache(options, request) || waiter.overtaken >= MAX_OVERTAKEN) {
         for (const earlier of passed) earlier.waiter.overtaken++;
         return { waiter, options };
       }
@@ -192,14 +192,14 @@ export class Scheduler {
     return passed[0];
   }
 
-  #losesCache(options: readonly Option[], demand: Demand): boolean {
-    const hasCache = this.#conversations.serverOf(demand.turn) !== undefined;
-    return hasCache && this.#withLastTurn(options, demand) === undefined;
+  #losesCache(options: readonly Option[], request: SlotRequest): boolean {
+    const hasCache = this.#conversations.serverOf(request.turn) !== undefined;
+    return hasCache && this.#withLastTurn(options, request) === undefined;
   }
 
   #figures(): ModelFigures[] {
     const now = this.#host.clock.now();
-    const waiting = Map.groupBy(this.#queue.inTurn(), ({ demand }) => demand.model.name);
+    const waiting = Map.groupBy(this.#queue.inTurn(), ({ request }) => request.model.name);
     return [...this.#table.all].map(([name, instances]) => ({
       name,
       queued: waiting.get(name)?.length ?? 0,

@@ -7,7 +7,7 @@ import type { Turn } from "./conversations.ts";
 import type { Instance } from "./instance.ts";
 
 /** A request that needs an instance. */
-export interface Demand {
+export interface SlotRequest {
   readonly model: RoutedModel;
   readonly userKey: string | undefined;
   /** The request's turn in its conversation, if the request is for a model server. */
@@ -23,9 +23,9 @@ export interface Demand {
   bytes(): number;
 }
 
-/** A place at an instance. */
-export interface Slot {
+/** Room for one request at an instance's server. */
+export interface ServerSlot {
   readonly instance: Instance;
-  /** Passes the place on. Call it once. */
+  /** Frees the slot for the next request. Call it once. */
   release(): void;
 }

@@ -19,7 +19,7 @@ import type { ServedRequest } from "./served_request.ts";
 import { WholeAnswer } from "./whole_answer.ts";
 
 /** A checked request. The functions that make one throw 400 for a malformed body. */
-export interface Order {
+export interface ParsedRequest {
   /** The public name of the model. */
   readonly model: string;
   /** Asks the model. It ends `served` with the answer, unless it rejects. */
@@ -27,7 +27,7 @@ export interface Order {
 }
 
 /** Reads a request to `/v1/chat/completions`. */
-export function chatOrder(body: unknown): Order {
+export function parseChatRequest(body: unknown): ParsedRequest {
   const request = chatRequestOf(body);
   const answer = (served: ServedRequest) => {
     const head = headOf("chatcmpl-", request.model, served);
@@ -39,14 +39,14 @@ export function chatOrder(body: unknown): Order {
 }
 
 /** Reads a request to `/v1/responses`. */
-export function responseOrder(
+export function parseResponseRequest(
   body: unknown,
   { userKey, items, limits }: {
     readonly userKey: string | undefined;
     readonly items: ItemCache;
     readonly limits: OpenaiLimits;
   },
-): Order {
+): ParsedRequest {
   const get = (id: string) => items.get(userKey, id);
   const request = responseRequestOf(body, { get, maxBodyBytes: limits.maxBodyBytes });
   const { chat, isCached } = request;
@@ -76,7 +76,7 @@ export function responseOrder(
 }
 
 /** Reads a request to `/v1/embeddings`. */
-export function embeddingOrder(body: unknown): Order {
+export function parseEmbeddingRequest(body: unknown): ParsedRequest {
   const request = embeddingRequestOf(body);
   const answer = async (served: ServedRequest) => {
     const args = [request.texts, request.options];

@@ -29,7 +29,7 @@ const CONFLICT_REMEDY =
   "if this keeps coming, another cluster uses the same storage: join the two, or give each its own";
 
 /** A slot exists while its key has calls or an instance. A sleeping entity has none. */
-export class Slot implements CellSlot, Runnable {
+export class KeySlot implements CellSlot, Runnable {
   readonly home: EntityHost;
   readonly key: string;
   readonly hasWork = false;
