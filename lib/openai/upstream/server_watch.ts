@@ -6,7 +6,7 @@
 
 import { asError } from "../../errors.ts";
 import { hostOf, type ServiceHost } from "../../system/services/service_host.ts";
-import { sleep } from "../../world/clock.ts";
+import { abortAfter, sleep } from "../../world/clock.ts";
 import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
 import { ModelServer } from "./model_server.ts";
 import { Offer, type OfferHost, type OfferTerms } from "./offer.ts";
@@ -112,8 +112,8 @@ export class ServerWatch implements Upstream {
 
   /** Ends early if a request has failed since the last check began. */
   async #pause(delayMs: number): Promise<void> {
-    using either = linked(this.#ended, this.#recheck);
-    await sleep(this.#host.clock, delayMs, either.signal).catch(() => {}); // see the next check
+    const either = AbortSignal.any([this.#ended, this.#recheck.signal]);
+    await sleep(this.#host.clock, delayMs, either).catch(() => {}); // see the next check
     this.#recheck = new AbortController();
   }
 
@@ -148,22 +148,18 @@ export class ServerWatch implements Upstream {
     const { server } = this.#offerHost;
     const { checkTimeoutMs } = this.#settings;
     const { progress } = server;
-    const late = new AbortController();
-    const expire = () => late.abort(unavailable(`it has been silent for ${checkTimeoutMs} ms`));
-    const timer = this.#host.clock.setTimer(expire, checkTimeoutMs);
-    using either = linked(signal, late);
+    const silent = () => unavailable(`it has been silent for ${checkTimeoutMs} ms`);
+    using limit = abortAfter(this.#host.clock, checkTimeoutMs, [signal], silent);
     try {
-      return await this.#list(either.signal);
+      return await this.#list(limit.signal);
     } catch (error) {
-      if (late.signal.aborted && !signal.aborted) {
+      if (limit.signal.aborted && !signal.aborted) {
         if (server.progress > progress) return undefined;
         for (const offer of [...this.#offers.values(), ...this.#leaving]) offer.giveBack(error);
       }
       const { message } = asError(error);
       const problem = isRelayed(error) ? `${NO_LIST}: ${message}` : message;
       return { offers: [], problem: problem.slice(0, 1_000) };
-    } finally {
-      timer.cancel();
     }
   }
 
@@ -217,18 +213,4 @@ export class ServerWatch implements Upstream {
     const fields = { url: this.#settings.url, model, problem: asError(error).message };
     this.#warnings.warn("request", "a request to the model server failed", fields);
   }
-}
-
-/** Aborts a controller with a signal. `AbortSignal.any` would grow that long-lived signal. */
-function linked(
-  signal: AbortSignal,
-  controller: AbortController,
-): Disposable & { signal: AbortSignal } {
-  const abort = () => controller.abort(signal.reason);
-  signal.addEventListener("abort", abort);
-  if (signal.aborted) abort();
-  return {
-    signal: controller.signal,
-    [Symbol.dispose]: () => signal.removeEventListener("abort", abort),
-  };
 }
