@@ -40,7 +40,7 @@
  * import assert from "node:assert/strict";
  *
  * await using cluster = await ProcessCluster.start({
- *   script: new URL("../../examples/greeter_node.ts", import.meta.url), // it calls joinTestCluster
+ *   script: new URL("../../examples/greeter_node.ts", import.meta.url), // calls joinTestCluster
  *   runtimes: ["deno", "bun"],
  * });
  * await cluster.stop(1);

@@ -81,7 +81,7 @@ export function refuse(
 ): void {
   const { resolve, reject, path, sent, onRefused } = call;
   const error = path === undefined ? refusal : withPath(path, refusal);
-  // A call's streams have begun to send items, and its transferred buffers are gone.
+  // A call cannot be resent if its streams have begun, or its transferred buffers are gone.
   const canBeResent = sent.streams === undefined && sent.hasTransferredBuffers !== true;
   if (onRefused === undefined || !canBeResent) reject(error);
   else resolve(onRefused(error));

@@ -95,7 +95,8 @@ export class BucketRows {
       ),
       [`SELECT id FROM ${this.#buckets} WHERE id = $1`, this.#id],
     ]);
-    this.#holder.client.history.noteWrite(undefined); // it may have been one to this bucket
+    // The last write may have gone to this bucket, and could then no longer be found.
+    this.#holder.client.history.noteWrite(undefined);
     return left?.count === 0;
   }
 

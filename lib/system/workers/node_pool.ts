@@ -80,7 +80,8 @@ export class NodePool {
     };
     try {
       const { node } = this.#parts;
-      if (node.cellWithId(actorId)?.waits !== undefined) { // it shows now whether it is awaited
+      if (node.cellWithId(actorId)?.waits !== undefined) {
+        // After one turn it is known whether the spawn is awaited.
         await new Promise<void>((resolve) => node.clock.defer(resolve));
       }
       signal.throwIfAborted();

@@ -70,7 +70,7 @@ export function orderPerPair(history: readonly HistoryEntry[]): readonly string[
   return violations;
 
   function placeOf(call: string): number {
-    return places.get(call) ?? Infinity; // it was not recorded when the call was sent
+    return places.get(call) ?? Infinity; // the sending of this call was not recorded
   }
 }
 
