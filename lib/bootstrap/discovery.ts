@@ -19,9 +19,9 @@ import { SharedSchema } from "../postgres/shared_schema.ts";
 import { ensureTables } from "../postgres/tables.ts";
 import type { MeetingPoint, Newcomer } from "../system/meeting_point.ts";
 import type { Discovery } from "../system/options/discovery_options.ts";
+import { untilAborted } from "../system/services/waiting.ts";
 import { abortAfter, sleep } from "../world/clock.ts";
 import { externalHost } from "../world/network_interfaces.ts";
-import { untilAborted } from "../world/until_aborted.ts";
 
 /** How many nodes are dialled at a time. Gossip brings the others. */
 const MAX_DIALS = 8;

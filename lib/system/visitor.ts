@@ -13,7 +13,6 @@ import { VisitorPolling } from "../cluster/visitor_polling.ts";
 import { isPulsingError } from "../errors.ts";
 import { isRejected } from "../link/handshake/handshake_messages.ts";
 import { firstRecord } from "../link/handshake/node_record.ts";
-import { untilAborted } from "../world/until_aborted.ts";
 import { ActorSystem } from "./actor_system.ts";
 import type { NetworkAccess, NetworkParts } from "./network.ts";
 import { ClusterNetwork, createAuthentication } from "./network/cluster_network.ts";
@@ -21,6 +20,7 @@ import { namedTransport } from "./options/named_transports.ts";
 import type { InitOptions } from "./options/init_options.ts";
 import { resolveOptions } from "./options/init_option_checks.ts";
 import type { SystemOptions } from "./options/system_options.ts";
+import { untilAborted } from "./services/waiting.ts";
 import { SystemActor } from "./system_actor.ts";
 
 /** A visit in progress. Disposing it shuts its system down. */

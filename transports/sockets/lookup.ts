@@ -10,7 +10,6 @@ import { formatHostPort, parseHostPort } from "../../lib/address.ts";
 import { asError, PulsingRuntimeError } from "../../lib/errors.ts";
 import type { DialOptions } from "../../lib/contracts/transport.ts";
 import { checkPermission, reasonOf } from "../../lib/world/runtime.ts";
-import { untilAborted } from "../../lib/world/until_aborted.ts";
 
 /**
  * Implements {@link Transport.lookup} with the resolver of the machine, which reads its hosts file.
@@ -22,11 +21,7 @@ export async function lookupAddresses(
   signal?.throwIfAborted();
   const { host, port } = parseHostPort(address);
   if (isIP(host) !== 0) return [formatHostPort({ host, port })];
-  const found = recordsOf(host).catch((error) => {
-    throw unknown(address, asError(error));
-  });
-  // After an abort the lookup goes on, since the runtimes cannot stop it.
-  const records = await (signal === undefined ? found : untilAborted(found, signal));
+  const records = await abortable(address, recordsOf(host), signal);
   // Some resolvers return an address once for each type of socket.
   return [...new Set(records.map((record) => formatHostPort({ host: record.address, port })))];
 }
@@ -34,6 +29,16 @@ export async function lookupAddresses(
 async function recordsOf(host: string): Promise<readonly { readonly address: string }[]> {
   checkPermission({ name: "net", host }); // Deno would only say "EPERM"
   return await lookup(host, { all: true });
+}
+
+/** Rejects when the signal aborts; the lookup itself goes on, since the runtimes cannot stop it. */
+function abortable<T>(address: string, looking: Promise<T>, signal?: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const onAbort = () => reject(signal?.reason);
+    signal?.addEventListener("abort", onAbort, { once: true });
+    looking.then(resolve, (error) => reject(unknown(address, asError(error))))
+      .finally(() => signal?.removeEventListener("abort", onAbort));
+  });
 }
 
 function unknown(address: string, cause: Error): PulsingRuntimeError {

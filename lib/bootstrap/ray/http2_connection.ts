@@ -13,8 +13,8 @@ import {
   type IncomingHttpHeaders,
 } from "node:http2";
 import { PulsingRuntimeError } from "../../errors.ts";
+import { untilAborted } from "../../system/services/waiting.ts";
 import { joined } from "../../world/byte_allocation.ts";
-import { untilAborted } from "../../world/until_aborted.ts";
 
 /** Requests with a longer answer fail. The answers that are needed here are short. */
 const MAX_ANSWER_BYTES = 4_194_304;

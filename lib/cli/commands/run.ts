@@ -3,8 +3,8 @@
 import { actorName } from "../../survey/actor_rows.ts";
 import { init, shutdown } from "../../system/global.ts";
 import type { InitOptions } from "../../system/options/init_options.ts";
+import { untilAborted } from "../../system/services/waiting.ts";
 import { sleep } from "../../world/clock.ts";
-import { untilAborted } from "../../world/until_aborted.ts";
 import type { Command, Invocation } from "../command.ts";
 import { clusterOptions, DEFAULT_ADDRESS } from "../cluster_options.ts";
 import { hostedPaths, parseSpawn, spawnExports } from "../hosted_actors.ts";

@@ -8,7 +8,7 @@ import { mayHaveQueue } from "../../survey/queue_queries.ts";
 import { groupRows } from "../../survey/snapshot.ts";
 import { timeLimit } from "../../survey/timeout_signal.ts";
 import { hostOf } from "../../system/services/service_host.ts";
-import { untilAborted } from "../../world/until_aborted.ts";
+import { untilAborted } from "../../system/services/waiting.ts";
 import { type Html, markup, type Part } from "../page/html.ts";
 import { button, card, empty, link, note, time, toned, verbatim } from "../page/parts.ts";
 import type { Place } from "../place.ts";

@@ -8,7 +8,7 @@ import { effectOfFailedCall } from "../../failed_calls.ts";
 import { actorOn } from "../../service/key_owners.ts";
 import { runInBackground } from "../../service/run_outside_call.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
-import { untilAborted } from "../../world/until_aborted.ts";
+import { untilAborted } from "../../system/services/waiting.ts";
 import type { Attachment } from "../bucket/open_reply.ts";
 import { bucketActor, type QueueBucket } from "../bucket/bucket.ts";
 import type { BucketName } from "../bucket_name.ts";

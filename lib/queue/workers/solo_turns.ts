@@ -8,8 +8,8 @@
  */
 
 import type { ServiceHost } from "../../system/services/service_host.ts";
+import { untilAborted } from "../../system/services/waiting.ts";
 import { abortAfter, type Clock } from "../../world/clock.ts";
-import { untilAborted } from "../../world/until_aborted.ts";
 import { Mutex } from "../mutex.ts";
 import { Notifier } from "../notifier.ts";
 

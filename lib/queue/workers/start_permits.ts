@@ -7,8 +7,8 @@
  */
 
 import type { RateLimit } from "../../contracts/jobs.ts";
+import { untilAborted } from "../../system/services/waiting.ts";
 import { sleep } from "../../world/clock.ts";
-import { untilAborted } from "../../world/until_aborted.ts";
 import type { PermitReply } from "../job_messages.ts";
 import type { Answer, HolderCalls } from "./holder_calls.ts";
 
