@@ -70,23 +70,27 @@ async function pumped<T>(clock: ManualClock, promise: PromiseLike<T>): Promise<T
 const watchersOf = (cells: readonly ActorCell[]) =>
   cells.map((cell) => cell.lifecycle.relationCount);
 
-test("two actors that watch more than their node may together are refused, and the link lasts", async () => {
-  await using both = await twoNodes(3, 3);
-  const { clock, near, cells, observers: [one, other] } = both;
-  const refs = cells.map((cell) => near.refTo(cell));
-  await one.watch(refs[0]!);
-  await one.watch(refs[1]!);
-  await other.watch(refs[2]!);
-  await other.watch(refs[0]!); // one watch over the link, whoever watches
-  await assert.rejects(Promise.resolve(other.watch(refs[3]!)), { kind: "limit-exceeded" });
-  await clock.advance(10);
-  const link = near.links.get(both.far.node.nodeId);
-  assert.deepEqual(watchersOf(cells), [1, 1, 1, 0]);
-  assert.equal(await pumped(clock, refs[3]!.asType(Subject).ping()), "pong");
-  await clock.advance(1_000);
-  assert.equal(near.links.get(both.far.node.nodeId), link);
-  assert.deepEqual([near.watches.size, both.warnings()], [3, [[], []]]);
-});
+test(
+  "two actors that watch more than their node may together are refused, and the link lasts",
+  async () => {
+    await using both = await twoNodes(3, 3);
+    const { clock, near, cells, observers: [one, other] } = both;
+    const refs = cells.map((cell) => near.refTo(cell));
+    await one.watch(refs[0]!);
+    await one.watch(refs[1]!);
+    await other.watch(refs[2]!);
+    await other.watch(refs[0]!); // one watch over the link, whoever watches
+    await assert.rejects(Promise.resolve(other.watch(refs[3]!)), { kind: "limit-exceeded" });
+    await clock.advance(10);
+    const link = near.links.get(both.far.node.nodeId);
+    assert.deepEqual(watchersOf(cells), [1, 1, 1, 0]);
+    assert.equal(await pumped(clock, refs[3]!.asType(Subject).ping()), "pong");
+    await clock.advance(1_000);
+    assert.equal(near.links.get(both.far.node.nodeId), link);
+    assert.deepEqual([near.watches.size, both.warnings()], [3, [[], []]]);
+  },
+  { tier: "timed" },
+);
 
 test("a node that may watch no more of other nodes can once one watch has ended", async () => {
   await using both = await twoNodes(2, 8);
@@ -107,24 +111,28 @@ test("a node that may watch no more of other nodes can once one watch has ended"
   assert.deepEqual(await one.reasons(), ["stopped"]);
 });
 
-test("watches above the limit of the other node are refused for now, and both nodes say so", async () => {
-  await using both = await twoNodes(8, 2);
-  const { clock, near, far, cells, observers: [one] } = both;
-  const refs = cells.map((cell) => near.refTo(cell));
-  for (const ref of refs) await one.watch(ref);
-  await clock.advance(10);
-  const link = near.links.get(far.node.nodeId);
-  assert.ok(link !== undefined);
-  await clock.advance(1_000);
-  assert.equal(near.links.get(far.node.nodeId), link, "the link was cut");
-  assert.deepEqual([near.watches.size, watchersOf(cells)], [4, [1, 1, 0, 0]]);
-  assert.deepEqual(both.warnings(), [
-    ["watch refused: the other node's limit of watches is reached"],
-    ["watch refused: the peer watches too many actors"],
-  ]);
-  assert.equal(await pumped(clock, refs[3]!.asType(Subject).ping()), "pong");
-  assert.deepEqual(await one.reasons(), []);
-});
+test(
+  "watches above the limit of the other node are refused for now, and both nodes say so",
+  async () => {
+    await using both = await twoNodes(8, 2);
+    const { clock, near, far, cells, observers: [one] } = both;
+    const refs = cells.map((cell) => near.refTo(cell));
+    for (const ref of refs) await one.watch(ref);
+    await clock.advance(10);
+    const link = near.links.get(far.node.nodeId);
+    assert.ok(link !== undefined);
+    await clock.advance(1_000);
+    assert.equal(near.links.get(far.node.nodeId), link, "the link was cut");
+    assert.deepEqual([near.watches.size, watchersOf(cells)], [4, [1, 1, 0, 0]]);
+    assert.deepEqual(both.warnings(), [
+      ["watch refused: the other node's limit of watches is reached"],
+      ["watch refused: the peer watches too many actors"],
+    ]);
+    assert.equal(await pumped(clock, refs[3]!.asType(Subject).ping()), "pong");
+    assert.deepEqual(await one.reasons(), []);
+  },
+  { tier: "timed" },
+);
 
 test("a watch that was refused is sent again when another one ends or is undone", async () => {
   await using both = await twoNodes(8, 2);
@@ -159,7 +167,7 @@ test("a watch whose refusal crosses with an unwatch is sent again at once", asyn
   await clock.advance(10);
   assert.deepEqual([near.watches.size, watchersOf(cells)], [2, [0, 1, 1, 0]]);
   assert.deepEqual(both.warnings()[0], []);
-});
+}, { tier: "timed" });
 
 test("undoing a watch that was refused sends none of the others again", async () => {
   await using both = await twoNodes(8, 2);

@@ -127,6 +127,6 @@ for (const runtime of ["deno", "bun"] as const) {
         rmSync(folder, { recursive: true });
       }
     },
-    { needs: ["POSIX signals"] },
+    { needs: ["POSIX signals"], tier: "slow" },
   );
 }

@@ -71,35 +71,39 @@ for (const server of SERVERS) {
     assert.equal(await apps.post("/actors/desk/count", "[2]", { accept }), "200 1\n2\n");
   });
 
-  test(`apps in ${server}: a compressed body is decompressed or refused, never passed on`, async () => {
-    await using apps = await startAllApps(server);
-    const uploads = [[BYTES, "200 150000"], [LINES, "200 100"]] as const;
-    for (const [encoding, pack] of ENCODINGS) {
-      const headers = { "content-encoding": encoding };
-      for (const { path, body } of ECHOES) {
-        assert.match(await apps.post(path, pack(body("hello")), headers), /^200 .*"hello"/);
+  test(
+    `apps in ${server}: a compressed body is decompressed or refused, never passed on`,
+    async () => {
+      await using apps = await startAllApps(server);
+      const uploads = [[BYTES, "200 150000"], [LINES, "200 100"]] as const;
+      for (const [encoding, pack] of ENCODINGS) {
+        const headers = { "content-encoding": encoding };
+        for (const { path, body } of ECHOES) {
+          assert.match(await apps.post(path, pack(body("hello")), headers), /^200 .*"hello"/);
+        }
+        const lines = pack(`${"1".padEnd(1_499)}\n`.repeat(100));
+        for (const [type, answer] of uploads) {
+          assert.equal(await apps.post(SUM, lines, { ...headers, ...type }), answer);
+        }
       }
-      const lines = pack(`${"1".padEnd(1_499)}\n`.repeat(100));
-      for (const [type, answer] of uploads) {
-        assert.equal(await apps.post(SUM, lines, { ...headers, ...type }), answer);
+      const targets = [...ECHOES.map(({ path }) => [path, {}] as const), [SUM, BYTES] as const];
+      for (const [path, type] of targets) {
+        for (const encoding of ["br", "zstd", "gzip, gzip", "constructor"]) {
+          const headers = { ...type, "content-encoding": encoding };
+          const body = new Uint8Array(brotliCompressSync("[]"));
+          assert.match(await apps.post(path, body, headers), /^415 .*use gzip or deflate/);
+        }
+        for (const broken of [bytesOf("[1, 2]"), gzip("[1, 2]").slice(0, -4)]) {
+          assert.match(
+            await apps.post(path, broken, { ...type, ...GZIP }),
+            /^400 .*content-encoding/,
+          );
+        }
       }
-    }
-    const targets = [...ECHOES.map(({ path }) => [path, {}] as const), [SUM, BYTES] as const];
-    for (const [path, type] of targets) {
-      for (const encoding of ["br", "zstd", "gzip, gzip", "constructor"]) {
-        const headers = { ...type, "content-encoding": encoding };
-        const body = new Uint8Array(brotliCompressSync("[]"));
-        assert.match(await apps.post(path, body, headers), /^415 .*use gzip or deflate/);
-      }
-      for (const broken of [bytesOf("[1, 2]"), gzip("[1, 2]").slice(0, -4)]) {
-        assert.match(
-          await apps.post(path, broken, { ...type, ...GZIP }),
-          /^400 .*content-encoding/,
-        );
-      }
-    }
-    assert.deepEqual(apps.warnings, []);
-  });
+      assert.deepEqual(apps.warnings, []);
+    },
+    { tier: "timed" },
+  );
 
   test(`apps in ${server}: limits hold for what a body decompresses to, and for what is sent`, async () => {
     await using apps = await startAllApps(server, { limits: { maxUploadBytes: 3_000_000 } });
@@ -138,32 +142,40 @@ for (const server of SERVERS) {
     }));
   });
 
-  test(`apps in ${server}: a body that a middleware has read still arrives, within its limit`, async () => {
-    let read = (req: HonoRequest): Promise<unknown> => req.json();
-    await using apps = await startAllApps(server, {
-      middleware: async ({ req }, next) => (await read(req), next()),
-      limits: { maxBodyBytes: 100 },
-    });
-    for (const form of ["json", "text", "arrayBuffer", "blob"] as const) {
-      read = (req) => req[form]();
-      for (const { path, body } of ECHOES) {
-        assert.match(await apps.post(path, body("ü \ufffd"), JSON_TYPE), /^200 .*"ü \ufffd"/, form);
-        const latin = bytesOf(body("Müller"), "latin1");
-        assert.match(await apps.post(path, latin, JSON_TYPE), /^400 .*line 2 is not valid/, form);
+  test(
+    `apps in ${server}: a body that a middleware has read still arrives, within its limit`,
+    async () => {
+      let read = (req: HonoRequest): Promise<unknown> => req.json();
+      await using apps = await startAllApps(server, {
+        middleware: async ({ req }, next) => (await read(req), next()),
+        limits: { maxBodyBytes: 100 },
+      });
+      for (const form of ["json", "text", "arrayBuffer", "blob"] as const) {
+        read = (req) => req[form]();
+        for (const { path, body } of ECHOES) {
+          assert.match(
+            await apps.post(path, body("ü \ufffd"), JSON_TYPE),
+            /^200 .*"ü \ufffd"/,
+            form,
+          );
+          const latin = bytesOf(body("Müller"), "latin1");
+          assert.match(await apps.post(path, latin, JSON_TYPE), /^400 .*line 2 is not valid/, form);
+        }
+        const long = `["${"a".repeat(100)}"]`;
+        assert.match(await apps.post("/actors/desk/echo", long, JSON_TYPE), /^413 /, form);
       }
-      const long = `["${"a".repeat(100)}"]`;
-      assert.match(await apps.post("/actors/desk/echo", long, JSON_TYPE), /^413 /, form);
-    }
-    read = (req) => req.text();
-    assert.equal(await apps.post(SUM, gzip(new Uint8Array(9)), { ...BYTES, ...GZIP }), "200 9");
-    await using cluster = await connect(`http://${apps.addr}`, { transport: "http" });
-    assert.equal(await (await cluster.resolve("desk")).add(1, 2), 3);
-    assert.deepEqual(apps.warnings, []);
+      read = (req) => req.text();
+      assert.equal(await apps.post(SUM, gzip(new Uint8Array(9)), { ...BYTES, ...GZIP }), "200 9");
+      await using cluster = await connect(`http://${apps.addr}`, { transport: "http" });
+      assert.equal(await (await cluster.resolve("desk")).add(1, 2), 3);
+      assert.deepEqual(apps.warnings, []);
 
-    read = (req) => req.raw.text();
-    assert.match(await apps.post("/actors/desk/add", "[1, 2]"), /^500 /);
-    assert.match(`${apps.warnings}`, /read from the raw request, use "c.req.json\(\)"/);
-  });
+      read = (req) => req.raw.text();
+      assert.match(await apps.post("/actors/desk/add", "[1, 2]"), /^500 /);
+      assert.match(`${apps.warnings}`, /read from the raw request, use "c.req.json\(\)"/);
+    },
+    { tier: "timed" },
+  );
 }
 
 test("openBody inflates a bomb in small chunks, lets other work run, and stops when it is cancelled", async () => {

@@ -137,4 +137,4 @@ test("gateway: a shutdown ends subscriptions as unavailable, and logs no failure
   for (const text of await texts) assert.match(text, /"shutdown".*the service is unavailable/);
   await assert.rejects(changes.next());
   assert.deepEqual(warnings, []);
-});
+}, { tier: "timed" });

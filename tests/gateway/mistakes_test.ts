@@ -34,4 +34,4 @@ test("gateway: the log names a method that fails, and a missing one once", async
   });
   for (const method of ["crash", "typo", "typo"]) await (await site.post(method)).text();
   assert.deepEqual(logged, ["desk.crash", "desk.typo"]);
-});
+}, { tier: "timed" });

@@ -87,7 +87,7 @@ for (const server of SERVERS) {
       assert.match(`${await post("/public", `host: app.test${path}?`)}`, /^40[04]$/, path);
     }
     assert.deepEqual(apps.warnings, []);
-  });
+  }, { tier: "timed" });
 
   test(`apps in ${server}: a middleware sees the path that is served`, async () => {
     await using apps = await startAllApps(server, {

@@ -15,23 +15,27 @@ function wallClock(offsetMs: number) {
 }
 
 for (const transport of ENCRYPTING) {
-  test(`over ${transport}: an expired certificate is refused in both directions, its renewal is not`, async () => {
-    const late = wallClock(-8 * DAY_MS);
-    const options = { transport, passphrase: SECRET };
-    await using one = await startNode(options);
-    await using old = await startNode({ ...options, clock: late });
-    const told = /a certificate is not valid at this time, compare the clocks of the machines/;
+  test(
+    `over ${transport}: an expired certificate is refused in both directions, its renewal is not`,
+    async () => {
+      const late = wallClock(-8 * DAY_MS);
+      const options = { transport, passphrase: SECRET };
+      await using one = await startNode(options);
+      await using old = await startNode({ ...options, clock: late });
+      const told = /a certificate is not valid at this time, compare the clocks of the machines/;
 
-    await assertJoinFails({ ...options, seeds: [old.addr] }, told);
-    await assertJoinFails({ ...options, clock: late, seeds: [one.addr] }, told);
-    await eventually(() => one.lines("warn").length > 0, { what: "the line of the listener" });
-    assert.match(one.lines("warn").join(), /^incoming link refused certificate .*clocks/);
+      await assertJoinFails({ ...options, seeds: [old.addr] }, told);
+      await assertJoinFails({ ...options, clock: late, seeds: [one.addr] }, told);
+      await eventually(() => one.lines("warn").length > 0, { what: "the line of the listener" });
+      assert.match(one.lines("warn").join(), /^incoming link refused certificate .*clocks/);
 
-    late.offsetMs = 0; // it has slept for eight days, and looks at the clock again
-    await using two = await startNode({ ...options, seeds: [old.addr] });
-    await using three = await startNode({ ...options, clock: late, seeds: [one.addr] });
-    assert.deepEqual([two, three].map(({ system }) => system.members().length), [2, 2]);
-  });
+      late.offsetMs = 0; // it has slept for eight days, and looks at the clock again
+      await using two = await startNode({ ...options, seeds: [old.addr] });
+      await using three = await startNode({ ...options, clock: late, seeds: [one.addr] });
+      assert.deepEqual([two, three].map(({ system }) => system.members().length), [2, 2]);
+    },
+    { tier: "timed" },
+  );
 
   test(`over ${transport}: a certificate of tomorrow is refused as well`, async () => {
     const options = { transport, passphrase: SECRET };

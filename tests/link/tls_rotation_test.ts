@@ -26,41 +26,45 @@ class Echo {
 }
 
 for (const transport of ENCRYPTING) {
-  test(`rotation over ${transport}: a live cluster goes from one passphrase to another without a failed link`, async () => {
-    const nodes: LoggedNode[] = [];
-    const all: LoggedNode[] = [];
-    const start = async (index: number, step: number) => {
-      const addr = nodes[index]?.addr ?? "127.0.0.1:0";
-      const seeds = nodes.filter((_, other) => other !== index).map((node) => node.addr);
-      const options = { transport, addr, seeds, gossip: GOSSIP };
-      const node = await startNode({ ...STEPS[step], ...options });
-      await node.system.spawnClass(Echo, { name: `echo-${index}` });
-      nodes[index] = node;
-      all.push(node);
-    };
-    const isWhole = () => nodes.every(isComplete);
-    for (const index of [0, 1, 2]) await start(index, 0);
-    await eventually(isWhole, { what: "all see all", timeoutMs: 20_000 });
-    for (const step of [1, 2, 3]) {
-      for (const index of [0, 1, 2]) {
-        const others = [0, 1, 2].filter((other) => other !== index);
-        const calls = new Calls(nodes, others);
-        await nodes[index]!.system.shutdown();
-        await start(index, step);
-        await eventually(isWhole, {
-          what: `all see all after node ${index} has taken step ${step}`,
-          timeoutMs: 20_000,
-        });
-        for (const other of others) {
-          assert.equal(await call(nodes[index]!, `echo-${other}`, 7), 7);
-          assert.equal(await call(nodes[other]!, `echo-${index}`, 8), 8);
+  test(
+    `rotation over ${transport}: a live cluster goes from one passphrase to another without a failed link`,
+    async () => {
+      const nodes: LoggedNode[] = [];
+      const all: LoggedNode[] = [];
+      const start = async (index: number, step: number) => {
+        const addr = nodes[index]?.addr ?? "127.0.0.1:0";
+        const seeds = nodes.filter((_, other) => other !== index).map((node) => node.addr);
+        const options = { transport, addr, seeds, gossip: GOSSIP };
+        const node = await startNode({ ...STEPS[step], ...options });
+        await node.system.spawnClass(Echo, { name: `echo-${index}` });
+        nodes[index] = node;
+        all.push(node);
+      };
+      const isWhole = () => nodes.every(isComplete);
+      for (const index of [0, 1, 2]) await start(index, 0);
+      await eventually(isWhole, { what: "all see all", timeoutMs: 20_000 });
+      for (const step of [1, 2, 3]) {
+        for (const index of [0, 1, 2]) {
+          const others = [0, 1, 2].filter((other) => other !== index);
+          const calls = new Calls(nodes, others);
+          await nodes[index]!.system.shutdown();
+          await start(index, step);
+          await eventually(isWhole, {
+            what: `all see all after node ${index} has taken step ${step}`,
+            timeoutMs: 20_000,
+          });
+          for (const other of others) {
+            assert.equal(await call(nodes[index]!, `echo-${other}`, 7), 7);
+            assert.equal(await call(nodes[other]!, `echo-${index}`, 8), 8);
+          }
+          await calls.end();
         }
-        await calls.end();
       }
-    }
-    for (const node of nodes) await node.system.shutdown();
-    for (const node of all) assert.deepEqual([...node.lines("warn"), ...node.lines("error")], []);
-  });
+      for (const node of nodes) await node.system.shutdown();
+      for (const node of all) assert.deepEqual([...node.lines("warn"), ...node.lines("error")], []);
+    },
+    { tier: "timed" },
+  );
 
   test(`rotation over ${transport}: neighbours in time link in both directions, others in none`, async () => {
     // All at once, because each refusal takes the time of a join.

@@ -59,7 +59,7 @@ for (const transport of ENCRYPTING) {
     })();
     assert.equal(await subject.sum(numbers), 4_498_500);
     for (const node of [one, two]) assert.deepEqual(node.lines("warn"), []);
-  });
+  }, { tier: "timed" });
 
   for (const { what, seed, dialler, told } of STRANGERS) {
     test(`${what} over ${transport}: the dialler's error and both logs say why`, async () => {
@@ -74,7 +74,7 @@ for (const transport of ENCRYPTING) {
       assert.match(one.lines("warn").join(), /^incoming link refused passphrase /);
       assert.match(one.lines("warn").join(), told);
       for (const { system } of [one, two]) assert.equal(system.members().length, 1);
-    });
+    }, { tier: "timed" });
   }
 }
 
@@ -103,7 +103,7 @@ test("GET /health is answered over HTTP and HTTPS, whoever asks, and calls are n
 test("with TLS an open address is no reason for a warning", async () => {
   await using one = await startNode({ addr: "0.0.0.0:0", passphrase: SECRET });
   assert.deepEqual([...one.lines("warn"), ...one.lines("error")], []);
-});
+}, { tier: "timed" });
 
 test("a transport by its short name is the one that listens and dials", async () => {
   await using one = await startNode({ transport: "websocket" });

@@ -115,7 +115,7 @@ test("openai: a shutdown waits for onUsage, and its error is only logged", async
   stored.reject(new Error("the database is down"));
   await stopped;
   assert.deepEqual(router.logged.map(({ requestId }) => requestId), [headers.get("x-request-id")]);
-});
+}, { tier: "timed" });
 
 test("openai: every answer has a request id, which the log repeats", async () => {
   await using router = await startLogged();

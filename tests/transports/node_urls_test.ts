@@ -36,32 +36,36 @@ for (const [transport, passphrase] of [["tcp", ""], ["websocket", SECRET]] as co
   });
 }
 
-test("a node that is dialled by its URL says what is wrong with a passphrase or a path", async () => {
-  await using secured = await pul.actorSystem({ ...COMMON, passphrase: SECRET });
-  await using open = await pul.actorSystem(COMMON);
-  const rows = [
-    [secured.addr, "", /expects TLS, set its passphrase/],
-    [secured.addr, `not ${SECRET}`, /different passphrases/],
-    [open.addr, SECRET, /the listening one has none/],
-    [`${open.addr}/prefix/pulsing`, "", /HTTP 404, no node is at this path/],
-  ] as const;
-  for (const [address, passphrase, expected] of rows) {
-    const refusal = Promise.withResolvers<unknown>();
-    const warn: pul.Logger["warn"] = (_, fields) => refusal.resolve(fields?.error);
-    const options = { seeds: [`ws://${address}`], passphrase, joinTimeoutMs: 0 };
-    await using _ = await pul.actorSystem({
-      ...COMMON,
-      ...options,
-      logger: { ...COMMON.logger, warn },
-    });
-    assert.match(String(await refusal.promise), expected);
-  }
-  assert.deepEqual([secured.members().length, open.members().length], [1, 1]);
-});
+test(
+  "a node that is dialled by its URL says what is wrong with a passphrase or a path",
+  async () => {
+    await using secured = await pul.actorSystem({ ...COMMON, passphrase: SECRET });
+    await using open = await pul.actorSystem(COMMON);
+    const rows = [
+      [secured.addr, "", /expects TLS, set its passphrase/],
+      [secured.addr, `not ${SECRET}`, /different passphrases/],
+      [open.addr, SECRET, /the listening one has none/],
+      [`${open.addr}/prefix/pulsing`, "", /HTTP 404, no node is at this path/],
+    ] as const;
+    for (const [address, passphrase, expected] of rows) {
+      const refusal = Promise.withResolvers<unknown>();
+      const warn: pul.Logger["warn"] = (_, fields) => refusal.resolve(fields?.error);
+      const options = { seeds: [`ws://${address}`], passphrase, joinTimeoutMs: 0 };
+      await using _ = await pul.actorSystem({
+        ...COMMON,
+        ...options,
+        logger: { ...COMMON.logger, warn },
+      });
+      assert.match(String(await refusal.promise), expected);
+    }
+    assert.deepEqual([secured.members().length, open.members().length], [1, 1]);
+  },
+  { tier: "timed" },
+);
 
 test("a node on loopback that advertises a URL warns if it has no passphrase", async () => {
   const warnings: string[] = [];
   const logger = { ...pul.silentLogger, warn: (text: string) => void warnings.push(text) };
   await using _ = await pul.actorSystem({ ...COMMON, logger, advertise: "wss://127.0.0.1:1/a" });
   assert.match(warnings.join(), /^listening without authentication/);
-});
+}, { tier: "timed" });

@@ -46,7 +46,7 @@ test("worker process: a program that begins again in its worker is told what to 
 
 test("worker process: one that forgets to shut down ends when nobody waits any more", async () => {
   assert.deepEqual((await run("forgets")).lines, ["hello"]);
-});
+}, { tier: "timed" });
 
 test("worker process: shutdown is in time also when a worker computes for ever", async () => {
   const { lines } = await run("spins");

@@ -349,32 +349,36 @@ test("an end with an error that cannot be read harms nobody but its link", async
   assert.equal(answer.value, 1);
 });
 
-test("a peer that watches more actors than limits.watches is refused, and its link goes on", async () => {
-  await using at = await arena();
-  const cells = await Promise.all(Array.from({ length: 4 }, () => at.node.spawn(Echo)));
-  const [first, , , fourth] = cells;
-  assert.ok(first !== undefined && fourth !== undefined);
-  const refused = () => at.peer.ofKind(FrameKind.unwatched).length;
-  for (const { actorId } of cells) at.peer.send(rawFrame(FrameKind.watch, fields(actorId)));
-  at.peer.send(rawFrame(FrameKind.watch, fields(fourth.actorId)));
-  await eventually(() => refused() === 2, { what: "both refusals" });
-  const warnings = at.logger.lines.filter(([level]) => level === "warn");
-  assert.deepEqual(warnings, [[
-    "warn",
-    "watch refused: the peer watches too many actors",
-    { nodeId: at.peer.nodeId, watches: 3 },
-  ]]);
-  at.peer.send(rawFrame(FrameKind.watch, fields("nobody"))); // takes no room
-  await eventually(() => at.peer.ofKind(FrameKind.terminated).length === 1);
-  at.peer.send(rawFrame(FrameKind.unwatch, fields(first.actorId)));
-  at.peer.send(rawFrame(FrameKind.watch, fields(fourth.actorId)));
-  at.peer.send(ask(at.cell.actorId, 0, [ONE]));
-  await eventually(() => at.peer.ofKind(FrameKind.reply).length === 1, { what: "the reply" });
-  await first.stop();
-  await fourth.stop();
-  await eventually(() => at.peer.ofKind(FrameKind.terminated).length === 2);
-  assert.deepEqual([refused(), at.link.isOpen, at.peer.isEnded], [2, true, false]);
-});
+test(
+  "a peer that watches more actors than limits.watches is refused, and its link goes on",
+  async () => {
+    await using at = await arena();
+    const cells = await Promise.all(Array.from({ length: 4 }, () => at.node.spawn(Echo)));
+    const [first, , , fourth] = cells;
+    assert.ok(first !== undefined && fourth !== undefined);
+    const refused = () => at.peer.ofKind(FrameKind.unwatched).length;
+    for (const { actorId } of cells) at.peer.send(rawFrame(FrameKind.watch, fields(actorId)));
+    at.peer.send(rawFrame(FrameKind.watch, fields(fourth.actorId)));
+    await eventually(() => refused() === 2, { what: "both refusals" });
+    const warnings = at.logger.lines.filter(([level]) => level === "warn");
+    assert.deepEqual(warnings, [[
+      "warn",
+      "watch refused: the peer watches too many actors",
+      { nodeId: at.peer.nodeId, watches: 3 },
+    ]]);
+    at.peer.send(rawFrame(FrameKind.watch, fields("nobody"))); // takes no room
+    await eventually(() => at.peer.ofKind(FrameKind.terminated).length === 1);
+    at.peer.send(rawFrame(FrameKind.unwatch, fields(first.actorId)));
+    at.peer.send(rawFrame(FrameKind.watch, fields(fourth.actorId)));
+    at.peer.send(ask(at.cell.actorId, 0, [ONE]));
+    await eventually(() => at.peer.ofKind(FrameKind.reply).length === 1, { what: "the reply" });
+    await first.stop();
+    await fourth.stop();
+    await eventually(() => at.peer.ofKind(FrameKind.terminated).length === 2);
+    assert.deepEqual([refused(), at.link.isOpen, at.peer.isEnded], [2, true, false]);
+  },
+  { tier: "timed" },
+);
 
 test("a tell with a deadline, which no tell has, leaves no timer", async () => {
   const timers = new Set<pul.Timer>();

@@ -95,7 +95,7 @@ for (const [name, make] of Object.entries(STRANGERS)) {
       await using at = await arena();
       const [credentials, reason] = await make();
       await assertRefused(await barge(withCredentials(transport(), credentials), at), at, reason);
-    });
+    }, { tier: "timed" });
   }
 }
 
@@ -105,7 +105,7 @@ for (const [name, transport] of Object.entries(TRANSPORTS)) {
     const peer = await barge(transport(), at);
     assert.match(decodeRejection(peer.frames[0]!.payload).message, /expects TLS/);
     await assertRefused(peer, at, "passphrase");
-  });
+  }, { tier: "timed" });
 }
 
 test("TLS without a certificate is refused, and so is an older TLS", async () => {

@@ -42,6 +42,7 @@ for (const mistake of isLong ? MISTAKES : [IN_MANUAL]) {
         assert.ok(wordsOf(report).includes(wordsOf(sampleOfManual())), report);
       }
     },
+    { tier: "slow" },
   );
 }
 

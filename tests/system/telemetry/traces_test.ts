@@ -304,16 +304,20 @@ test("traces: the actors behind a topic leave no spans", async () => {
   );
 });
 
-test("traces: without an SDK a call still hands its trace on, and one warning says so", async () => {
-  const warnings: string[] = [];
-  const logger = { ...pul.silentLogger, warn: (message: string) => void warnings.push(message) };
-  await using system = await pul.actorSystem({ telemetry: true, logger });
-  await system.spawnClass(Step, { name: "step" });
-  const ref = await system.resolve("step");
-  assert.equal(await ref.target.ask("on", [ref], { traceparent: `${GIVEN}-01` }), `${GIVEN}-01`);
-  await Promise.all([ref.asType(Step).here(), ref.asType(Step).here()]);
-  assert.deepEqual(warnings.map((text) => text.includes("OpenTelemetry SDK")), [true]);
-});
+test(
+  "traces: without an SDK a call still hands its trace on, and one warning says so",
+  async () => {
+    const warnings: string[] = [];
+    const logger = { ...pul.silentLogger, warn: (message: string) => void warnings.push(message) };
+    await using system = await pul.actorSystem({ telemetry: true, logger });
+    await system.spawnClass(Step, { name: "step" });
+    const ref = await system.resolve("step");
+    assert.equal(await ref.target.ask("on", [ref], { traceparent: `${GIVEN}-01` }), `${GIVEN}-01`);
+    await Promise.all([ref.asType(Step).here(), ref.asType(Step).here()]);
+    assert.deepEqual(warnings.map((text) => text.includes("OpenTelemetry SDK")), [true]);
+  },
+  { tier: "timed" },
+);
 
 test("telemetry: the meter provider gets the metrics, unless the option is off", async () => {
   const reader = new class extends MetricReader {

@@ -16,31 +16,35 @@ function captureLines(): Record<string, unknown>[] & Disposable {
   return Object.assign(lines, { [Symbol.dispose]: () => void (console.error = error) });
 }
 
-test("jsonLogger: lines of an actor and about it have node, actor and trace, also from a worker", async () => {
-  using lines = captureLines();
-  const logger = pul.jsonLogger("info,worker=warn");
-  await using system = await pul.actorSystem({ logger });
-  const ref = await system.spawn({
-    async receive() {
-      await null;
-      logger.info("own line");
-      throw new RangeError("late");
-    },
-  }, { name: "near" });
-  await ref.tell(1, { traceparent });
-  await Cruncher.spawn({ system, name: "far", placement: "worker" });
-  await (await system.resolve("far")).target.tell("fail", [], { traceparent });
-  await eventually(() => lines.length === 3);
-  assert.deepEqual(
-    lines.map(({ level, room, actor, node, trace_id }) => [level, room, actor, node, trace_id]),
-    [
-      ["info", undefined, "actors/near", system.nodeId, TRACE],
-      ["error", "actor", "actors/near", system.nodeId, TRACE],
-      ["error", "actor", "actors/far", system.nodeId, TRACE],
-    ],
-  );
-  assert.match(JSON.stringify(lines[1]), /"message":"late".*node_log_test/);
-});
+test(
+  "jsonLogger: lines of an actor and about it have node, actor and trace, also from a worker",
+  async () => {
+    using lines = captureLines();
+    const logger = pul.jsonLogger("info,worker=warn");
+    await using system = await pul.actorSystem({ logger });
+    const ref = await system.spawn({
+      async receive() {
+        await null;
+        logger.info("own line");
+        throw new RangeError("late");
+      },
+    }, { name: "near" });
+    await ref.tell(1, { traceparent });
+    await Cruncher.spawn({ system, name: "far", placement: "worker" });
+    await (await system.resolve("far")).target.tell("fail", [], { traceparent });
+    await eventually(() => lines.length === 3);
+    assert.deepEqual(
+      lines.map(({ level, room, actor, node, trace_id }) => [level, room, actor, node, trace_id]),
+      [
+        ["info", undefined, "actors/near", system.nodeId, TRACE],
+        ["error", "actor", "actors/near", system.nodeId, TRACE],
+        ["error", "actor", "actors/far", system.nodeId, TRACE],
+      ],
+    );
+    assert.match(JSON.stringify(lines[1]), /"message":"late".*node_log_test/);
+  },
+  { tier: "timed" },
+);
 
 test("jsonLogger: no field breaks a line or replaces its level", () => {
   using lines = captureLines();
@@ -84,18 +88,25 @@ test("jsonLogger: keeps causes, codes, maps, sets and fields with the names of i
   });
 });
 
-test("jsonLogger: the line about a restart has the trace of the async call that failed", async () => {
-  using lines = captureLines();
-  await using system = await pul.actorSystem({ logger: pul.jsonLogger("warn") });
-  class Late {
-    async fail(): Promise<void> {
-      await Promise.reject(new RangeError("late"));
+test(
+  "jsonLogger: the line about a restart has the trace of the async call that failed",
+  async () => {
+    using lines = captureLines();
+    await using system = await pul.actorSystem({ logger: pul.jsonLogger("warn") });
+    class Late {
+      async fail(): Promise<void> {
+        await Promise.reject(new RangeError("late"));
+      }
     }
-  }
-  await system.spawnClass(Late, { name: "late", restartPolicy: "on-failure", minBackoffMs: 1 });
-  await assert.rejects((await system.resolve("late")).target.ask("fail", [], { traceparent }));
-  assert.deepEqual(lines.map((line) => [line.message, line.trace_id]), [["actor restarts", TRACE]]);
-});
+    await system.spawnClass(Late, { name: "late", restartPolicy: "on-failure", minBackoffMs: 1 });
+    await assert.rejects((await system.resolve("late")).target.ask("fail", [], { traceparent }));
+    assert.deepEqual(lines.map((line) => [line.message, line.trace_id]), [[
+      "actor restarts",
+      TRACE,
+    ]]);
+  },
+  { tier: "timed" },
+);
 
 test("log levels: a room has its own level, and the others the general one", () => {
   using lines = captureLines();
@@ -122,7 +133,7 @@ test("log levels: PULSING_LOG and PULSING_LOG_FORMAT set up the default logger",
   await two.shutdown();
   await eventually(() => lines.length > 0);
   for (const { room, node } of lines) assert.deepEqual([room, node], ["cluster", one.nodeId]);
-});
+}, { tier: "timed" });
 
 test("log levels: a mistake is refused with the possible values", async () => {
   const start = (name: string, text: string) =>
@@ -141,4 +152,4 @@ test("a node logs once that it is ready, with the members that it has found", as
     ["node is ready", one.addr, 1],
     ["node is ready", two.addr, 2],
   ]);
-});
+}, { tier: "timed" });
