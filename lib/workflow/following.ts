@@ -15,7 +15,7 @@ import { sleep } from "../world/clock.ts";
 import { NodeAttempts } from "./attempt/node_attempts.ts";
 import { finalErrors, needsUpgrade, outputChanged } from "./errors.ts";
 import { withFields } from "./journal/error_fields.ts";
-import type { Outcome } from "./run/run_end.ts";
+import type { Outcome } from "./execution/run_end.ts";
 import type { OutputEvent, RunStatus } from "./workflow_types.ts";
 
 /** For how long a cancel, a delete or a status call without a timeout is repeated. */

@@ -41,9 +41,9 @@ import { machineOf } from "../world/clock.ts";
 import { LateModule } from "../world/late_module.ts";
 import type { FailedCall, RunAccess, RunProxy } from "./following.ts";
 import type { AttemptId, Report } from "./attempt/reports.ts";
-import type { ChildEnd, Order } from "./children/orders.ts";
+import type { ChildCommand, ChildEnd } from "./children/child_commands.ts";
 import type { Limiter } from "./limits/limiter.ts";
-import type { Ticket, TicketChange } from "./limits/tickets.ts";
+import type { RunTicket, RunTicketChange } from "./limits/tickets.ts";
 import type { JournalRecord, StoredOutput } from "./journal/journal_records.ts";
 import type { RunSummary } from "./run/run_fields.ts";
 import type { RunKeeper } from "./run/run_keeper.ts";
@@ -153,7 +153,7 @@ const code = new LateModule(() => import("./node_workflows.ts"), "in simulations
  *   return await run.step("pay", () => `paid ${cents}`);
  * }, { backend: "memory" });
  * await pul.init();
- * const refund = Refund.at("order-7");
+ * const refund = Refund.at("command-7");
  * await refund.start(250);
  * await refund.send("approval", true);
  * assert.equal(await refund.result(), "paid 250");
@@ -243,19 +243,19 @@ function runClass(definition: WorkflowDefinition) {
     async *watchAttempt(id: AttemptId) {
       await this.#keeper.watchAttempt(id);
     }
-    obey(order: Order) {
-      return this.#keeper.obey(order);
+    obey(command: ChildCommand) {
+      return this.#keeper.obey(command);
     }
-    confirmOrders(orders: Order[]) {
-      return this.#keeper.confirmOrders(orders);
+    confirmOrders(commands: ChildCommand[]) {
+      return this.#keeper.confirmOrders(commands);
     }
     takeChildEnds(ends: ChildEnd[]) {
       return this.#keeper.takeChildEnds(ends);
     }
-    grant(ticket: Ticket) {
+    grant(ticket: RunTicket) {
       return this.#keeper.grant(ticket);
     }
-    changeTickets(changes: TicketChange[]) {
+    changeTickets(changes: RunTicketChange[]) {
       return this.#limiter.change(changes);
     }
     checkTickets() {

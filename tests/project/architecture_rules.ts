@@ -222,9 +222,14 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/workflow/messages",
   ],
   "lib/workflow/limits": ["lib/workflow/journal", "lib/workflow/attempt", "lib/workflow/messages"],
+  "lib/workflow/execution": [
+    "lib/workflow/journal",
+    "lib/workflow/attempt",
+    "lib/workflow/children",
+  ],
   "lib/workflow/run": [
     ...["lib/workflow/journal", "lib/workflow/attempt", "lib/workflow/messages"],
-    ...["lib/workflow/children", "lib/workflow/limits"],
+    ...["lib/workflow/children", "lib/workflow/limits", "lib/workflow/execution"],
   ],
   "lib/topic/broker": [],
   "lib/topic/session": ["lib/topic/broker"],

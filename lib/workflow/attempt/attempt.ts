@@ -16,7 +16,7 @@ import { randomFraction } from "../../world/random.ts";
 import { givenUp, lateEmit, quietRejection } from "../errors.ts";
 import { nameOf } from "../journal/history.ts";
 import type { Values } from "../journal/values.ts";
-import { delayAfter, type StepTerms } from "../step_terms.ts";
+import { type CheckedStepOptions, delayAfter } from "../step_options.ts";
 import { WARNINGS } from "../warnings.ts";
 import type { StepContext } from "../workflow_types.ts";
 import type { AttemptId, AttemptOutcome, Receipt, Report } from "./reports.ts";
@@ -35,7 +35,7 @@ export interface AttemptRun {
 /** What a workflow has passed to `run.step`. */
 export interface StepCode {
   readonly body: (step: StepContext) => unknown;
-  readonly terms: StepTerms;
+  readonly options: CheckedStepOptions;
   /** Runs code with the `AsyncLocalStorage` values of that call. */
   readonly inScopes: <R>(body: () => R) => R;
 }
@@ -161,7 +161,7 @@ export class Attempt {
 
   async #call(): Promise<void> {
     const { services: { clock, running, node: { loop } }, values } = this.run;
-    const { body, inScopes, terms: { timeoutMs } } = this.#plan.code;
+    const { body, inScopes, options: { timeoutMs } } = this.#plan.code;
     const { envelope, id: { step } } = this;
     this.#beganAt = clock.now();
     if (timeoutMs < Infinity) {
@@ -195,7 +195,7 @@ export class Attempt {
     if (draining.aborted && Object(error).kind === "shutdown") return this.interrupt(error);
     const fields = { step: this.id.step, attempt: this.#plan.attempt };
     const delayMs = delayAfter(
-      this.#plan.code.terms,
+      this.#plan.code.options,
       { error, step: this.#context, chance: randomFraction(random) },
       (error) => entity.warn('"retryAfter" of a step has failed', { ...fields, error }),
     );

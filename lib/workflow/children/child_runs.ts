@@ -1,5 +1,5 @@
 /**
- * The side of the parent: sends orders to its children, and records what they report.
+ * The side of the parent: sends commands to its children, and records what they report.
  *
  * @module
  */
@@ -12,7 +12,13 @@ import { type Child, isCancel } from "../journal/child_table.ts";
 import type { Journal } from "../journal/journal.ts";
 import type { Outbox } from "../messages/outbox.ts";
 import { callRun } from "../messages/run_calls.ts";
-import { type ChildEnd, type ChildId, childKey, type Order, type OrderAnswer } from "./orders.ts";
+import {
+  type ChildCommand,
+  type ChildEnd,
+  type ChildId,
+  childKey,
+  type CommandAnswer,
+} from "./child_commands.ts";
 
 /** A parent whose children report stays in memory for one `idleMs` for each so many entries. */
 const ENTRIES_PER_IDLE_TIME = 10;
@@ -48,22 +54,22 @@ export class ChildRuns {
     return Math.max(1, entries.size / ENTRIES_PER_IDLE_TIME);
   }
 
-  /** Puts an order into the outbox for each child that may not know what the journal wants of it. */
+  /** Puts a command into the outbox for each child that may not know what the journal wants of it. */
   sendChanges(): void {
     for (const child of this.#run.journal.history.children?.takeChanged() ?? []) {
       const topic = `child ${child.step}`;
       const isTold = child.phase === "started" ? !isCancel(child.wish) : child.phase === "ended";
       if (isTold) this.#outbox.drop(topic);
       else {
-        const order = this.#orderFor(child);
-        this.#outbox.put(topic, () => this.#send(child.workflow, order));
+        const command = this.#commandFor(child);
+        this.#outbox.put(topic, () => this.#send(child.workflow, command));
       }
     }
   }
 
-  /** Whether an order still says what the run wants. */
-  confirms(order: ChildId & Pick<Order, "wish">): boolean {
-    return this.#openChild(order)?.wish === order.wish;
+  /** Whether a command still says what the run wants. */
+  confirms(command: ChildId & Pick<ChildCommand, "wish">): boolean {
+    return this.#openChild(command)?.wish === command.wish;
   }
 
   /** Records the end of a child, unless it is known or comes too late. */
@@ -87,26 +93,26 @@ export class ChildRuns {
     }
   }
 
-  async #send(workflow: string, order: Order): Promise<"delivered" | "later"> {
-    const answer = await this.#ask(workflow, order);
+  async #send(workflow: string, command: ChildCommand): Promise<"delivered" | "later"> {
+    const answer = await this.#ask(workflow, command);
     if (answer === "later") return answer;
-    const child = this.#openChild(order);
+    const child = this.#openChild(command);
     if (child === undefined || this.#run.journal.history.end !== undefined) return "delivered";
     if (answer === "accepted") this.#markStarted(child);
-    else this.#recordEnd({ ...order, state: "failed", error: answer.refusal });
+    else this.#recordEnd({ ...command, state: "failed", error: answer.refusal });
     this.#run.writeSoon();
     return "delivered";
   }
 
   /** A failure that would come again counts as a refusal. */
-  async #ask(workflow: string, order: Order): Promise<OrderAnswer> {
+  async #ask(workflow: string, command: ChildCommand): Promise<CommandAnswer> {
     const { services, entity, values } = this.#run;
-    const to = { workflow, id: childKey(entity.key, order.step) };
-    const call = () => callRun<OrderAnswer>(services, { to, method: "obey", argument: order });
+    const to = { workflow, id: childKey(entity.key, command.step) };
+    const call = () => callRun<CommandAnswer>(services, { to, method: "obey", argument: command });
     try {
-      return await runAcrossTurns(entity.envelope(order.user), call);
+      return await runAcrossTurns(entity.envelope(command.user), call);
     } catch (error) {
-      if (order.args === undefined) throw error;
+      if (command.args === undefined) throw error;
       if (isPulsingError(error, "method-not-found")) {
         return { refusal: values.encodeError(hostsTooOld("start a child of", workflow)) };
       }
@@ -115,7 +121,7 @@ export class ChildRuns {
     }
   }
 
-  #orderFor({ step, birth, round, wish, phase, args }: Child): Order {
+  #commandFor({ step, birth, round, wish, phase, args }: Child): ChildCommand {
     const { journal, workflow, entity } = this.#run;
     const { uid = "", user, traceparent } = journal.history.start ?? {};
     const parent = { workflow, id: entity.key };

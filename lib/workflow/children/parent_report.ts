@@ -10,7 +10,7 @@ import type { Journal } from "../journal/journal.ts";
 import type { Outbox } from "../messages/outbox.ts";
 import { callInBatch } from "../messages/run_calls.ts";
 import type { RunAddress } from "../workflow_types.ts";
-import { type ChildEnd, childIdOf, type ParentLink } from "./orders.ts";
+import { type ChildEnd, childIdOf, type ParentLink } from "./child_commands.ts";
 
 const TOPIC = "parent";
 

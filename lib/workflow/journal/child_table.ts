@@ -7,7 +7,7 @@
  */
 
 /** What a child should do. `"forceRun"` differs from `"run"` only for a child that has failed. */
-export type Wish = "run" | "forceRun" | "cancel" | "forceCancel";
+export type DesiredState = "run" | "forceRun" | "cancel" | "forceCancel";
 
 /** One child, as its parent sees it. */
 export interface Child {
@@ -17,7 +17,7 @@ export interface Child {
   readonly birth: number;
   /** The index of that record, or of the last retry that has asked for it again. */
   round: number;
-  wish: Wish;
+  wish: DesiredState;
   /** What the child has told in this round. */
   phase: "unconfirmed" | "started" | "ended";
   /** Dropped once the child is done. */
@@ -81,6 +81,6 @@ export class ChildTable {
   }
 }
 
-export function isCancel(wish: Wish): boolean {
+export function isCancel(wish: DesiredState): boolean {
   return wish === "cancel" || wish === "forceCancel";
 }

@@ -20,7 +20,7 @@ import type { WorkflowDefinition } from "../workflow_types.ts";
 import { limitOfKey } from "./concurrency.ts";
 import { SlotBook } from "./slot_book.ts";
 import { TicketStore } from "./ticket_store.ts";
-import { nameOfTicket, type Ticket, type TicketChange } from "./tickets.ts";
+import { nameOfTicket, type RunTicket, type RunTicketChange } from "./tickets.ts";
 
 /** The name of the stored timer, and of its method. It runs while any run has or wants a slot. */
 const TIMER = "checkTickets";
@@ -56,7 +56,7 @@ export class Limiter implements SideWork {
   }
 
   /** Returns for each change how many runs of its key are queued now. */
-  async change(changes: readonly TicketChange[]): Promise<number[]> {
+  async change(changes: readonly RunTicketChange[]): Promise<number[]> {
     await this.#update(async (book) => {
       await book.apply(changes);
       for (const { kind, ticket } of changes) {
@@ -129,12 +129,12 @@ export class Limiter implements SideWork {
   }
 
   /** Tells a run that it has a slot, and takes that back if the run does not want it. */
-  #offer(ticket: Ticket): void {
+  #offer(ticket: RunTicket): void {
     const { services, key } = this.#entity;
     const { name: workflow } = this.#definition;
     const name = nameOfTicket(ticket);
     const grant = { to: { workflow, id: ticket.id }, method: "grant", argument: ticket };
-    const change: TicketChange = { kind: "return", ticket };
+    const change: RunTicketChange = { kind: "return", ticket };
     const giveBack = { to: { workflow, id: key }, method: "changeTickets", argument: change };
     this.#outbox.put(name, async () => {
       if (this.#book?.held.has(name) === false) return "delivered";

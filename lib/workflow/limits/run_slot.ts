@@ -9,7 +9,7 @@ import type { AttemptRun } from "../attempt/attempt.ts";
 import type { Journal } from "../journal/journal.ts";
 import type { Outbox } from "../messages/outbox.ts";
 import { callInBatch } from "../messages/run_calls.ts";
-import type { StoredSlot, Ticket, TicketChange } from "./tickets.ts";
+import type { RunTicket, RunTicketChange, StoredRunSlot } from "./tickets.ts";
 
 const TOPIC = "slot";
 /** A new run that finds more of its key in the queue leaves memory at once. */
@@ -29,15 +29,15 @@ export type Activity = "working" | "blocked" | "idle";
 /** The slot of one loaded run. It follows the run from node to node, like its attempts. */
 export class RunSlot {
   /** What the next write stores. */
-  stored: StoredSlot;
+  stored: StoredRunSlot;
   readonly #run: LimitedRun;
   readonly #outbox: Outbox;
   /** The state whose message is in the outbox. */
-  #sent: StoredSlot | undefined = undefined;
+  #sent: StoredRunSlot | undefined = undefined;
   /** The queued runs of its key, as the limiter has last answered. */
   #queued = 0;
 
-  constructor(run: LimitedRun, outbox: Outbox, stored: StoredSlot) {
+  constructor(run: LimitedRun, outbox: Outbox, stored: StoredRunSlot) {
     this.#run = run;
     this.#outbox = outbox;
     this.stored = stored;
@@ -49,13 +49,13 @@ export class RunSlot {
   }
 
   /** Whether the run waits for its first slot, so that none of its code has run. */
-  get isUnbegun(): boolean {
+  get awaitsFirstSlot(): boolean {
     return this.stored.phase === "queued" && this.stored.number === 1;
   }
 
   /** Whether it will wait long for its first slot, and so has no use for its memory. */
   get isFarBack(): boolean {
-    return this.isUnbegun && this.#queued > LONG_QUEUE;
+    return this.awaitsFirstSlot && this.#queued > LONG_QUEUE;
   }
 
   /** Takes the slot, if the run waits for the grant of this ticket. */
@@ -71,7 +71,7 @@ export class RunSlot {
     const { stored } = this;
     if (stored.isTold || stored === this.#sent) return;
     const { services, workflow } = this.#run;
-    const change: TicketChange = {
+    const change: RunTicketChange = {
       kind: stored.phase === "queued" ? "request" : "return",
       ticket: this.#ticket(),
     };
@@ -84,7 +84,7 @@ export class RunSlot {
     });
   }
 
-  #next(activity: Activity): StoredSlot {
+  #next(activity: Activity): StoredRunSlot {
     const { stored } = this;
     const { key, phase, number } = stored;
     if (phase === "free") {
@@ -96,7 +96,7 @@ export class RunSlot {
     return isNeedless ? { ...stored, phase: "free", isTold: false } : stored;
   }
 
-  #ticket(): Ticket {
+  #ticket(): RunTicket {
     const { key, number, since } = this.stored;
     const { uid = "", at: startedAt = 0 } = this.#run.journal.history.start ?? {};
     return { id: this.#run.entity.key, uid, number, key, startedAt, since };

@@ -6,7 +6,7 @@
 
 import { FairShares } from "./fair_shares.ts";
 import type { TicketStore } from "./ticket_store.ts";
-import { nameOfTicket, type Ticket, type TicketChange } from "./tickets.ts";
+import { nameOfTicket, type RunTicket, type RunTicketChange } from "./tickets.ts";
 
 /** The most slots that one write hands out. */
 const MAX_GRANTS = 1_024;
@@ -14,7 +14,7 @@ const MAX_GRANTS = 1_024;
 /** It mirrors its store, so it has to be loaded again after a call that has failed. */
 export class SlotBook {
   /** The tickets that have a slot, by name. */
-  readonly held: Map<string, Ticket>;
+  readonly held: Map<string, RunTicket>;
   readonly shares: FairShares;
   readonly #store: TicketStore;
 
@@ -23,14 +23,14 @@ export class SlotBook {
     return new SlotBook(store, new FairShares(limitOf, shares), held);
   }
 
-  constructor(store: TicketStore, shares: FairShares, held: readonly Ticket[]) {
+  constructor(store: TicketStore, shares: FairShares, held: readonly RunTicket[]) {
     this.#store = store;
     this.shares = shares;
     this.held = new Map(held.map((ticket) => [nameOfTicket(ticket), ticket]));
   }
 
   /** Applies requests and returns in their order. One that is known changes nothing. */
-  async apply(changes: readonly TicketChange[]): Promise<void> {
+  async apply(changes: readonly RunTicketChange[]): Promise<void> {
     const places = await this.#placesOf(changes.map(({ ticket }) => ticket));
     for (const { kind, ticket } of changes) {
       const name = nameOfTicket(ticket);
@@ -49,7 +49,7 @@ export class SlotBook {
   }
 
   /** Hands out the free slots, and stores the counts. Returns the tickets that have got one. */
-  async grant(total: number): Promise<Ticket[]> {
+  async grant(total: number): Promise<RunTicket[]> {
     const counts = new Map<string, number>();
     for (let left = Math.min(MAX_GRANTS, total - this.shares.held); left > 0; left--) {
       const key = this.shares.grantNext();
@@ -75,8 +75,8 @@ export class SlotBook {
     this.shares.add(ticket.key, { held: -1 });
   }
 
-  async #placesOf(tickets: readonly Ticket[]): Promise<Map<string, string | undefined>> {
-    const read = async (ticket: Ticket) =>
+  async #placesOf(tickets: readonly RunTicket[]): Promise<Map<string, string | undefined>> {
+    const read = async (ticket: RunTicket) =>
       [nameOfTicket(ticket), await this.#store.placeOf(ticket)] as const;
     const unheld = tickets.filter((ticket) => !this.held.has(nameOfTicket(ticket)));
     return new Map(this.shares.queued === 0 ? [] : await Promise.all(unheld.map(read)));

@@ -14,7 +14,7 @@
 
 import type { StoredMap } from "../../entity/stored_collections.ts";
 import type { Share } from "./fair_shares.ts";
-import { nameOfTicket, type Ticket } from "./tickets.ts";
+import { nameOfTicket, type RunTicket } from "./tickets.ts";
 
 /** Numbers are padded to this many digits, so that they sort as texts. */
 const DIGITS = 16;
@@ -29,11 +29,11 @@ export class TicketStore {
   }
 
   /** Reads all but the queue. */
-  async load(): Promise<{ shares: Share[]; held: Ticket[] }> {
+  async load(): Promise<{ shares: Share[]; held: RunTicket[] }> {
     this.#arrivals = Number(await this.#map.get("arrivals") ?? 0);
     return {
       shares: await this.#values<Share>("share/"),
-      held: await this.#values<Ticket>("held/"),
+      held: await this.#values<RunTicket>("held/"),
     };
   }
 
@@ -43,21 +43,21 @@ export class TicketStore {
     else this.#map.set(name, share);
   }
 
-  hold(ticket: Ticket): void {
+  hold(ticket: RunTicket): void {
     this.#map.set(`held/${nameOfTicket(ticket)}`, ticket);
   }
 
-  release(ticket: Ticket): void {
+  release(ticket: RunTicket): void {
     this.#map.delete(`held/${nameOfTicket(ticket)}`);
   }
 
   /** The place of a ticket in the queue; `undefined` if it is not there. */
-  placeOf(ticket: Ticket): Promise<string | undefined> {
+  placeOf(ticket: RunTicket): Promise<string | undefined> {
     return this.#map.get(sinceName(ticket)) as Promise<string | undefined>; // as `enqueue` has set it
   }
 
   /** @returns The place of the ticket. */
-  enqueue(ticket: Ticket): string {
+  enqueue(ticket: RunTicket): string {
     const rank = ticket.number === 1 ? 1 : 0;
     const order = `${rank}/${padded(ticket.startedAt)}/${padded(this.#arrivals)}`;
     const place = queuePrefix(ticket.key) + order;
@@ -68,15 +68,15 @@ export class TicketStore {
     return place;
   }
 
-  dequeue(ticket: Ticket, place: string): void {
+  dequeue(ticket: RunTicket, place: string): void {
     this.#map.delete(place);
     this.#map.delete(sinceName(ticket));
   }
 
   /** The first tickets of a key, each after its place. */
-  first(key: string, limit: number): Promise<[string, Ticket][]> {
+  first(key: string, limit: number): Promise<[string, RunTicket][]> {
     const entries = this.#map.entries({ prefix: queuePrefix(key), limit });
-    return Array.fromAsync(entries) as Promise<[string, Ticket][]>; // as `enqueue` has set them
+    return Array.fromAsync(entries) as Promise<[string, RunTicket][]>; // as `enqueue` has set them
   }
 
   /** When the ticket that has waited longest was taken. */
@@ -94,7 +94,7 @@ function queuePrefix(key: string): string {
   return `queue/${JSON.stringify(key)}/`;
 }
 
-function sinceName(ticket: Ticket): string {
+function sinceName(ticket: RunTicket): string {
   return `since/${padded(ticket.since)}/${nameOfTicket(ticket)}`;
 }
 

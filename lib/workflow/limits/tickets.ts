@@ -12,7 +12,7 @@
 import type { EntityKey } from "../../actor/entity_context.ts";
 
 /** One request of one run for a slot. */
-export interface Ticket {
+export interface RunTicket {
   readonly id: EntityKey;
   /** That of the run's start. */
   readonly uid: string;
@@ -26,19 +26,19 @@ export interface Ticket {
 }
 
 /** From a run to the limiter. Both kinds also return the ticket before this one. */
-export interface TicketChange {
+export interface RunTicketChange {
   readonly kind: "request" | "return";
-  readonly ticket: Ticket;
+  readonly ticket: RunTicket;
 }
 
 /** What a run stores about its latest ticket. */
-export interface StoredSlot extends Pick<Ticket, "key" | "number" | "since"> {
+export interface StoredRunSlot extends Pick<RunTicket, "key" | "number" | "since"> {
   readonly phase: "queued" | "held" | "free";
   /** Whether the limiter knows of this phase. */
   readonly isTold: boolean;
 }
 
 /** Unique among the tickets of a workflow. */
-export function nameOfTicket({ uid, number }: Pick<Ticket, "uid" | "number">): string {
+export function nameOfTicket({ uid, number }: Pick<RunTicket, "uid" | "number">): string {
   return `${uid}/${number}`;
 }

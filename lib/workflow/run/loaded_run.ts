@@ -15,19 +15,19 @@ import { afterMicrotasks } from "../../world/after_microtasks.ts";
 import { inMicrotask } from "../../world/microtask.ts";
 import type { AttemptRun } from "../attempt/attempt.ts";
 import { cancelled, ended, givenUp, killsProcess } from "../errors.ts";
+import { Execution } from "../execution/execution.ts";
+import { MAX_DEAD_REPLAYS, ReplayCrashGuard } from "../execution/replay_crash_guard.ts";
+import { type Ending, endRun } from "../execution/run_end.ts";
 import type { Journal } from "../journal/journal.ts";
 import type { Values } from "../journal/values.ts";
 import type { Activity } from "../limits/run_slot.ts";
+import type { RunHome } from "../run_home.ts";
 import { WARNINGS } from "../warnings.ts";
 import type { WorkflowDefinition } from "../workflow_types.ts";
-import { Execution } from "./execution.ts";
 import { Lease } from "./lease.ts";
 import { OpenAttempts } from "./open_attempts.ts";
 import { Relations } from "./relations.ts";
-import { type Ending, endRun } from "./run_end.ts";
 import { type RunFields, TIMER } from "./run_fields.ts";
-import type { RunHome } from "./run_home.ts";
-import { MAX_DEAD_REPLAYS, Trial } from "./trial.ts";
 
 /** How long steps may go on when their key moves while a node of version 0.2.0 hosts the workflow. */
 const OLD_MOVE_MS = 2_000;
@@ -60,9 +60,9 @@ export class LoadedRun implements RunHome, SideWork {
   readonly #lease: Lease;
   #execution: Execution | undefined = undefined;
   /** Set from the decision to replay until the replay has survived. */
-  #trial: Trial | undefined = undefined;
-  /** A trial ends with the write which says that it has survived, even if that write fails. */
-  #survived: Trial | undefined = undefined;
+  #guard: ReplayCrashGuard | undefined = undefined;
+  /** A guard ends with the write which says that it has survived, even if that write fails. */
+  #survived: ReplayCrashGuard | undefined = undefined;
   #afterWrite: (() => void)[] = [];
   #isWriteDue = false;
   #writes = 0;
@@ -98,7 +98,7 @@ export class LoadedRun implements RunHome, SideWork {
   }
 
   get mayBegin(): boolean {
-    return this.#trial === undefined && !this.#hasLeft && this.#leaving === undefined &&
+    return this.#guard === undefined && !this.#hasLeft && this.#leaving === undefined &&
       !this.entity.isHostLeaving && !this.services.draining.aborted && !this.lacksSlot;
   }
 
@@ -107,19 +107,19 @@ export class LoadedRun implements RunHome, SideWork {
   }
 
   /** Whether it waits for its first slot. */
-  get isUnbegun(): boolean {
-    return this.relations?.slot?.isUnbegun === true;
+  get awaitsFirstSlot(): boolean {
+    return this.relations?.slot?.awaitsFirstSlot === true;
   }
 
   /** In the call `start`, or that of its first slot: runs the workflow for the first time. */
   begin(): void {
-    const mayRun = !this.entity.hasMoved && !this.isUnbegun;
+    const mayRun = !this.entity.hasMoved && !this.awaitsFirstSlot;
     if (mayRun) this.#execution = new Execution(this, undefined);
     this.#storeInCall();
   }
 
   /** In a call: lets the run act on what the call has added to the journal, and stores that. */
-  goOn(): void {
+  resume(): void {
     if (this.#execution !== undefined) this.#execution.wake();
     else if (this.#shouldReplay) this.#prepareReplay();
     this.#storeInCall();
@@ -128,7 +128,7 @@ export class LoadedRun implements RunHome, SideWork {
   /** In the call of the stored timer, which the entity removes afterwards. */
   onTimer(): void {
     this.#wakeAt = undefined;
-    this.goOn();
+    this.resume();
   }
 
   end(ending: Ending): void {
@@ -147,8 +147,8 @@ export class LoadedRun implements RunHome, SideWork {
   }
 
   onReplayed(): void {
-    this.#survived = this.#trial;
-    this.#trial = undefined;
+    this.#survived = this.#guard;
+    this.#guard = undefined;
     this.#lease.setReplays(0);
     this.#afterWrite.push(() => this.#survived?.end());
   }
@@ -228,44 +228,44 @@ export class LoadedRun implements RunHome, SideWork {
 
   /** Whether the run needs a lease: no timer and no event would bring its work back after a crash. */
   get #isWorking(): boolean {
-    if (this.#execution === undefined) return this.#trial !== undefined;
+    if (this.#execution === undefined) return this.#guard !== undefined;
     return this.#execution.isActive || this.attempts.size > 0;
   }
 
   /** A process that cannot reach the holder of the lease only adds to the journal. The holder sees that. */
   get #shouldReplay(): boolean {
-    if (this.#trial !== undefined || this.journal.history.end !== undefined) return false;
-    if (this.#hasLeft || this.entity.hasMoved || this.isUnbegun) return false;
+    if (this.#guard !== undefined || this.journal.history.end !== undefined) return false;
+    if (this.#hasLeft || this.entity.hasMoved || this.awaitsFirstSlot) return false;
     return !this.#lease.isForeign || this.attempts.hasContact;
   }
 
-  /** Stores the replay as dead, and then begins it. See {@link Trial}. */
+  /** Stores the replay as dead, and then begins it. See {@link ReplayCrashGuard}. */
   #prepareReplay(): void {
     const deaths = this.#lease.deadReplays;
     if (deaths >= MAX_DEAD_REPLAYS) {
       return this.end({ outcome: { error: killsProcess(this.label, deaths) } });
     }
-    const trial = new Trial(this.services, deaths);
+    const guard = new ReplayCrashGuard(this.services, deaths);
     const replay = () => {
-      if (this.#trial === trial) this.#execution = new Execution(this, trial);
+      if (this.#guard === guard) this.#execution = new Execution(this, guard);
     };
     const begin = () => {
       this.#lease.setReplays(deaths + 1);
       this.#afterWrite.push(replay);
       this.writeSoon();
     };
-    this.#trial = trial;
+    this.#guard = guard;
     this.#lease.hold();
     this.#lease.setReplays(deaths);
     this.attempts.expire();
-    trial.awaitTurn(begin);
+    guard.awaitTurn(begin);
   }
 
   #stopCode(): void {
     this.#execution?.stop();
     this.#execution = undefined;
-    this.#trial?.end();
-    this.#trial = undefined;
+    this.#guard?.end();
+    this.#guard = undefined;
     this.#lease.abandon();
   }
 
@@ -336,7 +336,7 @@ export class LoadedRun implements RunHome, SideWork {
 
   get #activity(): Activity {
     if (this.journal.history.end !== undefined) return "idle";
-    if (this.#execution === undefined || this.#trial !== undefined) return "working";
+    if (this.#execution === undefined || this.#guard !== undefined) return "working";
     if (this.#execution.isBlocked) return "blocked";
     return this.#isWorking ? "working" : "idle";
   }
@@ -347,7 +347,7 @@ export class LoadedRun implements RunHome, SideWork {
    * The result differs from the time of a timer that is running now, since the entity removes that one.
    */
   #nextWake(): number {
-    if (this.journal.history.end !== undefined || this.isUnbegun) return Infinity;
+    if (this.journal.history.end !== undefined || this.awaitsFirstSlot) return Infinity;
     const now = this.services.clock.wallTime();
     const dueAt = this.#execution?.dueAt ?? Infinity;
     if (this.#execution !== undefined && this.#lease.stored === undefined) return dueAt;

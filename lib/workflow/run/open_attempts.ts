@@ -16,8 +16,8 @@ import type { AttemptId, AttemptOutcome, Receipt, Report } from "../attempt/repo
 import { ended } from "../errors.ts";
 import type { Entry } from "../journal/history.ts";
 import type { StepRecord } from "../journal/journal_records.ts";
+import type { RunHome } from "../run_home.ts";
 import { isInCluster, SHORTEST_LEASE_MS } from "./lease.ts";
-import type { RunHome } from "./run_home.ts";
 
 /**
  * For how many renewals of the lease a member may say nothing of its attempt: at least 30 seconds.
@@ -28,7 +28,7 @@ const SILENT_RENEWALS = 20;
 const OVER: Receipt = { kind: "over" };
 
 /** An attempt that the journal has as running. */
-interface Open {
+interface OpenAttempt {
   readonly step: string;
   readonly nodeId: string;
   /** `undefined` if a node of version 0.2.0 began it. Those never report. */
@@ -47,11 +47,11 @@ interface Open {
 /** The side of the run. {@link Attempt} is the side of the node. */
 export class OpenAttempts {
   readonly #run: RunHome;
-  readonly #open = new Map<string, Open>();
+  readonly #open = new Map<string, OpenAttempt>();
   /** The attempts that this instance began, until they have their last receipt. */
   readonly #locals = new Set<Attempt>();
   /** Those of them that get a receipt for the next write. */
-  readonly #touched = new Set<Open>();
+  readonly #touched = new Set<OpenAttempt>();
   #isDetached = false;
 
   /** @param leaseUntil The end of the stored lease. */
@@ -212,8 +212,8 @@ export class OpenAttempts {
     }
   }
 
-  #add({ step, nodeId, token }: Pick<Open, "step" | "nodeId" | "token">): Open {
-    const open: Open = {
+  #add({ step, nodeId, token }: Pick<OpenAttempt, "step" | "nodeId" | "token">): OpenAttempt {
+    const open: OpenAttempt = {
       step,
       nodeId,
       token,
@@ -227,12 +227,12 @@ export class OpenAttempts {
     return open;
   }
 
-  #find({ step, nodeId, token }: AttemptId): Open | undefined {
+  #find({ step, nodeId, token }: AttemptId): OpenAttempt | undefined {
     const open = this.#open.get(step);
     return open?.nodeId === nodeId && open.token === token ? open : undefined;
   }
 
-  #listenerFor(open: Open): AttemptListener {
+  #listenerFor(open: OpenAttempt): AttemptListener {
     return {
       onItem: (item) => {
         if (this.#isOpen(open)) this.#addItem(open, item);
@@ -243,42 +243,42 @@ export class OpenAttempts {
     };
   }
 
-  #isOpen(open: Open): boolean {
+  #isOpen(open: OpenAttempt): boolean {
     return this.#open.get(open.step) === open;
   }
 
-  #onContact(open: Open): void {
+  #onContact(open: OpenAttempt): void {
     open.watchers ??= new Set();
     open.aliveUntil = this.#run.services.clock.wallTime() + SHORTEST_LEASE_MS;
     open.silentRenewals = 0;
   }
 
-  #addItem(open: Open, item: Uint8Array): void {
+  #addItem(open: OpenAttempt, item: Uint8Array): void {
     this.#run.journal.addItem(open.step, item);
     open.itemCount = (open.itemCount ?? 0) + 1;
     this.#touch(open);
   }
 
-  #end(open: Open, record: AttemptOutcome | StepRecord & { readonly kind: "lost" }): void {
+  #end(open: OpenAttempt, record: AttemptOutcome | StepRecord & { readonly kind: "lost" }): void {
     this.#run.journal.add({ ...record, step: open.step });
     this.#close(open);
     this.#run.onAttemptEnd(open.step);
   }
 
-  #close(open: Open): void {
+  #close(open: OpenAttempt): void {
     this.#open.delete(open.step);
     open.watchers?.forEach((end) => end());
     this.#touch(open);
   }
 
   /** A remote attempt gets its receipt as the answer to a report. */
-  #touch(open: Open): void {
+  #touch(open: OpenAttempt): void {
     if (open.local === undefined) return;
     this.#touched.add(open);
     this.#run.writeSoon();
   }
 
-  #receiptOf(open: Open): Receipt {
+  #receiptOf(open: OpenAttempt): Receipt {
     if (!this.#isOpen(open)) return OVER;
     const { outputLength } = this.#run.journal;
     return { kind: "running", itemCount: open.itemCount ?? 0, outputLength };

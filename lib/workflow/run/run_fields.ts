@@ -5,9 +5,9 @@
  */
 
 import type { StoredList } from "../../entity/stored_collections.ts";
-import type { ParentLink } from "../children/orders.ts";
+import type { ParentLink } from "../children/child_commands.ts";
 import type { JournalRecord, StoredOutput } from "../journal/journal_records.ts";
-import type { StoredSlot } from "../limits/tickets.ts";
+import type { StoredRunSlot } from "../limits/tickets.ts";
 import type { RunAddress, RunState } from "../workflow_types.ts";
 import type { StoredLease } from "./lease.ts";
 
@@ -30,7 +30,7 @@ export interface RunSummary {
   parent?: RunAddress;
   link?: ParentLink;
   /** Present if its workflow had limits when it started. */
-  slot?: StoredSlot;
+  slot?: StoredRunSlot;
   /** Present while it has messages for other entities. It is not deleted before they arrive. */
   hasUnsent?: true | undefined;
 }

@@ -18,13 +18,13 @@ import { randomId } from "../../world/random.ts";
 import { NodeAttempts } from "../attempt/node_attempts.ts";
 import type { AttemptId, Receipt, Report } from "../attempt/reports.ts";
 import {
+  type ChildCommand,
   type ChildEnd,
   type ChildId,
   childKey,
-  type Order,
-  type OrderAnswer,
+  type CommandAnswer,
   type ParentLink,
-} from "../children/orders.ts";
+} from "../children/child_commands.ts";
 import {
   cancelled,
   deleted,
@@ -40,6 +40,7 @@ import {
   tooManyEvents,
   wrongState,
 } from "../errors.ts";
+import type { Outcome } from "../execution/run_end.ts";
 import { isCancel } from "../journal/child_table.ts";
 import { type Entry, History } from "../journal/history.ts";
 import { Journal } from "../journal/journal.ts";
@@ -50,11 +51,10 @@ import {
 } from "../journal/journal_records.ts";
 import { Values } from "../journal/values.ts";
 import { keyOfRun } from "../limits/concurrency.ts";
-import type { StoredSlot, Ticket } from "../limits/tickets.ts";
+import type { RunTicket, StoredRunSlot } from "../limits/tickets.ts";
 import type { OutputEvent, RunStatus, StepStatus, WorkflowDefinition } from "../workflow_types.ts";
 import { LoadedRun, type RunOwner } from "./loaded_run.ts";
 import { obey } from "./obeying.ts";
-import type { Outcome } from "./run_end.ts";
 import { hasEnded, type RunFields, TIMER } from "./run_fields.ts";
 import { withValues } from "./status_values.ts";
 
@@ -62,7 +62,7 @@ import { withValues } from "./status_values.ts";
 const MAX_KEPT_END_BYTES = 4_096;
 
 /** Whether `cancel` or `retry` was called with `force`. */
-type Manner = "usual" | "forced";
+type ForceMode = "usual" | "forced";
 
 /** What the first record has from the caller or the parent. */
 type Start = Pick<JournalRecord & { kind: "start" }, "args" | "user" | "traceparent">;
@@ -120,9 +120,9 @@ export class RunKeeper implements RunOwner, SideWork {
     return true;
   }
 
-  /** The order of a parent. */
-  obey(order: Order): Promise<OrderAnswer> {
-    return obey(this, order);
+  /** The command of a parent. */
+  obey(command: ChildCommand): Promise<CommandAnswer> {
+    return obey(this, command);
   }
 
   /** In a call: resolves with an answer, or with `undefined` as soon as the key begins to move. */
@@ -134,25 +134,25 @@ export class RunKeeper implements RunOwner, SideWork {
     });
   }
 
-  /** A child that is cancelled before its start is stored too, so that no late order starts it. */
-  startChild(order: Order & Start, link: ParentLink): OrderAnswer {
+  /** A child that is cancelled before its start is stored too, so that no late command starts it. */
+  startChild(command: ChildCommand & Start, link: ParentLink): CommandAnswer {
     const { state } = this.fields;
     const { values, label } = this;
-    let slot: StoredSlot | undefined;
+    let slot: StoredRunSlot | undefined;
     try {
       if (this.entity.hasOlderHosts) throw hostsTooOld("start a child of", this.workflow);
-      values.checkSize(order.args, `the arguments of ${label}`);
-      if (!isCancel(order.wish)) slot = this.#firstSlot(() => values.decode(order.args));
+      values.checkSize(command.args, `the arguments of ${label}`);
+      if (!isCancel(command.wish)) slot = this.#firstSlot(() => values.decode(command.args));
     } catch (error) {
       return { refusal: values.encodeError(error) };
     }
-    state.parent = order.parent;
+    state.parent = command.parent;
     state.link = link;
-    const run = this.#create(order, slot);
-    if (isCancel(order.wish)) {
+    const run = this.#create(command, slot);
+    if (isCancel(command.wish)) {
       run.journal.add({ kind: "cancel" });
       run.end({ outcome: { error: cancelled(label) } });
-      run.goOn();
+      run.resume();
     } else run.begin();
     return "accepted";
   }
@@ -161,7 +161,7 @@ export class RunKeeper implements RunOwner, SideWork {
   async relink(link: ParentLink): Promise<void> {
     const run = await this.#load("continue");
     run.relations?.parent?.follow(link);
-    this.#keep(run).goOn();
+    this.#keep(run).resume();
   }
 
   /** When the run was cancelled; `undefined` if it was not, or is not open. */
@@ -171,11 +171,13 @@ export class RunKeeper implements RunOwner, SideWork {
     return (await this.#load("continue")).journal.history.cancelled?.at;
   }
 
-  /** Tells a child for each order whether it still holds. */
-  async confirmOrders(orders: readonly (ChildId & Pick<Order, "wish">)[]): Promise<boolean[]> {
+  /** Tells a child for each command whether it still holds. */
+  async confirmOrders(
+    commands: readonly (ChildId & Pick<ChildCommand, "wish">)[],
+  ): Promise<boolean[]> {
     const isStarted = this.fields.state.state !== "not-started";
     const children = isStarted ? (await this.#load("ask")).relations?.children : undefined;
-    return orders.map((order) => children?.confirms(order) === true);
+    return commands.map((command) => children?.confirms(command) === true);
   }
 
   /** A run that has ended ignores its children. After a retry it asks them again. */
@@ -184,20 +186,20 @@ export class RunKeeper implements RunOwner, SideWork {
     if (state.state === "not-started" || hasEnded(state)) return;
     const run = await this.#load("report to");
     for (const end of ends) run.relations?.children.takeEnd(end);
-    this.#keep(run).goOn();
+    this.#keep(run).resume();
   }
 
   /** Takes a slot, and returns whether the run has that ticket. If not, the limiter takes it back. */
-  async grant({ uid, number }: Ticket): Promise<boolean> {
+  async grant({ uid, number }: RunTicket): Promise<boolean> {
     const { slot } = this.fields.state;
     if (slot?.number !== number || slot.phase === "free") return false;
     const run = await this.#load("continue");
     if (run.journal.history.start?.uid !== uid) return false;
     if (slot.phase === "held") return true;
-    const isFirst = run.isUnbegun;
+    const isFirst = run.awaitsFirstSlot;
     run.relations?.slot?.accept(number);
     if (isFirst && run.journal.history.end === undefined) this.#keep(run).begin();
-    else this.#keep(run).goOn();
+    else this.#keep(run).resume();
     return true;
   }
 
@@ -218,33 +220,33 @@ export class RunKeeper implements RunOwner, SideWork {
       throw tooManyEvents(this.label, "1 GiB of");
     }
     run.journal.add({ kind: "event", name, value: bytes, id });
-    this.#keep(run).goOn();
+    this.#keep(run).resume();
   }
 
-  async cancel(manner: Manner): Promise<void> {
+  async cancel(mode: ForceMode): Promise<void> {
     if (hasEnded(this.fields.state)) return;
     const run = await this.#load("cancel");
     const { cancel, end } = run.journal.history;
-    if (end !== undefined || (cancel !== undefined && manner === "usual")) return;
+    if (end !== undefined || (cancel !== undefined && mode === "usual")) return;
     if (cancel === undefined) run.journal.add({ kind: "cancel" });
     const outcome = { error: cancelled(this.label) };
-    if (manner === "forced") run.end({ outcome, isForced: true });
-    else if (run.isUnbegun) run.end({ outcome }); // it has nothing to clean up
-    this.#keep(run).goOn();
+    if (mode === "forced") run.end({ outcome, isForced: true });
+    else if (run.awaitsFirstSlot) run.end({ outcome }); // it has nothing to clean up
+    this.#keep(run).resume();
   }
 
   /** @param link Given if the parent asks for it. */
-  async retry(manner: Manner, link?: ParentLink): Promise<void> {
+  async retry(mode: ForceMode, link?: ParentLink): Promise<void> {
     const { label, entity } = this;
     const { state } = this.fields.state;
     if (state !== "failed") throw wrongState("retry", label, `it is "${state}", not "failed"`);
-    if (manner === "forced" && entity.hasOlderHosts) throw needsUpgrade("retry", label);
+    if (mode === "forced" && entity.hasOlderHosts) throw needsUpgrade("retry", label);
     this.#run?.unload(); // it has dropped the values of its steps
     const run = await this.#load("retry");
     const { journal } = run;
     const { culprit = "" } = journal.history.end ?? {};
     const later = journal.history.stepsBegunAfter(culprit);
-    if (manner === "forced") {
+    if (mode === "forced") {
       entity.useLatestVersion(); // version 0.2.0 would take forgotten steps for done
       for (const step of later) journal.add({ kind: "forgotten", step });
       journal.add({ kind: "retry", isForced: true });
@@ -254,7 +256,7 @@ export class RunKeeper implements RunOwner, SideWork {
       journal.add({ kind: "retry" });
     }
     if (link !== undefined) run.relations?.parent?.follow(link);
-    this.#keep(run).goOn();
+    this.#keep(run).resume();
   }
 
   /** The method of the timer. */
@@ -277,7 +279,7 @@ export class RunKeeper implements RunOwner, SideWork {
     }
     const run = this.#keep(await this.#load("report to"));
     const receipt = await run.attempts.take(report);
-    run.goOn();
+    run.resume();
     return receipt;
   }
 
@@ -365,7 +367,7 @@ export class RunKeeper implements RunOwner, SideWork {
     return this.entity.isLastHost && this.services.service(NodeAttempts).hasRun(this.label);
   }
 
-  #create({ args, user, traceparent }: Start, slot: StoredSlot | undefined): LoadedRun {
+  #create({ args, user, traceparent }: Start, slot: StoredRunSlot | undefined): LoadedRun {
     const { services, workflow, fields: { state } } = this;
     const journal = new Journal(services.clock, 0);
     journal.add({ kind: "start", uid: randomId(services.random), args, user, traceparent });
@@ -376,7 +378,7 @@ export class RunKeeper implements RunOwner, SideWork {
   }
 
   /** The first ticket of a run; `undefined` if the workflow has no limits. */
-  #firstSlot(readArgs: () => unknown): StoredSlot | undefined {
+  #firstSlot(readArgs: () => unknown): StoredRunSlot | undefined {
     const { entity, label, definition: { concurrency } } = this;
     if (concurrency === undefined) return undefined;
     if (entity.hasOlderHosts) throw hostsTooOld("limit the runs of", this.workflow);
@@ -398,7 +400,7 @@ export class RunKeeper implements RunOwner, SideWork {
         run.journal.add({ kind: "cancel" });
         run.end({ outcome: { error: cancelled(label) } });
       }
-      this.#keep(run).goOn();
+      this.#keep(run).resume();
     }
     if (!this.fields.state.hasUnsent) return;
     await this.entity.save();

@@ -1,6 +1,6 @@
 /** The checker finds faults that are planted in the runtime of workflows, and in its storage. */
 
-import { Agenda } from "../../../lib/workflow/run/agenda.ts";
+import { PriorityQueue } from "../../../lib/workflow/execution/priority_queue.ts";
 import { Attempt } from "../../../lib/workflow/attempt/attempt.ts";
 import { Reporter } from "../../../lib/workflow/attempt/reporter.ts";
 import { OpenAttempts } from "../../../lib/workflow/run/open_attempts.ts";
@@ -51,10 +51,14 @@ const PLANTED_IN_RUNTIME: Readonly<Record<string, readonly [promise: RegExp, () 
     });
   }],
   "a replay that settles in the order of asking": [/^every execution|^a stored step has/, () => {
-    const { add } = Agenda.prototype;
-    return replaced(Agenda.prototype, "add", function (this: Agenda<object>, rank, item) {
-      add.call(this, "promise" in item ? 0 : rank, item);
-    });
+    const { add } = PriorityQueue.prototype;
+    return replaced(
+      PriorityQueue.prototype,
+      "add",
+      function (this: PriorityQueue<object>, rank, item) {
+        add.call(this, "promise" in item ? 0 : rank, item);
+      },
+    );
   }],
   "a send that forgets its id": [
     /^events are taken once/,

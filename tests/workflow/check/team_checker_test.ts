@@ -55,7 +55,7 @@ const PLANTED: Readonly<Record<string, readonly [promise: RegExp, () => Disposab
     const original = Object.getOwnPropertyDescriptor(prototype, "mayWork")!;
     Object.defineProperty(prototype, "mayWork", {
       get(this: RunSlot) {
-        return !this.isUnbegun;
+        return !this.awaitsFirstSlot;
       },
     });
     return { [Symbol.dispose]: () => Object.defineProperty(prototype, "mayWork", original) };

@@ -7,7 +7,7 @@
 import { partitionPoint } from "../../world/partition_point.ts";
 
 /** A sorted array: most items arrive in order, and are added at its end. */
-export class Agenda<T> {
+export class PriorityQueue<T> {
   #items: { readonly rank: number; readonly item: T }[] = [];
   #head = 0;
 

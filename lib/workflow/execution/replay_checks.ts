@@ -9,8 +9,8 @@
 
 import { mayBeUndone } from "../errors.ts";
 import { type Entry, hasEffects, nameOf } from "../journal/history.ts";
+import type { RunHome } from "../run_home.ts";
 import { WARNINGS } from "../warnings.ts";
-import type { RunHome } from "./run_home.ts";
 
 /** Compares one execution with the journal. */
 export class ReplayChecks {

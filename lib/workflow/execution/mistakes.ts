@@ -5,29 +5,29 @@
  */
 
 import { type Entry, nameOf } from "../journal/history.ts";
+import type { RunHome } from "../run_home.ts";
 import { WARNINGS } from "../warnings.ts";
-import type { Asked } from "./asked.ts";
-import type { RunHome } from "./run_home.ts";
+import type { PendingEntry } from "./pending_entry.ts";
 import type { Step } from "./step.ts";
 
 /** Watches one execution. It only logs, and changes nothing that the workflow gets. */
 export class Mistakes {
   readonly #home: RunHome;
-  readonly #asked: ReadonlyMap<string, Asked>;
+  readonly #pending: ReadonlyMap<string, PendingEntry>;
   /** For each turn, the name of its last entry that settled while another entry was still open. */
   readonly #winners = new Map<number, string>();
   /** The names of what the cancel has aborted, until the workflow asks for one of them again. */
   readonly #cancelledNames = new Set<string>();
 
   /** @param asked What the execution has not settled yet. */
-  constructor(home: RunHome, asked: ReadonlyMap<string, Asked>) {
+  constructor(home: RunHome, pending: ReadonlyMap<string, PendingEntry>) {
     this.#home = home;
-    this.#asked = asked;
+    this.#pending = pending;
   }
 
   /** Notes an entry that has just left `asked`. */
-  onSettled({ id, turn }: Asked, { end }: Entry): void {
-    if (this.#asked.size > 0) this.#winners.set(turn, nameOf(id));
+  onSettled({ id, turn }: PendingEntry, { end }: Entry): void {
+    if (this.#pending.size > 0) this.#winners.set(turn, nameOf(id));
     if (end?.kind === "cancelled") this.#cancelledNames.add(nameOf(id));
   }
 
@@ -44,15 +44,17 @@ export class Mistakes {
    */
   checkWait(step: string, earlier: Entry | undefined): void {
     const name = nameOf(step);
-    const rival = earlier && this.#asked.get(earlier.step);
+    const rival = earlier && this.#pending.get(earlier.step);
     if (!rival?.promise.isUsed || (this.#winners.get(rival.turn) ?? name) === name) return;
     this.#home.entity.warn(WARNINGS.rivalWait, { step, earlier: rival.id });
   }
 
   /** Warns of what the workflow has forgotten to await when it returns. */
   checkReturn(notBegun: readonly Step[]): void {
-    const isOpen = ({ id }: Asked | Step) => this.#entry(id)?.end === undefined;
-    const unused = this.#asked.values().find((asked) => !asked.promise.isUsed && isOpen(asked));
+    const isOpen = ({ id }: PendingEntry | Step) => this.#entry(id)?.end === undefined;
+    const unused = this.#pending.values().find((pending) =>
+      !pending.promise.isUsed && isOpen(pending)
+    );
     // A step that has not begun is that of a forgotten function, unless it may have lost a race.
     const step = unused ?? (this.#winners.size === 0 ? notBegun.find(isOpen) : undefined);
     if (step !== undefined) this.#home.entity.warn(WARNINGS.notAwaited, { step: step.id });

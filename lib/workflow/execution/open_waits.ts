@@ -4,12 +4,12 @@
  * @module
  */
 
-import { Agenda } from "./agenda.ts";
 import { type Entry, type History, nameOf, type PendingEvent } from "../journal/history.ts";
+import { PriorityQueue } from "./priority_queue.ts";
 
 /** The entries that one execution waits for, by their times and by the names of their events. */
 export class OpenWaits {
-  readonly #timed = new Agenda<Entry>();
+  readonly #timed = new PriorityQueue<Entry>();
   /** The oldest first. No set is empty. */
   readonly #byName = new Map<string, Set<Entry>>();
 

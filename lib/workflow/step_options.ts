@@ -53,19 +53,19 @@ const WAIT = {
 const CHILD = { args: withDefault(list, []), signal: abortSignal };
 
 /** The options of a step, with their defaults. */
-export interface StepTerms extends Required<Omit<StepOptions, "retryAfter" | "signal">> {
+export interface CheckedStepOptions extends Required<Omit<StepOptions, "retryAfter" | "signal">> {
   readonly signal: AbortSignal | undefined;
   readonly retryAfter: StepOptions["retryAfter"];
 }
 
 /** The options of a sleep or a wait. */
-export interface WaitTerms {
+export interface CheckedWaitOptions {
   readonly dueAt: number;
   readonly signal: AbortSignal | undefined;
 }
 
 /** The options of a child. */
-export interface ChildTerms {
+export interface CheckedChildOptions {
   readonly workflow: string;
   readonly args: readonly unknown[];
   readonly signal: AbortSignal | undefined;
@@ -78,11 +78,11 @@ export function checkName(kind: keyof typeof FORMS, name: unknown): string {
 }
 
 /** @throws {TypeError | RangeError} The body is no function, or an option is wrong. */
-export function stepTermsOf(
+export function checkStepOptions(
   name: string,
   body: unknown,
   options: StepOptions | undefined,
-): StepTerms {
+): CheckedStepOptions {
   const what = `step "${name}"`;
   if (typeof body !== "function") {
     throw new TypeError(`Cannot begin ${what}: expected a function, as in ${FORMS.step}`);
@@ -93,7 +93,11 @@ export function stepTermsOf(
 }
 
 /** @throws {TypeError | RangeError} The options name no time, two times, or an invalid one. */
-export function sleepTermsOf(name: string, options: SleepOptions, now: number): WaitTerms {
+export function checkSleepOptions(
+  name: string,
+  options: SleepOptions,
+  now: number,
+): CheckedWaitOptions {
   const what = `sleep "${name}"`;
   const { afterMs, at, signal } = readOptionBag(what, options, SLEEP);
   if ((afterMs === undefined) === (at === undefined)) {
@@ -105,21 +109,21 @@ export function sleepTermsOf(name: string, options: SleepOptions, now: number): 
 }
 
 /** @throws {TypeError | RangeError} An option is wrong. */
-export function waitTermsOf(
+export function checkWaitOptions(
   name: string,
   options: WaitForOptions | undefined,
   now: number,
-): WaitTerms {
+): CheckedWaitOptions {
   const { timeoutMs, signal } = readOptionBag(`wait "${name}"`, options, WAIT);
   return { dueAt: timeoutMs > MAX_DELAY_MS ? Infinity : now + timeoutMs, signal };
 }
 
 /** @throws {TypeError | RangeError} The workflow is none, or an option is wrong. */
-export function childTermsOf(
+export function checkChildOptions(
   name: string,
   given: unknown,
-  options: Partial<Omit<ChildTerms, "workflow">> | undefined,
-): ChildTerms {
+  options: Partial<Omit<CheckedChildOptions, "workflow">> | undefined,
+): CheckedChildOptions {
   const what = `child "${name}"`;
   const { name: workflow, at } = Object(given);
   if (typeof given !== "object" || typeof workflow !== "string" || typeof at !== "function") {
@@ -138,14 +142,14 @@ export function childTermsOf(
  * @param onMistake Gets what `retryAfter` has thrown, or why its answer is of no use.
  */
 export function delayAfter(
-  terms: StepTerms,
+  options: CheckedStepOptions,
   { error, step, chance }: { error: unknown; step: StepContext; chance: number },
   onMistake: (error: unknown) => void,
 ): number | "never" {
-  const { attempts, retryAfter } = terms;
+  const { attempts, retryAfter } = options;
   const isFinal = isPulsingError(error, "business") || finalErrors.has(Object(error));
   if (isFinal || step.attempt >= attempts) return "never";
-  return retryDelay("the step", terms, {
+  return retryDelay("the step", options, {
     attempt: step.attempt,
     retryAfter: () => retryAfter?.(error, step),
     onMistake,

@@ -24,7 +24,7 @@ const TIMERS = [4, 16, 128];
 export const MAX_DEAD_REPLAYS: number = TIMERS.length;
 
 /** Lasts from the decision to replay until it is stored that the process has survived. */
-export class Trial {
+export class ReplayCrashGuard {
   readonly #services: ServiceHost;
   readonly #deaths: number;
   #leaveSuspects: (() => void) | undefined = undefined;

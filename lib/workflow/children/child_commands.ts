@@ -1,15 +1,15 @@
 /**
- * What a parent and a child tell each other, and what a child does about an order.
+ * What a parent and a child tell each other, and what a child does about a command.
  *
- * An order says what the parent wants, not what has changed, so it may be repeated. Before an order
- * starts or restarts a run, that run asks the parent whether it still holds. So no late order starts a
+ * A command says what the parent wants, not what has changed, so it may be repeated. Before a command
+ * starts or restarts a run, that run asks the parent whether it still holds. So no late command starts a
  * child twice, even if the first one was deleted meanwhile.
  *
  * @module
  */
 
 import type { EntityKey } from "../../actor/entity_context.ts";
-import { isCancel, type Wish } from "../journal/child_table.ts";
+import { type DesiredState, isCancel } from "../journal/child_table.ts";
 import type { StoredError } from "../journal/journal_records.ts";
 import type { RunAddress, RunState } from "../workflow_types.ts";
 
@@ -26,17 +26,17 @@ export interface ChildId {
 }
 
 /** From a parent to a child. */
-export interface Order extends ChildId {
+export interface ChildCommand extends ChildId {
   readonly parent: RunAddress;
-  readonly wish: Wish;
+  readonly wish: DesiredState;
   /** Left out once the child is known to have started. */
   readonly args: Uint8Array | undefined;
   readonly user: string | undefined;
   readonly traceparent: string | undefined;
 }
 
-/** The answer to an order. After `"later"` the parent sends it again. */
-export type OrderAnswer = "accepted" | "later" | { readonly refusal: StoredError };
+/** The answer to a command. After `"later"` the parent sends it again. */
+export type CommandAnswer = "accepted" | "later" | { readonly refusal: StoredError };
 
 /** From a child to its parent. */
 export interface ChildEnd extends ChildId {
@@ -45,14 +45,14 @@ export interface ChildEnd extends ChildId {
   readonly error?: StoredError | undefined;
 }
 
-/** What a child stores about the order that it follows. */
+/** What a child stores about the command that it follows. */
 export interface ParentLink extends ChildId {
   /** Whether the parent has the end of this round. */
   readonly isReported: boolean;
 }
 
 /** The run that has the id of the child. */
-export interface Holder {
+export interface ExistingRun {
   readonly state: RunState;
   readonly link: ParentLink | undefined;
   readonly hasEnded: boolean;
@@ -63,22 +63,22 @@ export interface Holder {
 }
 
 /**
- * What the holder does about an order that its parent has confirmed, and that it does not follow yet.
+ * What the holder does about a command that its parent has confirmed, and that it does not follow yet.
  *
  * - `"adopt"`: it is that child, and goes on or reports its end again.
  * - `"retry"`: it is that child, and has failed.
- * - `"replace"`: it is deleted, and the next copy of the order starts the child.
+ * - `"replace"`: it is deleted, and the next copy of the command starts the child.
  * - `"evict"`: it is a child that the parent has forgotten, and is cancelled first.
  */
-export function decideOrder(
-  order: Order,
-  { state, link, hasEnded, hasUnsent, cancelledForMs }: Holder,
+export function decideCommand(
+  command: ChildCommand,
+  { state, link, hasEnded, hasUnsent, cancelledForMs }: ExistingRun,
 ): "start" | "adopt" | "retry" | "replace" | "evict" | "wait" | "refuse" {
   if (state === "not-started") return "start";
   if (link === undefined) return "refuse";
-  const isOfParent = link.uid === order.uid;
-  if (isOfParent && link.birth === order.birth) {
-    if (isCancel(order.wish)) return "adopt";
+  const isOfParent = link.uid === command.uid;
+  if (isOfParent && link.birth === command.birth) {
+    if (isCancel(command.wish)) return "adopt";
     if (state === "failed") return "retry";
     if (state !== "cancelled" && cancelledForMs === undefined) return "adopt";
   }

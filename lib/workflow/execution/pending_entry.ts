@@ -8,7 +8,7 @@ import type { Step } from "./step.ts";
 import type { StepPromise } from "./step_promise.ts";
 
 /** It exists until its promise is settled. */
-export interface Asked extends PromiseWithResolvers<unknown> {
+export interface PendingEntry extends PromiseWithResolvers<unknown> {
   /** Such as `"add#3"`. */
   readonly id: string;
   readonly promise: StepPromise;
@@ -19,6 +19,6 @@ export interface Asked extends PromiseWithResolvers<unknown> {
   onAbort?: () => void;
 }
 
-export function isCancellable({ step }: Asked): boolean {
-  return step?.code.terms.cancellable !== false;
+export function isCancellable({ step }: PendingEntry): boolean {
+  return step?.code.options.cancellable !== false;
 }

@@ -6,25 +6,25 @@
 
 import { keyText } from "../../entity/key.ts";
 import { captureScopes } from "../../world/async_scope.ts";
-import { childKey } from "../children/orders.ts";
+import { childKey } from "../children/child_commands.ts";
 import type { Entry } from "../journal/history.ts";
+import type { RunHome } from "../run_home.ts";
 import {
-  type ChildTerms,
-  childTermsOf,
-  sleepTermsOf,
-  stepTermsOf,
-  type WaitTerms,
-  waitTermsOf,
-} from "../step_terms.ts";
+  checkChildOptions,
+  type CheckedChildOptions,
+  type CheckedWaitOptions,
+  checkSleepOptions,
+  checkStepOptions,
+  checkWaitOptions,
+} from "../step_options.ts";
 import type { WorkflowContext } from "../workflow_types.ts";
-import type { RunHome } from "./run_home.ts";
 import { Step } from "./step.ts";
 
 /** A child with its encoded arguments. */
-export type ChildPlan = Omit<ChildTerms, "args"> & { readonly args: Uint8Array };
+export type ChildPlan = Omit<CheckedChildOptions, "args"> & { readonly args: Uint8Array };
 
 /** What the workflow has asked for, once its arguments are checked. */
-export type Plan = Step | WaitTerms | ChildPlan;
+export type Plan = Step | CheckedWaitOptions | ChildPlan;
 
 /**
  * Opens an entry, and returns its promise. What `plan` throws rejects that promise.
@@ -41,20 +41,24 @@ export function runContext(home: RunHome, signal: AbortSignal, ask: Ask): Workfl
     id: home.entity.key,
     user: user === undefined ? undefined : JSON.parse(user),
     signal,
-    step: (name, body, options) =>
+    step: (name, body, given) =>
       ask("step", name, (id) => {
-        const terms = stepTermsOf(name, body, options);
-        return new Step(home, id, { body, terms, inScopes: captureScopes() });
+        const options = checkStepOptions(name, body, given);
+        return new Step(home, id, { body, options, inScopes: captureScopes() });
       }),
-    sleep: (name, options) => ask("sleep", name, () => sleepTermsOf(name, options, now())),
-    waitFor: (name, options) => ask("wait", name, () => waitTermsOf(name, options, now())),
+    sleep: (name, options) => ask("sleep", name, () => checkSleepOptions(name, options, now())),
+    waitFor: (name, options) => ask("wait", name, () => checkWaitOptions(name, options, now())),
     child: (name, workflow, ...[options]) =>
-      ask("child", name, (id) => planChild(home, id, childTermsOf(name, workflow, options))),
+      ask("child", name, (id) => planChild(home, id, checkChildOptions(name, workflow, options))),
   };
 }
 
 /** Throws in each replay alike if the id or the arguments cannot be stored. */
-function planChild({ entity, values }: RunHome, step: string, terms: ChildTerms): ChildPlan {
+function planChild(
+  { entity, values }: RunHome,
+  step: string,
+  options: CheckedChildOptions,
+): ChildPlan {
   keyText(childKey(entity.key, step));
-  return { ...terms, args: values.encode(terms.args, `the arguments of child "${step}"`) };
+  return { ...options, args: values.encode(options.args, `the arguments of child "${step}"`) };
 }

@@ -4,11 +4,11 @@
  * @module
  */
 
-import type { AttemptRun } from "../attempt/attempt.ts";
-import type { Journal } from "../journal/journal.ts";
-import type { WorkflowDefinition } from "../workflow_types.ts";
-import type { OpenAttempts } from "./open_attempts.ts";
-import type { Ending } from "./run_end.ts";
+import type { AttemptRun } from "./attempt/attempt.ts";
+import type { Ending } from "./execution/run_end.ts";
+import type { Journal } from "./journal/journal.ts";
+import type { OpenAttempts } from "./run/open_attempts.ts";
+import type { WorkflowDefinition } from "./workflow_types.ts";
 
 /** One run on the node that has its key. */
 export interface RunHome extends AttemptRun {

@@ -28,19 +28,19 @@ import {
 import { causeChain } from "../journal/error_fields.ts";
 import { type Entry, hasEffects, nameOf } from "../journal/history.ts";
 import type { Journal } from "../journal/journal.ts";
-import { checkName, type WaitTerms } from "../step_terms.ts";
+import type { RunHome } from "../run_home.ts";
+import { type CheckedWaitOptions, checkName } from "../step_options.ts";
 import { WARNINGS } from "../warnings.ts";
-import { Agenda } from "./agenda.ts";
-import { type Asked, isCancellable } from "./asked.ts";
 import { Mistakes } from "./mistakes.ts";
 import { OpenWaits } from "./open_waits.ts";
+import { isCancellable, type PendingEntry } from "./pending_entry.ts";
+import { PriorityQueue } from "./priority_queue.ts";
 import { ReplayChecks } from "./replay_checks.ts";
+import type { ReplayCrashGuard } from "./replay_crash_guard.ts";
 import { type Ask, type ChildPlan, type Plan, runContext } from "./run_context.ts";
 import type { Ending } from "./run_end.ts";
-import type { RunHome } from "./run_home.ts";
 import { Step } from "./step.ts";
 import { StepPromise } from "./step_promise.ts";
-import type { Trial } from "./trial.ts";
 
 /** After this many turns in a row, the event loop gets a turn. */
 const TURNS_IN_A_ROW = 256;
@@ -55,9 +55,9 @@ export class Execution {
   readonly #envelope: Envelope;
   /** How often the workflow has asked for each name. */
   readonly #counts = new Map<string, number>();
-  readonly #asked = new Map<string, Asked>();
+  readonly #pending = new Map<string, PendingEntry>();
   /** Those that have ended, by the index of that record. */
-  readonly #ready = new Agenda<Asked>();
+  readonly #ready = new PriorityQueue<PendingEntry>();
   readonly #waits = new OpenWaits();
   readonly #mistakes: Mistakes;
   readonly #replayChecks: ReplayChecks;
@@ -77,11 +77,11 @@ export class Execution {
   #ending: Ending | undefined = undefined;
   #settled = 0;
   /** How many of the promises that are not settled belong to steps. */
-  #askedSteps = 0;
+  #pendingSteps = 0;
   #hasNewChild = false;
   #hasReplayed = false;
   /** Set until the process has outlived this replay. */
-  #trial: Trial | undefined;
+  #guard: ReplayCrashGuard | undefined;
   /** Whether the journal has to be durable before the workflow gets anything more. */
   #mustWrite = false;
   #isScheduled = true;
@@ -89,14 +89,14 @@ export class Execution {
   #bytesInARow = 0;
   #isStopped = false;
 
-  /** @param trial `undefined` for the first execution of a run. */
-  constructor(home: RunHome, trial: Trial | undefined) {
+  /** @param guard `undefined` for the first execution of a run. */
+  constructor(home: RunHome, guard: ReplayCrashGuard | undefined) {
     this.#home = home;
     this.#journal = home.journal;
     this.#envelope = home.entity.envelope(home.journal.history.start?.user);
-    this.#mistakes = new Mistakes(home, this.#asked);
+    this.#mistakes = new Mistakes(home, this.#pending);
     this.#replayChecks = new ReplayChecks(home, this.#counts);
-    this.#trial = trial;
+    this.#guard = guard;
     // Any caller may wake a run, so the workflow sees the async values of none.
     outsideCalls(() => inMicrotask(() => this.#run()));
   }
@@ -114,12 +114,12 @@ export class Execution {
 
   /** Whether the workflow awaits something that is not a step, a sleep or a wait. */
   get awaitsOutside(): boolean {
-    return this.#asked.size === 0 && !this.#isScheduled && this.#ending === undefined;
+    return this.#pending.size === 0 && !this.#isScheduled && this.#ending === undefined;
   }
 
   /** Whether only sleeps, waits and children are open. */
   get isWaiting(): boolean {
-    return !this.isActive && this.#askedSteps === 0;
+    return !this.isActive && this.#pendingSteps === 0;
   }
 
   /** When the next sleep, wait or pause ends. */
@@ -138,23 +138,23 @@ export class Execution {
   stop(): void {
     this.#isStopped = true;
     for (const step of this.#active) step.release();
-    for (const { signal, onAbort } of this.#asked.values()) {
+    for (const { signal, onAbort } of this.#pending.values()) {
       if (onAbort !== undefined) signal?.removeEventListener("abort", onAbort);
     }
   }
 
   /** A step that the workflow has not asked for yet finds its entry as it is then. */
   onAttemptEnd(id: string): void {
-    const step = this.#asked.get(id)?.step;
+    const step = this.#pending.get(id)?.step;
     if (step !== undefined && this.#active.delete(step)) this.#onRest(step);
     this.wake();
   }
 
   /** The same for a child that has reported. */
   onChildEnd(id: string): void {
-    const asked = this.#asked.get(id);
+    const pending = this.#pending.get(id);
     const end = this.#entry(id)?.end;
-    if (asked !== undefined && end !== undefined) this.#ready.add(end.index, asked);
+    if (pending !== undefined && end !== undefined) this.#ready.add(end.index, pending);
     this.wake();
   }
 
@@ -182,8 +182,8 @@ export class Execution {
     const { cancel, children } = this.#journal.history;
     if (cancel === undefined) return this.#end(ending);
     for (const { step } of children?.open() ?? []) {
-      const asked = this.#asked.get(step);
-      if (asked !== undefined) this.#reject(asked, "aborted", ended(this.#home.label));
+      const pending = this.#pending.get(step);
+      if (pending !== undefined) this.#reject(pending, "aborted", ended(this.#home.label));
     }
     if (!this.#isCleaningUp) return this.#end(ending);
     this.#ending = ending;
@@ -201,53 +201,53 @@ export class Execution {
     try {
       const count = (this.#counts.get(checkName(kind, name)) ?? 0) + 1;
       const { promise, resolve, reject } = StepPromise.pending();
-      const asked = { id: `${name}#${count}`, turn: this.#settled, promise, resolve, reject };
-      const planned = plan(asked.id);
+      const pending = { id: `${name}#${count}`, turn: this.#settled, promise, resolve, reject };
+      const planned = plan(pending.id);
       this.#counts.set(name, count);
       this.#lastFailure = undefined;
       // Between two turns, only a timer, I/O or other foreign code can have resumed the workflow.
-      if (!this.#isScheduled) this.#home.entity.warn(WARNINGS.awaitOutside, { step: asked.id });
-      this.#mistakes.checkAsk(name, asked.id);
-      this.#open(kind, asked, planned);
+      if (!this.#isScheduled) this.#home.entity.warn(WARNINGS.awaitOutside, { step: pending.id });
+      this.#mistakes.checkAsk(name, pending.id);
+      this.#open(kind, pending, planned);
       return promise as Promise<unknown> as Promise<T>; // as the user says
     } catch (error) {
       return quietRejection(error);
     }
   };
 
-  #open(kind: Entry["kind"], asked: Asked, planned: Plan): void {
-    const entry = this.#entry(asked.id);
+  #open(kind: Entry["kind"], pending: PendingEntry, planned: Plan): void {
+    const entry = this.#entry(pending.id);
     const { label, entity, attempts } = this.#home;
     if (entry !== undefined && entry.kind !== kind) {
       return this.#abandon(changedKind(label, entry, kind));
     }
     if (entry === undefined) {
-      const total = this.#settled + this.#asked.size;
+      const total = this.#settled + this.#pending.size;
       if (total >= MAX_STEPS) return this.#abandon(tooManySteps(label));
       if (kind === "child" && entity.hasOlderHosts) {
         return this.#abandon(hostsTooOld("use children in", this.#home.workflow));
       }
       if (total === MAX_STEPS / 2) entity.warn(WARNINGS.manySteps);
     }
-    this.#asked.set(asked.id, asked);
+    this.#pending.set(pending.id, pending);
     this.wake();
-    const { signal } = planned instanceof Step ? planned.code.terms : planned;
-    if (signal !== undefined) asked.signal = signal;
+    const { signal } = planned instanceof Step ? planned.code.options : planned;
+    if (signal !== undefined) pending.signal = signal;
     if (planned instanceof Step) {
-      asked.step = planned;
-      this.#askedSteps++;
+      pending.step = planned;
+      this.#pendingSteps++;
     }
-    if (entry?.end !== undefined) return this.#ready.add(entry.end.index, asked);
+    if (entry?.end !== undefined) return this.#ready.add(entry.end.index, pending);
     if ("workflow" in planned) {
-      if (entry === undefined) this.#addChild(asked.id, planned);
+      if (entry === undefined) this.#addChild(pending.id, planned);
     } else if (!(planned instanceof Step)) {
-      this.#openWait(kind === "wait" ? kind : "sleep", asked, planned);
-    } else if (attempts.has(asked.id)) this.#active.add(planned);
+      this.#openWait(kind === "wait" ? kind : "sleep", pending, planned);
+    } else if (attempts.has(pending.id)) this.#active.add(planned);
     else this.#fresh.push(planned);
     if (signal === undefined) return;
-    asked.onAbort = () => this.#reject(asked, "aborted", signal.reason);
-    if (signal.aborted) asked.onAbort();
-    else signal.addEventListener("abort", asked.onAbort);
+    pending.onAbort = () => this.#reject(pending, "aborted", signal.reason);
+    if (signal.aborted) pending.onAbort();
+    else signal.addEventListener("abort", pending.onAbort);
   }
 
   #addChild(step: string, { workflow, args }: ChildPlan): void {
@@ -255,7 +255,11 @@ export class Execution {
     this.#journal.add({ kind: "child", step, workflow, args });
   }
 
-  #openWait(kind: "sleep" | "wait", { id: step }: Asked, { dueAt }: WaitTerms): void {
+  #openWait(
+    kind: "sleep" | "wait",
+    { id: step }: PendingEntry,
+    { dueAt }: CheckedWaitOptions,
+  ): void {
     const { dueAt: recorded, isSkipped } = this.#entry(step) ?? {};
     if (recorded === undefined || isSkipped) {
       this.#journal.add({ kind, step, dueAt: recorded ?? dueAt });
@@ -293,15 +297,15 @@ export class Execution {
   };
 
   #onIdle(): void {
-    if (this.#trial !== undefined) return this.#trial.awaitSurvival(() => this.#endTrial());
+    if (this.#guard !== undefined) return this.#guard.awaitSurvival(() => this.#onSurvived());
     this.#isScheduled = false;
     this.#turnsInARow = 0;
     this.#bytesInARow = 0;
     void this.#home.write();
   }
 
-  #endTrial(): void {
-    this.#trial = undefined;
+  #onSurvived(): void {
+    this.#guard = undefined;
     this.#home.onReplayed();
     inMicrotask(this.#queueTurn);
   }
@@ -317,7 +321,7 @@ export class Execution {
     if (this.isBlocked) this.#reviewPostponed();
     // After a retry, the workflow may still come to its recorded steps until it asks for a new one.
     const isPastRecords = history.retry === undefined
-      ? this.#asked.size > 0
+      ? this.#pending.size > 0
       : this.#fresh.length > 0 || this.#hasNewChild;
     if (!this.#hasReplayed && isPastRecords) this.#endReplay();
     if (this.#isStopped) return;
@@ -326,16 +330,16 @@ export class Execution {
     for (const step of this.#fresh.splice(0)) this.#advance(step);
     while (this.#ready.first === undefined) {
       const { entry, by } = this.#waits.take(history, this.#home.services.clock.wallTime()) ?? {};
-      const asked = entry && this.#asked.get(entry.step);
-      if (entry === undefined || asked === undefined) return;
-      if (asked.step !== undefined) this.#advance(asked.step);
+      const pending = entry && this.#pending.get(entry.step);
+      if (entry === undefined || pending === undefined) return;
+      if (pending.step !== undefined) this.#advance(pending.step);
       else if (entry.kind === "wait" && by === "time") {
         const waitedMs = (entry.dueAt ?? 0) - entry.startedAt;
         const operation = `waitFor("${nameOf(entry.step)}") in ${this.#home.label}`;
-        this.#reject(asked, "failed", new PulsingTimeoutError(operation, waitedMs));
+        this.#reject(pending, "failed", new PulsingTimeoutError(operation, waitedMs));
       } else {
-        this.#ready.add(history.length, asked);
-        this.#journal.add({ kind: "done", step: asked.id });
+        this.#ready.add(history.length, pending);
+        this.#journal.add({ kind: "done", step: pending.id });
       }
     }
   }
@@ -356,8 +360,8 @@ export class Execution {
 
   #onRest(step: Step): void {
     const entry = this.#entry(step.id) as Entry; // a step rests only after an attempt
-    const asked = this.#asked.get(step.id) as Asked; // it has not been settled
-    if (entry.end !== undefined) this.#ready.add(entry.end.index, asked);
+    const pending = this.#pending.get(step.id) as PendingEntry; // it has not been settled
+    if (entry.end !== undefined) this.#ready.add(entry.end.index, pending);
     else if (entry.dueAt !== undefined) this.#waits.add(entry);
     else this.#fresh.push(step);
     // If the code after a suspect kills the process, the next replay is to be blamed, not the step.
@@ -367,13 +371,13 @@ export class Execution {
   /** Whether a cancelled child has not ended, or a step is open that a cancel does not abort. */
   get #isCleaningUp(): boolean {
     if (this.#journal.history.children?.hasCancelling) return true;
-    return this.#asked.values().some((asked) => !isCancellable(asked));
+    return this.#pending.values().some((pending) => !isCancellable(pending));
   }
 
   #deliverCancel(): void {
-    const cancellable = [...this.#asked.values()].filter(isCancellable);
+    const cancellable = [...this.#pending.values()].filter(isCancellable);
     const error = cancellable.length > 0 ? cancelled(this.#home.label) : undefined;
-    for (const asked of cancellable) this.#reject(asked, "cancelled", error);
+    for (const pending of cancellable) this.#reject(pending, "cancelled", error);
   }
 
   /** What the workflow has not asked for by now was dropped from its code, or comes after a new step. */
@@ -388,28 +392,28 @@ export class Execution {
     if (refusal !== undefined) this.#abandon(refusal);
   }
 
-  #reject(asked: Asked, kind: "failed" | "aborted" | "cancelled", error: unknown): void {
-    const entry = this.#entry(asked.id);
+  #reject(pending: PendingEntry, kind: "failed" | "aborted" | "cancelled", error: unknown): void {
+    const entry = this.#entry(pending.id);
     const { journal, values, attempts } = this.#home;
     if (entry?.end !== undefined) return;
     if (entry !== undefined) this.#waits.delete(entry);
-    this.#ready.add(journal.history.length, asked);
-    journal.add({ kind, step: asked.id, error: values.encodeError(error) });
+    this.#ready.add(journal.history.length, pending);
+    journal.add({ kind, step: pending.id, error: values.encodeError(error) });
     this.wake();
-    if (asked.step === undefined) return;
-    this.#active.delete(asked.step);
-    asked.step.release();
-    attempts.abort(asked.id, error);
+    if (pending.step === undefined) return;
+    this.#active.delete(pending.step);
+    pending.step.release();
+    attempts.abort(pending.id, error);
   }
 
-  #settle(asked: Asked): void {
-    const { id, step, resolve, reject, signal, onAbort } = asked;
+  #settle(pending: PendingEntry): void {
+    const { id, step, resolve, reject, signal, onAbort } = pending;
     const { values } = this.#home;
     const entry = this.#entry(id) as Entry; // its end has made it ready
-    this.#asked.delete(id);
+    this.#pending.delete(id);
     this.#settled++;
-    if (step !== undefined) this.#askedSteps--;
-    this.#mistakes.onSettled(asked, entry);
+    if (step !== undefined) this.#pendingSteps--;
+    this.#mistakes.onSettled(pending, entry);
     if (onAbort !== undefined) signal?.removeEventListener("abort", onAbort);
     if (this.#journal.history.cancelled !== undefined) this.#signalCancel(entry);
     try {
@@ -435,7 +439,7 @@ export class Execution {
    */
   #signalCancel({ end }: Entry): void {
     const { index = Infinity } = this.#journal.history.cancelled ?? {};
-    const isLastOpen = this.#asked.size === 0 && end !== undefined && end.index > index;
+    const isLastOpen = this.#pending.size === 0 && end !== undefined && end.index > index;
     const delivers = end?.kind === "cancelled" || isLastOpen;
     if (!delivers || this.#cancel.signal.aborted) return;
     runAcrossTurns(this.#envelope, () => this.#cancel.abort(cancelled(this.#home.label)));

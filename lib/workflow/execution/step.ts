@@ -7,7 +7,7 @@
 import type { Attempt, StepCode } from "../attempt/attempt.ts";
 import { died } from "../errors.ts";
 import type { Entry } from "../journal/history.ts";
-import type { RunHome } from "./run_home.ts";
+import type { RunHome } from "../run_home.ts";
 import { Suspects } from "./suspects.ts";
 
 /**
@@ -39,7 +39,7 @@ export class Step {
     const { journal, services, values } = this.#run;
     const entry = journal.history.entries.get(this.id);
     const lastState = entry?.history.at(-1)?.state;
-    if (entry !== undefined && entry.attempts >= this.code.terms.attempts) {
+    if (entry !== undefined && entry.attempts >= this.code.options.attempts) {
       const thrown = lastState === "lost" ? undefined : entry.error;
       const error = thrown ?? values.encodeError(died(this.id));
       journal.add({ kind: "failed", step: this.id, error });
