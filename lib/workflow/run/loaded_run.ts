@@ -20,7 +20,6 @@ import { MAX_DEAD_REPLAYS, ReplayCrashGuard } from "../execution/replay_crash_gu
 import { type Ending, endRun } from "../execution/run_end.ts";
 import type { Journal } from "../journal/journal.ts";
 import type { Values } from "../journal/values.ts";
-import type { Activity } from "../limits/run_slot.ts";
 import type { RunHome } from "../run_home.ts";
 import { WARNINGS } from "../warnings.ts";
 import type { WorkflowDefinition } from "../workflow_types.ts";
@@ -28,6 +27,7 @@ import { Lease } from "./lease.ts";
 import { OpenAttempts } from "./open_attempts.ts";
 import { Relations } from "./relations.ts";
 import { type RunFields, TIMER } from "./run_fields.ts";
+import { activityOf, isWorking, planLease, planWrite, type RunFacts } from "./write_plan.ts";
 
 /** How long steps may go on when their key moves while a node of version 0.2.0 hosts the workflow. */
 const OLD_MOVE_MS = 2_000;
@@ -93,7 +93,7 @@ export class LoadedRun implements RunHome, SideWork {
   }
 
   get isBusy(): boolean {
-    return this.#leaving !== undefined || this.#isWorking || this.attempts.hasLocal ||
+    return this.#leaving !== undefined || isWorking(this.#facts) || this.attempts.hasLocal ||
       this.relations?.outbox.isBusy === true;
   }
 
@@ -226,10 +226,14 @@ export class LoadedRun implements RunHome, SideWork {
     return new Promise((resolve) => clock.defer(resolve));
   }
 
-  /** Whether the run needs a lease: no timer and no event would bring its work back after a crash. */
-  get #isWorking(): boolean {
-    if (this.#execution === undefined) return this.#guard !== undefined;
-    return this.#execution.isActive || this.attempts.size > 0;
+  get #facts(): RunFacts {
+    return { code: this.#code, hasAttempts: this.attempts.size > 0, end: this.journal.history.end };
+  }
+
+  get #code(): RunFacts["code"] {
+    const execution = this.#execution;
+    if (execution === undefined) return { kind: this.#guard ? "awaiting-replay" : "not-running" };
+    return { kind: this.#guard ? "replaying" : "running", execution };
   }
 
   /** A process that cannot reach the holder of the lease only adds to the journal. The holder sees that. */
@@ -308,51 +312,33 @@ export class LoadedRun implements RunHome, SideWork {
     }
   }
 
-  /** Runs in a turn of the entity, and puts all that is new into its write. */
+  /** Puts all that is new into the write of the entity's current turn, as `write_plan.ts` decides. */
   #store(): void {
     if (this.#isUnloaded) return;
     const { state, journal: records, emitted } = this.#owner.fields;
     const { journal } = this;
-    const { end } = journal.history;
     for (const record of journal.records.splice(0)) records.push(record);
     for (const event of journal.output.splice(0)) emitted.push(event);
-    const isWorking = this.#isWorking;
-    const isIdle = !isWorking && this.#execution !== undefined;
-    const isLeasedOut = this.attempts.size > 0 || this.#lease.isForeign;
-    if (isWorking) this.#lease.hold();
-    else if (isIdle || end !== undefined || !isLeasedOut) this.#lease.release();
+    const facts = this.#facts;
+    const leaseAction = planLease(facts, this.#lease);
+    if (leaseAction === "hold") this.#lease.hold();
+    if (leaseAction === "release") this.#lease.release();
     if (state.lease !== this.#lease.stored) state.lease = this.#lease.stored;
     if (journal.history.children !== undefined) this.relations ??= new Relations(this, state);
-    const resendAt = this.relations?.store(state, this.#activity) ?? Infinity;
-    const openState = isIdle && this.#execution?.isWaiting ? "waiting" : "running";
-    state.state = end?.state ?? (state.slot?.phase === "queued" ? "queued" : openState);
-    if (state.endedAt !== end?.at) state.endedAt = end?.at;
-    const isOver = end !== undefined && resendAt === Infinity;
-    const wakeAt = isOver ? end.at + this.definition.keepMs : Math.min(this.#nextWake(), resendAt);
-    if (wakeAt !== this.#wakeAt) this.entity.setTimer(TIMER, wakeAt);
-    this.#wakeAt = wakeAt;
-    if (isOver) this.unload();
-  }
-
-  get #activity(): Activity {
-    if (this.journal.history.end !== undefined) return "idle";
-    if (this.#execution === undefined || this.#guard !== undefined) return "working";
-    if (this.#execution.isBlocked) return "blocked";
-    return this.#isWorking ? "working" : "idle";
-  }
-
-  /**
-   * When the stored timer should wake the run next.
-   *
-   * The result differs from the time of a timer that is running now, since the entity removes that one.
-   */
-  #nextWake(): number {
-    if (this.journal.history.end !== undefined || this.awaitsFirstSlot) return Infinity;
-    const now = this.services.clock.wallTime();
-    const dueAt = this.#execution?.dueAt ?? Infinity;
-    if (this.#execution !== undefined && this.#lease.stored === undefined) return dueAt;
-    const leaseEnd = Math.max(this.#lease.stored?.until ?? 0, now + 1);
-    return dueAt > now ? Math.min(leaseEnd, dueAt) : leaseEnd;
+    const resendAt = this.relations?.store(state, activityOf(facts)) ?? Infinity;
+    const plan = planWrite(facts, {
+      now: this.services.clock.wallTime(),
+      leaseUntil: this.#lease.stored?.until,
+      isQueued: state.slot?.phase === "queued",
+      awaitsFirstSlot: this.awaitsFirstSlot,
+      resendAt,
+      keepMs: this.definition.keepMs,
+    });
+    state.state = plan.state;
+    if (state.endedAt !== facts.end?.at) state.endedAt = facts.end?.at;
+    if (plan.wakeAt !== this.#wakeAt) this.entity.setTimer(TIMER, plan.wakeAt);
+    this.#wakeAt = plan.wakeAt;
+    if (plan.shouldUnload) this.unload();
   }
 
   #fail(error: unknown): void {

@@ -1,0 +1,106 @@
+/**
+ * Decides what a write of a run stores besides its journal. All functions here are pure.
+ *
+ * A write is planned in two stages. {@link planLease} and {@link activityOf} say what happens to the
+ * run's lease and slot. {@link planWrite} takes the lease and the slot that result, and gives the
+ * public state, the time of the stored timer, and whether the run is unloaded.
+ *
+ * @module
+ */
+
+import type { Execution } from "../execution/execution.ts";
+import type { Activity } from "../limits/run_slot.ts";
+import type { RunState } from "../workflow_types.ts";
+
+/** What a plan needs to know about the execution of a workflow. */
+export type ExecutionFacts = Pick<Execution, "isActive" | "isBlocked" | "isWaiting" | "dueAt">;
+
+/** What a run is doing when it is written. */
+export interface RunFacts {
+  /** The state of the workflow's code. */
+  readonly code:
+    | { readonly kind: "not-running" | "awaiting-replay"; readonly execution?: undefined }
+    | { readonly kind: "replaying" | "running"; readonly execution: ExecutionFacts };
+  /** Whether the journal has a running attempt, on this node or on another. */
+  readonly hasAttempts: boolean;
+  /** How and when the run has ended; `undefined` while it is open. */
+  readonly end: { readonly state: RunState; readonly at: number } | undefined;
+}
+
+/** The lease, the slot and the outbox of a run, once a write has updated them. Times are wall times. */
+export interface WriteFacts {
+  readonly now: number;
+  /** When the stored lease ends; `undefined` if there is none. */
+  readonly leaseUntil: number | undefined;
+  /** Whether the run waits for a slot. */
+  readonly isQueued: boolean;
+  readonly awaitsFirstSlot: boolean;
+  /** When undelivered messages are sent again; `Infinity` if there are none. */
+  readonly resendAt: number;
+  readonly keepMs: number;
+}
+
+/** The decisions of one write. */
+export interface WritePlan {
+  /** The state that `status` and `list` show. */
+  readonly state: RunState;
+  /** The wall time of the stored timer; `Infinity` for no timer. */
+  readonly wakeAt: number;
+  /** Whether the journal leaves memory: the run has ended, and has delivered all its messages. */
+  readonly shouldUnload: boolean;
+}
+
+/** Whether a run has work under way that no timer and no event would bring back after a crash. */
+export function isWorking({ code, hasAttempts }: RunFacts): boolean {
+  if (code.execution === undefined) return code.kind === "awaiting-replay";
+  return code.execution.isActive || hasAttempts;
+}
+
+/** Decides about the lease of a run. `"keep"` leaves it as it is, for work that goes on elsewhere. */
+export function planLease(
+  run: RunFacts,
+  lease: { readonly isForeign: boolean },
+): "hold" | "keep" | "release" {
+  if (isWorking(run)) return "hold";
+  if (run.code.execution !== undefined || run.end !== undefined) return "release";
+  return run.hasAttempts || lease.isForeign ? "keep" : "release";
+}
+
+/** Decides whether a run asks for a slot, keeps what it has, or gives its slot back. */
+export function activityOf(run: RunFacts): Activity {
+  if (run.end !== undefined) return "idle";
+  if (run.code.kind !== "running") return "working"; // only a finished replay shows what it needs
+  if (run.code.execution.isBlocked) return "blocked";
+  return isWorking(run) ? "working" : "idle";
+}
+
+/** Decides the public state of a run, its stored timer, and whether it is unloaded. */
+export function planWrite(run: RunFacts, facts: WriteFacts): WritePlan {
+  const { end } = run;
+  const { resendAt, keepMs } = facts;
+  if (end === undefined) {
+    const wakeAt = Math.min(nextWake(run, facts), resendAt);
+    return { state: openState(run, facts), wakeAt, shouldUnload: false };
+  }
+  if (resendAt < Infinity) return { state: end.state, wakeAt: resendAt, shouldUnload: false };
+  return { state: end.state, wakeAt: end.at + keepMs, shouldUnload: true };
+}
+
+function openState(run: RunFacts, { isQueued }: WriteFacts): RunState {
+  if (isQueued) return "queued";
+  return !isWorking(run) && run.code.execution?.isWaiting ? "waiting" : "running";
+}
+
+/**
+ * When an open run has to be woken: when its next sleep, timeout or backoff is due, or its lease ends.
+ *
+ * A run with neither an execution nor a lease is woken at once, so that its next owner replays it.
+ * That time is `now + 1`, since the entity removes a timer with the time of the one that is running.
+ */
+function nextWake({ code }: RunFacts, { now, leaseUntil, awaitsFirstSlot }: WriteFacts): number {
+  if (awaitsFirstSlot) return Infinity; // the limiter's grant wakes the run
+  const dueAt = code.execution?.dueAt ?? Infinity;
+  if (code.execution !== undefined && leaseUntil === undefined) return dueAt;
+  const leaseEnd = Math.max(leaseUntil ?? 0, now + 1);
+  return dueAt > now ? Math.min(leaseEnd, dueAt) : leaseEnd;
+}
