@@ -1,8 +1,22 @@
 /**
- * A run whose journal is in memory: it decides whether the workflow runs here, and writes the journal.
+ * A run whose journal is in memory. `run_states.ts` lists its states.
  *
- * One stored timer brings a run back. For a run that waits, it is the next time of a sleep or a
- * timeout. For one that works it is the end of its lease, which comes only if the instance is gone.
+ * **Replayed.** Loading runs no code. The workflow is replayed when a call that changes the run, or
+ * the stored timer, resumes it and its code is `not-running`; `#shouldReplay` has the exceptions. Code
+ * that is still in memory is only woken, so a `LoadedRun` replays at most once.
+ *
+ * **Stored.** Every write goes through `#store`. A call stores its change in its own transaction,
+ * with `begin` or `resume`. Between calls, `write` takes a turn of the entity: before a replay, when
+ * the execution is idle or lets the event loop run, when an attempt or the outbox has news, when the
+ * lease is renewed, at the end of the run, and in a handover. The function of a step is called, and a
+ * message is sent, only after the write that records it.
+ *
+ * **Unloaded.** The first write that finds the run ended and all its messages delivered unloads it,
+ * and so does a retry. An open run leaves memory only with the instance of its entity: when the key
+ * moves, a write fails, the run is deleted, or the entity sleeps, which `isBusy` prevents.
+ *
+ * One stored timer brings a run back. For a run that waits, it is due with the next sleep or timeout.
+ * For a run that works, it is due when the lease ends, which happens only if the instance is gone.
  *
  * @module
  */
@@ -27,6 +41,12 @@ import { Lease } from "./lease.ts";
 import { OpenAttempts } from "./open_attempts.ts";
 import { Relations } from "./relations.ts";
 import { type RunFields, TIMER } from "./run_fields.ts";
+import {
+  type CodeState,
+  type InstanceState,
+  nextCodeState,
+  nextInstanceState,
+} from "./run_states.ts";
 import { activityOf, isWorking, planLease, planWrite, type RunFacts } from "./write_plan.ts";
 
 /** How long steps may go on when their key moves while a node of version 0.2.0 hosts the workflow. */
@@ -58,22 +78,16 @@ export class LoadedRun implements RunHome, SideWork {
   relations: Relations | undefined = undefined;
   readonly #owner: RunOwner;
   readonly #lease: Lease;
-  #execution: Execution | undefined = undefined;
-  /** Set from the decision to replay until the replay has survived. */
-  #guard: ReplayCrashGuard | undefined = undefined;
-  /** A guard ends with the write which says that it has survived, even if that write fails. */
-  #survived: ReplayCrashGuard | undefined = undefined;
+  #code: CodeState = { kind: "not-running" };
+  #instance: InstanceState = { kind: "active" };
+  /** What to call once the next `write` is durable. */
   #afterWrite: (() => void)[] = [];
   #isWriteDue = false;
   #writes = 0;
   /** The time of the stored timer, if this instance has set it. */
   #wakeAt: number | undefined = undefined;
-  #leaving: Promise<void> | undefined = undefined;
   /** Lets a run that is leaving check again whether it can. */
   #recheck: (() => void) | undefined = undefined;
-  #hasLeft = false;
-  /** Once its end is in a write, a retry may load the run anew. This one must not undo that. */
-  #isUnloaded = false;
 
   constructor(owner: RunOwner, journal: Journal) {
     const { lease, parent, slot } = owner.fields.state;
@@ -92,14 +106,15 @@ export class LoadedRun implements RunHome, SideWork {
     }
   }
 
+  /** Whether the run keeps its entity awake. A run that only waits does not. */
   get isBusy(): boolean {
-    return this.#leaving !== undefined || isWorking(this.#facts) || this.attempts.hasLocal ||
+    return this.#handover !== undefined || isWorking(this.#facts) || this.attempts.hasLocal ||
       this.relations?.outbox.isBusy === true;
   }
 
   get mayBegin(): boolean {
-    return this.#guard === undefined && !this.#hasLeft && this.#leaving === undefined &&
-      !this.entity.isHostLeaving && !this.services.draining.aborted && !this.lacksSlot;
+    if (this.#code.kind !== "running" || this.#instance.kind !== "active") return false;
+    return !this.entity.isHostLeaving && !this.services.draining.aborted && !this.lacksSlot;
   }
 
   get lacksSlot(): boolean {
@@ -113,15 +128,17 @@ export class LoadedRun implements RunHome, SideWork {
 
   /** In the call `start`, or that of its first slot: runs the workflow for the first time. */
   begin(): void {
-    const mayRun = !this.entity.hasMoved && !this.awaitsFirstSlot;
-    if (mayRun) this.#execution = new Execution(this, undefined);
+    if (!this.entity.hasMoved && !this.awaitsFirstSlot) {
+      const execution = new Execution(this, undefined);
+      this.#code = nextCodeState(this.#code, { kind: "begin", execution });
+    }
     this.#storeInCall();
   }
 
   /** In a call: lets the run act on what the call has added to the journal, and stores that. */
   resume(): void {
     if (this.#execution !== undefined) this.#execution.wake();
-    else if (this.#shouldReplay) this.#prepareReplay();
+    else if (this.#shouldReplay) this.#planReplay();
     this.#storeInCall();
   }
 
@@ -147,10 +164,9 @@ export class LoadedRun implements RunHome, SideWork {
   }
 
   onReplayed(): void {
-    this.#survived = this.#guard;
-    this.#guard = undefined;
+    this.#code = nextCodeState(this.#code, { kind: "survive" });
     this.#lease.setReplays(0);
-    this.#afterWrite.push(() => this.#survived?.end());
+    this.#afterWrite.push(() => this.#releaseSurvivor());
   }
 
   async countItems(step: string, from: number): Promise<number> {
@@ -197,15 +213,20 @@ export class LoadedRun implements RunHome, SideWork {
   /** Leaves the run to the next instance. Its attempts go on, and report to that one. */
   finish(): Promise<void> | undefined {
     this.#recheck?.();
-    if (this.isBusy) this.#leaving ??= outsideCalls(() => this.#leave());
-    else this.stop();
-    return this.#leaving;
+    if (!this.isBusy) {
+      this.stop();
+      return undefined;
+    }
+    const handover = this.#handover ?? outsideCalls(() => this.#handOver());
+    this.#instance = nextInstanceState(this.#instance, { kind: "hand-over", handover });
+    return handover;
   }
 
+  /** Gives the run up without another write. Local attempts go on, and report to the next instance. */
   stop(): void {
-    this.#hasLeft = true;
+    this.#instance = nextInstanceState(this.#instance, { kind: "stop" });
     this.#stopCode();
-    this.#survived?.end();
+    this.#releaseSurvivor();
     this.attempts.detach();
     this.relations?.outbox.stop();
     this.#recheck?.();
@@ -213,7 +234,7 @@ export class LoadedRun implements RunHome, SideWork {
 
   /** Gives up a run that has ended. Its stored timer sees to the messages that it still has. */
   unload(): void {
-    this.#isUnloaded = true;
+    this.#instance = nextInstanceState(this.#instance, { kind: "unload" });
     this.relations?.outbox.stop();
     this.#owner.unload();
   }
@@ -230,49 +251,61 @@ export class LoadedRun implements RunHome, SideWork {
     return { code: this.#code, hasAttempts: this.attempts.size > 0, end: this.journal.history.end };
   }
 
-  get #code(): RunFacts["code"] {
-    const execution = this.#execution;
-    if (execution === undefined) return { kind: this.#guard ? "awaiting-replay" : "not-running" };
-    return { kind: this.#guard ? "replaying" : "running", execution };
+  get #execution(): Execution | undefined {
+    return "execution" in this.#code ? this.#code.execution : undefined;
   }
 
-  /** A process that cannot reach the holder of the lease only adds to the journal. The holder sees that. */
+  get #handover(): Promise<void> | undefined {
+    return "handover" in this.#instance ? this.#instance.handover : undefined;
+  }
+
+  /** Whether `resume` replays the workflow, as opposed to only storing what the call has added. */
   get #shouldReplay(): boolean {
-    if (this.#guard !== undefined || this.journal.history.end !== undefined) return false;
-    if (this.#hasLeft || this.entity.hasMoved || this.awaitsFirstSlot) return false;
+    if (this.#code.kind !== "not-running") return false;
+    if (this.journal.history.end !== undefined || this.awaitsFirstSlot) return false;
+    const { kind } = this.#instance;
+    if (kind === "left" || kind === "unloaded" || this.entity.hasMoved) return false;
+    // A process outside of this cluster keeps a run whose lease it holds, unless it reports to this one.
     return !this.#lease.isForeign || this.attempts.hasContact;
   }
 
-  /** Stores the replay as dead, and then begins it. See {@link ReplayCrashGuard}. */
-  #prepareReplay(): void {
+  /** Stores the replay as dead in advance, and then begins it. See {@link ReplayCrashGuard}. */
+  #planReplay(): void {
     const deaths = this.#lease.deadReplays;
     if (deaths >= MAX_DEAD_REPLAYS) {
       return this.end({ outcome: { error: killsProcess(this.label, deaths) } });
     }
     const guard = new ReplayCrashGuard(this.services, deaths);
-    const replay = () => {
-      if (this.#guard === guard) this.#execution = new Execution(this, guard);
-    };
-    const begin = () => {
-      this.#lease.setReplays(deaths + 1);
-      this.#afterWrite.push(replay);
-      this.writeSoon();
-    };
-    this.#guard = guard;
+    this.#code = nextCodeState(this.#code, { kind: "plan-replay", guard });
     this.#lease.hold();
     this.#lease.setReplays(deaths);
     this.attempts.expire();
-    guard.awaitTurn(begin);
+    guard.awaitTurn(() => {
+      this.#lease.setReplays(deaths + 1);
+      this.#afterWrite.push(() => this.#replay());
+      this.writeSoon();
+    });
+  }
+
+  #replay(): void {
+    if (this.#code.kind !== "awaiting-replay") return; // the code was stopped during the write
+    const execution = new Execution(this, this.#code.guard);
+    this.#code = nextCodeState(this.#code, { kind: "replay", execution });
   }
 
   #stopCode(): void {
     this.#execution?.stop();
-    this.#execution = undefined;
-    this.#guard?.end();
-    this.#guard = undefined;
+    if ("guard" in this.#code) this.#code.guard.end();
+    this.#code = nextCodeState(this.#code, { kind: "stop" });
     this.#lease.abandon();
   }
 
+  /** Lets the next suspect of this node begin, if the replay of this run has held it back. */
+  #releaseSurvivor(): void {
+    if ("survivor" in this.#code) this.#code.survivor?.end();
+  }
+
+  /** Writes the renewed lease, after the checks that a working run needs from time to time. */
   #renew(): Promise<void> {
     this.attempts.expire();
     this.entity.breakCycles(this.#owner.readers, this.attempts.envelopes);
@@ -283,7 +316,8 @@ export class LoadedRun implements RunHome, SideWork {
     return this.write();
   }
 
-  async #leave(): Promise<void> {
+  /** Stops the code and writes a last time. Without a host of 0.2.0, the instance is `left` at once. */
+  async #handOver(): Promise<void> {
     const { entity, attempts, services: { clock } } = this;
     const interrupt = () => attempts.interruptLocal(givenUp(this.label));
     const isOldMove = entity.hasOlderHosts && !entity.isHostLeaving;
@@ -295,11 +329,11 @@ export class LoadedRun implements RunHome, SideWork {
       });
     }
     timer?.cancel();
-    this.#hasLeft = true;
+    this.#instance = nextInstanceState(this.#instance, { kind: "stop" });
     this.#stopCode();
     await this.write();
     this.stop();
-    this.#leaving = undefined;
+    this.#instance = nextInstanceState(this.#instance, { kind: "handed-over" });
   }
 
   /** A failed call is undone, but the journal in memory would keep what the call has added. */
@@ -314,7 +348,7 @@ export class LoadedRun implements RunHome, SideWork {
 
   /** Puts all that is new into the write of the entity's current turn, as `write_plan.ts` decides. */
   #store(): void {
-    if (this.#isUnloaded) return;
+    if (this.#instance.kind === "unloaded") return;
     const { state, journal: records, emitted } = this.#owner.fields;
     const { journal } = this;
     for (const record of journal.records.splice(0)) records.push(record);
@@ -341,6 +375,7 @@ export class LoadedRun implements RunHome, SideWork {
     if (plan.shouldUnload) this.unload();
   }
 
+  /** Ends the instance after a failed write. The next instance loads what is stored. */
   #fail(error: unknown): void {
     this.stop();
     if (!this.entity.canStore) return; // the entity has logged why

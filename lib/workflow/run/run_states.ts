@@ -1,0 +1,111 @@
+/**
+ * The two states of a loaded run, and their transitions. Neither state is stored. An event that is
+ * not listed for a state leaves that state as it is.
+ *
+ * The workflow's code, {@link CodeState}:
+ *
+ * ```text
+ * from             event        to               when
+ * not-running      begin        running          the run starts, or gets its first slot
+ * not-running      plan-replay  awaiting-replay  a call or the stored timer resumes an open run
+ * awaiting-replay  replay       replaying        a write has stored that this replay begins
+ * replaying        survive      running          the replay is over, and the process still lives
+ * any              stop         not-running      the run ends, or the instance gives it up
+ * ```
+ *
+ * The hold of the entity's instance on the run, {@link InstanceState}:
+ *
+ * ```text
+ * from             event        to               when
+ * active           hand-over    leaving          the key moves away while the run is busy
+ * active, leaving  stop         left             the key moves, the instance ends, or a write fails
+ * left             hand-over    left             the last write of a busy run is under way
+ * left             handed-over  left             that write is over
+ * any              unload       unloaded         the run has ended and has no messages, or is retried
+ * ```
+ *
+ * Steps begin only while the code is `running` and the instance is `active`. No instance becomes
+ * `active` again: the run continues in a new `LoadedRun`.
+ *
+ * @module
+ */
+
+import type { Execution } from "../execution/execution.ts";
+import type { ReplayCrashGuard } from "../execution/replay_crash_guard.ts";
+
+/**
+ * Whether the workflow's function runs here. It stays `running` while it awaits a sleep or an event.
+ *
+ * `survivor` is the guard of a replay that the process has survived. That guard holds back other
+ * suspects until the survival is stored or the instance stops, even if the code stops first.
+ */
+export type CodeState =
+  | { readonly kind: "not-running"; readonly survivor?: ReplayCrashGuard }
+  | { readonly kind: "awaiting-replay"; readonly guard: ReplayCrashGuard }
+  | { readonly kind: "replaying"; readonly guard: ReplayCrashGuard; readonly execution: Execution }
+  | {
+    readonly kind: "running";
+    readonly execution: Execution;
+    readonly survivor?: ReplayCrashGuard;
+  };
+
+/** What changes a {@link CodeState}. */
+export type CodeEvent =
+  | { readonly kind: "begin" | "replay"; readonly execution: Execution }
+  | { readonly kind: "plan-replay"; readonly guard: ReplayCrashGuard }
+  | { readonly kind: "survive" | "stop" };
+
+/** Whether this instance is still in charge of the run. `handover` resolves when the key may move. */
+export type InstanceState =
+  | { readonly kind: "active" }
+  /** The code goes on until the local attempts end. Only a host of 0.2.0 makes this wait necessary. */
+  | { readonly kind: "leaving"; readonly handover: Promise<void> }
+  /** The code has stopped, and is not replayed here. What calls still add to the journal is stored. */
+  | { readonly kind: "left"; readonly handover?: Promise<void> }
+  /** Nothing is stored any more, since a retry may have loaded the run anew. */
+  | { readonly kind: "unloaded" };
+
+/** What changes an {@link InstanceState}. */
+export type InstanceEvent =
+  | { readonly kind: "hand-over"; readonly handover: Promise<void> }
+  | { readonly kind: "stop" | "handed-over" | "unload" };
+
+/** Returns the state of the workflow's code after an event. */
+export function nextCodeState(state: CodeState, event: CodeEvent): CodeState {
+  switch (event.kind) {
+    case "begin":
+      if (state.kind !== "not-running") return state;
+      return { kind: "running", execution: event.execution };
+    case "plan-replay":
+      if (state.kind !== "not-running") return state;
+      return { kind: "awaiting-replay", guard: event.guard };
+    case "replay":
+      if (state.kind !== "awaiting-replay") return state;
+      return { kind: "replaying", guard: state.guard, execution: event.execution };
+    case "survive":
+      if (state.kind !== "replaying") return state;
+      return { kind: "running", execution: state.execution, survivor: state.guard };
+    case "stop":
+      if ("survivor" in state) return { kind: "not-running", survivor: state.survivor };
+      return { kind: "not-running" };
+    default:
+      return event satisfies never;
+  }
+}
+
+/** Returns the state of the instance after an event. */
+export function nextInstanceState(state: InstanceState, event: InstanceEvent): InstanceState {
+  if (state.kind === "unloaded") return state;
+  switch (event.kind) {
+    case "hand-over":
+      return { kind: state.kind === "left" ? "left" : "leaving", handover: event.handover };
+    case "stop":
+      return { ...state, kind: "left" };
+    case "handed-over":
+      return state.kind === "left" ? { kind: "left" } : state;
+    case "unload":
+      return { kind: "unloaded" };
+    default:
+      return event satisfies never;
+  }
+}
