@@ -4,15 +4,14 @@
  * @module
  */
 
-import type { AttemptRun } from "./attempt/attempt.ts";
 import type { Ending } from "./execution/run_end.ts";
 import type { Journal } from "./journal/journal.ts";
 import type { OpenAttempts } from "./run/open_attempts.ts";
-import type { WorkflowDefinition } from "./workflow_types.ts";
+import type { RunEnvironment } from "./run_environment.ts";
 
 /** One run on the node that has its key. */
-export interface RunHome extends AttemptRun {
-  readonly definition: WorkflowDefinition;
+export interface RunHome {
+  readonly env: RunEnvironment;
   readonly journal: Journal;
   readonly attempts: OpenAttempts;
   /** False until a replay is seen to survive, without a slot, and while the run leaves this node. */
@@ -27,6 +26,8 @@ export interface RunHome extends AttemptRun {
   countItems(step: string, from: number): Promise<number>;
   /** The journal has the end of the step's attempt. */
   onAttemptEnd(step: string): void;
+  /** Tells the execution that the journal has the end of a child. */
+  onChildEnd(step: string): void;
   /** The workflow has been replayed, and the process is still alive. */
   onReplayed(): void;
   /** Ends the run. */

@@ -8,29 +8,19 @@
  */
 
 import { runAcrossTurns } from "../../actor/current_call.ts";
-import type { EntityInstance, SideEnvelope } from "../../entity/workflow_support.ts";
+import type { SideEnvelope } from "../../entity/workflow_support.ts";
 import { PulsingTimeoutError } from "../../errors.ts";
-import type { ObservedWork, RunningWork, ServiceHost } from "../../system/services/service_host.ts";
+import type { ObservedWork, RunningWork } from "../../system/services/service_host.ts";
 import type { Timer } from "../../world/clock.ts";
 import { randomFraction } from "../../world/random.ts";
 import { givenUp, lateEmit, quietRejection } from "../errors.ts";
 import { nameOf } from "../journal/history.ts";
-import type { Values } from "../journal/values.ts";
+import type { RunEnvironment } from "../run_environment.ts";
 import { type CheckedStepOptions, delayAfter } from "../step_options.ts";
 import { WARNINGS } from "../warnings.ts";
 import type { StepContext } from "../workflow_types.ts";
 import type { AttemptId, AttemptOutcome, Receipt, Report } from "./reports.ts";
 import { UnstoredItems } from "./unstored_items.ts";
-
-/** What an attempt needs of its run. All of it stays usable when the instance has ended. */
-export interface AttemptRun {
-  readonly services: ServiceHost;
-  readonly entity: EntityInstance;
-  readonly workflow: string;
-  /** Such as `run "7" of workflow "refund"`. */
-  readonly label: string;
-  readonly values: Values;
-}
 
 /** What a workflow has passed to `run.step`. */
 export interface StepCode {
@@ -58,7 +48,7 @@ export interface AttemptListener {
 
 /** Once it has an outcome, its code may go on but has no effect. */
 export class Attempt {
-  readonly run: AttemptRun;
+  readonly env: RunEnvironment;
   readonly id: AttemptId;
   readonly envelope: SideEnvelope;
   listener: AttemptListener;
@@ -73,10 +63,10 @@ export class Attempt {
   /** `undefined` once it is closed. */
   #onClosed: (() => void)[] | undefined = [];
 
-  constructor(run: AttemptRun, plan: AttemptPlan, listener: AttemptListener) {
+  constructor(env: RunEnvironment, plan: AttemptPlan, listener: AttemptListener) {
     const { id, stepId, attempt, isRepeat } = plan;
-    const envelope = run.entity.sideEnvelope(id.step, this, plan.user);
-    this.run = run;
+    const envelope = env.entity.sideEnvelope(id.step, this, plan.user);
+    this.env = env;
     this.id = id;
     this.envelope = envelope;
     this.listener = listener;
@@ -132,8 +122,8 @@ export class Attempt {
   /** Ends the step with a mistake in its code, which no further attempt would fix. */
   refuse(error: unknown): void {
     if (this.#outcome !== undefined) return;
-    this.run.entity.warn("a step has failed", { step: this.id.step, error });
-    this.#finish({ kind: "failed", error: this.run.values.encodeError(error) });
+    this.env.entity.warn("a step has failed", { step: this.id.step, error });
+    this.#finish({ kind: "failed", error: this.env.values.encodeError(error) });
     this.#abort(error);
   }
 
@@ -149,7 +139,7 @@ export class Attempt {
     const { envelope } = this;
     return {
       kind: "step",
-      actor: envelope.cell?.label ?? this.run.label,
+      actor: envelope.cell?.label ?? this.env.label,
       method: nameOf(this.id.step),
       beganAt: this.#beganAt ?? 0,
       envelope,
@@ -160,7 +150,7 @@ export class Attempt {
   }
 
   async #call(): Promise<void> {
-    const { services: { clock, running, node: { loop } }, values } = this.run;
+    const { services: { clock, running, node: { loop } }, values } = this.env;
     const { body, inScopes, options: { timeoutMs } } = this.#plan.code;
     const { envelope, id: { step } } = this;
     this.#beganAt = clock.now();
@@ -191,7 +181,7 @@ export class Attempt {
 
   #fail(error: unknown): void {
     if (this.#outcome !== undefined) return;
-    const { services: { clock, random, draining }, entity, values } = this.run;
+    const { services: { clock, random, draining }, entity, values } = this.env;
     if (draining.aborted && Object(error).kind === "shutdown") return this.interrupt(error);
     const fields = { step: this.id.step, attempt: this.#plan.attempt };
     const delayMs = delayAfter(
@@ -207,7 +197,7 @@ export class Attempt {
   }
 
   #emit(value: unknown): Promise<void> {
-    const { envelope, id: { step }, run: { values, entity } } = this;
+    const { envelope, id: { step }, env: { values, entity } } = this;
     if (this.#outcome !== undefined) {
       if (!envelope.isCancelled) entity.warn(WARNINGS.lateEmit, { step });
       return quietRejection(envelope.reason ?? lateEmit(step));
@@ -225,7 +215,7 @@ export class Attempt {
 
   #finish(outcome: AttemptOutcome): void {
     this.#outcome = outcome;
-    this.run.services.running.delete(this);
+    this.env.services.running.delete(this);
     this.#timeout?.cancel();
     this.#items.release();
     this.envelope.done();
@@ -241,14 +231,14 @@ export class Attempt {
   #close(reason: unknown): void {
     const callbacks = this.#onClosed ?? [];
     this.#onClosed = undefined;
-    if (this.#outcome === undefined) this.interrupt(reason ?? givenUp(this.run.label));
+    if (this.#outcome === undefined) this.interrupt(reason ?? givenUp(this.env.label));
     this.#items.clear();
     for (const callback of callbacks) callback();
   }
 
   /** Begins the span of the attempt; `undefined` while nothing is measured. */
   #observe(): ObservedWork | undefined {
-    const { workflow, services, entity: { key } } = this.run;
+    const { workflow, services, entity: { key } } = this.env;
     return services.observer()?.begin({
       kind: "step",
       workflow,

@@ -37,7 +37,7 @@ export class NodeAttempts {
   }
 
   add(attempt: Attempt): void {
-    const { label } = attempt.run;
+    const { label } = attempt.env;
     const ofRun = this.#byRun.get(label) ?? new Set();
     this.#all.add(attempt);
     this.#byRun.set(label, ofRun.add(attempt));
@@ -64,7 +64,7 @@ export class NodeAttempts {
    */
   async finish(workflow: string): Promise<void> {
     const { clock, limits } = this.#services;
-    const attempts = [...this.#all].filter(({ run }) => run.workflow === workflow);
+    const attempts = [...this.#all].filter(({ env }) => env.workflow === workflow);
     if (attempts.length === 0) return;
     const closed = allClosed(attempts);
     if (await endsWithin(clock, closed, SHUTDOWN_SHARE * limits.shutdownTimeoutMs)) return;

@@ -45,7 +45,7 @@ export class Reporter implements AttemptListener {
 
   constructor(attempt: Attempt) {
     this.#attempt = attempt;
-    this.#run = attempt.run.entity.proxy<ReportTarget>({ signal: this.#closed.signal });
+    this.#run = attempt.env.entity.proxy<ReportTarget>({ signal: this.#closed.signal });
     attempt.whenClosed(() => {
       this.#closed.abort();
       this.#wake?.();
@@ -62,7 +62,7 @@ export class Reporter implements AttemptListener {
 
   async #reportAll(): Promise<void> {
     const attempt = this.#attempt;
-    const { services } = attempt.run;
+    const { services } = attempt.env;
     let failures = 0;
     while (!attempt.isClosed) {
       try {
@@ -96,7 +96,7 @@ export class Reporter implements AttemptListener {
   }
 
   async #watch(): Promise<void> {
-    const { id, run: { services: { clock } } } = this.#attempt;
+    const { id, env: { services: { clock } } } = this.#attempt;
     const beganAt = clock.now();
     this.#isWatching = true;
     try {
@@ -109,6 +109,6 @@ export class Reporter implements AttemptListener {
 
   /** Ends early when the attempt is closed. */
   #pause(ms: number): Promise<void> {
-    return sleep(this.#attempt.run.services.clock, ms, this.#closed.signal).catch(() => {});
+    return sleep(this.#attempt.env.services.clock, ms, this.#closed.signal).catch(() => {});
   }
 }

@@ -6,12 +6,11 @@
 
 import { runAcrossTurns } from "../../actor/current_call.ts";
 import { isPulsingError } from "../../errors.ts";
-import type { AttemptRun } from "../attempt/attempt.ts";
 import { hostsTooOld } from "../errors.ts";
 import { type Child, isCancel } from "../journal/child_table.ts";
-import type { Journal } from "../journal/journal.ts";
 import type { Outbox } from "../messages/outbox.ts";
 import { callRun } from "../messages/run_calls.ts";
+import type { RunHome } from "../run_home.ts";
 import {
   type ChildCommand,
   type ChildEnd,
@@ -23,22 +22,14 @@ import {
 /** A parent whose children report stays in memory for one `idleMs` for each so many entries. */
 const ENTRIES_PER_IDLE_TIME = 10;
 
-/** What the children of a run need of it. */
-export interface ParentRun extends AttemptRun {
-  readonly journal: Journal;
-  writeSoon(): void;
-  /** The journal has the end of the child's entry. */
-  onChildEnd(step: string): void;
-}
-
 /** The children of one loaded run. */
 export class ChildRuns {
-  readonly #run: ParentRun;
+  readonly #home: RunHome;
   readonly #outbox: Outbox;
   #hasReports = false;
 
-  constructor(run: ParentRun, outbox: Outbox) {
-    this.#run = run;
+  constructor(home: RunHome, outbox: Outbox) {
+    this.#home = home;
     this.#outbox = outbox;
   }
 
@@ -49,14 +40,14 @@ export class ChildRuns {
    * a large parent from spending more of its time on replays than a small one.
    */
   get idleFactor(): number {
-    const { entries, children } = this.#run.journal.history;
+    const { entries, children } = this.#home.journal.history;
     if (!this.#hasReports || !children?.hasOpen) return 1;
     return Math.max(1, entries.size / ENTRIES_PER_IDLE_TIME);
   }
 
   /** Puts a command into the outbox for each child that may not know what the journal wants of it. */
   sendChanges(): void {
-    for (const child of this.#run.journal.history.children?.takeChanged() ?? []) {
+    for (const child of this.#home.journal.history.children?.takeChanged() ?? []) {
       const topic = `child ${child.step}`;
       const isTold = child.phase === "started" ? !isCancel(child.wish) : child.phase === "ended";
       if (isTold) this.#outbox.drop(topic);
@@ -75,7 +66,7 @@ export class ChildRuns {
   /** Records the end of a child, unless it is known or comes too late. */
   takeEnd(end: ChildEnd): void {
     const child = this.#openChild(end);
-    const { journal } = this.#run;
+    const { journal } = this.#home;
     if (child === undefined || journal.history.end !== undefined) return;
     this.#hasReports = true;
     this.#markStarted(child);
@@ -84,7 +75,7 @@ export class ChildRuns {
 
   /** The storage of the child may take larger values than that of its parent. */
   #storable(end: ChildEnd): ChildEnd {
-    const { values } = this.#run;
+    const { values } = this.#home.env;
     try {
       values.checkSize(end.value ?? end.error?.bytes, `the result of child "${end.step}"`);
       return end;
@@ -97,16 +88,16 @@ export class ChildRuns {
     const answer = await this.#ask(workflow, command);
     if (answer === "later") return answer;
     const child = this.#openChild(command);
-    if (child === undefined || this.#run.journal.history.end !== undefined) return "delivered";
+    if (child === undefined || this.#home.journal.history.end !== undefined) return "delivered";
     if (answer === "accepted") this.#markStarted(child);
     else this.#recordEnd({ ...command, state: "failed", error: answer.refusal });
-    this.#run.writeSoon();
+    this.#home.writeSoon();
     return "delivered";
   }
 
   /** A failure that would come again counts as a refusal. */
   async #ask(workflow: string, command: ChildCommand): Promise<CommandAnswer> {
-    const { services, entity, values } = this.#run;
+    const { services, entity, values } = this.#home.env;
     const to = { workflow, id: childKey(entity.key, command.step) };
     const call = () => callRun<CommandAnswer>(services, { to, method: "obey", argument: command });
     try {
@@ -122,7 +113,8 @@ export class ChildRuns {
   }
 
   #commandFor({ step, birth, round, wish, phase, args }: Child): ChildCommand {
-    const { journal, workflow, entity } = this.#run;
+    const { journal } = this.#home;
+    const { workflow, entity } = this.#home.env;
     const { uid = "", user, traceparent } = journal.history.start ?? {};
     const parent = { workflow, id: entity.key };
     const startArgs = phase === "unconfirmed" ? args : undefined;
@@ -131,22 +123,22 @@ export class ChildRuns {
 
   #markStarted({ step, phase }: Child): void {
     if (phase === "unconfirmed") {
-      this.#run.journal.add({ kind: "childState", step, state: "started" });
+      this.#home.journal.add({ kind: "childState", step, state: "started" });
     }
   }
 
   #recordEnd({ step, state, value, error }: ChildEnd): void {
-    const { journal } = this.#run;
+    const { journal } = this.#home;
     const entry = journal.history.entries.get(step);
     journal.add({ kind: "childState", step, state });
     if (entry === undefined || entry.end !== undefined) return; // forgotten, aborted or cancelled
     if (error !== undefined) journal.add({ kind: "failed", step, error });
     else journal.add({ kind: "done", step, ...(value && { value }) });
-    this.#run.onChildEnd(step);
+    this.#home.onChildEnd(step);
   }
 
   #openChild({ uid, step, round }: ChildId): Child | undefined {
-    const { start, children } = this.#run.journal.history;
+    const { start, children } = this.#home.journal.history;
     const child = children?.get(step);
     return start?.uid === uid && child?.round === round && child.phase !== "ended"
       ? child

@@ -5,29 +5,26 @@
  */
 
 import { isPulsingError } from "../../errors.ts";
-import type { AttemptRun } from "../attempt/attempt.ts";
-import type { Journal } from "../journal/journal.ts";
 import type { Outbox } from "../messages/outbox.ts";
 import { callInBatch } from "../messages/run_calls.ts";
+import type { RunHome } from "../run_home.ts";
 import type { RunAddress } from "../workflow_types.ts";
 import { type ChildEnd, childIdOf, type ParentLink } from "./child_commands.ts";
 
 const TOPIC = "parent";
 
-type ChildRun = AttemptRun & { readonly journal: Journal };
-
 /** The parent of one loaded run. */
 export class ParentReport {
   /** What the next write stores. */
   link: ParentLink;
-  readonly #run: ChildRun;
+  readonly #home: RunHome;
   readonly #outbox: Outbox;
   readonly #parent: RunAddress;
   /** The link whose end is in the outbox. */
   #sent: ParentLink | undefined = undefined;
 
-  constructor(run: ChildRun, outbox: Outbox, stored: { parent: RunAddress; link: ParentLink }) {
-    this.#run = run;
+  constructor(home: RunHome, outbox: Outbox, stored: { parent: RunAddress; link: ParentLink }) {
+    this.#home = home;
     this.#outbox = outbox;
     this.#parent = stored.parent;
     this.link = stored.link;
@@ -42,7 +39,7 @@ export class ParentReport {
   /** Puts the end of the run into the outbox, unless the parent has it. */
   sendChanges(): void {
     const { link } = this;
-    const { end } = this.#run.journal.history;
+    const { end } = this.#home.journal.history;
     if (end === undefined || link.isReported || link === this.#sent) return;
     const report = { ...childIdOf(link), state: end.state, value: end.value, error: end.error };
     this.#sent = link;
@@ -55,13 +52,13 @@ export class ParentReport {
 
   #send(end: ChildEnd): Promise<void> {
     const call = { to: this.#parent, method: "takeChildEnds", argument: end };
-    return callInBatch(this.#run.services, call, (end.value ?? end.error?.bytes)?.length);
+    return callInBatch(this.#home.env.services, call, (end.value ?? end.error?.bytes)?.length);
   }
 
   /** The parent gets the error in place of a result that no message can hold. */
   #sendFailure(end: ChildEnd, error: unknown): Promise<void> {
     if (!isPulsingError(error, "limit-exceeded") || error.retryable) throw error;
-    const stored = this.#run.values.encodeError(error);
+    const stored = this.#home.env.values.encodeError(error);
     return this.#send({ ...childIdOf(end), state: "failed", error: stored });
   }
 }

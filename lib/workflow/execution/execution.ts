@@ -93,7 +93,7 @@ export class Execution {
   constructor(home: RunHome, guard: ReplayCrashGuard | undefined) {
     this.#home = home;
     this.#journal = home.journal;
-    this.#envelope = home.entity.envelope(home.journal.history.start?.user);
+    this.#envelope = home.env.entity.envelope(home.journal.history.start?.user);
     this.#mistakes = new Mistakes(home, this.#pending);
     this.#replayChecks = new ReplayChecks(home, this.#counts);
     this.#guard = guard;
@@ -160,7 +160,7 @@ export class Execution {
 
   async #run(): Promise<void> {
     if (this.#isStopped) return;
-    const { definition: { body }, values, entity } = this.#home;
+    const { definition: { body }, values, entity } = this.#home.env;
     this.#queueTurn();
     try {
       const args = values.decode(this.#journal.history.start?.args) as unknown[]; // `start` has checked it
@@ -183,7 +183,7 @@ export class Execution {
     if (cancel === undefined) return this.#end(ending);
     for (const { step } of children?.open() ?? []) {
       const pending = this.#pending.get(step);
-      if (pending !== undefined) this.#reject(pending, "aborted", ended(this.#home.label));
+      if (pending !== undefined) this.#reject(pending, "aborted", ended(this.#home.env.label));
     }
     if (!this.#isCleaningUp) return this.#end(ending);
     this.#ending = ending;
@@ -206,7 +206,9 @@ export class Execution {
       this.#counts.set(name, count);
       this.#lastFailure = undefined;
       // Between two turns, only a timer, I/O or other foreign code can have resumed the workflow.
-      if (!this.#isScheduled) this.#home.entity.warn(WARNINGS.awaitOutside, { step: pending.id });
+      if (!this.#isScheduled) {
+        this.#home.env.entity.warn(WARNINGS.awaitOutside, { step: pending.id });
+      }
       this.#mistakes.checkAsk(name, pending.id);
       this.#open(kind, pending, planned);
       return promise as Promise<unknown> as Promise<T>; // as the user says
@@ -217,7 +219,8 @@ export class Execution {
 
   #open(kind: Entry["kind"], pending: PendingEntry, planned: Plan): void {
     const entry = this.#entry(pending.id);
-    const { label, entity, attempts } = this.#home;
+    const { attempts } = this.#home;
+    const { label, entity } = this.#home.env;
     if (entry !== undefined && entry.kind !== kind) {
       return this.#abandon(changedKind(label, entry, kind));
     }
@@ -225,7 +228,7 @@ export class Execution {
       const total = this.#settled + this.#pending.size;
       if (total >= MAX_STEPS) return this.#abandon(tooManySteps(label));
       if (kind === "child" && entity.hasOlderHosts) {
-        return this.#abandon(hostsTooOld("use children in", this.#home.workflow));
+        return this.#abandon(hostsTooOld("use children in", this.#home.env.workflow));
       }
       if (total === MAX_STEPS / 2) entity.warn(WARNINGS.manySteps);
     }
@@ -290,7 +293,7 @@ export class Execution {
     }
     this.#turnsInARow = 0;
     this.#bytesInARow = 0;
-    this.#home.services.clock.defer(() => {
+    this.#home.env.services.clock.defer(() => {
       if (!this.#isStopped) void this.#home.write();
       this.#turn();
     });
@@ -329,13 +332,14 @@ export class Execution {
     if (this.#ready.first !== undefined) return;
     for (const step of this.#fresh.splice(0)) this.#advance(step);
     while (this.#ready.first === undefined) {
-      const { entry, by } = this.#waits.take(history, this.#home.services.clock.wallTime()) ?? {};
+      const { entry, by } = this.#waits.take(history, this.#home.env.services.clock.wallTime()) ??
+        {};
       const pending = entry && this.#pending.get(entry.step);
       if (entry === undefined || pending === undefined) return;
       if (pending.step !== undefined) this.#advance(pending.step);
       else if (entry.kind === "wait" && by === "time") {
         const waitedMs = (entry.dueAt ?? 0) - entry.startedAt;
-        const operation = `waitFor("${nameOf(entry.step)}") in ${this.#home.label}`;
+        const operation = `waitFor("${nameOf(entry.step)}") in ${this.#home.env.label}`;
         this.#reject(pending, "failed", new PulsingTimeoutError(operation, waitedMs));
       } else {
         this.#ready.add(history.length, pending);
@@ -376,7 +380,7 @@ export class Execution {
 
   #deliverCancel(): void {
     const cancellable = [...this.#pending.values()].filter(isCancellable);
-    const error = cancellable.length > 0 ? cancelled(this.#home.label) : undefined;
+    const error = cancellable.length > 0 ? cancelled(this.#home.env.label) : undefined;
     for (const pending of cancellable) this.#reject(pending, "cancelled", error);
   }
 
@@ -394,7 +398,8 @@ export class Execution {
 
   #reject(pending: PendingEntry, kind: "failed" | "aborted" | "cancelled", error: unknown): void {
     const entry = this.#entry(pending.id);
-    const { journal, values, attempts } = this.#home;
+    const { journal, attempts } = this.#home;
+    const { values } = this.#home.env;
     if (entry?.end !== undefined) return;
     if (entry !== undefined) this.#waits.delete(entry);
     this.#ready.add(journal.history.length, pending);
@@ -408,7 +413,7 @@ export class Execution {
 
   #settle(pending: PendingEntry): void {
     const { id, step, resolve, reject, signal, onAbort } = pending;
-    const { values } = this.#home;
+    const { values } = this.#home.env;
     const entry = this.#entry(id) as Entry; // its end has made it ready
     this.#pending.delete(id);
     this.#settled++;
@@ -442,7 +447,7 @@ export class Execution {
     const isLastOpen = this.#pending.size === 0 && end !== undefined && end.index > index;
     const delivers = end?.kind === "cancelled" || isLastOpen;
     if (!delivers || this.#cancel.signal.aborted) return;
-    runAcrossTurns(this.#envelope, () => this.#cancel.abort(cancelled(this.#home.label)));
+    runAcrossTurns(this.#envelope, () => this.#cancel.abort(cancelled(this.#home.env.label)));
   }
 
   /** Ends the run, whatever the workflow does. */

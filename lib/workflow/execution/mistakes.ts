@@ -35,7 +35,9 @@ export class Mistakes {
   checkAsk(name: string, step: string): void {
     if (!this.#cancelledNames.has(name)) return;
     this.#cancelledNames.clear();
-    if (this.#entry(step) === undefined) this.#home.entity.warn(WARNINGS.cancelIgnored, { step });
+    if (this.#entry(step) === undefined) {
+      this.#home.env.entity.warn(WARNINGS.cancelIgnored, { step });
+    }
   }
 
   /**
@@ -46,7 +48,7 @@ export class Mistakes {
     const name = nameOf(step);
     const rival = earlier && this.#pending.get(earlier.step);
     if (!rival?.promise.isUsed || (this.#winners.get(rival.turn) ?? name) === name) return;
-    this.#home.entity.warn(WARNINGS.rivalWait, { step, earlier: rival.id });
+    this.#home.env.entity.warn(WARNINGS.rivalWait, { step, earlier: rival.id });
   }
 
   /** Warns of what the workflow has forgotten to await when it returns. */
@@ -57,7 +59,7 @@ export class Mistakes {
     );
     // A step that has not begun is that of a forgotten function, unless it may have lost a race.
     const step = unused ?? (this.#winners.size === 0 ? notBegun.find(isOpen) : undefined);
-    if (step !== undefined) this.#home.entity.warn(WARNINGS.notAwaited, { step: step.id });
+    if (step !== undefined) this.#home.env.entity.warn(WARNINGS.notAwaited, { step: step.id });
   }
 
   #entry(id: string): Entry | undefined {

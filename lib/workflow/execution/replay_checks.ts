@@ -29,7 +29,8 @@ export class ReplayChecks {
    * @returns The error that ends the run, if a retry without `force` has left out a step.
    */
   checkRetry(): Error | undefined {
-    const { journal, label } = this.#home;
+    const { journal } = this.#home;
+    const { label } = this.#home.env;
     const { retry, cancel } = journal.history;
     if (retry === undefined || cancel !== undefined) return undefined;
     for (const { step } of this.#unasked().filter(isEndedStep)) {
@@ -43,7 +44,8 @@ export class ReplayChecks {
 
   /** At the end of the replay: skips the open entries that were left out, and warns. */
   skipOpen(): void {
-    const { journal, attempts, entity } = this.#home;
+    const { journal, attempts } = this.#home;
+    const { entity } = this.#home.env;
     const unasked = this.#unasked();
     for (const { step, end, isSkipped } of unasked) {
       // A running attempt is left to finish, since the workflow may still come to it.

@@ -8,6 +8,7 @@ import { keyText } from "../../entity/key.ts";
 import { captureScopes } from "../../world/async_scope.ts";
 import { childKey } from "../children/child_commands.ts";
 import type { Entry } from "../journal/history.ts";
+import type { RunEnvironment } from "../run_environment.ts";
 import type { RunHome } from "../run_home.ts";
 import {
   checkChildOptions,
@@ -36,9 +37,9 @@ export type Ask = <T>(kind: Entry["kind"], name: string, plan: (id: string) => P
 /** @param signal Becomes `run.signal`. */
 export function runContext(home: RunHome, signal: AbortSignal, ask: Ask): WorkflowContext {
   const { user } = home.journal.history.start ?? {};
-  const now = () => home.services.clock.wallTime();
+  const now = () => home.env.services.clock.wallTime();
   return {
-    id: home.entity.key,
+    id: home.env.entity.key,
     user: user === undefined ? undefined : JSON.parse(user),
     signal,
     step: (name, body, given) =>
@@ -49,13 +50,17 @@ export function runContext(home: RunHome, signal: AbortSignal, ask: Ask): Workfl
     sleep: (name, options) => ask("sleep", name, () => checkSleepOptions(name, options, now())),
     waitFor: (name, options) => ask("wait", name, () => checkWaitOptions(name, options, now())),
     child: (name, workflow, ...[options]) =>
-      ask("child", name, (id) => planChild(home, id, checkChildOptions(name, workflow, options))),
+      ask(
+        "child",
+        name,
+        (id) => planChild(home.env, id, checkChildOptions(name, workflow, options)),
+      ),
   };
 }
 
 /** Throws in each replay alike if the id or the arguments cannot be stored. */
 function planChild(
-  { entity, values }: RunHome,
+  { entity, values }: RunEnvironment,
   step: string,
   options: CheckedChildOptions,
 ): ChildPlan {

@@ -5,11 +5,11 @@
  */
 
 import { isPulsingError } from "../../errors.ts";
-import type { AttemptRun } from "../attempt/attempt.ts";
 import { cancelled } from "../errors.ts";
 import type { ErrorFields } from "../journal/error_fields.ts";
 import type { Journal } from "../journal/journal.ts";
 import type { RunRecord } from "../journal/journal_records.ts";
+import type { RunEnvironment } from "../run_environment.ts";
 import { WARNINGS } from "../warnings.ts";
 
 /** What a workflow has returned or thrown. `fields` go with an error that is sent to a reader. */
@@ -27,10 +27,10 @@ export interface Ending {
 }
 
 /** Adds the last record, and counts the run. */
-export function endRun(run: AttemptRun, journal: Journal, ending: Ending): void {
-  const { services, workflow, entity } = run;
+export function endRun(env: RunEnvironment, journal: Journal, ending: Ending): void {
+  const { services, workflow, entity } = env;
   const { inbox, inboxSize, start } = journal.history;
-  const record = lastRecord(run, journal, ending);
+  const record = lastRecord(env, journal, ending);
   journal.add(record);
   if (inboxSize > 0) entity.warn(WARNINGS.untaken, { events: inboxSize, names: [...inbox.keys()] });
   const durationMs = services.clock.wallTime() - (start?.at ?? 0);
@@ -38,11 +38,11 @@ export function endRun(run: AttemptRun, journal: Journal, ending: Ending): void 
 }
 
 function lastRecord(
-  run: AttemptRun,
+  env: RunEnvironment,
   journal: Journal,
   { outcome, culprit, isForced }: Ending,
 ): RunRecord & { readonly kind: "end" } {
-  const { entity, values, label } = run;
+  const { entity, values, label } = env;
   if ("error" in outcome && !isExpected(outcome.error)) {
     entity.warn("a workflow has failed", { error: outcome.error });
   }
@@ -57,7 +57,7 @@ function lastRecord(
     const value = values.encode(outcome.value, `the result of ${label}`);
     return { kind: "end", state: "done", value };
   } catch (error) {
-    return lastRecord(run, journal, { outcome: { error } });
+    return lastRecord(env, journal, { outcome: { error } });
   }
 }
 

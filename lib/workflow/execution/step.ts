@@ -24,19 +24,20 @@ export class Step {
   /** Such as `"add#3"`. */
   readonly id: string;
   readonly code: StepCode;
-  readonly #run: RunHome;
+  readonly #home: RunHome;
   /** Set while it waits for its turn as a suspect. */
   #leaveSuspects: (() => void) | undefined = undefined;
 
-  constructor(run: RunHome, id: string, code: StepCode) {
-    this.#run = run;
+  constructor(home: RunHome, id: string, code: StepCode) {
+    this.#home = home;
     this.id = id;
     this.code = code;
   }
 
   /** Begins the next attempt, unless it is too early or none is left. */
   advance(): StepPhase {
-    const { journal, services, values } = this.#run;
+    const { journal } = this.#home;
+    const { services, values } = this.#home.env;
     const entry = journal.history.entries.get(this.id);
     const lastState = entry?.history.at(-1)?.state;
     if (entry !== undefined && entry.attempts >= this.code.options.attempts) {
@@ -46,9 +47,9 @@ export class Step {
       return "resting";
     }
     if (entry?.dueAt !== undefined && entry.dueAt > services.clock.wallTime()) return "resting";
-    if (!this.#run.mayBegin) return "ready";
+    if (!this.#home.mayBegin) return "ready";
     if (entry?.deaths && lastState !== "failed") this.#beginAsSuspect(entry);
-    else this.#run.attempts.begin(this.id, this.code, undefined);
+    else this.#home.attempts.begin(this.id, this.code, undefined);
     return "active";
   }
 
@@ -59,14 +60,15 @@ export class Step {
   }
 
   #beginAsSuspect(entry: Entry): void {
-    const { journal, services, attempts } = this.#run;
+    const { journal, attempts } = this.#home;
+    const { services } = this.#home.env;
     const step = this.id;
     let attempt: Attempt | undefined;
     const leave: () => void = services.service(Suspects).enter({
       deaths: entry.deaths,
       limit: entry.deaths === 1 ? Infinity : Math.ceil((entry.group ?? Infinity) / 2),
       begin: (group) => {
-        if (!this.#run.mayBegin) return;
+        if (!this.#home.mayBegin) return;
         this.#leaveSuspects = undefined;
         attempt = attempts.begin(step, this.code, group);
         // The next suspect may kill the process, so the end of this one has to be stored first.
@@ -75,7 +77,7 @@ export class Step {
       onJoined: () => {
         if (entry.group !== 1 || entry.token !== attempt?.id.token || !attempts.has(step)) return;
         journal.add({ kind: "joined", step });
-        this.#run.writeSoon();
+        this.#home.writeSoon();
       },
     });
     if (attempt !== undefined) return;

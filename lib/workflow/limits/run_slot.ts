@@ -5,17 +5,14 @@
  */
 
 import { SLOTS_KEY } from "../../entity/key.ts";
-import type { AttemptRun } from "../attempt/attempt.ts";
-import type { Journal } from "../journal/journal.ts";
 import type { Outbox } from "../messages/outbox.ts";
 import { callInBatch } from "../messages/run_calls.ts";
+import type { RunHome } from "../run_home.ts";
 import type { RunTicket, RunTicketChange, StoredRunSlot } from "./tickets.ts";
 
 const TOPIC = "slot";
 /** A new run that finds more of its key in the queue leaves memory at once. */
 const LONG_QUEUE = 100;
-
-type LimitedRun = AttemptRun & { readonly journal: Journal };
 
 /**
  * What a run is doing, as far as its slot is concerned.
@@ -30,22 +27,22 @@ export type Activity = "working" | "blocked" | "idle";
 export class RunSlot {
   /** What the next write stores. */
   stored: StoredRunSlot;
-  readonly #run: LimitedRun;
+  readonly #home: RunHome;
   readonly #outbox: Outbox;
   /** The state whose message is in the outbox. */
   #sent: StoredRunSlot | undefined = undefined;
   /** The queued runs of its key, as the limiter has last answered. */
   #queued = 0;
 
-  constructor(run: LimitedRun, outbox: Outbox, stored: StoredRunSlot) {
-    this.#run = run;
+  constructor(home: RunHome, outbox: Outbox, stored: StoredRunSlot) {
+    this.#home = home;
     this.#outbox = outbox;
     this.stored = stored;
   }
 
   /** Whether steps may begin. The clean-up after a cancel needs no slot. */
   get mayWork(): boolean {
-    return this.stored.phase === "held" || this.#run.journal.history.cancel !== undefined;
+    return this.stored.phase === "held" || this.#home.journal.history.cancel !== undefined;
   }
 
   /** Whether the run waits for its first slot, so that none of its code has run. */
@@ -70,7 +67,7 @@ export class RunSlot {
     this.stored = this.#next(activity);
     const { stored } = this;
     if (stored.isTold || stored === this.#sent) return;
-    const { services, workflow } = this.#run;
+    const { services, workflow } = this.#home.env;
     const change: RunTicketChange = {
       kind: stored.phase === "queued" ? "request" : "return",
       ticket: this.#ticket(),
@@ -89,7 +86,7 @@ export class RunSlot {
     const { key, phase, number } = stored;
     if (phase === "free") {
       if (activity !== "blocked" || this.mayWork) return stored;
-      const since = this.#run.services.clock.wallTime();
+      const since = this.#home.env.services.clock.wallTime();
       return { key, number: number + 1, since, phase: "queued", isTold: false };
     }
     const isNeedless = activity === "idle" || (phase === "queued" && this.mayWork);
@@ -98,7 +95,7 @@ export class RunSlot {
 
   #ticket(): RunTicket {
     const { key, number, since } = this.stored;
-    const { uid = "", at: startedAt = 0 } = this.#run.journal.history.start ?? {};
-    return { id: this.#run.entity.key, uid, number, key, startedAt, since };
+    const { uid = "", at: startedAt = 0 } = this.#home.journal.history.start ?? {};
+    return { id: this.#home.env.entity.key, uid, number, key, startedAt, since };
   }
 }

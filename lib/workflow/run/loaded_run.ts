@@ -23,20 +23,17 @@
 
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { outsideCalls } from "../../actor/current_call.ts";
-import type { EntityInstance, SideWork } from "../../entity/workflow_support.ts";
-import type { ServiceHost } from "../../system/services/service_host.ts";
+import type { SideWork } from "../../entity/workflow_support.ts";
 import { afterMicrotasks } from "../../world/after_microtasks.ts";
 import { inMicrotask } from "../../world/microtask.ts";
-import type { AttemptRun } from "../attempt/attempt.ts";
 import { cancelled, ended, givenUp, killsProcess } from "../errors.ts";
 import { Execution } from "../execution/execution.ts";
 import { MAX_DEAD_REPLAYS, ReplayCrashGuard } from "../execution/replay_crash_guard.ts";
 import { type Ending, endRun } from "../execution/run_end.ts";
 import type { Journal } from "../journal/journal.ts";
-import type { Values } from "../journal/values.ts";
+import type { RunEnvironment } from "../run_environment.ts";
 import type { RunHome } from "../run_home.ts";
 import { WARNINGS } from "../warnings.ts";
-import type { WorkflowDefinition } from "../workflow_types.ts";
 import { Lease } from "./lease.ts";
 import { OpenAttempts } from "./open_attempts.ts";
 import { Relations } from "./relations.ts";
@@ -55,8 +52,7 @@ const OLD_MOVE_MS = 2_000;
 const WRITES_IN_A_ROW = 8;
 
 /** What a loaded run needs of the keeper of its entity. */
-export interface RunOwner extends AttemptRun {
-  readonly definition: WorkflowDefinition;
+export interface RunOwner {
   readonly fields: RunFields;
   /** The calls of `output` and `result` that are open. */
   readonly readers: ReadonlySet<Envelope>;
@@ -66,12 +62,7 @@ export interface RunOwner extends AttemptRun {
 
 /** It exists from the call that loads the journal until the end of the run or of the instance. */
 export class LoadedRun implements RunHome, SideWork {
-  readonly services: ServiceHost;
-  readonly entity: EntityInstance;
-  readonly definition: WorkflowDefinition;
-  readonly workflow: string;
-  readonly label: string;
-  readonly values: Values;
+  readonly env: RunEnvironment;
   readonly journal: Journal;
   readonly attempts: OpenAttempts;
   /** `undefined` as long as it has no children, no parent and no limits. */
@@ -89,18 +80,13 @@ export class LoadedRun implements RunHome, SideWork {
   /** Lets a run that is leaving check again whether it can. */
   #recheck: (() => void) | undefined = undefined;
 
-  constructor(owner: RunOwner, journal: Journal) {
+  constructor(env: RunEnvironment, journal: Journal, owner: RunOwner) {
     const { lease, parent, slot } = owner.fields.state;
     this.#owner = owner;
-    this.services = owner.services;
-    this.entity = owner.entity;
-    this.definition = owner.definition;
-    this.workflow = owner.workflow;
-    this.label = owner.label;
-    this.values = owner.values;
+    this.env = env;
     this.journal = journal;
     this.attempts = new OpenAttempts(this, lease?.until ?? 0);
-    this.#lease = new Lease(owner.services, lease && { ...lease }, () => this.#renew());
+    this.#lease = new Lease(env.services, lease && { ...lease }, () => this.#renew());
     if (parent || slot || journal.history.children) {
       this.relations = new Relations(this, owner.fields.state);
     }
@@ -114,7 +100,7 @@ export class LoadedRun implements RunHome, SideWork {
 
   get mayBegin(): boolean {
     if (this.#code.kind !== "running" || this.#instance.kind !== "active") return false;
-    return !this.entity.isHostLeaving && !this.services.draining.aborted && !this.lacksSlot;
+    return !this.env.entity.isHostLeaving && !this.env.services.draining.aborted && !this.lacksSlot;
   }
 
   get lacksSlot(): boolean {
@@ -128,7 +114,7 @@ export class LoadedRun implements RunHome, SideWork {
 
   /** In the call `start`, or that of its first slot: runs the workflow for the first time. */
   begin(): void {
-    if (!this.entity.hasMoved && !this.awaitsFirstSlot) {
+    if (!this.env.entity.hasMoved && !this.awaitsFirstSlot) {
       const execution = new Execution(this, undefined);
       this.#code = nextCodeState(this.#code, { kind: "begin", execution });
     }
@@ -149,9 +135,9 @@ export class LoadedRun implements RunHome, SideWork {
   }
 
   end(ending: Ending): void {
-    endRun(this, this.journal, ending);
+    endRun(this.env, this.journal, ending);
     this.#stopCode();
-    this.attempts.abortAll(() => ended(this.label));
+    this.attempts.abortAll(() => ended(this.env.label));
     void this.write();
   }
 
@@ -172,7 +158,7 @@ export class LoadedRun implements RunHome, SideWork {
   async countItems(step: string, from: number): Promise<number> {
     const { emitted } = this.#owner.fields;
     let count = 0;
-    for await (const page of this.entity.pages(emitted, from, emitted.length)) {
+    for await (const page of this.env.entity.pages(emitted, from, emitted.length)) {
       count += page.filter((event) => event.step === step).length;
     }
     return count;
@@ -192,7 +178,7 @@ export class LoadedRun implements RunHome, SideWork {
   async write(): Promise<void> {
     let callbacks: (() => void)[] = [];
     try {
-      await this.entity.turn(this.journal.history.start?.user, () => {
+      await this.env.entity.turn(this.journal.history.start?.user, () => {
         callbacks = this.#afterWrite.splice(0);
         const handOutReceipts = this.attempts.checkpoint();
         if (handOutReceipts !== undefined) callbacks.push(handOutReceipts);
@@ -202,7 +188,7 @@ export class LoadedRun implements RunHome, SideWork {
       this.#fail(error);
       return;
     }
-    if (this.relations?.slot?.isFarBack) this.entity.sleepIfIdle();
+    if (this.relations?.slot?.isFarBack) this.env.entity.sleepIfIdle();
     if (callbacks.length === 0) return;
     const pause = this.#pauseAfterWrite();
     if (pause !== undefined) await pause;
@@ -241,7 +227,7 @@ export class LoadedRun implements RunHome, SideWork {
 
   /** Resolves when the event loop has had a turn; `undefined` if it needs none yet. */
   #pauseAfterWrite(): Promise<void> | undefined {
-    const { clock, node: { dispatcher } } = this.services;
+    const { clock, node: { dispatcher } } = this.env.services;
     this.#writes++;
     if (this.#writes % WRITES_IN_A_ROW !== 0) return dispatcher.countStep();
     return new Promise((resolve) => clock.defer(resolve));
@@ -264,7 +250,7 @@ export class LoadedRun implements RunHome, SideWork {
     if (this.#code.kind !== "not-running") return false;
     if (this.journal.history.end !== undefined || this.awaitsFirstSlot) return false;
     const { kind } = this.#instance;
-    if (kind === "left" || kind === "unloaded" || this.entity.hasMoved) return false;
+    if (kind === "left" || kind === "unloaded" || this.env.entity.hasMoved) return false;
     // A process outside of this cluster keeps a run whose lease it holds, unless it reports to this one.
     return !this.#lease.isForeign || this.attempts.hasContact;
   }
@@ -273,9 +259,9 @@ export class LoadedRun implements RunHome, SideWork {
   #planReplay(): void {
     const deaths = this.#lease.deadReplays;
     if (deaths >= MAX_DEAD_REPLAYS) {
-      return this.end({ outcome: { error: killsProcess(this.label, deaths) } });
+      return this.end({ outcome: { error: killsProcess(this.env.label, deaths) } });
     }
-    const guard = new ReplayCrashGuard(this.services, deaths);
+    const guard = new ReplayCrashGuard(this.env.services, deaths);
     this.#code = nextCodeState(this.#code, { kind: "plan-replay", guard });
     this.#lease.hold();
     this.#lease.setReplays(deaths);
@@ -308,18 +294,19 @@ export class LoadedRun implements RunHome, SideWork {
   /** Writes the renewed lease, after the checks that a working run needs from time to time. */
   #renew(): Promise<void> {
     this.attempts.expire();
-    this.entity.breakCycles(this.#owner.readers, this.attempts.envelopes);
+    this.env.entity.breakCycles(this.#owner.readers, this.attempts.envelopes);
     if (this.#execution?.awaitsOutside) {
-      if (this.journal.history.cancel !== "asked") this.entity.warn(WARNINGS.awaitOutside);
-      else this.end({ outcome: { error: cancelled(this.label) } });
+      if (this.journal.history.cancel !== "asked") this.env.entity.warn(WARNINGS.awaitOutside);
+      else this.end({ outcome: { error: cancelled(this.env.label) } });
     }
     return this.write();
   }
 
   /** Stops the code and writes a last time. Without a host of 0.2.0, the instance is `left` at once. */
   async #handOver(): Promise<void> {
-    const { entity, attempts, services: { clock } } = this;
-    const interrupt = () => attempts.interruptLocal(givenUp(this.label));
+    const { attempts } = this;
+    const { entity, services: { clock } } = this.env;
+    const interrupt = () => attempts.interruptLocal(givenUp(this.env.label));
     const isOldMove = entity.hasOlderHosts && !entity.isHostLeaving;
     const timer = isOldMove ? clock.setTimer(interrupt, OLD_MOVE_MS) : undefined;
     // The attempts could not report to a node of version 0.2.0.
@@ -361,16 +348,16 @@ export class LoadedRun implements RunHome, SideWork {
     if (journal.history.children !== undefined) this.relations ??= new Relations(this, state);
     const resendAt = this.relations?.store(state, activityOf(facts)) ?? Infinity;
     const plan = planWrite(facts, {
-      now: this.services.clock.wallTime(),
+      now: this.env.services.clock.wallTime(),
       leaseUntil: this.#lease.stored?.until,
       isQueued: state.slot?.phase === "queued",
       awaitsFirstSlot: this.awaitsFirstSlot,
       resendAt,
-      keepMs: this.definition.keepMs,
+      keepMs: this.env.definition.keepMs,
     });
     state.state = plan.state;
     if (state.endedAt !== facts.end?.at) state.endedAt = facts.end?.at;
-    if (plan.wakeAt !== this.#wakeAt) this.entity.setTimer(TIMER, plan.wakeAt);
+    if (plan.wakeAt !== this.#wakeAt) this.env.entity.setTimer(TIMER, plan.wakeAt);
     this.#wakeAt = plan.wakeAt;
     if (plan.shouldUnload) this.unload();
   }
@@ -378,8 +365,8 @@ export class LoadedRun implements RunHome, SideWork {
   /** Ends the instance after a failed write. The next instance loads what is stored. */
   #fail(error: unknown): void {
     this.stop();
-    if (!this.entity.canStore) return; // the entity has logged why
-    this.entity.warn("a run cannot be stored", { error });
-    this.entity.fail();
+    if (!this.env.entity.canStore) return; // the entity has logged why
+    this.env.entity.warn("a run cannot be stored", { error });
+    this.env.entity.fail();
   }
 }

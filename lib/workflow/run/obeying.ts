@@ -27,7 +27,7 @@ export async function obey(keeper: RunKeeper, command: ChildCommand): Promise<Co
   if (!isKnown) {
     // That child is gone. Usually it has reported, and the parent ignores this answer.
     if (command.args === undefined) {
-      return { refusal: keeper.values.encodeError(cancelled(keeper.label)) };
+      return { refusal: keeper.env.values.encodeError(cancelled(keeper.env.label)) };
     }
     const answer = await takeOn(keeper, command, command.args);
     if (answer !== "accepted") return answer;
@@ -42,7 +42,7 @@ async function takeOn(
   command: ChildCommand,
   args: Uint8Array,
 ): Promise<CommandAnswer> {
-  const { services, values, entity, label } = keeper;
+  const { services, values, entity, label } = keeper.env;
   const argument = { ...childIdOf(command), wish: command.wish };
   const question = { to: command.parent, method: "confirmOrders", argument };
   const isConfirmed = await keeper.unlessMoving(callInBatch<boolean>(services, question));

@@ -46,7 +46,7 @@ interface OpenAttempt {
 
 /** The side of the run. {@link Attempt} is the side of the node. */
 export class OpenAttempts {
-  readonly #run: RunHome;
+  readonly #home: RunHome;
   readonly #open = new Map<string, OpenAttempt>();
   /** The attempts that this instance began, until they have their last receipt. */
   readonly #locals = new Set<Attempt>();
@@ -55,9 +55,9 @@ export class OpenAttempts {
   #isDetached = false;
 
   /** @param leaseUntil The end of the stored lease. */
-  constructor(run: RunHome, leaseUntil: number) {
-    this.#run = run;
-    for (const { step, token, hasOutput, history } of run.journal.history.entries.values()) {
+  constructor(home: RunHome, leaseUntil: number) {
+    this.#home = home;
+    for (const { step, token, hasOutput, history } of home.journal.history.entries.values()) {
       const last = history.at(-1);
       if (last?.state !== "running") continue;
       const open = this.#add({ step, nodeId: last.nodeId, token });
@@ -95,7 +95,8 @@ export class OpenAttempts {
    * @param group The size of its group of suspects, if that is known.
    */
   begin(step: string, code: StepCode, group: number | undefined): Attempt {
-    const { journal, services } = this.#run;
+    const { journal } = this.#home;
+    const { services } = this.#home.env;
     const { entries, start, generations } = journal.history;
     const attempts = services.service(NodeAttempts);
     const id = { step, nodeId: services.nodeId, token: attempts.nextToken() };
@@ -103,7 +104,7 @@ export class OpenAttempts {
     const entry = entries.get(step) as Entry; // the record has made it
     const generation = generations.get(step);
     const open = this.#add(id);
-    const attempt = new Attempt(this.#run, {
+    const attempt = new Attempt(this.#home.env, {
       id,
       code,
       stepId: `${start?.uid}${generation === undefined ? "" : `.${generation}`}/${step}`,
@@ -125,7 +126,7 @@ export class OpenAttempts {
     const open = this.#find(id);
     if (open === undefined) return this.#receiptOfEnded(id.step);
     // An earlier instance may have stored items whose receipt was lost.
-    open.itemCount ??= since.itemCount + await this.#run.countItems(id.step, since.outputLength);
+    open.itemCount ??= since.itemCount + await this.#home.countItems(id.step, since.outputLength);
     if (this.#find(id) === undefined) return this.#receiptOfEnded(id.step);
     const known = Math.max(0, open.itemCount - since.itemCount);
     open.itemCount = since.itemCount + known;
@@ -169,7 +170,8 @@ export class OpenAttempts {
 
   /** Records the attempts as lost whose nodes have been silent for too long. Once for each renewal. */
   expire(): void {
-    const { services, journal } = this.#run;
+    const { journal } = this.#home;
+    const { services } = this.#home.env;
     for (const open of this.#open.values()) {
       if (open.local !== undefined || open.watchers?.size) continue;
       open.silentRenewals++;
@@ -249,20 +251,20 @@ export class OpenAttempts {
 
   #onContact(open: OpenAttempt): void {
     open.watchers ??= new Set();
-    open.aliveUntil = this.#run.services.clock.wallTime() + SHORTEST_LEASE_MS;
+    open.aliveUntil = this.#home.env.services.clock.wallTime() + SHORTEST_LEASE_MS;
     open.silentRenewals = 0;
   }
 
   #addItem(open: OpenAttempt, item: Uint8Array): void {
-    this.#run.journal.addItem(open.step, item);
+    this.#home.journal.addItem(open.step, item);
     open.itemCount = (open.itemCount ?? 0) + 1;
     this.#touch(open);
   }
 
   #end(open: OpenAttempt, record: AttemptOutcome | StepRecord & { readonly kind: "lost" }): void {
-    this.#run.journal.add({ ...record, step: open.step });
+    this.#home.journal.add({ ...record, step: open.step });
     this.#close(open);
-    this.#run.onAttemptEnd(open.step);
+    this.#home.onAttemptEnd(open.step);
   }
 
   #close(open: OpenAttempt): void {
@@ -275,18 +277,19 @@ export class OpenAttempts {
   #touch(open: OpenAttempt): void {
     if (open.local === undefined) return;
     this.#touched.add(open);
-    this.#run.writeSoon();
+    this.#home.writeSoon();
   }
 
   #receiptOf(open: OpenAttempt): Receipt {
     if (!this.#isOpen(open)) return OVER;
-    const { outputLength } = this.#run.journal;
+    const { outputLength } = this.#home.journal;
     return { kind: "running", itemCount: open.itemCount ?? 0, outputLength };
   }
 
   /** Says why an attempt is over, for its signal. */
   #receiptOfEnded(step: string): Receipt {
-    const { journal: { history }, values, label } = this.#run;
+    const { journal: { history } } = this.#home;
+    const { values, label } = this.#home.env;
     const { end, error } = history.entries.get(step) ?? {};
     const isAborted = end?.kind === "cancelled" || end?.kind === "aborted";
     if (isAborted && error) return { kind: "over", reason: values.decodeError(error) };

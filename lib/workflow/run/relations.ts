@@ -6,10 +6,11 @@
  * @module
  */
 
-import { ChildRuns, type ParentRun } from "../children/child_runs.ts";
+import { ChildRuns } from "../children/child_runs.ts";
 import { ParentReport } from "../children/parent_report.ts";
 import { type Activity, RunSlot } from "../limits/run_slot.ts";
 import { Outbox, RESEND_MS } from "../messages/outbox.ts";
+import type { RunHome } from "../run_home.ts";
 import type { RunSummary } from "./run_fields.ts";
 
 /** The three parts share one outbox. */
@@ -18,19 +19,19 @@ export class Relations {
   readonly parent: ParentReport | undefined;
   readonly slot: RunSlot | undefined;
   readonly outbox: Outbox;
-  readonly #run: ParentRun;
+  readonly #home: RunHome;
   #resendAt = 0;
 
-  constructor(run: ParentRun, { parent, link, slot }: RunSummary) {
-    const outbox = new Outbox(run.entity, () => run.writeSoon());
-    this.#run = run;
+  constructor(home: RunHome, { parent, link, slot }: RunSummary) {
+    const outbox = new Outbox(home.env.entity, () => home.writeSoon());
+    this.#home = home;
     this.outbox = outbox;
-    this.children = new ChildRuns(run, outbox);
-    this.parent = parent && link && new ParentReport(run, outbox, {
+    this.children = new ChildRuns(home, outbox);
+    this.parent = parent && link && new ParentReport(home, outbox, {
       parent: { ...parent, id: typeof parent.id === "string" ? parent.id : [...parent.id] },
       link: { ...link },
     });
-    this.slot = slot && new RunSlot(run, outbox, { ...slot });
+    this.slot = slot && new RunSlot(home, outbox, { ...slot });
   }
 
   /**
@@ -40,7 +41,7 @@ export class Relations {
    */
   store(state: RunSummary, activity: Activity): number {
     const { outbox, parent, slot } = this;
-    this.#run.entity.useLatestVersion();
+    this.#home.env.entity.useLatestVersion();
     this.children.sendChanges();
     parent?.sendChanges();
     slot?.sendChanges(activity);
@@ -51,7 +52,7 @@ export class Relations {
       if (state.hasUnsent) state.hasUnsent = undefined;
       return Infinity;
     }
-    const now = this.#run.services.clock.wallTime();
+    const now = this.#home.env.services.clock.wallTime();
     if (this.#resendAt <= now) this.#resendAt = now + RESEND_MS;
     state.hasUnsent = true;
     return this.#resendAt;

@@ -6,11 +6,7 @@
 
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { currentEnvelope } from "../../actor/current_call.ts";
-import {
-  attachSideWork,
-  type EntityInstance,
-  type SideWork,
-} from "../../entity/workflow_support.ts";
+import { attachSideWork, type SideWork } from "../../entity/workflow_support.ts";
 import { isPulsingError } from "../../errors.ts";
 import { checkArgument, list, nonEmptyText } from "../../options.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
@@ -49,9 +45,9 @@ import {
   type StoredOutput,
   withoutValues,
 } from "../journal/journal_records.ts";
-import { Values } from "../journal/values.ts";
 import { keyOfRun } from "../limits/concurrency.ts";
 import type { RunTicket, StoredRunSlot } from "../limits/tickets.ts";
+import { type RunEnvironment, runEnvironment } from "../run_environment.ts";
 import type { OutputEvent, RunStatus, StepStatus, WorkflowDefinition } from "../workflow_types.ts";
 import { LoadedRun, type RunOwner } from "./loaded_run.ts";
 import { obey } from "./obeying.ts";
@@ -69,12 +65,7 @@ type Start = Pick<JournalRecord & { kind: "start" }, "args" | "user" | "tracepar
 
 /** Made in `onStart`. It reads the journal and runs the workflow only when there is a reason to. */
 export class RunKeeper implements RunOwner, SideWork {
-  readonly services: ServiceHost;
-  readonly entity: EntityInstance;
-  readonly definition: WorkflowDefinition;
-  readonly workflow: string;
-  readonly label: string;
-  readonly values: Values;
+  readonly env: RunEnvironment;
   readonly fields: RunFields;
   readonly readers: Set<Envelope> = new Set();
   #run: LoadedRun | undefined = undefined;
@@ -88,16 +79,9 @@ export class RunKeeper implements RunOwner, SideWork {
 
   constructor(fields: RunFields, definition: WorkflowDefinition) {
     const entity = attachSideWork(this);
-    const { services } = entity;
-    const { name } = definition;
-    this.services = services;
-    this.entity = entity;
-    this.definition = definition;
-    this.workflow = name;
-    this.label = `run ${JSON.stringify(entity.key)} of workflow "${name}"`;
-    this.values = new Values(entity.codec, entity.maxItemBytes);
+    this.env = runEnvironment(entity, definition);
     this.fields = fields;
-    entity.beforeHostEnds(finisherOf(services, name));
+    entity.beforeHostEnds(finisherOf(entity.services, definition.name));
   }
 
   get isBusy(): boolean {
@@ -110,7 +94,7 @@ export class RunKeeper implements RunOwner, SideWork {
 
   start(args: unknown[]): boolean {
     if (this.fields.state.state !== "not-started") return false;
-    const { services, values, label } = this;
+    const { services, values, label } = this.env;
     const start = {
       args: values.encode(checkArgument("args", args, list), `the arguments of ${label}`),
       user: currentEnvelope()?.userJson,
@@ -137,10 +121,10 @@ export class RunKeeper implements RunOwner, SideWork {
   /** A child that is cancelled before its start is stored too, so that no late command starts it. */
   startChild(command: ChildCommand & Start, link: ParentLink): CommandAnswer {
     const { state } = this.fields;
-    const { values, label } = this;
+    const { values, label } = this.env;
     let slot: StoredRunSlot | undefined;
     try {
-      if (this.entity.hasOlderHosts) throw hostsTooOld("start a child of", this.workflow);
+      if (this.env.entity.hasOlderHosts) throw hostsTooOld("start a child of", this.env.workflow);
       values.checkSize(command.args, `the arguments of ${label}`);
       if (!isCancel(command.wish)) slot = this.#firstSlot(() => values.decode(command.args));
     } catch (error) {
@@ -208,16 +192,18 @@ export class RunKeeper implements RunOwner, SideWork {
     const { history } = run.journal;
     if (id !== undefined && history.eventIds.has(id)) return;
     if (history.end !== undefined) {
-      throw wrongState("send to", this.label, `it has ended as "${history.end.state}"`);
+      throw wrongState("send to", this.env.label, `it has ended as "${history.end.state}"`);
     }
     // Events of other names must not lock out the one that would let the run go on.
     const isAwaited = () => !history.inbox.has(name) && history.waitingFor.includes(name);
-    if (history.inboxSize >= MAX_EVENTS && !isAwaited()) throw tooManyEvents(this.label);
+    if (history.inboxSize >= MAX_EVENTS && !isAwaited()) throw tooManyEvents(this.env.label);
     checkArgument("name", name, nonEmptyText);
-    if (Math.max(name.length, id?.length ?? 0) > MAX_EVENT_TEXT) throw tooLongEventText(this.label);
-    const bytes = this.values.encode(value, `event "${name}"`);
+    if (Math.max(name.length, id?.length ?? 0) > MAX_EVENT_TEXT) {
+      throw tooLongEventText(this.env.label);
+    }
+    const bytes = this.env.values.encode(value, `event "${name}"`);
     if (history.inboxBytes + bytes.length > MAX_INBOX_BYTES && !isAwaited()) {
-      throw tooManyEvents(this.label, "1 GiB of");
+      throw tooManyEvents(this.env.label, "1 GiB of");
     }
     run.journal.add({ kind: "event", name, value: bytes, id });
     this.#keep(run).resume();
@@ -229,7 +215,7 @@ export class RunKeeper implements RunOwner, SideWork {
     const { cancel, end } = run.journal.history;
     if (end !== undefined || (cancel !== undefined && mode === "usual")) return;
     if (cancel === undefined) run.journal.add({ kind: "cancel" });
-    const outcome = { error: cancelled(this.label) };
+    const outcome = { error: cancelled(this.env.label) };
     if (mode === "forced") run.end({ outcome, isForced: true });
     else if (run.awaitsFirstSlot) run.end({ outcome }); // it has nothing to clean up
     this.#keep(run).resume();
@@ -237,7 +223,7 @@ export class RunKeeper implements RunOwner, SideWork {
 
   /** @param link Given if the parent asks for it. */
   async retry(mode: ForceMode, link?: ParentLink): Promise<void> {
-    const { label, entity } = this;
+    const { label, entity } = this.env;
     const { state } = this.fields.state;
     if (state !== "failed") throw wrongState("retry", label, `it is "${state}", not "failed"`);
     if (mode === "forced" && entity.hasOlderHosts) throw needsUpgrade("retry", label);
@@ -264,18 +250,18 @@ export class RunKeeper implements RunOwner, SideWork {
     const { state } = this.fields;
     const hasWork = !hasEnded(state) || state.hasUnsent;
     if (hasWork) return this.#keep(await this.#load("wake")).onTimer();
-    const expiresAt = (state.endedAt ?? 0) + this.definition.keepMs; // the option may have changed
-    if (expiresAt <= this.services.clock.wallTime()) this.entity.delete();
-    else this.entity.setTimer(TIMER, expiresAt);
+    const expiresAt = (state.endedAt ?? 0) + this.env.definition.keepMs; // the option may have changed
+    if (expiresAt <= this.env.services.clock.wallTime()) this.env.entity.delete();
+    else this.env.entity.setTimer(TIMER, expiresAt);
   }
 
   /** Takes the output and the outcome of an attempt that another instance began. */
   async report(report: Report): Promise<Receipt> {
     const { state } = this.fields;
-    if (state.state === "not-started") return { kind: "over", reason: deleted(this.label) };
+    if (state.state === "not-started") return { kind: "over", reason: deleted(this.env.label) };
     if (hasEnded(state)) {
       const reasonFor = state.state === "cancelled" ? cancelled : ended;
-      return { kind: "over", reason: reasonFor(this.label) };
+      return { kind: "over", reason: reasonFor(this.env.label) };
     }
     const run = this.#keep(await this.#load("report to"));
     const receipt = await run.attempts.take(report);
@@ -311,7 +297,9 @@ export class RunKeeper implements RunOwner, SideWork {
       ...(history.end?.culprit !== undefined && { failedStep: history.end.culprit }),
       ...(history.end?.error && { error: history.end.error.message }),
     };
-    return detail === "values" ? await withValues(status, history, this) : status;
+    return detail === "values"
+      ? await withValues(status, history, { fields: this.fields, values: this.env.values })
+      : status;
   }
 
   async *output(from: number): AsyncGenerator<OutputEvent> {
@@ -320,8 +308,8 @@ export class RunKeeper implements RunOwner, SideWork {
       const { step } = event;
       if (event.kind === "retry") yield { kind: "retry", index, step };
       else if (event.kind === "child") {
-        yield { ...event, index, id: childKey(this.entity.key, step) };
-      } else yield { kind: "item", index, step, value: this.values.decode(event.value) };
+        yield { ...event, index, id: childKey(this.env.entity.key, step) };
+      } else yield { kind: "item", index, step, value: this.env.values.decode(event.value) };
       index++;
     }
   }
@@ -332,8 +320,8 @@ export class RunKeeper implements RunOwner, SideWork {
       const { journal } = this.fields;
       const last = this.#end?.length === journal.length ? this.#end.record : await journal.at(-1);
       if (last?.kind !== "end") continue; // `retry` has come between
-      if (last.error === undefined) return { value: this.values.decode(last.value) };
-      return { error: this.values.decode(last.error.bytes), fields: last.error.fields };
+      if (last.error === undefined) return { value: this.env.values.decode(last.value) };
+      return { error: this.env.values.decode(last.error.bytes), fields: last.error.fields };
     }
   }
 
@@ -341,16 +329,18 @@ export class RunKeeper implements RunOwner, SideWork {
     this.#isMoving = true;
     this.#onMove?.();
     if (!this.#keepsKey) return this.#run?.finish();
-    return this.services.service(NodeAttempts).whenRunClosed(this.label).then(() => this.finish());
+    return this.env.services.service(NodeAttempts).whenRunClosed(this.env.label).then(() =>
+      this.finish()
+    );
   }
 
   /** A run that others depend on is ended first, and deleted only when they have been told. */
   beforeDelete(): Promise<void> | undefined {
-    return this.entity.hasLatestVersion ? this.#endBeforeDelete() : undefined;
+    return this.env.entity.hasLatestVersion ? this.#endBeforeDelete() : undefined;
   }
 
   stop(): void {
-    if (this.entity.isDeleted) this.#run?.attempts.abortAll(() => deleted(this.label));
+    if (this.env.entity.isDeleted) this.#run?.attempts.abortAll(() => deleted(this.env.label));
     this.#run?.stop();
   }
 
@@ -364,32 +354,34 @@ export class RunKeeper implements RunOwner, SideWork {
 
   /** A last host that is leaving serves a run for as long as it has attempts of that run. */
   get #keepsKey(): boolean {
-    return this.entity.isLastHost && this.services.service(NodeAttempts).hasRun(this.label);
+    return this.env.entity.isLastHost &&
+      this.env.services.service(NodeAttempts).hasRun(this.env.label);
   }
 
   #create({ args, user, traceparent }: Start, slot: StoredRunSlot | undefined): LoadedRun {
-    const { services, workflow, fields: { state } } = this;
+    const { fields: { state } } = this;
+    const { services, workflow } = this.env;
     const journal = new Journal(services.clock, 0);
     journal.add({ kind: "start", uid: randomId(services.random), args, user, traceparent });
     state.startedAt = services.clock.wallTime();
     if (slot !== undefined) state.slot = slot;
     services.observer()?.countRun({ kind: "run", workflow, state: "started", durationMs: 0 });
-    return this.#keep(new LoadedRun(this, journal));
+    return this.#keep(new LoadedRun(this.env, journal, this));
   }
 
   /** The first ticket of a run; `undefined` if the workflow has no limits. */
   #firstSlot(readArgs: () => unknown): StoredRunSlot | undefined {
-    const { entity, label, definition: { concurrency } } = this;
+    const { entity, label, definition: { concurrency } } = this.env;
     if (concurrency === undefined) return undefined;
-    if (entity.hasOlderHosts) throw hostsTooOld("limit the runs of", this.workflow);
+    if (entity.hasOlderHosts) throw hostsTooOld("limit the runs of", this.env.workflow);
     const args = readArgs() as unknown[]; // `start` or the parent has checked it
     const key = keyOfRun(concurrency, { id: entity.key, args, label });
-    const since = this.services.clock.wallTime();
+    const since = this.env.services.clock.wallTime();
     return { key, number: 1, since, phase: "queued", isTold: false };
   }
 
   async #endBeforeDelete(): Promise<void> {
-    const { label } = this;
+    const { label } = this.env;
     if (!hasEnded(this.fields.state)) {
       const run = await this.#load("delete").catch((error) => {
         if (isPulsingError(error) && error.retryable) throw error;
@@ -403,7 +395,7 @@ export class RunKeeper implements RunOwner, SideWork {
       this.#keep(run).resume();
     }
     if (!this.fields.state.hasUnsent) return;
-    await this.entity.save();
+    await this.env.entity.save();
     throw hasUnsent(label);
   }
 
@@ -411,16 +403,16 @@ export class RunKeeper implements RunOwner, SideWork {
     const status = history.describe(entry);
     const child = entry.kind === "child" ? history.children?.get(entry.step) : undefined;
     if (child === undefined) return status;
-    return { ...status, workflow: child.workflow, id: childKey(this.entity.key, entry.step) };
+    return { ...status, workflow: child.workflow, id: childKey(this.env.entity.key, entry.step) };
   }
 
   /** The run, with all that is stored. A call that changes it has to {@link #keep} it. */
   async #load(verb: string): Promise<LoadedRun> {
     if (this.#run !== undefined) return this.#run;
     this.#checkStarted(verb);
-    const journal = new Journal(this.services.clock, this.fields.emitted.length);
+    const journal = new Journal(this.env.services.clock, this.fields.emitted.length);
     await this.#catchUp(journal.history, (record) => record);
-    return new LoadedRun(this, journal);
+    return new LoadedRun(this.env, journal, this);
   }
 
   #keep(run: LoadedRun): LoadedRun {
@@ -435,7 +427,7 @@ export class RunKeeper implements RunOwner, SideWork {
   ): Promise<void> {
     const { journal } = this.fields;
     let from = history.length;
-    for await (const page of this.entity.pages(journal, from, journal.length)) {
+    for await (const page of this.env.entity.pages(journal, from, journal.length)) {
       for (const record of page.slice(history.length - from)) history.apply(convert(record));
       from += page.length;
     }
@@ -444,7 +436,8 @@ export class RunKeeper implements RunOwner, SideWork {
   /** The stored output from an index on, until the run has ended. */
   async *#follow(verb: string, from: number): AsyncGenerator<StoredOutput> {
     this.#checkStarted(verb);
-    const { entity, fields } = this;
+    const { fields } = this;
+    const { entity } = this.env;
     const reader = currentEnvelope() as Envelope; // a stream of the entity runs
     this.readers.add(reader);
     try {
@@ -457,7 +450,7 @@ export class RunKeeper implements RunOwner, SideWork {
   #checkStarted(verb: string): void {
     if (this.fields.state.state !== "not-started") return;
     const why = "it has not been started or was deleted, await start() first";
-    throw wrongState(verb, this.label, why);
+    throw wrongState(verb, this.env.label, why);
   }
 }
 

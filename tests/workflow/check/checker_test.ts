@@ -90,7 +90,7 @@ const PLANTED_IN_RUNTIME: Readonly<Record<string, readonly [promise: RegExp, () 
     return replaced(RunKeeper.prototype, "result", async function (this: RunKeeper) {
       const outcome = await result.call(this);
       return "value" in outcome
-        ? { value: [...outcome.value as string[], this.services.nodeId] }
+        ? { value: [...outcome.value as string[], this.env.services.nodeId] }
         : outcome;
     });
   }],

@@ -26,7 +26,7 @@ const PLANTED: Readonly<Record<string, readonly [promise: RegExp, () => Disposab
         return await obey.call(this, order).then(() => "later");
       }
       seen.add(name);
-      this.entity.delete();
+      this.env.entity.delete();
       return "later";
     }));
     const { takeEnd } = ChildRuns.prototype;

@@ -1,0 +1,37 @@
+/**
+ * What all parts of one run share.
+ *
+ * @module
+ */
+
+import type { EntityInstance } from "../entity/workflow_support.ts";
+import type { ServiceHost } from "../system/services/service_host.ts";
+import { Values } from "./journal/values.ts";
+import type { WorkflowDefinition } from "./workflow_types.ts";
+
+/** The node, entity and workflow of a run. It never changes, and stays usable after the instance. */
+export interface RunEnvironment {
+  readonly services: ServiceHost;
+  readonly entity: EntityInstance;
+  readonly definition: WorkflowDefinition;
+  /** The name of the workflow. */
+  readonly workflow: string;
+  /** Names the run in messages, as in `run "7" of workflow "refund"`. */
+  readonly label: string;
+  readonly values: Values;
+}
+
+/** Makes the environment for one instance of a run's entity. */
+export function runEnvironment(
+  entity: EntityInstance,
+  definition: WorkflowDefinition,
+): RunEnvironment {
+  return {
+    services: entity.services,
+    entity,
+    definition,
+    workflow: definition.name,
+    label: `run ${JSON.stringify(entity.key)} of workflow "${definition.name}"`,
+    values: new Values(entity.codec, entity.maxItemBytes),
+  };
+}
