@@ -265,13 +265,13 @@ function runClass(definition: WorkflowDefinition) {
       return this.#keeper.wake();
     }
     status(lastSteps: number | undefined, detail?: "values") {
-      return this.#keeper.status(lastSteps, detail);
+      return this.#keeper.reader.status(lastSteps, detail);
     }
     async *output(from: number) {
-      yield* this.#keeper.output(from);
+      yield* this.#keeper.reader.output(from);
     }
     async *result() {
-      yield await this.#keeper.result();
+      yield await this.#keeper.reader.result();
     }
   }
   const onRequest = async (request: StoredRequest, system: ActorSystem) =>

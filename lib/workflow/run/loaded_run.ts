@@ -51,13 +51,14 @@ const OLD_MOVE_MS = 2_000;
 /** After this many writes in a row, the event loop gets a turn. A write to memory needs none. */
 const WRITES_IN_A_ROW = 8;
 
-/** What a loaded run needs of the keeper of its entity. */
-export interface RunOwner {
+/** What `RunKeeper` gives to a run that it loads. */
+export interface LoadedRunOptions {
+  readonly journal: Journal;
   readonly fields: RunFields;
   /** The calls of `output` and `result` that are open. */
-  readonly readers: ReadonlySet<Envelope>;
-  /** The end of the run is being stored, so its journal is no longer needed. */
-  unload(): void;
+  readonly streams: ReadonlySet<Envelope>;
+  /** Tells the keeper to drop the run. */
+  onUnload(): void;
 }
 
 /** It exists from the call that loads the journal until the end of the run or of the instance. */
@@ -67,7 +68,7 @@ export class LoadedRun implements RunHome, SideWork {
   readonly attempts: OpenAttempts;
   /** `undefined` as long as it has no children, no parent and no limits. */
   relations: Relations | undefined = undefined;
-  readonly #owner: RunOwner;
+  readonly #options: LoadedRunOptions;
   readonly #lease: Lease;
   #code: CodeState = { kind: "not-running" };
   #instance: InstanceState = { kind: "active" };
@@ -80,15 +81,16 @@ export class LoadedRun implements RunHome, SideWork {
   /** Lets a run that is leaving check again whether it can. */
   #recheck: (() => void) | undefined = undefined;
 
-  constructor(env: RunEnvironment, journal: Journal, owner: RunOwner) {
-    const { lease, parent, slot } = owner.fields.state;
-    this.#owner = owner;
+  constructor(env: RunEnvironment, options: LoadedRunOptions) {
+    const { journal, fields } = options;
+    const { lease, parent, slot } = fields.state;
+    this.#options = options;
     this.env = env;
     this.journal = journal;
     this.attempts = new OpenAttempts(this, lease?.until ?? 0);
     this.#lease = new Lease(env.services, lease && { ...lease }, () => this.#renew());
     if (parent || slot || journal.history.children) {
-      this.relations = new Relations(this, owner.fields.state);
+      this.relations = new Relations(this, fields.state);
     }
   }
 
@@ -156,7 +158,7 @@ export class LoadedRun implements RunHome, SideWork {
   }
 
   async countItems(step: string, from: number): Promise<number> {
-    const { emitted } = this.#owner.fields;
+    const { emitted } = this.#options.fields;
     let count = 0;
     for await (const page of this.env.entity.pages(emitted, from, emitted.length)) {
       count += page.filter((event) => event.step === step).length;
@@ -222,7 +224,7 @@ export class LoadedRun implements RunHome, SideWork {
   unload(): void {
     this.#instance = nextInstanceState(this.#instance, { kind: "unload" });
     this.relations?.outbox.stop();
-    this.#owner.unload();
+    this.#options.onUnload();
   }
 
   /** Resolves when the event loop has had a turn; `undefined` if it needs none yet. */
@@ -294,7 +296,7 @@ export class LoadedRun implements RunHome, SideWork {
   /** Writes the renewed lease, after the checks that a working run needs from time to time. */
   #renew(): Promise<void> {
     this.attempts.expire();
-    this.env.entity.breakCycles(this.#owner.readers, this.attempts.envelopes);
+    this.env.entity.breakCycles(this.#options.streams, this.attempts.envelopes);
     if (this.#execution?.awaitsOutside) {
       if (this.journal.history.cancel !== "asked") this.env.entity.warn(WARNINGS.awaitOutside);
       else this.end({ outcome: { error: cancelled(this.env.label) } });
@@ -336,7 +338,7 @@ export class LoadedRun implements RunHome, SideWork {
   /** Puts all that is new into the write of the entity's current turn, as `write_plan.ts` decides. */
   #store(): void {
     if (this.#instance.kind === "unloaded") return;
-    const { state, journal: records, emitted } = this.#owner.fields;
+    const { state, journal: records, emitted } = this.#options.fields;
     const { journal } = this;
     for (const record of journal.records.splice(0)) records.push(record);
     for (const event of journal.output.splice(0)) emitted.push(event);

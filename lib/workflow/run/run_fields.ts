@@ -6,6 +6,7 @@
 
 import type { StoredList } from "../../entity/stored_collections.ts";
 import type { ParentLink } from "../children/child_commands.ts";
+import { wrongState } from "../errors.ts";
 import type { JournalRecord, StoredOutput } from "../journal/journal_records.ts";
 import type { StoredRunSlot } from "../limits/tickets.ts";
 import type { RunAddress, RunState } from "../workflow_types.ts";
@@ -44,4 +45,16 @@ export interface RunFields {
 
 export function hasEnded({ state }: RunSummary): boolean {
   return state === "done" || state === "failed" || state === "cancelled";
+}
+
+/** Whether a run has started and has not ended. */
+export function isOpen(summary: RunSummary): boolean {
+  return summary.state !== "not-started" && !hasEnded(summary);
+}
+
+/** Refuses a call to a run that has not started, with the kind `"wrong-state"`. */
+export function checkStarted({ state }: RunSummary, call: { verb: string; label: string }): void {
+  if (state !== "not-started") return;
+  const why = "it has not been started or was deleted, await start() first";
+  throw wrongState(call.verb, call.label, why);
 }

@@ -1,13 +1,14 @@
 /** The checker finds faults that are planted in the runtime of workflows, and in its storage. */
 
-import { PriorityQueue } from "../../../lib/workflow/execution/priority_queue.ts";
 import { Attempt } from "../../../lib/workflow/attempt/attempt.ts";
 import { Reporter } from "../../../lib/workflow/attempt/reporter.ts";
-import { OpenAttempts } from "../../../lib/workflow/run/open_attempts.ts";
+import { PriorityQueue } from "../../../lib/workflow/execution/priority_queue.ts";
 import { History } from "../../../lib/workflow/journal/history.ts";
 import { Journal } from "../../../lib/workflow/journal/journal.ts";
 import type { JournalRecord } from "../../../lib/workflow/journal/journal_records.ts";
+import { OpenAttempts } from "../../../lib/workflow/run/open_attempts.ts";
 import { RunKeeper } from "../../../lib/workflow/run/run_keeper.ts";
+import { RunReader } from "../../../lib/workflow/run/run_reader.ts";
 import { find, replaced } from "../../entity/check/planting.ts";
 import type { Tamper } from "../../entity/check/simulated_storage.ts";
 import { simulatorTest } from "../../harness.ts";
@@ -80,14 +81,14 @@ const PLANTED_IN_RUNTIME: Readonly<Record<string, readonly [promise: RegExp, () 
       }),
   ],
   "a reader that continues one event too late": [/^all readers get the same output/, () => {
-    const { output } = RunKeeper.prototype;
-    return replaced(RunKeeper.prototype, "output", function (this: RunKeeper, from) {
+    const { output } = RunReader.prototype;
+    return replaced(RunReader.prototype, "output", function (this: RunReader, from) {
       return output.call(this, from && from + 1);
     });
   }],
   "a result that differs between nodes": [/^all readers get the same result/, () => {
-    const { result } = RunKeeper.prototype;
-    return replaced(RunKeeper.prototype, "result", async function (this: RunKeeper) {
+    const { result } = RunReader.prototype;
+    return replaced(RunReader.prototype, "result", async function (this: RunReader) {
       const outcome = await result.call(this);
       return "value" in outcome
         ? { value: [...outcome.value as string[], this.env.services.nodeId] }

@@ -1,0 +1,113 @@
+/**
+ * What calls change in a loaded run. These functions work in memory, and return how the run goes on.
+ * `RunKeeper` loads the run before, and continues and stores it afterwards.
+ *
+ * @module
+ */
+
+import { checkArgument, nonEmptyText } from "../../options.ts";
+import type { ParentLink } from "../children/child_commands.ts";
+import {
+  cancelled,
+  MAX_EVENT_TEXT,
+  MAX_EVENTS,
+  MAX_INBOX_BYTES,
+  mayBeUndone,
+  tooLongEventText,
+  tooManyEvents,
+  wrongState,
+} from "../errors.ts";
+import type { RunTicket } from "../limits/tickets.ts";
+import type { LoadedRun } from "./loaded_run.ts";
+
+/** Whether `cancel` or `retry` was called with `force`. */
+export type ForceMode = "usual" | "forced";
+
+/** What follows the change of a run. */
+export interface Change<Answer = void> {
+  /** The method of {@link LoadedRun} that continues and stores the run; `undefined` if it is unchanged. */
+  readonly next: "begin" | "resume" | "onTimer" | undefined;
+  /** What the call returns. If this is a promise, the run continues once that has resolved. */
+  readonly answer: Answer | Promise<Answer>;
+}
+
+/** The run has changed, and the call returns nothing. */
+export const RESUME: Change = { next: "resume", answer: undefined };
+/** The run has not changed, so it is neither replayed nor stored. */
+export const UNCHANGED: Change = { next: undefined, answer: undefined };
+
+/** Adds an event to the inbox of a run, unless the run has seen its id. */
+export function addEvent(
+  run: LoadedRun,
+  { name, value, id }: { name: string; value: unknown; id: string | undefined },
+): Change {
+  const { label, values } = run.env;
+  const { history } = run.journal;
+  if (id !== undefined && history.eventIds.has(id)) return UNCHANGED;
+  if (history.end !== undefined) {
+    throw wrongState("send to", label, `it has ended as "${history.end.state}"`);
+  }
+  // Events of other names must not lock out the one that would let the run go on.
+  const isAwaited = () => !history.inbox.has(name) && history.waitingFor.includes(name);
+  if (history.inboxSize >= MAX_EVENTS && !isAwaited()) throw tooManyEvents(label);
+  checkArgument("name", name, nonEmptyText);
+  if (Math.max(name.length, id?.length ?? 0) > MAX_EVENT_TEXT) {
+    throw tooLongEventText(label);
+  }
+  const bytes = values.encode(value, `event "${name}"`);
+  if (history.inboxBytes + bytes.length > MAX_INBOX_BYTES && !isAwaited()) {
+    throw tooManyEvents(label, "1 GiB of");
+  }
+  run.journal.add({ kind: "event", name, value: bytes, id });
+  return RESUME;
+}
+
+/** Records a cancel. A forced one ends the run at once, and a usual one lets the workflow clean up. */
+export function cancelRun(run: LoadedRun, mode: ForceMode): Change {
+  const { cancel, end } = run.journal.history;
+  if (end !== undefined || (cancel !== undefined && mode === "usual")) return UNCHANGED;
+  if (cancel === undefined) run.journal.add({ kind: "cancel" });
+  const outcome = { error: cancelled(run.env.label) };
+  if (mode === "forced") run.end({ outcome, isForced: true });
+  else if (run.awaitsFirstSlot) run.end({ outcome }); // it has nothing to clean up
+  return RESUME;
+}
+
+/** Ends a run as cancelled without running its code, unless it has ended. Its children still clean up. */
+export function endAsCancelled(run: LoadedRun): Change {
+  if (run.journal.history.end !== undefined) return RESUME;
+  run.journal.add({ kind: "cancel" });
+  run.end({ outcome: { error: cancelled(run.env.label) } });
+  return RESUME;
+}
+
+/** Reopens a failed run. A step that began after the failure prevents that, unless the retry is forced. */
+export function retryRun(run: LoadedRun, mode: ForceMode): Change {
+  const { label, entity } = run.env;
+  const { journal } = run;
+  const { culprit = "" } = journal.history.end ?? {};
+  const later = journal.history.stepsBegunAfter(culprit);
+  if (mode === "forced") {
+    entity.useLatestVersion(); // version 0.2.0 would take forgotten steps for done
+    for (const step of later) journal.add({ kind: "forgotten", step });
+    journal.add({ kind: "retry", isForced: true });
+  } else {
+    const [first] = later;
+    if (first) throw mayBeUndone(label, `step "${first}" has begun after "${culprit}" failed`);
+    journal.add({ kind: "retry" });
+  }
+  return RESUME;
+}
+
+/** Lets a child report to a new round of its parent. */
+export function followParent(run: LoadedRun, link: ParentLink): Change {
+  run.relations?.parent?.follow(link);
+  return RESUME;
+}
+
+/** Gives a run the slot that it waits for. With its first slot, the workflow runs for the first time. */
+export function acceptSlot(run: LoadedRun, ticket: RunTicket): Change<boolean> {
+  const isFirst = run.awaitsFirstSlot && run.journal.history.end === undefined;
+  run.relations?.slot?.accept(ticket.number);
+  return { next: isFirst ? "begin" : "resume", answer: true };
+}

@@ -1,0 +1,132 @@
+/**
+ * Answers `status`, `output` and `result` from what is stored. Reading never loads or replays a run.
+ *
+ * @module
+ */
+
+import type { Envelope } from "../../actor/calls/envelope.ts";
+import { currentEnvelope } from "../../actor/current_call.ts";
+import { childKey } from "../children/child_commands.ts";
+import type { Outcome } from "../execution/run_end.ts";
+import { type Entry, History } from "../journal/history.ts";
+import {
+  type JournalRecord,
+  type StoredOutput,
+  withoutValues,
+} from "../journal/journal_records.ts";
+import type { RunEnvironment } from "../run_environment.ts";
+import type { OutputEvent, RunStatus, StepStatus } from "../workflow_types.ts";
+import { checkStarted, hasEnded, type RunFields } from "./run_fields.ts";
+import { withValues } from "./status_values.ts";
+
+/** The largest result that is kept in memory. A larger one is read each time, so awake runs stay small. */
+const MAX_KEPT_END_BYTES = 4_096;
+
+/** Reads the stored fields of one run, and changes none. */
+export class RunReader {
+  readonly env: RunEnvironment;
+  /** The calls of `output` and `result` that are open. */
+  readonly streams: Set<Envelope> = new Set();
+  readonly #fields: RunFields;
+  /** The last record of a run that has ended here, and the length of the journal at that time. */
+  #end: { readonly record: JournalRecord; readonly length: number } | undefined = undefined;
+  /** The history that `status` has read so far, without values. */
+  #stored: History | undefined = undefined;
+
+  constructor(env: RunEnvironment, fields: RunFields) {
+    this.env = env;
+    this.#fields = fields;
+  }
+
+  async status(lastSteps: number | undefined, detail?: "values"): Promise<RunStatus> {
+    this.#stored ??= new History();
+    const history = this.#stored;
+    // The summary and the lengths are read before any await, so they belong to one write.
+    const { state, startedAt, endedAt, parent } = this.#fields.state;
+    const outputLength = this.#fields.emitted.length;
+    await this.catchUp(history, withoutValues);
+    const entries = [...history.entries.values()];
+    const shown = entries.slice(Math.max(0, entries.length - (lastSteps ?? Infinity)));
+    const status: RunStatus = {
+      state,
+      steps: shown.map((entry) => this.#describe(history, entry)),
+      stepCount: entries.length,
+      waitingFor: history.waitingFor,
+      ...(history.inboxSize > 0 && { untaken: [...history.inbox.keys()] }),
+      outputLength,
+      ...(parent !== undefined && { parent }),
+      ...(startedAt !== undefined && { startedAt }),
+      ...(history.cancelled !== undefined && { cancelledAt: history.cancelled.at }),
+      ...(endedAt !== undefined && { endedAt }),
+      ...(history.end?.culprit !== undefined && { failedStep: history.end.culprit }),
+      ...(history.end?.error && { error: history.end.error.message }),
+    };
+    if (detail !== "values") return status;
+    return await withValues(status, history, { fields: this.#fields, values: this.env.values });
+  }
+
+  async *output(from: number): AsyncGenerator<OutputEvent> {
+    let index = from;
+    for await (const event of this.#follow("read the output of", from)) {
+      const { step } = event;
+      if (event.kind === "retry") yield { kind: "retry", index, step };
+      else if (event.kind === "child") {
+        yield { ...event, index, id: childKey(this.env.entity.key, step) };
+      } else yield { kind: "item", index, step, value: this.env.values.decode(event.value) };
+      index++;
+    }
+  }
+
+  async result(): Promise<Outcome> {
+    for (;;) {
+      await this.#follow("await", Infinity).next();
+      const { journal } = this.#fields;
+      const last = this.#end?.length === journal.length ? this.#end.record : await journal.at(-1);
+      if (last?.kind !== "end") continue; // `retry` has come between
+      if (last.error === undefined) return { value: this.env.values.decode(last.value) };
+      return { error: this.env.values.decode(last.error.bytes), fields: last.error.fields };
+    }
+  }
+
+  /** Keeps the last record of a run that is unloaded, if it is small. This saves `result` a read. */
+  rememberEnd(history: History | undefined): void {
+    const { end: record, length = 0 } = history ?? {};
+    const bytes = record?.value ?? record?.error?.bytes;
+    const isSmall = bytes !== undefined && bytes.length <= MAX_KEPT_END_BYTES;
+    this.#end = record && isSmall ? { record, length } : undefined;
+  }
+
+  /** Applies the stored records that a history lacks. Several callers may do so at once. */
+  async catchUp(
+    history: History,
+    convert: (record: JournalRecord) => JournalRecord,
+  ): Promise<void> {
+    const { journal } = this.#fields;
+    let from = history.length;
+    for await (const page of this.env.entity.pages(journal, from, journal.length)) {
+      for (const record of page.slice(history.length - from)) history.apply(convert(record));
+      from += page.length;
+    }
+  }
+
+  #describe(history: History, entry: Entry): StepStatus {
+    const status = history.describe(entry);
+    const child = entry.kind === "child" ? history.children?.get(entry.step) : undefined;
+    if (child === undefined) return status;
+    return { ...status, workflow: child.workflow, id: childKey(this.env.entity.key, entry.step) };
+  }
+
+  /** The stored output from an index on, until the run has ended. */
+  async *#follow(verb: string, from: number): AsyncGenerator<StoredOutput> {
+    const fields = this.#fields;
+    checkStarted(fields.state, { verb, label: this.env.label });
+    const { entity } = this.env;
+    const reader = currentEnvelope() as Envelope; // a stream of the entity runs
+    this.streams.add(reader);
+    try {
+      yield* entity.followUntil(fields.emitted, from, () => hasEnded(fields.state));
+    } finally {
+      this.streams.delete(reader);
+    }
+  }
+}
