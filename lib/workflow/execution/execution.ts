@@ -6,6 +6,8 @@
  * when there is none does anything new happen. A first run and a replay take the same turns, so they
  * see the same order.
  *
+ * `Replay` has the rules for code that differs from its journal, and `Cancellation` those for cancels.
+ *
  * @module
  */
 
@@ -15,27 +17,19 @@ import { PulsingTimeoutError } from "../../errors.ts";
 import { afterMicrotasks } from "../../world/after_microtasks.ts";
 import { inMicrotask } from "../../world/microtask.ts";
 import { Attempt } from "../attempt/attempt.ts";
-import {
-  cancelled,
-  changedKind,
-  ended,
-  hostsTooOld,
-  insideStep,
-  MAX_STEPS,
-  quietRejection,
-  tooManySteps,
-} from "../errors.ts";
+import { hostsTooOld, insideStep, MAX_STEPS, quietRejection, tooManySteps } from "../errors.ts";
 import { causeChain } from "../journal/error_fields.ts";
 import { type Entry, hasEffects, nameOf } from "../journal/history.ts";
 import type { Journal } from "../journal/journal.ts";
 import type { RunHome } from "../run_home.ts";
 import { type CheckedWaitOptions, checkName } from "../step_options.ts";
 import { WARNINGS } from "../warnings.ts";
+import { Cancellation } from "./cancellation.ts";
 import { Mistakes } from "./mistakes.ts";
 import { OpenWaits } from "./open_waits.ts";
-import { isCancellable, type PendingEntry } from "./pending_entry.ts";
+import type { PendingEntry } from "./pending_entry.ts";
 import { PriorityQueue } from "./priority_queue.ts";
-import { ReplayChecks } from "./replay_checks.ts";
+import { Replay } from "./replay.ts";
 import type { ReplayCrashGuard } from "./replay_crash_guard.ts";
 import { type Ask, type ChildPlan, type Plan, runContext } from "./run_context.ts";
 import type { Ending } from "./run_end.ts";
@@ -53,14 +47,14 @@ export class Execution {
   readonly #journal: Journal;
   /** The context of the workflow's own code. */
   readonly #envelope: Envelope;
-  /** How often the workflow has asked for each name. */
-  readonly #counts = new Map<string, number>();
+  /** The entries that the workflow has asked for and whose promises have not settled, by id. */
   readonly #pending = new Map<string, PendingEntry>();
   /** Those that have ended, by the index of that record. */
   readonly #ready = new PriorityQueue<PendingEntry>();
   readonly #waits = new OpenWaits();
   readonly #mistakes: Mistakes;
-  readonly #replayChecks: ReplayChecks;
+  readonly #replay: Replay;
+  readonly #cancellation: Cancellation;
   /** The steps to advance when the workflow next has nothing to take. */
   #fresh: Step[] = [];
   /** The steps that have an attempt, or wait for their turn as suspects. */
@@ -71,15 +65,10 @@ export class Execution {
   readonly #origins = new WeakMap<object, string>();
   /** The step that has failed, if the workflow has asked for nothing since. */
   #lastFailure: string | undefined = undefined;
-  /** Behind `run.signal`. */
-  readonly #cancel = new AbortController();
-  /** Set if the workflow has ended after a cancel, and its steps or children still clean up. */
-  #ending: Ending | undefined = undefined;
   #settled = 0;
   /** How many of the promises that are not settled belong to steps. */
   #pendingSteps = 0;
   #hasNewChild = false;
-  #hasReplayed = false;
   /** Set until the process has outlived this replay. */
   #guard: ReplayCrashGuard | undefined;
   /** Whether the journal has to be durable before the workflow gets anything more. */
@@ -95,7 +84,12 @@ export class Execution {
     this.#journal = home.journal;
     this.#envelope = home.env.entity.envelope(home.journal.history.start?.user);
     this.#mistakes = new Mistakes(home, this.#pending);
-    this.#replayChecks = new ReplayChecks(home, this.#counts);
+    this.#replay = new Replay(home);
+    this.#cancellation = new Cancellation(home, {
+      envelope: this.#envelope,
+      pending: this.#pending,
+      reject: (pending, kind, error) => this.#reject(pending, kind, error),
+    });
     this.#guard = guard;
     // Any caller may wake a run, so the workflow sees the async values of none.
     outsideCalls(() => inMicrotask(() => this.#run()));
@@ -114,7 +108,7 @@ export class Execution {
 
   /** Whether the workflow awaits something that is not a step, a sleep or a wait. */
   get awaitsOutside(): boolean {
-    return this.#pending.size === 0 && !this.#isScheduled && this.#ending === undefined;
+    return this.#pending.size === 0 && !this.#isScheduled && !this.#cancellation.isHoldingEnd;
   }
 
   /** Whether only sleeps, waits and children are open. */
@@ -164,12 +158,13 @@ export class Execution {
     this.#queueTurn();
     try {
       const args = values.decode(this.#journal.history.start?.args) as unknown[]; // `start` has checked it
-      const context = runContext(this.#home, this.#cancel.signal, this.#ask);
+      const context = runContext(this.#home, this.#cancellation.signal, this.#ask);
       const value = await runAcrossTurns(this.#envelope, body, context, ...args);
       if (this.#isStopped) return;
       if (!this.#isScheduled) entity.warn(WARNINGS.awaitOutside);
       this.#mistakes.checkReturn(this.#fresh);
-      if (!this.#hasReplayed) this.#checkRetry();
+      const refusal = this.#replay.onReturn();
+      if (refusal !== undefined) return this.#abandon(refusal);
       this.#onReturn({ outcome: { value } });
     } catch (error) {
       const origins = causeChain(error).map((one) => this.#origins.get(one));
@@ -177,17 +172,11 @@ export class Execution {
     }
   }
 
-  /** The end of a run aborts its steps, which a cancel must not bring about for those that resist it. */
+  /** Ends the run when its function has returned or thrown, unless a cancel still has to clean up. */
   #onReturn(ending: Ending): void {
-    const { cancel, children } = this.#journal.history;
-    if (cancel === undefined) return this.#end(ending);
-    for (const { step } of children?.open() ?? []) {
-      const pending = this.#pending.get(step);
-      if (pending !== undefined) this.#reject(pending, "aborted", ended(this.#home.env.label));
-    }
-    if (!this.#isCleaningUp) return this.#end(ending);
-    this.#ending = ending;
-    this.wake();
+    this.#cancellation.onReturn(ending);
+    if (this.#cancellation.isHoldingEnd) this.wake();
+    else this.#end(ending);
   }
 
   readonly #ask: Ask = <T>(kind: Entry["kind"], name: string, plan: (id: string) => Plan) => {
@@ -199,11 +188,11 @@ export class Execution {
     }
     if (this.#isStopped) return new Promise<T>(() => {});
     try {
-      const count = (this.#counts.get(checkName(kind, name)) ?? 0) + 1;
+      const id = this.#replay.nextId(checkName(kind, name));
       const { promise, resolve, reject } = StepPromise.pending();
-      const pending = { id: `${name}#${count}`, turn: this.#settled, promise, resolve, reject };
+      const pending = { id, turn: this.#settled, promise, resolve, reject };
       const planned = plan(pending.id);
-      this.#counts.set(name, count);
+      this.#replay.count(name);
       this.#lastFailure = undefined;
       // Between two turns, only a timer, I/O or other foreign code can have resumed the workflow.
       if (!this.#isScheduled) {
@@ -219,19 +208,8 @@ export class Execution {
 
   #open(kind: Entry["kind"], pending: PendingEntry, planned: Plan): void {
     const entry = this.#entry(pending.id);
-    const { attempts } = this.#home;
-    const { label, entity } = this.#home.env;
-    if (entry !== undefined && entry.kind !== kind) {
-      return this.#abandon(changedKind(label, entry, kind));
-    }
-    if (entry === undefined) {
-      const total = this.#settled + this.#pending.size;
-      if (total >= MAX_STEPS) return this.#abandon(tooManySteps(label));
-      if (kind === "child" && entity.hasOlderHosts) {
-        return this.#abandon(hostsTooOld("use children in", this.#home.env.workflow));
-      }
-      if (total === MAX_STEPS / 2) entity.warn(WARNINGS.manySteps);
-    }
+    const refusal = entry ? this.#replay.checkKind(entry, kind) : this.#checkNewEntry(kind);
+    if (refusal !== undefined) return this.#abandon(refusal);
     this.#pending.set(pending.id, pending);
     this.wake();
     const { signal } = planned instanceof Step ? planned.code.options : planned;
@@ -245,12 +223,22 @@ export class Execution {
       if (entry === undefined) this.#addChild(pending.id, planned);
     } else if (!(planned instanceof Step)) {
       this.#openWait(kind === "wait" ? kind : "sleep", pending, planned);
-    } else if (attempts.has(pending.id)) this.#active.add(planned);
+    } else if (this.#home.attempts.has(pending.id)) this.#active.add(planned);
     else this.#fresh.push(planned);
     if (signal === undefined) return;
     pending.onAbort = () => this.#reject(pending, "aborted", signal.reason);
     if (signal.aborted) pending.onAbort();
     else signal.addEventListener("abort", pending.onAbort);
+  }
+
+  /** Returns the error that ends the run, if it may not have one more entry of this kind. */
+  #checkNewEntry(kind: Entry["kind"]): Error | undefined {
+    const { label, entity, workflow } = this.#home.env;
+    const total = this.#settled + this.#pending.size;
+    if (total >= MAX_STEPS) return tooManySteps(label);
+    if (kind === "child" && entity.hasOlderHosts) return hostsTooOld("use children in", workflow);
+    if (total === MAX_STEPS / 2) entity.warn(WARNINGS.manySteps);
+    return undefined;
   }
 
   #addChild(step: string, { workflow, args }: ChildPlan): void {
@@ -313,33 +301,35 @@ export class Execution {
     inMicrotask(this.#queueTurn);
   }
 
-  /**
-   * Delivers a cancel, begins steps, or ends a wait.
-   *
-   * A wait ends in the same turn that settles it, so an abort cannot come between the two.
-   */
+  /** Does something new, as no recorded end is ready: delivers a cancel, begins steps or ends a wait. */
   #decide(): void {
-    const { history } = this.#journal;
-    if (this.#ending !== undefined && !this.#isCleaningUp) return this.#end(this.#ending);
+    const { dueEnding } = this.#cancellation;
+    if (dueEnding !== undefined) return this.#end(dueEnding);
     if (this.isBlocked) this.#reviewPostponed();
-    // After a retry, the workflow may still come to its recorded steps until it asks for a new one.
-    const isPastRecords = history.retry === undefined
-      ? this.#pending.size > 0
-      : this.#fresh.length > 0 || this.#hasNewChild;
-    if (!this.#hasReplayed && isPastRecords) this.#endReplay();
-    if (this.#isStopped) return;
-    if (history.cancel === "asked") this.#deliverCancel();
+    const refusal = this.#replay.onProgress({
+      hasPending: this.#pending.size > 0,
+      hasNewWork: this.#fresh.length > 0 || this.#hasNewChild,
+    });
+    if (refusal !== undefined) return this.#abandon(refusal);
+    this.#cancellation.deliver();
     if (this.#ready.first !== undefined) return;
     for (const step of this.#fresh.splice(0)) this.#advance(step);
+    this.#endNextWait();
+  }
+
+  /** Ends the next wait that is due. The same turn settles it, so no abort can come between the two. */
+  #endNextWait(): void {
+    const { history } = this.#journal;
+    const { services: { clock }, label } = this.#home.env;
     while (this.#ready.first === undefined) {
-      const { entry, by } = this.#waits.take(history, this.#home.env.services.clock.wallTime()) ??
+      const { entry, by } = this.#waits.take(history, clock.wallTime()) ??
         {};
       const pending = entry && this.#pending.get(entry.step);
       if (entry === undefined || pending === undefined) return;
       if (pending.step !== undefined) this.#advance(pending.step);
       else if (entry.kind === "wait" && by === "time") {
         const waitedMs = (entry.dueAt ?? 0) - entry.startedAt;
-        const operation = `waitFor("${nameOf(entry.step)}") in ${this.#home.env.label}`;
+        const operation = `waitFor("${nameOf(entry.step)}") in ${label}`;
         this.#reject(pending, "failed", new PulsingTimeoutError(operation, waitedMs));
       } else {
         this.#ready.add(history.length, pending);
@@ -372,30 +362,7 @@ export class Execution {
     if (entry.end !== undefined && entry.deaths > 0) this.#mustWrite = true;
   }
 
-  /** Whether a cancelled child has not ended, or a step is open that a cancel does not abort. */
-  get #isCleaningUp(): boolean {
-    if (this.#journal.history.children?.hasCancelling) return true;
-    return this.#pending.values().some((pending) => !isCancellable(pending));
-  }
-
-  #deliverCancel(): void {
-    const cancellable = [...this.#pending.values()].filter(isCancellable);
-    const error = cancellable.length > 0 ? cancelled(this.#home.env.label) : undefined;
-    for (const pending of cancellable) this.#reject(pending, "cancelled", error);
-  }
-
-  /** What the workflow has not asked for by now was dropped from its code, or comes after a new step. */
-  #endReplay(): void {
-    this.#hasReplayed = true;
-    this.#checkRetry();
-    if (!this.#isStopped) this.#replayChecks.skipOpen();
-  }
-
-  #checkRetry(): void {
-    const refusal = this.#replayChecks.checkRetry();
-    if (refusal !== undefined) this.#abandon(refusal);
-  }
-
+  /** Records that a pending entry ends with an error, and aborts its attempt. A later turn settles it. */
   #reject(pending: PendingEntry, kind: "failed" | "aborted" | "cancelled", error: unknown): void {
     const entry = this.#entry(pending.id);
     const { journal, attempts } = this.#home;
@@ -420,7 +387,7 @@ export class Execution {
     if (step !== undefined) this.#pendingSteps--;
     this.#mistakes.onSettled(pending, entry);
     if (onAbort !== undefined) signal?.removeEventListener("abort", onAbort);
-    if (this.#journal.history.cancelled !== undefined) this.#signalCancel(entry);
+    this.#cancellation.onSettled(entry);
     try {
       if (entry.end?.kind === "aborted" && signal?.aborted) return reject(signal.reason);
       if (entry.error === undefined) {
@@ -438,18 +405,6 @@ export class Execution {
     }
   }
 
-  /**
-   * Aborts `run.signal` if an entry delivers the cancel: the cancel has ended it, or it is the last of
-   * those that were open at the cancel. A replay finds the same from the journal.
-   */
-  #signalCancel({ end }: Entry): void {
-    const { index = Infinity } = this.#journal.history.cancelled ?? {};
-    const isLastOpen = this.#pending.size === 0 && end !== undefined && end.index > index;
-    const delivers = end?.kind === "cancelled" || isLastOpen;
-    if (!delivers || this.#cancel.signal.aborted) return;
-    runAcrossTurns(this.#envelope, () => this.#cancel.abort(cancelled(this.#home.env.label)));
-  }
-
   /** Ends the run, whatever the workflow does. */
   #abandon(error: unknown): void {
     this.#end({ outcome: { error } });
@@ -457,7 +412,7 @@ export class Execution {
 
   #end(ending: Ending): void {
     if (this.#isStopped) return;
-    if ("error" in ending.outcome) this.#replayChecks.skipEnded();
+    if ("error" in ending.outcome) this.#replay.onFailure();
     this.#home.end(ending);
   }
 

@@ -18,7 +18,3 @@ export interface PendingEntry extends PromiseWithResolvers<unknown> {
   signal?: AbortSignal;
   onAbort?: () => void;
 }
-
-export function isCancellable({ step }: PendingEntry): boolean {
-  return step?.code.options.cancellable !== false;
-}

@@ -285,7 +285,7 @@ export class History {
 }
 
 /** Whether an entry does something, as opposed to waiting. */
-export function hasEffects({ kind }: Entry): boolean {
+export function hasEffects({ kind }: Pick<Entry, "kind">): boolean {
   return kind === "step" || kind === "child";
 }
 

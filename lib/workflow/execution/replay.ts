@@ -1,0 +1,92 @@
+/**
+ * Matches what a workflow asks for with what its journal has, and applies `replay_rules.ts`.
+ *
+ * @module
+ */
+
+import { changedKind, mayBeUndone } from "../errors.ts";
+import { type Entry, nameOf } from "../journal/history.ts";
+import type { RunHome } from "../run_home.ts";
+import { WARNINGS } from "../warnings.ts";
+import {
+  decideUnasked,
+  isPastRecords,
+  type ReplayMoment,
+  type ReplayProgress,
+} from "./replay_rules.ts";
+
+/** Compares one execution with the journal. An error that a method returns has to end the run. */
+export class Replay {
+  readonly #home: RunHome;
+  /** How often the workflow has asked for each name. */
+  readonly #counts = new Map<string, number>();
+  #isOver = false;
+
+  constructor(home: RunHome) {
+    this.#home = home;
+  }
+
+  /** The id of the next entry of a name, such as `"add#3"`. A replay finds the entry by this id. */
+  nextId(name: string): string {
+    return `${name}#${this.#countOf(name) + 1}`;
+  }
+
+  /** Notes that the workflow has asked for the next entry of a name. */
+  count(name: string): void {
+    this.#counts.set(name, this.#countOf(name) + 1);
+  }
+
+  /** Refuses a recorded entry that the workflow now asks for as another kind. */
+  checkKind(entry: Entry, kind: Entry["kind"]): Error | undefined {
+    return entry.kind === kind ? undefined : changedKind(this.#home.env.label, entry, kind);
+  }
+
+  /** Ends the replay once the workflow is past its records, and warns if it has left any out. */
+  onProgress(progress: ReplayProgress): Error | undefined {
+    if (this.#isOver || !isPastRecords(this.#home.journal.history, progress)) return undefined;
+    this.#isOver = true;
+    const refusal = this.#handleUnasked("past-records");
+    if (refusal !== undefined) return refusal;
+    const [first] = this.#unasked();
+    if (first !== undefined) this.#home.env.entity.warn(WARNINGS.notAsked, { step: first.step });
+    return undefined;
+  }
+
+  /** Checks a workflow that returns before it is past its records. */
+  onReturn(): Error | undefined {
+    return this.#isOver ? undefined : this.#handleUnasked("return");
+  }
+
+  /** Skips the finished steps that new code has dropped, so that the failed run can be retried. */
+  onFailure(): void {
+    this.#handleUnasked("failure");
+  }
+
+  /** Records the decision about each unasked entry, unless one of them is refused. */
+  #handleUnasked(moment: ReplayMoment): Error | undefined {
+    const { journal, attempts, env } = this.#home;
+    const { retry, cancel } = journal.history;
+    const decide = (entry: Entry) =>
+      decideUnasked(entry, { moment, retry, cancel, hasAttempt: attempts.has(entry.step) });
+    const { refuse = [], forget = [], skip = [] } = Object.groupBy(this.#unasked(), decide);
+    const [refused] = refuse;
+    if (refused !== undefined) {
+      const why = `step "${refused.step}" has run, and the workflow no longer asks for it`;
+      return mayBeUndone(env.label, why);
+    }
+    for (const { step } of forget) journal.add({ kind: "forgotten", step });
+    for (const { step } of skip) journal.add({ kind: "skipped", step });
+    return undefined;
+  }
+
+  #unasked(): Entry[] {
+    return [...this.#home.journal.history.entries.values()].filter(({ step }) => {
+      const name = nameOf(step);
+      return Number(step.slice(name.length + 1)) > this.#countOf(name);
+    });
+  }
+
+  #countOf(name: string): number {
+    return this.#counts.get(name) ?? 0;
+  }
+}
