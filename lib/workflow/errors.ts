@@ -1,5 +1,5 @@
 /**
- * The errors of runs. A `label` is such as `run "7" of workflow "refund"`.
+ * The errors of runs. A `label` names a run, as in `run "7" of workflow "refund"`.
  *
  * @module
  */
@@ -7,13 +7,13 @@
 import { PulsingRuntimeError } from "../errors.ts";
 import type { Entry } from "./journal/history.ts";
 
-/** Steps, sleeps and waits of one run. A replay reads them all. */
+/** The most steps, sleeps and waits of one run. A replay reads them all. */
 export const MAX_STEPS = 100_000;
-/** Events of one run that no wait has taken yet. */
+/** The most events of one run that no wait has taken yet. */
 export const MAX_EVENTS = 1_024;
-/** Their bytes together, since a loaded run has them all in memory. */
+/** The most bytes in the untaken events of a run, which has them all in memory when loaded. */
 export const MAX_INBOX_BYTES = 1_073_741_824;
-/** Characters of the name and of the id of an event. A run that is awake keeps every id. */
+/** The most characters in the name or the id of an event. A run that is awake keeps every id. */
 export const MAX_EVENT_TEXT = 1_024;
 
 /** The errors that `result` has thrown for runs that have ended. To ask again would change nothing. */
@@ -26,7 +26,7 @@ export function quietRejection(error: unknown): Promise<never> {
   return rejected;
 }
 
-/** Refuses a call that the state of its run does not allow. */
+/** The error for a call that the state of its run does not allow. */
 export function wrongState(verb: string, label: string, why: string): Error {
   return new PulsingRuntimeError(`Cannot ${verb} ${label}: ${why}`, { kind: "wrong-state" });
 }
@@ -36,21 +36,21 @@ export function cancelled(label: string): Error {
   return new PulsingRuntimeError(`Cannot finish ${label}: it was cancelled`, { kind: "cancelled" });
 }
 
-/** Aborts the steps that are open when their run ends. */
+/** The error that aborts the steps that are open when their run ends. */
 export function ended(label: string): Error {
   return new PulsingRuntimeError(`Cannot finish the step: ${label} has ended`, {
     kind: "cancelled",
   });
 }
 
-/** Aborts the steps of a run that is deleted. */
+/** The error that aborts the steps of a run that is deleted. */
 export function deleted(label: string): Error {
   return new PulsingRuntimeError(`Cannot finish the step: ${label} was deleted`, {
     kind: "cancelled",
   });
 }
 
-/** Aborts an attempt that its run no longer waits for. */
+/** The error that aborts an attempt that its run no longer waits for. */
 export function givenUp(label: string): Error {
   return new PulsingRuntimeError(`Cannot finish the step here: ${label} has left this node`, {
     kind: "not-owner",
@@ -58,7 +58,7 @@ export function givenUp(label: string): Error {
   });
 }
 
-/** Aborts the attempts that are still running when their share of a shutdown is over. */
+/** The error for attempts that are still running when their share of a shutdown is over. */
 export function outOfShutdownTime(workflow: string): Error {
   return new PulsingRuntimeError(
     `Cannot finish the step here: workflow "${workflow}" has left this node, raise the limit ` +
@@ -82,7 +82,7 @@ export function killsProcess(label: string, times: number): Error {
   );
 }
 
-/** Refuses a retry. `why` names the step that stands in its way. */
+/** The error that refuses a retry. `why` names the step that stands in its way. */
 export function mayBeUndone(label: string, why: string): Error {
   const advice = "it may have undone earlier steps, so check that and use retry({ force: true })";
   return wrongState("retry", label, `${why}; ${advice}`);
@@ -138,7 +138,7 @@ export function tooLongEventText(label: string): Error {
   );
 }
 
-/** @param verb Completes "Cannot … workflow". */
+/** The error for a feature that an older host lacks. `verb` completes "Cannot … workflow". */
 export function hostsTooOld(verb: string, workflow: string): Error {
   return new PulsingRuntimeError(
     `Cannot ${verb} workflow "${workflow}": upgrade all its hosts to version 0.3.0 of this package`,
@@ -151,7 +151,7 @@ export function idIsTaken(label: string): Error {
   return wrongState("start the child", label, why);
 }
 
-/** Refuses a delete for the moment. The handle of the run asks again. */
+/** The error that refuses a delete for the moment. The handle of the run asks again. */
 export function hasUnsent(label: string): Error {
   return new PulsingRuntimeError(
     `Cannot delete ${label} yet: it has ended, but has not reached its parent, a child or its ` +

@@ -22,7 +22,7 @@ import type {
 } from "./workflow_types.ts";
 
 const STATE = oneOf("not-started", ...RUN_STATES);
-/** Records that `keys` reads at a time. */
+/** How many records `keys` reads at a time. */
 const BATCH = 64;
 
 /** A workflow, as one node reaches it. */
@@ -73,7 +73,7 @@ export async function* runKeys(
   yield* await matching();
 }
 
-/** Turns checked options into what hosts are asked. */
+/** Turns checked options into the query that hosts get. */
 export function queryOf({ prefix, state = RUN_STATES, after, limit }: RunFilter): RunQuery {
   return {
     prefix: prefixText(prefix),
@@ -94,7 +94,7 @@ export function rowOf({ key, state, startedAt, endedAt, parent }: IndexedRun): R
   };
 }
 
-/** The simulator must see a search as one wait, so that a test can await it. */
+/** Runs a search so that the simulator sees it as one wait, which a test can await. */
 async function perform<R>(
   { name, services }: Searched,
   method: string,

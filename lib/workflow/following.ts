@@ -38,7 +38,7 @@ const IS_REPEATED_AFTER = {
 export interface FailedCall {
   readonly method: keyof typeof IS_REPEATED_AFTER;
   readonly services: ServiceHost;
-  /** Captured before the first try, so that its timeout covers all of them. */
+  /** The caller's context from before the first try, so that its timeout covers all tries. */
   readonly sender: Sender;
   readonly failure: unknown;
 }
@@ -70,17 +70,17 @@ interface EventMark {
 
 /** How a handle reaches its run. */
 export interface RunAccess {
-  /** The entity of the run. It has the options already. */
+  /** The proxy of the run's entity, with `options` applied already. */
   readonly proxy: RunProxy;
   readonly options: CallOptions;
   services(): ServiceHost;
 }
 
 /**
- * The events from an index on. Ends without an error when `cancelled` aborts.
+ * Yields a run's output from an index on. Ends without an error when `cancelled` aborts.
  *
- * A stream that is opened again begins with the last event once more. If that has changed, the storage
- * has lost writes, and going on would skip the events that have replaced them.
+ * A stream that is opened again begins with the last event once more. If that has changed, the
+ * storage has lost writes, and going on would skip the events that have replaced them.
  */
 export async function* followOutput(
   access: RunAccess,

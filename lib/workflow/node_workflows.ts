@@ -11,9 +11,12 @@
  *                              ╚═══════════════════ entity calls ═══════════════ Reporter
  * ```
  *
- * `run/` lives and ends with one instance of the run's entity. `attempt/` belongs to the node, so a
- * step goes on when its run moves or cannot be stored. `journal/` has the records and their meaning.
- * `children/` and `limits/` tie a run to other entities, through the outbox in `messages/`.
+ * Begin with `run/loaded_run.ts`, which says when a run is replayed, stored and unloaded.
+ *
+ * `run/` lives and ends with one instance of the run's entity, and `execution/` with one call of
+ * the workflow's function. `attempt/` belongs to the node, so a step goes on when its run moves or
+ * cannot be stored. `journal/` has the records and their meaning. `children/` and `limits/` tie a
+ * run to other entities, through the outbox in `messages/`.
  *
  * @module
  */

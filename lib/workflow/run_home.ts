@@ -9,27 +9,27 @@ import type { Journal } from "./journal/journal.ts";
 import type { OpenAttempts } from "./run/open_attempts.ts";
 import type { RunEnvironment } from "./run_environment.ts";
 
-/** One run on the node that has its key. */
+/** A loaded run as its parts see it: what they share, and what they call back. */
 export interface RunHome {
   readonly env: RunEnvironment;
   readonly journal: Journal;
   readonly attempts: OpenAttempts;
-  /** False until a replay is seen to survive, without a slot, and while the run leaves this node. */
+  /** Whether steps may begin: the replay has survived, the run has its slot and is not leaving. */
   readonly mayBegin: boolean;
-  /** Whether its steps have to wait for a slot. */
+  /** Whether the run's steps have to wait for a slot. */
   readonly lacksSlot: boolean;
   /** Writes what the journal has gathered. Never rejects: after a failure the run has stopped here. */
   write(): Promise<void>;
-  /** The same, once the running microtasks have added what they have. */
+  /** Writes the journal once the current microtasks have added their records. */
   writeSoon(): void;
   /** Counts the items of a step in the stored output, from an index on. */
   countItems(step: string, from: number): Promise<number>;
-  /** The journal has the end of the step's attempt. */
+  /** Tells the execution that the journal has the end of a step's attempt. */
   onAttemptEnd(step: string): void;
   /** Tells the execution that the journal has the end of a child. */
   onChildEnd(step: string): void;
-  /** The workflow has been replayed, and the process is still alive. */
+  /** Tells the run that its replay is over, and that the process has survived it. */
   onReplayed(): void;
-  /** Ends the run. */
+  /** Records the end of the run, stops its code, aborts its attempts, and writes it. */
   end(ending: Ending): void;
 }

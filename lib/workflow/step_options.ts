@@ -58,26 +58,26 @@ export interface CheckedStepOptions extends Required<Omit<StepOptions, "retryAft
   readonly retryAfter: StepOptions["retryAfter"];
 }
 
-/** The options of a sleep or a wait. */
+/** The checked options of a sleep or a wait. */
 export interface CheckedWaitOptions {
   readonly dueAt: number;
   readonly signal: AbortSignal | undefined;
 }
 
-/** The options of a child. */
+/** The checked options of a child. */
 export interface CheckedChildOptions {
   readonly workflow: string;
   readonly args: readonly unknown[];
   readonly signal: AbortSignal | undefined;
 }
 
-/** @throws {TypeError} The name is missing. */
+/** Returns the name of an entry, or throws a `TypeError` if it is missing. */
 export function checkName(kind: keyof typeof FORMS, name: unknown): string {
   if (typeof name === "string" && name !== "") return name;
   throw new TypeError(`Cannot begin a ${kind} without a name: call ${FORMS[kind]}`);
 }
 
-/** @throws {TypeError | RangeError} The body is no function, or an option is wrong. */
+/** Checks the function and the options of a step. Throws a `TypeError` or `RangeError`. */
 export function checkStepOptions(
   name: string,
   body: unknown,
@@ -92,7 +92,7 @@ export function checkStepOptions(
   return { attempts, timeoutMs, retryAfter, cancellable, signal, ...backoffRangeOf(what, read) };
 }
 
-/** @throws {TypeError | RangeError} The options name no time, two times, or an invalid one. */
+/** Checks that a sleep has exactly one valid time. Throws a `TypeError` or `RangeError`. */
 export function checkSleepOptions(
   name: string,
   options: SleepOptions,
@@ -108,7 +108,7 @@ export function checkSleepOptions(
   return { dueAt: checkOption(what, "at", time, TIME), signal };
 }
 
-/** @throws {TypeError | RangeError} An option is wrong. */
+/** Checks the options of a wait. Throws a `TypeError` or `RangeError`. */
 export function checkWaitOptions(
   name: string,
   options: WaitForOptions | undefined,
@@ -118,7 +118,7 @@ export function checkWaitOptions(
   return { dueAt: timeoutMs > MAX_DELAY_MS ? Infinity : now + timeoutMs, signal };
 }
 
-/** @throws {TypeError | RangeError} The workflow is none, or an option is wrong. */
+/** Checks the workflow and the options of a child. Throws a `TypeError` or `RangeError`. */
 export function checkChildOptions(
   name: string,
   given: unknown,

@@ -17,7 +17,7 @@ const ENDED: readonly RunState[] = ["done", "failed", "cancelled"];
 /** The kinds with which a run refuses the request itself. */
 const REFUSALS: readonly ErrorKind[] = ["limit-exceeded", "not-encodable", "actor-error"];
 
-/** A `RequestHandler`. A repeated start finds its run, and a repeated event has the id of its request. */
+/** Delivers a stored request. A repeated start finds its run, and a repeated event has the same id. */
 export async function deliverToRun(
   request: StoredRequest,
   runAt: (id: StoredRequest["target"]) => Run,
@@ -34,7 +34,7 @@ export async function deliverToRun(
   }
 }
 
-/** Returns the refusal of a run that has ended. That of a run that has not started is thrown. */
+/** Sends an event. Returns the refusal of an ended run, and throws that of a run not yet started. */
 async function sendEvent(run: Run, request: StoredRequest): Promise<Error | undefined> {
   const refusal = await trySend(run, request);
   if (refusal === undefined) return undefined;

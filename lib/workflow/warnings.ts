@@ -14,7 +14,7 @@ type Mistake =
   | "cancelIgnored"
   | "untaken";
 
-/** The messages. The run and the step are fields of the entry. */
+/** The text of each warning. The run and the step are fields of the log entry. */
 export const WARNINGS: Readonly<Record<Mistake, string>> = {
   awaitOutside: "a workflow awaits something outside of its steps: use run.step() or run.sleep()",
   notAwaited: "a workflow has returned while a step, sleep or wait was open: await it, or ask " +

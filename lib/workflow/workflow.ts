@@ -81,7 +81,7 @@ const ID = check(
   (one) => isText(one) || (Array.isArray(one) && one.every(isText)),
 );
 
-/** What selects runs. */
+/** The checks of the options that select runs. */
 export const RUN_FILTER: OptionTable<RunFilter> = {
   prefix: ID,
   state: check(`${STATE.expected}, or a list of them`, (one) => [one].flat().every(STATE.accepts)),
@@ -102,7 +102,7 @@ const COUNTS_OPTIONS: OptionTable<KeysOptions> = {
 /** The options of `list`. */
 const LIST_OPTIONS: Readonly<Record<string, Check>> = { ...COUNTS_OPTIONS, ...RUN_FILTER };
 
-/** `entity` checks the options that are passed on to it. */
+/** The options of `workflow`. `entity` checks those that are passed on to it. */
 const OPTIONS = {
   backend: withDefault(anything, "sqlite"),
   storagePath: anything,
@@ -195,7 +195,10 @@ export function workflow(name: string, body?: unknown, options?: WorkflowOptions
   };
 }
 
-/** A run is an entity of this class, and so is the limiter of the workflow. */
+/**
+ * Makes the entity class of a workflow's runs and of its limiter. Its fields are stored and other
+ * nodes call its methods, so all their names are fixed, such as `obey` and `confirmOrders`.
+ */
 function runClass(definition: WorkflowDefinition) {
   class Run {
     state: RunSummary = { state: "not-started" };
@@ -401,7 +404,7 @@ function handleOf(access: RunAccess): WorkflowRun {
   };
 }
 
-/** Ignores a value that a callback gets, as in `button.onclick = run.cancel`. */
+/** Reads the option `force`. Ignores what a callback gets, as in `button.onclick = run.cancel`. */
 function readForce(verb: string, options: ForceOptions | undefined): ForceOptions {
   const isPlain = typeof options === "object" && options?.constructor === Object;
   return isPlain ? readOptionBag(verb, options, { force: boolean }) : {};

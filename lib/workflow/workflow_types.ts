@@ -82,7 +82,7 @@ export interface WorkflowContext {
   /** The user who has started the run. Calls from its steps carry that user. */
   readonly user: unknown;
   /**
-   * Aborts when a cancel reaches the workflow, at the same place in each replay.
+   * A signal that aborts when a cancel reaches the workflow, at the same place in each replay.
    *
    * A loop that catches the errors of its steps checks it, or passes it to the SDK that has the loop.
    */
@@ -94,21 +94,21 @@ export interface WorkflowContext {
    * @returns A copy of the result, which must be plain data. Rejects with a copy of the last error.
    */
   step<T>(name: string, body: (step: StepContext) => T, options?: StepOptions): Promise<Awaited<T>>;
-  /** Waits for a time, which is fixed when the run first gets here. It needs no memory meanwhile. */
+  /** Waits for a time, which is fixed when the run first gets here. A sleeping run needs no memory. */
   sleep(name: string, options: SleepOptions): Promise<void>;
   /**
    * Takes the oldest event of this name that `send` has stored, or waits for one.
    *
-   * @throws {PulsingTimeoutError} None has come within `timeoutMs`.
+   * @throws {PulsingTimeoutError} No event has come within `timeoutMs`.
    */
   waitFor<T = unknown>(name: string, options?: WaitForOptions): Promise<T>;
   /**
-   * Starts a run of a workflow exactly once, and waits for its end. It needs no memory meanwhile.
+   * Starts a run of a workflow exactly once, and waits for its end. The wait needs no memory.
    *
    * The child's id is this run's, as an array, and the name with its count: `["r1", "ask#3"]`. It has
    * this run's user and trace, and is cancelled when this run is cancelled, ends or is deleted.
    *
-   * @param workflow Any node may host it. The child waits while none does.
+   * @param workflow The child's workflow, which any node may host. The child waits while none does.
    * @returns A copy of the child's result. Rejects with a copy of its error.
    */
   child<Args extends unknown[], Result>(
@@ -128,7 +128,7 @@ export interface WorkflowContext {
 export interface ChildOptions<Args extends unknown[] = unknown[]> {
   /** The arguments of the child. They may be left out if it needs none. */
   readonly args: Readonly<Args>;
-  /** Cancels the child, and rejects at once with the signal's reason. */
+  /** A signal that cancels the child. `child` then rejects at once with the signal's reason. */
   readonly signal?: AbortSignal;
 }
 
@@ -138,9 +138,9 @@ export interface ChildOptions<Args extends unknown[] = unknown[]> {
  * @category Workflows
  */
 export interface RunAddress {
-  /** The name of its workflow. */
+  /** The name of the run's workflow. */
   readonly workflow: string;
-  /** Its id. */
+  /** The id of the run. */
   readonly id: EntityKey;
 }
 
@@ -157,13 +157,13 @@ export type ChildState = "started" | "done" | "failed" | "cancelled";
  * @category Workflows
  */
 export interface StepContext {
-  /** Unique across runs, and the same in each attempt: the idempotency key for other services. */
+  /** The step's idempotency key for other services: unique across runs, the same in each attempt. */
   readonly stepId: string;
-  /** Counts from 1. An attempt that a shutdown has interrupted is not counted. */
+  /** The number of this attempt, from 1. An attempt that a shutdown has interrupted is not counted. */
   readonly attempt: number;
   /** Whether the step may have begun before, also in an attempt that was not counted. */
   readonly isRepeat: boolean;
-  /** Aborts at the timeout, at the end of a shutdown, and when the step or its run is ended. */
+  /** A signal that aborts at the timeout, at the end of a shutdown, and when the step or run is ended. */
   readonly signal: AbortSignal;
   /** Adds a value to the run's output. Resolves when it is buffered, and rejects after the attempt. */
   readonly emit: (value: unknown) => Promise<void>;
@@ -176,8 +176,8 @@ export interface StepContext {
  */
 export interface StepOptions {
   /**
-   * How often it may run. The first attempt that dies with its process counts, and later ones do if
-   * they ran alone.
+   * How often the step may run. The first attempt that dies with its process counts, and later ones
+   * do if they ran alone.
    *
    * @default 5
    */
@@ -209,12 +209,12 @@ export interface StepOptions {
    */
   readonly timeoutMs?: number;
   /**
-   * With `false`, `cancel()` leaves the step and its attempts alone, unless it has `force`.
+   * Whether `cancel()` aborts the step and its attempts. A cancel with `force` always does.
    *
    * @default true
    */
   readonly cancellable?: boolean;
-  /** Ends the step with the signal's reason, without a further attempt. */
+  /** A signal that ends the step with the signal's reason, without a further attempt. */
   readonly signal?: AbortSignal;
 }
 
@@ -225,7 +225,7 @@ export interface StepOptions {
  */
 export interface ForceOptions {
   /**
-   * `cancel` then ends the run without any clean-up, and `retry` goes on although steps may have
+   * Whether `cancel` ends the run without any clean-up, and `retry` goes on although steps may have
    * undone earlier ones.
    *
    * @default false
@@ -239,11 +239,11 @@ export interface ForceOptions {
  * @category Workflows
  */
 export interface SleepOptions {
-  /** Milliseconds from now. */
+  /** How long the sleep lasts, in milliseconds. */
   readonly afterMs?: number;
-  /** A date, or milliseconds since 1970. */
+  /** When the sleep ends: a date, or milliseconds since 1970. */
   readonly at?: Date | number;
-  /** Ends the sleep early, with the signal's reason. */
+  /** A signal that ends the sleep early, with the signal's reason. */
   readonly signal?: AbortSignal;
 }
 
@@ -254,17 +254,17 @@ export interface SleepOptions {
  */
 export interface WaitForOptions {
   /**
-   * Milliseconds to wait.
+   * How long to wait for the event, in milliseconds.
    *
    * @default Infinity
    */
   readonly timeoutMs?: number;
-  /** Ends the wait with the signal's reason. It then takes no event. */
+  /** A signal that ends the wait with the signal's reason. The wait then takes no event. */
   readonly signal?: AbortSignal;
 }
 
 /**
- * Where a run is. It is `"queued"` while it needs a slot, and `"waiting"` while it has only sleeps,
+ * The state of a run: `"queued"` while it needs a slot, and `"waiting"` while it has only sleeps,
  * waits and children open.
  *
  * @category Workflows
@@ -303,33 +303,33 @@ export type OutputEvent<T = unknown> =
  * @category Workflows
  */
 export interface RunStatus {
-  /** Where the run is. */
+  /** The state of the run. */
   readonly state: RunState;
-  /** Its steps, sleeps, waits and children, in the order in which they began. */
+  /** The run's steps, sleeps, waits and children, in the order in which they began. */
   readonly steps: readonly StepStatus[];
-  /** How many there are, also if `lastSteps` has left some out. */
+  /** How many steps, sleeps, waits and children the run has, also if `lastSteps` leaves some out. */
   readonly stepCount: number;
-  /** The names of the events that it waits for. */
+  /** The names of the events that the run waits for. */
   readonly waitingFor: readonly string[];
   /** The names of the events that were sent and that no wait has taken; absent if there are none. */
   readonly untaken?: readonly string[];
-  /** The index that the next event of its output gets. */
+  /** The index that the next event of the run's output gets. */
   readonly outputLength: number;
-  /** The run that has started it as a child. */
+  /** The run that has started this one as its child. */
   readonly parent?: RunAddress;
-  /** Absent before its start. */
+  /** When the run was started; absent before that. */
   readonly startedAt?: number;
-  /** When it was first cancelled. It may still be cleaning up. */
+  /** When the run was first cancelled. It may still be cleaning up. */
   readonly cancelledAt?: number;
-  /** Absent until it has ended, and again after `retry`. */
+  /** When the run has ended; absent before that, and again after `retry`. */
   readonly endedAt?: number;
-  /** The step or child whose failure has ended it, such as `"ask#3"`. */
+  /** The step or child whose failure has ended the run, such as `"ask#3"`. */
   readonly failedStep?: string;
-  /** The message of the error with which it has ended. */
+  /** The message of the error with which the run has ended. */
   readonly error?: string;
-  /** With `values`: the arguments of `start`. */
+  /** The arguments of `start`. Present only with the option `values`. */
   readonly args?: readonly unknown[];
-  /** With `values`: the user who has started it, if there was one. */
+  /** The user who has started the run, if any. Present only with the option `values`. */
   readonly user?: unknown;
 }
 
@@ -339,33 +339,36 @@ export interface RunStatus {
  * @category Workflows
  */
 export interface StepStatus {
-  /** As the workflow has given it, such as `"add"`. */
+  /** The name that the workflow has given, such as `"add"`. */
   readonly name: string;
-  /** With its count, such as `"add#3"`, as in the output. */
+  /** The name with its count, such as `"add#3"`, as in the output. */
   readonly step: string;
-  /** Whether `step`, `sleep`, `waitFor` or `child` has begun it. */
+  /** Whether `step`, `sleep`, `waitFor` or `child` has begun this entry. */
   readonly kind: "step" | "sleep" | "wait" | "child";
-  /** For a child: the name of its workflow. */
+  /** The name of the child's workflow, if this entry is a child. */
   readonly workflow?: string;
-  /** For a child: its id. */
+  /** The id of the child, if this entry is a child. */
   readonly id?: EntityKey;
-  /** A step is `"waiting"` between attempts. `"cancelled"`: it was aborted, or the run ended first. */
+  /**
+   * The state of the entry. A step is `"waiting"` between attempts, and `"cancelled"` if it was
+   * aborted or the run ended first.
+   */
   readonly state: "running" | "waiting" | "done" | "failed" | "cancelled";
-  /** The attempts that count; 0 for sleeps, waits and children. */
+  /** How many attempts count toward the step's limit; 0 for sleeps, waits and children. */
   readonly attempts: number;
-  /** The message of its last error, unless it is done. */
+  /** The message of the entry's last error, unless the entry is done. */
   readonly error?: string;
-  /** Present while it waits for its turn, because it has died with its process more than once. */
+  /** Present while the step waits for its turn, because it has died with its process more than once. */
   readonly isHeldBack?: true;
-  /** When it first began. */
+  /** When the entry first began. */
   readonly startedAt: number;
-  /** Absent until it or its run has ended. */
+  /** When the entry or its run has ended; absent before that. */
   readonly endedAt?: number;
-  /** While it waits: when the sleep ends, the wait times out, or the next attempt begins. */
+  /** When the sleep ends, the wait times out, or the next attempt begins. Present while waiting. */
   readonly dueAt?: number;
-  /** With `values`, once it is done: the result of a step, or the event that a wait has taken. */
+  /** The result of a step, or the event that a wait has taken. Present only with the option `values`. */
   readonly value?: unknown;
-  /** Its last 20 attempts, including those that do not count. */
+  /** The step's last 20 attempts, including those that do not count. */
   readonly history: readonly AttemptStatus[];
 }
 
@@ -375,15 +378,18 @@ export interface StepStatus {
  * @category Workflows
  */
 export interface AttemptStatus {
-  /** `"lost"`: it died with its process. `"interrupted"`: by a shutdown, a signal or a cancel. */
+  /**
+   * The state of the attempt. It is `"lost"` if it died with its process, and `"interrupted"` if a
+   * shutdown, a signal or a cancel has ended it.
+   */
   readonly state: "running" | "done" | "failed" | "lost" | "interrupted";
-  /** The node on which it ran. */
+  /** The node on which the attempt ran. */
   readonly nodeId: string;
-  /** When it began. */
+  /** When the attempt began. */
   readonly startedAt: number;
-  /** For a lost attempt, this is when the loss was noticed. */
+  /** When the attempt has ended. For a lost attempt, this is when the loss was noticed. */
   readonly endedAt?: number;
-  /** The message of the error with which it has failed. */
+  /** The message of the error with which the attempt has failed. */
   readonly error?: string;
 }
 
@@ -392,11 +398,11 @@ export interface AttemptStatus {
  * the kind `"wrong-state"` if it has not been started.
  *
  * @typeParam Args The arguments of the workflow after its first one.
- * @typeParam Result What it returns.
+ * @typeParam Result What the workflow returns.
  * @category Workflows
  */
 export interface WorkflowRun<Args extends unknown[] = unknown[], Result = unknown> {
-  /** Resolves with `true` once the run is stored, and with `false` if it was started before. */
+  /** Starts the run. Resolves with `true` once it is stored, or `false` if it was started before. */
   start(...args: Args): Promise<boolean>;
   /**
    * Stores an event, which is kept until a `waitFor` of that name takes it.
@@ -411,7 +417,7 @@ export interface WorkflowRun<Args extends unknown[] = unknown[], Result = unknow
   /** Waits for the end of the run, through crashes and moves. Rejects with the run's error. */
   result(): Promise<Result>;
   /**
-   * Tells what is stored, and runs no code of the workflow.
+   * Returns what is stored about the run, and runs no code of the workflow.
    *
    * If the run is deleted or its node dies meanwhile, the call is repeated.
    *
@@ -422,7 +428,7 @@ export interface WorkflowRun<Args extends unknown[] = unknown[], Result = unknow
   /**
    * Aborts the open steps, sleeps and waits, which throw the kind `"cancelled"` in the workflow.
    *
-   * Resolves once that is stored; `result` waits for the clean-up. Does nothing after the end.
+   * Resolves once the cancel is stored; `result` waits for the clean-up. Does nothing after the end.
    * If the run's node dies meanwhile, the call is repeated.
    *
    * @param options With `force`, the run ends at once, and no more of its code runs.
@@ -438,7 +444,10 @@ export interface WorkflowRun<Args extends unknown[] = unknown[], Result = unknow
    * steps after that failure.
    */
   retry(options?: ForceOptions): Promise<void>;
-  /** Deletes the run in any state. Its steps are aborted, its children cancelled, and no `finally` runs. */
+  /**
+   * Deletes the run in any state. Its steps are aborted, its children cancelled, and no `finally`
+   * runs.
+   */
   $delete(): Promise<void>;
   /** Returns the same run with options for its calls. `timeoutMs` covers all tries of a call. */
   $with(options: CallOptions): WorkflowRun<Args, Result>;
@@ -450,7 +459,7 @@ export interface WorkflowRun<Args extends unknown[] = unknown[], Result = unknow
  * @category Workflows
  */
 export interface RunKeysOptions extends KeysOptions {
-  /** Only the runs in this state. That reads the record of each run, but wakes none. */
+  /** Selects only the runs in this state. That reads the record of each run, but wakes none. */
   readonly state?: RunState;
 }
 
@@ -469,13 +478,13 @@ export type ListedState = Exclude<RunState, "not-started">;
 export interface RunRow {
   /** The key of the run. */
   readonly id: EntityKey;
-  /** Where it is. */
+  /** The state of the run. */
   readonly state: ListedState;
-  /** When it was started. A retry does not change that. */
+  /** When the run was started. A retry does not change that. */
   readonly startedAt: number;
-  /** Absent until it has ended, and again after `retry`. */
+  /** When the run has ended; absent before that, and again after `retry`. */
   readonly endedAt?: number;
-  /** The run whose child it is. */
+  /** The run that has started this one as its child. */
   readonly parent?: RunAddress;
 }
 
@@ -492,13 +501,13 @@ export type RunCounts = Readonly<Record<ListedState, number>>;
  * @category Workflows
  */
 export interface RunFilter {
-  /** Only ids that begin with this text, or with these parts. `["acme"]` selects a tenant. */
+  /** Selects only ids that begin with this text, or with these parts. `["acme"]` selects a tenant. */
   readonly prefix?: string | readonly string[] | undefined;
-  /** Only runs in this state, or in one of these. */
+  /** Selects only runs in this state, or in one of these. */
   readonly state?: ListedState | readonly ListedState[] | undefined;
   /** The last row of the page before. That run need not exist any more. */
   readonly after?: Pick<RunRow, "id" | "startedAt"> | undefined;
-  /** The most rows. By default there is no limit. */
+  /** The most rows to list. By default there is no limit. */
   readonly limit?: number | undefined;
 }
 

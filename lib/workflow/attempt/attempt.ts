@@ -26,7 +26,7 @@ import { UnstoredItems } from "./unstored_items.ts";
 export interface StepCode {
   readonly body: (step: StepContext) => unknown;
   readonly options: CheckedStepOptions;
-  /** Runs code with the `AsyncLocalStorage` values of that call. */
+  /** Runs code with the `AsyncLocalStorage` values that the call of `run.step` had. */
   readonly inScopes: <R>(body: () => R) => R;
 }
 
@@ -35,8 +35,9 @@ export interface AttemptPlan extends Pick<StepContext, "stepId" | "attempt" | "i
   readonly id: AttemptId;
   readonly code: StepCode;
   readonly outputLength: number;
-  /** Those of the call that has started the run. The user is JSON. */
+  /** The user who has started the run, as JSON. */
   readonly user: string | undefined;
+  /** The trace of the call that has started the run. */
   readonly traceparent: string | undefined;
 }
 
@@ -46,7 +47,7 @@ export interface AttemptListener {
   onOutcome(outcome: AttemptOutcome): void;
 }
 
-/** Once it has an outcome, its code may go on but has no effect. */
+/** One call of a step's function. After its outcome, the function may go on but has no effect. */
 export class Attempt {
   readonly env: RunEnvironment;
   readonly id: AttemptId;
@@ -56,11 +57,11 @@ export class Attempt {
   readonly #context: StepContext;
   readonly #items: UnstoredItems;
   #outcome: AttemptOutcome | undefined = undefined;
-  /** On the clock of the node; `undefined` until the function is called. */
+  /** When the function was called, on the node's clock; `undefined` before that. */
   #beganAt: number | undefined = undefined;
   #timeout: Timer | undefined = undefined;
   #work: ObservedWork | undefined = undefined;
-  /** `undefined` once it is closed. */
+  /** The callbacks of `whenClosed`; `undefined` once the attempt is closed. */
   #onClosed: (() => void)[] | undefined = [];
 
   constructor(env: RunEnvironment, plan: AttemptPlan, listener: AttemptListener) {
@@ -83,12 +84,12 @@ export class Attempt {
     };
   }
 
-  /** Whether its run needs nothing more from it. */
+  /** Whether the run needs nothing more from this attempt. */
   get isClosed(): boolean {
     return this.#onClosed === undefined;
   }
 
-  /** Whether it has items or an outcome for which it has no receipt. */
+  /** Whether the attempt has items or an outcome that no receipt has confirmed. */
   get hasNews(): boolean {
     return this.#items.length > 0 || this.#outcome !== undefined;
   }
@@ -98,14 +99,14 @@ export class Attempt {
     else this.#onClosed.push(callback);
   }
 
-  /** The next report. */
+  /** Makes a report of the oldest unstored items, with the outcome if no item is left. */
   report(): Report {
     const items = this.#items.nextBatch();
     const outcome = items.length === this.#items.length ? this.#outcome : undefined;
     return { id: this.id, since: this.#items.stored, items, outcome };
   }
 
-  /** The first receipt calls the function, since the attempt must be stored before it runs. */
+  /** Takes a receipt. The first one calls the function, since the attempt is stored by then. */
   onReceipt(receipt: Receipt): void {
     if (receipt.kind === "over") return this.#close(receipt.reason);
     this.#items.onStored(receipt);
@@ -134,7 +135,7 @@ export class Attempt {
     this.refuse(error);
   }
 
-  /** Its entry in the list of what runs on the node. */
+  /** Describes the attempt for the list of what runs on the node. */
   describe(): RunningWork {
     const { envelope } = this;
     return {
@@ -222,7 +223,7 @@ export class Attempt {
     this.listener.onOutcome(outcome);
   }
 
-  /** Comes after the outcome, so that the listeners of the signal cannot emit. */
+  /** Aborts the step's signal. The outcome is set first, so that the signal's listeners cannot emit. */
   #abort(reason: unknown): void {
     this.#work?.end(reason);
     this.envelope.cancel(reason);

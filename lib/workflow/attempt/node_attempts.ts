@@ -10,11 +10,11 @@ import { endsWithin } from "../../world/clock.ts";
 import { outOfShutdownTime } from "../errors.ts";
 import type { Attempt } from "./attempt.ts";
 
-/** Has each attempt from its begin until its run has stored its end. */
+/** Tracks each attempt of a node, from its start until its run has stored its end. */
 export class NodeAttempts {
   readonly #services: ServiceHost;
   readonly #all = new Set<Attempt>();
-  /** By the label of their run. No set is empty. */
+  /** The attempts by the label of their run. No set is empty. */
   readonly #byRun = new Map<string, Set<Attempt>>();
   #lastToken: number;
 

@@ -1,9 +1,10 @@
 /**
  * Connects an attempt with its run once the instance that began it has ended.
  *
- * It calls the run like any other caller, so it finds the run after a move or an outage. Reports carry
- * the items and the outcome. Between them an open stream tells the run that the attempt is alive, and
- * its end tells the attempt to ask again: the run may have moved, or given the attempt up.
+ * A reporter calls the run like any caller, so it finds the run after a move or an outage. Reports
+ * carry the items and the outcome. Between them an open stream tells the run that the attempt is
+ * alive, and its end tells the attempt to ask again: the run may have moved, or given the attempt
+ * up.
  *
  * @module
  */
@@ -25,7 +26,7 @@ const LONGEST_PAUSE_MS = 1_000;
 /** The shortest time between two streams, in case they keep ending at once. */
 const MIN_WATCH_MS = 250;
 
-/** Reports until a receipt closes the attempt, or the system ends. */
+/** Sends the reports of one attempt, until a receipt closes the attempt or the system ends. */
 export class Reporter implements AttemptListener {
   readonly #attempt: Attempt;
   readonly #run: ReportTarget;
@@ -36,7 +37,7 @@ export class Reporter implements AttemptListener {
   /** Takes over as the listener of an attempt. */
   static start(attempt: Attempt): void {
     const reporter = new Reporter(attempt);
-    // It has the user of the run, but does not end when the attempt is aborted.
+    // The sender has the user of the run, but does not end when the attempt is aborted.
     const sender = new Envelope(undefined, undefined);
     sender.chain = attempt.envelope.chain;
     attempt.listener = reporter;
@@ -78,7 +79,7 @@ export class Reporter implements AttemptListener {
     }
   }
 
-  /** Most failures pass, and the report is sent again. */
+  /** Handles the failures of a report that another try would not fix. */
   #onFailure(error: unknown): void {
     // A node of version 0.2.0 has the run, and has given the attempt up.
     if (isPulsingError(error, "method-not-found")) this.#attempt.onReceipt({ kind: "over" });
@@ -107,7 +108,7 @@ export class Reporter implements AttemptListener {
     this.#wake?.();
   }
 
-  /** Ends early when the attempt is closed. */
+  /** Waits for a time, or until the attempt is closed. */
   #pause(ms: number): Promise<void> {
     return sleep(this.#attempt.env.services.clock, ms, this.#closed.signal).catch(() => {});
   }

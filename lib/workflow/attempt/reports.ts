@@ -1,7 +1,7 @@
 /**
  * What an attempt and its run say to each other when they are not in the same instance.
  *
- * These shapes travel in calls to the entity of the run. A report may arrive twice or late.
+ * These shapes travel between nodes, so their fields are fixed. A report may arrive twice or late.
  *
  * @module
  */
@@ -10,10 +10,10 @@ import type { StepRecord } from "../journal/journal_records.ts";
 
 /** Identifies an attempt. A run takes reports only from the running attempt of a step. */
 export interface AttemptId {
-  /** Such as `"add#3"`. */
+  /** The step's name and count, such as `"add#3"`. */
   readonly step: string;
   readonly nodeId: string;
-  /** Unique on that node. */
+  /** The attempt's number, which is unique on its node. */
   readonly token: number;
 }
 
@@ -25,7 +25,7 @@ export type AttemptOutcome = StepRecord & {
 /** How much of an attempt's output is stored. */
 export interface Progress {
   readonly itemCount: number;
-  /** The length of the run's output at that time. All further items of the attempt come after it. */
+  /** The length of the run's output at the receipt. The attempt's further items come after it. */
   readonly outputLength: number;
 }
 
@@ -34,7 +34,7 @@ export interface Report {
   readonly id: AttemptId;
   readonly since: Progress;
   readonly items: readonly Uint8Array[];
-  /** Present once it has ended, and `items` has the last of its items. */
+  /** How the attempt has ended, once `items` has the last of its items. */
   readonly outcome: AttemptOutcome | undefined;
 }
 
@@ -46,6 +46,6 @@ export type Receipt =
 /** The methods of a run's entity that an attempt calls. */
 export interface ReportTarget {
   report(report: Report): Promise<Receipt>;
-  /** A stream without items. It ends when the attempt is over, or the run leaves that instance. */
+  /** Opens a stream without items, which ends when the attempt is over or the run leaves its instance. */
   watchAttempt(id: AttemptId): Promise<AsyncIterable<never>>;
 }

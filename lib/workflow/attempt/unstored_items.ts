@@ -8,20 +8,20 @@ import type { Progress } from "./reports.ts";
 
 /** With this many items, `emit` waits until some are stored. */
 const MAX_ITEMS = 1_024;
-/** With this many bytes, it does too. */
+/** With this many bytes, `emit` waits until some are stored. */
 const MAX_BYTES = 1_048_576;
 /** A report ends with the item that reaches this size. */
 const BATCH_BYTES = 262_144;
 
-/** Keeps the items until a receipt counts them. */
+/** Keeps the items of an attempt until a receipt says that they are stored. */
 export class UnstoredItems {
-  /** What the latest receipt has said. */
+  /** How much of the output is stored, according to the latest receipt. */
   stored: Progress;
   #items: Uint8Array[] = [];
   #bytes = 0;
   #room: PromiseWithResolvers<void> | undefined = undefined;
 
-  /** @param outputLength That of the run when the attempt begins. */
+  /** @param outputLength The length of the run's output when the attempt begins. */
   constructor(outputLength: number) {
     this.stored = { itemCount: 0, outputLength };
   }
@@ -30,7 +30,7 @@ export class UnstoredItems {
     return this.#items.length;
   }
 
-  /** Resolves when there is room for another item. */
+  /** Adds an item, and resolves when there is room for another. */
   add(item: Uint8Array): Promise<void> {
     this.#items.push(item);
     this.#bytes += item.length;

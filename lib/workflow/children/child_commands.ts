@@ -1,9 +1,11 @@
 /**
  * What a parent and a child tell each other, and what a child does about a command.
  *
- * A command says what the parent wants, not what has changed, so it may be repeated. Before a command
- * starts or restarts a run, that run asks the parent whether it still holds. So no late command starts a
- * child twice, even if the first one was deleted meanwhile.
+ * A command says what the parent wants, not what has changed, so it may be repeated. Before a
+ * command starts or restarts a run, that run asks the parent whether it still holds. So no late
+ * command starts a child twice, even if the first one was deleted meanwhile.
+ *
+ * Commands, answers and ends travel between nodes, and links are stored, so their fields are fixed.
  *
  * @module
  */
@@ -16,20 +18,21 @@ import type { RunAddress, RunState } from "../workflow_types.ts";
 /** How long a new parent waits for the cancelled child of an earlier one to finish its clean-up. */
 const CLEAN_UP_MS = 10_000;
 
-/** Names one round of one child. See `Child` for the numbers. */
+/** Names one round of one child. `Child` explains the numbers. The names of the fields are fixed. */
 export interface ChildId {
-  /** That of the parent's start. */
+  /** The `uid` in the start record of the parent. */
   readonly uid: string;
   readonly step: string;
   readonly birth: number;
   readonly round: number;
 }
 
-/** From a parent to a child. */
+/** A parent's command to a child, which is the argument of the remote method `obey`. */
 export interface ChildCommand extends ChildId {
   readonly parent: RunAddress;
+  /** The state that the parent desires. The name is fixed by the wire. */
   readonly wish: DesiredState;
-  /** Left out once the child is known to have started. */
+  /** The child's arguments; left out once the child is known to have started. */
   readonly args: Uint8Array | undefined;
   readonly user: string | undefined;
   readonly traceparent: string | undefined;
@@ -38,7 +41,7 @@ export interface ChildCommand extends ChildId {
 /** The answer to a command. After `"later"` the parent sends it again. */
 export type CommandAnswer = "accepted" | "later" | { readonly refusal: StoredError };
 
-/** From a child to its parent. */
+/** A child's report to its parent of how it has ended. */
 export interface ChildEnd extends ChildId {
   readonly state: "done" | "failed" | "cancelled";
   readonly value?: Uint8Array | undefined;
@@ -56,19 +59,22 @@ export interface ExistingRun {
   readonly state: RunState;
   readonly link: ParentLink | undefined;
   readonly hasEnded: boolean;
-  /** Whether it has messages to deliver, which a delete would lose. */
+  /** Whether the run has messages to deliver, which a delete would lose. */
   readonly hasUnsent: boolean;
-  /** `undefined` unless it is open and was cancelled. */
+  /** The time since the run's cancel; `undefined` unless it is open and was cancelled. */
   readonly cancelledForMs: number | undefined;
 }
 
 /**
- * What the holder does about a command that its parent has confirmed, and that it does not follow yet.
+ * Decides what the run with a child's id does about a new command that the parent has confirmed.
  *
- * - `"adopt"`: it is that child, and goes on or reports its end again.
- * - `"retry"`: it is that child, and has failed.
- * - `"replace"`: it is deleted, and the next copy of the command starts the child.
- * - `"evict"`: it is a child that the parent has forgotten, and is cancelled first.
+ * - `"start"`: the id is free, and the child starts.
+ * - `"adopt"`: the run is that child, and goes on or reports its end again.
+ * - `"retry"`: the run is that child, and has failed.
+ * - `"replace"`: the run is deleted, and the next copy of the command starts the child.
+ * - `"evict"`: the run is a child that the parent has forgotten, and is cancelled first.
+ * - `"wait"`: the run still cleans up or has messages, and the parent asks again.
+ * - `"refuse"`: the run belongs to somebody else, and the child fails.
  */
 export function decideCommand(
   command: ChildCommand,
@@ -92,7 +98,7 @@ export function childKey(parent: EntityKey, step: string): string[] {
   return typeof parent === "string" ? [parent, step] : [...parent, step];
 }
 
-/** Only the fields that name the child. */
+/** Copies only the fields that name a child. */
 export function childIdOf({ uid, step, birth, round }: ChildId): ChildId {
   return { uid, step, birth, round };
 }

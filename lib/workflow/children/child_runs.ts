@@ -1,5 +1,5 @@
 /**
- * The side of the parent: sends commands to its children, and records what they report.
+ * Sends the commands of a parent to its children, and records what they report.
  *
  * @module
  */
@@ -19,7 +19,7 @@ import {
   type CommandAnswer,
 } from "./child_commands.ts";
 
-/** A parent whose children report stays in memory for one `idleMs` for each so many entries. */
+/** For this many entries, a parent whose children report stays in memory for one more `idleMs`. */
 const ENTRIES_PER_IDLE_TIME = 10;
 
 /** The children of one loaded run. */
@@ -73,7 +73,7 @@ export class ChildRuns {
     this.#recordEnd(this.#storable(end));
   }
 
-  /** The storage of the child may take larger values than that of its parent. */
+  /** Replaces a child's result with an error if it is too large for the parent's storage. */
   #storable(end: ChildEnd): ChildEnd {
     const { values } = this.#home.env;
     try {
@@ -95,7 +95,7 @@ export class ChildRuns {
     return "delivered";
   }
 
-  /** A failure that would come again counts as a refusal. */
+  /** Sends a command to a child. A failure that would come again counts as a refusal. */
   async #ask(workflow: string, command: ChildCommand): Promise<CommandAnswer> {
     const { services, entity, values } = this.#home.env;
     const to = { workflow, id: childKey(entity.key, command.step) };

@@ -1,5 +1,5 @@
 /**
- * The side of the child: tells its parent how it has ended.
+ * Tells the parent of a child how that child has ended.
  *
  * @module
  */
@@ -13,9 +13,9 @@ import { type ChildEnd, childIdOf, type ParentLink } from "./child_commands.ts";
 
 const TOPIC = "parent";
 
-/** The parent of one loaded run. */
+/** Reports the end of one loaded run to its parent. */
 export class ParentReport {
-  /** What the next write stores. */
+  /** The link to the parent that the next write stores. */
   link: ParentLink;
   readonly #home: RunHome;
   readonly #outbox: Outbox;
@@ -55,7 +55,7 @@ export class ParentReport {
     return callInBatch(this.#home.env.services, call, (end.value ?? end.error?.bytes)?.length);
   }
 
-  /** The parent gets the error in place of a result that no message can hold. */
+  /** Sends the parent an error in place of a result that is too large for a message. */
   #sendFailure(end: ChildEnd, error: unknown): Promise<void> {
     if (!isPulsingError(error, "limit-exceeded") || error.retryable) throw error;
     const stored = this.#home.env.values.encodeError(error);

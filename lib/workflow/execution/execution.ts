@@ -1,7 +1,7 @@
 /**
  * One call of a workflow's function, from the top. It replays what is recorded, then goes on.
  *
- * It advances in turns, and the workflow's microtasks run out between two of them. A turn settles
+ * An execution advances in turns, and the workflow's microtasks run out between them. A turn settles
  * one promise: of those that the workflow has asked for, the one whose end was recorded first. Only
  * when there is none does anything new happen. A first run and a replay take the same turns, so they
  * see the same order.
@@ -38,10 +38,10 @@ import { StepPromise } from "./step_promise.ts";
 
 /** After this many turns in a row, the event loop gets a turn. */
 const TURNS_IN_A_ROW = 256;
-/** The same after turns that have decoded this many bytes. */
+/** After turns that have decoded this many bytes, the event loop gets a turn. */
 const BYTES_IN_A_ROW = 1_048_576;
 
-/** Once it has stopped, no promise of the workflow settles, so none of its code runs. */
+/** Runs a workflow's function once. After `stop`, none of the workflow's promises settles. */
 export class Execution {
   readonly #home: RunHome;
   readonly #journal: Journal;
@@ -49,36 +49,38 @@ export class Execution {
   readonly #envelope: Envelope;
   /** The entries that the workflow has asked for and whose promises have not settled, by id. */
   readonly #pending = new Map<string, PendingEntry>();
-  /** Those that have ended, by the index of that record. */
+  /** The pending entries whose end is recorded, ranked by the index of that record. */
   readonly #ready = new PriorityQueue<PendingEntry>();
   readonly #waits = new OpenWaits();
   readonly #mistakes: Mistakes;
   readonly #replay: Replay;
   readonly #cancellation: Cancellation;
-  /** The steps to advance when the workflow next has nothing to take. */
+  /** The steps to advance in the next turn that has no entry to settle. */
   #fresh: Step[] = [];
   /** The steps that have an attempt, or wait for their turn as suspects. */
   readonly #active = new Set<Step>();
-  /** The steps that were to begin while none may. */
+  /** The steps that would have begun, and wait for `RunHome.mayBegin`. */
   #postponed: Step[] = [];
   /** The entry behind each error that the workflow has got. */
   readonly #origins = new WeakMap<object, string>();
   /** The step that has failed, if the workflow has asked for nothing since. */
   #lastFailure: string | undefined = undefined;
+  /** How many entries have been settled. */
   #settled = 0;
-  /** How many of the promises that are not settled belong to steps. */
+  /** How many of the pending entries are steps. */
   #pendingSteps = 0;
   #hasNewChild = false;
-  /** Set until the process has outlived this replay. */
+  /** The guard of this replay, until the process has survived the replay. */
   #guard: ReplayCrashGuard | undefined;
   /** Whether the journal has to be durable before the workflow gets anything more. */
   #mustWrite = false;
+  /** Whether a turn is running or will follow. False while the execution is idle. */
   #isScheduled = true;
   #turnsInARow = 0;
   #bytesInARow = 0;
   #isStopped = false;
 
-  /** @param guard `undefined` for the first execution of a run. */
+  /** Calls the workflow in a microtask. `guard` is `undefined` unless this is a replay. */
   constructor(home: RunHome, guard: ReplayCrashGuard | undefined) {
     this.#home = home;
     this.#journal = home.journal;
@@ -95,13 +97,13 @@ export class Execution {
     outsideCalls(() => inMicrotask(() => this.#run()));
   }
 
-  /** Whether it is working, as opposed to waiting for a time or an event. */
+  /** Whether the execution is working, as opposed to waiting for a time, an event or a slot. */
   get isActive(): boolean {
     return this.#isScheduled || this.awaitsOutside || this.#active.size + this.#fresh.length > 0 ||
       (this.isBlocked && !this.#home.lacksSlot);
   }
 
-  /** Whether it has steps that would begin if they might. */
+  /** Whether steps are ready to begin, but the run does not allow that yet. */
   get isBlocked(): boolean {
     return this.#postponed.length > 0;
   }
@@ -116,19 +118,19 @@ export class Execution {
     return !this.isActive && this.#pendingSteps === 0;
   }
 
-  /** When the next sleep, wait or pause ends. */
+  /** The wall time at which the next sleep, timeout or backoff ends. */
   get dueAt(): number {
     return this.#waits.dueAt;
   }
 
-  /** Takes a turn soon, since something has happened. */
+  /** Schedules a turn, unless one is scheduled already. */
   wake(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
     inMicrotask(this.#queueTurn);
   }
 
-  /** Forgets the workflow where it is. Its attempts go on. */
+  /** Abandons the workflow's function where it is. Running attempts go on. */
   stop(): void {
     this.#isStopped = true;
     for (const step of this.#active) step.release();
@@ -137,14 +139,14 @@ export class Execution {
     }
   }
 
-  /** A step that the workflow has not asked for yet finds its entry as it is then. */
+  /** Continues a step whose attempt has ended. A step that is not pending yet reads that end later. */
   onAttemptEnd(id: string): void {
     const step = this.#pending.get(id)?.step;
     if (step !== undefined && this.#active.delete(step)) this.#onRest(step);
     this.wake();
   }
 
-  /** The same for a child that has reported. */
+  /** Queues the recorded end of a child. A child that is not pending yet reads that end later. */
   onChildEnd(id: string): void {
     const pending = this.#pending.get(id);
     const end = this.#entry(id)?.end;
@@ -157,7 +159,7 @@ export class Execution {
     const { definition: { body }, values, entity } = this.#home.env;
     this.#queueTurn();
     try {
-      const args = values.decode(this.#journal.history.start?.args) as unknown[]; // `start` has checked it
+      const args = values.decode(this.#journal.history.start?.args) as unknown[]; // `start` has checked them
       const context = runContext(this.#home, this.#cancellation.signal, this.#ask);
       const value = await runAcrossTurns(this.#envelope, body, context, ...args);
       if (this.#isStopped) return;
@@ -200,12 +202,13 @@ export class Execution {
       }
       this.#mistakes.checkAsk(name, pending.id);
       this.#open(kind, pending, planned);
-      return promise as Promise<unknown> as Promise<T>; // as the user says
+      return promise as Promise<unknown> as Promise<T>; // the user has declared the type
     } catch (error) {
       return quietRejection(error);
     }
   };
 
+  /** Makes an entry pending, and queues its recorded end or whatever will end it. */
   #open(kind: Entry["kind"], pending: PendingEntry, planned: Plan): void {
     const entry = this.#entry(pending.id);
     const refusal = entry ? this.#replay.checkKind(entry, kind) : this.#checkNewEntry(kind);
@@ -258,7 +261,7 @@ export class Execution {
     if (kind === "wait" && recorded === undefined) {
       this.#mistakes.checkWait(step, this.#waits.oldest(nameOf(step)));
     }
-    this.#waits.add(this.#entry(step) as Entry); // the record has made it
+    this.#waits.add(this.#entry(step) as Entry); // the record has made the entry
   }
 
   readonly #queueTurn = (): void => afterMicrotasks(this.#turn);
@@ -287,6 +290,7 @@ export class Execution {
     });
   };
 
+  /** Writes the run once no turn has anything to do. A replay first waits for its guard. */
   #onIdle(): void {
     if (this.#guard !== undefined) return this.#guard.awaitSurvival(() => this.#onSurvived());
     this.#isScheduled = false;
@@ -352,9 +356,10 @@ export class Execution {
     else this.#onRest(step);
   }
 
+  /** Queues a step without an attempt: for its result, its backoff or its next attempt. */
   #onRest(step: Step): void {
     const entry = this.#entry(step.id) as Entry; // a step rests only after an attempt
-    const pending = this.#pending.get(step.id) as PendingEntry; // it has not been settled
+    const pending = this.#pending.get(step.id) as PendingEntry; // the step is not settled yet
     if (entry.end !== undefined) this.#ready.add(entry.end.index, pending);
     else if (entry.dueAt !== undefined) this.#waits.add(entry);
     else this.#fresh.push(step);
@@ -378,6 +383,7 @@ export class Execution {
     attempts.abort(pending.id, error);
   }
 
+  /** Gives the workflow the recorded result or error of an entry. */
   #settle(pending: PendingEntry): void {
     const { id, step, resolve, reject, signal, onAbort } = pending;
     const { values } = this.#home.env;

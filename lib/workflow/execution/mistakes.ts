@@ -10,7 +10,7 @@ import { WARNINGS } from "../warnings.ts";
 import type { PendingEntry } from "./pending_entry.ts";
 import type { Step } from "./step.ts";
 
-/** Watches one execution. It only logs, and changes nothing that the workflow gets. */
+/** Watches one execution for mistakes. It only logs, and changes nothing that the workflow gets. */
 export class Mistakes {
   readonly #home: RunHome;
   readonly #pending: ReadonlyMap<string, PendingEntry>;
@@ -19,13 +19,13 @@ export class Mistakes {
   /** The names of what the cancel has aborted, until the workflow asks for one of them again. */
   readonly #cancelledNames = new Set<string>();
 
-  /** @param asked What the execution has not settled yet. */
+  /** @param pending The entries that the execution has not settled yet. */
   constructor(home: RunHome, pending: ReadonlyMap<string, PendingEntry>) {
     this.#home = home;
     this.#pending = pending;
   }
 
-  /** Notes an entry that has just left `asked`. */
+  /** Notes an entry that has just been settled. */
   onSettled({ id, turn }: PendingEntry, { end }: Entry): void {
     if (this.#pending.size > 0) this.#winners.set(turn, nameOf(id));
     if (end?.kind === "cancelled") this.#cancelledNames.add(nameOf(id));

@@ -10,10 +10,10 @@ import { PriorityQueue } from "./priority_queue.ts";
 /** The entries that one execution waits for, by their times and by the names of their events. */
 export class OpenWaits {
   readonly #timed = new PriorityQueue<Entry>();
-  /** The oldest first. No set is empty. */
+  /** The waits for each name of an event, the oldest first. No set is empty. */
   readonly #byName = new Map<string, Set<Entry>>();
 
-  /** `Infinity` if none has a time. */
+  /** The earliest wall time at which an entry is due; `Infinity` if none has a time. */
   get dueAt(): number {
     return this.#timed.firstRank;
   }

@@ -7,12 +7,12 @@
 import type { Step } from "./step.ts";
 import type { StepPromise } from "./step_promise.ts";
 
-/** It exists until its promise is settled. */
+/** An entry that the workflow has asked for, until its promise is settled. */
 export interface PendingEntry extends PromiseWithResolvers<unknown> {
-  /** Such as `"add#3"`. */
+  /** The entry's name and count, such as `"add#3"`. */
   readonly id: string;
   readonly promise: StepPromise;
-  /** The number of the turn in which it was asked for. */
+  /** The number of the turn in which the workflow asked for the entry. */
   readonly turn: number;
   step?: Step;
   signal?: AbortSignal;

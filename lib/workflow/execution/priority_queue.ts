@@ -1,17 +1,17 @@
 /**
- * A queue that hands out its items by rank, and those of one rank in their order.
+ * A queue that hands out its items by rank, the lowest first, and equal ranks in their order.
  *
  * @module
  */
 
 import { partitionPoint } from "../../world/partition_point.ts";
 
-/** A sorted array: most items arrive in order, and are added at its end. */
+/** A priority queue in a sorted array, since most items arrive in order and go to its end. */
 export class PriorityQueue<T> {
   #items: { readonly rank: number; readonly item: T }[] = [];
   #head = 0;
 
-  /** `Infinity` if it is empty. */
+  /** The lowest rank; `Infinity` if the queue is empty. */
   get firstRank(): number {
     return this.#items[this.#head]?.rank ?? Infinity;
   }

@@ -23,7 +23,7 @@ const TIMERS = [4, 16, 128];
 /** A run fails when this many of its replays in a row have died. */
 export const MAX_DEAD_REPLAYS: number = TIMERS.length;
 
-/** Lasts from the decision to replay until it is stored that the process has survived. */
+/** Watches one replay, from the decision to replay until its survival is stored. */
 export class ReplayCrashGuard {
   readonly #services: ServiceHost;
   readonly #deaths: number;
@@ -43,7 +43,7 @@ export class ReplayCrashGuard {
     else this.#leaveSuspects = this.#services.service(Suspects).enter({ deaths, limit: 1, begin });
   }
 
-  /** To be called when the replay has nothing more to do. Calls back if the process stays alive. */
+  /** Calls back if the process stays alive for some timers after the replay has become idle. */
   awaitSurvival(onSurvived: () => void): void {
     const countDown = (timers: number) => {
       if (timers === 0) return onSurvived();
@@ -52,7 +52,7 @@ export class ReplayCrashGuard {
     countDown(TIMERS[this.#deaths] ?? 0);
   }
 
-  /** Lets the next suspect begin. It may be called again. */
+  /** Stops watching, and lets the next suspect begin. A second call is harmless. */
   end(): void {
     this.#timer?.cancel();
     this.#leaveSuspects?.();

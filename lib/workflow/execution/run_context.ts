@@ -30,11 +30,11 @@ export type Plan = Step | CheckedWaitOptions | ChildPlan;
 /**
  * Opens an entry, and returns its promise. What `plan` throws rejects that promise.
  *
- * @typeParam T What the user says that the result is.
+ * @typeParam T The type that the user has declared for the result.
  */
 export type Ask = <T>(kind: Entry["kind"], name: string, plan: (id: string) => Plan) => Promise<T>;
 
-/** @param signal Becomes `run.signal`. */
+/** Makes the first argument of a workflow's function. `signal` becomes `run.signal`. */
 export function runContext(home: RunHome, signal: AbortSignal, ask: Ask): WorkflowContext {
   const { user } = home.journal.history.start ?? {};
   const now = () => home.env.services.clock.wallTime();
@@ -58,7 +58,7 @@ export function runContext(home: RunHome, signal: AbortSignal, ask: Ask): Workfl
   };
 }
 
-/** Throws in each replay alike if the id or the arguments cannot be stored. */
+/** Encodes a child's arguments. Throws, in each replay too, if they or its id cannot be stored. */
 function planChild(
   { entity, values }: RunEnvironment,
   step: string,

@@ -22,11 +22,11 @@ export interface Ending {
   readonly outcome: Outcome;
   /** The step whose failure `retry` would take back. */
   readonly culprit?: string | undefined;
-  /** Set for `cancel({ force: true })`. */
+  /** Whether `cancel({ force: true })` ends the run. */
   readonly isForced?: true;
 }
 
-/** Adds the last record, and counts the run. */
+/** Adds the last record of a run to its journal, and counts the run in the metrics. */
 export function endRun(env: RunEnvironment, journal: Journal, ending: Ending): void {
   const { services, workflow, entity } = env;
   const { inbox, inboxSize, start } = journal.history;

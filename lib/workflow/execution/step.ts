@@ -11,21 +11,21 @@ import type { RunHome } from "../run_home.ts";
 import { Suspects } from "./suspects.ts";
 
 /**
- * What follows {@link Step.advance}.
+ * Where a step is after {@link Step.advance}.
  *
- * - `"active"`: it has an attempt, or waits for its turn as a suspect.
- * - `"resting"`: it has ended, or has to be advanced again at the time in its entry.
- * - `"ready"`: it would begin, and has to be advanced again when steps may.
+ * - `"active"`: the step has an attempt, or waits for its turn as a suspect.
+ * - `"resting"`: the step has ended, or has to be advanced again at the time in its entry.
+ * - `"ready"`: the step would begin, and has to be advanced again when steps may.
  */
 export type StepPhase = "active" | "resting" | "ready";
 
-/** It belongs to one execution, and its attempts may outlive that. */
+/** A pending step of one execution. Its attempts may outlive that execution. */
 export class Step {
-  /** Such as `"add#3"`. */
+  /** The step's name and count, such as `"add#3"`. */
   readonly id: string;
   readonly code: StepCode;
   readonly #home: RunHome;
-  /** Set while it waits for its turn as a suspect. */
+  /** Takes the step out of the suspects, while it waits for its turn among them. */
   #leaveSuspects: (() => void) | undefined = undefined;
 
   constructor(home: RunHome, id: string, code: StepCode) {
@@ -53,7 +53,7 @@ export class Step {
     return "active";
   }
 
-  /** Gives up its place among the suspects that wait. */
+  /** Gives up the step's place among the waiting suspects. */
   release(): void {
     this.#leaveSuspects?.();
     this.#leaveSuspects = undefined;

@@ -5,7 +5,7 @@
  */
 
 /**
- * Knows whether the workflow has used it, and otherwise behaves as an ordinary promise.
+ * A promise that knows whether the workflow has used it.
  *
  * `await`, `then` and `Promise.race` all read its `constructor`. An override of `then` would see
  * them too, but would delay the value, so that a settled step could lose a race against a constant.
@@ -22,7 +22,7 @@ export class StepPromise extends Promise<unknown> {
 
   #isUsed = false;
 
-  /** Its rejection needs no handler, since the loser of a race may fail later. */
+  /** Makes a promise whose rejection needs no handler, since the loser of a race may fail later. */
   static pending(): PromiseWithResolvers<unknown> & { readonly promise: StepPromise } {
     const made = this.withResolvers<unknown>() as ReturnType<typeof this.pending>; // of this class
     made.promise.catch(() => {});

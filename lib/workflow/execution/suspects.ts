@@ -1,9 +1,10 @@
 /**
  * Finds the step or the replay that kills its process, without failing or serializing the others.
  *
- * All that have died with a process are suspects. After one death, steps run together at once, since
- * a crash is rarely their fault. After another, they run in three rounds: each half of those that died
- * last, then the rest. A guilty step is thus in a smaller group each time, until it dies alone.
+ * Whatever has died with a process is a suspect. After one death, steps run together at once, since
+ * a crash is rarely their fault. After another, they run in three rounds: each half of those that
+ * died last, then the rest. A guilty step is thus in a smaller group each time, until it dies
+ * alone.
  *
  * @module
  */
@@ -21,11 +22,11 @@ const GATHER_MS = 2_000;
 /** A step or a replay that has died with its process. */
 export interface Suspect {
   readonly deaths: number;
-  /** Half of the group in which it last died. With 1 it runs alone. */
+  /** The suspect's largest group: half of the one in which it last died. With 1 it runs alone. */
   readonly limit: number;
-  /** @param group The size of its group; `undefined` if others may still join. */
+  /** Runs the suspect. `group` is the size of its group, or `undefined` if others may still join. */
   begin(group: number | undefined): void;
-  /** Another suspect joins this one, which began alone. */
+  /** Called when another suspect joins this one, which began alone. */
   onJoined?(): void;
 }
 
@@ -36,7 +37,7 @@ export class Suspects {
   #gathering: Timer | undefined = undefined;
   /** The rounds that wait, in their order. */
   readonly #rounds: Suspect[][] = [];
-  /** The members of those rounds that still want to run. */
+  /** The suspects in the waiting rounds that still want to run. */
   readonly #planned = new Set<Suspect>();
   readonly #running = new Map<Suspect, Timer>();
   /** Whether the running suspects have all died only once, so that more of those may join. */
@@ -49,7 +50,7 @@ export class Suspects {
   /**
    * Calls `begin` when it is the turn of a suspect, perhaps at once.
    *
-   * @returns To be called when its end is stored, or it no longer wants to run.
+   * @returns A function to call when the suspect's end is stored, or it no longer wants to run.
    */
   enter(suspect: Suspect): () => void {
     if (suspect.limit === 1) this.#plan([suspect]);
@@ -112,7 +113,7 @@ export class Suspects {
   }
 }
 
-/** The halves of those with the most deaths, and all others. A round may be empty. */
+/** Makes three rounds, perhaps empty: each half of the suspects with most deaths, then the rest. */
 function roundsOf(suspects: readonly Suspect[]): Suspect[][] {
   const most = suspects.reduce((deaths, suspect) => Math.max(deaths, suspect.deaths), 2);
   const last = suspects.filter(({ deaths }) => deaths === most);

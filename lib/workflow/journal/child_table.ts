@@ -6,25 +6,26 @@
  * @module
  */
 
-/** What a child should do. `"forceRun"` differs from `"run"` only for a child that has failed. */
+/** What a child should do, as spelled on the wire. `"forceRun"` forces the retry of a failed child. */
 export type DesiredState = "run" | "forceRun" | "cancel" | "forceCancel";
 
 /** One child, as its parent sees it. */
 export interface Child {
   readonly step: string;
   readonly workflow: string;
-  /** The index of the record that has asked for it. */
+  /** The index of the record that has asked for the child. The name is fixed by `ChildId`. */
   readonly birth: number;
-  /** The index of that record, or of the last retry that has asked for it again. */
+  /** The index of the last retry that has asked for the child again; before that, `birth`. */
   round: number;
+  /** The state that the parent desires. The name is fixed by `ChildCommand`. */
   wish: DesiredState;
-  /** What the child has told in this round. */
+  /** What the child has reported in this round. */
   phase: "unconfirmed" | "started" | "ended";
-  /** Dropped once the child is done. */
+  /** The child's encoded arguments, until it is done. */
   args: Uint8Array | undefined;
 }
 
-/** The part of a history that is about children. Each change costs the same however many there are. */
+/** The children in a history. The cost of a change does not grow with their number. */
 export class ChildTable {
   readonly #children = new Map<string, Child>();
   readonly #open = new Set<Child>();

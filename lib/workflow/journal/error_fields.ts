@@ -8,12 +8,12 @@
 
 import { toErrorRecord } from "../../wire/wire_error.ts";
 
-/** Characters of a string that is kept, and of the name of its field. */
+/** The most characters in a string that is kept, and in the name of its field. */
 const MAX_TEXT = 256;
 const MAX_FIELDS = 32;
-/** Errors in a chain of causes whose fields are kept. */
+/** How many errors in a chain of causes keep their fields. */
 const MAX_DEPTH = 8;
-/** A class that does not set `name` inherits one of these. */
+/** The names that an error inherits if its class does not set `name`. */
 const BUILT_IN_NAME = /^(?:Aggregate|Eval|Range|Reference|Syntax|Type|URI)?Error$/;
 
 type Fields = Readonly<Record<string, string | number | boolean>>;
@@ -21,7 +21,7 @@ type Fields = Readonly<Record<string, string | number | boolean>>;
 /** The fields of an error, then those of its cause, and so on. */
 export type ErrorFields = readonly Fields[];
 
-/** Returns `undefined` if the codec keeps everything. Never throws. */
+/** Returns the fields of an error that the codec drops; `undefined` if none. Never throws. */
 export function fieldsOf(error: Error): ErrorFields | undefined {
   try {
     const fields = causeChain(error).map(ownFields);

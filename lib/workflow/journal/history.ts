@@ -1,5 +1,5 @@
 /**
- * What the records of a journal mean. It is the same fold for a replay, a live run and `status`.
+ * Folds the records of a journal into the state of a run, for a replay, a live run and `status`.
  *
  * @module
  */
@@ -8,7 +8,7 @@ import type { AttemptStatus, StepStatus } from "../workflow_types.ts";
 import { ChildTable } from "./child_table.ts";
 import type { ChildRecord, JournalRecord, StepRecord, StoredError } from "./journal_records.ts";
 
-/** Attempts of one step that `status` shows. */
+/** How many attempts of one step `status` shows. */
 const SHOWN_ATTEMPTS = 20;
 
 type RecordOf<Kind> = JournalRecord & { readonly kind: Kind };
@@ -18,24 +18,25 @@ export interface Entry {
   readonly step: string;
   readonly kind: StepStatus["kind"];
   readonly startedAt: number;
-  /** The index of its first record. */
+  /** The index of the entry's first record. */
   readonly begunIndex: number;
-  /** The attempts that count. */
+  /** How many attempts count toward the step's option `attempts`. */
   attempts: number;
   /** The attempts that have died with their process, whether they count or not. */
   deaths: number;
-  /** As in the record of its last attempt. */
+  /** The token of the step's last attempt. */
   token: number | undefined;
+  /** How many suspects ran together at most in the last attempt, if that is known. */
   group: number | undefined;
   isHeldBack: boolean;
   history: AttemptStatus[];
-  /** `undefined` for a step that is not between attempts, and for a wait after `retry`. */
+  /** When a sleep, timeout or backoff ends; `undefined` otherwise, and for a wait after `retry`. */
   dueAt: number | undefined;
   hasOutput: boolean;
   isSkipped: boolean;
   error: StoredError | undefined;
   value: Uint8Array | undefined;
-  /** The index of the record that has its value. For a wait, that is the event. */
+  /** The index of the record with the entry's value. For a wait, that is the event. */
   valueIndex: number | undefined;
   end: { readonly kind: EndKind; readonly at: number; readonly index: number } | undefined;
 }
@@ -51,20 +52,20 @@ export class History {
   start: RecordOf<"start"> | undefined = undefined;
   end: RecordOf<"end"> | undefined = undefined;
   readonly entries: Map<string, Entry> = new Map();
-  /** By name, the oldest first. No list is empty. */
+  /** The events that no wait has taken, by name and the oldest first. No list is empty. */
   readonly inbox: Map<string, PendingEvent[]> = new Map();
   inboxSize = 0;
   inboxBytes = 0;
   readonly eventIds: Set<string> = new Set();
-  /** `"thrown"` once the workflow has got the error. */
+  /** How far a cancel has come: `"asked"` when recorded, `"thrown"` once it has ended an entry. */
   cancel: "asked" | "thrown" | undefined = undefined;
   /** The time and the index of the cancel's record. */
   cancelled: { readonly at: number; readonly index: number } | undefined = undefined;
-  /** Set from a retry until the first attempt after it. */
+  /** The kind of the last retry, until an attempt or a new child begins after it. */
   retry: "usual" | "forced" | undefined = undefined;
   /** How often each step was forgotten. */
   readonly generations: Map<string, number> = new Map();
-  /** `undefined` until it has asked for a child. */
+  /** The run's children; `undefined` until it has asked for one. */
   children: ChildTable | undefined = undefined;
 
   apply(record: JournalRecord): void {
@@ -289,7 +290,7 @@ export function hasEffects({ kind }: Pick<Entry, "kind">): boolean {
   return kind === "step" || kind === "child";
 }
 
-/** The name in `"add#3"`. */
+/** Returns the name in the id of an entry: `"add"` for `"add#3"`. */
 export function nameOf(step: string): string {
   return step.slice(0, step.lastIndexOf("#"));
 }

@@ -3,7 +3,7 @@
  *
  * A record counts here at once, so the workflow gets a result before it is durable. Nothing else
  * does: the next step begins, and readers see something, only after the write. The end of one step
- * and the begin of the next therefore share one commit.
+ * and the start of the next therefore share one commit.
  *
  * @module
  */
@@ -56,7 +56,7 @@ export class Journal {
     this.#addOutput({ kind: "child", step, workflow, state });
   }
 
-  /** The output ends with the run, so it cannot wait for the children that this end cancels. */
+  /** Reports the open children as cancelled in the output, which ends before they do. */
   #announceCancels(): void {
     for (const { step, phase } of this.history.children?.open() ?? []) {
       if (phase === "started") this.#addChildEvent(step, "cancelled");
@@ -68,7 +68,7 @@ export class Journal {
     this.outputLength++;
   }
 
-  /** After a cancel, a page keeps showing the part of an answer that it has. */
+  /** Whether a record voids its step's output. A cancel does not, so a page keeps a partial answer. */
   #voidsOutput({ kind, step }: StepRecord & { readonly step: string }): boolean {
     const { entries, cancel } = this.history;
     const isFailure = (kind === "failed" || kind === "aborted") && cancel === undefined;

@@ -1,9 +1,11 @@
 /**
  * What is stored for a run. Both lists only grow, and every prefix of them is a valid run.
  *
- * These shapes are a stored format. Version 0.2.0 ignores fields and records of steps that it does
- * not know, and takes any unknown record of a run for a retry. A run that it would misread has the
- * entity version 2, which it refuses.
+ * These shapes are a stored format, so the spelling of all kinds and fields is fixed.
+ *
+ * Version 0.2.0 ignores fields and records of steps that it does not know, and takes any unknown
+ * record of a run for a retry. A run that it would misread has the entity version 2, which it
+ * refuses.
  *
  * @module
  */
@@ -33,10 +35,10 @@ export type JournalRecord =
 export type RunRecord =
   | {
     readonly kind: "start";
-    /** Makes the ids of steps unique, also after a delete. */
+    /** A random id of this start, which keeps the ids of steps unique after a delete. */
     readonly uid: string;
     readonly args: Uint8Array;
-    /** As JSON. */
+    /** The user who has started the run, as JSON. */
     readonly user: string | undefined;
     readonly traceparent: string | undefined;
   }
@@ -52,14 +54,14 @@ export type RunRecord =
     readonly state: "done" | "failed" | "cancelled";
     readonly value?: Uint8Array;
     readonly error?: StoredError;
-    /** The step whose failure `retry` takes back. */
+    /** The step whose failure `retry` takes back. The name is stored, and so is fixed. */
     readonly culprit?: string | undefined;
-    /** A forced cancel, which is passed on to the children. */
+    /** Whether a forced cancel has ended the run. The children are then cancelled by force too. */
     readonly isForced?: true;
   }
   | { readonly kind: "retry"; readonly isForced?: true };
 
-/** What a child has told its parent. Only in a run of version 2, like all that is about children. */
+/** What a child has reported to its parent. Only a run of entity version 2 has children. */
 export interface ChildRecord {
   readonly kind: "childState";
   readonly step: string;
@@ -70,13 +72,13 @@ export interface ChildRecord {
 export type StepRecord =
   | { readonly kind: "sleep" | "wait"; readonly dueAt: number }
   | { readonly kind: "child"; readonly workflow: string; readonly args: Uint8Array }
-  /** Stored before the function runs, so that its death can be counted. */
+  /** An attempt begins. It is stored before its function runs, so that its death can be counted. */
   | {
     readonly kind: "attempt";
     readonly nodeId: string;
-    /** Unique on that node. Version 0.2.0 has not stored it. */
+    /** The attempt's number, which is unique on its node. Version 0.2.0 has not stored it. */
     readonly token?: number;
-    /** For a suspect: how many run together at most. */
+    /** How many suspects run together at most, if the step is one. */
     readonly group?: number;
   }
   /** A suspect waits for its turn. */
@@ -86,16 +88,16 @@ export type StepRecord =
   /** The running attempt has output, which a later one has to declare void. */
   | { readonly kind: "emitted" }
   | { readonly kind: "backoff"; readonly error: StoredError; readonly dueAt: number }
-  /** `isShared`: it died beside other suspects, so it does not count. */
+  /** The attempt has died. With `isShared` it died beside other suspects, and does not count. */
   | { readonly kind: "lost"; readonly isShared?: true }
   | { readonly kind: "interrupted" }
-  /** A replay has not asked for it, since the code has changed. */
+  /** A replay has not asked for the entry, since the code has changed. */
   | { readonly kind: "skipped" }
   /** A forced retry has dropped the step. Only in a run of version 2. */
   | { readonly kind: "forgotten" }
-  /** A wait has no value of its own: it takes the oldest event of its name. */
+  /** The entry has succeeded. A wait has no `value`: it takes the oldest event of its name. */
   | { readonly kind: "done"; readonly value?: Uint8Array }
-  /** `isVoided`: the output has an event that takes its items back. */
+  /** The entry has failed. With `isVoided`, the output has an event that takes its items back. */
   | { readonly kind: "failed"; readonly error: StoredError; readonly isVoided?: true }
   | {
     readonly kind: "aborted" | "cancelled";

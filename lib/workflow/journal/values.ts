@@ -1,7 +1,7 @@
 /**
  * Encodes the arguments, results, events, items and errors of a run.
  *
- * Each is encoded by itself. One that cannot be stored therefore fails where it arises, and a replay
+ * Each value is encoded by itself. So one that cannot be stored fails where it arises, and a replay
  * gets the same copy as the first run.
  *
  * @module
@@ -13,13 +13,13 @@ import { fromErrorValue, toErrorRecord } from "../../wire/wire_error.ts";
 import { fieldsOf, withFields } from "./error_fields.ts";
 import type { StoredError } from "./journal_records.ts";
 
-/** Characters of an error's message that `status` shows. */
+/** How many characters of an error's message `status` shows. */
 const MAX_MESSAGE = 1_000;
-/** 16 MiB of data, and some room for its encoding and for small fields beside it. */
+/** The largest value: 16 MiB of data, and room for its encoding and for small fields beside it. */
 const MAX_VALUE_BYTES = 16 * 1_048_576 + 65_536;
 /** The limit on a storage that does not say how large an item may be. */
 const SAFE_VALUE_BYTES = 1_000_000;
-/** What a record has besides its value: names, the user, and the message of an error. */
+/** The room for what a record has besides its value: names, the user, and an error's message. */
 const RECORD_BYTES = 32_768;
 
 /** Converts between values and the bytes in a journal. */
@@ -34,6 +34,8 @@ export class Values {
   }
 
   /**
+   * Encodes a value for the journal or the output.
+   *
    * @param what Completes "Cannot store …".
    * @throws {PulsingRuntimeError} Kind `"not-encodable"` or `"limit-exceeded"`.
    */
@@ -50,7 +52,7 @@ export class Values {
     return bytes;
   }
 
-  /** @throws {PulsingRuntimeError} Kind `"limit-exceeded"`: the storage takes no such value. */
+  /** Throws the kind `"limit-exceeded"` if an encoded value is too large for the storage. */
   checkSize(bytes: Uint8Array | undefined, what: string): void {
     if (bytes === undefined || bytes.length <= this.#maxBytes) return;
     throw new PulsingRuntimeError(
@@ -60,12 +62,12 @@ export class Values {
     );
   }
 
-  /** Returns a copy that shares no memory with the record. */
+  /** Decodes a value into a copy that shares no memory with the record. */
   decode(bytes: Uint8Array | undefined): unknown {
     return bytes && this.#codec.decode(bytes.slice());
   }
 
-  /** Never throws. An error that cannot be stored loses its cause and its details. */
+  /** Encodes an error, without its cause and details if those cannot be stored. Never throws. */
   encodeError(thrown: unknown): StoredError {
     const error = asError(thrown);
     const message = error.message.slice(0, MAX_MESSAGE);
@@ -84,7 +86,7 @@ export class Values {
   }
 }
 
-/** A storage with small items, such as a NATS server may be, leaves less room for the record. */
+/** The largest value for a storage. With small items, as on NATS, the record gets less extra room. */
 function maxValueBytes(maxItemBytes: number): number {
   const recordBytes = Math.min(RECORD_BYTES, Math.ceil(maxItemBytes / 32));
   return Math.min(MAX_VALUE_BYTES, maxItemBytes - recordBytes);

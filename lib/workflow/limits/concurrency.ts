@@ -13,7 +13,7 @@ const MAX_KEY_BYTES = 512;
 const LIMIT = integer(0);
 
 /**
- * The key of a run. Without a function, all runs have the same.
+ * Returns the concurrency key of a run. Without a `key` function, all runs have the same key.
  *
  * @throws What the function throws, or a `TypeError` or `RangeError` if it returns no valid key.
  */

@@ -4,16 +4,16 @@
  * @module
  */
 
-/** A key that has slots or queued runs. */
+/** The counts of a key that has slots or queued runs. They are stored, so their names are fixed. */
 export interface Share {
   readonly key: string;
   held: number;
   queued: number;
-  /** Grows whenever the key goes to the end of the line. */
+  /** The key's place in line, which grows whenever the key goes to the end. */
   turn: number;
 }
 
-/** Only counts, so its size depends on the keys and not on the runs. */
+/** Shares slots fairly among keys. It keeps only counts, so its size does not grow with the runs. */
 export class FairShares {
   held = 0;
   queued = 0;
@@ -67,7 +67,7 @@ export class FairShares {
     return share?.key;
   }
 
-  /** Asks again for the limits of the keys that are at theirs, since a function may raise one. */
+  /** Reads the limits of the full keys again, since a `perKey` function may have raised them. */
   reconsider(): void {
     for (const share of [...this.#full]) {
       this.#full.delete(share);

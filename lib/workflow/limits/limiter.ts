@@ -1,7 +1,7 @@
 /**
  * The entity that hands out the slots of one workflow.
  *
- * It is a record of the runs' own class, under a key that no run can have. So it has their storage,
+ * The limiter is an entity of the runs' class, under a reserved key. So it has their storage,
  * their hosts and their backups, and it still empties its queue when a deploy has removed the limits.
  *
  * @module
@@ -22,14 +22,14 @@ import { SlotBook } from "./slot_book.ts";
 import { TicketStore } from "./ticket_store.ts";
 import { nameOfTicket, type RunTicket, type RunTicketChange } from "./tickets.ts";
 
-/** The name of the stored timer, and of its method. It runs while any run has or wants a slot. */
+/** The fixed name of the stored timer and its method. It runs while a run has or wants a slot. */
 const TIMER = "checkTickets";
-/** That timer is not closer than a lease, so a simulation can still skip time. */
+/** The period of the stored timer. It is longer than a lease, so a simulation can still skip time. */
 const CHECK_MS = RESEND_MS + 1_000;
 /** How often the grants are repeated. This frees the slot of a run that has vanished. */
 const AUDIT_MS = 60_000;
 
-/** Made in `onStart`. */
+/** Hands out the slots of one workflow, from `onStart` of its entity until `onStop`. */
 export class Limiter implements SideWork {
   readonly #entity: EntityInstance;
   readonly #definition: WorkflowDefinition;
@@ -50,12 +50,12 @@ export class Limiter implements SideWork {
     this.#figures = this.#entity.services.addFigures(() => ({ workflows: [this.#queueFigures()] }));
   }
 
-  /** It stays awake while it has a queue, for the metrics and because a wake repeats all grants. */
+  /** Whether the limiter stays awake. A queue keeps it so, for metrics and as a wake repeats grants. */
   get isBusy(): boolean {
     return !this.#isStopped && (this.#outbox.isBusy || (this.#book?.shares.queued ?? 0) > 0);
   }
 
-  /** Returns for each change how many runs of its key are queued now. */
+  /** Applies requests and returns, and answers for each how many runs of its key are queued. */
   async change(changes: readonly RunTicketChange[]): Promise<number[]> {
     await this.#update(async (book) => {
       await book.apply(changes);
@@ -66,7 +66,7 @@ export class Limiter implements SideWork {
     return changes.map(({ ticket }) => this.#book?.shares.queuedOf(ticket.key) ?? 0);
   }
 
-  /** The method of the timer. */
+  /** Handles the stored timer: reads the limits again, and repeats the grants when that is due. */
   check(): Promise<void> {
     this.#hasTimer = false;
     return this.#update(async (book) => {
@@ -87,7 +87,7 @@ export class Limiter implements SideWork {
     this.#figures[Symbol.dispose]();
   }
 
-  /** In a call: changes the book, hands out what is free, and tells those runs after the write. */
+  /** Changes the book in the current call, grants the free slots, and tells the runs after the write. */
   async #update(change: (book: SlotBook) => Promise<void>): Promise<void> {
     const entity = this.#entity;
     try {
@@ -95,7 +95,7 @@ export class Limiter implements SideWork {
       await change(book);
       const granted = await book.grant(this.#definition.concurrency?.total ?? Infinity);
       const call = currentEnvelope();
-      if (call?.isAbandoned) throw call.reason; // the entity would undo it
+      if (call?.isAbandoned) throw call.reason; // the entity would undo the call's changes
       entity.useLatestVersion();
       if (book.shares.queued === 0) this.#oldestSince = undefined;
       if (!this.#hasTimer && book.shares.held + book.shares.queued > 0) {

@@ -1,5 +1,5 @@
 /**
- * The side of the run: asks for a slot when it has work, and gives it back when it has none.
+ * Asks the limiter for a slot when a run has work, and gives the slot back when it has none.
  *
  * @module
  */
@@ -11,27 +11,27 @@ import type { RunHome } from "../run_home.ts";
 import type { RunTicket, RunTicketChange, StoredRunSlot } from "./tickets.ts";
 
 const TOPIC = "slot";
-/** A new run that finds more of its key in the queue leaves memory at once. */
+/** A new run leaves memory at once if more runs of its key than this are queued. */
 const LONG_QUEUE = 100;
 
 /**
  * What a run is doing, as far as its slot is concerned.
  *
- * - `"working"`: anything else, which leaves the slot as it is.
- * - `"blocked"`: it has steps that would begin.
- * - `"idle"`: it only waits, or has ended.
+ * - `"working"`: the run works or has not been replayed yet, and keeps what it has.
+ * - `"blocked"`: the run has steps that are ready to begin, and needs a slot.
+ * - `"idle"`: the run only waits or has ended, and gives its slot back.
  */
 export type Activity = "working" | "blocked" | "idle";
 
 /** The slot of one loaded run. It follows the run from node to node, like its attempts. */
 export class RunSlot {
-  /** What the next write stores. */
+  /** The state of the slot that the next write stores. */
   stored: StoredRunSlot;
   readonly #home: RunHome;
   readonly #outbox: Outbox;
   /** The state whose message is in the outbox. */
   #sent: StoredRunSlot | undefined = undefined;
-  /** The queued runs of its key, as the limiter has last answered. */
+  /** How many runs with the same key are queued, as the limiter has last answered. */
   #queued = 0;
 
   constructor(home: RunHome, outbox: Outbox, stored: StoredRunSlot) {
@@ -50,7 +50,7 @@ export class RunSlot {
     return this.stored.phase === "queued" && this.stored.number === 1;
   }
 
-  /** Whether it will wait long for its first slot, and so has no use for its memory. */
+  /** Whether the run will wait long for its first slot, and so need not stay in memory. */
   get isFarBack(): boolean {
     return this.awaitsFirstSlot && this.#queued > LONG_QUEUE;
   }

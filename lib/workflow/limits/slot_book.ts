@@ -11,7 +11,7 @@ import { nameOfTicket, type RunTicket, type RunTicketChange } from "./tickets.ts
 /** The most slots that one write hands out. */
 const MAX_GRANTS = 1_024;
 
-/** It mirrors its store, so it has to be loaded again after a call that has failed. */
+/** The limiter's slots in memory. The book mirrors its store, so a failed call has to drop it. */
 export class SlotBook {
   /** The tickets that have a slot, by name. */
   readonly held: Map<string, RunTicket>;
@@ -29,7 +29,7 @@ export class SlotBook {
     this.held = new Map(held.map((ticket) => [nameOfTicket(ticket), ticket]));
   }
 
-  /** Applies requests and returns in their order. One that is known changes nothing. */
+  /** Applies requests and returns in their order. A repeated one changes nothing. */
   async apply(changes: readonly RunTicketChange[]): Promise<void> {
     const places = await this.#placesOf(changes.map(({ ticket }) => ticket));
     for (const { kind, ticket } of changes) {

@@ -19,7 +19,7 @@ import { nameOfTicket, type RunTicket } from "./tickets.ts";
 /** Numbers are padded to this many digits, so that they sort as texts. */
 const DIGITS = 16;
 
-/** Its changes belong to the running call of the entity. */
+/** Reads and writes the limiter's stored map. Changes belong to the entity's current call. */
 export class TicketStore {
   readonly #map: StoredMap<unknown>;
   #arrivals = 0;
@@ -28,7 +28,7 @@ export class TicketStore {
     this.#map = map;
   }
 
-  /** Reads all but the queue. */
+  /** Reads the shares and the held tickets, but not the queue. */
   async load(): Promise<{ shares: Share[]; held: RunTicket[] }> {
     this.#arrivals = Number(await this.#map.get("arrivals") ?? 0);
     return {
@@ -56,7 +56,7 @@ export class TicketStore {
     return this.#map.get(sinceName(ticket)) as Promise<string | undefined>; // as `enqueue` has set it
   }
 
-  /** @returns The place of the ticket. */
+  /** Adds a ticket to the queue, and returns its place. */
   enqueue(ticket: RunTicket): string {
     const rank = ticket.number === 1 ? 1 : 0;
     const order = `${rank}/${padded(ticket.startedAt)}/${padded(this.#arrivals)}`;
@@ -73,7 +73,7 @@ export class TicketStore {
     this.#map.delete(sinceName(ticket));
   }
 
-  /** The first tickets of a key, each after its place. */
+  /** Reads the first queued tickets of a key, as pairs of place and ticket. */
   first(key: string, limit: number): Promise<[string, RunTicket][]> {
     const entries = this.#map.entries({ prefix: queuePrefix(key), limit });
     return Array.fromAsync(entries) as Promise<[string, RunTicket][]>; // as `enqueue` has set them
@@ -86,7 +86,7 @@ export class TicketStore {
   }
 
   #values<T>(prefix: string): Promise<T[]> {
-    return Array.fromAsync(this.#map.entries({ prefix }), ([, value]) => value as T); // see above
+    return Array.fromAsync(this.#map.entries({ prefix }), ([, value]) => value as T); // the prefix decides the type
   }
 }
 

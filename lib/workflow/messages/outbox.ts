@@ -1,8 +1,8 @@
 /**
  * Sends the messages of a run to other entities, after the write that explains them and at least once.
  *
- * The messages are not stored. Their senders derive them from what is, so a new instance has them
- * again, and the run's stored timer brings such an instance about. A receiver must therefore expect
+ * The messages are not stored. Their senders derive them from the stored state, so a new instance
+ * has them again, and the run's stored timer starts that instance. A receiver must therefore expect
  * repeats, also of a message that a later one has overtaken.
  *
  * @module
@@ -14,11 +14,11 @@ import { isPulsingError } from "../../errors.ts";
 import { Backoff } from "../../world/backoff.ts";
 import type { Timer } from "../../world/clock.ts";
 
-/** The messages of one run that are on their way at once. */
+/** The most messages of one run that are on their way at once. */
 const MAX_IN_FLIGHT = 256;
 /** The first pause before messages are sent again. It doubles with each further one. */
 const FIRST_PAUSE_MS = 10;
-/** The longest such pause, and how long a message waits if its instance has died. */
+/** The longest pause before a message is sent again, also after its instance has died. */
 export const RESEND_MS = 4_000;
 
 /** Sends a message once. With `"later"` or an error it is sent again. */
@@ -29,17 +29,17 @@ interface Message {
   readonly send: Send;
 }
 
-/** It belongs to one instance of an entity, and has at most one message for each topic. */
+/** The undelivered messages of one instance of an entity, at most one for each topic. */
 export class Outbox {
   readonly #entity: EntityInstance;
   readonly #onEmpty: () => void;
   readonly #pauses = new Backoff(FIRST_PAUSE_MS, RESEND_MS);
-  /** All that are not delivered. Each is also on its way, or in one of the next three collections. */
+  /** The undelivered messages by topic. Each is on its way, unstored, ready or paused. */
   readonly #open = new Map<string, Message>();
   #unstored: Message[] = [];
   readonly #ready = new Set<Message>();
   #paused: Message[] = [];
-  /** The messages on their way, and the writes that others wait for. */
+  /** How many messages are on their way, plus the writes that messages wait for. */
   #inFlight = 0;
   #timer: Timer | undefined = undefined;
   #isStopped = false;
@@ -74,7 +74,7 @@ export class Outbox {
     for (const { topic } of this.#unstored.splice(0)) this.drop(topic);
   }
 
-  /** In a turn: sends the new messages once that turn is stored. */
+  /** Sends the new messages once the entity's current turn is stored. */
   flush(): void {
     if (this.#unstored.length === 0) return;
     const messages = this.#unstored.splice(0);
@@ -113,7 +113,7 @@ export class Outbox {
     this.#onEmpty();
   }
 
-  /** Crashes and moves pass by themselves. Somebody has to act on the other failures. */
+  /** Lets a failed message be sent again, and warns if the failure will not pass by itself. */
   #onFailure({ topic }: Message, error: unknown): "later" {
     if (isPulsingError(error, "no-instance") || isPulsingError(error, "method-not-found")) {
       this.#entity.warn("a run waits for a workflow that no upgraded node hosts", { topic, error });

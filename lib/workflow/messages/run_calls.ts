@@ -14,7 +14,7 @@ import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { RunAddress } from "../workflow_types.ts";
 
 const MAX_BATCH_ITEMS = 256;
-/** A larger item travels alone. */
+/** The most bytes in one batch. A larger item travels alone. */
 const MAX_BATCH_BYTES = 262_144;
 
 /** A call of a method that takes one argument. */
@@ -34,7 +34,7 @@ class NodeBatches {
   readonly waiting = new Map<string, Item[]>();
 }
 
-/** @typeParam Answer What the method returns. */
+/** Calls a method of another run's entity, which returns an `Answer`. */
 export function callRun<Answer>(
   services: ServiceHost,
   { to, method, argument }: RunCall<unknown>,

@@ -1,7 +1,7 @@
 /**
  * The heartbeat of a run that is working, in its stored state.
  *
- * It has two uses. The run's stored timer is due when the lease ends, so the run continues if its node
+ * A lease has two uses. The run's stored timer is due when it ends, so the run continues if its node
  * dies. And a process outside of the holder's cluster leaves the run alone until then.
  *
  * @module
@@ -13,7 +13,7 @@ import type { Timer } from "../../world/clock.ts";
 
 /** The shortest time between two renewals. */
 const RENEW_MS = 1_500;
-/** That time grows with the leases of a node, so that it writes at most 500 renewals a second. */
+/** Each lease of a node lengthens the time between renewals, so it writes at most 500 a second. */
 const RENEW_MS_PER_LEASE = 2;
 /** Renewals come early, at multiples of this time, so that many share one commit. */
 const BATCH_MS = 500;
@@ -21,10 +21,10 @@ const BATCH_MS = 500;
 const SLACK_MS = 2_500;
 export const SHORTEST_LEASE_MS: number = RENEW_MS + SLACK_MS;
 
-/** A lease as it is stored. */
+/** A lease as it is stored. The names of its fields are fixed. */
 export interface StoredLease {
   readonly nodeId: string;
-  /** A wall time. */
+  /** The wall time at which the lease ends. */
   readonly until: number;
   /** How many replays in a row have begun, and were not seen to survive. */
   readonly replays: number;
@@ -37,11 +37,11 @@ class NodeLeases {
 
 /** The lease of one run, as one instance sees it. */
 export class Lease {
-  /** What the next write stores. */
+  /** The lease that the next write stores. */
   stored: StoredLease | undefined;
   readonly #services: ServiceHost;
   readonly #renew: () => Promise<void>;
-  /** Set while this instance holds the lease. */
+  /** The timer of the next renewal, while this instance holds the lease. */
   #timer: Timer | undefined = undefined;
 
   /** @param renew Writes the run. Never rejects. */
@@ -51,14 +51,14 @@ export class Lease {
     this.#renew = renew;
   }
 
-  /** Whether a process outside of this cluster holds it. One that has just died looks the same. */
+  /** Whether a process outside of this cluster holds the lease, or has died holding it just now. */
   get isForeign(): boolean {
     const { stored } = this;
     if (stored === undefined || stored.until <= this.#services.clock.wallTime()) return false;
     return !isInCluster(this.#services, stored.nodeId);
   }
 
-  /** How many replays in a row have died with their process. To be read before `hold`. */
+  /** How many replays in a row have died with their process. `hold` resets this count. */
   get deadReplays(): number {
     const { nodeId, clock } = this.#services;
     const { stored } = this;
@@ -73,7 +73,7 @@ export class Lease {
     this.#schedule(this.#extend(0));
   }
 
-  /** Changes that count of a lease that is held. */
+  /** Sets how many replays count as dead, if this instance holds the lease. */
   setReplays(replays: number): void {
     if (this.#timer !== undefined && this.stored) this.stored = { ...this.stored, replays };
   }
@@ -87,12 +87,13 @@ export class Lease {
     this.#timer = undefined;
   }
 
+  /** Stops renewing, and lets the next write remove the lease. */
   release(): void {
     this.abandon();
     this.stored = undefined;
   }
 
-  /** @returns The time until the next renewal. */
+  /** Moves the end of the lease forward, and returns the time until the next renewal. */
   #extend(replays: number): number {
     const { nodeId, clock } = this.#services;
     const { count } = this.#services.service(NodeLeases);

@@ -2,8 +2,8 @@
  * A run whose journal is in memory. `run_states.ts` lists its states.
  *
  * **Replayed.** Loading runs no code. The workflow is replayed when a call that changes the run, or
- * the stored timer, resumes it and its code is `not-running`; `#shouldReplay` has the exceptions. Code
- * that is still in memory is only woken, so a `LoadedRun` replays at most once.
+ * the stored timer, resumes it and its code is `not-running`; `#shouldReplay` has the exceptions.
+ * Code that is still in memory is only woken, so a `LoadedRun` replays at most once.
  *
  * **Stored.** Every write goes through `#store`. A call stores its change in its own transaction,
  * with `begin` or `resume`. Between calls, `write` takes a turn of the entity: before a replay, when
@@ -61,12 +61,12 @@ export interface LoadedRunOptions {
   onUnload(): void;
 }
 
-/** It exists from the call that loads the journal until the end of the run or of the instance. */
+/** A run in memory, from the call that loads its journal until it is unloaded or its instance ends. */
 export class LoadedRun implements RunHome, SideWork {
   readonly env: RunEnvironment;
   readonly journal: Journal;
   readonly attempts: OpenAttempts;
-  /** `undefined` as long as it has no children, no parent and no limits. */
+  /** The run's children, parent and slot; `undefined` while it has none of them. */
   relations: Relations | undefined = undefined;
   readonly #options: LoadedRunOptions;
   readonly #lease: Lease;
@@ -78,7 +78,7 @@ export class LoadedRun implements RunHome, SideWork {
   #writes = 0;
   /** The time of the stored timer, if this instance has set it. */
   #wakeAt: number | undefined = undefined;
-  /** Lets a run that is leaving check again whether it can. */
+  /** Wakes a handover that waits for the local attempts. */
   #recheck: (() => void) | undefined = undefined;
 
   constructor(env: RunEnvironment, options: LoadedRunOptions) {
@@ -109,12 +109,12 @@ export class LoadedRun implements RunHome, SideWork {
     return this.relations?.slot?.mayWork === false;
   }
 
-  /** Whether it waits for its first slot. */
+  /** Whether the run waits for its first slot, so that none of its code has run. */
   get awaitsFirstSlot(): boolean {
     return this.relations?.slot?.awaitsFirstSlot === true;
   }
 
-  /** In the call `start`, or that of its first slot: runs the workflow for the first time. */
+  /** Runs the workflow for the first time if it may, and stores the run in the current call. */
   begin(): void {
     if (!this.env.entity.hasMoved && !this.awaitsFirstSlot) {
       const execution = new Execution(this, undefined);
@@ -123,14 +123,14 @@ export class LoadedRun implements RunHome, SideWork {
     this.#storeInCall();
   }
 
-  /** In a call: lets the run act on what the call has added to the journal, and stores that. */
+  /** Wakes or replays the workflow after a call has changed the run, and stores it in that call. */
   resume(): void {
     if (this.#execution !== undefined) this.#execution.wake();
     else if (this.#shouldReplay) this.#planReplay();
     this.#storeInCall();
   }
 
-  /** In the call of the stored timer, which the entity removes afterwards. */
+  /** Resumes the run for its stored timer. The entity removes that timer, so it is set anew. */
   onTimer(): void {
     this.#wakeAt = undefined;
     this.resume();
@@ -198,7 +198,7 @@ export class LoadedRun implements RunHome, SideWork {
     this.#recheck?.();
   }
 
-  /** Leaves the run to the next instance. Its attempts go on, and report to that one. */
+  /** Hands the run over because its key moves. Attempts go on, and report to the next instance. */
   finish(): Promise<void> | undefined {
     this.#recheck?.();
     if (!this.isBusy) {
@@ -220,7 +220,7 @@ export class LoadedRun implements RunHome, SideWork {
     this.#recheck?.();
   }
 
-  /** Gives up a run that has ended. Its stored timer sees to the messages that it still has. */
+  /** Drops an ended run from memory. If it still has messages, its stored timer loads it again. */
   unload(): void {
     this.#instance = nextInstanceState(this.#instance, { kind: "unload" });
     this.relations?.outbox.stop();
@@ -325,7 +325,7 @@ export class LoadedRun implements RunHome, SideWork {
     this.#instance = nextInstanceState(this.#instance, { kind: "handed-over" });
   }
 
-  /** A failed call is undone, but the journal in memory would keep what the call has added. */
+  /** Stores the run in a call. A failure ends the instance, since its journal cannot be rolled back. */
   #storeInCall(): void {
     try {
       this.#store();

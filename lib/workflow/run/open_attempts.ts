@@ -31,26 +31,26 @@ const OVER: Receipt = { kind: "over" };
 interface OpenAttempt {
   readonly step: string;
   readonly nodeId: string;
-  /** `undefined` if a node of version 0.2.0 began it. Those never report. */
+  /** The attempt's number on its node; `undefined` from version 0.2.0, which never reports. */
   readonly token: number | undefined;
-  /** Set while it hands its work directly to this instance. */
+  /** The attempt itself, while it hands its work directly to this instance. */
   local: Attempt | undefined;
-  /** How many of its items are in the output; `undefined` until they are counted. */
+  /** How many of the attempt's items are in the output; `undefined` until they are counted. */
   itemCount: number | undefined;
-  /** Each ends one stream of `watch`. */
+  /** The functions that end the streams of `watch`; `undefined` until the attempt makes contact. */
   watchers: Set<() => void> | undefined;
-  /** The wall time until which it is taken to be alive without any further sign. */
+  /** The wall time until which the attempt counts as alive without a further sign. */
   aliveUntil: number;
   silentRenewals: number;
 }
 
-/** The side of the run. {@link Attempt} is the side of the node. */
+/** Tracks the running attempts for their run. {@link Attempt} runs one of them on its node. */
 export class OpenAttempts {
   readonly #home: RunHome;
   readonly #open = new Map<string, OpenAttempt>();
   /** The attempts that this instance began, until they have their last receipt. */
   readonly #locals = new Set<Attempt>();
-  /** Those of them that get a receipt for the next write. */
+  /** The local attempts that get a receipt for the next write. */
   readonly #touched = new Set<OpenAttempt>();
   #isDetached = false;
 
@@ -90,7 +90,7 @@ export class OpenAttempts {
   }
 
   /**
-   * Adds an attempt on this node. Its function is called when that is stored.
+   * Adds an attempt on this node. Its function is called once the attempt is stored.
    *
    * @param group The size of its group of suspects, if that is known.
    */
@@ -101,7 +101,7 @@ export class OpenAttempts {
     const attempts = services.service(NodeAttempts);
     const id = { step, nodeId: services.nodeId, token: attempts.nextToken() };
     journal.add({ kind: "attempt", ...id, ...(group !== undefined && { group }) });
-    const entry = entries.get(step) as Entry; // the record has made it
+    const entry = entries.get(step) as Entry; // the record has made the entry
     const generation = generations.get(step);
     const open = this.#add(id);
     const attempt = new Attempt(this.#home.env, {
@@ -121,7 +121,7 @@ export class OpenAttempts {
     return attempt;
   }
 
-  /** Adds what is new in a report. The receipt holds once that is stored. */
+  /** Adds the new parts of a report to the journal. The receipt is valid once they are stored. */
   async take({ id, since, items, outcome }: Report): Promise<Receipt> {
     const open = this.#find(id);
     if (open === undefined) return this.#receiptOfEnded(id.step);
@@ -168,7 +168,7 @@ export class OpenAttempts {
     for (const attempt of this.#locals) attempt.interrupt(reason);
   }
 
-  /** Records the attempts as lost whose nodes have been silent for too long. Once for each renewal. */
+  /** Records attempts as lost if their nodes have been silent too long. Called at each renewal. */
   expire(): void {
     const { journal } = this.#home;
     const { services } = this.#home.env;
@@ -183,9 +183,9 @@ export class OpenAttempts {
   }
 
   /**
-   * To be called in the turn that stores the journal.
+   * Prepares the receipts of local attempts, in the turn that stores the journal.
    *
-   * @returns Hands out the receipts, once that write is durable; `undefined` if there are none.
+   * @returns A function that hands them out after the write; `undefined` if there are none.
    */
   checkpoint(): (() => void) | undefined {
     if (this.#touched.size === 0) return undefined;
@@ -273,7 +273,7 @@ export class OpenAttempts {
     this.#touch(open);
   }
 
-  /** A remote attempt gets its receipt as the answer to a report. */
+  /** Schedules a write and a receipt for a local attempt. A remote one gets its receipt from `take`. */
   #touch(open: OpenAttempt): void {
     if (open.local === undefined) return;
     this.#touched.add(open);

@@ -1,7 +1,7 @@
 /**
  * What ties a loaded run to other entities: its children, its parent and its slot.
  *
- * Only a run that has any of them has this, and the entity version that 0.2.0 refuses.
+ * A run with any of these relations is stored with entity version 2, which 0.2.0 refuses.
  *
  * @module
  */
@@ -13,7 +13,7 @@ import { Outbox, RESEND_MS } from "../messages/outbox.ts";
 import type { RunHome } from "../run_home.ts";
 import type { RunSummary } from "./run_fields.ts";
 
-/** The three parts share one outbox. */
+/** The children, the parent and the slot of one run, which share one outbox. */
 export class Relations {
   readonly children: ChildRuns;
   readonly parent: ParentReport | undefined;
@@ -35,7 +35,7 @@ export class Relations {
   }
 
   /**
-   * In a turn: updates the summary, and sends what is new once that is stored.
+   * Updates the summary in the entity's current turn, and sends new messages after its write.
    *
    * @returns When the stored timer has to wake the run, in case this instance dies with messages.
    */

@@ -25,7 +25,10 @@ export type ForceMode = "usual" | "forced";
 
 /** What follows the change of a run. */
 export interface Change<Answer = void> {
-  /** The method of {@link LoadedRun} that continues and stores the run; `undefined` if it is unchanged. */
+  /**
+   * The method of {@link LoadedRun} that continues and stores the run; `undefined` if it is
+   * unchanged.
+   */
   readonly next: "begin" | "resume" | "onTimer" | undefined;
   /** What the call returns. If this is a promise, the run continues once that has resolved. */
   readonly answer: Answer | Promise<Answer>;
@@ -81,7 +84,10 @@ export function endAsCancelled(run: LoadedRun): Change {
   return RESUME;
 }
 
-/** Reopens a failed run. A step that began after the failure prevents that, unless the retry is forced. */
+/**
+ * Reopens a failed run. A step that began after the failure prevents that, unless the retry is
+ * forced.
+ */
 export function retryRun(run: LoadedRun, mode: ForceMode): Change {
   const { label, entity } = run.env;
   const { journal } = run;

@@ -12,11 +12,12 @@ import type { StoredRunSlot } from "../limits/tickets.ts";
 import type { RunAddress, RunState } from "../workflow_types.ts";
 import type { StoredLease } from "./lease.ts";
 
-/** The name of the stored timer, and of its method. */
+/** The name of the stored timer, and of its method. Both are stored, so the name is fixed. */
 export const TIMER = "wake";
 
 /**
- * The `state` of the entity: what can be known about a run without waking it.
+ * The `state` of the entity: what can be known about a run without waking it. The names of its
+ * fields are stored, and so are fixed.
  *
  * Fields are cleared and not deleted. After a `delete`, V8 compiles the check for changes again and
  * again, which costs 6 % of a short step.
@@ -25,18 +26,18 @@ export interface RunSummary {
   state: RunState;
   startedAt?: number;
   endedAt?: number | undefined;
-  /** Present while the run works. Version 0.2.0 neither reads nor renews it. */
+  /** The lease, while the run works. Version 0.2.0 neither reads nor renews it. */
   lease?: StoredLease | undefined;
   /** The run that has started this one as its child. The fields from here on need version 2. */
   parent?: RunAddress;
   link?: ParentLink;
-  /** Present if its workflow had limits when it started. */
+  /** The run's latest ticket, if its workflow had limits when it started. */
   slot?: StoredRunSlot;
-  /** Present while it has messages for other entities. It is not deleted before they arrive. */
+  /** Whether the run has messages for other entities. It is not deleted before they arrive. */
   hasUnsent?: true | undefined;
 }
 
-/** The state and the two lists. */
+/** The stored fields of a run: its summary, its journal and its output. */
 export interface RunFields {
   readonly state: RunSummary;
   readonly journal: StoredList<JournalRecord>;

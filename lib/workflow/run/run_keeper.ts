@@ -59,7 +59,7 @@ import {
 import { checkStarted, hasEnded, isOpen, type RunFields, TIMER } from "./run_fields.ts";
 import { RunReader } from "./run_reader.ts";
 
-/** What the first record has from the caller or the parent. */
+/** The fields of a run's first record that come from its caller or parent. */
 type Start = Pick<JournalRecord & { kind: "start" }, "args" | "user" | "traceparent">;
 
 /** Keeps one run for one instance of its entity, from `onStart` until `onStop`. */
@@ -104,8 +104,8 @@ export class RunKeeper implements SideWork {
   /**
    * Carries out the command of a parent, in the entity that has the child's id.
    *
-   * This call waits for the parent, but no call of a parent ever waits for a child. The wait ends when
-   * the key moves, since the next owner may be waiting for that key.
+   * This call waits for the parent, but no call of a parent ever waits for a child. The wait ends
+   * when the key moves, since the next owner may be waiting for that key.
    */
   async obey(command: ChildCommand): Promise<CommandAnswer> {
     const { values, label } = this.env;
@@ -176,7 +176,10 @@ export class RunKeeper implements SideWork {
     });
   }
 
-  /** Handles the stored timer: resumes a run that is open or has messages, or deletes it after `keepMs`. */
+  /**
+   * Handles the stored timer: resumes a run that is open or has messages, or deletes it after
+   * `keepMs`.
+   */
   wake(): Promise<void> {
     const { state } = this.fields;
     const { definition, services, entity } = this.env;
@@ -212,7 +215,7 @@ export class RunKeeper implements SideWork {
     return services.service(NodeAttempts).whenRunClosed(label).then(() => this.finish());
   }
 
-  /** A run that others depend on is ended first, and deleted only when they have been told. */
+  /** Ends a run that others depend on, and refuses its delete until they have been told. */
   beforeDelete(): Promise<void> | undefined {
     return this.env.entity.hasLatestVersion ? this.#endBeforeDelete() : undefined;
   }
@@ -222,15 +225,15 @@ export class RunKeeper implements SideWork {
     this.#run?.stop();
   }
 
-  /** A last host that is leaving serves a run for as long as it has attempts of that run. */
+  /** Whether this node, as the last host, keeps serving the run because it has attempts of it. */
   get #keepsKey(): boolean {
     const { entity, services, label } = this.env;
     return entity.isLastHost && services.service(NodeAttempts).hasRun(label);
   }
 
   /**
-   * Loads the run, changes it, keeps it in memory, and lets it continue, which also stores the change.
-   * A run that was loaded for this call is dropped if `change` throws or changes nothing.
+   * Loads the run, changes it, keeps it in memory, and lets it continue, which also stores the
+   * change. A run that was loaded for this call is dropped if `change` throws or changes nothing.
    *
    * @param verb Completes "Cannot … run", for a run that has not started.
    */
@@ -355,7 +358,7 @@ export class RunKeeper implements SideWork {
     }
   }
 
-  /** A child that is cancelled before its start is stored too, so that no late command starts it. */
+  /** Starts a child. A cancelled one is stored too, so that no late command starts it. */
   #startChild(command: ChildCommand & Start, link: ParentLink): CommandAnswer {
     const { state } = this.fields;
     const { values, label } = this.env;
@@ -383,7 +386,7 @@ export class RunKeeper implements SideWork {
     return (await this.#load("continue")).journal.history.cancelled?.at;
   }
 
-  /** In a call: resolves with an answer, or with `undefined` as soon as the key begins to move. */
+  /** Resolves with an answer, or with `undefined` as soon as the run's key begins to move. */
   #unlessMoving<T>(answer: Promise<T>): Promise<T | undefined> {
     return new Promise((resolve, reject) => {
       this.#onMove = () => resolve(undefined);
@@ -393,7 +396,7 @@ export class RunKeeper implements SideWork {
   }
 }
 
-/** Made apart from any keeper, since the host keeps it for longer. */
+/** Makes the function that a leaving host awaits. It must not keep a keeper in memory. */
 function finisherOf(services: ServiceHost, workflow: string): () => Promise<void> {
   return () => services.service(NodeAttempts).finish(workflow);
 }

@@ -19,7 +19,10 @@ import type { OutputEvent, RunStatus, StepStatus } from "../workflow_types.ts";
 import { checkStarted, hasEnded, type RunFields } from "./run_fields.ts";
 import { withValues } from "./status_values.ts";
 
-/** The largest result that is kept in memory. A larger one is read each time, so awake runs stay small. */
+/**
+ * The largest result that is kept in memory. A larger one is read each time, so awake runs stay
+ * small.
+ */
 const MAX_KEPT_END_BYTES = 4_096;
 
 /** Reads the stored fields of one run, and changes none. */
@@ -116,7 +119,7 @@ export class RunReader {
     return { ...status, workflow: child.workflow, id: childKey(this.env.entity.key, entry.step) };
   }
 
-  /** The stored output from an index on, until the run has ended. */
+  /** Yields the stored output from an index on, until the run has ended. */
   async *#follow(verb: string, from: number): AsyncGenerator<StoredOutput> {
     const fields = this.#fields;
     checkStarted(fields.state, { verb, label: this.env.label });

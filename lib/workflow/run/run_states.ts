@@ -17,7 +17,7 @@
  *
  * ```text
  * from             event        to               when
- * active           hand-over    leaving          the key moves away while the run is busy
+ * active           hand-over    leaving          the key moves, and attempts must end here first
  * active, leaving  stop         left             the key moves, the instance ends, or a write fails
  * left             hand-over    left             the last write of a busy run is under way
  * left             handed-over  left             that write is over

@@ -9,13 +9,13 @@ import type { Values } from "../journal/values.ts";
 import type { RunStatus } from "../workflow_types.ts";
 import type { RunFields } from "./run_fields.ts";
 
-/** The records that are read at a time. */
+/** How many records are read at a time. */
 const BATCH = 16;
 
 /**
- * Reads only the records that have these values, since a history for `status` keeps none.
+ * Returns a status with its values. It reads their records, since the history of `status` has none.
  *
- * @param history The one that the status has just been made from.
+ * @param history The history that the status has just been made from.
  */
 export async function withValues(
   status: RunStatus,
