@@ -76,14 +76,6 @@ export function cancelRun(run: LoadedRun, mode: ForceMode): Change {
   return RESUME;
 }
 
-/** Ends a run as cancelled without running its code, unless it has ended. Its children still clean up. */
-export function endAsCancelled(run: LoadedRun): Change {
-  if (run.journal.history.end !== undefined) return RESUME;
-  run.journal.add({ kind: "cancel" });
-  run.end({ outcome: { error: cancelled(run.env.label) } });
-  return RESUME;
-}
-
 /**
  * Reopens a failed run. A step that began after the failure prevents that, unless the retry is
  * forced.

@@ -49,7 +49,6 @@ import {
   addEvent,
   cancelRun,
   type Change,
-  endAsCancelled,
   followParent,
   type ForceMode,
   RESUME,
@@ -247,7 +246,7 @@ export class RunKeeper implements SideWork {
     return settled;
   }
 
-  /** Returns the run in memory, or else reads a copy of it. Only `#change` may change the result. */
+  /** Returns the run in memory, or else reads a copy that is not kept. To change it, use `#change`. */
   async #load(verb: string): Promise<LoadedRun> {
     if (this.#run !== undefined) return this.#run;
     checkStarted(this.fields.state, { verb, label: this.env.label });
@@ -289,21 +288,26 @@ export class RunKeeper implements SideWork {
     return { key, number: 1, since, phase: "queued", isTold: false };
   }
 
+  /** Ends a run as cancelled without running its code, and keeps and stores it. */
+  #cancelAtOnce(run: LoadedRun): void {
+    if (run.journal.history.end === undefined) {
+      run.journal.add({ kind: "cancel" });
+      run.end({ outcome: { error: cancelled(this.env.label) } });
+    }
+    this.#run = run;
+    run.resume();
+  }
+
   async #endBeforeDelete(): Promise<void> {
     const { label } = this.env;
     if (!hasEnded(this.fields.state)) {
-      let hasRelations = false;
-      try {
-        await this.#change("delete", (run) => {
-          hasRelations = run.relations !== undefined;
-          if (!hasRelations) return UNCHANGED;
-          run.attempts.abortAll(() => deleted(label));
-          return endAsCancelled(run);
-        });
-      } catch (error) {
-        if (hasRelations || (isPulsingError(error) && error.retryable)) throw error;
-      }
-      if (!hasRelations) return; // nobody depends on the run, or its journal is damaged
+      // Unlike `#change`, a delete has to go on if the journal cannot be loaded.
+      const run = await this.#load("delete").catch((error) => {
+        if (isPulsingError(error) && error.retryable) throw error;
+      });
+      if (run?.relations === undefined) return; // nobody depends on it, or its journal is damaged
+      run.attempts.abortAll(() => deleted(label));
+      this.#cancelAtOnce(run);
     }
     if (!this.fields.state.hasUnsent) return;
     await this.env.entity.save();
@@ -373,10 +377,8 @@ export class RunKeeper implements SideWork {
     state.parent = command.parent;
     state.link = link;
     const run = this.#create(command, slot);
-    if (isCancel(command.wish)) {
-      endAsCancelled(run);
-      run.resume();
-    } else run.begin();
+    if (isCancel(command.wish)) this.#cancelAtOnce(run);
+    else run.begin();
     return "accepted";
   }
 
