@@ -4,6 +4,9 @@
  * An entity takes one call at a time, and each waits for the write of the one before. So a node joins
  * what its runs have for one receiver: a thousand children report in a few writes.
  *
+ * A batch leaves after one microtask. The `Batcher` of PostgreSQL waits for a turn of the event loop,
+ * which would delay each start and each end of a child.
+ *
  * @module
  */
 
