@@ -14,7 +14,7 @@ export interface RunHome {
   readonly env: RunEnvironment;
   readonly journal: Journal;
   readonly attempts: OpenAttempts;
-  /** Whether steps may begin: the replay has survived, the run has its slot and is not leaving. */
+  /** Whether steps may begin: the replay is over, no slot is lacking, and the run and its node stay. */
   readonly mayBegin: boolean;
   /** Whether the run's steps have to wait for a slot. */
   readonly lacksSlot: boolean;

@@ -153,7 +153,7 @@ const code = new LateModule(() => import("./node_workflows.ts"), "in simulations
  *   return await run.step("pay", () => `paid ${cents}`);
  * }, { backend: "memory" });
  * await pul.init();
- * const refund = Refund.at("command-7");
+ * const refund = Refund.at("order-7");
  * await refund.start(250);
  * await refund.send("approval", true);
  * assert.equal(await refund.result(), "paid 250");

@@ -366,7 +366,7 @@ export interface StepStatus {
   readonly endedAt?: number;
   /** When the sleep ends, the wait times out, or the next attempt begins. Present while waiting. */
   readonly dueAt?: number;
-  /** The result of a step, or the event that a wait has taken. Present only with the option `values`. */
+  /** The step's result or the wait's event, once it is done. Present only with the option `values`. */
   readonly value?: unknown;
   /** The step's last 20 attempts, including those that do not count. */
   readonly history: readonly AttemptStatus[];

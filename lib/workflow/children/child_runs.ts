@@ -19,7 +19,7 @@ import {
   type CommandAnswer,
 } from "./child_commands.ts";
 
-/** For this many entries, a parent whose children report stays in memory for one more `idleMs`. */
+/** A parent whose children report stays in memory for one more `idleMs` per this many entries. */
 const ENTRIES_PER_IDLE_TIME = 10;
 
 /** The children of one loaded run. */

@@ -326,8 +326,7 @@ export class Execution {
     const { history } = this.#journal;
     const { services: { clock }, label } = this.#home.env;
     while (this.#ready.first === undefined) {
-      const { entry, by } = this.#waits.take(history, clock.wallTime()) ??
-        {};
+      const { entry, by } = this.#waits.take(history, clock.wallTime()) ?? {};
       const pending = entry && this.#pending.get(entry.step);
       if (entry === undefined || pending === undefined) return;
       if (pending.step !== undefined) this.#advance(pending.step);

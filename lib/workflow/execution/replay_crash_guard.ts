@@ -43,7 +43,7 @@ export class ReplayCrashGuard {
     else this.#leaveSuspects = this.#services.service(Suspects).enter({ deaths, limit: 1, begin });
   }
 
-  /** Calls back if the process stays alive for some timers after the replay has become idle. */
+  /** Calls back if the process stays alive for some timers. Call it when the replay is idle. */
   awaitSurvival(onSurvived: () => void): void {
     const countDown = (timers: number) => {
       if (timers === 0) return onSurvived();

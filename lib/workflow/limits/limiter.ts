@@ -50,7 +50,7 @@ export class Limiter implements SideWork {
     this.#figures = this.#entity.services.addFigures(() => ({ workflows: [this.#queueFigures()] }));
   }
 
-  /** Whether the limiter stays awake. A queue keeps it so, for metrics and as a wake repeats grants. */
+  /** The limiter stays awake while runs are queued: it reports metrics, and waking repeats all grants. */
   get isBusy(): boolean {
     return !this.#isStopped && (this.#outbox.isBusy || (this.#book?.shares.queued ?? 0) > 0);
   }

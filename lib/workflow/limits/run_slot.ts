@@ -51,7 +51,7 @@ export class RunSlot {
   }
 
   /** Whether the run will wait long for its first slot, and so need not stay in memory. */
-  get isFarBack(): boolean {
+  get isInLongQueue(): boolean {
     return this.awaitsFirstSlot && this.#queued > LONG_QUEUE;
   }
 

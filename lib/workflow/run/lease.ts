@@ -58,7 +58,7 @@ export class Lease {
     return !isInCluster(this.#services, stored.nodeId);
   }
 
-  /** How many replays in a row have died with their process. `hold` resets this count. */
+  /** How many replays in a row have died with their process. Read this before `hold` resets it. */
   get deadReplays(): number {
     const { nodeId, clock } = this.#services;
     const { stored } = this;

@@ -5,18 +5,20 @@
  * the stored timer, resumes it and its code is `not-running`; `#shouldReplay` has the exceptions.
  * Code that is still in memory is only woken, so a `LoadedRun` replays at most once.
  *
- * **Stored.** Every write goes through `#store`. A call stores its change in its own transaction,
- * with `begin` or `resume`. Between calls, `write` takes a turn of the entity: before a replay, when
- * the execution is idle or lets the event loop run, when an attempt or the outbox has news, when the
- * lease is renewed, at the end of the run, and in a handover. The function of a step is called, and a
- * message is sent, only after the write that records it.
+ * **Stored.** Every write of the journal goes through `#store`. A call stores its change in its own
+ * transaction, with `begin` or `resume`. Between calls, `write` takes a turn of the entity: before a
+ * replay, when the execution is idle or lets the event loop run, after a step that once died with its
+ * process, when an attempt or the outbox has news, when the lease is renewed, at the end of the run,
+ * and in a handover. The function of a step is called, and a message is sent, only after the write
+ * that records it.
  *
  * **Unloaded.** The first write that finds the run ended and all its messages delivered unloads it,
  * and so does a retry. An open run leaves memory only with the instance of its entity: when the key
  * moves, a write fails, the run is deleted, or the entity sleeps, which `isBusy` prevents.
  *
- * One stored timer brings a run back. For a run that waits, it is due with the next sleep or timeout.
- * For a run that works, it is due when the lease ends, which happens only if the instance is gone.
+ * One stored timer brings a run back. It is due with the next sleep, timeout or resent message, or
+ * when the lease of a working run ends, which happens only if the instance is gone. A run that awaits
+ * its first slot is woken by the limiter's grant.
  *
  * @module
  */
@@ -114,7 +116,7 @@ export class LoadedRun implements RunHome, SideWork {
     return this.relations?.slot?.awaitsFirstSlot === true;
   }
 
-  /** Runs the workflow for the first time if it may, and stores the run in the current call. */
+  /** Runs a workflow whose code has never run, if it may, and stores the run in the current call. */
   begin(): void {
     if (!this.env.entity.hasMoved && !this.awaitsFirstSlot) {
       const execution = new Execution(this, undefined);
@@ -190,7 +192,7 @@ export class LoadedRun implements RunHome, SideWork {
       this.#fail(error);
       return;
     }
-    if (this.relations?.slot?.isFarBack) this.env.entity.sleepIfIdle();
+    if (this.relations?.slot?.isInLongQueue) this.env.entity.sleepIfIdle();
     if (callbacks.length === 0) return;
     const pause = this.#pauseAfterWrite();
     if (pause !== undefined) await pause;
@@ -251,13 +253,12 @@ export class LoadedRun implements RunHome, SideWork {
   get #shouldReplay(): boolean {
     if (this.#code.kind !== "not-running") return false;
     if (this.journal.history.end !== undefined || this.awaitsFirstSlot) return false;
-    const { kind } = this.#instance;
-    if (kind === "left" || kind === "unloaded" || this.env.entity.hasMoved) return false;
+    if (this.#instance.kind === "left" || this.env.entity.hasMoved) return false;
     // A process outside of this cluster keeps a run whose lease it holds, unless it reports to this one.
     return !this.#lease.isForeign || this.attempts.hasContact;
   }
 
-  /** Stores the replay as dead in advance, and then begins it. See {@link ReplayCrashGuard}. */
+  /** Counts the replay as crashed before it begins. Surviving it resets the count. */
   #planReplay(): void {
     const deaths = this.#lease.deadReplays;
     if (deaths >= MAX_DEAD_REPLAYS) {

@@ -75,7 +75,7 @@ export class OpenAttempts {
     return this.#locals.size > 0;
   }
 
-  /** Whether an attempt has reported to this instance. */
+  /** Whether an open attempt has reported to this instance, or watches it. */
   get hasContact(): boolean {
     return this.#open.values().some(({ watchers }) => watchers !== undefined);
   }
@@ -168,7 +168,7 @@ export class OpenAttempts {
     for (const attempt of this.#locals) attempt.interrupt(reason);
   }
 
-  /** Records attempts as lost if their nodes have been silent too long. Called at each renewal. */
+  /** Records attempts as lost if their nodes have been silent too long. */
   expire(): void {
     const { journal } = this.#home;
     const { services } = this.#home.env;

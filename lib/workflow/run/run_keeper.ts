@@ -1,8 +1,8 @@
 /**
- * Answers the calls that change a run. Those that only read go to its `RunReader`.
+ * Answers the calls that change a run. `RunReader` answers those for its status and output.
  *
- * An entity that wakes does not load its journal. The first call that may change the run does, in
- * `#change`. `loaded_run.ts` says when the run is then replayed, stored and unloaded.
+ * An entity that wakes does not load its journal. `#change` does, and keeps the run in memory if the
+ * call has changed it. `loaded_run.ts` says when the run is then replayed, stored and unloaded.
  *
  * @module
  */
@@ -63,9 +63,9 @@ type Start = Pick<JournalRecord & { kind: "start" }, "args" | "user" | "tracepar
 
 /** Keeps one run for one instance of its entity, from `onStart` until `onStop`. */
 export class RunKeeper implements SideWork {
+  readonly reader: RunReader;
   readonly env: RunEnvironment;
   readonly fields: RunFields;
-  readonly reader: RunReader;
   /** The run in memory, from the first call that changes it until it is unloaded. */
   #run: LoadedRun | undefined = undefined;
   #isMoving = false;
@@ -81,7 +81,7 @@ export class RunKeeper implements SideWork {
   }
 
   get isBusy(): boolean {
-    return this.#run?.isBusy === true || this.#keepsKey;
+    return this.#run?.isBusy === true || this.#isLastHostWithAttempts;
   }
 
   get idleFactor(): number {
@@ -209,7 +209,7 @@ export class RunKeeper implements SideWork {
   finish(): Promise<void> | undefined {
     this.#isMoving = true;
     this.#onMove?.();
-    if (!this.#keepsKey) return this.#run?.finish();
+    if (!this.#isLastHostWithAttempts) return this.#run?.finish();
     const { services, label } = this.env;
     return services.service(NodeAttempts).whenRunClosed(label).then(() => this.finish());
   }
@@ -225,7 +225,7 @@ export class RunKeeper implements SideWork {
   }
 
   /** Whether this node, as the last host, keeps serving the run because it has attempts of it. */
-  get #keepsKey(): boolean {
+  get #isLastHostWithAttempts(): boolean {
     const { entity, services, label } = this.env;
     return entity.isLastHost && services.service(NodeAttempts).hasRun(label);
   }

@@ -24,6 +24,8 @@
  * any              unload       unloaded         the run has ended and has no messages, or is retried
  * ```
  *
+ * A handover outlasts `stop`, and keeps the run busy until `handed-over`.
+ *
  * Steps begin only while the code is `running` and the instance is `active`. No instance becomes
  * `active` again: the run continues in a new `LoadedRun`.
  *
