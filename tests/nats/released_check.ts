@@ -1,4 +1,4 @@
-/** What 0.2.0 stores on a NATS server opens whole, and its nodes share that server with today's. */
+/** What a release stores on a NATS server opens whole, and its nodes share that server with today's. */
 
 import { backendTests, SERVER_CHECKS } from "../compatibility/released/durable/backend_tests.ts";
 import { NatsProcess, whyNoNats } from "./nats_server.ts";

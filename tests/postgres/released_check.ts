@@ -1,4 +1,4 @@
-/** The tables of 0.2.0 open whole, and its nodes share them with today's. */
+/** The tables of a release open whole, and its nodes share them with today's. */
 
 import { backendTests, SERVER_CHECKS } from "../compatibility/released/durable/backend_tests.ts";
 import { PostgresProcess, whyNoPostgres } from "./server.ts";

@@ -1,4 +1,4 @@
-/** Nodes of 0.2.0 are replaced one by one, while all nodes keep calling. */
+/** Nodes of a release are replaced one by one, while all nodes keep calling. */
 
 import assert from "node:assert/strict";
 import { eventually } from "../harness.ts";
@@ -10,25 +10,27 @@ import { PostgresProcess, whyNoPostgres } from "./server.ts";
 
 const PROGRAM = new URL("./rolling_host.ts", import.meta.url);
 
-test("postgres: a rolling update from 0.2.0 fails no call", async () => {
-  await using server = await PostgresProcess.start();
-  await using stack = new AsyncDisposableStack();
-  const add = async (version: Version, seeds: string[]) => {
-    const node = stack.use(await startNode<typeof start>(version, PROGRAM, server.url, seeds));
-    await eventually(async () => await node.host.count() >= 16, PATIENT);
-    return node;
-  };
-  const nodes = [await add("0.2.0", [])];
-  nodes.push(await add("0.2.0", [nodes[0]!.addr]));
-  const ends = [];
-  for (let replaced = 0; replaced < 2; replaced++) {
-    nodes.push(await add("today", [nodes[1]!.addr]));
-    const { host } = nodes.shift()!;
-    ends.push(await host.stop());
-    await host.leave();
-  }
-  for (const { host } of nodes) ends.push(await host.stop());
-  assert.deepEqual(ends.flatMap(({ failures }) => failures), []);
-  const confirmed = ends.flatMap(({ confirmed }) => confirmed).sort();
-  assert.deepEqual(await nodes[0]!.host.stored(), [confirmed, confirmed]);
-}, whyNoPostgres);
+for (const release of ["0.2.0", "0.3.0"] as const) {
+  test(`postgres: a rolling update from ${release} fails no call`, async () => {
+    await using server = await PostgresProcess.start();
+    await using stack = new AsyncDisposableStack();
+    const add = async (version: Version, seeds: string[]) => {
+      const node = stack.use(await startNode<typeof start>(version, PROGRAM, server.url, seeds));
+      await eventually(async () => await node.host.count() >= 16, PATIENT);
+      return node;
+    };
+    const nodes = [await add(release, [])];
+    nodes.push(await add(release, [nodes[0]!.addr]));
+    const ends = [];
+    for (let replaced = 0; replaced < 2; replaced++) {
+      nodes.push(await add("today", [nodes[1]!.addr]));
+      const { host } = nodes.shift()!;
+      ends.push(await host.stop());
+      await host.leave();
+    }
+    for (const { host } of nodes) ends.push(await host.stop());
+    assert.deepEqual(ends.flatMap(({ failures }) => failures), []);
+    const confirmed = ends.flatMap(({ confirmed }) => confirmed).sort();
+    assert.deepEqual(await nodes[0]!.host.stored(), [confirmed, confirmed]);
+  }, whyNoPostgres);
+}

@@ -42,9 +42,9 @@ const TRACE = "0af7651916cd43dd8448eb211c80319c";
 
 // A release runs on Deno. One cluster shows that nodes on Bun work with it.
 const ways = runtime === "deno" ? WAYS : WAYS.slice(1, 2);
-const waysOfLatest = isLong ? WAYS : WAYS.slice(1, 2);
-for (const [release, chosen] of [["first", ways], ["0.2.0", waysOfLatest]] as const) {
-  for (const way of chosen) {
+const waysOfLater = isLong ? WAYS : WAYS.slice(1, 2);
+for (const release of ["first", "0.2.0", "0.3.0"] as const) {
+  for (const way of release === "first" ? ways : waysOfLater) {
     test(`nodes of the ${release} release and of today in one cluster: ${way.name}`, async () => {
       await workTogether({ ...way, release });
     });

@@ -14,7 +14,7 @@ const url = process.env.PULSING_TEST_PACKAGE ?? "../../../mod.ts";
 export const pul: typeof import("../../../mod.ts") = await import(url);
 
 /** Loads another of its entry points. */
-export async function entry<Module>(name: "client" | "gateway" | "openai"): Promise<Module> {
+export async function entry<Module>(name: "ai" | "client" | "gateway" | "openai"): Promise<Module> {
   return await import(url.replace(/mod\.ts$/, `lib/${name}/mod.ts`));
 }
 

@@ -34,7 +34,11 @@ const MENDED: Readonly<Record<Release, readonly Mended[]>> = {
   }],
   second: [],
   "0.2.0": [],
+  "0.3.0": [],
 };
+
+/** An example that this later release has unchanged is run only with that release. */
+const SUCCESSORS: Partial<Record<Release, Release>> = { second: "0.2.0", "0.2.0": "0.3.0" };
 
 let namesOfToday: Promise<string[]> | undefined;
 
@@ -47,8 +51,8 @@ for (const release of Object.keys(RELEASES) as Release[]) {
       assert.ok(output.endsWith(then), reason);
       expected[example] = output.replace(then, today);
     }
-    // An example that the latest release has unchanged is run with that release.
-    const unchanged = release === "second" ? await sameExamples(release, "0.2.0") : [];
+    const successor = SUCCESSORS[release];
+    const unchanged = successor === undefined ? [] : await sameExamples(release, successor);
     for (const name of unchanged) delete expected[name];
     // Some allow a peer 300 ms or less, and cannot be changed. A real difference shows in every run.
     const outputs = await runExamples(programs, Object.keys(expected));

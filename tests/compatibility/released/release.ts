@@ -22,7 +22,9 @@ export const RELEASES = {
   first: "cf40ad4f40ee314fa161798d07f47d581c353244",
   /** It has no stored collections, workflows, exports or PostgreSQL. */
   second: "2bfb0f3569183af75958357a71ab9d5a26282044",
+  /** It has no children, limits on runs, `durable` or Python actors. */
   "0.2.0": "a373f3410bfe4a3354229c71f492b9323f5db126",
+  "0.3.0": "9672918f8b497378072582eac6157cc394720296",
 } as const;
 
 /** The name of a release. */

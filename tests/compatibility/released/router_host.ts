@@ -1,5 +1,5 @@
 /**
- * A node with an OpenAI router, which can also serve a model. Today and 0.2.0 run this same file.
+ * A node with an OpenAI router, which can also serve a model. Today and the releases run this same file.
  *
  * @module
  */

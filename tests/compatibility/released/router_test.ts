@@ -1,4 +1,4 @@
-/** Routers and models of 0.2.0 work with those of today. */
+/** Routers and models of the releases work with those of today. */
 
 import assert from "node:assert/strict";
 import OpenAI from "openai";
@@ -10,16 +10,18 @@ import { start } from "./router_host.ts";
 
 const PROGRAM = new URL("./router_host.ts", import.meta.url);
 
-for (const router of isLong || runtime === "deno" ? ["today", "0.2.0"] : []) {
-  const model = router === "today" ? "0.2.0" : "today";
-  test(`a router of ${router} serves a model on a node of ${model}`, async () => {
-    await using old = await startNode<typeof start>("0.2.0", PROGRAM, []);
-    const today = await start([old.addr]);
-    await using system = today.system;
-    await (router === "today" ? old.host : today).serve();
-    const baseURL = `http://${router === "today" ? system.addr : old.addr}/v1`;
-    await useModel(new OpenAI({ baseURL, apiKey: "unused", maxRetries: 0 }));
-  });
+for (const release of ["0.2.0", "0.3.0"] as const) {
+  for (const router of isLong || runtime === "deno" ? ["today", release] : []) {
+    const model = router === "today" ? release : "today";
+    test(`a router of ${router} serves a model on a node of ${model}`, async () => {
+      await using old = await startNode<typeof start>(release, PROGRAM, []);
+      const today = await start([old.addr]);
+      await using system = today.system;
+      await (router === "today" ? old.host : today).serve();
+      const baseURL = `http://${router === "today" ? system.addr : old.addr}/v1`;
+      await useModel(new OpenAI({ baseURL, apiKey: "unused", maxRetries: 0 }));
+    });
+  }
 }
 
 async function useModel(client: OpenAI): Promise<void> {

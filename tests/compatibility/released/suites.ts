@@ -113,5 +113,28 @@ const V0_2_0: Suite = {
   outdated: OUTDATED["0.2.0"],
 };
 
+const V0_3_0: Suite = {
+  folders: [...V0_2_0.folders, "ai", "python"],
+  excluded: V0_2_0.excluded,
+  replaced: [...V0_2_0.replaced, "lib/ai/mod.ts"],
+  probes: {
+    ...V0_2_0.probes,
+    "lib/system/telemetry/service_totals.ts": "lib/system/telemetry/service_totals.ts",
+    "lib/workflow/workflow.ts": "lib/workflow/workflow.ts",
+  },
+  tools: [
+    ...V0_2_0.tools,
+    ...["lib/ai/model_errors.ts", "lib/ai/model_parts.ts", "lib/client/chat/shown_chunks.ts"],
+    ...["lib/entity/storage/memory_storage.ts", "lib/entity/storage/record_codec.ts"],
+    ...["lib/workflow/journal/journal_records.ts", "lib/workflow/warnings.ts"],
+  ],
+  patches: [],
+  outdated: [],
+};
+
 /** The tests of the second release are left out: 0.2.0 has them too. */
-export const SUITES: Readonly<Record<"first" | "0.2.0", Suite>> = { first: FIRST, "0.2.0": V0_2_0 };
+export const SUITES: Readonly<Record<"first" | "0.2.0" | "0.3.0", Suite>> = {
+  first: FIRST,
+  "0.2.0": V0_2_0,
+  "0.3.0": V0_3_0,
+};

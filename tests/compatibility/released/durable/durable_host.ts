@@ -1,5 +1,5 @@
 /**
- * A node with stored collections and workflows. Today and 0.2.0 run this same file.
+ * A node with stored collections and workflows. Today and the releases run this same file.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Checks that `list` and `counts` are right for the runs that 0.2.0 writes.
+ * Checks that `list` and `counts` are right for the runs that a release writes.
  *
  * @module
  */
@@ -11,20 +11,20 @@ import { hostOf } from "../../../../lib/system/services/service_host.ts";
 import { NO_RUNS } from "../../../../lib/workflow/workflow.ts";
 import * as pul from "../../../../mod.ts";
 import { eventually } from "../../../harness.ts";
-import { startNode } from "../node_process.ts";
+import { startNode, type Version } from "../node_process.ts";
 import { startSystem } from "../package.ts";
 import type { Storage } from "../stateful_host.ts";
 import { FindingHost, type start } from "./finding_host.ts";
 
 const PROGRAM = new URL("./finding_host.ts", import.meta.url);
 
-/** 0.2.0 writes before today's host comes, beside it, and after it has left again. */
-export async function findOldRuns(storage: Storage): Promise<void> {
+/** The release writes before today's host comes, beside it, and after it has left again. */
+export async function findOldRuns(release: Version, storage: Storage): Promise<void> {
   const isIndexed = storage.backend === "sqlite" || storage.backend === "postgres";
   const done = isIndexed ? INDEX_PAGE + 10 : 20;
   const ids = (tenant: string, length: number) =>
     Array.from({ length }, (_, n) => [tenant, `${n}`]);
-  await using old = await startNode<typeof start>("0.2.0", PROGRAM, storage);
+  await using old = await startNode<typeof start>(release, PROGRAM, storage);
   await using system = await startSystem({ seeds: [old.addr] });
   const runs = pul.workflow("fate");
   const hasIndex = () => runSearch(hostOf(system), "fate", undefined).hasIndex();

@@ -1,5 +1,5 @@
 /**
- * A node whose runs go where their argument says. Today and 0.2.0 run this same file.
+ * A node whose runs go where their argument says. Today and the releases run this same file.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * A workflow whose runs stop at a chosen stage. Today and 0.2.0 run this same file.
+ * A workflow whose runs stop at a chosen stage. Today and the releases run this same file.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Brings runs to each stage, and from there to their end. Today and 0.2.0 run this same file.
+ * Brings runs to each stage, and from there to their end. Today and the releases run this same file.
  *
  * @module
  */

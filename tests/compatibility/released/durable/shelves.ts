@@ -1,5 +1,5 @@
 /**
- * Entities with stored lists, maps and timers. Today and 0.2.0 run this same file.
+ * Entities with stored lists, maps and timers. Today and the releases run this same file.
  *
  * Each round changes every shelf. The same changes, made to an array and a `Map`, tell what a shelf
  * must hold after some rounds.
