@@ -4,19 +4,33 @@
  * ```sh
  * deno task check                     # lists them
  * deno task check fuzz --seconds 60
+ * deno task check browser --long --only timeline
  * ```
  *
  * @module
  */
 
-import { readdirSync } from "node:fs";
+import { globSync, readdirSync } from "node:fs";
 import config from "../deno.json" with { type: "json" };
 import { runTool } from "./tools/command_line.ts";
-import { type NamedCommands, runNamed, script } from "./tools/named_commands.ts";
+import { type NamedCommand, type NamedCommands, runNamed, script } from "./tools/named_commands.ts";
 
 const PAGES = readdirSync(new URL("../docs/", import.meta.url))
   .filter((name) => name.endsWith(".md"))
   .map((name) => `docs/${name}`);
+
+const POSTGRES_FAULTS = [
+  "entities --pgbouncer --short",
+  "entities --seconds 40",
+  "entities --seconds 40 --pgbouncer",
+  "entities --seconds 40 --failover",
+  "workflows --seconds 40",
+  "workflows --seconds 40 --pgbouncer",
+  "workflows --seconds 40 --failover",
+  "queue --seconds 40",
+  "queue --seconds 40 --pgbouncer --seed 2",
+  "queue --seconds 40 --failover",
+];
 
 const CHECKS: NamedCommands = {
   style: { about: "format and lint rules", steps: [["fmt", "--check"], ["lint"]], isPlain: true },
@@ -46,43 +60,35 @@ const CHECKS: NamedCommands = {
     "losses, duplicates and memory under load and faults",
   ),
   queue: script("tests/queue/check/run.ts", "a queue in real processes under faults"),
-  leases: script("tests/queue/check/blocking.ts", "leases of jobs that block their event loop"),
+  leases: checks("queue/check/leases", "leases of jobs that block their event loop"),
   entities: script("tests/entity/check/run.ts", "entities in real processes under faults"),
-  workflows: {
-    about: "workflows in real processes under faults",
-    steps: [["run", "-A", "tests/entity/check/run.ts", "--workflows"]],
-  },
+  workflows: script("tests/workflow/check/run.ts", "workflows in real processes under faults"),
   deploy: script("tests/workflow/check/deploy.ts", "a rolling update under runs in long steps"),
-  syncs: script("tests/sqlite/check/run.ts", "no answer leaves before SQLite's log is synced"),
-  nats: script("tests/nats/run.ts", "buckets on three NATS servers that fail in turn"),
-  postgres: script(
-    "tests/postgres/run.ts",
-    "PostgreSQL and PgBouncer: outages, roles, TLS, faults",
+  "postgres-faults": {
+    about: "entities, workflows and queue on PostgreSQL: directly, pooled and with a failover",
+    steps: POSTGRES_FAULTS.map((line) =>
+      `run -A tests/check.ts ${line} --backend postgres`.split(" ")
+    ),
+    isPlain: true,
+  },
+  syncs: checks("sqlite/check/", "no answer leaves before SQLite's log is synced"),
+  nats: checks("nats/", "three NATS servers that fail in turn, and the data of the releases"),
+  postgres: checks(
+    "postgres/",
+    "PostgreSQL and PgBouncer: outages, roles, TLS, and the data of the releases",
+    Deno.args.includes("--long") ? ["deno", "bun"] : ["deno"],
   ),
-  networks: script("tests/e2e/networks/run.ts", "NAT, cuts and proxies; needs Linux and root"),
-  operations: script(
-    "tests/e2e/operations/run.ts",
-    "OTLP, a real Prometheus, and a rolling update",
-  ),
-  python: script("tests/openai/python_requests.ts", "Python's openai package on every runtime"),
-  "python-actors": script(
-    "tests/python/run.ts",
-    "ruff, mypy, the oldest and newest Python, pip, uv and a real model",
-  ),
-  browser: script("tests/e2e/browser/run.ts", "the client and the live page in Chromium"),
-  agent: script("tests/e2e/agent/run.ts", "the agent example in Chromium, with MCP and Python"),
-  research: script(
-    "tests/e2e/agent/research.ts",
-    "the research example on two nodes that are killed",
-  ),
-  cli: script("tests/cli/run.ts", "the command line as processes, in a pipe and in tmux"),
-  models: script(
-    "tests/e2e/models/run.ts",
-    "real llama.cpp servers, and the chat example's model",
-  ),
-  codex: script("tests/e2e/codex/run.ts", "the real Codex CLI against a router"),
-  sdks: script("tests/e2e/sdks/run.ts", "the SDKs for the OpenAI API against a router"),
-  install: script("tests/e2e/install/run.ts", "every way to install the package, and every part"),
+  networks: checks("e2e/networks/", "NAT, cuts and proxies; needs Linux and root"),
+  operations: checks("e2e/operations/", "OTLP, a real Prometheus, and a rolling update"),
+  python: checks("python/", "ruff, mypy, the oldest and newest Python, pip, uv and a real model"),
+  browser: checks("e2e/browser/", "the client, the live page and the timeline in Chromium"),
+  agent: checks("e2e/agent/agent", "the agent example in Chromium, with MCP and Python"),
+  research: checks("e2e/agent/research", "the research example on two nodes that are killed"),
+  cli: checks("cli/", "the command line as processes, in a pipe and in tmux"),
+  models: checks("e2e/models/", "real llama.cpp servers, and the chat example's model"),
+  codex: checks("e2e/codex/", "the real Codex CLI against a router"),
+  sdks: checks("e2e/sdks/", "the SDKs for the OpenAI API against a router"),
+  install: checks("e2e/install/", "every way to install the package, and every part"),
   released: script(
     "tests/compatibility/released/run.ts",
     "the tests of the releases, with the current code",
@@ -90,3 +96,9 @@ const CHECKS: NamedCommands = {
 };
 
 await runTool((args) => runNamed("check", CHECKS, args));
+
+/** A command that runs the `*_check.ts` files whose path below `tests/` begins with the prefix. */
+function checks(prefix: string, about: string, runtimes = ["deno"]): NamedCommand {
+  const files = globSync(`tests/${prefix}*_check.ts`).map((path) => path.replaceAll("\\", "/"));
+  return { about, steps: [["run", "-A", "tests/run.ts", ...runtimes, ...files.sort()]] };
+}

@@ -1,8 +1,12 @@
 # Tests every push and pull request, and publishes tags such as v1.2.3 to JSR.
-# See "Making a release" in CONTRIBUTING.md.
+# Tags and a weekly run get the full form of .ci/run. See "Making a release" in CONTRIBUTING.md.
 name: CI
 
-on: [push, pull_request]
+on:
+  push:
+  pull_request:
+  schedule:
+    - cron: "17 3 * * 1"
 
 permissions:
   contents: read
@@ -11,6 +15,7 @@ env:
   DENO_VERSION: 2.9.6
   BUN_VERSION: 1.4.5
   NODE_VERSION: 24.21.0
+  IS_FULL: ${{ github.event_name == 'schedule' || startsWith(github.ref, 'refs/tags/v') }}
 
 defaults:
   run:
@@ -25,7 +30,7 @@ jobs:
     runs-on: ${{ matrix.os }}
     # The suite is known to pass on Linux only, so the other two do not block a release.
     continue-on-error: ${{ matrix.os != 'ubuntu-latest' }}
-    timeout-minutes: 90
+    timeout-minutes: 180
     steps:
       - name: Keep line endings
         run: git config --global core.autocrlf false
@@ -44,30 +49,31 @@ jobs:
           node-version: ${{ env.NODE_VERSION }}
       - uses: actions/setup-python@v6
         with:
-          python-version: | # the newest, the oldest, and the default for Ray and torch
+          python-version: | # one too old, the newest, the oldest, and the default for Ray and torch
+            3.9
             3.14
             3.10
             3.12
-      - name: Run all required checks
-        if: runner.os == 'Linux'
-        run: |
-          sudo apt-get update
-          sudo apt-get install -y --no-install-recommends nats-server
-          sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0 # for Ray's namespace
-          .ci/run
       - name: Run the tests
         if: runner.os != 'Linux'
-        run: deno task test
-      - name: Run the long checks of a release
-        if: runner.os == 'Linux' && startsWith(github.ref, 'refs/tags/v')
+        run: deno task test --all
+      - name: Run the short form
+        if: runner.os == 'Linux' && env.IS_FULL != 'true'
         run: |
-          deno task test --long
-          deno task check install
-          deno task test node
-          deno task check browser
-          deno task check released
-          deno task check matrix
-          deno task check python-actors
+          sudo .ci/install_programs
+          .ci/run
+      - uses: mamba-org/setup-micromamba@v2 # installs llama.cpp for `check models`
+        if: runner.os == 'Linux' && env.IS_FULL == 'true'
+      - name: Run the full form and the long tests
+        if: runner.os == 'Linux' && env.IS_FULL == 'true'
+        run: |
+          release=https://github.com/denoland/deno/releases/download/v$DENO_VERSION
+          curl -fsSL -o "$RUNNER_TEMP/denort.zip" "$release/denort-x86_64-unknown-linux-gnu.zip"
+          unzip -d "$RUNNER_TEMP" "$RUNNER_TEMP/denort.zip"
+          sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0 # for Ray's namespace
+          # Network namespaces and full disks need root.
+          sudo env "PATH=$PATH" "DENORT_BIN=$RUNNER_TEMP/denort" .ci/run --full
+          sudo env "PATH=$PATH" deno task test --long
 
   publish:
     if: startsWith(github.ref, 'refs/tags/v')

@@ -4,6 +4,7 @@
  *
  * ```sh
  * deno task install:python
+ * deno task install:python ruff mypy   # only these
  * ```
  *
  * It never fails: tests whose package is missing are skipped, with the reason. Four gigabytes of
@@ -55,9 +56,11 @@ const INSTALLERS: Readonly<Record<PythonPackage, (version: string) => void>> = {
   mypy: (version) => void pip(`mypy==${version}`),
 };
 
+const wanted = process.argv.slice(2);
 const began = performance.now();
 if (IS_OWN_PYTHON && !existsSync(PYTHON)) run("python3", ["-m", "venv", "--clear", PYTHON_FOLDER]);
 for (const name of Object.keys(INSTALLERS) as PythonPackage[]) { // it has exactly these keys
+  if (wanted.length > 0 && !wanted.includes(name)) continue;
   const version = PYTHON_VERSIONS[name];
   if (!canImport(name)) INSTALLERS[name](version);
   const state = canImport(name) ? "is there" : "IS MISSING, its tests are skipped";

@@ -9,7 +9,8 @@ import { connect, createServer, type Socket } from "node:net";
 import { PostgresClient } from "../../lib/postgres/client.ts";
 import { postgresOptions } from "../../lib/postgres/options.ts";
 import * as pul from "../../mod.ts";
-import { eventually } from "../harness.ts";
+import { eventually, skip } from "../harness.ts";
+import { whyNoMount } from "../tools/small_disk.ts";
 import { Relay } from "../nats/relay.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { isLong } from "../tools/test_length.ts";
@@ -313,16 +314,15 @@ test("postgres: a statement timeout and a locked row fail only the write that me
 });
 
 for (const part of ["tables", "log"]) {
-  test(`postgres: a full disk under the ${part} is named, and loses nothing`, async () => {
+  const name = `postgres: a full disk under the ${part} is named, and loses nothing`;
+  const whyNot = whyNoMount();
+  if (whyNot !== undefined) {
+    skip(name, whyNot);
+    continue;
+  }
+  test(name, async () => {
     await using disk = await temporaryFolder();
-    try {
-      execFileSync("mount", ["-t", "tmpfs", "-o", "size=48m", "tmpfs", disk.path], {
-        stdio: "ignore",
-      });
-    } catch {
-      // deno-lint-ignore no-console -- a loud skip
-      return console.log("\nSKIP a full disk: cannot mount a tmpfs, which needs root on Linux");
-    }
+    execFileSync("mount", ["-t", "tmpfs", "-o", "size=48m", "tmpfs", disk.path]);
     using _ = { [Symbol.dispose]: () => void execFileSync("umount", [disk.path]) };
     await using server = await PostgresProcess.start({ max_wal_size: "1GB" });
     const folder = part === "log" ? "pg_wal" : "base";

@@ -69,9 +69,9 @@ export const TYPE_CHECKS: readonly Way[] = [
   {
     name: "types, jsr, deno check",
     short: "none",
-    check(sources, checks) {
+    async check(sources) {
       const project = sources.project({}, `jsr:${config.name}`);
-      return checks.succeeds("deno check --all", project, [DENO, "check", "--all", "probe.ts"]);
+      await project.run(DENO, "check", "--all", "probe.ts");
     },
   },
   ...(["npm", "bun", "deno"] as const).map(withOwnHono),
@@ -81,7 +81,7 @@ function withOwnHono(manager: "npm" | "bun" | "deno"): Way {
   return {
     name: `types, jsr, ${manager} install, the project's own hono`,
     short: manager === "npm" ? "all" : "none",
-    async check(sources, checks) {
+    async check(sources) {
       for (const hono of HONO_VERSIONS) {
         const project = manager === "deno"
           ? sources.project({
@@ -99,14 +99,11 @@ function withOwnHono(manager: "npm" | "bun" | "deno"): Way {
         const tsconfig = { compilerOptions, files: ["own.ts"] };
         project.write({ "tsconfig.check.json": tsconfig, "own.ts": OWN_HONO_APP });
         if (manager === "deno") {
-          await checks.succeeds(`hono@${hono}`, project, [DENO, "run", "-A", "--check", "own.ts"]);
+          await project.run(DENO, "run", "-A", "--check", "own.ts");
           continue;
         }
-        await checks.succeeds(`hono@${hono}`, project, [NODE, TSC, "-p", "tsconfig.check.json"]);
-        await checks.succeeds(`hono@${hono} runs`, project, [
-          manager === "bun" ? BUN : NODE,
-          "own.ts",
-        ]);
+        await project.run(NODE, TSC, "-p", "tsconfig.check.json");
+        await project.run(manager === "bun" ? BUN : NODE, "own.ts");
       }
     },
   };
@@ -121,7 +118,7 @@ function withTsc(
   return {
     name: `types, ${source}, ${manager} install, tsc`,
     short,
-    async check(sources, checks) {
+    async check(sources) {
       const project = await sources.installed(manager, source);
       for (const name of names) {
         const compilerOptions = {
@@ -132,7 +129,7 @@ function withTsc(
         };
         const tsconfig = { compilerOptions, files: ["hello.ts", "entry_points.ts"] };
         project.write({ "tsconfig.check.json": tsconfig, "entry_points.ts": ALL_ENTRY_POINTS });
-        await checks.succeeds(name, project, [NODE, TSC, "-p", "tsconfig.check.json"]);
+        await project.run(NODE, TSC, "-p", "tsconfig.check.json");
       }
     },
   };

@@ -6,20 +6,30 @@
  * @module
  */
 
+import assert from "node:assert/strict";
 import { globSync, renameSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
 import process from "node:process";
 import config from "../../../deno.json" with { type: "json" };
-import type { Checks } from "./checks.ts";
+import { assertAdvice, assertCommandLine } from "./assertions.ts";
 import type { Command, Project } from "./project.ts";
 import { BUN, DENO, NODE, type Source, type Sources } from "./sources.ts";
+
+/** Runs the probe with the parts of a way, but for those in `except`. All must work. */
+export type Probe = (
+  project: Project,
+  command: Command,
+  except?: readonly string[],
+) => Promise<void>;
 
 /** One way to install the package, on one runtime. */
 export interface Way {
   readonly name: string;
-  /** What `--short` runs of it: all parts, the few that depend most on the way, or nothing. */
+  /** What the short form runs of it: all parts, the few that depend most on the way, or nothing. */
   readonly short: "all" | "few" | "none";
-  check(sources: Sources, checks: Checks): Promise<void>;
+  /** The reason to skip this way, if there is one. */
+  readonly whyNot?: string;
+  check(sources: Sources, probe: Probe): Promise<void>;
 }
 
 const JSR = `jsr:${config.name}@${config.version}`;
@@ -69,50 +79,50 @@ for (const name of Deno.args) {
 const OF_DENO: readonly Way[] = [{
   name: "jsr, one file, cached and then offline, on Deno",
   short: "all",
-  async check(sources, checks) {
+  async check(sources, probe) {
     const project = sources.project({}, JSR); // the first way, so the cache is empty
     await project.run(DENO, "cache", "probe.ts");
-    await checks.probe(project, [...RUN.Deno, "--cached-only", "probe.ts"]);
-    await checks.succeeds("local actors need no permission", project, [DENO, "run", "hello.ts"]);
+    await probe(project, [...RUN.Deno, "--cached-only", "probe.ts"]);
+    await project.run(DENO, "run", "hello.ts"); // local actors need no permission
   },
 }, {
   name: "jsr, with the permissions of the manual, on Deno",
   short: "none",
-  async check(sources, checks) {
+  async check(sources, probe) {
     const allowed = ["--allow-net", "--allow-env", "--allow-read", "--allow-write"];
     const command: Command = [DENO, "run", "-q", ...allowed, "probe.ts"];
-    await checks.probe(sources.project({}, JSR), command, ["processes", "blocking job"]);
+    await probe(sources.project({}, JSR), command, ["processes", "blocking job"]);
   },
 }, {
   name: "jsr, deno add and deno test",
   short: "few",
-  async check(sources, checks) {
+  async check(sources, probe) {
     const project = sources.project({ "deno.json": {}, "probe_test.ts": PROBE_TEST });
     await project.run(DENO, "add", `jsr:${config.name}`);
-    await checks.probe(project, [DENO, "test", "-A", "--no-check", "--"]);
-    await checks.commandLine(project, [...RUN.Deno, `jsr:${config.name}/cli`], config.name);
+    await probe(project, [DENO, "test", "-A", "--no-check", "--"]);
+    await assertCommandLine(project, [...RUN.Deno, `jsr:${config.name}/cli`], config.name);
   },
 }, {
   name: "jsr, deno add with node_modules and vendor",
   short: "none",
-  async check(sources, checks) {
+  async check(sources, probe) {
     const project = sources.project({ "deno.json": { nodeModulesDir: "auto", vendor: true } });
     await project.run(DENO, "add", `jsr:${config.name}`);
-    await checks.probe(project, [...RUN.Deno, "probe.ts"]);
+    await probe(project, [...RUN.Deno, "probe.ts"]);
   },
 }, {
   name: "jsr, deno compile",
   short: "few",
-  async check(sources, checks) {
-    if (process.env.DENORT_BIN === undefined) {
-      return checks.note("SKIP", "set DENORT_BIN to the denort of this version of Deno");
-    }
+  whyNot: process.env.DENORT_BIN
+    ? undefined
+    : "set DENORT_BIN to the denort of this version of Deno",
+  async check(sources, probe) {
     const [project, elsewhere] = [sources.project({}, JSR), sources.empty()];
     const program = join(elsewhere.path, "probe");
     await project.run(DENO, "compile", "-A", "--no-check", "-o", program, "probe.ts");
     renameSync(project.path, `${project.path} gone`);
     // A compiled program has no script for other processes.
-    await checks.probe(elsewhere.with({ DENO_DIR: elsewhere.path }), [program], [
+    await probe(elsewhere.with({ DENO_DIR: elsewhere.path }), [program], [
       "processes",
       "blocking job",
     ]);
@@ -120,11 +130,11 @@ const OF_DENO: readonly Way[] = [{
 }, {
   name: "path, links, on Deno",
   short: "few",
-  async check(sources, checks) {
+  async check(sources, probe) {
     const settings = { imports: { [config.name]: JSR }, links: [sources.checkout().path] };
     const project = sources.project({ "deno.json": settings });
     const JSR_URL = `${sources.registry.url}nothing/`;
-    await checks.probe(project.with({ JSR_URL }), [...RUN.Deno, "probe.ts"]);
+    await probe(project.with({ JSR_URL }), [...RUN.Deno, "probe.ts"]);
   },
 }];
 
@@ -149,14 +159,14 @@ export const WAYS: readonly Way[] = [
   {
     name: "tarball, its files",
     short: "all",
-    async check(sources, checks) {
+    async check(sources) {
       const project = await sources.installed("npm", "tarball");
       const folder = join(project.path, "node_modules", config.name);
       const count = globSync("**/*.{js,ts,map}", { cwd: folder }).length;
-      checks.note(count <= MOST_FILES ? "OK" : "FAIL", `${count} scripts, declarations and maps`);
+      assert.ok(count <= MOST_FILES, `${count} scripts, declarations and maps`);
       project.write({ "page.js": `export * from "${config.name}/client";` });
       const forBrowsers: Command = ["npx", ...ESBUILD_PACKAGE, "--bundle", "page.js"];
-      await checks.succeeds("the client needs nothing of Node", project, forBrowsers);
+      await project.run(...forBrowsers); // the client needs nothing of Node
     },
   },
 ];
@@ -166,10 +176,10 @@ function installed(source: Source, runtime: keyof typeof RUN, short: Way["short"
   return {
     name: `${source}, ${manager} install, on ${runtime}`,
     short,
-    async check(sources, checks) {
+    async check(sources, probe) {
       const project = await sources.installed(manager, source);
-      await checks.probe(project, [...RUN[runtime], "probe.ts"]);
-      if (source === "tarball") await checkStacks(project, checks, runtime);
+      await probe(project, [...RUN[runtime], "probe.ts"]);
+      if (source === "tarball") await checkStacks(project, runtime);
       if (runtime === "Deno") return; // it runs the command from JSR
       const isSource = runtime === "Bun" && (source === "git" || source === "path");
       const module = `node_modules/${config.name}/lib/cli/mod.${isSource ? "ts" : "js"}`;
@@ -178,42 +188,43 @@ function installed(source: Source, runtime: keyof typeof RUN, short: Way["short"
         ? [join(project.path, "node_modules/.bin/pulsing")]
         : [...RUN[runtime], module];
       const PATH = `${dirname(NODE)}${delimiter}${process.env.PATH}`;
-      await checks.commandLine(project.with({ PATH }), pulsing, config.name);
-      if (source === "jsr" && runtime === "Node") await withoutDriver(project, checks);
+      await assertCommandLine(project.with({ PATH }), pulsing, config.name);
+      if (source === "jsr" && runtime === "Node") await withoutDriver(project);
     },
   };
 }
 
-async function checkStacks(project: Project, checks: Checks, runtime: keyof typeof RUN) {
+async function checkStacks(project: Project, runtime: keyof typeof RUN) {
   project.write({ "stacks.mjs": STACKS });
   const script = runtime === "Node" // the others do not read the source maps of packages
     ? ["--enable-source-maps", "stacks.mjs", "lib.actor.context.ts:"]
     : ["stacks.mjs", "currentContext"];
-  await checks.succeeds("stack traces", project, [...RUN[runtime], ...script]);
+  const command: Command = [...RUN[runtime], ...script];
+  await project.run(...command);
 }
 
 function asBytecode(source: Source, short: Way["short"]): Way {
   return {
     name: `bundle, bytecode from ${source}, on Bun`,
     short,
-    async check(sources, checks) {
+    async check(sources) {
       const project = (await sources.installed("bun", source)).write({ "quick.ts": BYTECODE });
       const elsewhere = sources.empty();
       const options = ["--bytecode", "--target=bun", `--outdir=${elsewhere.path}`];
       await project.run(BUN, "build", ...options, "quick.ts");
-      await checks.succeeds("a node runs a job", elsewhere, [BUN, "quick.js"]);
+      await elsewhere.run(BUN, "quick.js");
     },
   };
 }
 
 /** Only the backend "postgres" loads its driver. */
-async function withoutDriver(project: Project, checks: Checks): Promise<void> {
+async function withoutDriver(project: Project): Promise<void> {
   const [driver, probe] = [join(project.path, "node_modules/pg"), [NODE, "probe.ts"] as const];
   renameSync(driver, `${driver} gone`);
   try {
     const others: Command = [...probe, "local", "queue sqlite", "entity sqlite"];
-    await checks.succeeds("other backends need no driver of PostgreSQL", project, others);
-    await checks.advises('needs the package "pg"', project, [...probe, "entity postgres"]);
+    await project.run(...others); // other backends need no driver of PostgreSQL
+    await assertAdvice('needs the package "pg"', project, [...probe, "entity postgres"]);
   } finally {
     renameSync(`${driver} gone`, driver);
   }
@@ -224,15 +235,15 @@ function bundled(name: string, runtime: "Bun" | "Node", bundler: Command, extern
   return {
     name: `bundle, ${name}, on ${runtime}`,
     short: "few",
-    async check(sources, checks) {
+    async check(sources, probe) {
       const project = await sources.installed(runtime === "Bun" ? "bun" : "npm", "jsr");
       const elsewhere = sources.empty();
       await project.run(...bundler, "probe.ts", `--outfile=${join(elsewhere.path, "whole.mjs")}`);
       const whole: Command = [...RUN[runtime], "whole.mjs"];
-      await checks.probe(elsewhere, whole, ["worker", "blocking job"]);
-      await checks.advises(`mark "${config.name}" as external`, elsewhere, [...whole, "worker"]);
+      await probe(elsewhere, whole, ["worker", "blocking job"]);
+      await assertAdvice(`mark "${config.name}" as external`, elsewhere, [...whole, "worker"]);
       await project.run(...bundler, "probe.ts", external, "--outfile=own.mjs");
-      await checks.probe(project, [...RUN[runtime], "own.mjs"]);
+      await probe(project, [...RUN[runtime], "own.mjs"]);
     },
   };
 }

@@ -8,16 +8,13 @@ import assert from "node:assert/strict";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { installForJavascript } from "../sdks/installation.ts";
-import { Missing } from "./chat_example.ts";
 import { MODEL } from "./llama.ts";
 
 const SDK = "@anthropic-ai/sdk";
 
 /** Asks with and without a stream, counts tokens, and is refused with a wrong key. */
 export async function checkAnthropic(addr: string, apiKey: string): Promise<string> {
-  const folder = await installForJavascript([`${SDK}@1.25.0`]).catch((error) => {
-    throw new Missing(`${SDK} cannot be installed: ${error}`);
-  });
+  const folder = await installForJavascript([`${SDK}@1.25.0`]);
   const { Anthropic } = createRequire(join(folder, "package.json"))(SDK);
   const options = { baseURL: `http://${addr}`, apiKey, authToken: null, maxRetries: 0 };
   const { messages } = new Anthropic(options);

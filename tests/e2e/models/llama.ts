@@ -4,7 +4,7 @@
  * @module
  */
 
-// deno-lint-ignore-file no-console -- part of a command-line tool
+// deno-lint-ignore-file no-console -- a long download should be announced
 
 import { execFile, spawn } from "node:child_process";
 import { existsSync } from "node:fs";

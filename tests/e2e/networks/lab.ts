@@ -1,6 +1,7 @@
 /** Machines in network namespaces. None of them has a route to the real machine or its network. */
 
 import { type ChildProcessWithoutNullStreams, execFile, spawn } from "node:child_process";
+import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { homedir, tmpdir } from "node:os";
 import { join } from "node:path";
@@ -15,6 +16,15 @@ const SCRIPT = fileURLToPath(new URL("./node_script.ts", import.meta.url));
 
 /** Programs get no other variables: those of this process may name proxies or seeds. */
 const ENVIRONMENT = { PATH: `${process.env.PATH}:/usr/sbin:/sbin`, HOME: homedir(), NO_COLOR: "1" };
+
+/**
+ * Reads names of namespaces, and removes them and their processes when its input ends. Namespaces
+ * outlive this process, and Ctrl+C ends `deno test` without running any cleanup.
+ */
+const CLEANER = `for name in $(cat); do
+  ip netns pids "$name" | xargs -r kill -9
+  ip netns delete "$name"
+done`;
 
 let labs = 0;
 
@@ -38,6 +48,11 @@ export class Lab implements AsyncDisposable {
   readonly #runtimes: readonly Runtime[];
   readonly #machines = new Set<string>();
   readonly #processes = new Map<ChildProcessWithoutNullStreams, Promise<unknown>>();
+  readonly #cleaner = spawn("sh", ["-c", CLEANER], {
+    env: ENVIRONMENT,
+    detached: true,
+    stdio: ["pipe", "ignore", "ignore"],
+  });
   #nodes = 0;
   #disposal: Promise<void> | undefined = undefined;
 
@@ -75,6 +90,7 @@ export class Lab implements AsyncDisposable {
     const namespace = this.#prefix + machine;
     if (!this.#machines.has(namespace)) {
       this.#machines.add(namespace);
+      this.#cleaner.stdin.write(`${namespace}\n`);
       await this.#ip("netns", "add", namespace);
       await this.#ip("-n", namespace, "link", "set", "lo", "up");
     }
@@ -110,7 +126,8 @@ export class Lab implements AsyncDisposable {
   async #dispose(): Promise<void> {
     for (const child of this.#processes.keys()) child.kill("SIGKILL");
     await Promise.all(this.#processes.values());
-    await Promise.allSettled([...this.#machines].map((name) => this.#ip("netns", "delete", name)));
+    this.#cleaner.stdin.end();
+    await once(this.#cleaner, "close");
     rmSync(this.#folder, { recursive: true });
   }
 

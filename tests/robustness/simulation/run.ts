@@ -17,6 +17,7 @@
 
 import process from "node:process";
 import { readArguments, runTool, UsageError } from "../../tools/command_line.ts";
+import { LARGE_SCENARIOS } from "./large_scenarios.ts";
 import { runScenario, type Scenario, seedsOf } from "./scenario.ts";
 import { SCENARIOS } from "./scenarios.ts";
 
@@ -26,6 +27,7 @@ const HELP = `Runs the scenarios of the simulation over many seeds.
                      them that --list shows, one at least
   --first S          the first seed (default 1)
   --scenario "name"  only this one, also as a line of --list; may be given several times
+  --short            leaves out the four scenarios with a hundred nodes or a thousand states
   --list             names the scenarios: what each promises, and its share of the seeds
   --report           measures the promises of the cluster and prints them as a table; takes minutes
   -h, --help         this text
@@ -119,11 +121,12 @@ function inSeconds(ms: number): string {
 }
 
 function readCommand(args: readonly string[]): Command {
-  const { seeds, first, scenario, list, report, help } = parse(args);
+  const { seeds, first, scenario, short, list, report, help } = parse(args);
+  const all = SCENARIOS.filter((one) => !short || !LARGE_SCENARIOS.includes(one));
   return {
     seeds: readCount("seeds", seeds ?? "20"),
     first: readCount("first", first ?? "1"),
-    scenarios: scenario === undefined ? SCENARIOS : scenario.map(find),
+    scenarios: scenario === undefined ? all : scenario.map(find),
     only: help ? "help" : list ? "list" : report ? "report" : undefined,
   };
 }
@@ -133,6 +136,7 @@ function parse(args: readonly string[]) {
     seeds: { type: "string" },
     first: { type: "string" },
     scenario: { type: "string", multiple: true },
+    short: { type: "boolean" },
     list: { type: "boolean" },
     report: { type: "boolean" },
     help: { type: "boolean", short: "h" },

@@ -15,7 +15,7 @@ import { SCENARIOS } from "./scenarios.ts";
 /** `deno task sim` runs these scenarios with many more seeds. */
 const SEEDS = repetitions({ short: 1, long: 4 });
 
-/** Of what takes a second or more for each seed; `.ci/run` has seeds of these too. */
+/** Of what takes a second or more for each seed; `.ci/run --full` has seeds of these too. */
 const LONG_SHARE = 0.02;
 
 const runner = fileURLToPath(new URL("./run.ts", import.meta.url));

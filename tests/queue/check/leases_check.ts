@@ -1,25 +1,21 @@
 /**
- * Checks on real processes that a job keeps its lease while it blocks its event loop.
+ * A job keeps its lease while it blocks its event loop, and a frozen process loses it.
+ *
+ * The short form has only the first case, with a shorter job.
  *
  * @module
  */
 
-// deno-lint-ignore-file no-console -- a command-line tool
-
+import assert from "node:assert/strict";
 import process from "node:process";
 import { bucketOf } from "../../../lib/queue/record_bucket.ts";
 import type { Runtime } from "../../../lib/testing/mod.ts";
 import { sleep, systemClock } from "../../../lib/world/clock.ts";
 import * as pul from "../../../mod.ts";
-import { readArguments, runTool } from "../../tools/command_line.ts";
+import { group } from "../../tools/check_groups.ts";
 import { startScript } from "../../tools/other_runtime.ts";
 import { temporaryFolder } from "../../tools/temporary_folder.ts";
-
-const HELP = `Checks that a job keeps its lease while it blocks its event loop, on Deno and Bun.
-A process that is frozen must lose it.
-
-  --short      the first case only, with a shorter job
-  -h, --help   this text`;
+import { isLong } from "../../tools/test_length.ts";
 
 const CASES = [
   "bucket on another node",
@@ -36,37 +32,19 @@ const NODE = {
   passphrase: "long enough to be a passphrase",
 } as const;
 const LEASE_MS = 5_000;
-/** The short form runs beside other checks, where the keeper thread can take seconds to start. */
-const DEFAULT_LEASE_MS = 30_000;
+const JOB_MS = LEASE_MS * (isLong ? 2.5 : 1.3);
 /** So many that both nodes own some. */
 const NUM_BUCKETS = 20;
 
-await runTool(async (args) => {
-  const { short, help } = readArguments(args, {
-    short: { type: "boolean" },
-    help: { type: "boolean", short: "h" },
-  });
-  if (help) {
-    console.log(HELP);
-    return 0;
+for (const runtime of ["deno", "bun"] as const) {
+  const check = group({ name: `the lease of a blocking job on ${runtime}` });
+  for (const which of isLong ? CASES : CASES.slice(0, 1)) {
+    check(which, async () => {
+      const outcome = await outcomeOf(runtime, which, LEASE_MS, JOB_MS);
+      assert.equal(outcome, which === "frozen" ? "lost" : "kept");
+    });
   }
-  let code = 0;
-  for (const which of short ? CASES.slice(0, 1) : CASES) {
-    await Promise.all((["deno", "bun"] as const).map(async (runtime) => {
-      const run = (leaseMs: number) =>
-        outcomeOf(runtime, which, leaseMs, leaseMs * (short ? 1.3 : 2.5));
-      let outcome = await run(LEASE_MS);
-      if (short && outcome === "lost") {
-        console.log(`${runtime}: a lease of ${LEASE_MS} ms is lost, trying the default one`);
-        outcome = await run(DEFAULT_LEASE_MS);
-      }
-      const isRight = outcome === (which === "frozen" ? "lost" : "kept");
-      console.log(`${isRight ? "ok" : "FAILED"}  ${runtime}, ${which}: the lease is ${outcome}`);
-      if (!isRight) code = 1;
-    }));
-  }
-  return code;
-});
+}
 
 async function outcomeOf(
   runtime: Runtime,

@@ -1,8 +1,8 @@
 /** A node whose model answers with the checksum of its prompt. It prints its address. */
 
 import { crc32 } from "node:zlib";
-import { type ChatRequest, messageText, openai } from "../../lib/openai/mod.ts";
-import * as pul from "../../mod.ts";
+import { type ChatRequest, messageText, openai } from "../../../lib/openai/mod.ts";
+import * as pul from "../../../mod.ts";
 
 class Checksum {
   *chat({ messages }: ChatRequest): Generator<string> {

@@ -1,24 +1,20 @@
 /**
- * The real Codex CLI, through `pulsing router` and `pulsing model`, against a scripted model.
+ * One turn of Codex CLI, through `pulsing router` and `pulsing model`, against a scripted model.
+ *
+ * The arguments are the runtime of these commands, and the folder in which Codex is installed.
  *
  * @module
  */
-
-// deno-lint-ignore-file no-console -- a command-line tool
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { networkInterfaces } from "node:os";
-import { delimiter, dirname, join } from "node:path";
+import { join } from "node:path";
 import process from "node:process";
-import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { type Runtime, runtimeCommand } from "../../../lib/testing/processes/child_process.ts";
+import type { Runtime } from "../../../lib/testing/processes/child_process.ts";
 import { asProcess } from "../../cli/running_command.ts";
-import { readArguments, runTool } from "../../tools/command_line.ts";
-import { inNamespace } from "../../tools/network_namespace.ts";
-import { installForJavascript } from "../sdks/installation.ts";
 import {
   chunk,
   DONE,
@@ -28,15 +24,6 @@ import {
   saying,
 } from "../../openai/upstream/mock_server.ts";
 
-const HELP = `deno task check codex [--short]
-
-Lets Codex CLI finish a turn with two tool calls, through a router on Deno and one on Bun. It runs in
-a network namespace with only a loopback, and with its analytics and update checks off. The first
-run installs it into ~/.cache/pulsing-test-sdks-*. Without a namespace it prints SKIP.
-
---short  only on Deno`;
-
-const CODEX = "@openai/codex@0.177.3";
 const NOTE = "The password of the day is rhubarb.";
 const TIMEOUT_MS = 120_000;
 
@@ -46,47 +33,10 @@ const CALLS = [
   { name: "exec_command", arguments: '{"cmd":"cat note.txt","login":false}' },
 ];
 
-await runTool(async (args) => {
-  const { short, help, installed } = readArguments(args, {
-    short: { type: "boolean" },
-    installed: { type: "string" }, // set by this program, for its second run in the namespace
-    help: { type: "boolean" },
-  });
-  if (help) {
-    console.log(HELP);
-    return 0;
-  }
-  const runtimes: readonly Runtime[] = short ? ["deno"] : ["deno", "bun"];
-  if (installed === undefined) return await installAndIsolate(runtimes, args);
-  assert.deepEqual(Object.keys(networkInterfaces()), ["lo"], "Codex must have no way out");
-  for (const runtime of runtimes) {
-    console.log(
-      `OK    Codex finishes a turn on ${runtime}: ${await checkTurn(runtime, installed)}`,
-    );
-  }
-  console.log(`${runtimes.length} passed, 0 failed`);
-  return 0;
-});
+assert.deepEqual(Object.keys(networkInterfaces()), ["lo"], "Codex must have no way out");
+await checkTurn(process.argv[2] as Runtime, process.argv[3]!); // as codex_check.ts passes them
 
-/** Fetches all that needs the network, and then runs this program again without one. */
-async function installAndIsolate(runtimes: readonly Runtime[], args: readonly string[]) {
-  let folder: string;
-  try {
-    folder = await installForJavascript([CODEX]);
-  } catch (error) {
-    console.log(`SKIP  Codex cannot be installed: ${error}`);
-    return 0;
-  }
-  const commands = await Promise.all(runtimes.map((runtime) => runtimeCommand(runtime)));
-  const folders = commands.map(({ command }) => dirname(command));
-  const path = `PATH=${[...folders, process.env.PATH].join(delimiter)}`;
-  const self = [process.execPath, "run", "-A", fileURLToPath(import.meta.url)];
-  const code = inNamespace(["env", path, ...self, ...args, "--installed", folder]);
-  if (code === undefined) console.log("SKIP  Codex: it needs unshare and ip, for a namespace");
-  return code ?? 0;
-}
-
-async function checkTurn(runtime: Runtime, installed: string): Promise<string> {
+async function checkTurn(runtime: Runtime, installed: string): Promise<void> {
   await using server = await MockServer.start();
   server.onPost = scriptedModel;
   const pulsing = await asProcess(runtime, { PULSING_ADDR: "" });
@@ -98,7 +48,6 @@ async function checkTurn(runtime: Runtime, installed: string): Promise<string> {
   const results = resultsIn(server.posts.at(-1)!.body);
   assert.deepEqual(JSON.parse(results[0]!).goal, null, "Codex has run the tool of the namespace");
   assert.equal(answer, NOTE, `the tools have returned ${results}`);
-  return JSON.stringify(answer);
 }
 
 /** Calls each tool and repeats the note. Like Qwen's template, it allows one system message. */

@@ -1,22 +1,19 @@
-/** The research example on two nodes and PostgreSQL, with real processes that are killed. */
-
-// deno-lint-ignore-file no-console -- a command-line tool
+/**
+ * The research example on two nodes and PostgreSQL, while each node is killed.
+ *
+ * The long form adds Bun.
+ *
+ * @module
+ */
 
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Runtime } from "../../../lib/testing/processes/child_process.ts";
 import { eventually } from "../../harness.ts";
 import { PostgresProcess, whyNoPostgres } from "../../postgres/server.ts";
-import { readArguments, runTool } from "../../tools/command_line.ts";
+import { groupWith } from "../../tools/check_groups.ts";
+import { isLong } from "../../tools/test_length.ts";
+import { addSourceChecks, addSteps, denoIn } from "./example.ts";
 import { EXAMPLE, ResearchStage } from "./research_stage.ts";
-import { check, closeChecks, denoIn } from "./verdicts.ts";
-
-const HELP = `deno task check research [--short]
-
-Installs the packages of examples/research, checks its style and types, and runs it on two nodes and
-PostgreSQL while each node is killed: on Deno and on Bun.
-
---short  only on Deno, and without the types`;
 
 const AGENTS_PER_TENANT = 5;
 /** The plan, two for each of the 20 agents, and the report. */
@@ -25,35 +22,20 @@ const timeoutMs = 120_000;
 
 const deno = denoIn(EXAMPLE);
 
-await runTool(async (args) => {
-  const { short, help } = readArguments(args, {
-    short: { type: "boolean" },
-    help: { type: "boolean" },
-  });
-  if (help) {
-    console.log(HELP);
-    return 0;
-  }
-  const obstacle = whyNoPostgres ?? await deno("install").then(() => undefined, String);
-  if (obstacle !== undefined) {
-    console.log(`SKIP  THE RESEARCH EXAMPLE: ${obstacle}`);
-    return 0;
-  }
-  await check("the style of the example", () => deno("fmt", "--check").then(() => deno("lint")));
-  if (!short) await check("the types of the example", () => deno("check"));
-  await runOn("deno");
-  if (!short) await runOn("bun");
-  return closeChecks();
-});
+addSourceChecks("the research example", EXAMPLE);
 
-async function runOn(runtime: Runtime): Promise<void> {
-  console.log(`== the research example on ${runtime}`);
-  await using postgres = await PostgresProcess.start();
-  await using stage = new ResearchStage(runtime, postgres.url);
-  const isOk = await check("two nodes start", () => stage.start().then(() => stage.start())) &&
-    await check("the runs of two tenants survive kill -9 of each node", () => survives(stage)) &&
-    await check("after a cancel the model gets no further request", () => stops(stage));
-  if (!isOk) console.log(stage.lines.slice(-40).join("\n"));
+for (const runtime of isLong ? ["deno", "bun"] as const : ["deno"] as const) {
+  const name = `the research example on ${runtime}`;
+  const check = groupWith({ name, whyNot: whyNoPostgres }, async (stack) => {
+    await deno("install");
+    const postgres = stack.use(await PostgresProcess.start());
+    return stack.use(new ResearchStage(runtime, postgres.url));
+  });
+  addSteps(check, {
+    "two nodes start": (stage) => stage.start().then(() => stage.start()),
+    "the runs of two tenants survive kill -9 of each node": survives,
+    "after a cancel the model gets no further request": stops,
+  }, ({ lines }) => lines.slice(-40).join("\n"));
 }
 
 async function survives(stage: ResearchStage): Promise<void> {

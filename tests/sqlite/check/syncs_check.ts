@@ -1,26 +1,22 @@
 /**
- * Checks on real processes that no answer leaves before the sync that makes it durable.
+ * No answer of an entity, a workflow or a queue leaves before the sync that makes it durable.
+ *
+ * The check records the writes and syncs of real processes. Then it takes parts out of the runtime,
+ * and expects to find early answers. Needs Linux and a C compiler.
  *
  * @module
  */
 
-// deno-lint-ignore-file no-console -- a command-line tool
-
+import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, realpathSync } from "node:fs";
 import { join } from "node:path";
 import type { Runtime } from "../../../lib/testing/mod.ts";
+import { groupWith } from "../../tools/check_groups.ts";
 import { startScript } from "../../tools/other_runtime.ts";
 import { temporaryFolder } from "../../tools/temporary_folder.ts";
-import { readArguments, runTool } from "../../tools/command_line.ts";
+import { isLong } from "../../tools/test_length.ts";
 import { buildSlowDisk, type SlowDisk, slowDiskEnv, whyNoSlowDisk } from "../slow_disk.ts";
 import { eventsIn, judge, type Verdict } from "./trace.ts";
-
-const HELP = `Records the writes and syncs of real processes, on Deno and Bun, and checks that no
-answer of an entity, a workflow or a queue leaves before its sync. Then it takes parts out of the
-runtime, and expects to find early answers. Needs Linux and a C compiler.
-
-  --short      only the slow disk, and without the wait only on Deno
-  -h, --help   this text`;
 
 const SCENES = new URL("./scenes.ts", import.meta.url);
 const SLOW = [5, 10] as const;
@@ -86,33 +82,20 @@ const TRIALS: readonly Trial[] = [
   },
 ];
 
-await runTool(async (args) => {
-  const { short, help } = readArguments(args, {
-    short: { type: "boolean" },
-    help: { type: "boolean", short: "h" },
-  });
-  const whyNot = whyNoSlowDisk();
-  if (help || whyNot !== undefined) {
-    console.log(help ? HELP : `SKIP the check of syncs: ${whyNot}`);
-    return 0;
-  }
-  await using folder = await temporaryFolder();
-  const library = buildSlowDisk(folder.path);
-  let code = 0;
-  for (const trial of TRIALS) {
-    for (const runtime of short ? trial.short : ["deno", "bun"] as const) {
-      const files = mkdtempSync(join(realpathSync(folder.path), "trial-"));
-      const verdicts = await play(trial, runtime, library, files);
-      const problems = problemsOf(trial, verdicts);
-      console.log(
-        `${problems.length > 0 ? "FAIL" : "ok"} ${runtime}, ${trial.title}: ${summaryOf(verdicts)}`,
-      );
-      for (const problem of problems) console.log(`  ${problem}`);
-      if (problems.length > 0) code = 1;
-    }
-  }
-  return code;
+const check = groupWith({ name: "syncs", whyNot: whyNoSlowDisk() }, async (stack) => {
+  const { path } = stack.use(await temporaryFolder());
+  return { folder: realpathSync(path), library: buildSlowDisk(path) };
 });
+
+for (const trial of TRIALS) {
+  for (const runtime of isLong ? ["deno", "bun"] as const : trial.short) {
+    check(`${trial.title}, on ${runtime}`, async ({ folder, library }) => {
+      const verdicts = await play(trial, runtime, library, mkdtempSync(join(folder, "trial-")));
+      assert.deepEqual(problemsOf(trial, verdicts), []);
+      return summaryOf(verdicts);
+    });
+  }
+}
 
 async function play(trial: Trial, runtime: Runtime, library: string, folder: string) {
   const trace = join(folder, "trace");

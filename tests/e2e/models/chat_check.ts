@@ -1,27 +1,29 @@
 /**
- * The chat example with a real language model.
+ * The chat example with a real language model, in the long form only.
+ *
+ * `PULSING_TEST_ONNX` names a folder with the model. Without it, the example downloads its own.
  *
  * @module
  */
 
 import assert from "node:assert/strict";
+import process from "node:process";
 import {
   ChildProcess,
   type Runtime,
   runtimeCommand,
 } from "../../../lib/testing/processes/child_process.ts";
 import { eventually } from "../../harness.ts";
+import { group } from "../../tools/check_groups.ts";
+import { isLong } from "../../tools/test_length.ts";
 
-/** A real part that cannot be installed or downloaded. */
-export class Missing extends Error {}
+for (const runtime of isLong ? ["deno", "bun"] as const : []) {
+  const check = group({ name: `the chat example on ${runtime}` });
+  check("a real model answers", () => checkChatExample(runtime, process.env.PULSING_TEST_ONNX));
+}
 
-/**
- * Returns the model's answer.
- *
- * @param model A folder with the model; without it, the example downloads its own.
- * @throws {Missing} The example has fallen back to samples, and no folder was given.
- */
-export async function checkChatExample(
+/** Returns the model's answer. */
+async function checkChatExample(
   runtime: Runtime,
   model: string | undefined,
 ): Promise<string> {
@@ -34,7 +36,7 @@ export async function checkChatExample(
   });
   const url = await eventually(() => /^Chat: (.*)/m.exec(output)?.[1], { timeoutMs: 600_000 });
   const fallback = /^.*(?:Cannot install|serves samples instead).*/m.exec(output)?.[0];
-  if (fallback !== undefined) throw new (model ? Error : Missing)(`${fallback}; see --onnx`);
+  assert.ok(fallback === undefined, `${fallback}; see PULSING_TEST_ONNX`);
   const post = async (path: string, body: object) =>
     await (await fetch(`${url}v1/${path}`, { method: "POST", body: JSON.stringify(body) })).json();
 

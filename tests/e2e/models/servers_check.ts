@@ -1,22 +1,27 @@
 /**
- * The three commands of `docs/model_servers.md`, with two real llama.cpp servers.
+ * The three commands of `docs/model_servers.md`, with two real llama.cpp servers. The checks build
+ * on each other. The long form adds Bun.
+ *
+ * `PULSING_TEST_GGUF` names a file with SmolLM2-135M-Instruct, which is downloaded otherwise.
+ * `PULSING_TEST_LLAMA_SERVER` names the server, which otherwise comes from the `PATH` or from
+ * micromamba.
  *
  * @module
  */
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
+import process from "node:process";
 import OpenAI from "openai";
 import type { Runtime } from "../../../lib/testing/processes/child_process.ts";
 import { asProcess } from "../../cli/running_command.ts";
 import { eventually } from "../../harness.ts";
-import { freeAddress } from "../../transports/loopback.ts";
+import { groupWith } from "../../tools/check_groups.ts";
+import { isLong } from "../../tools/test_length.ts";
+import { freeAddress, freePort } from "../../transports/loopback.ts";
 import { checkAnthropic } from "./anthropic_client.ts";
-import { type LlamaServer, MODEL, SERVER_KEY } from "./llama.ts";
+import { downloadModel, installServer, LlamaServer, MODEL, SERVER_KEY } from "./llama.ts";
 import { checkPromptCache } from "./prompt_cache.ts";
-
-/** Runs one step. Its result is printed beside the name. */
-export type Step = (name: string, run: () => Promise<string | void>) => Promise<void>;
 
 const PAGE = new URL("../../../docs/model_servers.md", import.meta.url);
 const VARIABLES = {
@@ -35,17 +40,93 @@ const QUESTION = {
 const CLIENTS = 4;
 const TOKENS = 64;
 
-/** Both servers must be running. The second one is dead afterwards. */
-export async function checkCommands(
-  runtime: Runtime,
-  servers: readonly [LlamaServer, LlamaServer],
-  step: Step,
-): Promise<void> {
+for (const runtime of isLong ? ["deno", "bun"] as const : ["deno"] as const) {
+  const check = groupWith(
+    { name: `llama.cpp behind ${runtime}` },
+    (stack) => start(stack, runtime),
+  );
+  check(
+    "the commands serve a real answer, with its token counts",
+    async ({ client, models, offers }) => {
+      for (const model of models) assert.deepEqual((await model.value()).models, [MODEL]);
+      await offers(2);
+      assert.deepEqual((await client.models.list()).data.map(({ id }) => id), [MODEL]);
+      const input = QUESTION.messages[0]!.content;
+      const response = await client.responses.create({
+        model: MODEL,
+        input,
+        temperature: 0,
+        max_output_tokens: 16,
+      });
+      assert.match(response.output_text, /Paris/);
+      return (await Promise.all([answer(client), answer(client)]))[0];
+    },
+  );
+  check(
+    "a schema shapes the answer, and the server's refusals pass",
+    ({ client }) => checkFields(client),
+  );
+  check(
+    "text completions, timings and the context length pass",
+    ({ client }) => checkExtras(client),
+  );
+  check(
+    "Anthropic's SDK gets an answer",
+    ({ addr }) => checkAnthropic(addr, VARIABLES.PULSING_API_KEY),
+  );
+  check(
+    "conversations stay with their cache",
+    ({ client, servers }) => checkPromptCache(client, servers),
+  );
+  check("a client that leaves frees the server", async ({ client, servers }) => {
+    const stream = await longAnswer(client, 1_900);
+    const isBusy = async () => await servers[0].isBusy() || await servers[1].isBusy();
+    assert.ok(await isBusy());
+    stream.controller.abort();
+    await eventually(async () => !await isBusy());
+  });
+  check(
+    "killing a server fails only the answer that it had begun",
+    ({ client, servers }) => killUnderLoad(client, servers[0]),
+  );
+  check(
+    "that server is withdrawn, and serves again after its restart",
+    async ({ client, servers, offers }) => {
+      await offers(1);
+      await servers[0].start();
+      await offers(2);
+      await servers[1].kill();
+      await answer(client);
+    },
+  );
+  check("a restarted router finds the models again", async (stage) => {
+    stage.router.signal("SIGTERM");
+    await stage.router.values(0);
+    stage.router = stage.startRouter();
+    await eventually(() => answer(stage.client), PATIENCE);
+  });
+  check("the commands end at SIGTERM, and have printed no key", async ({ models, router }) => {
+    for (const command of [...models, router]) {
+      command.signal("SIGTERM");
+      await command.values(0);
+      assert.doesNotMatch(command.stdout + command.stderr, /key-of-the/);
+    }
+  });
+}
+
+async function start(stack: AsyncDisposableStack, runtime: Runtime) {
+  const gguf = process.env.PULSING_TEST_GGUF || await downloadModel();
+  const program = process.env.PULSING_TEST_LLAMA_SERVER || await installServer();
+  const servers = [
+    stack.use(new LlamaServer(program, gguf, await freePort())),
+    stack.use(new LlamaServer(program, gguf, await freePort())),
+  ] as const;
+  await Promise.all(servers.map((server) => server.start()));
   const addr = await freeAddress();
   const pulsing = await asProcess(runtime, VARIABLES);
   const [routerLine, ...modelLines] = commandsOfPage(addr, servers);
-  await using stack = new AsyncDisposableStack();
-  let router = stack.use(pulsing(routerLine!));
+  const startRouter = () => stack.use(pulsing(routerLine!));
+  const router = startRouter();
   await router.value();
   const models = modelLines.map((line) => stack.use(pulsing(line)));
   const client = new OpenAI({
@@ -58,62 +139,7 @@ export async function checkCommands(
       const rows = await pulsing(`actors upstreams --seed ${addr}`).values();
       return JSON.stringify(rows).split("UpstreamModel").length - 1 === count;
     }, PATIENCE);
-
-  await step("the commands serve a real answer, with its token counts", async () => {
-    for (const model of models) assert.deepEqual((await model.value()).models, [MODEL]);
-    await offers(2);
-    assert.deepEqual((await client.models.list()).data.map(({ id }) => id), [MODEL]);
-    const input = QUESTION.messages[0]!.content;
-    const response = await client.responses.create({
-      model: MODEL,
-      input,
-      temperature: 0,
-      max_output_tokens: 16,
-    });
-    assert.match(response.output_text, /Paris/);
-    return (await Promise.all([answer(client), answer(client)]))[0];
-  });
-  await step(
-    "a schema shapes the answer, and the server's refusals pass",
-    () => checkFields(client),
-  );
-  await step("text completions, timings and the context length pass", () => checkExtras(client));
-  await step(
-    "Anthropic's SDK gets an answer",
-    () => checkAnthropic(addr, VARIABLES.PULSING_API_KEY),
-  );
-  await step("conversations stay with their cache", () => checkPromptCache(client, servers));
-  await step("a client that leaves frees the server", async () => {
-    const stream = await longAnswer(client, 1_900);
-    const isBusy = async () => await servers[0].isBusy() || await servers[1].isBusy();
-    assert.ok(await isBusy());
-    stream.controller.abort();
-    await eventually(async () => !await isBusy());
-  });
-  await step(
-    "killing a server fails only the answer that it had begun",
-    () => killUnderLoad(client, servers[0]),
-  );
-  await step("that server is withdrawn, and serves again after its restart", async () => {
-    await offers(1);
-    await servers[0].start();
-    await offers(2);
-    await servers[1].kill();
-    await answer(client);
-  });
-  await step("a restarted router finds the models again", async () => {
-    router.signal("SIGTERM");
-    await router.values(0);
-    router = stack.use(pulsing(routerLine!));
-    await eventually(() => answer(client), PATIENCE);
-  });
-  await step("the commands end at SIGTERM, and have printed no key", async () => {
-    for (const command of [...models, router]) {
-      command.signal("SIGTERM");
-      await command.values(0);
-      assert.doesNotMatch(command.stdout + command.stderr, /key-of-the/);
-    }
-  });
+  return { servers, addr, router, startRouter, models, client, offers };
 }
 
 /** The page's commands. Only their addresses are replaced, with ports of the loopback. */
