@@ -115,7 +115,10 @@ const V0_2_0: Suite = {
 
 const V0_3_0: Suite = {
   folders: [...V0_2_0.folders, "ai", "python"],
-  excluded: V0_2_0.excluded,
+  excluded: [
+    ...V0_2_0.excluded,
+    "tests/python/programs_test.ts", // its programs start a node from the release's own sources
+  ],
   replaced: [...V0_2_0.replaced, "lib/ai/mod.ts"],
   probes: {
     ...V0_2_0.probes,
