@@ -240,4 +240,4 @@ test("a deadline fails the call and aborts the callee's signal; the actor lives"
   assert.ok(error instanceof pul.PulsingTimeoutError, String(error));
   assert.deepEqual([error.operation, error.durationMs], ["wait", 20]);
   assert.equal(await waiter.reason(), error);
-});
+}, { tier: "timed" });

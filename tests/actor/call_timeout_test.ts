@@ -61,20 +61,24 @@ for (const [where, open] of Object.entries(PLACES)) {
       ...["timeout", "timeout", "timeout", "timeout"],
       ...["rested", "rested", [0, 1, 2, 3, 4, 5]],
     ]);
-  });
+  }, { tier: "timed" });
 }
 
-test("callTimeoutMs: a call within a longer deadline has what is left of it, one without any has this", async () => {
-  await using system = await pul.actorSystem({ ...options, workers: 1 });
-  const [outer, inner] = [await system.spawnClass(Patient), await system.spawnClass(Patient)];
-  const outerInWorker = await system.spawnClass(Patient, { placement: "worker" });
-  await outerInWorker.$with({ timeoutMs: 10_000 }).rest(0);
-  for (const one of [outer, outerInWorker]) {
-    const restMs = 2 * callTimeoutMs;
-    assert.equal(await one.$with({ timeoutMs: 10_000 }).ask(inner, restMs), "rested");
-    assert.equal(await kindOf(one.$with({ timeoutMs: Infinity }).ask(inner, restMs)), "timeout");
-  }
-});
+test(
+  "callTimeoutMs: a call within a longer deadline has what is left of it, one without any has this",
+  async () => {
+    await using system = await pul.actorSystem({ ...options, workers: 1 });
+    const [outer, inner] = [await system.spawnClass(Patient), await system.spawnClass(Patient)];
+    const outerInWorker = await system.spawnClass(Patient, { placement: "worker" });
+    await outerInWorker.$with({ timeoutMs: 10_000 }).rest(0);
+    for (const one of [outer, outerInWorker]) {
+      const restMs = 2 * callTimeoutMs;
+      assert.equal(await one.$with({ timeoutMs: 10_000 }).ask(inner, restMs), "rested");
+      assert.equal(await kindOf(one.$with({ timeoutMs: Infinity }).ask(inner, restMs)), "timeout");
+    }
+  },
+  { tier: "timed" },
+);
 
 test("callTimeoutMs does not end readers of queues and topics that wait for longer", async () => {
   const addr = "127.0.0.1:0";
@@ -97,7 +101,7 @@ test("callTimeoutMs does not end readers of queues and topics that wait for long
   for (const n of [0, 1]) await (await one.queue.write(`jobs${n}`)).put({ id: n });
   assert.equal(await heard.promise, "now");
   assert.deepEqual(await Promise.all(jobs), [[{ id: 0 }], [{ id: 1 }]]);
-});
+}, { tier: "timed" });
 
 test("callTimeoutMs is a number above 0", async () => {
   for (

@@ -7,6 +7,7 @@ import { type AddressInfo, createServer, type Server, type Socket } from "node:n
 import { connectStore, type TcpStore } from "../../lib/bootstrap/torchrun/tcp_store.ts";
 import { tcp } from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
+import { freePort } from "../transports/loopback.ts";
 import { pythonTest } from "./python.ts";
 import { FakeTcpStore } from "./fake_tcp_store.ts";
 
@@ -107,7 +108,7 @@ test("TcpStore refuses a second question while it waits for an answer", async ()
 });
 
 test("TcpStore: a store that goes while it is asked is an error, and may be asked again", async () => {
-  const fake = await FakeTcpStore.start();
+  const fake = await FakeTcpStore.start({ port: await freePort() });
   const { address } = fake;
   using store = await connect(address);
   const waiting = store.get("never");

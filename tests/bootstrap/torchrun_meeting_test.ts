@@ -7,7 +7,7 @@ import { TorchrunMeetingPoint } from "../../lib/bootstrap/torchrun/meeting_point
 import { readTorchrunSettings } from "../../lib/bootstrap/torchrun/settings.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
-import { freeAddress } from "../transports/loopback.ts";
+import { freeAddress, freePort } from "../transports/loopback.ts";
 import { type FakeStoreOptions, FakeTcpStore } from "./fake_tcp_store.ts";
 
 const KEY = "/pulsing-ts/a-run/seed";
@@ -148,9 +148,7 @@ test("a rank overlooks what is no address in the store", async () => {
 });
 
 test("ranks wait for a store that comes late", async () => {
-  const free = await FakeTcpStore.start();
-  const { port } = free;
-  await free[Symbol.asyncDispose]();
+  const port = await freePort();
   const starting = [start(0, port), start(1, port)];
   await new Promise<void>((resolve) => pul.systemClock.defer(resolve));
   await using _store = await FakeTcpStore.start({ port });
@@ -172,7 +170,7 @@ test("a bootstrap right after a shutdown is not ended by that shutdown", async (
   await down;
   assert.equal(await second, true);
   await pul.shutdown();
-});
+}, { tier: "timed" });
 
 interface Failure {
   readonly rank: number;

@@ -96,7 +96,7 @@ test("pulsing calls and lists an entity by its key", async () => {
     assert.match(list.stdout, /^Tally\(\["eu","7"\]\) /m);
   }
   await pulsing("call Nothing add --key a").error(4);
-});
+}, { tier: "timed" });
 
 test("pulsing says what is wrong with its arguments, and never repeats a passphrase", async () => {
   await using system = await pul.actorSystem(NODE);

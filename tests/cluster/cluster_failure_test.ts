@@ -103,7 +103,7 @@ for (const [name, transport] of Object.entries(TRANSPORTS)) {
     await eventually(() => status() === "left", { what: "the leave", timeoutMs: 2_000 });
     assert.deepEqual(client.allNamedActors(), []);
     await assert.rejects(client.resolve("subject"), { kind: "actor-not-found" });
-  });
+  }, { tier: "timed" });
 
   test(`over ${name}: a slow consumer keeps the producer at most a window ahead`, async () => {
     const window = 16;
@@ -117,7 +117,7 @@ for (const [name, transport] of Object.entries(TRANSPORTS)) {
     await iterator.return?.();
     const isFinished = async () => (await both.subject.state()).finished === 1;
     await eventually(isFinished, { what: "the producer's finally" });
-  });
+  }, { tier: "timed" });
 
   test(`over ${name}: an upload its reader leaves early runs the sender's finally`, async () => {
     await using both = await pair(transport());
@@ -125,7 +125,7 @@ for (const [name, transport] of Object.entries(TRANSPORTS)) {
     assert.deepEqual(await both.subject.takeTwo(source.count(1_000_000)), [0, 1]);
     await eventually(() => source.finished === 1, { what: "the sender's finally" });
     assert.ok(source.produced < 10_000, `${source.produced} produced`);
-  });
+  }, { tier: "timed" });
 
   test(`over ${name}: a seed that nobody listens on is named with its error`, async () => {
     const seed = await freeAddress();
@@ -133,7 +133,7 @@ for (const [name, transport] of Object.entries(TRANSPORTS)) {
     const error = await failureOf(pul.actorSystem({ ...options, joinTimeoutMs: 200 }));
     assert.ok(pul.isPulsingError(error, "join-failed") && error.retryable, String(error));
     assert.ok(error.message.includes(seed), error.message);
-  });
+  }, { tier: "timed" });
 
   test(`over ${name}: nodes of different clusters refuse each other by name`, async () => {
     const common = { addr: ADDR, transport: transport() };
@@ -337,7 +337,7 @@ test("names beyond maxRegistryEntries are ignored and logged, own ones are kept"
   await eventually(() => logged.length > 0, { what: "the log line" });
   assert.equal(logged[0]?.members, 0);
   assert.ok(Number(logged[0]?.entries) > 0);
-});
+}, { tier: "timed" });
 
 test("the turns of a name end with the name", async () => {
   await using both = await bareNodes();

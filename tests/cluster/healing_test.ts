@@ -469,4 +469,4 @@ test("over tcp: a killed node, a stopped actor and one that comes back", async (
   await assert.rejects(proxy.where(), (error) => pul.isPulsingError(error) && error.retryable);
   await staying.spawnClass(Service, { name: "service" });
   await eventually(isHealed, { what: "an answer of the new instance" });
-});
+}, { tier: "timed" });

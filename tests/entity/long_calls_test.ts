@@ -79,7 +79,7 @@ test("maxCallMs: a call that blocks the thread fails when it returns", async () 
   const box = pul.entity(Blocking, { maxCallMs: 5, system }).at("a");
   await assert.rejects(box.block(), { kind: "timeout" });
   assert.deepEqual(await pul.entity(Blocking, { system }).at("a").items(), []);
-});
+}, { tier: "timed" });
 
 test("entities that wait for each other: one call fails within seconds without running, and all go on", async () => {
   for (const [nodes, size] of [[1, 2], [2, 2], [3, 3], [3, 12]] as const) {

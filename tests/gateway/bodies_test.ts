@@ -122,25 +122,29 @@ for (const server of SERVERS) {
     assert.equal(await apps.post("/actors/desk/add", "[1, 2]"), "200 3");
   });
 
-  test(`gateway in ${server}: a compressed body that stalls, or never yields a byte, is ended`, async () => {
-    const limits = { maxBodyBytes: 2_000, maxUploadBytes: 2_000, bodyTimeoutMs: 300 };
-    await using apps = await startAllApps(server, { limits });
-    const empty = Buffer.concat(Array(200).fill(gzip("")));
-    const cases: [path: string, body: Uint8Array, answer: RegExp][] = [
-      ["/actors/desk/echo", gzip("[1]").slice(0, 12), / 408 /],
-      [SUM, gzip("abc").slice(0, 12), / 504 /],
-      ["/actors/desk/echo", empty, / 413 /],
-      [SUM, empty, / 413 /],
-    ];
-    await Promise.all(cases.map(async ([path, body, answer]) => {
-      const type = path === SUM ? BYTES : JSON_TYPE;
-      const headers = Object.entries({ ...type, ...GZIP, "transfer-encoding": "chunked" });
-      const start = head(`POST ${path}`, ...headers.map((pair) => pair.join(": ")));
-      await using client = new RawHttp(apps.addr, `${start}${body.length.toString(16)}\r\n`);
-      client.socket.write(Buffer.concat([body, bytesOf("\r\n")]));
-      await client.sees(answer);
-    }));
-  });
+  test(
+    `gateway in ${server}: a compressed body that stalls, or never yields a byte, is ended`,
+    async () => {
+      const limits = { maxBodyBytes: 2_000, maxUploadBytes: 2_000, bodyTimeoutMs: 300 };
+      await using apps = await startAllApps(server, { limits });
+      const empty = Buffer.concat(Array(200).fill(gzip("")));
+      const cases: [path: string, body: Uint8Array, answer: RegExp][] = [
+        ["/actors/desk/echo", gzip("[1]").slice(0, 12), / 408 /],
+        [SUM, gzip("abc").slice(0, 12), / 504 /],
+        ["/actors/desk/echo", empty, / 413 /],
+        [SUM, empty, / 413 /],
+      ];
+      await Promise.all(cases.map(async ([path, body, answer]) => {
+        const type = path === SUM ? BYTES : JSON_TYPE;
+        const headers = Object.entries({ ...type, ...GZIP, "transfer-encoding": "chunked" });
+        const start = head(`POST ${path}`, ...headers.map((pair) => pair.join(": ")));
+        await using client = new RawHttp(apps.addr, `${start}${body.length.toString(16)}\r\n`);
+        client.socket.write(Buffer.concat([body, bytesOf("\r\n")]));
+        await client.sees(answer);
+      }));
+    },
+    { tier: "timed" },
+  );
 
   test(
     `apps in ${server}: a body that a middleware has read still arrives, within its limit`,

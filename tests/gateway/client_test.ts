@@ -52,7 +52,7 @@ for (const server of SERVERS) {
         traceparent.slice(0, 35),
       ]);
       assert.ok(about.deadlineMs! <= 9_000);
-    });
+    }, { tier: "timed" });
 
     test(`${title}: a call keeps its tracestate`, async () => {
       await using site = await startSite({ actors: { desk: ["tracestate"] } }, server);

@@ -70,7 +70,7 @@ for (const server of SERVERS) {
       assert.equal(site.counts.aborted, 0);
     }
     await eventually(() => site.counts.aborted === 3);
-  });
+  }, { tier: "timed" });
 
   test(`gateway in ${server}: a client that leaves as its call begins aborts it`, async () => {
     const allow = () => (client.socket.destroy(), true);
@@ -95,34 +95,38 @@ for (const server of SERVERS) {
     assert.deepEqual((await other.counts()).notes, ["kept"]);
   });
 
-  test(`gateway in ${server}: oversized, malformed and slow requests get a clear answer`, async () => {
-    const limits = { maxBodyBytes: 2_000, maxUploadBytes: 2_000, bodyTimeoutMs: 300 };
-    await using site = await startSite({ limits }, server);
-    const [echo, sum] = ["POST /actors/desk/echo", "POST /actors/desk/sum?args=[0]"];
-    const [chunked, chunk] = ["transfer-encoding: chunked", `800\r\n${" ".repeat(2_048)}\r\n`];
-    const cases: [string, RegExp][] = [
-      [head(echo, "content-length: 5000000"), / 413 [^]*maxBodyBytes/],
-      [head(echo, chunked) + chunk, / 413 [^]*maxBodyBytes/],
-      [head(sum, `content-type: ${BYTES}`, "content-length: 5000000"), / 413 [^]*maxUploadBytes/],
-      [head(sum, `content-type: ${BYTES}`, chunked) + chunk, / 413 [^]*maxUploadBytes/],
-      [head(echo, "content-length: 9") + "[", / 408 [^]*300 ms/],
-      [head(sum, `content-type: ${BYTES}`, "content-length: 9") + "a", / 504 [^]*300 ms/],
-      [call("echo", "[1,"), / 400 [^]*not valid JSON/],
-      [call("echo", "{}"), / 400 [^]*expected a list/],
-      [call("echo", `[${"0,".repeat(300)}0]`), / 400 [^]*at most 256/],
-      [call("echo", "[".repeat(900) + "]".repeat(900)), / 400 [^]*64 levels/],
-      [call("echo", "[]", "pulsing-timeout-ms: soon"), / 400 [^]*pulsing-timeout-ms/],
-      [call("%E0%A4%A", "[]"), / 404 /],
-      [head("GET /connect"), / 400 [^]*WebSocket/],
-      [head("POST /connect", "pulsing-connection: unknown", "content-length: 0"), / 404 /],
-      [head(echo, "content-length: many"), / 400 /],
-    ];
-    await Promise.all(cases.map(async ([request, answer]) => {
-      await using client = new RawHttp(site.addr, request);
-      await client.sees(answer);
-    }));
-    assert.equal(await brief(site.post("add", [1, 2])), "200 3");
-  });
+  test(
+    `gateway in ${server}: oversized, malformed and slow requests get a clear answer`,
+    async () => {
+      const limits = { maxBodyBytes: 2_000, maxUploadBytes: 2_000, bodyTimeoutMs: 300 };
+      await using site = await startSite({ limits }, server);
+      const [echo, sum] = ["POST /actors/desk/echo", "POST /actors/desk/sum?args=[0]"];
+      const [chunked, chunk] = ["transfer-encoding: chunked", `800\r\n${" ".repeat(2_048)}\r\n`];
+      const cases: [string, RegExp][] = [
+        [head(echo, "content-length: 5000000"), / 413 [^]*maxBodyBytes/],
+        [head(echo, chunked) + chunk, / 413 [^]*maxBodyBytes/],
+        [head(sum, `content-type: ${BYTES}`, "content-length: 5000000"), / 413 [^]*maxUploadBytes/],
+        [head(sum, `content-type: ${BYTES}`, chunked) + chunk, / 413 [^]*maxUploadBytes/],
+        [head(echo, "content-length: 9") + "[", / 408 [^]*300 ms/],
+        [head(sum, `content-type: ${BYTES}`, "content-length: 9") + "a", / 504 [^]*300 ms/],
+        [call("echo", "[1,"), / 400 [^]*not valid JSON/],
+        [call("echo", "{}"), / 400 [^]*expected a list/],
+        [call("echo", `[${"0,".repeat(300)}0]`), / 400 [^]*at most 256/],
+        [call("echo", "[".repeat(900) + "]".repeat(900)), / 400 [^]*64 levels/],
+        [call("echo", "[]", "pulsing-timeout-ms: soon"), / 400 [^]*pulsing-timeout-ms/],
+        [call("%E0%A4%A", "[]"), / 404 /],
+        [head("GET /connect"), / 400 [^]*WebSocket/],
+        [head("POST /connect", "pulsing-connection: unknown", "content-length: 0"), / 404 /],
+        [head(echo, "content-length: many"), / 400 /],
+      ];
+      await Promise.all(cases.map(async ([request, answer]) => {
+        await using client = new RawHttp(site.addr, request);
+        await client.sees(answer);
+      }));
+      assert.equal(await brief(site.post("add", [1, 2])), "200 3");
+    },
+    { tier: "timed" },
+  );
 
   test(`gateway in ${server}: a resumable stream survives its connection until it is deleted`, async () => {
     await using site = await startSite(

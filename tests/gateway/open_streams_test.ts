@@ -108,7 +108,7 @@ test("gateway: a plain stream ends when its check fails in any way", async () =>
     assert.match(await brief(fetch(`${site.url}/topics/news`)), RegExp(`"kind":"${kind}"`));
     assert.equal(checks, 3);
   }
-});
+}, { tier: "timed" });
 
 test("gateway: a plain stream whose token has expired can be resumed with a fresh one", async () => {
   let valid = "old";

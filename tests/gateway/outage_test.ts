@@ -107,52 +107,63 @@ test("client: a refused user ends even endless attempts, and a busy gateway does
   assert.deepEqual([Object(last).kind, answers], ["unauthenticated", []]);
 });
 
-test("client: subscriptions outlast a restart, and end at once when told to during an outage", async () => {
-  const options = { ...NEWS, entities: { Room: ["$changes"] } };
-  const Room = class Room {
-    state = { lines: 0 };
-  };
-  const init = { limits: { shutdownTimeoutMs: 50 } };
-  await using site = await startSite(options, "node port", { ...init, addr: await freeAddress() });
-  entity(Room, { system: site.system });
-  await using cluster = await connect(site.url, { reconnectMs: Infinity });
-  const stop = new AbortController();
-  const read = (onGap: () => unknown, signal?: AbortSignal) =>
-    cluster.read("news", { onGap, signal });
-  const lasting = await read(() => cluster.publish("news", "back"));
-  const [cancelled, aborted] = [await read(assert.fail), await read(assert.fail, stop.signal)];
-  const throwing = await read(() => Promise.reject(new Error("no reload")));
-  const changes = cluster.entity("Room").at("a").$changes();
-  await changes.next();
-  const reads = [lasting, cancelled, aborted, throwing, changes].map((stream) =>
-    stream.next().then(({ value }: IteratorResult<unknown>) => value, String)
-  );
-  await site.system.shutdown();
-  await cancelled.cancel();
-  stop.abort("stopped");
-  assert.deepEqual(await Promise.all(reads.slice(1, 3)), [undefined, "stopped"]);
-  await using again = await startSite(options, "node port", { ...init, addr: site.addr });
-  entity(Room, { system: again.system });
-  const expected = ["back", undefined, "stopped", "Error: no reload", { lines: 0 }];
-  assert.deepEqual(await Promise.all(reads), expected);
-  const closing = assert.rejects(lasting.next(), { kind: "shutdown", retryable: false });
-  await again.system.shutdown();
-  await Promise.all([cluster.close(), closing]);
-});
+test(
+  "client: subscriptions outlast a restart, and end at once when told to during an outage",
+  async () => {
+    const options = { ...NEWS, entities: { Room: ["$changes"] } };
+    const Room = class Room {
+      state = { lines: 0 };
+    };
+    const init = { limits: { shutdownTimeoutMs: 50 } };
+    await using site = await startSite(options, "node port", {
+      ...init,
+      addr: await freeAddress(),
+    });
+    entity(Room, { system: site.system });
+    await using cluster = await connect(site.url, { reconnectMs: Infinity });
+    const stop = new AbortController();
+    const read = (onGap: () => unknown, signal?: AbortSignal) =>
+      cluster.read("news", { onGap, signal });
+    const lasting = await read(() => cluster.publish("news", "back"));
+    const [cancelled, aborted] = [await read(assert.fail), await read(assert.fail, stop.signal)];
+    const throwing = await read(() => Promise.reject(new Error("no reload")));
+    const changes = cluster.entity("Room").at("a").$changes();
+    await changes.next();
+    const reads = [lasting, cancelled, aborted, throwing, changes].map((stream) =>
+      stream.next().then(({ value }: IteratorResult<unknown>) => value, String)
+    );
+    await site.system.shutdown();
+    await cancelled.cancel();
+    stop.abort("stopped");
+    assert.deepEqual(await Promise.all(reads.slice(1, 3)), [undefined, "stopped"]);
+    await using again = await startSite(options, "node port", { ...init, addr: site.addr });
+    entity(Room, { system: again.system });
+    const expected = ["back", undefined, "stopped", "Error: no reload", { lines: 0 }];
+    assert.deepEqual(await Promise.all(reads), expected);
+    const closing = assert.rejects(lasting.next(), { kind: "shutdown", retryable: false });
+    await again.system.shutdown();
+    await Promise.all([cluster.close(), closing]);
+  },
+  { tier: "timed" },
+);
 
-test("client: a token that hangs blocks neither connecting, renewing nor reconnecting", async () => {
-  const limits = { reidentifyMs: 20, bodyTimeoutMs: Infinity };
-  await using site = await startSite({ ...NEWS, identify: byToken, limits });
-  await assert.rejects(connect(site.url, { token: never, connectTimeoutMs: 10 }), {
-    kind: "node-unreachable",
-    message: /"token" took longer than "connectTimeoutMs"/,
-  });
-  let asked = 0;
-  const token = () => [2, 3].includes(++asked) ? never() : "ann";
-  await using cluster = await connect(site.url, { token, connectTimeoutMs: 1_000 });
-  await eventually(() => asked > 3);
-  await cluster.publish("news", 1);
-});
+test(
+  "client: a token that hangs blocks neither connecting, renewing nor reconnecting",
+  async () => {
+    const limits = { reidentifyMs: 20, bodyTimeoutMs: Infinity };
+    await using site = await startSite({ ...NEWS, identify: byToken, limits });
+    await assert.rejects(connect(site.url, { token: never, connectTimeoutMs: 10 }), {
+      kind: "node-unreachable",
+      message: /"token" took longer than "connectTimeoutMs"/,
+    });
+    let asked = 0;
+    const token = () => [2, 3].includes(++asked) ? never() : "ann";
+    await using cluster = await connect(site.url, { token, connectTimeoutMs: 1_000 });
+    await eventually(() => asked > 3);
+    await cluster.publish("news", 1);
+  },
+  { tier: "timed" },
+);
 
 test("client: wrong options are refused, and a token stays out of the message", async () => {
   const url = "http://127.0.0.1:1";
@@ -195,14 +206,18 @@ test("client: one that nobody waits for lets its process end when the gateway is
 });
 
 for (const farewell of ["close", "leave"] as const) {
-  test(`client: calls fail in time with a peer that would ${farewell} after each welcome`, async () => {
-    await using peer = await startHastyPeer(farewell);
-    await using cluster = await connect(peer.url, { transport: "http", reconnectMs: 200 });
-    for (let round = 0; round < 2; round++) {
-      await eventually(() => cluster.state === "closed");
-      await assert.rejects(cluster.publish("news", 1), { kind: "node-unreachable" });
-    }
-  });
+  test(
+    `client: calls fail in time with a peer that would ${farewell} after each welcome`,
+    async () => {
+      await using peer = await startHastyPeer(farewell);
+      await using cluster = await connect(peer.url, { transport: "http", reconnectMs: 200 });
+      for (let round = 0; round < 2; round++) {
+        await eventually(() => cluster.state === "closed");
+        await assert.rejects(cluster.publish("news", 1), { kind: "node-unreachable" });
+      }
+    },
+    { tier: "timed" },
+  );
 }
 
 /** Welcomes each client, and ends its connection with the same bytes. */

@@ -94,26 +94,30 @@ test("gateway: references, cycles and values that expand fail only their call", 
   ]);
 });
 
-test("gateway: connections are limited, and closed when they do not read or renew their token", async () => {
-  await using app = await start({ limits: { maxConnections: 1, maxUnsentBytes: 10 } });
-  using first = await RawConnection.open(app);
-  using second = await RawConnection.open(app);
-  assert.equal(second.failure()?.status, 429);
-  first.bufferedBytes = 11;
-  first.write(Frame.call, 1, ["actor", "desk", "add", encode([])]);
-  await eventually(() => first.isClosed);
-  using third = await RawConnection.open(app);
-  assert.ok(!third.isClosed);
+test(
+  "gateway: connections are limited, and closed when they do not read or renew their token",
+  async () => {
+    await using app = await start({ limits: { maxConnections: 1, maxUnsentBytes: 10 } });
+    using first = await RawConnection.open(app);
+    using second = await RawConnection.open(app);
+    assert.equal(second.failure()?.status, 429);
+    first.bufferedBytes = 11;
+    first.write(Frame.call, 1, ["actor", "desk", "add", encode([])]);
+    await eventually(() => first.isClosed);
+    using third = await RawConnection.open(app);
+    assert.ok(!third.isClosed);
 
-  await using strict = await start({
-    identify: () => "ann",
-    limits: { reidentifyMs: 10, bodyTimeoutMs: 10 },
-  });
-  for (const hello of [null, undefined]) {
-    using silent = await RawConnection.open(strict, hello);
-    await eventually(() => silent.isClosed && silent.failure()?.status === 408);
-  }
-});
+    await using strict = await start({
+      identify: () => "ann",
+      limits: { reidentifyMs: 10, bodyTimeoutMs: 10 },
+    });
+    for (const hello of [null, undefined]) {
+      using silent = await RawConnection.open(strict, hello);
+      await eventually(() => silent.isClosed && silent.failure()?.status === 408);
+    }
+  },
+  { tier: "timed" },
+);
 
 test("gateway: random frames leave no call, stream or connection behind", async () => {
   await using app = await start({ limits: { maxConnections: 1, maxCalls: 2, maxStreams: 1 } });

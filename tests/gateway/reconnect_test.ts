@@ -38,39 +38,47 @@ for (const transport of ["websocket", "http"] as const) {
     assert.deepEqual([seen, site.counts.produced], [1_500, 1_500]);
   });
 
-  test(`client by ${transport}: no call fails or runs twice when one of two gateways shuts down`, async () => {
-    await using one = await startSite({}, "node port", { addr: await freeAddress() });
-    await using two = await startSite();
-    await using cluster = await connect([one.url, two.url], { transport, reconnectMs: 100 });
-    const desk = await cluster.resolve<typeof Desk>("desk");
-    const [running, stream] = [desk.wait(), await desk.count(100, 9_000)];
-    const onItsWay = desk.note("on its way");
-    const shutdown = one.system.shutdown();
-    await onItsWay;
-    assert.deepEqual([one.counts.notes, two.counts.notes], [[], ["on its way"]]);
-    one.actor.release();
-    assert.deepEqual([await running, (await Array.fromAsync(stream)).length], ["released", 100]);
-    await Promise.all([shutdown, two.system.shutdown()]);
-    await assert.rejects(desk.add(1, 2), { kind: "node-unreachable", retryable: true });
-    await assert.rejects(connect(one.url), { kind: "node-unreachable" });
-    await using _again = await startSite({}, "node port", { addr: one.addr });
-    assert.equal(await desk.add(1, 2), 3);
-  });
+  test(
+    `client by ${transport}: no call fails or runs twice when one of two gateways shuts down`,
+    async () => {
+      await using one = await startSite({}, "node port", { addr: await freeAddress() });
+      await using two = await startSite({}, "node port", { addr: await freeAddress() });
+      await using cluster = await connect([one.url, two.url], { transport, reconnectMs: 100 });
+      const desk = await cluster.resolve<typeof Desk>("desk");
+      const [running, stream] = [desk.wait(), await desk.count(100, 9_000)];
+      const onItsWay = desk.note("on its way");
+      const shutdown = one.system.shutdown();
+      await onItsWay;
+      assert.deepEqual([one.counts.notes, two.counts.notes], [[], ["on its way"]]);
+      one.actor.release();
+      assert.deepEqual([await running, (await Array.fromAsync(stream)).length], ["released", 100]);
+      await Promise.all([shutdown, two.system.shutdown()]);
+      await assert.rejects(desk.add(1, 2), { kind: "node-unreachable", retryable: true });
+      await assert.rejects(connect(one.url), { kind: "node-unreachable" });
+      await using _again = await startSite({}, "node port", { addr: one.addr });
+      assert.equal(await desk.add(1, 2), 3);
+    },
+    { tier: "timed" },
+  );
 }
 
-test("client: both sides give up a silent connection, and a stream that is too old says so", async () => {
-  await using site = await startSite({ resumeMs: 1, limits: { heartbeatMs: 50 } });
-  await using relay = await startRelay(site.addr);
-  const token = async () =>
-    void await eventually(() => site.counts.produced === 0 || site.counts.finished);
-  await using cluster = await connect(relay.url, { token });
-  const desk = await cluster.resolve<typeof Desk>("desk");
-  const story = await desk.story(1e6, 9_000);
-  relay.mute();
-  await assert.rejects(desk.add(1, 2), /is silent/);
-  await assert.rejects(Array.fromAsync(story), { kind: "stream-expired", retryable: false });
-  relay.cut();
-});
+test(
+  "client: both sides give up a silent connection, and a stream that is too old says so",
+  async () => {
+    await using site = await startSite({ resumeMs: 1, limits: { heartbeatMs: 50 } });
+    await using relay = await startRelay(site.addr);
+    const token = async () =>
+      void await eventually(() => site.counts.produced === 0 || site.counts.finished);
+    await using cluster = await connect(relay.url, { token });
+    const desk = await cluster.resolve<typeof Desk>("desk");
+    const story = await desk.story(1e6, 9_000);
+    relay.mute();
+    await assert.rejects(desk.add(1, 2), /is silent/);
+    await assert.rejects(Array.fromAsync(story), { kind: "stream-expired", retryable: false });
+    relay.cut();
+  },
+  { tier: "timed" },
+);
 
 test("client: an open connection renews its token, and ends when it gets no valid one", async () => {
   let [token, checks] = ["first", 0];

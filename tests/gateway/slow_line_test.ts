@@ -25,22 +25,26 @@ async function startLate(pieces: number) {
   return { site, connection, call, [Symbol.asyncDispose]: dispose };
 }
 
-test("gateway: while a token is late, a busy connection gets no items and makes no calls", async () => {
-  await using late = await startLate(500);
-  const { site, connection, call } = late;
-  let id = 1;
-  await eventually(async () => {
-    call(++id, "add", 1, 2);
+test(
+  "gateway: while a token is late, a busy connection gets no items and makes no calls",
+  async () => {
+    await using late = await startLate(500);
+    const { site, connection, call } = late;
+    let id = 1;
+    await eventually(async () => {
+      call(++id, "add", 1, 2);
+      await (await site.post("add")).text();
+      return !connection.last.has(id);
+    });
+    call(0xffff, "note", "late");
+    site.actor.release();
     await (await site.post("add")).text();
-    return !connection.last.has(id);
-  });
-  call(0xffff, "note", "late");
-  site.actor.release();
-  await (await site.post("add")).text();
-  assert.deepEqual([connection.last.get(1)?.kind, site.counts.notes], [Frame.open, []]);
-  connection.write(Frame.hello, 0, { version: VERSION });
-  await eventually(() => connection.last.get(1)?.kind === Frame.end && site.counts.notes.length);
-});
+    assert.deepEqual([connection.last.get(1)?.kind, site.counts.notes], [Frame.open, []]);
+    connection.write(Frame.hello, 0, { version: VERSION });
+    await eventually(() => connection.last.get(1)?.kind === Frame.end && site.counts.notes.length);
+  },
+  { tier: "timed" },
+);
 
 test("gateway: heartbeats delay the check of a token only as long as the moved bytes explain", async () => {
   for (const pieces of [0, 3]) {

@@ -264,7 +264,7 @@ test("a call that is given up ends the streams in its arguments", async () => {
   const eat = async () => await both.subject.$with({ timeoutMs: 50 }).eat(items);
   await assert.rejects(eat, pul.PulsingTimeoutError);
   await eventually(() => state.isOver, { what: "the producer's finally" });
-});
+}, { tier: "timed" });
 
 for (const transport of [undefined, pul.tcp(), pul.websocket()]) {
   const name = transport?.name ?? "memory";

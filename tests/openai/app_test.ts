@@ -37,7 +37,7 @@ test("openai: bad requests get a clear answer and reach no model", async () => {
   assert.equal(await serving.ask(["a".repeat(50_000)]), "413 limit-exceeded");
   assert.equal(await serving.ask([], {}, { body: new ReadableStream() }), "408 timeout");
   assert.equal(serving.runs, 0);
-});
+}, { tier: "timed" });
 
 test("openai: a model may return its answer whole, and a missing method is a 400", async () => {
   await using system = await pul.actorSystem({ logger: pul.silentLogger });

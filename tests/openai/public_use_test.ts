@@ -55,7 +55,7 @@ test("openai: a user has a bounded number of open requests, however they end", a
     assert.doesNotMatch(await serving.ask(...request), /429/);
     assert.equal(await serving.ask(["b"]), "b[DONE]", JSON.stringify(request));
   }
-});
+}, { tier: "timed" });
 
 test("openai: allow can answer 429 with Retry-After", async () => {
   const allow = () => Promise.reject(new pul.PulsingBusinessError(429, "Too many this minute"));

@@ -239,5 +239,5 @@ test(
     rig.system.kill("worker");
     await blocked;
   },
-  { needs: ["/proc"] },
+  { needs: ["/proc"], tier: "timed" },
 );

@@ -38,7 +38,7 @@ export function plainPythonTest(
   options?: TestOptions,
 ): void {
   if (isThere) test(name, body, { needs: ["POSIX signals"], ...options });
-  else skip(name, `"${PYTHON}" is not Python 3.10 or later`);
+  else skip(name, `"${PYTHON}" is not Python 3.10 or later`, options);
 }
 
 /** Declares a class of `actors.py`. */

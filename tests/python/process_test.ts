@@ -277,7 +277,7 @@ plainPythonTest("a stop ends a process that hangs in a method or in on_stop", as
   await rig.noted("blocking");
   await Promise.all([system.stop("blocked"), system.stop("hanging"), interrupted]);
   await allEnd(pids);
-});
+}, { tier: "timed" });
 
 plainPythonTest(
   "no process is left after kill -9 of the node, even while C code holds the GIL",

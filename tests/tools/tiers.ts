@@ -65,6 +65,7 @@ export const SLOW: readonly string[] = [
 /** Folders and files of tests that put an upper bound on real time. */
 export const TIMED: readonly string[] = [
   "tests/robustness/timed/",
+  "tests/topic/topic_processes_test.ts",
   "tests/worker/stuck_worker_test.ts",
   "tests/worker/worker_stop_test.ts",
 ];

@@ -136,7 +136,7 @@ test("wait-all rejects when a reader is late, wait-any is answered by the fastes
     failedSubscribers: ["slow"],
   });
   gate.resolve();
-});
+}, { tier: "timed" });
 
 test("wait-any waits on after a failure, and fails only when all have failed", async () => {
   await using system = await quiet();
@@ -193,7 +193,7 @@ test("a reader that is only late is not evicted by impatient publishers", async 
   gate.resolve();
   assert.equal((await writer.publish(5, { mode: "wait-all" })).delivered, 1);
   assert.deepEqual(seen, [0, 1, 2, 3, 4, 5]);
-});
+}, { tier: "timed" });
 
 test("5 publishers with 20 messages each: 100 arrive, in the order of each", async () => {
   await using system = await quiet();
@@ -301,7 +301,7 @@ test("while no reader has room publishers wait for the fastest, and none is lost
   assert.ok(results.every(({ failed }) => failed === 0));
   await writer.publish(100, { mode: "wait-all" });
   assert.deepEqual(seen, Array.from({ length: 101 }, (_, count) => count));
-});
+}, { tier: "timed" });
 
 test("a reader does not get what a writer of its id publishes", async () => {
   await using system = await quiet();
@@ -466,7 +466,7 @@ test("a program with its own class TopicBroker can use topics", async () => {
   assert.equal(await (await Own.spawn({ system })).name(), "mine");
   const writer = await system.topic.write("events");
   assert.equal((await writer.publish(1, { timeoutMs: 1_000 })).success, true);
-});
+}, { tier: "timed" });
 
 test("a loop of an evicted reader ends with an error, after the messages that it had room for", async () => {
   await using system = await quiet();

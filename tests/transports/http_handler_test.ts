@@ -29,15 +29,19 @@ test("http: the option needs a function and an address", async () => {
   await assert.rejects(serve({} as never), /"http": expected a function/);
 });
 
-test("http: a connection is kept alive, and closed when it is idle or its body stalls", async () => {
-  await using node = await serve(echo, { limits: { httpIdleTimeoutMs: 500 } });
-  await using stalled = new RawHttp(node.addr, head("POST /", "content-length: 9") + "a");
-  await using client = new RawHttp(node.addr, head("POST /", "content-length: 1") + "a");
-  await client.sees(/<a>/);
-  client.socket.write(head("POST /", "transfer-encoding: chunked") + "1\r\nb\r\n0\r\n\r\n");
-  await client.sees(/<b>/);
-  await Promise.all([client.closed, stalled.closed]);
-});
+test(
+  "http: a connection is kept alive, and closed when it is idle or its body stalls",
+  async () => {
+    await using node = await serve(echo, { limits: { httpIdleTimeoutMs: 500 } });
+    await using stalled = new RawHttp(node.addr, head("POST /", "content-length: 9") + "a");
+    await using client = new RawHttp(node.addr, head("POST /", "content-length: 1") + "a");
+    await client.sees(/<a>/);
+    client.socket.write(head("POST /", "transfer-encoding: chunked") + "1\r\nb\r\n0\r\n\r\n");
+    await client.sees(/<b>/);
+    await Promise.all([client.closed, stalled.closed]);
+  },
+  { tier: "timed" },
+);
 
 test("http: a request that offers HTTP/2 keeps its body", async () => {
   await using node = await serve(echo);

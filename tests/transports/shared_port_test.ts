@@ -89,22 +89,26 @@ test("one port answers 404 and 405 to other requests, one after another", async 
   }
 });
 
-test("one port cuts off garbage, a broken handshake and an oversized one, and goes on", async () => {
-  const limits = { handshakeTimeoutMs: 300 };
-  const logger = pul.silentLogger;
-  await using server = await pul.actorSystem({ addr: "127.0.0.1:0", limits, logger });
-  const addr = server.addr!;
-  const garbage = new TextEncoder().encode("\x00\x01\x02 garbage\r\n\r\n");
-  const frame = (...bytes: number[]) => Uint8Array.of(...MAGIC, ...bytes);
-  await cutOff(addr, garbage);
-  await cutOff(addr, Uint8Array.of(0xf0, 1, 2, 3, 4, 5));
-  await cutOff(addr, frame(0, 0, 0, 3, 1, 0xc1, 0xc1));
-  await cutOff(addr, frame(0xff, 0xff, 0xff, 0xff));
-  await cutOff(addr, frame(0, 0, 0, 1, 0x11));
-  await cutOff(addr, MAGIC);
-  const response = await fetch(`http://${addr}/health`);
-  assert.equal((await response.json()).members, 1);
-});
+test(
+  "one port cuts off garbage, a broken handshake and an oversized one, and goes on",
+  async () => {
+    const limits = { handshakeTimeoutMs: 300 };
+    const logger = pul.silentLogger;
+    await using server = await pul.actorSystem({ addr: "127.0.0.1:0", limits, logger });
+    const addr = server.addr!;
+    const garbage = new TextEncoder().encode("\x00\x01\x02 garbage\r\n\r\n");
+    const frame = (...bytes: number[]) => Uint8Array.of(...MAGIC, ...bytes);
+    await cutOff(addr, garbage);
+    await cutOff(addr, Uint8Array.of(0xf0, 1, 2, 3, 4, 5));
+    await cutOff(addr, frame(0, 0, 0, 3, 1, 0xc1, 0xc1));
+    await cutOff(addr, frame(0xff, 0xff, 0xff, 0xff));
+    await cutOff(addr, frame(0, 0, 0, 1, 0x11));
+    await cutOff(addr, MAGIC);
+    const response = await fetch(`http://${addr}/health`);
+    assert.equal((await response.json()).members, 1);
+  },
+  { tier: "timed" },
+);
 
 test("a silent connection is closed after the handshake timeout", async () => {
   const limits = { handshakeTimeoutMs: 100 };

@@ -105,7 +105,7 @@ test("worker modules: one whose top level never ends is named once in the log", 
   assert.ok((await settled).every(({ status }) => status === "rejected"));
   // On a busy machine the module of the other one is named as well.
   assert.equal(lines.filter((line) => line.module === module).length, 1);
-});
+}, { tier: "timed" });
 
 test("worker modules: a module that is no URL, a restartOn and a wrong number are misuse", async () => {
   assert.throws(() => pul.remote(class A {}, { module: "./a.ts" }), TypeError);

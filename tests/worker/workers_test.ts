@@ -47,7 +47,7 @@ test("workers: actors that are spawned at the same time are spread over the work
   const spawns = Array.from({ length: 6 }, () => Counter.spawn({ system, placement }));
   const threads = (await Promise.all(spawns)).map(async (actor) => (await actor.where()).thread);
   assert.equal(new Set(await Promise.all(threads)).size, 3);
-});
+}, { tier: "timed" });
 
 test("workers: errors keep class, code, details, cause and message", async () => {
   await using system = await pul.actorSystem();
@@ -117,7 +117,7 @@ test("workers: abort, deadline and context reach the actor in its worker", async
   assert.ok(seen.deadlineMs > 50_000 && seen.deadlineMs <= 60_000);
   assert.deepEqual(seen.headers, headers);
   assert.equal(seen.trace.slice(3, 35), "a".repeat(32));
-});
+}, { tier: "timed" });
 
 test("workers: the caller of a call is who made it, not who passed it on", async () => {
   const [system, there, all] = await twoNodes();

@@ -83,7 +83,7 @@ test("a black hole that gives way is dialled through again", async () => {
   await assert.rejects(Promise.resolve(victim.wait()), { kind: "node-lost" });
   hole.swallows = "nothing";
   await eventually(() => victim.echo(2), { what: "an answer over a new link" });
-});
+}, { tier: "timed" });
 
 test(
   "a dial into a black hole ends in time, and so does one whose answer is swallowed",

@@ -88,7 +88,7 @@ test("a failure that cannot be read is the caller's error all the same", async (
   at.peer.send(rawFrame(FrameKind.failure, Uint8Array.of(callId, 0xc1)));
   await at.sync();
   await eventually(() => settled, { timeoutMs: 500, what: "the caller's error" });
-});
+}, { tier: "timed" });
 
 test("a call id that is in use is a breach, no call is forgotten", async () => {
   await using at = await arena();
@@ -97,7 +97,7 @@ test("a call id that is in use is a breach, no call is forgotten", async () => {
   await at.sync();
   await at.peer.end();
   await eventually(() => Victim.waiting === 0, { timeoutMs: 500, what: "no call waiting" });
-});
+}, { tier: "timed" });
 
 test("a stream id of the reader's own half is a breach, its own stream ends", async () => {
   await using at = await arena();
@@ -116,7 +116,7 @@ test("a stream id of the reader's own half is a breach, its own stream ends", as
   await at.sync();
   await at.peer.end();
   await eventually(() => closed, { timeoutMs: 500, what: "the producer's finally" });
-});
+}, { tier: "timed" });
 
 test("a call with id 0 is a breach", async () => {
   await using at = await arena();
@@ -179,7 +179,7 @@ test("a stream argument of a call to a stopped actor is stopped", async () => {
     timeoutMs: 500,
     what: "the producer's end",
   });
-});
+}, { tier: "timed" });
 
 test("a stream in an error's details is left out", async () => {
   await using at = await arena();
@@ -193,7 +193,7 @@ test("a stream in an error's details is left out", async () => {
     timeoutMs: 500,
     what: "no stream at the callee",
   });
-});
+}, { tier: "timed" });
 
 test("an entry of the highest version does not make our own name unreadable", async () => {
   await using at = await arena();
@@ -213,7 +213,7 @@ test("an entry of the highest version does not make our own name unreadable", as
     return await at.client.cluster.names.resolve("actors/victim", { timeoutMs: 1_000 });
   })();
   assert.equal(worker.actorId, at.id);
-});
+}, { tier: "timed" });
 
 test("heads of announced messages are bounded", async () => {
   await using at = await arena({ outboxCapacityBytes: 100_000 });

@@ -119,7 +119,7 @@ test("makeSecretInBackground gives the same secret without blocking the event lo
   assert.deepEqual(authoritySeeds, known.authoritySeeds);
   assert.ok(proofs.isProof(known.proofs.prove("dialler", OPENING), "dialler", OPENING));
   assert.ok(turns > 5, `${turns} turns`);
-});
+}, { tier: "timed" });
 
 test("drawNonce draws 32 new bytes each time, and the same ones from the same seed", () => {
   const random = seededRandom(3);
