@@ -32,6 +32,10 @@ const POSTGRES_FAULTS = [
   "queue --seconds 40 --failover",
 ];
 
+const CHECK_OPTIONS =
+  `  --long       all checks at their full size; without it, the slowest are left out
+  --only TEXT  only the checks whose name contains this text`;
+
 const CHECKS: NamedCommands = {
   style: { about: "format and lint rules", steps: [["fmt", "--check"], ["lint"]], isPlain: true },
   types: {
@@ -100,5 +104,9 @@ await runTool((args) => runNamed("check", CHECKS, args));
 /** A command that runs the `*_check.ts` files whose path below `tests/` begins with the prefix. */
 function checks(prefix: string, about: string, runtimes = ["deno"]): NamedCommand {
   const files = globSync(`tests/${prefix}*_check.ts`).map((path) => path.replaceAll("\\", "/"));
-  return { about, steps: [["run", "-A", "tests/run.ts", ...runtimes, ...files.sort()]] };
+  return {
+    about,
+    options: CHECK_OPTIONS,
+    steps: [["run", "-A", "tests/run.ts", ...runtimes, ...files.sort()]],
+  };
 }

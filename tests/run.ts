@@ -90,7 +90,9 @@ async function main(args: readonly string[]): Promise<number> {
   await putRuntimesOnPath(folder);
   await runAll(request);
   if (passed + failed.length + skipped.length === 0) {
-    throw new UsageError(`Cannot run "${args.join(" ")}": it selects no test`);
+    throw new UsageError(
+      `Cannot run "${args.join(" ")}": it selects no test; some run only with --long`,
+    );
   }
   console.log(["", ...closingLines({ passed, failed, skipped })].join("\n"));
   return failed.length === 0 ? 0 : 1;
@@ -103,13 +105,14 @@ function readRequest(
   const runtimes = RUNTIMES.filter((runtime) => names.includes(runtime));
   const places = names.filter((name) => !runtimes.some((runtime) => runtime === name));
   const checks = places.filter((place) => place.endsWith("_check.ts"));
-  const files = selectFiles([...testFiles("tests/"), ...checks], places);
+  const files = selectFiles(testFiles("tests/"), places.filter((place) => !checks.includes(place)));
+  const hasOnlyChecks = checks.length > 0 && checks.length === places.length;
   const tiers: Tier[] = flags.slow && !flags.all ? [] : ["quick"];
   if (flags.slow || flags.all || flags.long || places.length > 0) tiers.push("slow", "timed");
   return {
     runtimes: runtimes.length > 0 ? runtimes : ["deno", "bun"],
     tiers,
-    tests: files.filter((file) => !checks.includes(file)),
+    tests: hasOnlyChecks ? [] : files,
     checks,
   };
 }

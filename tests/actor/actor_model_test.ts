@@ -1,7 +1,7 @@
 /** Actors against a simple model of their life: random spawns, calls, crashes, stops, kills, time. */
 
 import assert from "node:assert/strict";
-import * as fc from "../tools/fast_check.ts";
+import * as fc from "../tools/properties.ts";
 import type { ActorRef } from "../../lib/actor/actor_ref.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";

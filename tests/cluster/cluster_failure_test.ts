@@ -141,7 +141,7 @@ for (const [name, transport] of Object.entries(TRANSPORTS)) {
     const seeds = [blue.addr!];
     await assertJoinFails({ ...common, cluster: "green", seeds }, /"blue"/);
     assert.equal(blue.members().length, 1);
-  });
+  }, { tier: "timed" });
 }
 
 test("joinTimeoutMs 0 starts alone and joins once the seed is there", async () => {

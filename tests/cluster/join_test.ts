@@ -286,4 +286,4 @@ test(
 test("over tcp: a seed that speaks HTTP is not a Pulsing node", async () => {
   await using web = await server((socket) => socket.end("HTTP/1.1 400 Bad Request\r\n\r\n"));
   await assertJoinFails({ seeds: [web.addr] }, /it is not a Pulsing node/);
-});
+}, { tier: "timed" });

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import * as fc from "../tools/fast_check.ts";
+import * as fc from "../tools/properties.ts";
 import * as pul from "../../mod.ts";
 import { MemoryStorage } from "../../lib/entity/storage/memory_storage.ts";
 import { test } from "../harness.ts";

@@ -1,7 +1,7 @@
 /** The frames of a connection, and clients that break their rules. */
 
 import assert from "node:assert/strict";
-import * as fc from "../tools/fast_check.ts";
+import * as fc from "../tools/properties.ts";
 import * as pul from "../../mod.ts";
 import { Frame, FrameBatch, FrameReader } from "../../lib/client/protocol/frames.ts";
 import { encode } from "../../lib/client/protocol/values.ts";

@@ -1,7 +1,7 @@
 /** Calls wait for room on their link: in order, within bounds, and until they are given up. */
 
 import assert from "node:assert/strict";
-import * as fc from "../tools/fast_check.ts";
+import * as fc from "../tools/properties.ts";
 import * as pul from "../../mod.ts";
 import { bytesOnly } from "./byte_transport.ts";
 import { eventually, test } from "../harness.ts";

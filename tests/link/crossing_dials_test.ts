@@ -1,7 +1,7 @@
 /** Two nodes that dial and probe each other at once, in many orders. */
 
 import assert from "node:assert/strict";
-import * as fc from "../tools/fast_check.ts";
+import * as fc from "../tools/properties.ts";
 import * as pul from "../../mod.ts";
 import { sleep } from "../../lib/world/clock.ts";
 import type { Link } from "../../lib/link/link.ts";

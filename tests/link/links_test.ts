@@ -174,13 +174,13 @@ test("two nodes that dial each other at once end with calls both ways", async ()
 test("unreachable node: a call fails typed, and joining says which seed failed why", async () => {
   const seeds = [await freeAddress(), await freeAddress()];
   await assertJoinFails({ seeds }, new RegExp(seeds.map((seed) => `(?=.*${seed})`).join("")));
-});
+}, { tier: "timed" });
 
 test("nodes of different clusters refuse each other and say so", async () => {
   await using one = await pul.actorSystem({ addr: "127.0.0.1:0", cluster: "blue" });
   await assertJoinFails({ cluster: "green", seeds: [one.addr!] }, /"blue"/);
   assert.equal(one.members().length, 1);
-});
+}, { tier: "timed" });
 
 class Sink {
   runs = 0;

@@ -99,7 +99,7 @@ for (const [name, transport] of Object.entries(TRANSPORTS)) {
       const echo = await near.resolve(far, { timeoutMs: 5_000 });
       assert.deepEqual(await echo.ask(big), big);
     }
-  });
+  }, { tier: "timed" });
 }
 
 test(

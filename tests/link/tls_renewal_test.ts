@@ -44,7 +44,7 @@ for (const transport of ENCRYPTING) {
       { ...options, seeds: [early.addr] },
       /compare the clocks of the machines/,
     );
-  });
+  }, { tier: "timed" });
 }
 
 test("a link that is up outlives the certificates of both its ends", async () => {

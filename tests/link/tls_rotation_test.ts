@@ -80,7 +80,7 @@ for (const transport of ENCRYPTING) {
         }
       }
     }));
-  });
+  }, { tier: "timed" });
 }
 
 test("an accepted passphrase without one of the node is a TypeError, and shows neither", async () => {

@@ -364,7 +364,7 @@ test("architecture: no URL of a file is used as a path", () => holds(filePaths, 
 
 test("architecture: property tests get fast-check from the module that sets its seed", () => {
   const importers = sourceFiles("tests").filter(({ imports }) => imports.includes("fast-check"));
-  assert.deepEqual(importers.map(({ path }) => path), ["tests/tools/fast_check.ts"]);
+  assert.deepEqual(importers.map(({ path }) => path), ["tests/tools/properties.ts"]);
 });
 
 function holds(rule: Rule, places: readonly string[]): void {

@@ -5,7 +5,7 @@ import { Buffer } from "node:buffer";
 import { execFile } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import * as fc from "../tools/fast_check.ts";
+import * as fc from "../tools/properties.ts";
 import * as pul from "../../mod.ts";
 import { pythonTest } from "../bootstrap/python.ts";
 import { repetitions } from "../tools/test_length.ts";

@@ -49,7 +49,9 @@ export function groupWith<Stage>(
 ): AddCheck<Stage> {
   const { timeoutMs = TIMEOUT_MS } = options;
   const opened = shared(async () => {
-    await lastStage?.disposeAsync();
+    await lastStage?.disposeAsync().catch((cause) => {
+      throw new Error(`Cannot close the stage of the previous group: ${cause}`, { cause });
+    });
     await using stack = new AsyncDisposableStack();
     const stage = await open(stack);
     lastStage = stack.move();

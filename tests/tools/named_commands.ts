@@ -19,6 +19,8 @@ export interface NamedCommand {
   readonly steps: readonly (readonly string[])[];
   /** Whether it has no options, and so no help of its own. */
   readonly isPlain?: boolean;
+  /** The list of its options, if the help of its steps would describe another command. */
+  readonly options?: string;
 }
 
 /** The commands of a task, by name. */
@@ -52,6 +54,10 @@ export async function runNamed(
   if (command.isPlain && args.length > 0) {
     if (!args.some(isHelp)) throw new UsageError(`Unexpected argument '${args[0]}'`);
     console.log(`deno task ${task} ${name}\n\nNo options. It covers: ${command.about}.`);
+    return 0;
+  }
+  if (command.options !== undefined && args.some(isHelp)) {
+    console.log(`deno task ${task} ${name}\n\nIt covers: ${command.about}.\n\n${command.options}`);
     return 0;
   }
   for (const step of command.steps) {

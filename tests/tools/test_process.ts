@@ -35,8 +35,11 @@ export interface Outcome {
 
 const ENTRY = "./tests/tools/several_files.ts"; // without "./", Bun takes it for a part of a name
 
+/** Node reports a file without tests as one test that has passed. */
+const ENTRY_AS_TEST = /<testcase name="[^"]*several_files\.ts"[^>]*\/>/;
+
 /** How Deno, Bun and Node say that none of the files' tests was selected. */
-const NO_TESTS = /\brunning 0 tests from |^Ran 0 tests across |^ℹ tests 0$/m;
+const NO_TESTS = /\brunning 0 tests from |^Ran 0 tests across |^✔ .*several_files\.ts /m;
 
 /**
  * Runs a job to its end.
@@ -46,7 +49,8 @@ const NO_TESTS = /\brunning 0 tests from |^Ran 0 tests across |^ℹ tests 0$/m;
 export async function runProcess(job: Job, folder: string): Promise<Outcome> {
   const report = await Deno.makeTempFile({ dir: folder, prefix: job.runtime, suffix: ".xml" });
   const { code, output } = await execute(await commandOf(job, report), job);
-  const counts = readReport(await Deno.readTextFile(report).catch(() => ""));
+  const xml = await Deno.readTextFile(report).catch(() => "");
+  const counts = readReport(xml.replace(ENTRY_AS_TEST, ""));
   const strayErrors = readStrayErrors(output).map((error) => `an error outside of tests${error}`);
   const total = counts.passed + counts.failed.length + counts.skipped.length;
   const hasReport = total > 0 || NO_TESTS.test(stripVTControlCharacters(output));

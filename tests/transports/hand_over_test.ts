@@ -5,7 +5,7 @@ import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
-import * as fc from "../tools/fast_check.ts";
+import * as fc from "../tools/properties.ts";
 import { parseHostPort } from "../../lib/address.ts";
 import type { Connection, Listener } from "../../lib/contracts/transport.ts";
 import { MAGIC } from "../../lib/wire/frame.ts";

@@ -1,7 +1,7 @@
 /** Restart decisions: backoff, windows and limits, and the options that set them. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../tools/fast_check.ts";
+import * as fc from "../../tools/properties.ts";
 import {
   backoffMs,
   decideRestart,

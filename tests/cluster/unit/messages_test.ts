@@ -1,7 +1,7 @@
 /** What is read of the messages between nodes. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../tools/fast_check.ts";
+import * as fc from "../../tools/properties.ts";
 import { type ClusterMessage, readMessage } from "../../../lib/cluster/messages.ts";
 import { test } from "../../harness.ts";
 import { entry, id, member } from "./fixtures.ts";

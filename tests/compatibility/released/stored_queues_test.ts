@@ -3,7 +3,7 @@
 import { NatsProcess, whyNoNats } from "../../nats/nats_server.ts";
 import { temporaryFolder } from "../../tools/temporary_folder.ts";
 import { test } from "./release.ts";
-import { shareQueue } from "./stored_queue_check.ts";
+import { shareQueue } from "./queue_sharing.ts";
 
 test("today and the release read, commit and extend each other's queues in files", async () => {
   await using folder = await temporaryFolder();

@@ -83,7 +83,7 @@ for (const name of ["tcp", "websocket"] as const) {
     await using system = await pul.actorSystem({ ...options, passphrase: SECRET });
     const subject = (await system.resolve("subject", { timeoutMs: 10_000 })).asAny();
     assert.equal(await subject.echo!("in"), "in");
-  });
+  }, { tier: "timed" });
 
   test(`a ${otherRuntime} node over ${name} that is killed fails its calls at once`, async () => {
     const { child, system, subject } = await start();

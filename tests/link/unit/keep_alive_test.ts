@@ -1,7 +1,7 @@
 /** When a silent link gets a ping, and when it is given up. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../tools/fast_check.ts";
+import * as fc from "../../tools/properties.ts";
 import {
   KeepAlive,
   type KeepAliveAction,

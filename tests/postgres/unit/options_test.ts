@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
-import * as fc from "../../tools/fast_check.ts";
+import * as fc from "../../tools/properties.ts";
 import { bytesOfName, nameOfBytes } from "../../../lib/postgres/names.ts";
 import { postgresOptions } from "../../../lib/postgres/options.ts";
 import { test } from "../../harness.ts";

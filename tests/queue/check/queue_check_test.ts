@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { mixedTest } from "../../harness.ts";
-import { checkProcesses } from "./queue_check.ts";
+import { checkProcesses } from "./checked_processes.ts";
 import { summary, violationsText } from "./summary.ts";
 
 /** Kills a process early, and cuts it off from the others if there is time left. */

@@ -12,7 +12,7 @@
 
 import { whyNoPgBouncer, whyNoPostgres } from "../../postgres/server.ts";
 import { readArguments, runTool, UsageError } from "../../tools/command_line.ts";
-import { checkProcesses, type QueueCheckOptions } from "./queue_check.ts";
+import { checkProcesses, type QueueCheckOptions } from "./checked_processes.ts";
 import { progressLine, summary, timeText, violationsText } from "./summary.ts";
 
 const HELP = `Checks a queue whose writers, readers and owners are real processes under faults.

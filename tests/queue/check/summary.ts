@@ -5,7 +5,7 @@
  */
 
 import { evidence } from "./checker.ts";
-import type { QueueCheckResult } from "./queue_check.ts";
+import type { QueueCheckResult } from "./checked_processes.ts";
 import type { QueueEntry } from "./queue_history.ts";
 
 /** How many violations are shown with their evidence. */

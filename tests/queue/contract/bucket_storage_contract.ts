@@ -4,7 +4,7 @@
  */
 
 import assert from "node:assert/strict";
-import * as fc from "../../tools/fast_check.ts";
+import * as fc from "../../tools/properties.ts";
 import { systemClock } from "../../../lib/world/clock.ts";
 import { isPulsingError } from "../../../lib/errors.ts";
 import { silentLogger } from "../../../lib/world/logger.ts";

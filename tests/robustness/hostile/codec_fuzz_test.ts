@@ -1,7 +1,7 @@
 /** Whatever a peer sends, decoding ends in a value or in a typed error, and allocates little. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../tools/fast_check.ts";
+import * as fc from "../../tools/properties.ts";
 import { isPulsingError } from "../../../lib/errors.ts";
 import { DEFAULT_LIMITS, resolveLimits } from "../../../lib/limits.ts";
 import { Decoder, decodeValue, encodeValue } from "../../../lib/wire/codec.ts";

@@ -1,7 +1,7 @@
 /** Descriptors that do not agree with their buffers fail as such, and say what differs. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../tools/fast_check.ts";
+import * as fc from "../../tools/properties.ts";
 import { isPulsingError } from "../../../lib/errors.ts";
 import { DEFAULT_LIMITS } from "../../../lib/limits.ts";
 import { ByteWriter } from "../../../lib/wire/byte_writer.ts";

@@ -1,7 +1,7 @@
 /** Whatever a linked peer sends, the node lives on: the link continues or is cut, typed. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../tools/fast_check.ts";
+import * as fc from "../../tools/properties.ts";
 import * as pul from "../../../mod.ts";
 import type { Link } from "../../../lib/link/link.ts";
 import { encodeValue } from "../../../lib/wire/codec.ts";

@@ -1,7 +1,7 @@
 /** What a soak decides and counts, without a process. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../tools/fast_check.ts";
+import * as fc from "../../tools/properties.ts";
 import { seededRandom } from "../../../lib/world/random.ts";
 import { test } from "../../harness.ts";
 import { Executions } from "./executions.ts";

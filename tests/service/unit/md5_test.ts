@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import * as fc from "../../tools/fast_check.ts";
+import * as fc from "../../tools/properties.ts";
 import { compareMd5, md5, md5Hex, remainderOf } from "../../../lib/service/md5.ts";
 import { test } from "../../harness.ts";
 

@@ -1,7 +1,7 @@
 /** The estimated load of nodes, and the choice of the least loaded one. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../tools/fast_check.ts";
+import * as fc from "../../tools/properties.ts";
 import {
   type CandidateNode,
   countSpawn,

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { decode as libraryDecode, encode as libraryEncode } from "@msgpack/msgpack";
-import * as fc from "../../tools/fast_check.ts";
+import * as fc from "../../tools/properties.ts";
 import { isPulsingError, PulsingBusinessError } from "../../../lib/errors.ts";
 import { DEFAULT_LIMITS, resolveLimits } from "../../../lib/limits.ts";
 import { ByteWriter } from "../../../lib/wire/byte_writer.ts";

@@ -1,7 +1,7 @@
 /** Which shapes and strides fit into how many bytes; checked with tables and element by element. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../tools/fast_check.ts";
+import * as fc from "../../tools/properties.ts";
 import { type BufferLayout, checkLayout, type DType } from "../../../lib/wire/tensor_layout.ts";
 import { test } from "../../harness.ts";
 

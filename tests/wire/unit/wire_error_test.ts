@@ -1,7 +1,7 @@
 /** Errors keep their class and fields when they are sent, and a malformed record does no harm. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../tools/fast_check.ts";
+import * as fc from "../../tools/properties.ts";
 import {
   type PulsingActorError,
   PulsingBusinessError,

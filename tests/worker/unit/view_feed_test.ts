@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import * as fc from "../../tools/fast_check.ts";
+import * as fc from "../../tools/properties.ts";
 import type { ActorPath } from "../../../lib/address.ts";
 import type { ChangeListener } from "../../../lib/cluster/change_notifier.ts";
 import type { Member, MemberRecord } from "../../../lib/cluster/membership/member.ts";

@@ -1,7 +1,7 @@
 /** Comparisons find all differences, and then end. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../../tools/fast_check.ts";
+import * as fc from "../../../tools/properties.ts";
 import { AntiEntropy } from "../../../../lib/cluster/gossip/anti_entropy.ts";
 import type { ClusterMessage } from "../../../../lib/cluster/messages.ts";
 import { Loads } from "../../../../lib/cluster/gossip/loads.ts";

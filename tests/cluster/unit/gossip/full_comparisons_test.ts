@@ -1,7 +1,7 @@
 /** A node that joins notices when another one has told everything that it knows. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../../tools/fast_check.ts";
+import * as fc from "../../../tools/properties.ts";
 import { FullComparisons } from "../../../../lib/cluster/gossip/full_comparisons.ts";
 import type { ClusterMessage } from "../../../../lib/cluster/messages.ts";
 import type { GossipView } from "../../../../lib/cluster/views/gossip_view.ts";

@@ -1,7 +1,7 @@
 /** When a node announces its load, and which announcements count. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../../tools/fast_check.ts";
+import * as fc from "../../../tools/properties.ts";
 import { type Load, Loads, readLoad } from "../../../../lib/cluster/gossip/loads.ts";
 import { test } from "../../../harness.ts";
 import { id } from "../fixtures.ts";

@@ -1,7 +1,7 @@
 /** The names of one owner are the same in the end, in whatever order its changes arrive. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../../tools/fast_check.ts";
+import * as fc from "../../../tools/properties.ts";
 import { OwnedNames, type RegistryEntry } from "../../../../lib/cluster/gossip/owned_names.ts";
 import { test } from "../../../harness.ts";
 import { entry, id } from "../fixtures.ts";

@@ -1,7 +1,7 @@
 /** How the names of all nodes are merged, and how many are kept. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../../tools/fast_check.ts";
+import * as fc from "../../../tools/properties.ts";
 import { readEntry, type Registration, Registry } from "../../../../lib/cluster/gossip/registry.ts";
 import type { RegistryEntry } from "../../../../lib/cluster/gossip/owned_names.ts";
 import { test } from "../../../harness.ts";

@@ -1,7 +1,7 @@
 /** How much longer a node waits that seems to be slow. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../../tools/fast_check.ts";
+import * as fc from "../../../tools/properties.ts";
 import { LocalHealth } from "../../../../lib/cluster/membership/local_health.ts";
 import { test } from "../../../harness.ts";
 

@@ -1,7 +1,7 @@
 /** Which of two statements about a member wins, and how they are read. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../../tools/fast_check.ts";
+import * as fc from "../../../tools/properties.ts";
 import {
   isGone,
   isReachable,

@@ -1,7 +1,7 @@
 /** Each member is probed once per round, whichever members are added and removed. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../../tools/fast_check.ts";
+import * as fc from "../../../tools/properties.ts";
 import { ProbeRing } from "../../../../lib/cluster/membership/probe_ring.ts";
 import { seededRandom } from "../../../../lib/world/random.ts";
 import { test } from "../../../harness.ts";

@@ -1,7 +1,7 @@
 /** Which members are probed when, and what follows if they do not answer. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../../tools/fast_check.ts";
+import * as fc from "../../../tools/properties.ts";
 import type { NodeId } from "../../../../lib/address.ts";
 import type { ClusterMessage } from "../../../../lib/cluster/messages.ts";
 import type { ClusterSettings } from "../../../../lib/cluster/settings.ts";

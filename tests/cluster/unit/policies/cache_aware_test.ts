@@ -1,7 +1,7 @@
 /** Texts go to the actor that has received their beginning, unless the loads differ too much. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../../tools/fast_check.ts";
+import * as fc from "../../../tools/properties.ts";
 import {
   type CacheAwareOptions,
   CacheAwarePolicy,

@@ -1,7 +1,7 @@
 /** Calls with the same key go to the same actor. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../../tools/fast_check.ts";
+import * as fc from "../../../tools/properties.ts";
 import {
   type ConsistentHashOptions,
   ConsistentHashPolicy,

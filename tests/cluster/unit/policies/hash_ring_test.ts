@@ -1,7 +1,7 @@
 /** Which label owns a key, and which keys move. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../../tools/fast_check.ts";
+import * as fc from "../../../tools/properties.ts";
 import { HashRing } from "../../../../lib/cluster/policies/consistent_hash.ts";
 import { seededRandom, shuffled } from "../../../../lib/world/random.ts";
 import { test } from "../../../harness.ts";

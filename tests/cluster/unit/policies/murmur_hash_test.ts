@@ -1,7 +1,7 @@
 /** MurmurHash64A agrees with vectors, and with the published algorithm written with bigints. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../../tools/fast_check.ts";
+import * as fc from "../../../tools/properties.ts";
 import {
   compareHashes,
   type Hash64,

@@ -1,7 +1,7 @@
 /** How the simple policies choose. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../../tools/fast_check.ts";
+import * as fc from "../../../tools/properties.ts";
 import {
   type Candidate,
   Policies,

@@ -1,7 +1,7 @@
 /** How much of a text a tree knows, and what it forgets. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../../tools/fast_check.ts";
+import * as fc from "../../../tools/properties.ts";
 import { PrefixTree } from "../../../../lib/cluster/policies/prefix_tree.ts";
 import { randomInteger, seededRandom } from "../../../../lib/world/random.ts";
 import { test } from "../../../harness.ts";

@@ -1,7 +1,7 @@
 /** What a node that gossips believes, sends and answers. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../../tools/fast_check.ts";
+import * as fc from "../../../tools/properties.ts";
 import type { GossipView } from "../../../../lib/cluster/views/gossip_view.ts";
 import type { ClusterMessage, Updates } from "../../../../lib/cluster/messages.ts";
 import {

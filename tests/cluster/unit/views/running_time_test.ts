@@ -1,7 +1,7 @@
 /** Pauses are subtracted from the time of a node. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../../tools/fast_check.ts";
+import * as fc from "../../../tools/properties.ts";
 import { RunningTime } from "../../../../lib/cluster/views/running_time.ts";
 import { test } from "../../../harness.ts";
 

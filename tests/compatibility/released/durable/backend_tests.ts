@@ -8,9 +8,9 @@ import { isLong } from "../../../tools/test_length.ts";
 import { test } from "../release.ts";
 import { share, takeTurns } from "../stateful_checks.ts";
 import type { Storage } from "../stateful_host.ts";
-import { shareQueue } from "../stored_queue_check.ts";
+import { shareQueue } from "../queue_sharing.ts";
 import { forceRuns, handOver, openExport, openStored } from "./durable_checks.ts";
-import { findOldRuns } from "./finding_check.ts";
+import { findOldRuns } from "./old_runs.ts";
 import { refuseTeams } from "./team_refusals.ts";
 import { importTeams, openTeams, shareTeams } from "./team_upgrades.ts";
 

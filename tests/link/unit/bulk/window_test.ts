@@ -1,7 +1,7 @@
 /** The congestion window on a simulated path, which has a rate, a round trip and a queue. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../../tools/fast_check.ts";
+import * as fc from "../../../tools/properties.ts";
 import { isPulsingError } from "../../../../lib/errors.ts";
 import { BulkWindow } from "../../../../lib/link/bulk/window.ts";
 import { test } from "../../../harness.ts";

@@ -1,7 +1,7 @@
 /** When a node that failed is dialled again. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../../tools/fast_check.ts";
+import * as fc from "../../../tools/properties.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../../../lib/errors.ts";
 import { DEFAULT_LIMITS, resolveLimits } from "../../../../lib/limits.ts";
 import {

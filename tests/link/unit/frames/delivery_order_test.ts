@@ -1,7 +1,7 @@
 /** The order in which small messages and large ones of the same lane are delivered. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../../tools/fast_check.ts";
+import * as fc from "../../../tools/properties.ts";
 import { DeliveryOrder } from "../../../../lib/link/frames/delivery_order.ts";
 import { test } from "../../../harness.ts";
 import { cpuMsOf } from "../../../world/cpu_time.ts";

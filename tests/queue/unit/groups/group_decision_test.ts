@@ -1,7 +1,7 @@
 /** Which reader of a group has a bucket. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../../tools/fast_check.ts";
+import * as fc from "../../../tools/properties.ts";
 import {
   decideGroup,
   encodeGrant,

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import * as fc from "../../../tools/fast_check.ts";
+import * as fc from "../../../tools/properties.ts";
 import {
   type Shares,
   withoutReaders,

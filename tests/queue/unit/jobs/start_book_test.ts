@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import * as fc from "../../../tools/fast_check.ts";
+import * as fc from "../../../tools/properties.ts";
 import type { PermitRequest } from "../../../../lib/queue/job_messages.ts";
 import { decidePermit, type Starts } from "../../../../lib/queue/jobs/start_book.ts";
 import { test } from "../../../harness.ts";

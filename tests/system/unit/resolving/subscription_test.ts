@@ -1,7 +1,7 @@
 /** The events that a reader of a name gets, however names change between its reads. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../../tools/fast_check.ts";
+import * as fc from "../../../tools/properties.ts";
 import type { ActorRef } from "../../../../lib/actor/actor_ref.ts";
 import type { LocatedActor } from "../../../../lib/cluster/name_lookup.ts";
 import { ManualClock } from "../../../../lib/testing/mod.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import * as fc from "../../../tools/fast_check.ts";
+import * as fc from "../../../tools/properties.ts";
 import { FrameFaults } from "../../../../lib/testing/network/frame_faults.ts";
 import { FrameKind, MAGIC } from "../../../../lib/wire/frame.ts";
 import { test } from "../../../harness.ts";

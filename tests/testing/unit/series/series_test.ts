@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import process from "node:process";
-import * as fc from "../../../tools/fast_check.ts";
+import * as fc from "../../../tools/properties.ts";
 import * as pul from "../../../../mod.ts";
 import { simulate, type SimulationRun, sometimes } from "../../../../lib/testing/mod.ts";
 import { planFaults } from "../../../../lib/testing/series/fault_plan.ts";

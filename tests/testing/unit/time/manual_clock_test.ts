@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import * as fc from "../../../tools/fast_check.ts";
+import * as fc from "../../../tools/properties.ts";
 import { sleep } from "../../../../lib/world/clock.ts";
 import type * as pul from "../../../../mod.ts";
 import { ManualClock } from "../../../../lib/testing/mod.ts";

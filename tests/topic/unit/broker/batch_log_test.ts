@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import * as fc from "../../../tools/fast_check.ts";
+import * as fc from "../../../tools/properties.ts";
 import { MAX_TOPIC_HISTORY, MAX_TOPIC_HISTORY_BYTES } from "../../../../lib/fixed_limits.ts";
 import { BatchLog } from "../../../../lib/topic/broker/batch_log.ts";
 import { test } from "../../../harness.ts";
