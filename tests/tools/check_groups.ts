@@ -41,7 +41,8 @@ export function group(options: GroupOptions): AddCheck<void> {
  * Begins a group whose checks share a stage, such as a cluster. Register them one after the other:
  * the stage is closed when the next group starts, so that its processes do not disturb that group.
  *
- * @param open Opens the stage for the first check, and puts its resources on the stack.
+ * @param open Opens the stage for the first check, and puts its resources on the stack. The stack
+ * stays open, so a check can add to it.
  */
 export function groupWith<Stage>(
   options: GroupOptions,
@@ -52,9 +53,10 @@ export function groupWith<Stage>(
     await lastStage?.disposeAsync().catch((cause) => {
       throw new Error(`Cannot close the stage of the previous group: ${cause}`, { cause });
     });
-    await using stack = new AsyncDisposableStack();
+    await using untilOpen = new AsyncDisposableStack();
+    const stack = untilOpen.use(new AsyncDisposableStack());
     const stage = await open(stack);
-    lastStage = stack.move();
+    lastStage = untilOpen.move();
     return Object.assign(lastStage, { stage });
   });
   return (name, body, whyNot = options.whyNot) => {
