@@ -1,4 +1,4 @@
-"""The classes of `tests/compatibility/distances/subjects.ts` in Python, with the same names of methods."""
+"""The classes of `tests/compatibility/distances/subjects.ts`, with the same names of methods."""
 
 import asyncio
 
