@@ -54,6 +54,20 @@ for (const backend of ["sqlite", "memory"] as const) {
     await rig.cluster.run(leaving);
     assert.equal(replays, ids.length);
   });
+
+  test(`counts finds all runs, at whatever moment a host joins (${backend})`, async () => {
+    const ids = [..."abcdefghijkl"];
+    for (let afterMs = 0; afterMs < 6; afterMs++) {
+      await using rig = await Rig.start(() => {}, { backend });
+      for (const id of ids) await rig.at(id).start();
+      await rig.cluster.advance(1_000);
+      const { system } = rig.cluster.at(0);
+      const counting = rig.runs.counts({ system });
+      await rig.cluster.advance(afterMs);
+      pul.workflow("w", rig.body, { backend, system });
+      assert.equal((await counting).done, ids.length, `after ${afterMs} ms`);
+    }
+  });
 }
 
 test("list shows a run once its result has settled, among more than a page of runs", async () => {

@@ -137,8 +137,10 @@ class HostActor {
 
   /** Returns what is stored for a key, without waking it. Other hosts forward this to the owner. */
   async inspect(key: EntityKey, where?: "here"): Promise<unknown> {
-    const { owners, slots, codec, services: { nodeId } } = this.#host;
+    const { owners, slots, codec, mover, handover, services: { nodeId } } = this.#host;
     const text = keyText(key);
+    // A record in memory may still be on its way from the former owner.
+    if (mover !== undefined) await handover.untilFree(text);
     if (where === undefined && !owners.isOwn(text)) {
       return await owners.of(text)?.target.ask("inspect", [key, "here"]);
     }
