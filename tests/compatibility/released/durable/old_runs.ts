@@ -40,9 +40,14 @@ export async function findOldRuns(release: Version, storage: Storage): Promise<v
 
   await old.host.end(ids("before", done), "done");
   await assertFailed(0);
-  assert.equal(await hasIndex(), false);
-  const status = runs.at(["before", "0"], { system }).status({ values: true });
-  await assert.rejects(status, { kind: "unsupported", message: /"values"/ });
+  const status = () => runs.at(["before", "0"], { system }).status({ values: true });
+  if (release === "0.2.0") {
+    assert.equal(await hasIndex(), false);
+    await assert.rejects(status(), { kind: "unsupported", message: /"values"/ });
+  } else {
+    if (isIndexed) await eventually(hasIndex, { timeoutMs: 60_000 });
+    assert.equal((await status()).state, "done");
+  }
 
   const first = await upgraded();
   await old.host.end(ids("beside", 10), "failed");
