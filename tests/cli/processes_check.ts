@@ -39,13 +39,14 @@ function addChecks(runtime: Runtime, passphrase: string): void {
     { name: `the command on ${runtime}, ${passphrase ? "with" : "without"} a passphrase` },
     (stack) => startCluster(stack, runtime, passphrase),
   );
+  // These come first: the others make calls fail, and `actors` never cuts an error to fit a window.
+  for (const [name, run] of Object.entries(TERMINAL_CHECKS)) {
+    if (isLong || IN_SHORT_FORM.test(name)) check(name, ({ open }) => run(open), whyNoTmux);
+  }
   for (const [name, run] of Object.entries(PIPE_CHECKS)) {
     if (isLong || IN_SHORT_FORM.test(name)) {
       check(name, ({ pulsing, addrs }) => run(pulsing, addrs));
     }
-  }
-  for (const [name, run] of Object.entries(TERMINAL_CHECKS)) {
-    if (isLong || IN_SHORT_FORM.test(name)) check(name, ({ open }) => run(open), whyNoTmux);
   }
   if (!isLong) return;
   check("a wrong passphrase is refused, and a file comes before the variable", async (stage) => {

@@ -84,7 +84,7 @@ export const TERMINAL_CHECKS: Readonly<Record<string, (open: Open) => Promise<vo
       "actors": /ACTOR .*MAILBOX/,
       [`call desk fill ${name} bounced`]: /^before\nexit/,
       [`queue ${name}`]: /… +workers +2\n[^]*BUCKET/,
-      [`queue ${name} --failed`]: /welcome +workers +1 +\w+ ago +bounced/,
+      [`queue ${name} --failed`]: /welcome +1 +\w+ ago +bounced/,
       "topic": /TOPIC|No topics/,
       "bench desk echo -n 10": /calls\/s[^]*p99/,
       [`call desk items '"\\u001b[2J"' two`]: /^before\n\\u001b\[2J\ntwo/,

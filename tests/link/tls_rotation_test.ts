@@ -66,21 +66,25 @@ for (const transport of ENCRYPTING) {
     { tier: "timed" },
   );
 
-  test(`rotation over ${transport}: neighbours in time link in both directions, others in none`, async () => {
-    // All at once, because each refusal takes the time of a join.
-    await Promise.all(STEPS.map(async (seed, ofSeed) => {
-      await using one = await startNode({ ...seed, transport });
-      for (const [ofDialler, dialler] of STEPS.entries()) {
-        const options = { ...dialler, transport, seeds: [one.addr] };
-        if (Math.abs(ofSeed - ofDialler) <= 1) {
-          await using two = await startNode(options);
-          assert.equal(two.system.members().length >= 2, true);
-        } else {
-          await assertJoinFails(options, /the two nodes have different passphrases/);
+  test(
+    `rotation over ${transport}: neighbours in time link in both directions, others in none`,
+    async () => {
+      // All at once, because each refusal takes the time of a join.
+      await Promise.all(STEPS.map(async (seed, ofSeed) => {
+        await using one = await startNode({ ...seed, transport });
+        for (const [ofDialler, dialler] of STEPS.entries()) {
+          const options = { ...dialler, transport, seeds: [one.addr] };
+          if (Math.abs(ofSeed - ofDialler) <= 1) {
+            await using two = await startNode(options);
+            assert.equal(two.system.members().length >= 2, true);
+          } else {
+            await assertJoinFails(options, /the two nodes have different passphrases/);
+          }
         }
-      }
-    }));
-  }, { tier: "timed" });
+      }));
+    },
+    { tier: "timed" },
+  );
 }
 
 test("an accepted passphrase without one of the node is a TypeError, and shows neither", async () => {

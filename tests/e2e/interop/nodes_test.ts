@@ -74,16 +74,20 @@ for (const name of ["tcp", "websocket"] as const) {
     assert.deepEqual([lost.path, lost.reason], ["actors/subject", "node-lost"]);
   });
 
-  test(`a ${otherRuntime} node over ${name} is linked by its passphrase, and by no other`, async () => {
-    await using child = await startScript(otherRuntime, script, [name, SECRET]);
-    const options = { addr: "127.0.0.1:0", seeds: [child.line], transport: name };
-    for (const passphrase of ["Grün \u2603", ""]) {
-      await assertJoinFails({ ...options, passphrase }, /different passphrases|expects TLS/);
-    }
-    await using system = await pul.actorSystem({ ...options, passphrase: SECRET });
-    const subject = (await system.resolve("subject", { timeoutMs: 10_000 })).asAny();
-    assert.equal(await subject.echo!("in"), "in");
-  }, { tier: "timed" });
+  test(
+    `a ${otherRuntime} node over ${name} is linked by its passphrase, and by no other`,
+    async () => {
+      await using child = await startScript(otherRuntime, script, [name, SECRET]);
+      const options = { addr: "127.0.0.1:0", seeds: [child.line], transport: name };
+      for (const passphrase of ["Grün \u2603", ""]) {
+        await assertJoinFails({ ...options, passphrase }, /different passphrases|expects TLS/);
+      }
+      await using system = await pul.actorSystem({ ...options, passphrase: SECRET });
+      const subject = (await system.resolve("subject", { timeoutMs: 10_000 })).asAny();
+      assert.equal(await subject.echo!("in"), "in");
+    },
+    { tier: "timed" },
+  );
 
   test(`a ${otherRuntime} node over ${name} that is killed fails its calls at once`, async () => {
     const { child, system, subject } = await start();
