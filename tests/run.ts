@@ -125,25 +125,23 @@ async function runAll(request: Request): Promise<void> {
     };
     await Promise.all(Array.from({ length: tier === "timed" ? 1 : PROCESSES }, runJobs));
   }
-  if (request.runtimes.includes("node")) {
-    const files = request.tests.filter((file) => ON_NODE.test(file));
-    await run({ name: "both tiers", runtime: "node", files, env: {}, isLive: true });
-  }
   for (const runtime of request.runtimes) {
     await run({ name: "checks", runtime, files: request.checks, env: {}, isLive: true });
   }
 }
 
-/** The processes of Deno and Bun that run one tier. */
+/** The processes that run one tier. */
 function jobsOf(tier: Tier, request: Request): readonly Job[] {
-  const runtimes = request.runtimes.filter((runtime) => runtime !== "node");
   const isLive = tier === "timed";
   const env = tier === "timed" || Deno.env.get("PULSING_TEST_LONG") ? {} : THRIFTY_BUN;
   const jobs: Job[] = [];
   for (const { files, mark } of selectTier(tier, request.tests, Deno.readTextFileSync)) {
     for (const part of partsOf(files)) {
       const name = `${tier}: ${part.name}`;
-      jobs.push(...runtimes.map((runtime) => ({ ...part, name, mark, runtime, env, isLive })));
+      for (const runtime of request.runtimes) {
+        const files = part.files.filter((file) => runtime !== "node" || ON_NODE.test(file));
+        jobs.push({ name, files, mark, runtime, env, isLive });
+      }
     }
   }
   return jobs;

@@ -1,5 +1,5 @@
 /**
- * What must hold of queues and entities on three NATS servers. `run.ts` runs these slow scenarios.
+ * What must hold of queues and entities on three NATS servers. `cluster_check.ts` runs these.
  *
  * @module
  */

@@ -1,4 +1,4 @@
-/** A real model with batches and a crash. `run.ts` copies it into projects that have installed us. */
+/** A real model with batches and a crash. `check python` copies it into projects that have installed us. */
 
 import * as pul from "@pulsing/core";
 import assert from "node:assert/strict";
