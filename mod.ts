@@ -137,6 +137,7 @@ export type {
   RunFilter,
   RunKeysOptions,
   RunListOptions,
+  RunPause,
   RunRow,
   RunState,
   RunStatus,

@@ -4,8 +4,9 @@
  * @module
  */
 
-import type { Ending } from "./execution/run_end.ts";
+import type { Ending, Outcome } from "./execution/run_end.ts";
 import type { Journal } from "./journal/journal.ts";
+import type { Mismatch } from "./mismatches.ts";
 import type { OpenAttempts } from "./run/open_attempts.ts";
 import type { RunEnvironment } from "./run_environment.ts";
 
@@ -18,6 +19,8 @@ export interface RunHome {
   readonly mayBegin: boolean;
   /** Whether the run's steps have to wait for a slot. */
   readonly lacksSlot: boolean;
+  /** Whether the run is paused, and `retry({ force: true })` wants it to continue. */
+  readonly isForced: boolean;
   /** Writes what the journal has gathered. Never rejects: after a failure the run has stopped here. */
   write(): Promise<void>;
   /** Writes the journal once the current microtasks have added their records. */
@@ -30,6 +33,10 @@ export interface RunHome {
   onChildEnd(step: string): void;
   /** Tells the run that its replay is over, and that the process has survived it. */
   onReplayed(): void;
+  /** Tells the run that its code fits its journal. `outcome` is given if the code has ended there. */
+  onMatch(outcome: Outcome | undefined): void;
+  /** Stops the run's code until the next try, and writes why. Its attempts and children go on. */
+  pause(mismatch: Mismatch): void;
   /** Records the end of the run, stops its code, aborts its attempts, and writes it. */
   end(ending: Ending): void;
 }

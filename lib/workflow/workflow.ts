@@ -113,6 +113,7 @@ const OPTIONS = {
   system: anything,
   keepMs: withDefault(duration, Infinity),
   concurrency: object,
+  version: integer(1),
 } satisfies OptionTable<WorkflowOptions>;
 
 const isLimit = (value: unknown) => value === Infinity || integer(1).accepts(value);
@@ -139,7 +140,7 @@ const code = new LateModule(() => import("./node_workflows.ts"), "in simulations
  *
  * @param name The name in the cluster and in the storage: up to 55 of `A-Z a-z 0-9 _ -`.
  * @param body Gets the run, and the arguments of `start`.
- * @param options The storage, how long runs are kept, and how many work at once.
+ * @param options The version, the storage, how long runs are kept, and how many work at once.
  * @throws {TypeError | RangeError} The name or an option is wrong.
  * @category Workflows
  *
@@ -151,7 +152,7 @@ const code = new LateModule(() => import("./node_workflows.ts"), "in simulations
  * const Refund = pul.workflow("refund", async (run, cents: number) => {
  *   if (!await run.waitFor<boolean>("approval")) return "declined";
  *   return await run.step("pay", () => `paid ${cents}`);
- * }, { backend: "memory" });
+ * }, { version: 1, backend: "memory" });
  * await pul.init();
  * const refund = Refund.at("order-7");
  * await refund.start(250);
@@ -181,11 +182,16 @@ export function workflow(name: string, body?: unknown, options?: WorkflowOptions
   if (body === undefined && options === undefined) return workflowsOf(name, runs, undefined);
   checkArgument("body", body, callback);
   const what = `workflow "${name}"`;
-  const { keepMs, concurrency: limits, ...storage } = readOptionBag(what, options, OPTIONS);
+  const { keepMs, version, concurrency: limits, ...storage } = readOptionBag(
+    what,
+    options,
+    OPTIONS,
+  );
   const cls = runClass({
     name,
     body: body as WorkflowDefinition["body"], // checked above
     keepMs,
+    version,
     concurrency: limits && readOptionBag(`the concurrency of ${what}`, limits, CONCURRENCY),
   });
   const hosted = entity(cls, { ...storage, name: cls.name, readOnly: ["status"] });

@@ -22,6 +22,16 @@ export interface WorkflowOptions<Args extends unknown[] = unknown[]> extends
     "storagePath" | "backendOptions" | "adoptStorage" | "idleMs" | "maxAwake" | "system"
   > {
   /**
+   * The version of the workflow's code, a positive integer. Raise it when the steps change, and
+   * branch on `run.version`. `docs/deploys.md` has the details.
+   *
+   * With a version, a run pauses if its replay leaves out a stored step. A run always pauses on a host
+   * with a lower version than its own.
+   *
+   * @default none: runs have version 1, and their replays may add and leave out steps
+   */
+  readonly version?: number;
+  /**
    * Where the runs are kept, as for entities.
    *
    * @default "sqlite"
@@ -79,6 +89,8 @@ export interface ConcurrencyOptions<Args extends unknown[] = unknown[]> {
 export interface WorkflowContext {
   /** The key of the run. */
   readonly id: EntityKey;
+  /** The `version` of the host that has started the run, or 1 if it had none. It never changes. */
+  readonly version: number;
   /** The user who has started the run. Calls from its steps carry that user. */
   readonly user: unknown;
   /**
@@ -226,7 +238,7 @@ export interface StepOptions {
 export interface ForceOptions {
   /**
    * Whether `cancel` ends the run without any clean-up, and `retry` goes on although steps may have
-   * undone earlier ones.
+   * undone earlier ones, or the code leaves out stored steps.
    *
    * @default false
    */
@@ -265,7 +277,7 @@ export interface WaitForOptions {
 
 /**
  * The state of a run: `"queued"` while it needs a slot, and `"waiting"` while it has only sleeps,
- * waits and children open.
+ * waits and children open, or is paused.
  *
  * @category Workflows
  */
@@ -311,6 +323,8 @@ export interface RunStatus {
   readonly stepCount: number;
   /** The names of the events that the run waits for. */
   readonly waitingFor: readonly string[];
+  /** Present while the run is paused, because its code does not fit what it has stored. */
+  readonly paused?: RunPause;
   /** The names of the events that were sent and that no wait has taken; absent if there are none. */
   readonly untaken?: readonly string[];
   /** The index that the next event of the run's output gets. */
@@ -331,6 +345,18 @@ export interface RunStatus {
   readonly args?: readonly unknown[];
   /** The user who has started the run, if any. Present only with the option `values`. */
   readonly user?: unknown;
+}
+
+/**
+ * Why a run is paused. It accepts events meanwhile, and continues by itself once its code fits.
+ *
+ * @category Workflows
+ */
+export interface RunPause {
+  /** When the pause began, in milliseconds since 1970. */
+  readonly at: number;
+  /** What did not fit in the last try, and what to do about it. */
+  readonly error: string;
 }
 
 /**
@@ -439,7 +465,11 @@ export interface WorkflowRun<Args extends unknown[] = unknown[], Result = unknow
    *
    * If the workflow then leaves out a step that has run, such as a refund, the run fails again.
    *
+   * A paused run is tried again, and `status` shows a moment later whether it has continued. The call
+   * does nothing if the run has continued from a pause already, and has not failed since.
+   *
    * @param options With `force`, such steps and those that began after the failure are forgotten.
+   * A paused run continues without the stored steps that its code leaves out.
    * @throws {PulsingRuntimeError} Kind `"wrong-state"`: the run has not failed, or has begun other
    * steps after that failure.
    */
@@ -558,5 +588,6 @@ export interface WorkflowDefinition {
   readonly name: string;
   readonly body: (run: WorkflowContext, ...args: unknown[]) => unknown;
   readonly keepMs: number;
+  readonly version: number | undefined;
   readonly concurrency: ConcurrencyOptions | undefined;
 }

@@ -73,6 +73,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib",
     "lib/world",
     "lib/workflow/workflow_types.ts",
+    "lib/workflow/run_control.ts",
     "lib/client/chat/answer_stream.ts",
   ],
   "lib/gateway": [

@@ -19,6 +19,8 @@ export class Rig implements AsyncDisposable {
   cluster!: TestCluster;
   /** The code that nodes get when they start. */
   body: Body;
+  /** The `version` that nodes get when they start. */
+  version: number | undefined;
   readonly warnings: string[] = [];
 
   constructor(body: Body) {
@@ -27,16 +29,22 @@ export class Rig implements AsyncDisposable {
 
   static async start(
     body: Body,
-    { hosts = 1, ...options }: pul.WorkflowOptions & { hosts?: number } = {},
+    { hosts = 1, version, ...options }: pul.WorkflowOptions & { hosts?: number } = {},
     init: TestClusterOptions = {},
   ): Promise<Rig> {
     const rig = new Rig(body);
+    rig.version = version;
     const warn = (message: string, fields?: pul.LogFields) =>
-      void (fields?.entity && rig.warnings.push(message));
+      void ((fields?.entity ?? fields?.workflow) && rig.warnings.push(message));
     rig.cluster = await TestCluster.start(1 + hosts, {
       logger: { ...pul.silentLogger, warn },
       onStart: ({ index, system }) =>
-        index > 0 && pul.workflow("w", rig.body, { ...options, system }),
+        index > 0 &&
+        pul.workflow("w", rig.body, {
+          ...options,
+          ...(rig.version && { version: rig.version }),
+          system,
+        }),
       ...init,
     });
     await rig.cluster.advance(1_000);
@@ -84,6 +92,15 @@ export class Rig implements AsyncDisposable {
     this.cluster.kill(1);
     await this.cluster.restart(1);
     await this.cluster.advance(20_000);
+  }
+
+  /** Shuts the only host down, and starts it with other code. */
+  async deploy(body: Body, version: number | undefined = this.version): Promise<void> {
+    this.body = body;
+    this.version = version;
+    await this.cluster.stop(1);
+    await this.cluster.restart(1);
+    await this.cluster.advance(1_000);
   }
 
   async until(state: pul.RunState, id = "r"): Promise<pul.RunStatus> {

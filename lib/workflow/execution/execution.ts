@@ -6,7 +6,8 @@
  * when there is none does anything new happen. A first run and a replay take the same turns, so they
  * see the same order.
  *
- * `Replay` has the rules for code that differs from its journal, and `Cancellation` those for cancels.
+ * `ReplayGate` decides whether code that differs from its journal pauses the run, and `Replay` what
+ * happens otherwise. `Cancellation` has the rules for cancels.
  *
  * @module
  */
@@ -21,6 +22,8 @@ import { hostsTooOld, insideStep, MAX_STEPS, quietRejection, tooManySteps } from
 import { causeChain } from "../journal/error_fields.ts";
 import { type Entry, hasEffects, nameOf } from "../journal/history.ts";
 import type { Journal } from "../journal/journal.ts";
+import type { Mismatch } from "../mismatches.ts";
+import type { RunControl } from "../run_control.ts";
 import type { RunHome } from "../run_home.ts";
 import { type CheckedWaitOptions, checkName } from "../step_options.ts";
 import { WARNINGS } from "../warnings.ts";
@@ -31,8 +34,9 @@ import type { PendingEntry } from "./pending_entry.ts";
 import { PriorityQueue } from "./priority_queue.ts";
 import { Replay } from "./replay.ts";
 import type { ReplayCrashGuard } from "./replay_crash_guard.ts";
+import { ReplayGate } from "./replay_gate.ts";
 import { type Ask, type ChildPlan, type Plan, runContext } from "./run_context.ts";
-import type { Ending } from "./run_end.ts";
+import type { Ending, Outcome } from "./run_end.ts";
 import { Step } from "./step.ts";
 import { StepPromise } from "./step_promise.ts";
 
@@ -54,6 +58,7 @@ export class Execution {
   readonly #waits = new OpenWaits();
   readonly #mistakes: Mistakes;
   readonly #replay: Replay;
+  readonly #gate: ReplayGate;
   readonly #cancellation: Cancellation;
   /** The steps to advance in the next turn that has no entry to settle. */
   #fresh: Step[] = [];
@@ -87,6 +92,7 @@ export class Execution {
     this.#envelope = home.env.entity.envelope(home.journal.history.start?.user);
     this.#mistakes = new Mistakes(home, this.#pending);
     this.#replay = new Replay(home);
+    this.#gate = new ReplayGate(home, this.#replay);
     this.#cancellation = new Cancellation(home, {
       envelope: this.#envelope,
       pending: this.#pending,
@@ -157,21 +163,55 @@ export class Execution {
   async #run(): Promise<void> {
     if (this.#isStopped) return;
     const { definition: { body }, values, entity } = this.#home.env;
+    const mismatch = this.#gate.checkVersion();
+    if (mismatch !== undefined) return this.#pause(mismatch);
     this.#queueTurn();
     try {
       const args = values.decode(this.#journal.history.start?.args) as unknown[]; // `start` has checked them
-      const context = runContext(this.#home, this.#cancellation.signal, this.#ask);
+      const { signal } = this.#cancellation;
+      const context = runContext(this.#home, { signal, ask: this.#ask, control: this.#control() });
       const value = await runAcrossTurns(this.#envelope, body, context, ...args);
-      if (this.#isStopped) return;
+      if (!this.#passGate({ value })) return;
       if (!this.#isScheduled) entity.warn(WARNINGS.awaitOutside);
       this.#mistakes.checkReturn(this.#fresh);
       const refusal = this.#replay.onReturn();
       if (refusal !== undefined) return this.#abandon(refusal);
       this.#onReturn({ outcome: { value } });
     } catch (error) {
+      if (!this.#passGate({ error })) return;
       const origins = causeChain(error).map((one) => this.#origins.get(one));
       this.#onReturn({ outcome: { error }, culprit: origins.find(Boolean) ?? this.#lastFailure });
     }
+  }
+
+  #control(): RunControl {
+    return {
+      refuseResult: (why, advice) => {
+        const mismatch = this.#isStopped ? undefined : this.#gate.refuseResult({ why, advice });
+        if (mismatch !== undefined) this.#pause(mismatch);
+        return this.#isStopped ? never() : Promise.resolve();
+      },
+      fail: (error) => {
+        if (this.#passGate({ error })) this.#abandon(error);
+        return never();
+      },
+      warn: (message, fields) => this.#home.env.entity.warn(message, fields),
+    };
+  }
+
+  /** Returns whether the execution may change the run, and pauses the run if the gate refuses that. */
+  #passGate(outcome: Outcome | undefined): boolean {
+    const mismatch = this.#isStopped ? undefined : this.#gate.pass(outcome);
+    if (mismatch !== undefined) this.#pause(mismatch);
+    return !this.#isStopped;
+  }
+
+  /** Stops the workflow where it is. A throw would run its `catch` and `finally`. */
+  #pause(mismatch: Mismatch): void {
+    this.stop();
+    if (this.#guard === undefined) this.#home.pause(mismatch);
+    // Code that also kills its process must not be tried for ever.
+    else this.#guard.awaitSurvival(() => this.#home.pause(mismatch));
   }
 
   /** Ends the run when its function has returned or thrown, unless a cancel still has to clean up. */
@@ -188,7 +228,7 @@ export class Execution {
       outer.refuse(error);
       return quietRejection(error);
     }
-    if (this.#isStopped) return new Promise<T>(() => {});
+    if (this.#isStopped) return never();
     try {
       const id = this.#replay.nextId(checkName(kind, name));
       const { promise, resolve, reject } = StepPromise.pending();
@@ -208,8 +248,15 @@ export class Execution {
     }
   };
 
-  /** Makes an entry pending, and queues its recorded end or whatever will end it. */
+  /**
+   * Makes an entry pending, and queues its recorded end or whatever will end it.
+   *
+   * A wait or a child is recorded in the next turn, as a step is. So its record in an open run proves
+   * that the workflow has not thrown right after asking for it.
+   */
   #open(kind: Entry["kind"], pending: PendingEntry, planned: Plan): void {
+    const mismatch = this.#gate.checkAsk(pending.id, kind);
+    if (mismatch !== undefined) return this.#pause(mismatch);
     const entry = this.#entry(pending.id);
     const refusal = entry ? this.#replay.checkKind(entry, kind) : this.#checkNewEntry(kind);
     if (refusal !== undefined) return this.#abandon(refusal);
@@ -223,13 +270,16 @@ export class Execution {
     }
     if (entry?.end !== undefined) return this.#ready.add(entry.end.index, pending);
     if ("workflow" in planned) {
-      if (entry === undefined) this.#addChild(pending.id, planned);
+      if (entry === undefined) this.#gate.hold(() => this.#addChild(pending.id, planned));
     } else if (!(planned instanceof Step)) {
       this.#openWait(kind === "wait" ? kind : "sleep", pending, planned);
     } else if (this.#home.attempts.has(pending.id)) this.#active.add(planned);
     else this.#fresh.push(planned);
     if (signal === undefined) return;
-    pending.onAbort = () => this.#reject(pending, "aborted", signal.reason);
+    pending.onAbort = () => {
+      this.#gate.hold(() => this.#reject(pending, "aborted", signal.reason));
+      this.#gate.release();
+    };
     if (signal.aborted) pending.onAbort();
     else signal.addEventListener("abort", pending.onAbort);
   }
@@ -255,19 +305,26 @@ export class Execution {
     { dueAt }: CheckedWaitOptions,
   ): void {
     const { dueAt: recorded, isSkipped } = this.#entry(step) ?? {};
-    if (recorded === undefined || isSkipped) {
-      this.#journal.add({ kind, step, dueAt: recorded ?? dueAt });
-    }
+    const watch = () => this.#waits.add(this.#entry(step) as Entry); // a record has made the entry
+    // Waits of one name take their events in the order of asking, so none may pass a held one.
+    const isRecorded = recorded !== undefined && !isSkipped;
+    if (isRecorded) return this.#gate.isHolding ? this.#gate.hold(watch) : watch();
     if (kind === "wait" && recorded === undefined) {
       this.#mistakes.checkWait(step, this.#waits.oldest(nameOf(step)));
     }
-    this.#waits.add(this.#entry(step) as Entry); // the record has made the entry
+    this.#gate.hold(() => {
+      this.#journal.add({ kind, step, dueAt: recorded ?? dueAt });
+      watch();
+    });
   }
 
   readonly #queueTurn = (): void => afterMicrotasks(this.#turn);
 
   readonly #turn = (): void => {
     if (this.#isStopped) return;
+    this.#gate.release();
+    const needsNew = this.#ready.first === undefined && this.#pending.size > 0;
+    if (needsNew && !this.#passGate(undefined)) return;
     if (this.#ready.first === undefined) this.#decide();
     if (this.#isStopped) return;
     if (this.#mustWrite) {
@@ -390,6 +447,7 @@ export class Execution {
     this.#pending.delete(id);
     this.#settled++;
     if (step !== undefined) this.#pendingSteps--;
+    this.#gate.onSettled(entry);
     this.#mistakes.onSettled(pending, entry);
     if (onAbort !== undefined) signal?.removeEventListener("abort", onAbort);
     this.#cancellation.onSettled(entry);
@@ -424,4 +482,8 @@ export class Execution {
   #entry(id: string): Entry | undefined {
     return this.#journal.history.entries.get(id);
   }
+}
+
+function never(): Promise<never> {
+  return new Promise(() => {});
 }

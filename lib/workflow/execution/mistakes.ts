@@ -47,7 +47,8 @@ export class Mistakes {
   checkWait(step: string, earlier: Entry | undefined): void {
     const name = nameOf(step);
     const rival = earlier && this.#pending.get(earlier.step);
-    if (!rival?.promise.isUsed || (this.#winners.get(rival.turn) ?? name) === name) return;
+    if (!rival?.promise.isUsed || rival.signal?.aborted) return;
+    if ((this.#winners.get(rival.turn) ?? name) === name) return;
     this.#home.env.entity.warn(WARNINGS.rivalWait, { step, earlier: rival.id });
   }
 

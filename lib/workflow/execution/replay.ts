@@ -36,6 +36,14 @@ export class Replay {
     this.#counts.set(name, this.#countOf(name) + 1);
   }
 
+  /** The recorded entries that the workflow has not asked for. */
+  unasked(): Entry[] {
+    return [...this.#home.journal.history.entries.values()].filter(({ step }) => {
+      const name = nameOf(step);
+      return Number(step.slice(name.length + 1)) > this.#countOf(name);
+    });
+  }
+
   /** Refuses a recorded entry that the workflow now asks for as another kind. */
   checkKind(entry: Entry, kind: Entry["kind"]): Error | undefined {
     return entry.kind === kind ? undefined : changedKind(this.#home.env.label, entry, kind);
@@ -47,7 +55,7 @@ export class Replay {
     this.#isOver = true;
     const refusal = this.#handleUnasked("past-records");
     if (refusal !== undefined) return refusal;
-    const [first] = this.#unasked();
+    const [first] = this.unasked();
     if (first !== undefined) this.#home.env.entity.warn(WARNINGS.notAsked, { step: first.step });
     return undefined;
   }
@@ -68,7 +76,7 @@ export class Replay {
     const { retry, cancel } = journal.history;
     const decide = (entry: Entry) =>
       decideUnasked(entry, { moment, retry, cancel, hasAttempt: attempts.has(entry.step) });
-    const { refuse = [], forget = [], skip = [] } = Object.groupBy(this.#unasked(), decide);
+    const { refuse = [], forget = [], skip = [] } = Object.groupBy(this.unasked(), decide);
     const [refused] = refuse;
     if (refused !== undefined) {
       const why = `step "${refused.step}" has run, and the workflow no longer asks for it`;
@@ -77,13 +85,6 @@ export class Replay {
     for (const { step } of forget) journal.add({ kind: "forgotten", step });
     for (const { step } of skip) journal.add({ kind: "skipped", step });
     return undefined;
-  }
-
-  #unasked(): Entry[] {
-    return [...this.#home.journal.history.entries.values()].filter(({ step }) => {
-      const name = nameOf(step);
-      return Number(step.slice(name.length + 1)) > this.#countOf(name);
-    });
   }
 
   #countOf(name: string): number {

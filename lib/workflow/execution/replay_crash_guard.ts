@@ -43,12 +43,13 @@ export class ReplayCrashGuard {
     else this.#leaveSuspects = this.#services.service(Suspects).enter({ deaths, limit: 1, begin });
   }
 
-  /** Calls back if the process stays alive for some timers. Call it when the replay is idle. */
+  /** Calls back if the process stays alive for some timers. A later call replaces this one. */
   awaitSurvival(onSurvived: () => void): void {
     const countDown = (timers: number) => {
       if (timers === 0) return onSurvived();
       this.#timer = this.#services.clock.setTimer(() => countDown(timers - 1), 1);
     };
+    this.#timer?.cancel();
     countDown(TIMERS[this.#deaths] ?? 0);
   }
 

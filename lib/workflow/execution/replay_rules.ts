@@ -1,12 +1,14 @@
 /**
  * The pure rules for a replay whose code does not ask for all that the journal has recorded.
  *
- * Usually a change of the code has dropped such an entry, and it is skipped. After a retry, it may be
- * a step that only the failed execution has reached, such as a refund in a `catch`.
+ * {@link firstMissed} says whether that pauses the run. If not, {@link decideUnasked} says what
+ * becomes of each such entry. Usually a change of the code has dropped it, and it is skipped. After a
+ * retry, it may be a step that only the failed execution has reached, such as a refund in a `catch`.
  *
  * @module
  */
 
+import { isPulsingError } from "../../errors.ts";
 import { type Entry, hasEffects, type History } from "../journal/history.ts";
 
 /** What a workflow has asked for, at a turn in which the journal has no result to give it. */
@@ -25,6 +27,42 @@ export interface UnaskedFacts extends Pick<History, "retry" | "cancel"> {
   readonly moment: ReplayMoment;
   /** Whether the entry has a running attempt. */
   readonly hasAttempt: boolean;
+}
+
+/** Where a replay has stopped. The lists have only binding entries. */
+export interface ReplayStop<Recorded> {
+  readonly hasVersion: boolean;
+  /** What the workflow has thrown; `undefined` if it has returned or needs something new. */
+  readonly failure: { readonly error: unknown } | undefined;
+  readonly unasked: readonly Recorded[];
+  /** The recorded entries that the workflow has asked for after its last result. */
+  readonly justAsked: readonly Recorded[];
+  /** The index of the record with that result. */
+  readonly settledIndex: number;
+}
+
+/**
+ * Whether unchanged code is certain to ask for an entry in each replay.
+ *
+ * A retry takes a failure back, and the workflow may then go another way. After a cancel, branches
+ * can begin entries although the workflow's function has ended.
+ */
+export function isBinding(
+  { isSkipped, begunIndex }: Pick<Entry, "isSkipped" | "begunIndex">,
+  { retryIndex, cancelled }: Pick<History, "retryIndex" | "cancelled">,
+): boolean {
+  return !isSkipped && begunIndex > retryIndex && begunIndex < (cancelled?.index ?? Infinity);
+}
+
+/** Returns the entry for which a run pauses; `undefined` if the replay may go on or end. */
+export function firstMissed<Recorded extends Pick<Entry, "begunIndex">>(
+  { hasVersion, failure, unasked, justAsked, settledIndex }: ReplayStop<Recorded>,
+): Recorded | undefined {
+  if (hasVersion && unasked.length > 0) return unasked[0];
+  if (failure === undefined) return undefined;
+  if (!hasVersion && isPulsingError(failure.error, "business")) return undefined;
+  // An entry that began before the last result may be a step that an earlier deploy has removed.
+  return [...unasked, ...justAsked].find(({ begunIndex }) => begunIndex > settledIndex);
 }
 
 /** Whether a replay is over. After a retry, recorded steps may still follow a sleep or a wait. */

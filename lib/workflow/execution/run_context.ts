@@ -8,6 +8,7 @@ import { keyText } from "../../entity/key.ts";
 import { captureScopes } from "../../world/async_scope.ts";
 import { childKey } from "../children/child_commands.ts";
 import type { Entry } from "../journal/history.ts";
+import { CONTROL, type RunControl } from "../run_control.ts";
 import type { RunEnvironment } from "../run_environment.ts";
 import type { RunHome } from "../run_home.ts";
 import {
@@ -35,11 +36,16 @@ export type Plan = Step | CheckedWaitOptions | ChildPlan;
 export type Ask = <T>(kind: Entry["kind"], name: string, plan: (id: string) => Plan) => Promise<T>;
 
 /** Makes the first argument of a workflow's function. `signal` becomes `run.signal`. */
-export function runContext(home: RunHome, signal: AbortSignal, ask: Ask): WorkflowContext {
+export function runContext(
+  home: RunHome,
+  { signal, ask, control }: { signal: AbortSignal; ask: Ask; control: RunControl },
+): WorkflowContext & { readonly [CONTROL]: RunControl } {
   const { user } = home.journal.history.start ?? {};
   const now = () => home.env.services.clock.wallTime();
   return {
+    [CONTROL]: control,
     id: home.env.entity.key,
+    version: home.journal.history.version,
     user: user === undefined ? undefined : JSON.parse(user),
     signal,
     step: (name, body, given) =>

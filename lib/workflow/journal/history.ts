@@ -63,6 +63,8 @@ export class History {
   cancelled: { readonly at: number; readonly index: number } | undefined = undefined;
   /** The kind of the last retry, until an attempt or a new child begins after it. */
   retry: "usual" | "forced" | undefined = undefined;
+  /** The index of the record of the last retry; 0 if there was none. */
+  retryIndex = 0;
   /** How often each step was forgotten. */
   readonly generations: Map<string, number> = new Map();
   /** The run's children; `undefined` until it has asked for one. */
@@ -84,6 +86,11 @@ export class History {
     const index = this.entries.get(failed)?.end?.index ?? Infinity;
     const later = this.entries.values().filter((one) => hasEffects(one) && one.begunIndex > index);
     return [...later.map(({ step }) => step)];
+  }
+
+  /** The version of the workflow under which the run was started. */
+  get version(): number {
+    return this.start?.version ?? 1;
   }
 
   /** The names of the open waits. */
@@ -142,7 +149,8 @@ export class History {
 
   #applyToEntry(entry: Entry, record: StepRecord & { at: number }): void {
     const { at } = record;
-    entry.isSkipped = record.kind === "skipped";
+    // A child ends whether the workflow has asked for it or not.
+    entry.isSkipped = record.kind === "skipped" || (entry.isSkipped && entry.kind === "child");
     entry.isHeldBack = record.kind === "held";
     switch (record.kind) {
       case "sleep":
@@ -258,6 +266,7 @@ export class History {
     const lastBegunIndex = lastStep?.begunIndex ?? -1;
     this.end = undefined;
     this.retry = isForced ? "forced" : "usual";
+    this.retryIndex = this.length;
     for (const entry of this.entries.values()) {
       const { step, end } = entry;
       if (end?.kind === "aborted" && end.index > failedIndex) {

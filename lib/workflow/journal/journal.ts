@@ -51,6 +51,14 @@ export class Journal {
     this.#addOutput({ kind: "item", step, value });
   }
 
+  /** Puts back the values that an execution has dropped. `stored` has all written records. */
+  restoreValues(stored: History): void {
+    for (const record of this.records) stored.apply(record);
+    for (const entry of this.history.entries.values()) {
+      entry.value = stored.entries.get(entry.step)?.value;
+    }
+  }
+
   #addChildEvent(step: string, state: ChildRecord["state"]): void {
     const { workflow = "" } = this.history.children?.get(step) ?? {};
     this.#addOutput({ kind: "child", step, workflow, state });

@@ -41,6 +41,8 @@ export type RunRecord =
     /** The user who has started the run, as JSON. */
     readonly user: string | undefined;
     readonly traceparent: string | undefined;
+    /** The option `version` of the host that has started the run, if it had one. */
+    readonly version?: number;
   }
   | {
     readonly kind: "event";
@@ -91,7 +93,7 @@ export type StepRecord =
   /** The attempt has died. With `isShared` it died beside other suspects, and does not count. */
   | { readonly kind: "lost"; readonly isShared?: true }
   | { readonly kind: "interrupted" }
-  /** A replay has not asked for the entry, since the code has changed. */
+  /** A replay has gone on without the entry, since the code has changed. */
   | { readonly kind: "skipped" }
   /** A forced retry has dropped the step. Only in a run of version 2. */
   | { readonly kind: "forgotten" }

@@ -3,13 +3,14 @@
  *
  * **Replayed.** Loading runs no code. The workflow is replayed when a call that changes the run, or
  * the stored timer, resumes it and its code is `not-running`; `#shouldReplay` has the exceptions.
- * Code that is still in memory is only woken, so a `LoadedRun` replays at most once.
+ * Code that is still in memory is only woken. Code that has paused here is replayed again only by
+ * `tryAgain`, since a report of a child or an attempt would find the same mismatch.
  *
  * **Stored.** Every write of the journal goes through `#store`. A call stores its change in its own
  * transaction, with `begin` or `resume`. Between calls, `write` takes a turn of the entity: before a
  * replay, when the execution is idle or lets the event loop run, after a step that once died with its
  * process, when an attempt or the outbox has news, when the lease is renewed, at the end of the run,
- * and in a handover. The function of a step is called, and a message is sent, only after the write
+ * at a pause, and in a handover. The function of a step is called, and a message is sent, only after the write
  * that records it.
  *
  * **Unloaded.** The first write that finds the run ended and all its messages delivered unloads it,
@@ -23,7 +24,6 @@
  * @module
  */
 
-import type { Envelope } from "../../actor/calls/envelope.ts";
 import { outsideCalls } from "../../actor/current_call.ts";
 import type { SideWork } from "../../entity/workflow_support.ts";
 import { afterMicrotasks } from "../../world/after_microtasks.ts";
@@ -32,14 +32,18 @@ import { cancelled, ended, givenUp, killsProcess } from "../errors.ts";
 import { Execution } from "../execution/execution.ts";
 import { MAX_DEAD_REPLAYS, ReplayCrashGuard } from "../execution/replay_crash_guard.ts";
 import { type Ending, endRun } from "../execution/run_end.ts";
+import { History } from "../journal/history.ts";
 import type { Journal } from "../journal/journal.ts";
+import type { Mismatch } from "../mismatches.ts";
 import type { RunEnvironment } from "../run_environment.ts";
 import type { RunHome } from "../run_home.ts";
 import { WARNINGS } from "../warnings.ts";
 import { Lease } from "./lease.ts";
 import { OpenAttempts } from "./open_attempts.ts";
+import { Pause } from "./pause.ts";
 import { Relations } from "./relations.ts";
 import { type RunFields, TIMER } from "./run_fields.ts";
+import type { RunReader } from "./run_reader.ts";
 import {
   type CodeState,
   type InstanceState,
@@ -57,8 +61,7 @@ const WRITES_IN_A_ROW = 8;
 export interface LoadedRunOptions {
   readonly journal: Journal;
   readonly fields: RunFields;
-  /** The calls of `output` and `result` that are open. */
-  readonly streams: ReadonlySet<Envelope>;
+  readonly reader: RunReader;
   /** Tells the keeper to drop the run. */
   onUnload(): void;
 }
@@ -72,6 +75,7 @@ export class LoadedRun implements RunHome, SideWork {
   relations: Relations | undefined = undefined;
   readonly #options: LoadedRunOptions;
   readonly #lease: Lease;
+  readonly #pause: Pause;
   #code: CodeState = { kind: "not-running" };
   #instance: InstanceState = { kind: "active" };
   /** What to call once the next `write` is durable. */
@@ -91,6 +95,7 @@ export class LoadedRun implements RunHome, SideWork {
     this.journal = journal;
     this.attempts = new OpenAttempts(this, lease?.until ?? 0);
     this.#lease = new Lease(env.services, lease && { ...lease }, () => this.#renew());
+    this.#pause = new Pause(env, fields.state);
     if (parent || slot || journal.history.children) {
       this.relations = new Relations(this, fields.state);
     }
@@ -109,6 +114,10 @@ export class LoadedRun implements RunHome, SideWork {
 
   get lacksSlot(): boolean {
     return this.relations?.slot?.mayWork === false;
+  }
+
+  get isForced(): boolean {
+    return this.#pause.stored?.isForced === true;
   }
 
   /** Whether the run waits for its first slot, so that none of its code has run. */
@@ -132,14 +141,38 @@ export class LoadedRun implements RunHome, SideWork {
     this.#storeInCall();
   }
 
+  /** Resumes the run, and replays it even if its code has paused here. */
+  tryAgain(): Promise<void> | void {
+    return this.#code.kind === "paused" ? this.#replayPaused() : this.resume();
+  }
+
+  /** Tries a paused run again, and lets that replay skip what does not fit. */
+  tryByForce(): Promise<void> | void {
+    this.#pause.force();
+    return this.tryAgain();
+  }
+
   /** Resumes the run for its stored timer. The entity removes that timer, so it is set anew. */
-  onTimer(): void {
+  onTimer(): Promise<void> | void {
     this.#wakeAt = undefined;
-    this.resume();
+    return this.tryAgain();
+  }
+
+  pause(mismatch: Mismatch): void {
+    this.#stopCode();
+    this.#releaseSurvivor();
+    const nextTryAt = this.#pause.begin(mismatch);
+    this.#code = nextCodeState(this.#code, { kind: "pause", nextTryAt });
+    void this.write();
+  }
+
+  onMatch(): void {
+    this.#pause.end("matched");
   }
 
   end(ending: Ending): void {
     endRun(this.env, this.journal, ending);
+    this.#pause.end("run-ended");
     this.#stopCode();
     this.attempts.abortAll(() => ended(this.env.label));
     void this.write();
@@ -194,8 +227,8 @@ export class LoadedRun implements RunHome, SideWork {
     }
     if (this.relations?.slot?.isInLongQueue) this.env.entity.sleepIfIdle();
     if (callbacks.length === 0) return;
-    const pause = this.#pauseAfterWrite();
-    if (pause !== undefined) await pause;
+    const turn = this.#yieldAfterWrite();
+    if (turn !== undefined) await turn;
     for (const callback of callbacks) callback();
     this.#recheck?.();
   }
@@ -230,7 +263,7 @@ export class LoadedRun implements RunHome, SideWork {
   }
 
   /** Resolves when the event loop has had a turn; `undefined` if it needs none yet. */
-  #pauseAfterWrite(): Promise<void> | undefined {
+  #yieldAfterWrite(): Promise<void> | undefined {
     const { clock, node: { dispatcher } } = this.env.services;
     this.#writes++;
     if (this.#writes % WRITES_IN_A_ROW !== 0) return dispatcher.countStep();
@@ -256,6 +289,20 @@ export class LoadedRun implements RunHome, SideWork {
     if (this.#instance.kind === "left" || this.env.entity.hasMoved) return false;
     // A process outside of this cluster keeps a run whose lease it holds, unless it reports to this one.
     return !this.#lease.isForeign || this.attempts.hasContact;
+  }
+
+  /** Reads the values that the last try has dropped, and resumes the run. */
+  async #replayPaused(): Promise<void> {
+    const stored = new History();
+    try {
+      await this.#options.reader.catchUp(stored, (record) => record);
+    } catch (error) {
+      this.#fail(error); // the journal already has the change of this call
+      throw error;
+    }
+    this.journal.restoreValues(stored);
+    this.#stopCode();
+    this.resume();
   }
 
   /** Counts the replay as crashed before it begins. Surviving it resets the count. */
@@ -297,7 +344,7 @@ export class LoadedRun implements RunHome, SideWork {
   /** Writes the renewed lease, after the checks that a working run needs from time to time. */
   #renew(): Promise<void> {
     this.attempts.expire();
-    this.env.entity.breakCycles(this.#options.streams, this.attempts.envelopes);
+    this.env.entity.breakCycles(this.#options.reader.streams, this.attempts.envelopes);
     if (this.#execution?.awaitsOutside) {
       if (this.journal.history.cancel !== "asked") this.env.entity.warn(WARNINGS.awaitOutside);
       else this.end({ outcome: { error: cancelled(this.env.label) } });
@@ -353,12 +400,14 @@ export class LoadedRun implements RunHome, SideWork {
     const plan = planWrite(facts, {
       now: this.env.services.clock.wallTime(),
       leaseUntil: this.#lease.stored?.until,
+      isPaused: this.#pause.stored !== undefined,
       isQueued: state.slot?.phase === "queued",
       awaitsFirstSlot: this.awaitsFirstSlot,
       resendAt,
       keepMs: this.env.definition.keepMs,
     });
     state.state = plan.state;
+    this.#pause.store(state);
     if (state.endedAt !== facts.end?.at) state.endedAt = facts.end?.at;
     if (plan.wakeAt !== this.#wakeAt) this.env.entity.setTimer(TIMER, plan.wakeAt);
     this.#wakeAt = plan.wakeAt;

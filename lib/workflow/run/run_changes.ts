@@ -29,7 +29,7 @@ export interface Change<Answer = void> {
    * The method of {@link LoadedRun} that continues and stores the run; `undefined` if it is
    * unchanged.
    */
-  readonly next: "begin" | "resume" | "onTimer" | undefined;
+  readonly next: "begin" | "resume" | "tryAgain" | "tryByForce" | "onTimer" | undefined;
   /** What the call returns. If this is a promise, the run continues once that has resolved. */
   readonly answer: Answer | Promise<Answer>;
 }
@@ -62,7 +62,7 @@ export function addEvent(
     throw tooManyEvents(label, "1 GiB of");
   }
   run.journal.add({ kind: "event", name, value: bytes, id });
-  return RESUME;
+  return { next: "tryAgain", answer: undefined };
 }
 
 /** Records a cancel. A forced one ends the run at once, and a usual one lets the workflow clean up. */

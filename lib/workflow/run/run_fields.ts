@@ -9,7 +9,7 @@ import type { ParentLink } from "../children/child_commands.ts";
 import { wrongState } from "../errors.ts";
 import type { JournalRecord, StoredOutput } from "../journal/journal_records.ts";
 import type { StoredRunSlot } from "../limits/tickets.ts";
-import type { RunAddress, RunState } from "../workflow_types.ts";
+import type { RunAddress, RunPause, RunState } from "../workflow_types.ts";
 import type { StoredLease } from "./lease.ts";
 
 /** The name of the stored timer, and of its method. Both are stored, so the name is fixed. */
@@ -28,6 +28,10 @@ export interface RunSummary {
   endedAt?: number | undefined;
   /** The lease, while the run works. Version 0.2.0 neither reads nor renews it. */
   lease?: StoredLease | undefined;
+  /** The pause of the run. Read it with {@link pauseOf}. */
+  paused?: StoredPause | undefined;
+  /** Whether the run has continued from a pause, and has not failed since. */
+  hasContinued?: true | undefined;
   /** The run that has started this one as its child. The fields from here on need version 2. */
   parent?: RunAddress;
   link?: ParentLink;
@@ -35,6 +39,11 @@ export interface RunSummary {
   slot?: StoredRunSlot;
   /** Whether the run has messages for other entities. It is not deleted before they arrive. */
   hasUnsent?: true | undefined;
+}
+
+/** A pause as it is stored. With `isForced`, the next try skips what does not fit. */
+export interface StoredPause extends RunPause {
+  readonly isForced?: true;
 }
 
 /** The stored fields of a run: its summary, its journal and its output. */
@@ -51,6 +60,11 @@ export function hasEnded({ state }: RunSummary): boolean {
 /** Whether a run has started and has not ended. */
 export function isOpen(summary: RunSummary): boolean {
   return summary.state !== "not-started" && !hasEnded(summary);
+}
+
+/** The pause of a run, if any. A host of 0.3.0 continues a paused run, and leaves the field behind. */
+export function pauseOf({ state, paused }: RunSummary): RunPause | undefined {
+  return state === "waiting" && paused ? { at: paused.at, error: paused.error } : undefined;
 }
 
 /** Refuses a call to a run that has not started, with the kind `"wrong-state"`. */

@@ -55,7 +55,7 @@ import {
   retryRun,
   UNCHANGED,
 } from "./run_changes.ts";
-import { checkStarted, hasEnded, isOpen, type RunFields, TIMER } from "./run_fields.ts";
+import { checkStarted, hasEnded, isOpen, pauseOf, type RunFields, TIMER } from "./run_fields.ts";
 import { RunReader } from "./run_reader.ts";
 
 /** The fields of a run's first record that come from its caller or parent. */
@@ -158,21 +158,16 @@ export class RunKeeper implements SideWork {
     return this.#change("cancel", (run) => cancelRun(run, mode));
   }
 
-  /** Loads a failed run anew, and replays it. `link` is given if the run's parent asks for the retry. */
-  retry(mode: ForceMode, link?: ParentLink): Promise<void> {
-    const { label, entity } = this.env;
-    const { state } = this.fields.state;
-    if (state !== "failed") {
-      return Promise.reject(wrongState("retry", label, `it is "${state}", not "failed"`));
+  /** Reopens a failed run, or tries a paused one again. */
+  retry(mode: ForceMode): Promise<void> {
+    const { state, hasContinued } = this.fields.state;
+    if (state === "failed") return this.#reopen(mode, undefined);
+    if (pauseOf(this.fields.state) !== undefined) {
+      const next = mode === "forced" ? "tryByForce" : "tryAgain";
+      return this.#change("retry", () => ({ next, answer: undefined }));
     }
-    if (mode === "forced" && entity.hasOlderHosts) {
-      return Promise.reject(needsUpgrade("retry", label));
-    }
-    this.#run?.unload(); // its history has dropped the values that the replay needs
-    return this.#change("retry", (run) => {
-      const change = retryRun(run, mode);
-      return link === undefined ? change : followParent(run, link);
-    });
+    if (hasContinued) return Promise.resolve(); // the run's own timer has beaten the caller
+    return Promise.reject(wrongState("retry", this.env.label, `it is "${state}", not "failed"`));
   }
 
   /**
@@ -242,7 +237,8 @@ export class RunKeeper implements SideWork {
     if (next === undefined) return answer;
     this.#run = run;
     const settled = answer instanceof Promise ? await answer : answer;
-    run[next]();
+    const continuing = run[next]();
+    if (continuing !== undefined) await continuing;
     return settled;
   }
 
@@ -261,15 +257,29 @@ export class RunKeeper implements SideWork {
       reader.rememberEnd(this.#run?.journal.history);
       this.#run = undefined;
     };
-    return new LoadedRun(env, { journal, fields, streams: reader.streams, onUnload });
+    return new LoadedRun(env, { journal, fields, reader, onUnload });
+  }
+
+  /** Loads an ended run anew, and replays it. `link` is given if the run's parent asks for that. */
+  #reopen(mode: ForceMode, link: ParentLink | undefined): Promise<void> {
+    const { label, entity } = this.env;
+    if (mode === "forced" && entity.hasOlderHosts) {
+      return Promise.reject(needsUpgrade("retry", label));
+    }
+    this.#run?.unload(); // its history has dropped the values that the replay needs
+    return this.#change("retry", (run) => {
+      const change = retryRun(run, mode);
+      return link === undefined ? change : followParent(run, link);
+    });
   }
 
   /** Makes and keeps a new run, whose journal has only its start. */
   #create({ args, user, traceparent }: Start, slot: StoredRunSlot | undefined): LoadedRun {
     const { state } = this.fields;
-    const { services, workflow } = this.env;
+    const { services, workflow, definition: { version } } = this.env;
     const journal = new Journal(services.clock, 0);
-    journal.add({ kind: "start", uid: randomId(services.random), args, user, traceparent });
+    const uid = randomId(services.random);
+    journal.add({ kind: "start", uid, args, user, traceparent, ...(version && { version }) });
     state.startedAt = services.clock.wallTime();
     if (slot !== undefined) state.slot = slot;
     services.observer()?.countRun({ kind: "run", workflow, state: "started", durationMs: 0 });
@@ -341,7 +351,7 @@ export class RunKeeper implements SideWork {
         return "accepted";
       case "retry":
         try {
-          await this.retry(command.wish === "forceRun" ? "forced" : "usual", link);
+          await this.#reopen(command.wish === "forceRun" ? "forced" : "usual", link);
           return "accepted";
         } catch (error) {
           if (!isPulsingError(error, "wrong-state")) throw error;

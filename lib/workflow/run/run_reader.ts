@@ -16,7 +16,7 @@ import {
 } from "../journal/journal_records.ts";
 import type { RunEnvironment } from "../run_environment.ts";
 import type { OutputEvent, RunStatus, StepStatus } from "../workflow_types.ts";
-import { checkStarted, hasEnded, type RunFields } from "./run_fields.ts";
+import { checkStarted, hasEnded, pauseOf, type RunFields } from "./run_fields.ts";
 import { withValues } from "./status_values.ts";
 
 /**
@@ -46,6 +46,7 @@ export class RunReader {
     const history = this.#stored;
     // The summary and the lengths are read before any await, so they belong to one write.
     const { state, startedAt, endedAt, parent } = this.#fields.state;
+    const paused = pauseOf(this.#fields.state);
     const outputLength = this.#fields.emitted.length;
     await this.catchUp(history, withoutValues);
     const entries = [...history.entries.values()];
@@ -57,6 +58,7 @@ export class RunReader {
       waitingFor: history.waitingFor,
       ...(history.inboxSize > 0 && { untaken: [...history.inbox.keys()] }),
       outputLength,
+      ...(paused !== undefined && { paused }),
       ...(parent !== undefined && { parent }),
       ...(startedAt !== undefined && { startedAt }),
       ...(history.cancelled !== undefined && { cancelledAt: history.cancelled.at }),

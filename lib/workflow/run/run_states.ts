@@ -10,7 +10,8 @@
  * not-running      plan-replay  awaiting-replay  a call or the stored timer resumes an open run
  * awaiting-replay  replay       replaying        a write has stored that this replay begins
  * replaying        survive      running          the replay is over, and the process still lives
- * any              stop         not-running      the run ends, or the instance gives it up
+ * any              pause        paused           the code does not fit the journal
+ * any              stop         not-running      the run ends, is given up, or is tried after a pause
  * ```
  *
  * The hold of the entity's instance on the run, {@link InstanceState}:
@@ -43,6 +44,7 @@ import type { ReplayCrashGuard } from "../execution/replay_crash_guard.ts";
  */
 export type CodeState =
   | { readonly kind: "not-running"; readonly survivor?: ReplayCrashGuard }
+  | { readonly kind: "paused"; readonly nextTryAt: number }
   | { readonly kind: "awaiting-replay"; readonly guard: ReplayCrashGuard }
   | { readonly kind: "replaying"; readonly guard: ReplayCrashGuard; readonly execution: Execution }
   | {
@@ -55,6 +57,7 @@ export type CodeState =
 export type CodeEvent =
   | { readonly kind: "begin" | "replay"; readonly execution: Execution }
   | { readonly kind: "plan-replay"; readonly guard: ReplayCrashGuard }
+  | { readonly kind: "pause"; readonly nextTryAt: number }
   | { readonly kind: "survive" | "stop" };
 
 /** Whether this instance is still in charge of the run. `handover` resolves when the key may move. */
@@ -87,6 +90,8 @@ export function nextCodeState(state: CodeState, event: CodeEvent): CodeState {
     case "survive":
       if (state.kind !== "replaying") return state;
       return { kind: "running", execution: state.execution, survivor: state.guard };
+    case "pause":
+      return { kind: "paused", nextTryAt: event.nextTryAt };
     case "stop":
       if ("survivor" in state) return { kind: "not-running", survivor: state.survivor };
       return { kind: "not-running" };

@@ -20,6 +20,7 @@ export interface RunFacts {
   /** The state of the workflow's code. */
   readonly code:
     | { readonly kind: "not-running" | "awaiting-replay"; readonly execution?: undefined }
+    | { readonly kind: "paused"; readonly nextTryAt: number; readonly execution?: undefined }
     | { readonly kind: "replaying" | "running"; readonly execution: ExecutionFacts };
   /** Whether the journal has a running attempt, on this node or on another. */
   readonly hasAttempts: boolean;
@@ -32,6 +33,8 @@ export interface WriteFacts {
   readonly now: number;
   /** When the stored lease ends; `undefined` if there is none. */
   readonly leaseUntil: number | undefined;
+  /** Whether the run is paused, which it also is during a try. */
+  readonly isPaused: boolean;
   /** Whether the run waits for a slot. */
   readonly isQueued: boolean;
   readonly awaitsFirstSlot: boolean;
@@ -52,6 +55,7 @@ export interface WritePlan {
 
 /** Whether a run has work under way that no timer and no event would bring back after a crash. */
 export function isWorking({ code, hasAttempts }: RunFacts): boolean {
+  if (code.kind === "paused") return hasAttempts;
   if (code.execution === undefined) return code.kind === "awaiting-replay";
   return code.execution.isActive || hasAttempts;
 }
@@ -69,6 +73,7 @@ export function planLease(
 /** Decides whether a run asks for a slot, keeps what it has, or gives its slot back. */
 export function activityOf(run: RunFacts): Activity {
   if (run.end !== undefined) return "idle";
+  if (run.code.kind === "paused" && !run.hasAttempts) return "idle";
   if (run.code.kind !== "running") return "working"; // only a finished replay shows what it needs
   if (run.code.execution.isBlocked) return "blocked";
   return isWorking(run) ? "working" : "idle";
@@ -86,21 +91,22 @@ export function planWrite(run: RunFacts, facts: WriteFacts): WritePlan {
   return { state: end.state, wakeAt: end.at + keepMs, shouldUnload: true };
 }
 
-function openState(run: RunFacts, { isQueued }: WriteFacts): RunState {
+function openState(run: RunFacts, { isPaused, isQueued }: WriteFacts): RunState {
+  if (isPaused) return "waiting";
   if (isQueued) return "queued";
   return !isWorking(run) && run.code.execution?.isWaiting ? "waiting" : "running";
 }
 
 /**
- * When an open run has to be woken: when its next sleep, timeout or backoff is due, or its lease ends.
+ * When an open run has to be woken: when a sleep, timeout, backoff or try is due, or its lease ends.
  *
- * A run with neither an execution nor a lease is woken at once, so that its next owner replays it.
+ * A run whose code was stopped without a lease is woken at once, so that its next owner replays it.
  * That time is `now + 1`, since the entity removes a timer with the time of the one that is running.
  */
 function nextWake({ code }: RunFacts, { now, leaseUntil, awaitsFirstSlot }: WriteFacts): number {
   if (awaitsFirstSlot) return Infinity; // the limiter's grant wakes the run
-  const dueAt = code.execution?.dueAt ?? Infinity;
-  if (code.execution !== undefined && leaseUntil === undefined) return dueAt;
+  const dueAt = code.kind === "paused" ? code.nextTryAt : code.execution?.dueAt;
+  if (dueAt !== undefined && leaseUntil === undefined) return dueAt;
   const leaseEnd = Math.max(leaseUntil ?? 0, now + 1);
-  return dueAt > now ? Math.min(leaseEnd, dueAt) : leaseEnd;
+  return dueAt !== undefined && dueAt > now ? Math.min(leaseEnd, dueAt) : leaseEnd;
 }

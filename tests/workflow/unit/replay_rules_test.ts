@@ -1,6 +1,9 @@
 import assert from "node:assert/strict";
+import { PulsingBusinessError } from "../../../lib/errors.ts";
 import {
   decideUnasked,
+  firstMissed,
+  isBinding,
   isPastRecords,
   type UnaskedFacts,
 } from "../../../lib/workflow/execution/replay_rules.ts";
@@ -44,3 +47,33 @@ test("a replay is past its records at its first open entry, and after a retry at
     assert.equal(isPastRecords({ retry }, progress), expected);
   }
 });
+
+test("an entry binds a replay unless it was skipped, or began before a retry or after a cancel", () => {
+  const history = { retryIndex: 4, cancelled: { at: 0, index: 8 } };
+  const binds = (begunIndex: number) => isBinding({ begunIndex, isSkipped: false }, history);
+  assert.deepEqual([3, 5, 9].map(binds), [false, true, false]);
+  assert.ok(!isBinding({ begunIndex: 5, isSkipped: true }, history));
+});
+
+const EARLIER = [{ begunIndex: 3 }];
+const LATER = [{ begunIndex: 7 }];
+const BUG = { error: new TypeError("bug") };
+const REFUSAL = { error: new PulsingBusinessError(1, "no") };
+const STOP = { failure: undefined, unasked: [], justAsked: [], settledIndex: 5 };
+
+const STOPS: [string, object, withoutVersion: boolean, withVersion: boolean][] = [
+  ["has asked for everything", { justAsked: LATER }, false, false],
+  ["leaves an entry out", { unasked: LATER }, false, true],
+  ["throws after its last record", { failure: BUG }, false, false],
+  ["throws there, and lacks an earlier step", { failure: BUG, unasked: EARLIER }, false, true],
+  ["throws before an entry", { failure: BUG, unasked: LATER }, true, true],
+  ["throws while it asks for an entry", { failure: BUG, justAsked: LATER }, true, true],
+  ["throws a business error before an entry", { failure: REFUSAL, unasked: LATER }, false, true],
+];
+
+for (const [what, stop, ...expected] of STOPS) {
+  test(`firstMissed decides whether a replay pauses that ${what}`, () => {
+    const pauses = (hasVersion: boolean) => !!firstMissed({ ...STOP, ...stop, hasVersion });
+    assert.deepEqual([pauses(false), pauses(true)], expected);
+  });
+}

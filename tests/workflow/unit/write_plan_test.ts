@@ -16,10 +16,12 @@ const ACTIVE = executing({ isActive: true });
 const WAITING = executing({ isWaiting: true });
 const SLEEPING = executing({ isWaiting: true, dueAt: 700 });
 const BLOCKED = executing({ isBlocked: true });
+const PAUSED: RunFacts = { ...STOPPED, code: { kind: "paused", nextTryAt: 900 } };
 const LEASED = { leaseUntil: 500 };
 const FACTS: WriteFacts = {
   now: 100,
   leaseUntil: undefined,
+  isPaused: false,
   isQueued: false,
   awaitsFirstSlot: false,
   resendAt: Infinity,
@@ -47,6 +49,8 @@ const LEASES: [string, RunFacts, ownLease: string, foreignLease: string, activit
   ["waits", WAITING, "release", "release", "idle"],
   ["waits beside an attempt", { ...WAITING, hasAttempts: true }, "hold", "hold", "working"],
   ["lacks a slot", BLOCKED, "release", "release", "blocked"],
+  ["is paused", PAUSED, "release", "keep", "idle"],
+  ["is paused beside an attempt", { ...PAUSED, hasAttempts: true }, "hold", "hold", "working"],
   ["has ended", ENDED, "release", "release", "idle"],
 ];
 
@@ -72,6 +76,9 @@ const WRITES: [string, RunFacts, Partial<WriteFacts>, state: string, wakeAt: num
   ["is left to the next owner", STOPPED, {}, "running", 101],
   ["works elsewhere", STOPPED, LEASED, "running", 500],
   ["has an expired lease", STOPPED, { leaseUntil: 50 }, "running", 101],
+  ["is paused", PAUSED, { isPaused: true }, "waiting", 900],
+  ["is paused with a lease", PAUSED, { ...LEASED, isPaused: true }, "waiting", 500],
+  ["is tried during its pause", ACTIVE, { ...LEASED, isPaused: true }, "waiting", 500],
   ["has ended with messages", ENDED, { resendAt: 4_000 }, "done", 4_000],
 ];
 

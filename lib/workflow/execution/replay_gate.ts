@@ -1,0 +1,135 @@
+/**
+ * Decides whether a replay fits its journal, and keeps it from changing the run until then.
+ *
+ * The gate decides once: when the workflow throws, returns, or first needs something that is not
+ * recorded. A later pause could come after a `catch` has refunded an order, which the old code would
+ * then ship.
+ *
+ * @module
+ */
+
+import { skipped } from "../errors.ts";
+import type { Entry } from "../journal/history.ts";
+import {
+  leftUnasked,
+  type Mismatch,
+  newerVersion,
+  otherKind,
+  refusedResult,
+  threwEarly,
+} from "../mismatches.ts";
+import type { RunHome } from "../run_home.ts";
+import type { Replay } from "./replay.ts";
+import { firstMissed, isBinding } from "./replay_rules.ts";
+import type { Outcome } from "./run_end.ts";
+
+/** The gate of one execution. A mismatch that a method returns has to pause the run. */
+export class ReplayGate {
+  readonly #home: RunHome;
+  readonly #replay: Replay;
+  #isOpen = false;
+  readonly #heldChanges: (() => void)[] = [];
+  #lastSettled: Entry | undefined = undefined;
+  /** The recorded entries that the workflow has asked for since the last one was settled. */
+  readonly #justAsked: Entry[] = [];
+  /** The first id that the workflow has asked for and the journal does not have. */
+  #firstNew: string | undefined = undefined;
+
+  constructor(home: RunHome, replay: Replay) {
+    this.#home = home;
+    this.#replay = replay;
+  }
+
+  get isHolding(): boolean {
+    return this.#heldChanges.length > 0;
+  }
+
+  /** Keeps a change of the journal for {@link release}. */
+  hold(change: () => void): void {
+    this.#heldChanges.push(change);
+  }
+
+  /** Makes the held changes in their order, if the replay has passed the gate. */
+  release(): void {
+    if (!this.#isOpen || !this.isHolding) return;
+    for (const change of this.#heldChanges.splice(0)) change();
+  }
+
+  onSettled(entry: Entry): void {
+    this.#lastSettled = entry;
+    this.#justAsked.length = 0;
+  }
+
+  /** Refuses a run that newer code has started. */
+  checkVersion(): Mismatch | undefined {
+    const { env: { definition, label }, journal } = this.#home;
+    const versions = { run: journal.history.version, host: definition.version ?? 1 };
+    return versions.run > versions.host ? newerVersion(label, versions) : undefined;
+  }
+
+  /** Notes what the workflow asks for. With a `version`, it refuses another kind than is recorded. */
+  checkAsk(id: string, kind: Entry["kind"]): Mismatch | undefined {
+    if (this.#isOpen) return undefined;
+    const { env: { definition, label }, journal: { history }, isForced } = this.#home;
+    const entry = history.entries.get(id);
+    if (entry === undefined) {
+      this.#firstNew ??= id;
+      return undefined;
+    }
+    this.#justAsked.push(entry);
+    if (entry.kind === kind || definition.version === undefined || isForced) return undefined;
+    return isBinding(entry, history) ? otherKind(label, entry, kind) : undefined;
+  }
+
+  /** Refuses the result that the workflow has just got, unless a forced retry has skipped it. */
+  refuseResult(reason: { why: string; advice: string }): Mismatch | undefined {
+    const entry = this.#lastSettled;
+    if (entry === undefined || entry.isSkipped) return undefined;
+    if (!this.#home.isForced) return refusedResult(this.#home.env.label, entry, reason);
+    this.#skip(entry);
+    return undefined;
+  }
+
+  /**
+   * Opens the gate and makes the held changes, unless the replay has missed a recorded entry.
+   *
+   * @param outcome How the workflow has ended; `undefined` if it needs something new.
+   */
+  pass(outcome: Outcome | undefined): Mismatch | undefined {
+    if (!this.#isOpen) {
+      const mismatch = this.#findMissed(outcome);
+      if (mismatch !== undefined && !this.#home.isForced) return mismatch;
+      if (mismatch !== undefined) this.#bindingUnasked().forEach((entry) => this.#skip(entry));
+      this.#isOpen = true;
+      this.#home.onMatch(outcome);
+    }
+    this.release();
+    return undefined;
+  }
+
+  #findMissed(outcome: Outcome | undefined): Mismatch | undefined {
+    const { env: { definition, label }, journal: { history } } = this.#home;
+    const failure = outcome !== undefined && "error" in outcome ? outcome : undefined;
+    const missed = firstMissed({
+      hasVersion: definition.version !== undefined,
+      failure,
+      unasked: this.#bindingUnasked(),
+      justAsked: this.#justAsked.filter((entry) => isBinding(entry, history)),
+      settledIndex: this.#lastSettled?.end?.index ?? 0,
+    });
+    if (missed === undefined) return undefined;
+    if (failure !== undefined) return threwEarly(label, missed, failure.error);
+    return leftUnasked(label, missed, this.#firstNew);
+  }
+
+  #bindingUnasked(): Entry[] {
+    return this.#replay.unasked().filter((entry) => isBinding(entry, this.#home.journal.history));
+  }
+
+  /** A skipped step keeps its result, so it does not run again if the workflow comes to it later. */
+  #skip({ step }: Entry): void {
+    const { journal, attempts, env } = this.#home;
+    journal.add({ kind: "skipped", step });
+    if (attempts.has(step)) attempts.abort(step, skipped(env.label));
+  }
+}

@@ -1,0 +1,68 @@
+/**
+ * The pause of a run whose code does not fit its journal.
+ *
+ * A pause is stored in the summary and not in the journal, so it leaves no trace in later replays.
+ * It lasts through all tries, until one of them matches or the run is ended from outside.
+ *
+ * @module
+ */
+
+import type { Mismatch } from "../mismatches.ts";
+import { PausedRuns } from "../paused_runs.ts";
+import type { RunEnvironment } from "../run_environment.ts";
+import { pauseOf, type RunSummary, type StoredPause } from "./run_fields.ts";
+
+/** The shortest and the longest time between two tries. */
+const MIN_DELAY_MS = 5_000;
+const MAX_DELAY_MS = 900_000;
+
+/** Whether one loaded run is paused. */
+export class Pause {
+  /** The pause that the next write stores; `undefined` if the run is not paused. */
+  stored: StoredPause | undefined;
+  readonly #env: RunEnvironment;
+  #hasContinued: true | undefined;
+
+  constructor(env: RunEnvironment, summary: RunSummary) {
+    this.#env = env;
+    this.stored = summary.paused && pauseOf(summary) && { ...summary.paused };
+    this.#hasContinued = summary.hasContinued;
+  }
+
+  /** Begins or prolongs the pause, and returns the wall time of the next try. */
+  begin(mismatch: Mismatch): number {
+    const { services } = this.#env;
+    const now = services.clock.wallTime();
+    const at = this.stored?.at ?? now;
+    // A force that came too late for this try is kept for the next one.
+    const isForced = this.stored?.isForced === true && mismatch.kind !== "version";
+    this.stored = { at, error: mismatch.message, ...(isForced && { isForced }) };
+    const nextTryAt = now + delayAfter(isForced ? 0 : now - at);
+    services.service(PausedRuns).add(this.#env, mismatch, nextTryAt);
+    return nextTryAt;
+  }
+
+  /** Lets the next try skip what does not fit. */
+  force(): void {
+    this.stored &&= { ...this.stored, isForced: true };
+  }
+
+  /** Ends the pause, if there is one. */
+  end(reason: "matched" | "run-ended"): void {
+    if (this.stored === undefined) return;
+    this.stored = undefined;
+    this.#hasContinued = reason === "matched" || undefined;
+    this.#env.services.service(PausedRuns).delete(this.#env);
+  }
+
+  /** Updates a summary whose `state` is up to date. */
+  store(summary: RunSummary): void {
+    if (summary.state === "failed") this.#hasContinued = undefined;
+    if (summary.paused !== this.stored) summary.paused = this.stored;
+    if (summary.hasContinued !== this.#hasContinued) summary.hasContinued = this.#hasContinued;
+  }
+}
+
+function delayAfter(pausedMs: number): number {
+  return Math.min(Math.max(pausedMs, MIN_DELAY_MS), MAX_DELAY_MS);
+}

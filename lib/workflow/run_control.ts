@@ -1,0 +1,32 @@
+/**
+ * What `durable` may do to a run beyond the public `WorkflowContext`.
+ *
+ * The AI SDK catches the errors of tools and hands them to the model, so a throw cannot stop its loop.
+ *
+ * @module
+ */
+
+import type { LogFields } from "../world/logger.ts";
+import type { WorkflowContext } from "./workflow_types.ts";
+
+/** The key of the control in a context. A bundler may give `durable` another copy of this file. */
+export const CONTROL: unique symbol = Symbol.for("pulsing.runControl");
+
+/** Stops a run in ways that its code cannot catch. Each execution has one. */
+export interface RunControl {
+  /**
+   * Pauses the run, because the code does not fit the result of the step that has just settled.
+   *
+   * @param why Completes `step "model#1" …`.
+   * @returns Never resolves, unless a forced retry has overridden the refusal for that step.
+   */
+  refuseResult(why: string, advice: string): Promise<void>;
+  /** Ends the run with an error. Never resolves. */
+  fail(error: Error): Promise<never>;
+  warn(message: string, fields?: LogFields): void;
+}
+
+/** Returns the control behind the first argument of a workflow. */
+export function controlOf(run: WorkflowContext): RunControl {
+  return Reflect.get(run, CONTROL);
+}
