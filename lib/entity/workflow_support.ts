@@ -54,6 +54,8 @@ export interface EntityInstance {
   readonly hasOlderHosts: boolean;
   /** Whether its record has that version. */
   readonly hasLatestVersion: boolean;
+  /** The highest format of journals that all hosts of the class can read. */
+  readonly commonJournalFormat: number;
   /** Makes the context for code of this instance. Its messages wait for earlier writes. */
   envelope(user: string | undefined): Envelope;
   /** Makes the context for work that may outlive this instance. Its messages wait for nothing. */
@@ -171,6 +173,10 @@ class CellInstance implements EntityInstance {
   get hasLatestVersion(): boolean {
     const { body, home } = this.#cell;
     return body?.state.version === home.definition.latestVersion;
+  }
+
+  get commonJournalFormat(): number {
+    return Math.min(...this.#cell.home.owners.current.map((host) => host.journalFormat));
   }
 
   envelope(user: string | undefined): Envelope {

@@ -351,7 +351,7 @@ test("an open run with the id of a child, or one without a parent, fails the ent
   assert.equal(await own.result(), "mine");
 });
 
-test("a retry continues the failed child, restarts the cancelled ones, and keeps those that are done", async () => {
+test("a retry continues the failed child and the cancelled ones, and keeps those that are done", async () => {
   const ran: string[] = [];
   let isBroken = true;
   await using team = await Team.start({
@@ -371,7 +371,7 @@ test("a retry continues the failed child, restarts the cancelled ones, and keeps
   isBroken = false;
   await run.retry();
   assert.deepEqual(await run.result(), ["quick", "broken", "slow"]);
-  assert.deepEqual(ran.toSorted(), ["broken", "quick", "slow", "slow"]);
+  assert.deepEqual(ran.toSorted(), ["broken", "quick", "slow"]);
 });
 
 test("a forced retry is passed on to a child that refuses a usual one", async () => {

@@ -105,8 +105,9 @@ class HostActor {
     const { definition: { version, latestVersion, readOnly }, storage: { id = "" } } = this.#host;
     const numbers = { version: `${version}`, since: `${this.#since}`, format: `${FORMAT}` };
     const storage = { backend: this.#backend, storage: id, ...this.#claims };
-    const latest = latestVersion > version && { latestVersion: `${latestVersion}` };
-    return { ...storage, readOnly: readOnlyText(readOnly), ...numbers, ...latest };
+    const ofRuns = latestVersion > version &&
+      { latestVersion: `${latestVersion}`, journalFormat: "2" };
+    return { ...storage, readOnly: readOnlyText(readOnly), ...numbers, ...ofRuns };
   }
 
   get counters(): HostCounters {

@@ -27,6 +27,8 @@ export interface KnownHost extends Host, Claimant {
   readonly format: number;
   /** The highest version of a record that it can read. */
   readonly latestVersion: number;
+  /** The highest format of journals that it can read, if it hosts a workflow. */
+  readonly journalFormat: number;
   /** The read-only methods of the host's class, or as many as fit into the host's metadata. */
   readonly readOnly: readonly string[];
 }
@@ -182,7 +184,8 @@ export function readOnlyText(names: readonly string[]): string {
 }
 
 function knownHost(target: ActorTarget, metadata: Metadata): KnownHost {
-  const { backend, storage, version, latestVersion, since, format, readOnly } = metadata;
+  const { backend, storage, version, latestVersion, journalFormat, since, format, readOnly } =
+    metadata;
   const { nodeId } = target;
   return {
     nodeId,
@@ -190,6 +193,7 @@ function knownHost(target: ActorTarget, metadata: Metadata): KnownHost {
     seed: hashOf(nodeId),
     version: Number(version) || 0,
     latestVersion: Number(latestVersion ?? version) || 0,
+    journalFormat: Number(journalFormat) || 1,
     storage: `${backend} ${storage}`,
     since: Number(since) || 0,
     format: Number(format) || 1,

@@ -32,6 +32,8 @@ export interface ChildCommand extends ChildId {
   readonly parent: RunAddress;
   /** The state that the parent desires. The name is fixed by the wire. */
   readonly wish: DesiredState;
+  /** Whether the parent had cancelled the child before this round. Version 0.3.0 does not send it. */
+  readonly wasCancelled?: boolean;
   /** The child's arguments; left out once the child is known to have started. */
   readonly args: Uint8Array | undefined;
   readonly user: string | undefined;
@@ -63,6 +65,8 @@ export interface ExistingRun {
   readonly hasUnsent: boolean;
   /** The time since the run's cancel; `undefined` unless it is open and was cancelled. */
   readonly cancelledForMs: number | undefined;
+  /** Whether the run has ended as cancelled, and could go on with its finished steps. */
+  readonly canContinue: boolean;
 }
 
 /**
@@ -70,7 +74,7 @@ export interface ExistingRun {
  *
  * - `"start"`: the id is free, and the child starts.
  * - `"adopt"`: the run is that child, and goes on or reports its end again.
- * - `"retry"`: the run is that child, and has failed.
+ * - `"retry"`: the run is that child, and has failed or continues after the cancel of its parent.
  * - `"replace"`: the run is deleted, and the next copy of the command starts the child.
  * - `"evict"`: the run is a child that the parent has forgotten, and is cancelled first.
  * - `"wait"`: the run still cleans up or has messages, and the parent asks again.
@@ -78,14 +82,14 @@ export interface ExistingRun {
  */
 export function decideCommand(
   command: ChildCommand,
-  { state, link, hasEnded, hasUnsent, cancelledForMs }: ExistingRun,
+  { state, link, hasEnded, hasUnsent, cancelledForMs, canContinue }: ExistingRun,
 ): "start" | "adopt" | "retry" | "replace" | "evict" | "wait" | "refuse" {
   if (state === "not-started") return "start";
   if (link === undefined) return "refuse";
   const isOfParent = link.uid === command.uid;
   if (isOfParent && link.birth === command.birth) {
     if (isCancel(command.wish)) return "adopt";
-    if (state === "failed") return "retry";
+    if (state === "failed" || (canContinue && command.wasCancelled)) return "retry";
     if (state !== "cancelled" && cancelledForMs === undefined) return "adopt";
   }
   if (hasEnded) return hasUnsent ? "wait" : "replace";

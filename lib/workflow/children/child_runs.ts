@@ -112,13 +112,24 @@ export class ChildRuns {
     }
   }
 
-  #commandFor({ step, birth, round, wish, phase, args }: Child): ChildCommand {
+  #commandFor({ step, birth, round, wish, wasCancelled, phase, args }: Child): ChildCommand {
     const { journal } = this.#home;
     const { workflow, entity } = this.#home.env;
     const { uid = "", user, traceparent } = journal.history.start ?? {};
     const parent = { workflow, id: entity.key };
     const startArgs = phase === "unconfirmed" ? args : undefined;
-    return { parent, uid, step, birth, round, wish, args: startArgs, user, traceparent };
+    return {
+      parent,
+      uid,
+      step,
+      birth,
+      round,
+      wish,
+      wasCancelled,
+      args: startArgs,
+      user,
+      traceparent,
+    };
   }
 
   #markStarted({ step, phase }: Child): void {

@@ -19,6 +19,8 @@ export interface Child {
   round: number;
   /** The state that the parent desires. The name is fixed by `ChildCommand`. */
   wish: DesiredState;
+  /** Whether the parent had cancelled the child before this round. */
+  wasCancelled: boolean;
   /** What the child has reported in this round. */
   phase: "unconfirmed" | "started" | "ended";
   /** The child's encoded arguments, until it is done. */
@@ -63,13 +65,19 @@ export class ChildTable {
       this.#open.delete(earlier);
       this.#cancelling.delete(earlier);
     }
-    const added: Child = { ...child, round: child.birth, wish: "run", phase: "unconfirmed" };
+    const added: Child = {
+      ...child,
+      round: child.birth,
+      wish: "run",
+      wasCancelled: false,
+      phase: "unconfirmed",
+    };
     this.#children.set(child.step, added);
     this.#open.add(added);
     this.#changed.add(added);
   }
 
-  update(step: string, changes: Partial<Pick<Child, "round" | "wish" | "phase" | "args">>): void {
+  update(step: string, changes: Partial<Omit<Child, "step" | "workflow" | "birth">>): void {
     const child = this.#children.get(step);
     if (child === undefined) return;
     Object.assign(child, changes);

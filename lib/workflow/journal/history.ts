@@ -88,6 +88,13 @@ export class History {
     return [...later.map(({ step }) => step)];
   }
 
+  /** Whether a cancelled run has work or events to keep, and no clean-up may have undone that work. */
+  get canTakeCancelBack(): boolean {
+    const { cancelled, end, entries, inboxSize } = this;
+    if (cancelled === undefined || end?.isForced || entries.size + inboxSize === 0) return false;
+    return !entries.values().some((entry) => entry.begunIndex > cancelled.index && hasBegun(entry));
+  }
+
   /** The version of the workflow under which the run was started. */
   get version(): number {
     return this.start?.version ?? 1;
@@ -260,6 +267,7 @@ export class History {
 
   /** Reopens the failed step, the steps that failed beside it, and the waits aborted after it. */
   #retry({ isForced }: RecordOf<"retry">): void {
+    if (this.cancelled !== undefined) this.#takeCancelBack(this.cancelled.index);
     const culprit = this.end?.culprit;
     const failedIndex = this.entries.get(culprit ?? "")?.end?.index ?? Infinity;
     const lastStep = [...this.entries.values()].findLast(hasEffects);
@@ -285,11 +293,24 @@ export class History {
     this.#resumeChildren(isForced ? "forceRun" : "run");
   }
 
+  /** Reopens what has ended with an error since the cancel. Only a parent retries a cancelled run. */
+  #takeCancelBack(cancelIndex: number): void {
+    this.cancel = undefined;
+    this.cancelled = undefined;
+    for (const entry of this.entries.values()) {
+      const { end } = entry;
+      if (end === undefined || end.kind === "done" || end.index < cancelIndex) continue;
+      entry.end = undefined;
+      entry.error = undefined;
+    }
+  }
+
   /** Begins a new round for each child whose entry is open. */
   #resumeChildren(wish: "run" | "forceRun"): void {
     for (const { step, kind, end } of this.entries.values()) {
       if (kind !== "child" || end !== undefined) continue;
-      this.children?.update(step, { wish, round: this.length, phase: "unconfirmed" });
+      const wasCancelled = this.children?.get(step)?.wish === "cancel";
+      this.children?.update(step, { wish, wasCancelled, round: this.length, phase: "unconfirmed" });
     }
   }
 }
@@ -302,6 +323,11 @@ export function hasEffects({ kind }: Pick<Entry, "kind">): boolean {
 /** Returns the name in the id of an entry: `"add"` for `"add#3"`. */
 export function nameOf(step: string): string {
   return step.slice(0, step.lastIndexOf("#"));
+}
+
+/** Whether a step or a child has got to work. A cancel also records those that it ends before that. */
+function hasBegun({ kind, history, end }: Entry): boolean {
+  return kind === "child" ? end?.kind !== "cancelled" : history.length > 0;
 }
 
 function endAttempt(

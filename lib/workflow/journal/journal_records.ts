@@ -61,6 +61,7 @@ export type RunRecord =
     /** Whether a forced cancel has ended the run. The children are then cancelled by force too. */
     readonly isForced?: true;
   }
+  /** The run goes on after its end. Since format 2, that end may be a cancel, which is taken back. */
   | { readonly kind: "retry"; readonly isForced?: true };
 
 /** What a child has reported to its parent. Only a run of entity version 2 has children. */

@@ -77,8 +77,8 @@ export function cancelRun(run: LoadedRun, mode: ForceMode): Change {
 }
 
 /**
- * Reopens a failed run. A step that began after the failure prevents that, unless the retry is
- * forced.
+ * Reopens a failed run or a cancelled child. A step that began after a failure prevents that, unless
+ * the retry is forced.
  */
 export function retryRun(run: LoadedRun, mode: ForceMode): Change {
   const { label, entity } = run.env;

@@ -333,10 +333,12 @@ export class RunKeeper implements SideWork {
     if (!isConfirmed) return "later";
     const { state } = this.fields;
     const cancelledAt = await this.#openCancelledAt();
+    const canContinue = state.state === "cancelled" && await this.#canTakeCancelBack();
     const decision = decideCommand(command, {
       state: state.state,
       link: state.link,
       hasEnded: hasEnded(state),
+      canContinue,
       hasUnsent: state.hasUnsent === true,
       cancelledForMs: cancelledAt === undefined
         ? undefined
@@ -390,6 +392,12 @@ export class RunKeeper implements SideWork {
     if (isCancel(command.wish)) this.#cancelAtOnce(run);
     else run.begin();
     return "accepted";
+  }
+
+  /** Whether a cancelled child may go on. A host of 0.3.0 would still see its cancel. */
+  async #canTakeCancelBack(): Promise<boolean> {
+    if (this.env.entity.commonJournalFormat < 2) return false;
+    return (await this.#load("continue")).journal.history.canTakeCancelBack;
   }
 
   /** When the run was cancelled; `undefined` if it was not, or is not open. */

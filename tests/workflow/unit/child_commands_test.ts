@@ -10,6 +10,7 @@ const ID = { uid: "parent", step: "ask#1", birth: 3, round: 9 };
 const COMMAND = {
   ...ID,
   parent: { workflow: "team", id: "7" },
+  wasCancelled: true,
   args: new Uint8Array(),
   user: undefined,
   traceparent: undefined,
@@ -20,6 +21,7 @@ const RUNNING: ExistingRun = {
   link: LINK,
   hasEnded: false,
   hasUnsent: false,
+  canContinue: false,
   cancelledForMs: undefined,
 };
 const DONE = { state: "done", hasEnded: true } as const;
@@ -45,6 +47,13 @@ const CASES: [
   ["the cancelled child", CANCELLED, "forceCancel", "adopt"],
   ["the cancelled child", CANCELLED, "run", "replace"],
   ["the cancelled child with messages", { ...CANCELLED, hasUnsent: true }, "run", "wait"],
+  ["the cancelled child without a clean-up", { ...CANCELLED, canContinue: true }, "run", "retry"],
+  [
+    "a forgotten child without a clean-up",
+    { ...FORGOTTEN, ...CANCELLED, canContinue: true },
+    "run",
+    "replace",
+  ],
   ["the child that is cleaning up", { cancelledForMs: 0 }, "run", "evict"],
   ["a forgotten child that runs", FORGOTTEN, "run", "evict"],
   ["a forgotten child that has failed", { ...FORGOTTEN, ...FAILED }, "run", "replace"],
