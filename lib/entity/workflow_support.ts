@@ -1,5 +1,5 @@
 /**
- * What workflows need of entities beyond their public API. They import no other internal file.
+ * All that running workflows need of entities beyond their public API.
  *
  * A run is an entity that works between its calls: it takes turns of its own, follows a list until
  * the run has ended, and begins work that outlives its instance.

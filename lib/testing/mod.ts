@@ -11,6 +11,7 @@
  * - {@link History} records the events of a run. {@link atMostOnce}, {@link orderPerPair},
  *   {@link streamPrefix}, {@link linearizable}, {@link convergence} and {@link noResurrection} look
  *   for errors in it.
+ * - {@link checkReplay} tests the code of a workflow against the runs of an export.
  * - {@link ManualClock} and {@link seededRandom} test code that needs no cluster.
  *
  * Simulated time does not wait for the real clock: an hour of a cluster takes seconds. Such a test
@@ -97,6 +98,8 @@ export type { ProcessNode, ProcessState } from "./processes/node_process.ts";
 export { ProcessCluster } from "./processes/process_cluster.ts";
 export type { ProcessClusterOptions } from "./processes/process_cluster_options.ts";
 export type { UntilOptions, WithinOptions } from "./time/wait_until.ts";
+
+export { checkReplay, type CheckReplayOptions, type ReplayReport } from "./check_replay.ts";
 
 // The test suite for storages of entities.
 export { type EntityStorageCheck, entityStorageChecks } from "./entity_storage_checks.ts";

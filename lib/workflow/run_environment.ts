@@ -4,6 +4,7 @@
  * @module
  */
 
+import type { EntityKey } from "../actor/entity_context.ts";
 import type { EntityInstance } from "../entity/workflow_support.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import { Values } from "./journal/values.ts";
@@ -31,7 +32,11 @@ export function runEnvironment(
     entity,
     definition,
     workflow: definition.name,
-    label: `run ${JSON.stringify(entity.key)} of workflow "${definition.name}"`,
+    label: labelOfRun(entity.key, definition.name),
     values: new Values(entity.codec, entity.maxItemBytes),
   };
+}
+
+export function labelOfRun(id: EntityKey, workflow: string): string {
+  return `run ${JSON.stringify(id)} of workflow "${workflow}"`;
 }

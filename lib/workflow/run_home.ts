@@ -10,11 +10,17 @@ import type { Mismatch } from "./mismatches.ts";
 import type { OpenAttempts } from "./run/open_attempts.ts";
 import type { RunEnvironment } from "./run_environment.ts";
 
-/** A loaded run as its parts see it: what they share, and what they call back. */
-export interface RunHome {
-  readonly env: RunEnvironment;
+/** What an execution needs of a run's node and entity. */
+export interface ExecutionEnvironment extends Omit<RunEnvironment, "services" | "entity"> {
+  readonly services: Pick<RunEnvironment["services"], "clock" | "service">;
+  readonly entity: Pick<RunEnvironment["entity"], "key" | "envelope" | "hasOlderHosts" | "warn">;
+}
+
+/** A run as its execution sees it. `checkReplay` has one without a node. */
+export interface ExecutionHome {
+  readonly env: ExecutionEnvironment;
   readonly journal: Journal;
-  readonly attempts: OpenAttempts;
+  readonly attempts: Pick<OpenAttempts, "has" | "begin" | "abort">;
   /** Whether steps may begin: the replay is over, no slot is lacking, and the run and its node stay. */
   readonly mayBegin: boolean;
   /** Whether the run's steps have to wait for a slot. */
@@ -25,12 +31,6 @@ export interface RunHome {
   write(): Promise<void>;
   /** Writes the journal once the current microtasks have added their records. */
   writeSoon(): void;
-  /** Counts the items of a step in the stored output, from an index on. */
-  countItems(step: string, from: number): Promise<number>;
-  /** Tells the execution that the journal has the end of a step's attempt. */
-  onAttemptEnd(step: string): void;
-  /** Tells the execution that the journal has the end of a child. */
-  onChildEnd(step: string): void;
   /** Tells the run that its replay is over, and that the process has survived it. */
   onReplayed(): void;
   /** Tells the run that its code fits its journal. `outcome` is given if the code has ended there. */
@@ -39,4 +39,16 @@ export interface RunHome {
   pause(mismatch: Mismatch): void;
   /** Records the end of the run, stops its code, aborts its attempts, and writes it. */
   end(ending: Ending): void;
+}
+
+/** A loaded run as its parts see it: what they share, and what they call back. */
+export interface RunHome extends ExecutionHome {
+  readonly env: RunEnvironment;
+  readonly attempts: OpenAttempts;
+  /** Counts the items of a step in the stored output, from an index on. */
+  countItems(step: string, from: number): Promise<number>;
+  /** Tells the execution that the journal has the end of a step's attempt. */
+  onAttemptEnd(step: string): void;
+  /** Tells the execution that the journal has the end of a child. */
+  onChildEnd(step: string): void;
 }

@@ -129,6 +129,7 @@ const CONCURRENCY = {
 /** A run has entity version 1 until it stores something that version 0.2.0 would misread. */
 const LATEST_RUN_VERSION = 2;
 
+const definitions = new WeakMap<object, WorkflowDefinition>();
 const code = new LateModule(() => import("./node_workflows.ts"), "in simulations too");
 
 /**
@@ -187,18 +188,28 @@ export function workflow(name: string, body?: unknown, options?: WorkflowOptions
     options,
     OPTIONS,
   );
-  const cls = runClass({
+  const definition = {
     name,
     body: body as WorkflowDefinition["body"], // checked above
     keepMs,
     version,
     concurrency: limits && readOptionBag(`the concurrency of ${what}`, limits, CONCURRENCY),
-  });
+  };
+  const cls = runClass(definition);
   const hosted = entity(cls, { ...storage, name: cls.name, readOnly: ["status"] });
-  return {
+  const declared = {
     ...workflowsOf(name, hosted, storage.system),
     [Symbol.asyncDispose]: () => hosted[Symbol.asyncDispose](),
   };
+  definitions.set(declared, definition);
+  return declared;
+}
+
+/** Returns the code and the options of a workflow that this process has declared. */
+export function definitionOf(declared: object): WorkflowDefinition {
+  const definition = definitions.get(declared);
+  if (definition !== undefined) return definition;
+  throw new TypeError("Cannot replay the workflow: expected the result of workflow(name, body)");
 }
 
 /**

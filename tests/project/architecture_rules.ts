@@ -48,11 +48,12 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
   ],
   "lib/workflow": [
     ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/system", "lib/service"],
-    // Of entities: the public declarations, and the one file for all that goes beyond them.
+    // Of entities: the public declarations, the reader of exports, and one file for all else.
     ...["lib/entity/entity.ts", "lib/entity/entity_types.ts", "lib/entity/stored_collections.ts"],
     ...[
       "lib/entity/key.ts",
       "lib/entity/backup/entity_management.ts",
+      "lib/entity/backup/exported_entities.ts",
       "lib/entity/workflow_support.ts",
     ],
   ],
@@ -129,6 +130,8 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/entity/storage/entity_storage.ts",
     "lib/entity/key.ts",
     "lib/entity/storage/storage_methods.ts",
+    ...["lib/entity/backup/entity_management.ts", "lib/entity/backup/management.ts"],
+    ...["lib/workflow/workflow.ts", "lib/workflow/workflow_types.ts", "lib/workflow/dry_replay.ts"],
     "lib/http/page_theme.ts",
   ],
   "transports": [

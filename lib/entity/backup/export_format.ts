@@ -16,6 +16,7 @@
  */
 
 import { PulsingRuntimeError } from "../../errors.ts";
+import { untilAborted } from "../../system/services/waiting.ts";
 import { checksumOf } from "../../world/checksum.ts";
 import type { RecordCodec } from "../storage/record_codec.ts";
 import type { Part } from "./transfer.ts";
@@ -24,6 +25,9 @@ const NAME = "pulsing entities ";
 const FIRST_LINE = `${NAME}1\n`;
 /** The length and the two checksums before each part. */
 const HEAD_BYTES = 12;
+
+/** What is done with the entities of an export, for the text of errors. */
+type Verb = "import" | "read";
 
 /** Makes the bytes of one export. */
 export class ExportWriter {
@@ -58,18 +62,24 @@ export class ExportReader {
   position = 0;
   readonly #codec: RecordCodec;
   readonly #more: () => Promise<Uint8Array | undefined>;
+  readonly #verb: Verb;
   #rest: Uint8Array = new Uint8Array();
   #frames = 0;
 
   /** @param more Returns the next bytes, or `undefined` at their end. */
-  constructor(codec: RecordCodec, more: () => Promise<Uint8Array | undefined>) {
+  constructor(
+    codec: RecordCodec,
+    more: () => Promise<Uint8Array | undefined>,
+    verb: Verb = "import",
+  ) {
     this.#codec = codec;
     this.#more = more;
+    this.#verb = verb;
   }
 
   /** @throws {PulsingRuntimeError} Kind `"storage-corrupt"`; `"not-decodable"` for another format. */
   async read(): Promise<Part> {
-    if (this.position === 0) checkFirstLine(await this.#take(FIRST_LINE.length));
+    if (this.position === 0) checkFirstLine(await this.#take(FIRST_LINE.length), this.#verb);
     const head = viewOf(await this.#takeAll(HEAD_BYTES));
     const length = head.getUint32(0);
     if (head.getUint32(4) !== headChecksum(length, this.#frames)) throw this.damaged();
@@ -82,9 +92,10 @@ export class ExportReader {
   }
 
   damaged(how = "damaged before"): PulsingRuntimeError {
+    const stored = ", the complete entities before that place are stored";
     return new PulsingRuntimeError(
-      `Cannot import the entities: the export is ${how} byte ${this.position}, the complete ` +
-        "entities before that place are stored",
+      `Cannot ${this.#verb} the entities: the export is ${how} byte ${this.position}` +
+        (this.#verb === "import" ? stored : ""),
       { kind: "storage-corrupt" },
     );
   }
@@ -126,16 +137,35 @@ export class ExportReader {
   }
 }
 
+/** Yields the chunks of what `import` takes. Ending the generator cancels a stream. */
+export async function* chunksOf(
+  source: Uint8Array | AsyncIterable<unknown>,
+): AsyncGenerator<unknown, void> {
+  yield* source instanceof Uint8Array ? [source] : source;
+}
+
+/** Returns the next chunk of an export, or `undefined` at its end. */
+export async function nextChunk(
+  chunks: AsyncIterator<unknown>,
+  signal: AbortSignal,
+  verb: Verb,
+): Promise<Uint8Array | undefined> {
+  const { done, value } = await untilAborted(chunks.next(), signal);
+  if (done) return undefined;
+  if (value instanceof Uint8Array) return value;
+  throw new TypeError(`Cannot ${verb} the entities: expected chunks of bytes`);
+}
+
 /**
  * Checks the name and version of the format. A line that is only cut off fails at the first frame.
  */
-function checkFirstLine(bytes: Uint8Array): void {
+function checkFirstLine(bytes: Uint8Array, verb: Verb): void {
   const line = String.fromCharCode(...bytes);
   if (FIRST_LINE.startsWith(line)) return;
   const why = line.startsWith(NAME)
     ? "the export has a later format, update this package"
     : "the bytes contain no export, expected the output of export()";
-  throw new PulsingRuntimeError(`Cannot import the entities: ${why}`, { kind: "not-decodable" });
+  throw new PulsingRuntimeError(`Cannot ${verb} the entities: ${why}`, { kind: "not-decodable" });
 }
 
 function headChecksum(length: number, frame: number): number {

@@ -7,7 +7,6 @@
  */
 
 import { PulsingRuntimeError } from "../../errors.ts";
-import { untilAborted } from "../../system/services/waiting.ts";
 import { isElsewhere, labelOf, notHere } from "../errors.ts";
 import type { KnownHost } from "../ownership/known_hosts.ts";
 import type { ImportOptions, ImportResult } from "./entity_management.ts";
@@ -20,7 +19,7 @@ import {
   sizeOf,
   type Step,
 } from "./transfer.ts";
-import { ExportReader } from "./export_format.ts";
+import { ExportReader, nextChunk } from "./export_format.ts";
 import type { HostCalls } from "./host_calls.ts";
 
 /** The most small entities in one call. */
@@ -41,12 +40,8 @@ export class Import {
     this.#calls = calls;
     this.#options = options;
     this.#maxBytes = batchBytes(limits);
-    this.#reader = new ExportReader(new RecordCodec(refs), async () => {
-      const { done, value } = await untilAborted(chunks.next(), calls.signal);
-      if (done) return undefined;
-      if (value instanceof Uint8Array) return value;
-      throw new TypeError("Cannot import the entities: expected chunks of bytes");
-    });
+    const more = () => nextChunk(chunks, calls.signal, "import");
+    this.#reader = new ExportReader(new RecordCodec(refs), more);
   }
 
   async run(): Promise<ImportResult> {

@@ -9,6 +9,7 @@ import {
   anything,
   boolean,
   callback,
+  type Check,
   check,
   checkArgument,
   checkOptions,
@@ -42,7 +43,8 @@ const IMPORT = {
   replace: boolean,
   from: nonEmptyText,
 } satisfies OptionTable<ImportOptions>;
-const BYTES = check<Uint8Array | AsyncIterable<Uint8Array>>(
+/** The check of the bytes of an export. */
+export const BYTES: Check<Uint8Array | AsyncIterable<Uint8Array>> = check(
   "a stream of bytes or a Uint8Array",
   (one) => one instanceof Uint8Array || Symbol.asyncIterator in Object(one),
 );

@@ -7,6 +7,7 @@
 import type { EntityKey } from "../../actor/entity_context.ts";
 import type { KnownHosts } from "../ownership/known_hosts.ts";
 import type { ExportOptions, ImportOptions, ImportResult } from "./entity_management.ts";
+import { chunksOf } from "./export_format.ts";
 import { exportBytes } from "./exporting.ts";
 import { HostCalls } from "./host_calls.ts";
 import { Import } from "./importing.ts";
@@ -37,9 +38,7 @@ export class Operations {
     source: Uint8Array | AsyncIterable<Uint8Array>,
     options: ImportOptions,
   ): Promise<ImportResult> {
-    const chunks = (async function* () {
-      yield* source instanceof Uint8Array ? [source] : source;
-    })();
+    const chunks = chunksOf(source);
     try {
       return await new Import(this.#calls, chunks, options).run();
     } finally {

@@ -64,9 +64,7 @@ export class RefTable {
 
   /** Makes a record of a reference or a proxy; `undefined` for other objects. */
   detach(value: object): RefRecord | undefined {
-    if (value instanceof ActorRef) return recordOf(value.target, "ref");
-    const ref = refOfProxy(value);
-    return ref === undefined ? undefined : recordOf(ref.target, "proxy");
+    return refRecordOf(value);
   }
 
   /**
@@ -108,6 +106,13 @@ export class RefTable {
       attachRef: (record) => this.attach(record),
     });
   }
+}
+
+/** Does what {@link RefTable.detach} does, for code that has no node. */
+export function refRecordOf(value: object): RefRecord | undefined {
+  if (value instanceof ActorRef) return recordOf(value.target, "ref");
+  const ref = refOfProxy(value);
+  return ref === undefined ? undefined : recordOf(ref.target, "proxy");
 }
 
 function malformed(fault: string): PulsingRuntimeError {

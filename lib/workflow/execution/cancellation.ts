@@ -14,7 +14,7 @@ import type { Envelope } from "../../actor/calls/envelope.ts";
 import { runAcrossTurns } from "../../actor/current_call.ts";
 import { cancelled, ended } from "../errors.ts";
 import type { Entry } from "../journal/history.ts";
-import type { RunHome } from "../run_home.ts";
+import type { ExecutionHome } from "../run_home.ts";
 import type { PendingEntry } from "./pending_entry.ts";
 import type { Ending } from "./run_end.ts";
 
@@ -29,12 +29,12 @@ export interface CancelTarget {
 
 /** Applies the journal's cancel to one execution. It does nothing in a run that is not cancelled. */
 export class Cancellation {
-  readonly #home: RunHome;
+  readonly #home: ExecutionHome;
   readonly #target: CancelTarget;
   readonly #controller = new AbortController();
   #heldEnding: Ending | undefined = undefined;
 
-  constructor(home: RunHome, target: CancelTarget) {
+  constructor(home: ExecutionHome, target: CancelTarget) {
     this.#home = home;
     this.#target = target;
   }

@@ -24,7 +24,7 @@ import { type Entry, hasEffects, nameOf } from "../journal/history.ts";
 import type { Journal } from "../journal/journal.ts";
 import type { Mismatch } from "../mismatches.ts";
 import type { RunControl } from "../run_control.ts";
-import type { RunHome } from "../run_home.ts";
+import type { ExecutionHome } from "../run_home.ts";
 import { type CheckedWaitOptions, checkName } from "../step_options.ts";
 import { WARNINGS } from "../warnings.ts";
 import { Cancellation } from "./cancellation.ts";
@@ -47,7 +47,7 @@ const BYTES_IN_A_ROW = 1_048_576;
 
 /** Runs a workflow's function once. After `stop`, none of the workflow's promises settles. */
 export class Execution {
-  readonly #home: RunHome;
+  readonly #home: ExecutionHome;
   readonly #journal: Journal;
   /** The context of the workflow's own code. */
   readonly #envelope: Envelope;
@@ -64,7 +64,7 @@ export class Execution {
   #fresh: Step[] = [];
   /** The steps that have an attempt, or wait for their turn as suspects. */
   readonly #active = new Set<Step>();
-  /** The steps that would have begun, and wait for `RunHome.mayBegin`. */
+  /** The steps that would have begun, and wait for `ExecutionHome.mayBegin`. */
   #postponed: Step[] = [];
   /** The entry behind each error that the workflow has got. */
   readonly #origins = new WeakMap<object, string>();
@@ -86,7 +86,7 @@ export class Execution {
   #isStopped = false;
 
   /** Calls the workflow in a microtask. `guard` is `undefined` unless this is a replay. */
-  constructor(home: RunHome, guard: ReplayCrashGuard | undefined) {
+  constructor(home: ExecutionHome, guard: ReplayCrashGuard | undefined) {
     this.#home = home;
     this.#journal = home.journal;
     this.#envelope = home.env.entity.envelope(home.journal.history.start?.user);
@@ -203,7 +203,9 @@ export class Execution {
   #passGate(outcome: Outcome | undefined): boolean {
     const mismatch = this.#isStopped ? undefined : this.#gate.pass(outcome);
     if (mismatch !== undefined) this.#pause(mismatch);
-    return !this.#isStopped;
+    if (this.#isStopped) return false;
+    this.#gate.release();
+    return true;
   }
 
   /** Stops the workflow where it is. A throw would run its `catch` and `finally`. */

@@ -5,14 +5,14 @@
  */
 
 import { type Entry, nameOf } from "../journal/history.ts";
-import type { RunHome } from "../run_home.ts";
+import type { ExecutionHome } from "../run_home.ts";
 import { WARNINGS } from "../warnings.ts";
 import type { PendingEntry } from "./pending_entry.ts";
 import type { Step } from "./step.ts";
 
 /** Watches one execution for mistakes. It only logs, and changes nothing that the workflow gets. */
 export class Mistakes {
-  readonly #home: RunHome;
+  readonly #home: ExecutionHome;
   readonly #pending: ReadonlyMap<string, PendingEntry>;
   /** For each turn, the name of its last entry that settled while another entry was still open. */
   readonly #winners = new Map<number, string>();
@@ -20,7 +20,7 @@ export class Mistakes {
   readonly #cancelledNames = new Set<string>();
 
   /** @param pending The entries that the execution has not settled yet. */
-  constructor(home: RunHome, pending: ReadonlyMap<string, PendingEntry>) {
+  constructor(home: ExecutionHome, pending: ReadonlyMap<string, PendingEntry>) {
     this.#home = home;
     this.#pending = pending;
   }

@@ -6,7 +6,7 @@
 
 import { changedKind, mayBeUndone } from "../errors.ts";
 import { type Entry, nameOf } from "../journal/history.ts";
-import type { RunHome } from "../run_home.ts";
+import type { ExecutionHome } from "../run_home.ts";
 import { WARNINGS } from "../warnings.ts";
 import {
   decideUnasked,
@@ -17,12 +17,12 @@ import {
 
 /** Compares one execution with the journal. An error that a method returns has to end the run. */
 export class Replay {
-  readonly #home: RunHome;
+  readonly #home: ExecutionHome;
   /** How often the workflow has asked for each name. */
   readonly #counts = new Map<string, number>();
   #isOver = false;
 
-  constructor(home: RunHome) {
+  constructor(home: ExecutionHome) {
     this.#home = home;
   }
 

@@ -18,14 +18,14 @@ import {
   refusedResult,
   threwEarly,
 } from "../mismatches.ts";
-import type { RunHome } from "../run_home.ts";
+import type { ExecutionHome } from "../run_home.ts";
 import type { Replay } from "./replay.ts";
 import { firstMissed, isBinding } from "./replay_rules.ts";
 import type { Outcome } from "./run_end.ts";
 
 /** The gate of one execution. A mismatch that a method returns has to pause the run. */
 export class ReplayGate {
-  readonly #home: RunHome;
+  readonly #home: ExecutionHome;
   readonly #replay: Replay;
   #isOpen = false;
   readonly #heldChanges: (() => void)[] = [];
@@ -35,7 +35,7 @@ export class ReplayGate {
   /** The first id that the workflow has asked for and the journal does not have. */
   #firstNew: string | undefined = undefined;
 
-  constructor(home: RunHome, replay: Replay) {
+  constructor(home: ExecutionHome, replay: Replay) {
     this.#home = home;
     this.#replay = replay;
   }
@@ -91,19 +91,17 @@ export class ReplayGate {
   }
 
   /**
-   * Opens the gate and makes the held changes, unless the replay has missed a recorded entry.
+   * Opens the gate, unless the replay has missed a recorded entry.
    *
    * @param outcome How the workflow has ended; `undefined` if it needs something new.
    */
   pass(outcome: Outcome | undefined): Mismatch | undefined {
-    if (!this.#isOpen) {
-      const mismatch = this.#findMissed(outcome);
-      if (mismatch !== undefined && !this.#home.isForced) return mismatch;
-      if (mismatch !== undefined) this.#bindingUnasked().forEach((entry) => this.#skip(entry));
-      this.#isOpen = true;
-      this.#home.onMatch(outcome);
-    }
-    this.release();
+    if (this.#isOpen) return undefined;
+    const mismatch = this.#findMissed(outcome);
+    if (mismatch !== undefined && !this.#home.isForced) return mismatch;
+    if (mismatch !== undefined) this.#bindingUnasked().forEach((entry) => this.#skip(entry));
+    this.#isOpen = true;
+    this.#home.onMatch(outcome);
     return undefined;
   }
 

@@ -9,8 +9,7 @@ import { captureScopes } from "../../world/async_scope.ts";
 import { childKey } from "../children/child_commands.ts";
 import type { Entry } from "../journal/history.ts";
 import { CONTROL, type RunControl } from "../run_control.ts";
-import type { RunEnvironment } from "../run_environment.ts";
-import type { RunHome } from "../run_home.ts";
+import type { ExecutionEnvironment, ExecutionHome } from "../run_home.ts";
 import {
   checkChildOptions,
   type CheckedChildOptions,
@@ -37,7 +36,7 @@ export type Ask = <T>(kind: Entry["kind"], name: string, plan: (id: string) => P
 
 /** Makes the first argument of a workflow's function. `signal` becomes `run.signal`. */
 export function runContext(
-  home: RunHome,
+  home: ExecutionHome,
   { signal, ask, control }: { signal: AbortSignal; ask: Ask; control: RunControl },
 ): WorkflowContext & { readonly [CONTROL]: RunControl } {
   const { user } = home.journal.history.start ?? {};
@@ -66,7 +65,7 @@ export function runContext(
 
 /** Encodes a child's arguments. Throws, in each replay too, if they or its id cannot be stored. */
 function planChild(
-  { entity, values }: RunEnvironment,
+  { entity, values }: ExecutionEnvironment,
   step: string,
   options: CheckedChildOptions,
 ): ChildPlan {

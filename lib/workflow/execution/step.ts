@@ -7,7 +7,7 @@
 import type { Attempt, StepCode } from "../attempt/attempt.ts";
 import { died } from "../errors.ts";
 import type { Entry } from "../journal/history.ts";
-import type { RunHome } from "../run_home.ts";
+import type { ExecutionHome } from "../run_home.ts";
 import { Suspects } from "./suspects.ts";
 
 /**
@@ -24,11 +24,11 @@ export class Step {
   /** The step's name and count, such as `"add#3"`. */
   readonly id: string;
   readonly code: StepCode;
-  readonly #home: RunHome;
+  readonly #home: ExecutionHome;
   /** Takes the step out of the suspects, while it waits for its turn among them. */
   #leaveSuspects: (() => void) | undefined = undefined;
 
-  constructor(home: RunHome, id: string, code: StepCode) {
+  constructor(home: ExecutionHome, id: string, code: StepCode) {
     this.#home = home;
     this.id = id;
     this.code = code;

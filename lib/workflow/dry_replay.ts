@@ -1,0 +1,108 @@
+/**
+ * Replays the runs of an export for `checkReplay`, with the same `Execution` as a host uses.
+ *
+ * Each replay is stopped at its gate, which comes before any step, wait or child begins.
+ *
+ * @module
+ */
+
+import { Envelope } from "../actor/calls/envelope.ts";
+import type { EntityKey } from "../actor/entity_context.ts";
+import type { ImportOptions } from "../entity/backup/entity_management.ts";
+import { WORKFLOW_PREFIX } from "../entity/key.ts";
+import { exportedEntities, type ExportedEntity } from "../entity/backup/exported_entities.ts";
+import { asError } from "../errors.ts";
+import { untilAborted } from "../system/services/waiting.ts";
+import { systemClock } from "../world/clock.ts";
+import { Execution } from "./execution/execution.ts";
+import type { Outcome } from "./execution/run_end.ts";
+import { Journal } from "./journal/journal.ts";
+import type { JournalRecord } from "./journal/journal_records.ts";
+import { Values } from "./journal/values.ts";
+import { isOpen, type RunSummary } from "./run/run_fields.ts";
+import { labelOfRun } from "./run_environment.ts";
+import type { ExecutionEnvironment, ExecutionHome } from "./run_home.ts";
+import type { WorkflowDefinition } from "./workflow_types.ts";
+
+/** How long the replay of one run may take, in case it awaits something outside of its steps. */
+const TIMEOUT_MS = 30_000;
+
+/** The parts of a home that an execution has no use for before its gate. */
+const INERT = {
+  attempts: { has: () => false, begin: beyondGate, abort: beyondGate },
+  mayBegin: false,
+  lacksSlot: false,
+  isForced: false,
+  write: () => Promise.resolve(),
+  writeSoon: beyondGate,
+  onReplayed: beyondGate,
+} satisfies Partial<ExecutionHome>;
+
+/** Yields each open run of an export. `message` says why it would pause or fail, if it would. */
+export async function* replayExport(
+  definition: WorkflowDefinition,
+  bytes: Uint8Array | AsyncIterable<Uint8Array>,
+  options: Pick<ImportOptions, "from" | "signal" | "onProgress">,
+): AsyncGenerator<{ id: EntityKey; message: string | undefined }, void> {
+  const { from = WORKFLOW_PREFIX + definition.name, signal = new AbortController().signal } =
+    options;
+  for await (const run of exportedEntities(bytes, { ...options, from, list: "journal" })) {
+    if (!isOpen(run.state as RunSummary)) continue; // the export is of a workflow
+    const journal = new Journal(systemClock, 0);
+    for (const item of run.items) journal.history.apply(run.codec.decode(item) as JournalRecord);
+    const message = await replay(environmentOf(run, definition), journal, signal);
+    yield { id: run.key, message };
+  }
+}
+
+async function replay(
+  env: ExecutionEnvironment,
+  journal: Journal,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  const verdict = Promise.withResolvers<string | undefined>();
+  const finish = (message: string | undefined) => {
+    execution.stop();
+    verdict.resolve(message);
+  };
+  const onOutcome = (outcome: Outcome | undefined) => {
+    const isCancelled = journal.history.cancel !== undefined;
+    if (outcome === undefined || "value" in outcome || isCancelled) return finish(undefined);
+    finish(`Cannot continue ${env.label}: it would fail (${asError(outcome.error)})`);
+  };
+  const execution = new Execution({
+    ...INERT,
+    env,
+    journal,
+    onMatch: onOutcome,
+    end: ({ outcome }) => onOutcome(outcome),
+    pause: ({ message }) => finish(message),
+  }, undefined);
+  const stuck = `Cannot replay ${env.label}: it awaits something outside of its steps`;
+  const timer = systemClock.setTimer(() => finish(stuck), TIMEOUT_MS);
+  try {
+    return await untilAborted(verdict.promise, signal);
+  } finally {
+    timer.cancel();
+    execution.stop();
+  }
+}
+
+function environmentOf(
+  { key, codec }: ExportedEntity,
+  definition: WorkflowDefinition,
+): ExecutionEnvironment {
+  const envelope = () => new Envelope(undefined, undefined);
+  return {
+    services: { clock: systemClock, service: beyondGate },
+    entity: { key, envelope, hasOlderHosts: false, warn: () => {} },
+    definition: { ...definition, version: definition.version ?? 1 },
+    workflow: definition.name,
+    label: labelOfRun(key, definition.name),
+    values: new Values(codec, Infinity),
+  };
+}
+
+function beyondGate(): never {
+  throw new Error("Cannot change a run: it is only being checked");
+}
