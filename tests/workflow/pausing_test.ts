@@ -250,6 +250,16 @@ test("a forced retry continues a paused run for good, and repeats no stored step
   assert.deepEqual(script.calls, ["old", "charge", "check"]);
 });
 
+test("a forced retry frees the name of a wait that has become a step", async () => {
+  for (const words of ["a b ?go", "new a b ?go"]) {
+    const script = new Script();
+    await using rig = await Rig.start(script.of("a ?b"), { version: 1 });
+    const run = await wakeUnder(rig, script.of(words));
+    await run.retry({ force: true });
+    assert.equal(await run.result(), words.replace("?go", "went"));
+  }
+});
+
 test("a child that a forced retry has left out does not pause the run when it ends", async () => {
   const body = (hasChild: boolean): Body => async (run, isChild) => {
     if (isChild) return await run.sleep("work", { afterMs: DAY });

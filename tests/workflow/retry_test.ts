@@ -133,3 +133,46 @@ test("the error of a failed or cancelled run is final in a step that awaits its 
     assert.deepEqual(await rig.steps(`${child} parent`), ["await#1 failed 1"]);
   }
 });
+
+/** A workflow whose bug aborts its open wait. */
+function aborting(shop: Shop, cleanUp: Body): Body {
+  return async (run) => {
+    const controller = new AbortController();
+    try {
+      const answer = run.waitFor("answer", { signal: controller.signal });
+      await shop.step(run, "charge");
+      assert.ok(!shop.isBroken);
+      return await answer;
+    } catch (error) {
+      controller.abort();
+      await cleanUp(run);
+      throw error;
+    }
+  };
+}
+
+test("a retry reopens what a bug in the workflow's own code has aborted", async () => {
+  const shop = new Shop();
+  await using rig = await Rig.start(aborting(shop, () => {}));
+  const run = await rig.started();
+  for (const isBroken of [true, false]) {
+    await assert.rejects(run.result(), { errorName: "AssertionError" });
+    shop.isBroken = isBroken;
+    await run.retry();
+  }
+  await run.send("answer", 42);
+  assert.equal(await run.result(), 42);
+});
+
+test("an abort that the fixed code no longer makes is the failure that the next retry takes back", async () => {
+  const shop = new Shop();
+  await using rig = await Rig.start(aborting(shop, (run) => shop.step(run, "refund")));
+  const run = await rig.started();
+  await assert.rejects(run.result());
+  shop.isBroken = false;
+  await run.retry();
+  assert.equal((await rig.until("failed")).failedStep, "answer#1");
+  await run.retry({ force: true });
+  await run.send("answer", 42);
+  assert.equal(await run.result(), 42);
+});

@@ -142,7 +142,7 @@ export class ChildRuns {
     const { journal } = this.#home;
     const entry = journal.history.entries.get(step);
     journal.add({ kind: "childState", step, state });
-    if (entry === undefined || entry.end !== undefined) return; // forgotten, aborted or cancelled
+    if (entry?.kind !== "child" || entry.end !== undefined) return; // forgotten, aborted or cancelled
     if (error !== undefined) journal.add({ kind: "failed", step, error });
     else journal.add({ kind: "done", step, ...(value && { value }) });
     this.#home.onChildEnd(step);

@@ -70,6 +70,8 @@ export class Execution {
   readonly #origins = new WeakMap<object, string>();
   /** The step that has failed, if the workflow has asked for nothing since. */
   #lastFailure: string | undefined = undefined;
+  /** The index of the first abort that the workflow has made since its last result. */
+  #abortIndex: number | undefined = undefined;
   /** How many entries have been settled. */
   #settled = 0;
   /** How many of the pending entries are steps. */
@@ -180,7 +182,8 @@ export class Execution {
     } catch (error) {
       if (!this.#passGate({ error })) return;
       const origins = causeChain(error).map((one) => this.#origins.get(one));
-      this.#onReturn({ outcome: { error }, culprit: origins.find(Boolean) ?? this.#lastFailure });
+      const culprit = origins.find(Boolean) ?? this.#lastFailure;
+      this.#onReturn({ outcome: { error }, culprit, abortIndex: this.#abortIndex });
     }
   }
 
@@ -432,6 +435,7 @@ export class Execution {
     const { values } = this.#home.env;
     if (entry?.end !== undefined) return;
     if (entry !== undefined) this.#waits.delete(entry);
+    if (kind === "aborted") this.#abortIndex ??= journal.history.length;
     this.#ready.add(journal.history.length, pending);
     journal.add({ kind, step: pending.id, error: values.encodeError(error) });
     this.wake();
@@ -448,6 +452,7 @@ export class Execution {
     const entry = this.#entry(id) as Entry; // its end has made it ready
     this.#pending.delete(id);
     this.#settled++;
+    if (entry.end?.kind !== "aborted") this.#abortIndex = undefined;
     if (step !== undefined) this.#pendingSteps--;
     this.#gate.onSettled(entry);
     this.#mistakes.onSettled(pending, entry);
@@ -462,7 +467,8 @@ export class Execution {
         return;
       }
       const error = values.decodeError(entry.error);
-      if (entry.end?.kind === "failed") this.#origins.set(Object(error), id);
+      // An abort that this execution has not made is a failure, which a retry can take back.
+      if (entry.end?.kind !== "cancelled") this.#origins.set(Object(error), id);
       if (entry.end?.kind === "failed" && hasEffects(entry)) this.#lastFailure = id;
       reject(error);
     } catch (error) {

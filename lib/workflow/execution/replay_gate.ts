@@ -67,18 +67,13 @@ export class ReplayGate {
     return versions.run > versions.host ? newerVersion(label, versions) : undefined;
   }
 
-  /** Notes what the workflow asks for. With a `version`, it refuses another kind than is recorded. */
+  /** Notes what the workflow asks for, and checks it against the recorded kind. */
   checkAsk(id: string, kind: Entry["kind"]): Mismatch | undefined {
-    if (this.#isOpen) return undefined;
-    const { env: { definition, label }, journal: { history }, isForced } = this.#home;
-    const entry = history.entries.get(id);
-    if (entry === undefined) {
-      this.#firstNew ??= id;
-      return undefined;
-    }
-    this.#justAsked.push(entry);
-    if (entry.kind === kind || definition.version === undefined || isForced) return undefined;
-    return isBinding(entry, history) ? otherKind(label, entry, kind) : undefined;
+    const entry = this.#home.journal.history.entries.get(id);
+    if (entry === undefined) this.#firstNew ??= id;
+    else if (entry.kind === kind) this.#justAsked.push(entry);
+    else return this.#onOtherKind(entry, kind);
+    return undefined;
   }
 
   /** Refuses the result that the workflow has just got, unless a forced retry has skipped it. */
@@ -86,7 +81,7 @@ export class ReplayGate {
     const entry = this.#lastSettled;
     if (entry === undefined || entry.isSkipped) return undefined;
     if (!this.#home.isForced) return refusedResult(this.#home.env.label, entry, reason);
-    this.#skip(entry);
+    this.#drop(entry, "skipped");
     return undefined;
   }
 
@@ -99,9 +94,20 @@ export class ReplayGate {
     if (this.#isOpen) return undefined;
     const mismatch = this.#findMissed(outcome);
     if (mismatch !== undefined && !this.#home.isForced) return mismatch;
-    if (mismatch !== undefined) this.#bindingUnasked().forEach((entry) => this.#skip(entry));
+    if (mismatch !== undefined) {
+      for (const entry of this.#bindingUnasked()) this.#drop(entry, "skipped");
+    }
     this.#isOpen = true;
     this.#home.onMatch(outcome);
+    return undefined;
+  }
+
+  /** Pauses the run, or frees the id for its new kind. Otherwise `Replay.checkKind` fails the run. */
+  #onOtherKind(entry: Entry, kind: Entry["kind"]): Mismatch | undefined {
+    const { env: { definition, label }, journal: { history }, isForced } = this.#home;
+    if (definition.version === undefined) return undefined;
+    if (!isForced && isBinding(entry, history)) return otherKind(label, entry, kind);
+    if (isForced || entry.isSkipped || history.retry === "forced") this.#drop(entry, "forgotten");
     return undefined;
   }
 
@@ -125,9 +131,9 @@ export class ReplayGate {
   }
 
   /** A skipped step keeps its result, so it does not run again if the workflow comes to it later. */
-  #skip({ step }: Entry): void {
+  #drop({ step }: Entry, kind: "skipped" | "forgotten"): void {
     const { journal, attempts, env } = this.#home;
-    journal.add({ kind: "skipped", step });
+    journal.add({ kind, step });
     if (attempts.has(step)) attempts.abort(step, skipped(env.label));
   }
 }

@@ -22,6 +22,8 @@ export interface Ending {
   readonly outcome: Outcome;
   /** The step whose failure `retry` would take back. */
   readonly culprit?: string | undefined;
+  /** The index of the first abort that the workflow made as it threw, as in a `finally`. */
+  readonly abortIndex?: number | undefined;
   /** Whether `cancel({ force: true })` ends the run. */
   readonly isForced?: true;
 }
@@ -40,7 +42,7 @@ export function endRun(env: RunEnvironment, journal: Journal, ending: Ending): v
 function lastRecord(
   env: RunEnvironment,
   journal: Journal,
-  { outcome, culprit, isForced }: Ending,
+  { outcome, culprit, abortIndex, isForced }: Ending,
 ): RunRecord & { readonly kind: "end" } {
   const { entity, values, label } = env;
   if ("error" in outcome && !isExpected(outcome.error)) {
@@ -51,7 +53,8 @@ function lastRecord(
     return { kind: "end", state: "cancelled", error, ...(isForced && { isForced }) };
   }
   if ("error" in outcome) {
-    return { kind: "end", state: "failed", error: values.encodeError(outcome.error), culprit };
+    const error = values.encodeError(outcome.error);
+    return { kind: "end", state: "failed", error, culprit, ...(abortIndex && { abortIndex }) };
   }
   try {
     const value = values.encode(outcome.value, `the result of ${label}`);

@@ -265,11 +265,12 @@ export class History {
     for (const { step } of this.children?.open() ?? []) this.children?.update(step, { wish });
   }
 
-  /** Reopens the failed step, the steps that failed beside it, and the waits aborted after it. */
+  /** Reopens the failed step, the steps that failed beside it, and what the failure has aborted. */
   #retry({ isForced }: RecordOf<"retry">): void {
     if (this.cancelled !== undefined) this.#takeCancelBack(this.cancelled.index);
     const culprit = this.end?.culprit;
-    const failedIndex = this.entries.get(culprit ?? "")?.end?.index ?? Infinity;
+    const failedIndex = this.entries.get(culprit ?? "")?.end?.index;
+    const abortIndex = failedIndex ?? this.end?.abortIndex ?? Infinity;
     const lastStep = [...this.entries.values()].findLast(hasEffects);
     const lastBegunIndex = lastStep?.begunIndex ?? -1;
     this.end = undefined;
@@ -277,7 +278,7 @@ export class History {
     this.retryIndex = this.length;
     for (const entry of this.entries.values()) {
       const { step, end } = entry;
-      if (end?.kind === "aborted" && end.index > failedIndex) {
+      if (end?.kind === "aborted" && end.index >= abortIndex) {
         entry.end = undefined;
         entry.error = undefined;
       }

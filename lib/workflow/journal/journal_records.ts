@@ -58,6 +58,8 @@ export type RunRecord =
     readonly error?: StoredError;
     /** The step whose failure `retry` takes back. The name is stored, and so is fixed. */
     readonly culprit?: string | undefined;
+    /** The index of the first abort that the workflow made as it threw. `retry` takes those back. */
+    readonly abortIndex?: number;
     /** Whether a forced cancel has ended the run. The children are then cancelled by force too. */
     readonly isForced?: true;
   }

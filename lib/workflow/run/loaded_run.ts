@@ -390,6 +390,8 @@ export class LoadedRun implements RunHome, SideWork {
     const { journal } = this;
     for (const record of journal.records.splice(0)) records.push(record);
     for (const event of journal.output.splice(0)) emitted.push(event);
+    // Version 0.2.0 would take forgotten steps for done.
+    if (journal.history.generations.size > 0) this.env.entity.useLatestVersion();
     const facts = this.#facts;
     const leaseAction = planLease(facts, this.#lease);
     if (leaseAction === "hold") this.#lease.hold();
