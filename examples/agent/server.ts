@@ -51,7 +51,7 @@ export const Answer = pul.workflow("answer", async (run, question: ai.UIMessage)
     stopWhen: ai.isStepCount(MAX_MODEL_CALLS),
   });
   return await readAnswer(run, result, { save: (answer) => conversation.save(answer) });
-}, { ...storage, keepMs: 7 * 24 * 3_600_000 });
+}, { ...storage, version: 1, keepMs: 7 * 24 * 3_600_000 });
 
 /** Believes the name that a client gives. Check a session or a signed token here. */
 export function identify(request: Request) {

@@ -62,4 +62,4 @@ async function* model(question: string, signal: AbortSignal): AsyncGenerator<str
 }
 
 const system = await joinTestCluster({ logger: pul.silentLogger });
-pul.workflow("agent", agent, { system, storagePath: folder });
+pul.workflow("agent", agent, { version: 1, system, storagePath: folder });

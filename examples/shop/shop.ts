@@ -36,7 +36,7 @@ const Refund = pul.workflow("refund", async (run, cents: number) => {
   await run.sleep("cool off", { afterMs: 3_000 });
   await run.step("write", () => sleep(900));
   return "paid";
-}, { backend: "memory", keepMs: 600_000 });
+}, { version: 1, backend: "memory", keepMs: 600_000 });
 
 class StockActor {
   async reserve(item: string): Promise<void> {
