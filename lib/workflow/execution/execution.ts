@@ -15,7 +15,7 @@
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { currentEnvelope, outsideCalls, runAcrossTurns } from "../../actor/current_call.ts";
 import { PulsingTimeoutError } from "../../errors.ts";
-import { afterMicrotasks } from "../../world/after_microtasks.ts";
+import { afterTicks } from "../../world/after_ticks.ts";
 import { inMicrotask } from "../../world/microtask.ts";
 import { Attempt } from "../attempt/attempt.ts";
 import { hostsTooOld, insideStep, MAX_STEPS, quietRejection, tooManySteps } from "../errors.ts";
@@ -323,7 +323,7 @@ export class Execution {
     });
   }
 
-  readonly #queueTurn = (): void => afterMicrotasks(this.#turn);
+  readonly #queueTurn = (): void => afterTicks(this.#turn);
 
   readonly #turn = (): void => {
     if (this.#isStopped) return;
