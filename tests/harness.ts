@@ -125,7 +125,7 @@ export const sourceTest: typeof test = mixedTest;
  * Registers a test of a checker or a tool of the simulation. The short form runs it once, because a
  * simulated run is the same on both runtimes, byte for byte.
  */
-export const simulatorTest: typeof test = mixedTest;
+export const simulatorTest: typeof test = isLong || "Deno" in globalThis ? test : () => {};
 
 /**
  * Registers a test that is not run, with a reason that shows in the output.

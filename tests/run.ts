@@ -35,7 +35,8 @@ const HELP = `deno task test [deno] [bun] [node] [FOLDER|FILE...] [OPTION...]
 Runs the first tier of the tests, or both tiers of the given folders and files.
 
   deno, bun    the tests on this runtime; both if none is named
-  node         the tests of the gateway, the client, the node's port, the router and Python on Node
+  node         the tests of workflows, agents, the gateway, the client, the node's port, the router
+               and Python on Node
   FOLDER       only the tests in this folder of tests/, such as entity or queue/unit
   FILE         only this file, such as tests/lib/address_test.ts; it may be a *_check.ts
   --slow       only the second tier: stress tests, many processes, and bounds on real time
@@ -51,9 +52,20 @@ const OPTIONS = {
   help: { type: "boolean", short: "h" },
 } as const;
 
-/** The test files that also run on Node. */
-const ON_NODE =
-  /^tests\/(?:gateway\/|compatibility\/distances\/async_values_|world\/busy_loop_|python\/|transports\/(?:http_handler|hand_over)_|openai\/(?:official_client_|upstream\/))/;
+/** The folders and files whose tests also run on Node. */
+const ON_NODE: readonly string[] = [
+  "tests/ai/",
+  "tests/compatibility/distances/async_values_test.ts",
+  "tests/gateway/",
+  "tests/openai/official_client_test.ts",
+  "tests/openai/upstream/",
+  "tests/python/",
+  "tests/transports/hand_over_test.ts",
+  "tests/transports/http_handler_test.ts",
+  "tests/workflow/",
+  "tests/world/busy_loop_test.ts",
+  "tests/world/unit/after_ticks_test.ts",
+];
 
 /** Processes that run tests at the same time: more than two, as most of their time they wait. */
 const PROCESSES = 4;
@@ -139,12 +151,16 @@ function jobsOf(tier: Tier, request: Request): readonly Job[] {
     for (const part of partsOf(files)) {
       const name = `${tier}: ${part.name}`;
       for (const runtime of request.runtimes) {
-        const files = part.files.filter((file) => runtime !== "node" || ON_NODE.test(file));
+        const files = part.files.filter((file) => runtime !== "node" || runsOnNode(file));
         jobs.push({ name, files, mark, runtime, env, isLive });
       }
     }
   }
   return jobs;
+}
+
+function runsOnNode(file: string): boolean {
+  return ON_NODE.some((path) => file.startsWith(path));
 }
 
 /** Runs a job and counts its tests. */

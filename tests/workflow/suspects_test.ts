@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import process from "node:process";
 import { fileURLToPath } from "node:url";
-import { runtime, test } from "../harness.ts";
+import { ownRuntime, runtimeCommand } from "../../lib/testing/processes/child_process.ts";
+import { test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { never, ONCE, pause, Rig } from "./rig.ts";
 
@@ -115,11 +115,11 @@ test(
   async () => {
     await using folder = await temporaryFolder();
     const script = fileURLToPath(new URL("./late_await_script.ts", import.meta.url));
-    const run = runtime === "deno" ? ["run", "-A", "--no-check"] : ["run"];
+    const { command, args: run } = await runtimeCommand(ownRuntime);
     let printed = "";
     for (let start = 0; start < 7 && printed === ""; start++) {
       const args = [...run, script, folder.path, `${start}`];
-      printed = spawnSync(process.execPath, args, { encoding: "utf8", timeout: 60_000 }).stdout;
+      printed = spawnSync(command, args, { encoding: "utf8", timeout: 60_000 }).stdout;
     }
     assert.match(printed, /its code has killed its process 3 times/);
   },
