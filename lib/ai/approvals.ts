@@ -7,6 +7,7 @@
  * @module
  */
 
+import { isDeepStrictEqual } from "node:util";
 import type {
   Tool,
   ToolApprovalConfiguration,
@@ -16,8 +17,10 @@ import type {
 } from "ai";
 import { approvalEvent } from "../client/chat/answer_stream.ts";
 import { isPulsingError, PulsingBusinessError } from "../errors.ts";
+import { controlOf } from "../workflow/run_control.ts";
 import { plainData } from "./plain_data.ts";
 import { type Steps, withSignal } from "./steps.ts";
+import type { StoredCall } from "./verdicts.ts";
 
 /** The `runtimeContext` of the SDK's call, as `toolApproval` gets it. */
 export type ApprovalContext = Record<string, unknown>;
@@ -31,6 +34,14 @@ export interface ToolCall {
   readonly name: string;
   readonly input: unknown;
   readonly options: ToolExecutionOptions<unknown>;
+  /** The call as the model has made it, before a schema or a repair has changed it. */
+  readonly stored: StoredCall;
+}
+
+/** What an approval was asked for. The steps of 0.3.0 have no `toolCallId`. */
+interface Subject {
+  readonly input: unknown;
+  readonly toolCallId?: string;
 }
 
 /** The answer to a request for an approval. It is the `details` of the error of a denied call. */
@@ -81,21 +92,24 @@ export class Approvals {
   }
 
   /**
-   * Resolves when the call may run.
+   * Resolves when the call may run, with the input that it has to run with.
    *
    * @param onError Gets a failure that is not a denial, and throws it.
    * @throws {PulsingBusinessError} The call is denied. The SDK gives the message to the model.
    */
-  async ensureApproved(call: ToolCall, onError: (error: unknown) => Promise<never>): Promise<void> {
-    const decision = await this.#decide(call).catch(onError);
-    if (decision === undefined || decision.approved) return;
+  async approvedInput(
+    call: ToolCall,
+    onError: (error: unknown) => Promise<never>,
+  ): Promise<unknown> {
+    const { input, decision } = await this.#decide(call).catch(onError);
+    if (decision === undefined || decision.approved) return input;
     const reason = decision.reason ? `: ${decision.reason}` : "";
     const message = `Cannot call the tool "${call.name}": the call was denied${reason}`;
     throw new PulsingBusinessError(DENIED, message, decision);
   }
 
-  async #decide(call: ToolCall): Promise<Decision | undefined> {
-    const { name, input, options: { toolCallId, abortSignal } } = call;
+  async #decide(call: ToolCall): Promise<{ input: unknown; decision?: Decision }> {
+    const { name, options: { toolCallId, abortSignal } } = call;
     // The rule may look into a database, so a replay has to find its answer in the journal.
     const request = await this.#steps.take(`${name}:approval`, async ({ stepId }, show) => {
       const status = await this.#askRule(call);
@@ -105,18 +119,49 @@ export class Approvals {
       if (type === undefined || type === "not-applicable") return undefined;
       const isAutomatic = type !== "user-approval";
       const shown = isAutomatic ? { isAutomatic } : { reason };
+      for (const chunk of this.#correctionOf(call)) await show(chunk);
       await show({ type: "tool-approval-request", approvalId: stepId, toolCallId, ...shown });
-      // The input is stored for those who decide, as with `pulsing workflow`.
-      return { input: plainData(input), approvalId: stepId, type, reason };
+      return { input: plainData(call.input), toolCallId, approvalId: stepId, type, reason };
     });
-    if (request === undefined) return undefined;
+    if (request === undefined) return { input: call.input };
+    const input = await this.#inputFor(call, request);
     const { approvalId, type } = request;
     const answer = type === "user-approval"
       ? await this.#wait(approvalId, abortSignal)
       : { approved: type === "approved", reason: request.reason };
     const decision = { approvalId, ...answer };
     await this.#steps.show(`${name}:decision`, decisionChunks(toolCallId, decision));
-    return decision;
+    return { input, decision };
+  }
+
+  /** Shows a call again if a schema or a repair has changed it, so that users see what they approve. */
+  #correctionOf({ name: toolName, input: given, stored }: ToolCall): UIMessageChunk[] {
+    const input = plainData(given);
+    const isAsMade = stored.text !== undefined && isDeepStrictEqual(input, JSON.parse(stored.text));
+    if (isAsMade && stored.name === toolName) return [];
+    // The chunk replaces only a part of its own kind. A call that arrives whole and invalid is dynamic.
+    const dynamic = this.#tools[stored.name]?.type === "dynamic" ||
+      !(stored.isValid || stored.wasStreamed);
+    return [{ type: "tool-input-available", toolCallId: stored.id, toolName, input, dynamic }];
+  }
+
+  /**
+   * Returns the input that an approval was asked for. A replay may have computed another one.
+   *
+   * The run pauses if the stored input cannot take its place.
+   */
+  async #inputFor({ name, input, stored }: ToolCall, subject: Subject): Promise<unknown> {
+    const control = controlOf(this.#steps.run);
+    const plain = plainData(input);
+    if (isDeepStrictEqual(plain, subject.input)) return input;
+    if ((subject.toolCallId ?? stored.id) !== stored.id) {
+      const why = `has asked to approve another call of the tool "${name}"`;
+      await control.refuseResult(why, "restore the code that has made that call");
+    } else if (!isDeepStrictEqual(plain, input)) { // the tool expects instances, which are not stored
+      const why = `has asked to approve another input of the tool "${name}"`;
+      await control.refuseResult(why, "let its schema return the same input as before");
+    }
+    return subject.input;
   }
 
   /** Only `true` and `{ approved: true }` approve, since the event comes from a client. */

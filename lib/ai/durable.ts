@@ -8,6 +8,7 @@ import {
   checkArgument,
   isObject,
   list,
+  nonEmptyText,
   object,
   type OptionTable,
   readOptionBag,
@@ -36,12 +37,21 @@ type ToolApproval<Tools extends ToolSet> = ai.ToolApprovalConfiguration<Tools, A
 export interface DurableOptions<Tools extends ToolSet> {
   /** The model of a provider, such as `openai("gpt-5")`. An id alone is refused. */
   readonly model: ModelObject;
+  /**
+   * The name of the model's steps.
+   *
+   * A replay finds an answer by this name and its count, and does not compare requests. So a call of
+   * the SDK that a deploy adds needs a name of its own.
+   *
+   * @default "model"
+   */
+  readonly name?: string;
   /** The tools, as the SDK takes them. */
   readonly tools?: Tools;
   /** Which calls of tools need an approval, as in the SDK. `needsApproval` works too. */
   readonly toolApproval?: ToolApproval<NoInfer<Tools>>;
   /**
-   * The options of the step `"model"`, and of the step of each tool.
+   * The options of each tool's step, and under `model` those of the model's, whatever its `name`.
    *
    * A tool that throws is tried again only if its options have `attempts` or `retryAfter`.
    */
@@ -78,6 +88,7 @@ const RUN = check("the first argument of a workflow", (run) => "step" in Object(
 
 const OPTIONS = {
   model: required(check('a model object, such as openai("gpt-5")', isObject)),
+  name: nonEmptyText,
   tools: object,
   toolApproval: anything,
   steps: object,
@@ -88,9 +99,12 @@ const OPTIONS = {
 /**
  * Returns settings with which the AI SDK runs in a workflow, and continues after a crash.
  *
- * Each call of the model is a step `"model"`, and each `execute` a step with the name of its tool. The
- * steps emit what `chatTransport` reads. After a cancel, no model and no tool is called. A model from
- * `prepareStep` and the SDK's downloads are not durable.
+ * Each call of the model is a step, and each `execute` a step with the name of its tool. The steps emit
+ * what `chatTransport` reads. After a cancel, no model and no tool is called. The run pauses if a deploy
+ * has removed a tool that it has called.
+ *
+ * Wrap a model that `prepareStep` returns as `durable(run, { model, tools }).model`. Otherwise it is not
+ * durable, and its call of a tool with a rule of approval ends the run. The SDK's downloads are not durable.
  *
  * @param run The first argument of the workflow.
  * @param options The model and the tools.
@@ -131,18 +145,19 @@ export function durable<Tools extends ToolSet = Record<never, never>>(
   readOptionBag("durable", options ?? {}, OPTIONS);
   // The SDK checks the inputs and the contexts of tools, so their types do not matter from here on.
   const given = options as unknown as DurableOptions<Record<string, ai.Tool>>;
-  const { model, tools = {}, steps: stepOptions = {}, inWorkflow = [] } = given;
+  const { model, name = "model", tools = {}, steps: stepOptions = {}, inWorkflow = [] } = given;
   checkNames("steps", Object.keys(stepOptions), ["model", ...Object.keys(tools)]);
   checkNames("inWorkflow", inWorkflow, Object.keys(tools));
   const steps = new Steps(run, { isEmitting: given.emit ?? !isInToolOf(run) });
   const approvals = new Approvals(steps, { tools, policy: given.toolApproval });
-  const verdicts = new Verdicts(tools, (name) => approvals.hasRule(name));
+  const hasRule = (tool: string) => approvals.hasRule(tool);
+  const verdicts = new Verdicts(run, { tools, inWorkflow, hasRule });
   const durableTools = Object.entries(tools).map(([name, tool]) => {
     const plan = { name, options: stepOptions[name], isInWorkflow: inWorkflow.includes(name) };
     return [name, durableTool(tool, { ...plan, steps, approvals, verdicts })];
   });
   return {
-    model: durableModel(model, { steps, tools, verdicts, options: stepOptions["model"] }),
+    model: durableModel(model, { name, steps, tools, verdicts, options: stepOptions["model"] }),
     tools: Object.fromEntries(durableTools),
     toolApproval: (call) => approvals.takeContexts(call),
     maxRetries: 0,

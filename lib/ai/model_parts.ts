@@ -28,6 +28,34 @@ export function storedResult({ request: _, response, content, ...rest }: Generat
   };
 }
 
+/** Joins the parts of a stream into the answer that `doGenerate` would have given. */
+export function joinParts(parts: readonly ModelPart[], response: Streamed["response"]): Generated {
+  const content: object[] = [];
+  const result = { content, warnings: [], response: { ...response } };
+  const texts = new Map<string, { type: string; text: string }>();
+  for (const part of parts) {
+    const { type, ...fields } = part;
+    const [, kind, phase] = /^(text|reasoning)-(start|delta|end)$/.exec(type) ?? [];
+    if (kind !== undefined) {
+      const { id, delta = "", ...metadata } = Object(fields);
+      if (phase === "start") texts.set(`${kind} ${id}`, { type: kind, text: "" });
+      const text = Object(texts.get(`${kind} ${id}`));
+      if (phase === "start") content.push(text);
+      text.text += delta;
+      assignDefined(text, metadata);
+    } else if (type === "response-metadata") assignDefined(result.response, fields);
+    else if (type === "stream-start" || type === "finish") assignDefined(result, fields);
+    else if (!type.startsWith("tool-input-")) content.push(part);
+  }
+  return result as unknown as Generated; // a stored stream has a part "finish", with the other fields
+}
+
+function assignDefined(target: object, fields: object): void {
+  for (const [name, value] of Object.entries(fields)) {
+    if (value !== undefined) Reflect.set(target, name, value);
+  }
+}
+
 /** Undoes what {@link appendPart} and {@link storedResult} have done to a file. */
 export function fromStored<Part extends object>(part: Part): Part {
   return withFileUrl(part, (url) => new URL(url));

@@ -16,75 +16,129 @@ import {
   toUIMessageStream,
   wrapLanguageModel,
 } from "ai";
+import { controlOf } from "../workflow/run_control.ts";
 import type { StepOptions } from "../workflow/workflow_types.ts";
 import { restoreError, retryAfterOf } from "./model_errors.ts";
 import {
   appendPart,
   fromStored,
   type Generated,
+  joinParts,
   type Model,
   type ModelPart,
   type ModelRequest,
   storedResult,
+  type Streamed,
 } from "./model_parts.ts";
+import { plainData } from "./plain_data.ts";
 import { type Show, type Steps, withSignal } from "./steps.ts";
-import type { Verdicts } from "./verdicts.ts";
+import type { Verdict, Verdicts } from "./verdicts.ts";
 
 /** What the steps of a model need besides the model. */
 export interface ModelPlan {
+  readonly name: string;
   readonly steps: Steps;
   readonly tools: Readonly<Record<string, Tool>>;
   readonly verdicts: Verdicts;
   readonly options: StepOptions | undefined;
 }
 
-/** Wraps a model so that each of its calls is the step `"model"`. */
+/** An answer in the form in which it was asked for. After a deploy, the SDK may want the other. */
+type Answer = Generated | { readonly parts: ModelPart[]; readonly response: Streamed["response"] };
+
+/** The result of a model's step. */
+type StoredAnswer = Answer & { readonly calls: readonly Verdict[] };
+
+/** Calls the model within its step. */
+type Ask = (
+  request: ModelRequest & { abortSignal: AbortSignal },
+  show: (parts: ReadableStream<ModelPart>) => Promise<void>,
+) => Promise<Answer>;
+
+/** Wraps a model so that each of its calls is a step. */
 export function durableModel(given: Exclude<LanguageModel, string>, plan: ModelPlan): Model {
-  const { steps, verdicts, options } = plan;
-  const tools = declarationsOf(plan.tools);
-  const retryAfter: StepOptions["retryAfter"] = (error, step) =>
-    options?.retryAfter?.(error, step) ?? retryAfterOf(error);
-
-  async function take<T>(
-    request: ModelRequest,
-    body: (request: ModelRequest & { abortSignal: AbortSignal }, show: Show) => Promise<T>,
-  ): Promise<T> {
-    try {
-      return await steps.take(
-        "model",
-        ({ signal }, show) => body({ ...request, abortSignal: signal }, show),
-        withSignal({ ...options, retryAfter }, request.abortSignal),
-      );
-    } catch (error) {
-      throw restoreError(error);
-    }
-  }
-
   return wrapLanguageModel({
     model: given,
     middleware: {
       async wrapGenerate({ model, params }) {
-        const { calls, ...result } = await take(params, async (request, show) => {
+        const answer = await answerTo(params, plan, async (request, show) => {
           const result = await model.doGenerate(request);
-          if (steps.isEmitting) await showParts(await partsOf(result, request), { tools, show });
-          return { ...storedResult(result), calls: await verdicts.judge(result.content) };
+          if (plan.steps.isEmitting) await show(await partsOf(result, request));
+          return storedResult(result);
         });
-        verdicts.follow(result.content, calls);
+        const result = "parts" in answer ? joinParts(answer.parts, answer.response) : answer;
         return { ...result, content: result.content.map(fromStored) };
       },
 
       async wrapStream({ model, params }) {
-        const { parts, response, calls } = await take(params, async (request, show) => {
+        const answer = await answerTo(params, plan, async (request, show) => {
           const { stream, response } = await model.doStream(request);
           const parts: ModelPart[] = [];
-          await showParts(recording(stream, parts, request.abortSignal), { tools, show });
-          return { parts, response, calls: await verdicts.judge(parts) };
+          await show(recording(stream, parts, request.abortSignal));
+          return { parts, response };
         });
-        verdicts.follow(parts, calls);
-        return { stream: streamOf(parts.map(fromStored)), ...(response && { response }) };
+        const stream = "parts" in answer
+          ? streamOf(answer.parts.map(fromStored))
+          : await partsOf({ ...answer, content: answer.content.map(fromStored) }, params);
+        return { stream, ...(answer.response && { response: answer.response }) };
       },
     },
   });
+}
+
+/** Returns the answer of the next step, or pauses the run if today's code cannot use it. */
+async function answerTo(request: ModelRequest, plan: ModelPlan, ask: Ask): Promise<Answer> {
+  const { steps, verdicts } = plan;
+  const control = controlOf(steps.run);
+  const stored = await takeStep(request, plan, ask);
+  if (!isStoredAnswer(stored)) {
+    await control.refuseResult(
+      "has a result that is not an answer of a model",
+      'give durable another "name"',
+    );
+    return await answerTo(request, plan, ask); // a forced retry passes over that step
+  }
+  const { calls, ...answer } = stored;
+  verdicts.follow(contentOf(answer), calls);
+  const mismatch = verdicts.findMismatch(activeTools(request));
+  if (mismatch !== undefined) {
+    await control.refuseResult(mismatch, "keep the tool as it was until this run has ended");
+  }
+  return answer;
+}
+
+/** The result is unknown, since other code may have stored a step of this name. */
+async function takeStep(request: ModelRequest, plan: ModelPlan, ask: Ask): Promise<unknown> {
+  const { name, steps, verdicts, options } = plan;
+  const retryAfter: StepOptions["retryAfter"] = (error, step) =>
+    options?.retryAfter?.(error, step) ?? retryAfterOf(error);
+  try {
+    return await steps.take<StoredAnswer>(name, async ({ signal: abortSignal }, show) => {
+      const active = activeTools(request);
+      const tools = declarationsOf(plan.tools, active);
+      const answer = await ask(
+        { ...request, abortSignal },
+        (parts) => showParts(parts, { tools, show }),
+      );
+      return { ...answer, calls: await verdicts.judge(contentOf(answer), active) };
+    }, withSignal({ ...options, retryAfter }, request.abortSignal));
+  } catch (error) {
+    throw restoreError(error);
+  }
+}
+
+function isStoredAnswer(value: unknown): value is StoredAnswer {
+  const { calls, parts, content } = Object(value);
+  return Array.isArray(calls) && Array.isArray(parts ?? content);
+}
+
+function contentOf(answer: Answer): ModelPart[] | Generated["content"] {
+  return "parts" in answer ? answer.parts : answer.content;
+}
+
+/** The names of the tools that a request offers. The SDK refuses the calls of all others. */
+function activeTools({ tools = [] }: ModelRequest): Set<string> {
+  return new Set(tools.map(({ name }) => name));
 }
 
 /** A whole answer as the parts of a stream. */
@@ -155,13 +209,15 @@ async function showParts(
   const options = { sendStart: false, sendFinish: false, sendSources: true };
   for await (const chunk of toUIMessageStream({ stream, ...options })) {
     if (chunk.type === "error") throw errors[0] ?? new Error(chunk.errorText);
-    await show(chunk);
+    // A schema may turn the input of a call into instances, which cannot be stored.
+    await show("input" in chunk ? { ...chunk, input: plainData(chunk.input) } : chunk);
   }
 }
 
-/** The tools without their code: enough to check a call and to describe it. */
-function declarationsOf(tools: ModelPlan["tools"]): ToolSet {
-  const declarations = Object.entries(tools).map(([name, tool]) => {
+/** The active tools without their code: enough to check a call and to describe it. */
+function declarationsOf(tools: ModelPlan["tools"], active: ReadonlySet<string>): ToolSet {
+  const offered = Object.entries(tools).filter(([name]) => active.has(name));
+  const declarations = offered.map(([name, tool]) => {
     const { type, id, args, inputSchema, title, metadata } = Object(tool);
     return [name, { type, id, args, inputSchema, title, metadata }];
   });

@@ -1,7 +1,8 @@
 /** A tool whose calls are steps, or workflow code. */
 
 import type { Tool, ToolExecutionOptions, UIMessageChunk } from "ai";
-import { asError } from "../errors.ts";
+import { asError, PulsingRuntimeError } from "../errors.ts";
+import { controlOf } from "../workflow/run_control.ts";
 import type { StepContext, StepOptions, WorkflowContext } from "../workflow/workflow_types.ts";
 import { AsyncScope } from "../world/async_scope.ts";
 import type { Approvals } from "./approvals.ts";
@@ -35,6 +36,8 @@ export interface ToolPlan {
 
 type Execute = (options: DurableToolOptions) => unknown;
 
+const WRAP_MODEL = "wrap the model of prepareStep as durable(run, { model, tools }).model";
+
 /** The run of the tool in `inWorkflow` that is running. */
 const runOfTool = new AsyncScope<WorkflowContext>();
 
@@ -43,16 +46,17 @@ export function isInToolOf(run: WorkflowContext): boolean {
   return runOfTool.get() === run;
 }
 
-/** Wraps the `execute` of a tool. A tool without one is returned as it is. */
+/** Wraps the schema of a tool, and its `execute` if it has one. */
 export function durableTool(tool: Tool, plan: ToolPlan): Tool {
   const { execute } = tool;
-  if (execute === undefined) return tool;
   const { name, steps, approvals, verdicts } = plan;
+  const inputSchema = verdicts.schemaOf(name);
+  if (execute === undefined) return { ...tool, inputSchema };
   const call = plan.isInWorkflow ? callInWorkflow : callInStep;
   return {
     ...tool,
-    inputSchema: verdicts.schemaOf(name),
-    async execute(input: unknown, options: DurableToolOptions) {
+    inputSchema,
+    async execute(given: unknown, options: DurableToolOptions) {
       const { toolCallId } = options;
       const showError = async (error: unknown): Promise<never> => {
         // A step that has failed takes its output back, so another one shows the error.
@@ -60,12 +64,31 @@ export function durableTool(tool: Tool, plan: ToolPlan): Tool {
         await steps.show(`${name}:error`, [{ type: "tool-output-error", toolCallId, errorText }]);
         throw error;
       };
-      if (verdicts.hasRule(name)) {
-        await approvals.ensureApproved({ name, input, options }, showError);
-      }
+      const stored = verdicts.claim(name, toolCallId);
+      if (stored === undefined) await onUnstoredCall(plan);
+      const input = stored !== undefined && verdicts.hasRule(name, stored)
+        ? await approvals.approvedInput({ name, input: given, options, stored }, showError)
+        : given;
       return await call((own) => execute.call(tool, input, own), options, plan).catch(showError);
     },
   };
+}
+
+/**
+ * Handles a call that a replay may not make again. No approval can hold for it, and after a cancel
+ * only the end of the run stops its model.
+ */
+async function onUnstoredCall({ name, steps: { run }, approvals }: ToolPlan): Promise<void> {
+  const control = controlOf(run);
+  if (!approvals.hasRule(name) && !run.signal.aborted) {
+    return control.warn(`no stored model step has made a tool call: ${WRAP_MODEL}`, { tool: name });
+  }
+  const error = new PulsingRuntimeError(
+    `Cannot call the tool "${name}": no stored model step has made the call, ${WRAP_MODEL}, ` +
+      'and send approvals as events instead of in "messages"',
+    { kind: "not-deterministic" },
+  );
+  await control.fail(error);
 }
 
 function callInStep(

@@ -3,67 +3,141 @@
  *
  * Steps are matched by their name and count. If a new schema or a new rule of approval made a replay
  * skip or add one, later calls would get the results of others. So the step of the model stores a
- * verdict on each call, and replays follow it.
+ * verdict on each call, and replays follow it. Where they cannot, the run pauses.
  *
  * @module
  */
 
 import { asSchema, jsonSchema, type Schema, type Tool } from "ai";
+import type { WorkflowContext } from "../workflow/workflow_types.ts";
 import type { ModelPart } from "./model_parts.ts";
 
 type ToolCallPart = Extract<ModelPart, { type: "tool-call" }>;
-type Parts = readonly { readonly type: string }[];
+type Parts = readonly { readonly type: string; readonly id?: string }[];
+
+/** What becomes of the valid calls of a tool. The keys are stored, and the texts are for messages. */
+const MODES = {
+  step: "a step",
+  workflow: 'in "inWorkflow"',
+  external: 'without "execute"',
+  inactive: "not among the active tools",
+} as const;
 
 /** What the tools said about a call when the model made it. */
 export interface Verdict {
-  /** Whether the schema has accepted the input. */
+  /** Whether the tool was active, and its schema has accepted the input. */
   readonly isValid: boolean;
-  /** Whether the tool had a rule of approval. */
+  /** Whether the call has to pass the step that decides about its approval. */
   readonly hasRule: boolean;
+  /** Absent in the steps of 0.3.0, and for a tool that the SDK had but the model's `durable` did not. */
+  readonly mode?: keyof typeof MODES | undefined;
 }
 
-interface JudgedCall {
+/** A call of a tool in a stored answer. */
+export interface StoredCall extends Verdict {
+  readonly id: string;
   readonly name: string;
   /** The input as JSON. The SDK tells a schema nothing else, so that identifies the call. */
   readonly text: string | undefined;
-  readonly verdict: Verdict | undefined;
+  /** Whether the input has arrived in pieces. */
+  readonly wasStreamed: boolean;
+  /** The verdicts of the `durable` whose model has made the call. */
+  readonly source: Verdicts;
 }
 
-/** The verdicts on the calls of the latest answer, for one call of `durable`. */
+/** The tools of one call of `durable`. */
+interface ToolRules {
+  readonly tools: Readonly<Record<string, Tool>>;
+  readonly inWorkflow: readonly string[];
+  readonly hasRule: (name: string) => boolean;
+}
+
+/** What each `durable` of a run shares, since a model from `prepareStep` calls another one's tools. */
+interface RunCalls {
+  /** The calls that no tool has claimed. The journal has each of them, and so bounds their number. */
+  readonly unclaimed: StoredCall[];
+  /** The names of the tools that have a rule of approval in any `durable`. */
+  readonly ruled: Set<string>;
+  latest: readonly StoredCall[];
+}
+
+const callsByRun = new WeakMap<WorkflowContext, RunCalls>();
+
+/** Gives and follows the verdicts for one call of `durable`. */
 export class Verdicts {
   readonly #schemas: ReadonlyMap<string, Schema>;
-  readonly #hasRule: (name: string) => boolean;
-  #calls: readonly JudgedCall[] = [];
+  readonly #rules: ToolRules;
+  readonly #shared: RunCalls;
+  #latest: readonly StoredCall[] = [];
 
-  constructor(tools: Readonly<Record<string, Tool>>, hasRule: (name: string) => boolean) {
-    const entries = Object.entries(tools);
+  constructor(run: WorkflowContext, rules: ToolRules) {
+    const entries = Object.entries(rules.tools);
     this.#schemas = new Map(entries.map(([name, tool]) => [name, asSchema(tool.inputSchema)]));
-    this.#hasRule = hasRule;
+    this.#rules = rules;
+    this.#shared = callsByRun.get(run) ?? { unclaimed: [], ruled: new Set(), latest: [] };
+    callsByRun.set(run, this.#shared);
+    for (const [name] of entries) if (rules.hasRule(name)) this.#shared.ruled.add(name);
   }
 
   /** Judges the calls of a new answer by today's tools, within the step of the model. */
-  judge(parts: Parts): Promise<Verdict[]> {
+  judge(parts: Parts, active: ReadonlySet<string>): Promise<Verdict[]> {
     return Promise.all(
       parts.filter(isToolCall).map(async (call) => ({
-        isValid: await this.#isValid(call),
-        hasRule: this.#hasRule(call.toolName),
+        isValid: active.has(call.toolName) && await this.#isValid(call.toolName, inputOf(call)),
+        hasRule: this.#shared.ruled.has(call.toolName),
+        mode: this.#modeOf(call.toolName, active),
       })),
     );
   }
 
   /** Takes the stored verdicts of the answer that the SDK is about to get. */
   follow(parts: Parts, verdicts: readonly Verdict[]): void {
-    this.#calls = parts.filter(isToolCall).map((call, n) => ({
+    this.#latest = parts.filter(isToolCall).map((call, n) => ({
+      ...verdicts[n] as Verdict, // `judge` gives one for each call
+      id: call.toolCallId,
       name: call.toolName,
       text: JSON.stringify(inputOf(call)),
-      verdict: verdicts[n],
+      wasStreamed: parts.some(({ type, id }) =>
+        type === "tool-input-start" && id === call.toolCallId
+      ),
+      source: this,
     }));
+    this.#shared.latest = this.#latest;
+    this.#shared.unclaimed.push(...this.#latest);
   }
 
-  /** Whether a call of this tool has to pass the step that decides about its approval. */
-  hasRule(name: string): boolean {
-    const stored = this.#calls.find((call) => call.name === name);
-    return stored?.verdict?.hasRule ?? this.#hasRule(name);
+  /** Says why today's tools cannot follow the latest answer, in words that follow its step's id. */
+  findMismatch(active: ReadonlySet<string>): string | undefined {
+    for (const { name, mode } of this.#latest.filter(({ isValid }) => isValid)) {
+      const called = `has called the tool "${name}"`;
+      const today = this.#schemas.has(name) ? this.#modeOf(name, active) : undefined;
+      if (today === undefined) return `${called}, which durable no longer has`;
+      if (mode === undefined || mode === today) continue;
+      return `${called}, which was ${MODES[mode]} and is now ${MODES[today]}`;
+    }
+    return undefined;
+  }
+
+  /**
+   * Finds the stored call that the SDK executes. Each is found once, since some models repeat ids.
+   *
+   * `repairToolCall` may have given an invalid call another name.
+   */
+  claim(name: string, id: string): StoredCall | undefined {
+    const { unclaimed } = this.#shared;
+    const candidates = unclaimed.filter((call) => call.id === id);
+    const call = candidates.findLast((call) => call.name === name) ??
+      candidates.findLast((call) => !call.isValid);
+    if (call !== undefined) unclaimed.splice(unclaimed.indexOf(call), 1);
+    return call;
+  }
+
+  /** Whether a call that this tool has claimed has to pass the step that decides about its approval. */
+  hasRule(name: string, call: StoredCall): boolean {
+    const today = this.#rules.hasRule(name);
+    if (!this.#isAbout(name, call) || call.mode === "inactive") return today;
+    // The verdict of a `durable` that does not know the rule cannot lift it.
+    return call.hasRule || (today && !call.source.#rules.hasRule(name));
   }
 
   /** The schema of a tool, changed so that it agrees with the stored verdicts. */
@@ -71,24 +145,40 @@ export class Verdicts {
     const schema = this.#schemas.get(name) as Schema; // the name is that of a tool
     return jsonSchema(() => schema.jsonSchema, {
       validate: async (value) => {
-        const wasValid = this.#wasValid(name, value);
+        const call = this.#latestCall(name, value);
         const result = await schema.validate?.(value) ?? { success: true, value };
-        if (wasValid === undefined || wasValid === result.success) return result;
-        if (wasValid) return { success: true, value };
+        if (call === undefined || call.isValid === result.success) return result;
+        // Another `durable` may have a different tool of this name.
+        const isForeign = call.source !== this &&
+          await call.source.#isValid(name, value) !== result.success;
+        if (isForeign) return result;
+        if (call.isValid) return { success: true, value };
         const error = new TypeError("Cannot use this input: an earlier schema has refused it");
         return { success: false, error };
       },
     });
   }
 
-  #wasValid(name: string, input: unknown): boolean | undefined {
+  #latestCall(name: string, input: unknown): StoredCall | undefined {
     const text = JSON.stringify(input);
-    return this.#calls.find((call) => call.name === name && call.text === text)?.verdict?.isValid;
+    const calls = [...this.#shared.latest, ...this.#latest];
+    return calls.find((call) => this.#isAbout(name, call) && call.text === text);
   }
 
-  async #isValid(call: ToolCallPart): Promise<boolean> {
-    const schema = this.#schemas.get(call.toolName);
-    const input = inputOf(call);
+  /** Whether a verdict is about this tool. One without a mode holds only in its own `durable`. */
+  #isAbout(name: string, call: StoredCall): boolean {
+    return call.name === name && (call.source === this || call.mode !== undefined);
+  }
+
+  #modeOf(name: string, active: ReadonlySet<string>): Verdict["mode"] {
+    if (!active.has(name)) return "inactive";
+    if (!this.#schemas.has(name)) return undefined;
+    if (this.#rules.tools[name]?.execute === undefined) return "external";
+    return this.#rules.inWorkflow.includes(name) ? "workflow" : "step";
+  }
+
+  async #isValid(name: string, input: unknown): Promise<boolean> {
+    const schema = this.#schemas.get(name);
     if (schema === undefined || input === undefined) return false;
     try {
       return (await schema.validate?.(input))?.success ?? true;

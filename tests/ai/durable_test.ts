@@ -387,6 +387,7 @@ test("durable: an id in place of a model, and the name of no tool, are refused",
   const refused = (options: object) => () => durable(run, { model, ...options });
   assert.throws(refused({ model: "openai/gpt-5" }), /expected a model object/);
   assert.throws(refused({ model: undefined }), /expected a model object/);
+  assert.throws(refused({ name: "" }), /"name"/);
   assert.throws(refused({ inWorkflow: ["serch"] }), /"serch" in "inWorkflow"/);
   assert.throws(refused({ steps: { serch: {} } }), /"serch" in "steps"/);
   assert.throws(refused({ instructions: "" }), /"instructions"/);

@@ -79,8 +79,14 @@ export function outline({ parts }: UIMessage): string[] {
   });
 }
 
-/** The outline of the message that the SDK makes of the output of a run that has ended. */
+/** The outline of {@link messageOf}. */
 export async function pageOf(run: pul.WorkflowRun): Promise<string[]> {
+  const message = await messageOf(run);
+  return message === undefined ? [] : outline(message);
+}
+
+/** The message that the SDK makes of the output of a run that has ended. */
+export async function messageOf(run: pul.WorkflowRun): Promise<UIMessage | undefined> {
   const shown = new ShownChunks();
   const chunks = (await Array.fromAsync(run.output())).flatMap((event) => shown.read(event));
   const stream = new ReadableStream<UIMessageChunk>({
@@ -90,5 +96,5 @@ export async function pageOf(run: pul.WorkflowRun): Promise<string[]> {
     },
   });
   const messages = await Array.fromAsync(readUIMessageStream({ stream, terminateOnError: true }));
-  return messages.length === 0 ? [] : outline(messages.at(-1)!);
+  return messages.at(-1);
 }

@@ -1,0 +1,513 @@
+/** `durable` when a run is replayed, by the same code or by other code. */
+
+import assert from "node:assert/strict";
+import * as ai from "ai";
+import { z } from "zod";
+import type * as pul from "../../mod.ts";
+import { durable, type DurableOptions, readAnswer } from "../../lib/ai/mod.ts";
+import { joinParts, type ModelPart } from "../../lib/ai/model_parts.ts";
+import { test } from "../harness.ts";
+import { repetitions } from "../tools/test_length.ts";
+import { type Body, never, Rig } from "../workflow/rig.ts";
+import { type Line, messageOf, outline, pageOf, scripted, toolResults } from "./script.ts";
+
+type Options = Partial<DurableOptions<ai.ToolSet>>;
+type Loop = "generateText" | "streamText";
+
+/** What an agent does differently from the one of {@link Shop}. */
+interface Change extends Options {
+  readonly loop?: Loop;
+  /** Settings of the SDK. */
+  readonly sdk?: object;
+  /** The options of a second `durable`, whose model `prepareStep` returns. */
+  readonly wrapped?: Options;
+}
+
+const ORDER = z.object({ order: z.number() });
+const ASKING = { needsApproval: true };
+const POLICY = { toolApproval: { pay: "user-approval" } } as const;
+const payment = (order: unknown): Line => ["pay", { order }];
+
+function rawCall(toolName: string, order: unknown, more: object = {}): ModelPart {
+  const input = JSON.stringify({ order });
+  return { type: "tool-call", toolCallId: "same", toolName, input, ...more };
+}
+
+const BY_PROVIDER = { type: "provider", id: "shop.pay", args: {}, execute: undefined };
+
+function providerCall(toolName: string, more: object = {}): Line[] {
+  const call = rawCall(toolName, 1, { providerExecuted: true, ...more });
+  return [call, { type: "tool-result", toolCallId: "same", toolName, result: "found", ...more }];
+}
+
+function repairing(order: () => unknown): object {
+  return {
+    repairToolCall: async ({ toolCall }: { toolCall: object }) => {
+      return { ...toolCall, toolName: "pay", input: JSON.stringify({ order: await order() }) };
+    },
+  };
+}
+
+/** One run of an agent with the tool `pay`. After its code, the run waits for the event `"end"`. */
+class Shop {
+  rig!: Rig;
+  /** The calls in each answer of the model. After them, it says what the tools have answered. */
+  turns: Line[][] = [[payment(1)]];
+  readonly script = scripted((turn, request) => this.turns[turn] ?? [toolResults(request)]);
+  readonly paid: unknown[] = [];
+  readonly loop: Loop;
+  readonly options: pul.WorkflowOptions;
+
+  constructor(loop: Loop, options: pul.WorkflowOptions) {
+    this.loop = loop;
+    this.options = options;
+  }
+
+  tools(more: object = {}): { pay: ai.Tool } {
+    const execute = ({ order }: { order: number }) => {
+      this.paid.push(order);
+      return `paid ${order}`;
+    };
+    return { pay: ai.tool({ inputSchema: ORDER, execute, ...more }) };
+  }
+
+  agent({ loop = this.loop, sdk, wrapped, ...given }: Change = {}) {
+    const { model } = this.script;
+    return async (run: pul.WorkflowContext): Promise<string | undefined> => {
+      const settings = {
+        ...durable<ai.ToolSet>(run, { model, tools: this.tools(), ...given }),
+        prompt: "Hi",
+        stopWhen: ai.isStepCount(10),
+        prepareStep: () => wrapped && { model: durable(run, { model, ...wrapped }).model },
+        ...sdk,
+      };
+      if (loop === "generateText") return (await ai.generateText(settings)).text;
+      return outline(await readAnswer(run, ai.streamText(settings))).at(-1);
+    };
+  }
+
+  async start(code: Body): Promise<void> {
+    this.rig = await Rig.start(held(code), { idleMs: 100, ...this.options });
+    await this.rig.started();
+    await this.rest();
+  }
+
+  /** Replaces the host, and has the new one replay the run. */
+  async deploy(code: Body): Promise<void> {
+    await this.rig.crash(held(code));
+    await this.rig.at().send("end");
+    await this.rest();
+  }
+
+  /** Waits until the run has nothing to do and is unloaded. */
+  async rest(): Promise<pul.RunStatus> {
+    await this.rig.cluster.advance(3_000);
+    return await this.rig.at().status();
+  }
+
+  /** Answers each wait, the newest first, and returns the result. The run must not pause. */
+  async finish(answer: unknown = true): Promise<unknown> {
+    for (let round = 0; round < 50; round++) {
+      const { state, paused, waitingFor } = await this.rest();
+      assert.equal(paused, undefined);
+      if (state !== "waiting" && state !== "running") return await this.rig.at().result();
+      if (waitingFor.length > 0) await this.rig.at().send(waitingFor.at(-1)!, answer);
+    }
+    assert.fail("the run does not end");
+  }
+
+  /** Deploys code that has to pause the run before any new step. */
+  async assertPauses(code: Body, reason: RegExp): Promise<void> {
+    const stepIds = async () => (await this.rig.at().status()).steps.map(({ step }) => step);
+    const before = await stepIds();
+    const { waitingFor: [event] } = await this.rest();
+    await this.rig.crash(held(code));
+    await this.rig.at().send(event!, true);
+    assert.match((await this.rest()).paused?.error ?? "not paused", reason);
+    assert.deepEqual(await stepIds(), before);
+  }
+}
+
+function held(code: Body): Body {
+  return async (run) => {
+    const result = await code(run);
+    await run.waitFor("end");
+    return result;
+  };
+}
+
+const SETUPS: [Loop, pul.WorkflowOptions][] = [
+  ["generateText", {}],
+  ["streamText", { version: 1 }],
+  ["generateText", { version: 1 }],
+  ["streamText", {}],
+];
+
+/** Runs the body for both loops, and with and without a `version`. */
+function shopTest(name: string, body: (shop: Shop) => Promise<void>): void {
+  test(`durable: ${name}`, async () => {
+    for (const [loop, options] of SETUPS.slice(0, repetitions({ short: 2, long: 4 }))) {
+      const shop = new Shop(loop, options);
+      try {
+        await body(shop);
+      } catch (cause) {
+        throw new Error(`${loop} with ${JSON.stringify(options)}: ${cause}`, { cause });
+      } finally {
+        await shop.rig?.[Symbol.asyncDispose]();
+      }
+    }
+  });
+}
+
+const MISMATCHES: Record<string, (shop: Shop) => [before: Change, after: Change, RegExp]> = {
+  "is removed": () => [{}, { tools: {} }, /"pay", which durable no longer has/],
+  "is renamed": (shop) => [{}, { tools: { charge: shop.tools().pay } }, /no longer has/],
+  "is dynamic and removed": (shop) => {
+    return [{ tools: shop.tools({ type: "dynamic" }) }, { tools: {} }, /no longer has/];
+  },
+  "is the provider's and removed": (shop) => {
+    shop.turns = [providerCall("pay")];
+    return [{ tools: shop.tools(BY_PROVIDER) }, { tools: {} }, /no longer has/];
+  },
+  "is removed under a wrapped model": (shop) => {
+    return [{ wrapped: { tools: shop.tools() } }, { tools: {}, wrapped: {} }, /no longer has/];
+  },
+  "loses execute": (shop) => [{}, { tools: shop.tools({ execute: undefined }) }, /now without/],
+  "gains execute": (shop) => [{ tools: shop.tools({ execute: undefined }) }, {}, /was without/],
+  "moves into inWorkflow": () => [{}, { inWorkflow: ["pay"] }, /is now in "inWorkflow"/],
+  "moves out of inWorkflow": (shop) => {
+    return [{ tools: shop.tools({ execute: () => 1 }), inWorkflow: ["pay"] }, {}, /is now a step/];
+  },
+  "is dropped by activeTools": () => [{}, { sdk: { activeTools: [] } }, /not among the active/],
+};
+
+for (const [what, plan] of Object.entries(MISMATCHES)) {
+  shopTest(`a run pauses until the rollback if a tool that it has called ${what}`, async (shop) => {
+    const [before, after, reason] = plan(shop);
+    await shop.start(shop.agent(before));
+    const effects = [shop.paid.length, shop.script.requests.length];
+    await shop.assertPauses(shop.agent(after), reason);
+    await shop.rig.crash(held(shop.agent(before)));
+    await shop.finish();
+    assert.deepEqual([shop.paid.length, shop.script.requests.length], effects);
+  });
+}
+
+const HARMLESS: Record<string, (shop: Shop) => [before: Change, after: Change]> = {
+  "adds a tool that was called in vain": () => [{ tools: {} }, {}],
+  "adds such a tool without execute": (shop) => {
+    return [{ tools: {} }, { tools: shop.tools({ execute: undefined }) }];
+  },
+  "activates such a tool": () => [{ sdk: { activeTools: [] } }, {}],
+  "removes a tool that was inactive": () => [{ sdk: { activeTools: [] } }, { tools: {} }],
+  "loosens a schema under a wrapped model": (shop) => {
+    const tools = shop.tools({ inputSchema: z.object({ order: z.string() }) });
+    return [{ tools, wrapped: { tools } }, { wrapped: { tools: shop.tools() } }];
+  },
+};
+
+for (const [what, plan] of Object.entries(HARMLESS)) {
+  shopTest(`a refused call stays refused after a deploy that ${what}`, async (shop) => {
+    const [before, after] = plan(shop);
+    await shop.start(shop.agent(before));
+    await shop.deploy(shop.agent(after));
+    assert.match(String(await shop.finish()), /unavailable tool|Invalid input/);
+    assert.deepEqual([shop.paid, shop.script.requests.length], [[], 2]);
+    assert.equal((await pageOf(shop.rig.at()))[0], "pay output-error");
+  });
+}
+
+shopTest("a forced retry continues without a missing tool, also in later replays", async (shop) => {
+  shop.turns = [[payment(1)], [["ask", { order: 2 }]], [["ask", { order: 3 }]]];
+  const ask = shop.tools(ASKING).pay;
+  await shop.start(shop.agent({ tools: { ...shop.tools(), ask } }));
+  await shop.assertPauses(shop.agent({ tools: { ask } }), /model#1/);
+  await shop.rig.at().retry({ force: true });
+  assert.deepEqual([await shop.finish(), shop.paid], ["paid 3", [1, 2, 3]]);
+});
+
+shopTest("generateText and streamText continue each other's runs", async (shop) => {
+  shop.turns = [["One moment.", payment(1)]];
+  const tools = shop.tools(ASKING);
+  const loop = shop.loop === "streamText" ? "generateText" : "streamText";
+  await shop.start(shop.agent({ tools }));
+  await shop.deploy(shop.agent({ tools, loop }));
+  assert.deepEqual([await shop.finish(), shop.paid], ["paid 1", [1]]);
+  assert.equal(shop.script.requests.length, 2);
+  assert.match(JSON.stringify(shop.script.requests[1]!.prompt), /One moment\./);
+  assert.deepEqual(await pageOf(shop.rig.at()), ["One moment.", "pay output-available", "paid 1"]);
+});
+
+test("joinParts: texts are joined by their kind and id, and keep their metadata", () => {
+  const providerMetadata = { one: { signature: "s" } };
+  const end = { finishReason: { unified: "stop" }, usage: { inputTokens: { total: 3 } } };
+  const parts = [
+    { type: "stream-start", warnings: ["old"] },
+    { type: "response-metadata", id: "r" },
+    { type: "reasoning-start", id: "0" },
+    { type: "text-start", id: "0" },
+    { type: "text-delta", id: "0", delta: "a" },
+    { type: "reasoning-delta", id: "0", delta: "why", providerMetadata },
+    { type: "text-delta", id: "0", delta: "b" },
+    { type: "reasoning-end", id: "0", providerMetadata: undefined },
+    { type: "text-end", id: "0" },
+    { type: "tool-input-start", id: "same", toolName: "pay" },
+    rawCall("pay", 1),
+    { type: "text-start", id: "0" },
+    { type: "text-delta", id: "0", delta: "c" },
+    { type: "finish", ...end },
+  ] as ModelPart[];
+  assert.deepEqual(joinParts(parts, { headers: { a: "b" } }), {
+    content: [
+      { type: "reasoning", text: "why", providerMetadata },
+      { type: "text", text: "ab" },
+      rawCall("pay", 1),
+      { type: "text", text: "c" },
+    ],
+    warnings: ["old"],
+    response: { id: "r", headers: { a: "b" } },
+    ...end,
+  });
+});
+
+shopTest("an added call with its own name takes no stored answer", async (shop) => {
+  const triage = shop.agent({ name: "triage", model: scripted(() => ["Urgent"]).model });
+  await shop.start(shop.agent());
+  await shop.deploy((run) => Promise.all([triage(run), shop.agent()(run)]));
+  if (shop.options.version) await shop.rig.at().retry({ force: true }); // it precedes the wait
+  assert.deepEqual([await shop.finish(), shop.paid], [["Urgent", "paid 1"], [1]]);
+  assert.ok((await shop.rig.steps()).includes("triage#1 done 1"));
+});
+
+shopTest("a stored step of the model's name that is no answer pauses the run", async (shop) => {
+  await shop.start((run) => run.step("model", () => undefined));
+  await shop.assertPauses(shop.agent(), /model#1.*not an answer of a model.*"name"/);
+  await shop.rig.at().retry({ force: true });
+  assert.deepEqual([await shop.finish(), shop.paid], ["paid 1", [1]]);
+});
+
+/** Agents that take the order from `next`, so that a replay computes another input. */
+const CHANGING: Record<string, (shop: Shop, next: () => number) => Change> = {
+  "a default": (shop, next) => {
+    shop.turns = [[["pay"]]];
+    return { tools: shop.tools({ inputSchema: z.object({ order: z.number().default(next) }) }) };
+  },
+  "a transform of a dynamic tool": (shop, next) => {
+    const inputSchema = ORDER.transform(() => ({ order: next() }));
+    return { tools: shop.tools({ inputSchema, type: "dynamic" }) };
+  },
+  "a repair": (shop, next) => {
+    shop.turns = [[{ type: "tool-input-start", id: "same", toolName: "pay" }, rawCall("pay", "?")]];
+    return { sdk: repairing(next) };
+  },
+  "a repair of the name": (shop, next) => {
+    shop.turns = [[["Pay"]]];
+    return { sdk: repairing(next) };
+  },
+};
+
+for (const [what, plan] of Object.entries(CHANGING)) {
+  shopTest(
+    `a tool runs with the input that was shown for its approval, despite ${what}`,
+    async (shop) => {
+      let count = 10;
+      await shop.start(shop.agent({ ...plan(shop, () => ++count), ...POLICY }));
+      const order = count;
+      await shop.finish();
+      assert.ok(count > order);
+      assert.deepEqual(shop.paid, [order]);
+      const shown = (await messageOf(shop.rig.at()))!.parts.filter(ai.isToolUIPart);
+      assert.deepEqual(shown.map((part) => [ai.getToolName(part), part.input]), [["pay", {
+        order,
+      }]]);
+    },
+  );
+}
+
+shopTest("an approval for another input pauses a tool that expects instances", async (shop) => {
+  const agentFor = (host: string) => {
+    const inputSchema = ORDER.transform(({ order }) => ({ order: new URL(`${host}/${order}`) }));
+    return shop.agent({ tools: shop.tools({ inputSchema, ...ASKING }) });
+  };
+  await shop.start(agentFor("https://a.invalid"));
+  await shop.assertPauses(agentFor("https://b.invalid"), /another input of the tool "pay"/);
+  await shop.deploy(agentFor("https://a.invalid"));
+  await shop.finish();
+  assert.deepEqual(shop.paid.map((url) => Object(url).href), ["https://a.invalid/1"]);
+});
+
+shopTest("an approval for another call pauses the run", async (shop) => {
+  shop.turns = [[payment("?"), payment(2)]];
+  await shop.start(shop.agent({ ...POLICY, sdk: repairing(() => 1) }));
+  await shop.assertPauses(shop.agent(POLICY), /another call of the tool "pay"/);
+  assert.deepEqual(shop.paid, []);
+});
+
+shopTest("two calls of one tool with one id keep their own decisions", async (shop) => {
+  shop.turns = [[rawCall("pay", 1), rawCall("pay", 2)]];
+  await shop.start(shop.agent(POLICY));
+  await shop.rig.at().send((await shop.rest()).waitingFor[1]!, true);
+  await shop.finish(false);
+  assert.deepEqual(shop.paid, [2]);
+});
+
+shopTest("a pending approval under a wrapped model outlives its rule", async (shop) => {
+  const wrapped = { tools: shop.tools() };
+  await shop.start(shop.agent({ wrapped, ...POLICY }));
+  await shop.deploy(shop.agent({ wrapped }));
+  assert.match(String(await shop.finish(false)), /denied/);
+  assert.deepEqual(shop.paid, []);
+});
+
+shopTest("a new rule does not apply to the finished calls of a wrapped model", async (shop) => {
+  await shop.start(shop.agent({ wrapped: { tools: shop.tools() } }));
+  const tools = shop.tools(ASKING);
+  await shop.deploy(shop.agent({ tools, wrapped: { tools } }));
+  assert.deepEqual([await shop.finish(false), shop.paid], ["paid 1", [1]]);
+  assert.ok(!(await shop.rig.steps()).join().includes("approval"));
+});
+
+shopTest("a wrapped model with a looser schema does not loosen the tool's", async (shop) => {
+  shop.turns = [[payment("?")]];
+  await shop.start(shop.agent({ wrapped: { tools: shop.tools({ inputSchema: z.object({}) }) } }));
+  assert.match(String(await shop.finish()), /Invalid input/);
+});
+
+const UNSTORED: Record<string, (shop: Shop) => object> = {
+  "from prepareStep": ({ script: { model } }) => ({ prepareStep: () => ({ model }) }),
+  "with the id of a stored call": (shop) => {
+    shop.turns = [[rawCall("pay", 0)], [rawCall("pay", 1)]];
+    const { model } = shop.script;
+    return { prepareStep: (step: { stepNumber: number }) => step.stepNumber > 0 ? { model } : {} };
+  },
+  "approved in messages": () => {
+    const call = { type: "tool-call", toolCallId: "c", toolName: "pay", input: { order: 1 } };
+    const request = { type: "tool-approval-request", toolCallId: "c", approvalId: "a" };
+    const response = { type: "tool-approval-response", approvalId: "a", approved: true };
+    const messages = [
+      { role: "assistant", content: [call, request] },
+      { role: "tool", content: [response] },
+    ];
+    return { prompt: undefined, messages };
+  },
+};
+
+for (const [what, plan] of Object.entries(UNSTORED)) {
+  shopTest(
+    `a call that no stored step has made ends the run if its tool has a rule: ${what}`,
+    async (shop) => {
+      const agent = shop.agent({ ...POLICY, sdk: plan(shop) });
+      await shop.start((run) => agent(run).catch(() => "caught"));
+      await assert.rejects(shop.finish(), { kind: "not-deterministic", message: /prepareStep/ });
+      assert.ok(!shop.paid.includes(1));
+    },
+  );
+}
+
+shopTest("such a call of a tool without a rule warns, and ends a cancelled run", async (shop) => {
+  const { model, requests } = scripted(() => [payment(1)]);
+  const tools = shop.tools({ execute: never });
+  await shop.start(shop.agent({ tools, sdk: { prepareStep: () => ({ model }) } }));
+  assert.match(shop.rig.warnings.join(), /wrap the model of prepareStep/);
+  assert.deepEqual(await shop.rig.steps(), ["pay#1 running 1"]);
+  await shop.rig.at().cancel();
+  await assert.rejects(shop.finish(), { kind: "cancelled" });
+  assert.equal(requests.length, 2);
+});
+
+/** Agents that pay the orders 1 and 2, each once. */
+const UNCHANGED: Record<string, (shop: Shop) => Body> = {
+  "two approvals of one tool": (shop) => shop.agent(POLICY),
+  "a wrapped model without the tools": (shop) => shop.agent({ ...POLICY, wrapped: {} }),
+  "a wrapped model with a rule of its own": (shop) => {
+    return shop.agent({ wrapped: { name: "other", tools: shop.tools(), ...POLICY } });
+  },
+  "repeated ids, and calls that are invalid or the provider's": (shop) => {
+    const search = providerCall("search", { dynamic: true });
+    shop.turns = [[rawCall("pay", "?")], [...search, payment(1)], [rawCall("pay", 2)]];
+    return shop.agent(POLICY);
+  },
+  "a model that repairs calls": (shop) => (run) => {
+    shop.turns = [[payment("?"), payment(2)]];
+    const mend = shop.agent({ model: scripted(() => ["1"]).model, emit: false });
+    return shop.agent({ ...POLICY, sdk: repairing(() => mend(run).then(Number)) })(run);
+  },
+  "a sub-agent": (shop) => (run) => {
+    const { model } = scripted((turn) => turn === 0 ? [payment(0)] : ["Done"]);
+    const tools = shop.tools({ execute: () => shop.agent(POLICY)(run) });
+    return shop.agent({ model, tools, inWorkflow: ["pay"] })(run);
+  },
+  "concurrent agents with the same ids": (shop) => (run) => {
+    const agents = [{}, POLICY].map((rule, n) => {
+      const { model } = scripted((turn) => turn === 0 ? [payment(n + 1)] : ["Done"]);
+      return shop.agent({ model, emit: false, ...rule })(run);
+    });
+    return Promise.all(agents);
+  },
+};
+
+for (const [what, plan] of Object.entries(UNCHANGED)) {
+  shopTest(
+    `unchanged code that is unloaded after each step never pauses: ${what}`,
+    async (shop) => {
+      shop.turns = [[payment(1), payment(2)]];
+      const code = plan(shop);
+      let executions = 0;
+      await shop.start((run) => {
+        executions++;
+        let count = 0;
+        const { step } = run;
+        const thenWait = (...args: Parameters<typeof step>) =>
+          step(...args).finally(() => run.waitFor(`next ${count++}`));
+        return code(Object.assign(run, { step: thenWait }));
+      });
+      await shop.finish();
+      assert.deepEqual([shop.paid.sort(), shop.rig.warnings], [[1, 2], []]);
+      assert.ok(executions > 4);
+    },
+  );
+}
+
+shopTest("a replay repeats the fallback after the SDK's timeout of a model", async (shop) => {
+  const { model, requests } = scripted(() => [never]);
+  const slow = shop.agent({ model, sdk: { timeout: { stepMs: 500 } } });
+  await shop.start((run) => slow(run).catch(() => shop.agent(POLICY)(run)));
+  assert.deepEqual([await shop.finish(), shop.paid, requests.length], ["paid 1", [1], 1]);
+});
+
+shopTest("a replay repeats the timeout of a tool's step", async (shop) => {
+  const tools = shop.tools({ execute: never });
+  await shop.start(shop.agent({ tools, steps: { pay: { timeoutMs: 500 } } }));
+  assert.match(String(await shop.finish()), /Timeout/);
+  assert.equal(shop.script.requests.length, 2);
+});
+
+shopTest("only a version stops a replay after the SDK's timeout in a tool", async (shop) => {
+  const tools = shop.tools({ execute: never });
+  const slow = shop.agent({ tools, sdk: { timeout: { stepMs: 500 } } });
+  await shop.start((run) => slow(run).catch(() => "late"));
+  await shop.rig.at().send("end");
+  const { paused } = await shop.rest();
+  assert.equal(paused !== undefined, shop.options.version !== undefined);
+});
+
+for (const wrapped of [undefined, {}]) {
+  shopTest(
+    `steps in the form of 0.3.0 continue${wrapped ? " under a wrapped model" : ""}`,
+    async (shop) => {
+      const code = shop.agent({ ...POLICY, ...(wrapped && { wrapped }) });
+      await shop.start((run) => {
+        const { step } = run;
+        const oldStep = (name: string, body: (step: pul.StepContext) => unknown) =>
+          step(name, async (context) => {
+            const { toolCallId: _, calls, ...rest } = Object(await body(context));
+            return calls ? { ...rest, calls: [{ isValid: !wrapped, hasRule: !wrapped }] } : rest;
+          });
+        return code(Object.assign(run, { step: oldStep }));
+      });
+      await shop.deploy(code);
+      assert.deepEqual(shop.paid, []);
+      assert.deepEqual([await shop.finish(), shop.script.requests.length], ["paid 1", 2]);
+    },
+  );
+}
