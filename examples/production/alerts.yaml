@@ -31,6 +31,13 @@ groups:
           sum by (job) (increase(pulsing_errors_total{source="run"}[1h])) > 0
           or sum by (job) (increase(pulsing_workflow_run_duration_seconds_count{state="failed"}[1h])) > 0
         annotations: { summary: A run of a workflow has failed in the last hour }
+      # A rolling update may pause runs briefly. A node that has restarted counts a paused run only
+      # from its next try, up to 15 minutes later, so the alert outlasts that gap.
+      - alert: PulsingWorkflowsPaused
+        expr: sum by (job, workflow) (pulsing_workflow_paused) > 0
+        for: 5m
+        keep_firing_for: 20m
+        annotations: { summary: "Runs are paused; `pulsing workflow NAME --paused` says why" }
       - alert: PulsingMemberSuspect
         expr: avg_over_time(pulsing_members{status="suspect"}[5m]) > 0.2
         annotations: { summary: Members keep missing their probes }

@@ -39,12 +39,15 @@ export interface ClientRuns<R> extends ClientEntities<R> {
 export async function* listRuns(
   host: CallHost,
   name: string,
-  { prefix, state, after, limit = Infinity, ...options }: RunFilter & ClientCallOptions = {},
+  { prefix, state, paused, after, limit = Infinity, ...options }: RunFilter & ClientCallOptions =
+    {},
 ): AsyncGenerator<RunRow> {
   const callOptions = checkCallOptions(options);
+  // A gateway of 0.3.0 does not know the name `paused`.
+  const selection = { prefix, state, ...(paused !== undefined && { paused }) };
   let last = after;
   for (let left = limit; left !== 0; left -= Math.min(left, PAGE_ROWS)) {
-    const filter = { prefix, state, after: last, limit: Math.min(left, PAGE_ROWS) };
+    const filter = { ...selection, after: last, limit: Math.min(left, PAGE_ROWS) };
     const { reply } = new Call(host, ["workflow", name, "list"], [filter], callOptions);
     const page = await reply as RunRow[]; // the protocol says so
     yield* page;

@@ -14,7 +14,10 @@ import { isText } from "../options.ts";
 import { cancelRunning } from "../survey/causes.ts";
 import { parseKey } from "../survey/entity_queries.ts";
 import { counted } from "../survey/number_formats.ts";
+import { CANCEL_IS_KEPT, cancelRun, retryRun } from "../survey/run_steering.ts";
+import { needsEvent } from "../survey/workflow_queries.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
+import { hostOf } from "../system/services/service_host.ts";
 import { workflow } from "../workflow/workflow.ts";
 import type { WorkflowRun } from "../workflow/workflow_types.ts";
 
@@ -92,25 +95,31 @@ function isForRun(command: SteeringCommand): command is RunCommand {
 
 async function changeRun(system: ActorSystem, command: RunCommand): Promise<string> {
   const { kind, id } = command;
-  const force = command.force === true;
-  const run = runOf(system, command);
-  await (kind === "cancelRun" ? run.cancel({ force }) : run.retry({ force }));
-  return kind === "cancelRun" ? `Cancelled run "${id}".` : `Run "${id}" continues.`;
+  const run = {
+    workflow: command.workflow,
+    id: parseKey(id),
+    force: command.force === true,
+    timeoutMs: TIMEOUT_MS,
+    signal: hostOf(system).ended,
+  };
+  if (kind === "retryRun") return await retryRun(system, run);
+  const paused = await cancelRun(system, run);
+  return `Cancelled run "${id}".${paused ? ` ${CANCEL_IS_KEPT}` : ""}`;
 }
 
 /** A run keeps an event that it does not wait for, so a second click would answer a later wait. */
 async function sendEvent(system: ActorSystem, command: EventCommand): Promise<string> {
   const { id, event, value } = command;
   const run = runOf(system, command);
-  const { waitingFor } = await run.status({ lastSteps: 0 });
-  if (!waitingFor.includes(event)) {
+  const status = await run.status({ lastSteps: 0 });
+  if (!needsEvent(status, event)) {
     throw new Error(`Cannot send "${event}" to run "${id}": it no longer waits for this event`);
   }
   await run.send(event, value);
   return `Sent "${event}" to run "${id}".`;
 }
 
-function runOf(system: ActorSystem, command: RunCommand | EventCommand): WorkflowRun {
+function runOf(system: ActorSystem, command: EventCommand): WorkflowRun {
   return workflow(command.workflow).at(parseKey(command.id), { system })
     .$with({ timeoutMs: TIMEOUT_MS });
 }

@@ -23,7 +23,7 @@ import { routerOf } from "./node_entities.ts";
 import type { RecordCodec } from "./storage/record_codec.ts";
 import type { StoredList } from "./stored_collections.ts";
 
-export type { SideEnvelope, SideWork };
+export type { RunSearch, SideEnvelope, SideWork };
 export type { IndexedRun, RunQuery } from "./storage/run_index.ts";
 export { searchPauses } from "./ownership/known_hosts.ts";
 
@@ -88,6 +88,8 @@ export interface EntityInstance {
   breakCycles(streams: ReadonlySet<Envelope>, work: Iterable<SideEnvelope>): void;
   /** Sets what the host of the class waits for when it leaves. It serves its keys until then. */
   beforeHostEnds(finish: () => Promise<void>): void;
+  /** Sets who hears of each key, as JSON, that the host deletes or imports. Neither needs an instance. */
+  onRecordGone(listener: (key: string) => void): void;
   /** Lets the entity sleep now, unless it has something to do. */
   sleepIfIdle(): void;
   /** Ends the instance without another write. */
@@ -240,6 +242,10 @@ class CellInstance implements EntityInstance {
 
   beforeHostEnds(finish: () => Promise<void>): void {
     this.#cell.home.finishSideWork = finish;
+  }
+
+  onRecordGone(listener: (key: string) => void): void {
+    this.#cell.home.onRecordGone = listener;
   }
 
   sleepIfIdle(): void {

@@ -12,7 +12,14 @@ import type { StateCounts } from "../entity/storage/run_index.ts";
 import { prefixText } from "../entity/key.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { hostOf } from "../system/services/service_host.ts";
-import { queryOf, rowOf } from "../workflow/finding.ts";
+import {
+  findRuns,
+  isPaused,
+  queryOf,
+  readPauses,
+  rowOf,
+  rowWithPause,
+} from "../workflow/finding.ts";
 import { NO_RUNS, RUN_STATES } from "../workflow/workflow.ts";
 import type { RunCounts, RunFilter, RunRow } from "../workflow/workflow_types.ts";
 import { parsePrefixes } from "./entity_queries.ts";
@@ -27,6 +34,9 @@ const COUNT_MS = 500;
 export interface TypedFilter extends Omit<RunFilter, "prefix"> {
   /** The start of the runs' ids, as a person has typed it. */
   readonly prefix?: string | undefined;
+  readonly paused?: true | undefined;
+  /** Whether paused runs have their `paused` without that filter too. It reads each waiting run. */
+  readonly showsPauses?: boolean;
   readonly signal: AbortSignal;
 }
 
@@ -37,19 +47,22 @@ export interface RunOverview {
   readonly counts: RunCounts | undefined;
   /** Set if there is no index and the time was too short: the number of runs that were read. */
   readonly scanned?: number;
+  /** Set if the time was too short to look for all paused runs of the page. */
+  readonly isCutShort?: true;
 }
 
 /** The runs, the newest first. */
 export async function* runRows(
   system: ActorSystem,
   name: string,
-  { prefix, signal, ...filter }: TypedFilter,
+  { prefix, showsPauses, signal, ...filter }: TypedFilter,
 ): AsyncGenerator<RunRow> {
   const search = runSearch(hostOf(system), name, signal);
-  const lists = parsePrefixes(prefix).map((prefix) => search.list(queryOf({ ...filter, prefix })));
+  const lists = parsePrefixes(prefix).map((prefix) => findRuns(search, { ...filter, prefix }));
   let left = filter.limit ?? Infinity;
-  for await (const run of merged(lists)) {
-    yield rowOf(run);
+  const runs = showsPauses && !filter.paused ? readPauses(search, merged(lists)) : merged(lists);
+  for await (const run of runs) {
+    yield showsPauses || filter.paused ? rowWithPause(run) : rowOf(run);
     left--;
     if (left === 0) return;
   }
@@ -76,7 +89,13 @@ export async function runOverview(
   const filter = { ...given, signal: limit.signal };
   const hasIndex = await runSearch(services, name, limit.signal).hasIndex();
   if (!hasIndex) return await scannedOverview(system, name, filter);
-  const rows = await Array.fromAsync(runRows(system, name, filter));
+  const rows: RunRow[] = [];
+  try {
+    for await (const row of runRows(system, name, { ...filter, showsPauses: true })) rows.push(row);
+  } catch (error) {
+    if (!filter.paused || !limit.signal.aborted) throw error;
+    return { rows, counts: undefined, isCutShort: true };
+  }
   const countLimit = { timeoutMs: filter.prefix ? COUNT_MS : timeoutMs, signal: limit.signal };
   using counting = timeLimit(services.clock, "count the runs", countLimit);
   try {
@@ -94,12 +113,14 @@ async function scannedOverview(
 ): Promise<RunOverview> {
   const search = runSearch(hostOf(system), name, signal);
   const runs = new NewestRuns(queryOf(filter));
-  const overview = () => ({ rows: runs.toArray().map(rowOf), counts: total([runs.counts]) });
+  const all = new NewestRuns(queryOf({ limit: 0 }));
+  const overview = () => ({ rows: runs.toArray().map(rowWithPause), counts: total([all.counts]) });
   let scanned = 0;
   try {
     for (const one of parsePrefixes(prefix)) {
       for await (const batch of search.scan(prefixText(one))) {
-        runs.add(batch);
+        all.add(batch);
+        runs.add(filter.paused ? batch.filter(isPaused) : batch);
         scanned += batch.length;
       }
     }

@@ -8,9 +8,9 @@ import type { CallOptions } from "../actor/calls/call_options.ts";
 import type { EntityKey } from "../actor/entity_context.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { workflow } from "../workflow/workflow.ts";
-import type { RunAddress, RunState, RunStatus, StepStatus } from "../workflow/workflow_types.ts";
+import type { RunAddress, RunStatus, StepStatus } from "../workflow/workflow_types.ts";
 import { counted } from "./number_formats.ts";
-import type { Span } from "./workflow_queries.ts";
+import type { Span, Stateful } from "./workflow_queries.ts";
 
 /** The children that are shown of one run, and the runs that are read for one tree. */
 const MAX_CHILDREN = 20;
@@ -19,10 +19,9 @@ const MAX_RUNS = 100;
 const READ_MS = 2_000;
 
 /** A run in a tree. */
-export interface Branch extends RunAddress, Span {
+export interface Branch extends RunAddress, Span, Stateful {
   /** The run's entry in its parent, such as `"ask#3"`. */
   readonly step: string;
-  readonly state: RunState;
   /** The step or child whose failure has ended it. */
   readonly failedStep: string | undefined;
   readonly below: RunTree;
@@ -74,7 +73,8 @@ export async function readTree(
     const { state, startedAt, endedAt } = status ?? entry;
     const below = status === undefined ? { branches: [], omitted: [] } : await treeOf(status);
     const { workflow, id, step } = entry;
-    return { workflow, id, step, state, startedAt, endedAt, failedStep: status?.failedStep, below };
+    const { failedStep, paused } = status ?? {};
+    return { workflow, id, step, state, paused, startedAt, endedAt, failedStep, below };
   };
   const { status } = root;
   return await treeOf(

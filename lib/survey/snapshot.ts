@@ -16,6 +16,7 @@ import {
   ITS_READER,
   type RunningReport,
 } from "../system/diagnostic_reports.ts";
+import type { PauseFigures } from "../system/services/service_host.ts";
 import { type ActorRow, compareText, sortActors } from "./actor_rows.ts";
 import { sum } from "./number_formats.ts";
 import type { Findings, NodePoller } from "./node_poller.ts";
@@ -163,6 +164,17 @@ export function groupRows(queues: readonly QueueFigures[]): readonly GroupRow[] 
   return queues.flatMap((queue) =>
     (queue.groups.length > 0 ? queue.groups : [undefined]).map((group) => ({ queue, group }))
   );
+}
+
+/** The workflows that have paused runs, those with the most first. */
+export function pausedRunsIn({ nodes }: Snapshot): PauseFigures[] {
+  return byName(located(nodes, ({ pausedRuns }) => pausedRuns))
+    .map(([name, parts]) => ({
+      name,
+      runs: sum(parts, ({ runs }) => runs),
+      error: parts[0]?.error ?? "",
+    }))
+    .sort((one, other) => other.runs - one.runs);
 }
 
 /** Says why sums may be too low; `undefined` if all living nodes have reported everything. */

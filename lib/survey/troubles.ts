@@ -8,7 +8,7 @@ import { actorName, type ActorRow, labelOf } from "./actor_rows.ts";
 import { blockCause, delayTone, recentBlocks, runnerName } from "./causes.ts";
 import { age, ago, count, counted, duration, percent, sum } from "./number_formats.ts";
 import { omittedIn } from "./queue_queries.ts";
-import { groupRows, type Located, type Snapshot } from "./snapshot.ts";
+import { groupRows, type Located, pausedRunsIn, type Snapshot } from "./snapshot.ts";
 
 /** What the nodes have to be asked for {@link troublesIn}. */
 export const TROUBLE_QUERY: ReportQuery = { actors: 30, running: 200, folded: true };
@@ -30,7 +30,7 @@ export interface Trouble {
   /** The kind of problem, such as `"Hot actor"`. */
   readonly title: string;
   readonly tone: "bad" | "warn";
-  /** Who has it: `actor.method`, a queue, or the address of a node. */
+  /** Who has it: `actor.method`, a queue, a workflow, or the address of a node. */
   readonly subject: string;
   /** The figures that show it. */
   readonly text: string;
@@ -40,6 +40,7 @@ export interface Trouble {
   readonly lead:
     | { readonly kind: "log" }
     | { readonly kind: "actor" | "running" | "step"; readonly actor: string }
+    | { readonly kind: "paused"; readonly workflow: string }
     | { readonly kind: "jobs"; readonly queue: string; readonly group: string };
 }
 
@@ -58,6 +59,7 @@ export function troublesIn(snapshot: Snapshot, now: number): Trouble[] {
     ),
     ...snapshot.actors.flatMap(failingActor),
     ...failedJobs(snapshot),
+    ...pausedRuns(snapshot),
     ...longRunning(snapshot),
   ];
 }
@@ -185,6 +187,16 @@ function failedJobs({ queues, warnings }: Snapshot): Trouble[] {
     const lead = { kind: "jobs", queue, group } as const;
     return { title: "Failed jobs", tone: "bad", subject: `queue ${queue}`, text, lead };
   });
+}
+
+function pausedRuns(snapshot: Snapshot): Trouble[] {
+  return pausedRunsIn(snapshot).map(({ name, runs, error }) => ({
+    title: "Paused runs",
+    tone: "bad",
+    subject: `workflow ${name}`,
+    text: `${counted(runs, "run")}. ${runs > 1 ? "One of them: " : ""}${error}`,
+    lead: { kind: "paused", workflow: name },
+  }));
 }
 
 /** Lists long-running work. The same work on several nodes is one entry, for its oldest case. */

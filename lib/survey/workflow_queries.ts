@@ -4,10 +4,17 @@ import type { CallOptions } from "../actor/calls/call_options.ts";
 import { WORKFLOW_PREFIX } from "../entity/key.ts";
 import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
-import type { AttemptStatus, RunStatus, StepStatus } from "../workflow/workflow_types.ts";
+import type {
+  AttemptStatus,
+  RunPause,
+  RunState,
+  RunStatus,
+  StepStatus,
+} from "../workflow/workflow_types.ts";
 import { entityClasses, findClass } from "./entity_queries.ts";
 import type { ActorSearch } from "./node_lookup.ts";
-import { age, duration } from "./number_formats.ts";
+import { age, ago, duration } from "./number_formats.ts";
+import { pausedRunsIn, type Snapshot } from "./snapshot.ts";
 
 /** The tone of each state of a run, a step or an attempt. */
 export const RUN_TONES = {
@@ -15,6 +22,7 @@ export const RUN_TONES = {
   queued: "warn",
   running: "accent",
   waiting: "warn",
+  paused: "bad",
   done: "good",
   failed: "bad",
   lost: "bad",
@@ -29,12 +37,20 @@ export interface WorkflowRow {
   readonly hosts: number;
   readonly runs: number;
   readonly awake: number;
+  /** The paused runs that the nodes report; see {@link withPausedCounts}. */
+  readonly paused?: number;
 }
 
 /** A run, a step or an attempt. */
 export interface Span {
   readonly startedAt?: number | undefined;
   readonly endedAt?: number | undefined;
+}
+
+/** A run or a step, as far as {@link shownState} reads it. */
+export interface Stateful {
+  readonly state: RunState;
+  readonly paused?: RunPause | undefined;
 }
 
 /** All workflows, by name. */
@@ -46,6 +62,12 @@ export async function workflowRows(
   return classes.map(({ name, backend, hosts, awake, asleep }) => (
     { name: name.slice(WORKFLOW_PREFIX.length), backend, hosts, runs: awake + asleep, awake }
   ));
+}
+
+/** Adds to each workflow the number of its paused runs. No storage is read for that. */
+export function withPausedCounts(rows: readonly WorkflowRow[], snapshot: Snapshot): WorkflowRow[] {
+  const counts = new Map(pausedRunsIn(snapshot).map(({ name, runs }) => [name, runs]));
+  return rows.map((row) => ({ ...row, paused: counts.get(row.name) ?? 0 }));
 }
 
 /** @throws {PulsingRuntimeError} kind `"actor-not-found"`: no node hosts the workflow. */
@@ -62,6 +84,16 @@ export async function findWorkflow(
   });
 }
 
+/** The state that people see. For programs, a paused run is `"waiting"`. */
+export function shownState({ state, paused }: Stateful): RunState | "paused" {
+  return paused ? "paused" : state;
+}
+
+/** Says since when and why a run is paused. */
+export function pauseText({ at, error }: RunPause, now: number): string {
+  return `Paused ${ago(at, now)}. ${error}`;
+}
+
 /** How long something took, or has taken so far: `3 ms`, `4.2 s`, `3h`. */
 export function timeTaken({ startedAt, endedAt }: Span, now: number): string {
   if (startedAt === undefined) return duration(undefined);
@@ -75,8 +107,13 @@ export function stepLabel({ name, step }: StepStatus): string {
 }
 
 /** Whether a step is a wait that an event of its name would end now. */
-export function isOpenWait({ waitingFor }: RunStatus, { kind, state, name }: StepStatus): boolean {
-  return kind === "wait" && state === "waiting" && waitingFor.includes(name);
+export function isOpenWait(status: RunStatus, { kind, state, name }: StepStatus): boolean {
+  return kind === "wait" && state === "waiting" && needsEvent(status, name);
+}
+
+/** Whether a run waits for an event that it has not got. A paused run leaves its events untaken. */
+export function needsEvent({ waitingFor, untaken }: RunStatus, name: string): boolean {
+  return waitingFor.includes(name) && !untaken?.includes(name);
 }
 
 /** What an open step, sleep or wait is waiting for. */

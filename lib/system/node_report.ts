@@ -422,6 +422,15 @@ export interface NodeReport extends ServiceFigures {
   readonly models?: readonly ModelFigures[];
   /** The servers of a router that are down, as far as they fit; absent if there are none. */
   readonly downServers?: readonly DownServer[];
+  /** The workflows whose runs have paused on the node, as far as they fit; absent if none has. */
+  readonly pausedRuns?: readonly {
+    /** The name of the workflow. */
+    readonly name: string;
+    /** The runs that paused at their last try, which was on this node. */
+    readonly runs: number;
+    /** Why one of them is paused. */
+    readonly error: string;
+  }[];
   /** Empty unless the query asks for them. */
   readonly links: readonly LinkReport[];
   /** The longest-running work that matches the query, the oldest first. */

@@ -7,10 +7,17 @@
 import type { EntityKey } from "../actor/entity_context.ts";
 import type { EntityManagement, KeysOptions } from "../entity/backup/entity_management.ts";
 import { prefixText, SLOTS_KEY } from "../entity/key.ts";
-import { type IndexedRun, type RunQuery, runSearch } from "../entity/workflow_support.ts";
+import {
+  type IndexedRun,
+  type RunQuery,
+  type RunSearch,
+  runSearch,
+} from "../entity/workflow_support.ts";
 import { checkOption, oneOf } from "../options.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import { machineOf } from "../world/clock.ts";
+import { MAX_DELAY_MS } from "./run/pause.ts";
+import { pauseOf } from "./run/run_fields.ts";
 import { NO_RUNS, RUN_STATES } from "./workflow.ts";
 import type {
   ListedState,
@@ -22,8 +29,10 @@ import type {
 } from "./workflow_types.ts";
 
 const STATE = oneOf("not-started", ...RUN_STATES);
-/** How many records `keys` reads at a time. */
+/** How many records `keys` and `list` read at a time. */
 const BATCH = 64;
+/** The timer of a paused run is due within this time, even if the clocks of hosts differ. */
+const PAUSED_DUE_MS = 2 * MAX_DELAY_MS;
 
 /** A workflow, as one node reaches it. */
 export interface Searched {
@@ -36,12 +45,51 @@ export async function* listRuns(
   options: RunListOptions,
 ): AsyncGenerator<RunRow> {
   const { name, services } = searched;
-  const runs = runSearch(services, name, options.signal).list(queryOf(options));
+  const runs = findRuns(runSearch(services, name, options.signal), options);
   for (;;) {
     const { value: run } = await perform(searched, "list", () => runs.next());
     if (!run) return;
-    yield rowOf(run);
+    yield options.paused ? rowWithPause(run) : rowOf(run);
   }
+}
+
+/**
+ * Yields the runs that match, the newest first.
+ *
+ * No index knows of pauses, so `paused` reads the records of waiting runs. A paused run has a timer
+ * for its next try, which lets an index pass over the runs that wait for longer.
+ */
+export async function* findRuns(
+  search: RunSearch,
+  filter: RunFilter,
+): AsyncGenerator<IndexedRun, void> {
+  const query = queryOf(filter);
+  const { paused } = filter;
+  if (paused === undefined || query.limit === 0) return yield* search.list(query);
+  const states = query.states.filter((state) => state === "waiting");
+  const candidates = paused ? { ...query, states, dueWithinMs: PAUSED_DUE_MS } : query;
+  let left = query.limit;
+  for await (const run of readPauses(search, search.list({ ...candidates, limit: Infinity }))) {
+    search.signal.throwIfAborted();
+    if (isPaused(run) !== paused) continue;
+    yield run;
+    left--;
+    if (left === 0) return;
+  }
+}
+
+/** Yields the same runs, after it has read the records of those that may be paused. */
+export async function* readPauses(
+  search: RunSearch,
+  runs: AsyncIterable<IndexedRun>,
+): AsyncGenerator<IndexedRun, void> {
+  const read = (run: IndexedRun) => run.state === "waiting" ? search.withStored(run) : run;
+  for await (const batch of inBatches(runs)) yield* await Promise.all(batch.map(read));
+}
+
+/** Whether the record of a run has been read, and has a pause. */
+export function isPaused({ stored }: IndexedRun): boolean {
+  return pauseOf(Object(stored)) !== undefined;
 }
 
 export async function countRuns(
@@ -64,13 +112,9 @@ export async function* runKeys(
   const search = runSearch(services, name, options.signal);
   const ifInState = async (key: EntityKey) =>
     Object(await search.storedState(key)).state === state ? [key] : [];
-  const batch: EntityKey[] = [];
-  const matching = async () => (await Promise.all(batch.splice(0).map(ifInState))).flat();
-  for await (const key of keys) {
-    batch.push(key);
-    if (batch.length === BATCH) yield* await matching();
+  for await (const batch of inBatches(keys)) {
+    yield* (await Promise.all(batch.map(ifInState))).flat();
   }
-  yield* await matching();
 }
 
 /** Turns checked options into the query that hosts get. */
@@ -94,6 +138,12 @@ export function rowOf({ key, state, startedAt, endedAt, parent }: IndexedRun): R
   };
 }
 
+/** Like {@link rowOf}, with the pause of a run whose record has been read. */
+export function rowWithPause(run: IndexedRun): RunRow {
+  const paused = pauseOf(Object(run.stored));
+  return { ...rowOf(run), ...(paused && { paused }) };
+}
+
 /** Runs a search so that the simulator sees it as one wait, which a test can await. */
 async function perform<R>(
   { name, services }: Searched,
@@ -102,6 +152,15 @@ async function perform<R>(
 ): Promise<R> {
   const machine = machineOf(services.clock);
   return await (machine?.perform(() => `${method}() of workflow "${name}"`, begin) ?? begin());
+}
+
+async function* inBatches<T>(items: AsyncIterable<T>): AsyncGenerator<T[]> {
+  const batch: T[] = [];
+  for await (const item of items) {
+    batch.push(item);
+    if (batch.length === BATCH) yield batch.splice(0);
+  }
+  yield batch;
 }
 
 async function* withoutLimiter(keys: AsyncIterable<EntityKey>): AsyncGenerator<EntityKey> {

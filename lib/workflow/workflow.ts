@@ -85,6 +85,7 @@ const ID = check(
 export const RUN_FILTER: OptionTable<RunFilter> = {
   prefix: ID,
   state: check(`${STATE.expected}, or a list of them`, (one) => [one].flat().every(STATE.accepts)),
+  paused: boolean,
   after: check(
     "a row of an earlier list",
     (row) => isObject(row) && ID.accepts(row["id"]) && Number.isFinite(row["startedAt"]),

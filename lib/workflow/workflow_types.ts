@@ -516,6 +516,8 @@ export interface RunRow {
   readonly endedAt?: number;
   /** The run that has started this one as its child. */
   readonly parent?: RunAddress;
+  /** Since when and why the run is paused. Only the rows of `list({ paused: true })` have it. */
+  readonly paused?: RunPause;
 }
 
 /**
@@ -535,6 +537,8 @@ export interface RunFilter {
   readonly prefix?: string | readonly string[] | undefined;
   /** Selects only runs in this state, or in one of these. */
   readonly state?: ListedState | readonly ListedState[] | undefined;
+  /** Selects only the runs that are paused, or only the others. `limit` counts those that match. */
+  readonly paused?: boolean | undefined;
   /** The last row of the page before. That run need not exist any more. */
   readonly after?: Pick<RunRow, "id" | "startedAt"> | undefined;
   /** The most rows to list. By default there is no limit. */

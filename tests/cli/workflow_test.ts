@@ -5,6 +5,7 @@ import { runReport } from "../../lib/cli/text/workflow_tables.ts";
 import { NO_RUNS } from "../../lib/workflow/workflow.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
+import { declareOrders } from "../workflow/paused_orders.ts";
 import { inThisProcess } from "./running_command.ts";
 
 /** A node with a workflow that waits for an approval, and whose bank is closed at first. */
@@ -133,6 +134,8 @@ test("pulsing workflow refuses flags that would be ignored", async () => {
       "refund a --send x",
       "refund a --retry --limit 1",
       "refund a --force",
+      "refund --paused --counts",
+      "refund --paused --retry",
       "refund a --delete --force",
     ],
   ];
@@ -185,4 +188,49 @@ test("pulsing workflow shows the tree of a run, and leads to the child that has 
   assert.match(text, / more runs: pulsing workflow team --prefix '\["r"\]'$/m);
   assert.match(text, /^Caused by: pulsing workflow team '\["r","ask#25","ask#1"\]'$/m);
   assert.match(await textOfRun('["r","ask#1"]'), /^Child of: pulsing workflow team 'r'$/m);
+});
+
+test("pulsing status and pulsing workflow show paused runs, with the reason escaped", async () => {
+  await using system = await node();
+  const { runs, start, pause } = declareOrders(system);
+  await start("a", "b", "parent");
+  await pause("a", ["parent", "part#1"]);
+  const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });
+  const texts = {
+    "status": /^Paused runs: workflow order\n {2}2 runs. .*secret/m,
+    "workflow": /RUNS +PAUSED.*\norder +memory +1 +4 +2 /,
+    "workflow order": /^b +waiting .*\na +paused .*\n {2}Paused .*secret/m,
+    "workflow order a": /^paused, started .*\nPaused .*secret/,
+    "workflow order parent": /^└─ part#1 order paused .*secret/m,
+  };
+  for (const [words, expected] of Object.entries(texts)) {
+    const command = pulsing(`${words} --text`);
+    assert.equal(await command.code, 0);
+    assert.match(command.stdout, expected);
+    assert.ok(!command.stdout.includes("\x1b"));
+  }
+  const { paused, startedAt } = await runs.at("a").status();
+  const rows = await pulsing("workflow order --paused").values();
+  assert.deepEqual(rows.slice(1), [{ id: "a", state: "waiting", startedAt, paused }]);
+  const metrics = await (await fetch(`http://${system.addr}/metrics`)).text();
+  assert.match(metrics, /^pulsing_workflow_paused\{.*workflow="order".*\} 2$/m);
+});
+
+test("pulsing workflow --retry and --cancel say whether a run stays paused", async () => {
+  await using system = await node();
+  const { runs, start, pause, mend } = declareOrders(system);
+  await start("a", "b");
+  await pause("a", "b");
+  const run = (words: string) =>
+    inThisProcess({ PULSING_SEEDS: system.addr! })(`workflow order ${words}`);
+  assert.match((await run("a --retry").error(1)).message, /it is paused.*secret/);
+  const text = run("a --retry --text");
+  assert.equal(await text.code, 1);
+  assert.ok(text.stderr.includes("secret") && !text.stderr.includes("\x1b"));
+  const { paused } = await runs.at("b").status();
+  assert.deepEqual(await run("b --cancel").values(), [{ cancelled: "b", paused }]);
+  assert.deepEqual(await run("b --cancel --force").values(), [{ cancelled: "b" }]);
+  mend();
+  assert.deepEqual(await run("a --retry").values(), [{ retried: "a" }]);
+  assert.equal((await runs.at("a").status()).paused, undefined);
 });

@@ -8,6 +8,7 @@ import { gateway, type GatewayOptions } from "../../lib/gateway/mod.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import { systemClock } from "../../lib/world/clock.ts";
 import { eventually, test } from "../harness.ts";
+import { declareOrders } from "../workflow/paused_orders.ts";
 import { startRelay } from "./relay.ts";
 import { brief, by, byToken, startSite } from "./site.ts";
 
@@ -252,4 +253,24 @@ test("gateway: a user who is no longer allowed stops waiting for a result", asyn
   assert.equal(await site.call("a/result", [], by("ann")), "403 forbidden");
   await using cluster = await connect(site.url, { token: "ann" });
   await assert.rejects(cluster.workflow("echo").at("a").result(), { kind: "forbidden" });
+});
+
+test("gateway: a client lists paused runs, and learns the reason only with exposeErrors", async () => {
+  for (const exposeErrors of [false, true]) {
+    await using site = await startSite({ workflows: { order: ["list", "status"] }, exposeErrors });
+    const { start, pause } = declareOrders(site.system);
+    await start("a", "b");
+    await pause("a");
+    await using client = await connect(site.url);
+    const orders = client.workflow("order");
+    const { paused, startedAt } = await orders.at("a").status();
+    assert.equal(paused!.error.includes("secret"), exposeErrors);
+    const rows = await Array.fromAsync(orders.list({ paused: true }));
+    assert.deepEqual(rows, [{ id: "a", state: "waiting", startedAt, paused }]);
+    assert.deepEqual(await Array.fromAsync(orders.list({ paused: false }), ({ id }) => id), ["b"]);
+    assert.equal(
+      await brief(site.post("/workflows/order/list", [{ paused: 1 }])),
+      "400 invalid-message",
+    );
+  }
 });

@@ -8,6 +8,7 @@ import {
   assertFound,
   checkFinding,
   checkManyRuns,
+  checkPausedFilter,
   checkValues,
   declareFates,
 } from "../workflow/finding_rules.ts";
@@ -28,6 +29,7 @@ test("postgres: list and counts show each change through PgBouncer, and use the 
   await using bouncer = await PgBouncerProcess.start(server);
   await checkFinding(storageAt(bouncer.url));
   assert.deepEqual(await server.sql("SELECT count(*) FROM pulsing.runs"), [{ count: 18 }]);
+  await checkPausedFilter(storageAt(bouncer.url));
   if (isLong) await checkManyRuns(storageAt(bouncer.url, { schema: "many" }));
 });
 

@@ -5,6 +5,7 @@ import { NO_RUNS } from "../../lib/workflow/workflow.ts";
 import * as pul from "../../mod.ts";
 import { eventually } from "../harness.ts";
 import { isLong } from "../tools/test_length.ts";
+import { declareOrders } from "./paused_orders.ts";
 
 type Storage = Pick<pul.WorkflowOptions, "backend" | "storagePath" | "backendOptions">;
 type Fate = "done" | "failed" | "waiting";
@@ -57,6 +58,36 @@ export async function assertFound(runs: pul.Workflows<never>): Promise<void> {
       assert.deepEqual(await list({ after: expected[0], limit: 2 }), expected.slice(1, 3));
     }
   }
+}
+
+/** `paused` selects runs before `limit`, and works with each other filter. */
+export async function checkPausedFilter(storage: Storage): Promise<void> {
+  await using system = await startNode();
+  const { runs, start, pause, mend } = declareOrders(system, storage);
+  const ids = [..."123456"].map((n) => ["acme", n]);
+  await start(...ids, "text");
+  await runs.at(ids[5]!).cancel({ force: true });
+  await pause(ids[0]!, ids[2]!, "text");
+  const list = (filter: pul.RunFilter) => Array.fromAsync(runs.list(filter));
+  const found = async (filter: pul.RunFilter) =>
+    (await list(filter)).map(({ id }) => id.at(-1)).join("");
+  const prefix = ["acme"];
+  const [row] = await list({ paused: true, prefix });
+  const { paused, startedAt } = await runs.at(ids[2]!).status();
+  assert.deepEqual(row, { id: ids[2], state: "waiting", startedAt, paused });
+  assert.equal((await list({ paused: true })).length, 3);
+  assert.equal(await found({ paused: true, prefix, limit: 1 }), "3");
+  assert.equal(await found({ paused: true, prefix, after: row }), "1");
+  assert.equal(await found({ paused: true, prefix: "te" }), "t");
+  assert.equal(await found({ paused: true, limit: 0 }), "");
+  assert.equal(await found({ paused: true, state: "cancelled" }), "");
+  assert.equal(await found({ paused: false, limit: 4 }), "6542");
+  assert.equal(await found({ paused: false, state: "waiting" }), "542");
+  assert.ok((await list({})).every((one) => !("paused" in one)));
+  await assert.rejects(async () => await list({ paused: "yes" as never }), TypeError);
+  mend();
+  await runs.at("text").retry();
+  await eventually(async () => await found({ paused: true, prefix: "te" }) === "");
 }
 
 /** Every way in which a record can change shows in the next answer. */

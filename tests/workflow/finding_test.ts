@@ -13,6 +13,7 @@ import { temporaryFolder } from "../tools/temporary_folder.ts";
 import {
   checkFinding,
   checkManyRuns,
+  checkPausedFilter,
   checkValues,
   declareFates,
   startNode,
@@ -27,6 +28,11 @@ for (const backend of ["sqlite", "memory"] as const) {
   test(`list and counts show each start, end, retry, delete and import (${backend})`, async () => {
     await using folder = await temporaryFolder();
     await checkFinding(storageIn(folder.path));
+  });
+
+  test(`list selects paused runs, or the others, before its limit (${backend})`, async () => {
+    await using folder = await temporaryFolder();
+    await checkPausedFilter(storageIn(folder.path));
   });
 
   test(`arguments, events and results may have 16 MiB (${backend})`, async () => {

@@ -2,9 +2,11 @@
 
 import { parseKey } from "../../survey/entity_queries.ts";
 import { RUN_STATES, runCounts, runRows } from "../../survey/run_lists.ts";
+import { CANCEL_IS_KEPT, cancelRun, retryRun, type SteeredRun } from "../../survey/run_steering.ts";
 import { readTree } from "../../survey/run_tree.ts";
 import { inspectRun } from "../../survey/run_values.ts";
-import { findWorkflow, workflowRows } from "../../survey/workflow_queries.ts";
+import { Survey } from "../../survey/survey.ts";
+import { findWorkflow, withPausedCounts, workflowRows } from "../../survey/workflow_queries.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { workflow as workflowNamed } from "../../workflow/workflow.ts";
 import type { RunStatus, WorkflowRun } from "../../workflow/workflow_types.ts";
@@ -32,7 +34,7 @@ const ACTIONS = {
   delete: { run: remove, words: 2, flags: ["delete"] },
   counts: { run: count, words: 1, flags: ["counts", "prefix"] },
   show: { run: show, words: 2, flags: ["limit"] },
-  list: { run: list, words: 1, flags: ["state", "prefix", "limit"] },
+  list: { run: list, words: 1, flags: ["state", "paused", "prefix", "limit"] },
 } satisfies Record<string, Action<Found>>;
 
 export const workflow: Command = {
@@ -43,6 +45,7 @@ export const workflow: Command = {
     "Without a name, lists the workflows. With one, lists its runs, the newest first; with an id, shows that run with its arguments, steps, results and errors. An id is a word, or a JSON list of strings.",
   flags: {
     state: { value: "a,b", help: `List only the runs in these states: ${RUN_STATES.join(", ")}` },
+    paused: { help: "List only the runs that do not fit their code, each with the reason" },
     prefix: { value: "id", help: "Only the runs of this tenant, or with this id prefix" },
     counts: { help: "Count the runs in each state" },
     limit: {
@@ -56,15 +59,19 @@ export const workflow: Command = {
     },
     "event-id": { value: "id", help: "With --send: the run ignores later events with the same id" },
     cancel: { help: "Cancel the run; its catch and finally blocks still run" },
-    retry: { help: "Continue a failed run at its failed step" },
+    retry: {
+      help:
+        "Continue a failed run at its failed step, or try a paused run now; exits with 1 if it stays paused",
+    },
     force: {
       help:
-        "With --cancel: skip the clean-up. With --retry: discard the recorded steps that prevent the retry, such as a clean-up",
+        "With --cancel: skip the clean-up. With --retry: discard the recorded steps that prevent the retry, such as a clean-up, or that keep the run paused",
     },
     delete: { help: "Delete the run; its catch and finally blocks do not run" },
   },
   examples: {
     "Find the runs that have failed": "workflow refund --state failed",
+    "See which runs a deploy has paused, and why": "workflow refund --paused",
     "Count the runs of one tenant": "workflow refund --counts --prefix acme",
     "See the steps of one run": "workflow refund order-7",
     "See a run whose id includes a tenant": `workflow refund '["acme","order-7"]'`,
@@ -84,7 +91,11 @@ export const workflow: Command = {
     await using visitor = await visit();
     const { system } = visitor;
     if (name === undefined) {
-      const rows = await workflowRows(system, { timeoutMs, signal });
+      const [workflows, snapshot] = await Promise.all([
+        workflowRows(system, { timeoutMs, signal }),
+        new Survey(system, { timeoutMs, signal }).complete(),
+      ]);
+      const rows = withPausedCounts(workflows, snapshot);
       return await output.result(rows, (width) => workflowTable(rows, width));
     }
     workflowNamed(name); // checks the name
@@ -97,7 +108,8 @@ async function list(found: Found): Promise<void> {
   const { args, system, name, output, terminal: { clock, signal } } = found;
   const limit = limitOf(found);
   const filter = { state: args.choices("state", RUN_STATES), prefix: args.text("prefix"), limit };
-  const runs = runRows(system, name, { ...filter, signal });
+  const paused = args.has("paused") || undefined;
+  const runs = runRows(system, name, { ...filter, paused, showsPauses: !output.isJson, signal });
   if (output.isJson) {
     for await (const row of runs) await output.value(row);
     return;
@@ -151,16 +163,18 @@ async function cancel(found: Found): Promise<void> {
     throw new CommandError("failed", `Cannot cancel "${id}": it has ended as "${state}"`);
   }
   const force = found.args.has("force");
-  await runOf(found).cancel({ force });
-  const sequel = force ? "No more of its code runs." : "It ends after its clean-up.";
-  await output.result({ cancelled: parseKey(id) }, () => [[`Cancelled "${id}". ${sequel}`]]);
+  const paused = await cancelRun(found.system, steered(found));
+  const usual = force ? "No more of its code runs." : "It ends after its clean-up.";
+  const sequel = paused ? CANCEL_IS_KEPT : usual;
+  const json = { cancelled: parseKey(id), ...(paused && { paused }) };
+  await output.result(json, () => [[`Cancelled "${id}". ${sequel}`]]);
 }
 
 async function retry(found: Found): Promise<void> {
   const { id, output } = found;
   await statusOf(found);
-  await runOf(found).retry({ force: found.args.has("force") });
-  await output.result({ retried: parseKey(id) }, () => [[`Run "${id}" continues.`]]);
+  const outcome = await retryRun(found.system, steered(found));
+  await output.result({ retried: parseKey(id) }, () => [[outcome]]);
 }
 
 async function remove(found: Found): Promise<void> {
@@ -185,6 +199,10 @@ function started<Status extends RunStatus>(found: Found, status: Status): Status
 
 function runOf({ system, name, id, timeoutMs, terminal: { signal } }: Found): WorkflowRun {
   return workflowNamed(name).at(parseKey(id), { system }).$with({ timeoutMs, signal });
+}
+
+function steered({ name, id, args, timeoutMs, terminal: { signal } }: Found): SteeredRun {
+  return { workflow: name, id: parseKey(id), force: args.has("force"), timeoutMs, signal };
 }
 
 function limitOf({ args, output }: Found): number {

@@ -2,9 +2,10 @@
 
 import { shownKey } from "../../survey/entity_queries.ts";
 import { causeIn, linesOf, type RunTree } from "../../survey/run_tree.ts";
-import { isOpenWait, RUN_TONES, timeTaken } from "../../survey/workflow_queries.ts";
+import { isOpenWait, timeTaken } from "../../survey/workflow_queries.ts";
 import type { RunAddress, RunStatus } from "../../workflow/workflow_types.ts";
 import { type Line, toned } from "./style.ts";
+import { tonedState } from "./workflow_tables.ts";
 
 /** The tree below a run, and the commands that show its parent and the cause of its failure. */
 export function familyReport(
@@ -19,13 +20,14 @@ export function familyReport(
       const command = `pulsing workflow ${line.workflow} --prefix ${prefix}`;
       return [toned("dim", `${line.indent}${line.text}: ${command}`)];
     }
-    const { step, workflow, state } = line.branch;
+    const { step, workflow, paused } = line.branch;
     const time = ` ${timeTaken(line.branch, now)}`;
     return [
       toned("dim", line.indent),
       `${step} ${workflow} `,
-      toned(RUN_TONES[state], state),
+      tonedState(line.branch),
       time,
+      ...paused ? [toned("bad", `: ${paused.error}`)] : [],
     ];
   });
   const lines: Line[] = branches.length > 0 ? [[], ["Children"], ...branches] : [];

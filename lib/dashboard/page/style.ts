@@ -149,6 +149,7 @@ h3 { padding: 4px 0; color: var(--muted); font-size: 12px; font-weight: 500; }
 .branches { padding: 8px 0 12px; }
 .branch { display: grid; grid-template-columns: minmax(0, 1fr) 92px 60px; align-items: center; gap: 14px;
   padding: 3px var(--pad); font-size: 13px; }
+.branch p { grid-column: 1 / -1; margin: -10px 0 4px 24px; overflow-wrap: anywhere; }
 .branch .indent { font-family: monospace; white-space: pre; }
 .legend { padding: 0 var(--pad) 12px; font-size: 12px; text-align: right; }
 .card .alert { margin: 0 var(--pad) 14px; }

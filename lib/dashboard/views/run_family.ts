@@ -2,10 +2,11 @@
 
 import { shownKey } from "../../survey/entity_queries.ts";
 import { type Branch, causeIn, linesOf, type RunTree } from "../../survey/run_tree.ts";
-import { RUN_TONES, timeTaken } from "../../survey/workflow_queries.ts";
+import { timeTaken } from "../../survey/workflow_queries.ts";
 import type { RunAddress, RunStatus } from "../../workflow/workflow_types.ts";
 import { type Html, markup } from "../page/html.ts";
 import { card, link, toned } from "../page/parts.ts";
+import { statePill } from "./run_list.ts";
 
 /** The lines that lead up to the parent, and down to the child that has failed the run. */
 export function relatives({ parent, failedStep }: RunStatus, tree: RunTree): Html {
@@ -27,11 +28,12 @@ export function treeCard(tree: RunTree, now: number): Html | false {
 }
 
 function row(indent: Html, branch: Branch, now: number): Html {
-  const { step, workflow, state } = branch;
+  const { step, workflow, paused } = branch;
   return markup`<div class="branch">
     <span>${indent}${linkToRun(branch, step)}${toned("badge dim", workflow)}</span>
-    <span>${toned(`pill ${RUN_TONES[state]}`, state)}</span>
+    <span>${statePill(branch)}</span>
     <span class="number">${timeTaken(branch, now)}</span>
+    ${paused && markup`<p class="bad">${paused.error}</p>`}
   </div>`;
 }
 

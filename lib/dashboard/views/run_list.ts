@@ -3,16 +3,22 @@
 import { parseKey, shownKey } from "../../survey/entity_queries.ts";
 import { count, counted, sum } from "../../survey/number_formats.ts";
 import { RUN_STATES, runOverview } from "../../survey/run_lists.ts";
-import { RUN_TONES, timeTaken } from "../../survey/workflow_queries.ts";
+import { RUN_TONES, shownState, type Stateful, timeTaken } from "../../survey/workflow_queries.ts";
 import { hostOf } from "../../system/services/service_host.ts";
 import type { RunCounts, RunFilter, RunRow } from "../../workflow/workflow_types.ts";
-import { type Html, markup } from "../page/html.ts";
+import { type Html, markup, type Part } from "../page/html.ts";
 import { card, type Column, link, note, search, table, time, toned } from "../page/parts.ts";
 import { linkTo, type Place } from "../place.ts";
 import type { Scene } from "../view.ts";
 
 /** The runs on one page. */
 const PAGE_ROWS = 100;
+
+const REASON: Column<RunRow> = {
+  title: "Reason",
+  kind: "prose minor",
+  cell: (run) => run.paused?.error,
+};
 
 export async function runsCard(
   { system, place: given, timeoutMs }: Scene,
@@ -21,31 +27,48 @@ export async function runsCard(
   const place = { ...given, name };
   const state = RUN_STATES.find((one) => one === place.state);
   const after = positionIn(place.after);
-  const filter = { prefix: place.prefix, state, after, limit: PAGE_ROWS + 1, timeoutMs };
-  const { rows, counts, scanned } = await runOverview(system, name, filter);
+  const paused = place.state === "paused" || undefined;
+  const filter = { prefix: place.prefix, state, paused, after, limit: PAGE_ROWS + 1, timeoutMs };
+  const { rows, counts, scanned, isCutShort } = await runOverview(system, name, filter);
   const shown = rows.slice(0, PAGE_ROWS);
   const last = rows.length > PAGE_ROWS ? shown.at(-1) : undefined;
   const pages = [
     after && link({ ...place, after: "" }, "Newest"),
     last && link({ ...place, after: `${last.startedAt} ${shownKey(last.id)}` }, "Older"),
   ];
+  const columns = columnsOf(name, hostOf(system).clock.wallTime());
+  if (shown.some((row) => row.paused)) columns.splice(2, 0, REASON);
+  const flags = paused ? "--paused" : `--state ${state ?? "failed"}`;
+  const command = markup`<code>pulsing workflow ${name} ${flags}</code>`;
   const body = [
     markup`<p class="keys">${stateLinks(place, counts)}</p>`,
-    table(columnsOf(name, hostOf(system).clock.wallTime()), shown, "No such runs."),
+    table(columns, shown, isCutShort ? "None found so far." : "No such runs."),
     (after || last) && markup`<p class="keys pages">${pages}</p>`,
     scanned !== undefined && note([
       `This storage has no index, and only the first ${counted(scanned, "run")} by id were read. `,
       "Search for others, or use ",
-      markup`<code>pulsing workflow ${name} --state ${state ?? "failed"}</code>`,
+      command,
     ]),
+    isCutShort &&
+    note(["There was no time to check all waiting runs. For the rest, use ", command]),
   ];
   return card(`Runs of ${name}`, body, search(place, "prefix", "Tenant, or start of an id"));
 }
 
+/** The state of a run, in its colour. */
+export function statePill(run: Stateful): Part {
+  const state = shownState(run);
+  return toned(`pill ${RUN_TONES[state]}`, state);
+}
+
+/** Paused runs are among the waiting ones, and the index has no number for them. */
 function stateLinks(place: Place, counts: RunCounts | undefined): Html[] {
-  return (["", ...RUN_STATES] as const).map((state) => {
-    const runs = counts && (state ? counts[state] : sum(RUN_STATES, (one) => counts[one]));
-    return markup`<a class="${runs === 0 ? "dim" : state && RUN_TONES[state]}"
+  return (["", ...RUN_STATES, "paused"] as const).map((state) => {
+    const runs = state === "paused"
+      ? undefined
+      : counts && (state ? counts[state] : sum(RUN_STATES, (one) => counts[one]));
+    const tone = state === "" || state === "paused" ? "" : RUN_TONES[state];
+    return markup`<a class="${runs === 0 ? "dim" : tone}"
       href="${linkTo({ ...place, state, after: "" })}" aria-current="${
       String(state === place.state)
     }">
@@ -57,7 +80,7 @@ function columnsOf(name: string, now: number): Column<RunRow>[] {
   const linkOf = (key: string) => link({ view: "workflows", name, key }, key);
   return [
     { title: "Run", cell: ({ id }) => linkOf(shownKey(id)) },
-    { title: "State", cell: ({ state }) => toned(`pill ${RUN_TONES[state]}`, state) },
+    { title: "State", cell: statePill },
     { title: "Started", kind: "number minor", cell: ({ startedAt }) => time(startedAt) },
     { title: "Time", kind: "number", cell: (run) => timeTaken(run, now) },
   ];

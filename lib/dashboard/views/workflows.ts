@@ -7,10 +7,11 @@ import { inspectRun, preview, valuesOf } from "../../survey/run_values.ts";
 import {
   findWorkflow,
   isOpenWait,
+  pauseText,
   pendingCancelOf,
-  RUN_TONES,
   timeTaken,
   untakenIn,
+  withPausedCounts,
   type WorkflowRow,
   workflowRows,
 } from "../../survey/workflow_queries.ts";
@@ -33,7 +34,7 @@ import {
 import type { SteeringCommand } from "../steering.ts";
 import type { Scene, View } from "../view.ts";
 import { relatives, treeCard } from "./run_family.ts";
-import { runsCard } from "./run_list.ts";
+import { runsCard, statePill } from "./run_list.ts";
 import { timeline } from "./run_timeline.ts";
 
 const MAX_STEPS = 200;
@@ -45,6 +46,7 @@ const COLUMNS: readonly Column<WorkflowRow>[] = [
   { title: "Backend", cell: ({ backend }) => toned("dim", backend) },
   figure("Nodes", ({ hosts }) => hosts, { kind: "minor" }),
   figure("Runs", ({ runs }) => runs),
+  figure("Paused", ({ paused }) => paused, { tone: "bad" }),
   figure("In memory", ({ awake }) => awake, { kind: "minor" }),
 ];
 
@@ -53,7 +55,7 @@ export const workflows: View = {
   async render(scene) {
     const { system, place, timeoutMs } = scene;
     if (place.name && place.key) return await runCard(scene);
-    const rows = await workflowRows(system, { timeoutMs });
+    const rows = withPausedCounts(await workflowRows(system, { timeoutMs }), scene.snapshot);
     const name = (place.name ? rows.find((one) => one.name === place.name) : rows[0])?.name;
     const list = card("Workflows", table(COLUMNS, rows, "No node hosts a workflow."));
     return markup`${list}${name !== undefined && await runsCard(scene, name)}`;
@@ -66,7 +68,7 @@ async function runCard(scene: Scene): Promise<Html> {
   await findWorkflow(system, name, { timeoutMs, signal: hostOf(system).ended });
   const run = workflow(name).at(parseKey(key), { system }).$with({ timeoutMs });
   const status = await inspectRun(run, MAX_STEPS);
-  const { state, error, steps, stepCount } = status;
+  const { state, error, paused, steps, stepCount } = status;
   const now = hostOf(system).clock.wallTime();
   if (state === "not-started") return card(title, empty("There is no run with this id."));
   const tree = await readTree(system, { workflow: name, id: parseKey(key), status }, { timeoutMs });
@@ -74,6 +76,7 @@ async function runCard(scene: Scene): Promise<Html> {
     canSteer && isOpenWait(status, step) && eventForm(scene, step);
   const body = [
     error !== undefined && markup`<p class="alert bad">${error}</p>`,
+    paused && markup`<p class="alert bad">${pauseText(paused, now)}</p>`,
     relatives(status, tree),
     valuesOf(status).map(([title, value]) =>
       markup`<p class="value"><b>${title}</b> <code>${preview(value, MAX_VALUE_LENGTH)}</code></p>`
@@ -84,24 +87,29 @@ async function runCard(scene: Scene): Promise<Html> {
     note(untakenIn(status)),
   ];
   const aside = [
-    canSteer && buttonsFor(scene, status),
+    canSteer && [retryButtons(scene, status), cancelButtons(scene, status)],
     time(status.startedAt ?? NaN),
     markup`<span>${timeTaken(status, now)}</span>`,
-    toned(`pill ${RUN_TONES[state]}`, state),
+    statePill(status),
   ];
   return markup`${card(title, body, aside)}${treeCard(tree, now)}`;
 }
 
-/** A forced cancel is offered only when the usual one has not ended the run. */
-function buttonsFor({ place }: Scene, { state, cancelledAt, endedAt }: RunStatus): Html[] {
+function retryButtons({ place }: Scene, { state, paused }: RunStatus): Html[] {
+  if (state !== "failed" && !paused) return [];
   const run = { workflow: place.name, id: place.key };
-  if (state === "failed") {
-    const question = "Retry, and forget the steps that ran after the failure? They may run again.";
-    return [
-      button("Retry", { kind: "retryRun", ...run, force: false }),
-      button("Force retry", { kind: "retryRun", ...run, force: true }, question),
-    ];
-  }
+  const question = paused
+    ? "Continue without the recorded steps that the code does not ask for? A renamed step runs again, and code that throws fails the run."
+    : "Retry, and forget the steps that ran after the failure? They may run again.";
+  return [
+    button("Retry", { kind: "retryRun", ...run, force: false }),
+    button("Force retry", { kind: "retryRun", ...run, force: true }, question),
+  ];
+}
+
+/** A forced cancel is offered only when the usual one has not ended the run. */
+function cancelButtons({ place }: Scene, { cancelledAt, endedAt }: RunStatus): Html[] {
+  const run = { workflow: place.name, id: place.key };
   if (endedAt !== undefined) return [];
   if (cancelledAt === undefined) {
     return [button("Cancel", { kind: "cancelRun", ...run, force: false }, "Cancel this run?")];

@@ -70,6 +70,7 @@ export class EntityHost implements EntityHome, BackupHost {
   readonly counts = { wakes: 0, writes: 0, conflicts: 0 };
   isLeaving = false;
   finishSideWork: (() => Promise<void>) | undefined = undefined;
+  onRecordGone: ((key: string) => void) | undefined = undefined;
   /** Called when this host alone cannot reach the storage. */
   onOutage: (() => void) | undefined = undefined;
   readonly #alarms = new Alarms(this);
@@ -237,6 +238,7 @@ export class EntityHost implements EntityHome, BackupHost {
     const slot = this.slots.get(key);
     slot?.cell?.collections.notifyReset();
     slot?.renew();
+    this.onRecordGone?.(key);
     if (version === this.definition.version) this.watchers.onStored(key, { revision, state });
   }
 
@@ -244,6 +246,7 @@ export class EntityHost implements EntityHome, BackupHost {
     this.counts.writes++;
     this.#alarms.update(key, undefined);
     this.watchers.onDeleted(key);
+    this.onRecordGone?.(key);
   }
 
   warn(message: string, fields: LogFields): void {

@@ -44,6 +44,8 @@ export interface EntityHome {
   readonly isLeaving: boolean;
   /** Waits for the side work that has outlived its instances, when the host leaves. */
   finishSideWork: (() => Promise<void>) | undefined;
+  /** Is told each key whose record is deleted or replaced by an import. */
+  onRecordGone: ((key: string) => void) | undefined;
   warn(message: string, fields: LogFields): void;
   /** For what a correct class may do too. Repeats have the level `debug`, until it is declared again. */
   warnOnce(message: string, fields: LogFields): void;

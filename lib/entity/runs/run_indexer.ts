@@ -89,15 +89,17 @@ export class RunIndexer {
    */
   async *list(query: RunQuery): IndexWork<readonly IndexedRun[]> {
     if (!(yield* this.#untilCurrent())) return undefined;
-    const { prefix } = query;
-    if (prefix === tenantOf(prefix)) return await this.#index.newest(query);
+    const { prefix, dueWithinMs } = query;
+    const now = this.#host.services.clock.wallTime();
+    const dueBy = dueWithinMs === undefined ? undefined : Math.ceil(now + dueWithinMs);
+    if (prefix === tenantOf(prefix)) return await this.#index.newest(query, dueBy);
     const byKey = new NewestRuns(query);
     const byAge = new NewestRuns(query);
     let { after } = query;
     for await (const page of this.#pagesWithin(prefix)) {
       byKey.add(page);
       if (page.length < INDEX_PAGE) break;
-      const newest = await this.#index.newest({ ...query, after, limit: INDEX_PAGE });
+      const newest = await this.#index.newest({ ...query, after, limit: INDEX_PAGE }, dueBy);
       byAge.add(newest);
       if (byAge.isFull || newest.length < INDEX_PAGE) return byAge.toArray();
       after = newest.at(-1);

@@ -29,6 +29,11 @@ export class RunSearch {
     this.#calls = new HostCalls(owners, signal);
   }
 
+  /** Aborts with the caller's signal, or when the system ends. */
+  get signal(): AbortSignal {
+    return this.#calls.signal;
+  }
+
   /** Yields the runs that match, the newest first. */
   async *list(query: RunQuery): AsyncGenerator<IndexedRun, void> {
     let rest = query;
@@ -65,6 +70,11 @@ export class RunSearch {
     }
   }
 
+  /** Adds `stored` to a listed run, unless its record is gone or damaged. */
+  async withStored(run: IndexedRun): Promise<IndexedRun> {
+    return { ...run, stored: run.stored ?? (await this.#read(run.key))?.stored };
+  }
+
   /** The stored `state` of a key; `undefined` if it has no record. */
   async storedState(key: EntityKey): Promise<unknown> {
     const calls = this.#calls;
@@ -94,7 +104,9 @@ export class RunSearch {
   /** A damaged record is left out, as in the index. */
   async #read(text: string): Promise<IndexedRun | undefined> {
     try {
-      return runOf(text, await this.storedState(JSON.parse(text)));
+      const stored = await this.storedState(JSON.parse(text));
+      const run = runOf(text, stored);
+      return run && { ...run, stored };
     } catch (error) {
       if (isPulsingError(error, "storage-corrupt")) return undefined;
       throw error;

@@ -22,6 +22,8 @@ export interface IndexedRun {
   readonly endedAt: number | null;
   /** The run's parent, as JSON. */
   readonly parent: string | null;
+  /** The `state` of the run's entity, if its record was read. An index does not have it. */
+  readonly stored?: unknown;
 }
 
 /** A place in the order of runs: by the time of their start, and then by the UTF-8 of their keys. */
@@ -35,6 +37,8 @@ export interface RunQuery {
   /** Only runs that are older than this. */
   readonly after: RunPosition | undefined;
   readonly limit: number;
+  /** Lets an index leave out the runs that have no timer within this time. 0.3.0 ignores it. */
+  readonly dueWithinMs?: number;
 }
 
 /** The number of runs by state. A state without runs may be absent. */
@@ -52,8 +56,8 @@ export interface RunIndex {
    * @returns `undefined` once the index has all that was stored before the first of these calls.
    */
   catchUp(summarize: Summarize, after: string): Promise<string | undefined>;
-  /** The newest runs of the tenant in `prefix`. */
-  newest(query: RunQuery): Promise<readonly IndexedRun[]>;
+  /** The newest runs of the tenant in `prefix`; with `dueBy`, those that have a timer until then. */
+  newest(query: RunQuery, dueBy?: number): Promise<readonly IndexedRun[]>;
   /** One page of the runs whose keys begin with `prefix` and come after `after`, by key. */
   within(prefix: string, after: string | undefined): Promise<readonly IndexedRun[]>;
   counts(tenant: string): Promise<StateCounts>;

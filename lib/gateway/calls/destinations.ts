@@ -13,7 +13,7 @@ import type { Rule, Target } from "../exposure.ts";
 import type { GatewaySettings } from "../gateway_options.ts";
 import { entity } from "../../entity/entity.ts";
 import { workflow } from "../../workflow/workflow.ts";
-import { callRun, publicStatus } from "./run_calls.ts";
+import { callRun, publicStatus, withPublicPause } from "./run_calls.ts";
 import { isListing, listPage } from "./run_listing.ts";
 
 /** The most references or writers that are cached. With a `*`, clients can make up any number. */
@@ -45,7 +45,7 @@ export class Destinations {
       return method === "read" ? this.#read(name, call) : this.#publish(name, args[0], call);
     }
     const system = this.#system;
-    if (isListing(target)) return listPage(name, args, { system, signal: call.signal });
+    if (isListing(target)) return this.#listRuns(name, args, call);
     if (kind === "workflow") return this.#callRun(target, args, call);
     const actor = key === undefined ? this.#actor(name) : entity(name).at(key, { system }).$ref;
     return call.ask(actor, method, args, { timeoutMs }).catch((error) => {
@@ -53,6 +53,11 @@ export class Destinations {
       this.#logMissing(target);
       throw notFound(`${name}/${method}`);
     });
+  }
+
+  async #listRuns(name: string, args: unknown[], { signal }: ClientCall) {
+    const rows = await listPage(name, args, { system: this.#system, signal });
+    return this.#settings.exposeErrors ? rows : rows.map(withPublicPause);
   }
 
   async #callRun({ name, key = "", method }: Target, args: unknown[], call: ClientCall) {

@@ -12,7 +12,7 @@ import { isRefusalKind } from "../../failed_calls.ts";
 import type { ClientCall } from "../../http/client_call.ts";
 import { badRequest, HttpError, notHandled } from "../../http/http_error.ts";
 import { check, checkArgument, integer, nonEmptyText, readOptions } from "../../options.ts";
-import type { RunStatus, WorkflowRun } from "../../workflow/workflow_types.ts";
+import type { RunRow, RunStatus, WorkflowRun } from "../../workflow/workflow_types.ts";
 import type { Target } from "../exposure.ts";
 import { checkedFilter } from "./run_listing.ts";
 
@@ -85,7 +85,12 @@ export function callRun(
 export function publicStatus(status: RunStatus): RunStatus {
   const hidden = ({ error }: { error?: string }) => error !== undefined && { error: HIDDEN };
   const steps = status.steps.map((step) => ({ ...step, ...hidden(step), history: [] }));
-  return { ...status, ...hidden(status), steps };
+  return { ...withPublicPause(status), ...hidden(status), steps };
+}
+
+/** Hides why a run is paused, since the reason may quote an error of the workflow. */
+export function withPublicPause<Run extends RunRow | RunStatus>(run: Run): Run {
+  return run.paused ? { ...run, paused: { at: run.paused.at, error: HIDDEN } } : run;
 }
 
 /** A stream asks only at its first item, which is too late for the status of the response. */

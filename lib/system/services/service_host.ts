@@ -61,7 +61,7 @@ export type ShutdownTask = (timeoutMs: number) => Promise<unknown> | undefined;
 /** Reads figures from memory, for each report and each scrape. */
 export type ReadFigures = () =>
   & Partial<ServiceFigures>
-  & Pick<NodeReport, "models" | "downServers">
+  & Pick<NodeReport, "models" | "downServers" | "pausedRuns">
   & {
     readonly workflows?: readonly SlotFigures[];
   };
@@ -74,6 +74,9 @@ export interface SlotFigures {
   /** How long the run that was queued first has waited. */
   readonly oldestMs: number;
 }
+
+/** The paused runs of one workflow. */
+export type PauseFigures = NonNullable<NodeReport["pausedRuns"]>[number];
 
 /** A job or a step at one moment, for the list of what is running. */
 export interface RunningWork {

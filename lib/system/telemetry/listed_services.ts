@@ -13,7 +13,7 @@ const DEFAULT_NAMES = 200;
 /** An upper bound for the bytes that the figures of one name take in a message. */
 const FIGURE_BYTES = 96;
 
-type RouterFigures = Pick<NodeReport, "models" | "downServers">;
+type OptionalFigures = Pick<NodeReport, "models" | "downServers" | "pausedRuns">;
 
 interface Named {
   readonly name: string;
@@ -26,10 +26,10 @@ interface Named {
  * @param maxBytes The room for each of the lists.
  */
 export function listServices(
-  all: ServiceFigures & RouterFigures,
+  all: ServiceFigures & OptionalFigures,
   { names = DEFAULT_NAMES, service = "" }: ReportQuery,
   maxBytes: number,
-): ServiceFigures & Required<Pick<NodeReport, "omitted">> & RouterFigures {
+): ServiceFigures & Required<Pick<NodeReport, "omitted">> & OptionalFigures {
   const matching = <T extends Named>(items: readonly T[]) =>
     items.filter(({ name }) => name.includes(service))
       .sort((one, other) => Number(other.name === service) - Number(one.name === service));
@@ -58,11 +58,13 @@ export function listServices(
   };
   const models = fitting(busiestFirst(matching(all.models ?? [])), maxBytes);
   const down = (all.downServers ?? []).filter((one) => one.models.includes(service));
+  const paused = matching(all.pausedRuns ?? []).filter(({ runs }) => runs > 0);
   return {
     ...listed,
     omitted,
     ...models.length > 0 && { models },
     ...down.length > 0 && { downServers: fitting(down, maxBytes) },
+    ...paused.length > 0 && { pausedRuns: fitting(paused, maxBytes) },
   };
 }
 

@@ -1,7 +1,7 @@
 /** Adds up what the buckets, brokers and entity hosts of a node report. */
 
 import type { DownServer, ModelFigures, ServiceFigures } from "../node_report.ts";
-import type { ReadFigures, SlotFigures } from "../services/service_host.ts";
+import type { PauseFigures, ReadFigures, SlotFigures } from "../services/service_host.ts";
 
 interface Named {
   readonly name: string;
@@ -12,6 +12,7 @@ export interface AllFigures extends ServiceFigures {
   readonly models: readonly ModelFigures[];
   readonly downServers: readonly DownServer[];
   readonly workflows: readonly SlotFigures[];
+  readonly pausedRuns: readonly PauseFigures[];
 }
 
 /** Reads all sources. The result has one entry for each name, in the order of first appearance. */
@@ -28,6 +29,7 @@ export function readFigures(sources: Iterable<ReadFigures>): AllFigures {
     topics: byName(all.flatMap(({ topics = [] }) => topics)).map(sum),
     entities: byName(all.flatMap(({ entities = [] }) => entities)).map(sum),
     workflows: byName(all.flatMap(({ workflows = [] }) => workflows)).map(sum),
+    pausedRuns: all.flatMap(({ pausedRuns = [] }) => pausedRuns),
     models: byName(all.flatMap(({ models = [] }) => models)).map((parts) => ({
       ...sum(parts),
       servers: parts.flatMap(({ servers }) => servers),

@@ -72,6 +72,7 @@ export const STATE_METRICS: readonly StateMetric[] = [
   counter("jobs.dropped", "Unfinished jobs that retention has deleted.", byQueue("dropped")),
   gauge("topic.readers", "Readers of the topics whose broker is on this node.", byTopic),
   gauge("entities.awake", "Entities in memory.", byEntity),
+  gauge("workflow.paused", "Runs that paused at their last try on this node.", pausedByWorkflow),
   gauge("workflow.slots", "Runs that have a slot.", byWorkflow((one) => one.held)),
   gauge("workflow.queued", "Runs that wait for a slot.", byWorkflow((one) => one.queued)),
   {
@@ -223,6 +224,10 @@ function byEntity({ entities }: NodeState): ReturnType<Read> {
 
 function byWorkflow(read: (figures: SlotFigures) => number): Read {
   return ({ workflows }) => workflows.map((one) => [{ workflow: one.name }, read(one)]);
+}
+
+function pausedByWorkflow({ pausedRuns }: NodeState): ReturnType<Read> {
+  return pausedRuns.map(({ name, runs }) => [{ workflow: name }, runs]);
 }
 
 function byModel({ models }: NodeState): ReturnType<Read> {

@@ -14,7 +14,7 @@ import { pauseOf, type RunSummary, type StoredPause } from "./run_fields.ts";
 
 /** The shortest and the longest time between two tries. */
 const MIN_DELAY_MS = 5_000;
-const MAX_DELAY_MS = 900_000;
+export const MAX_DELAY_MS = 900_000;
 
 /** Whether one loaded run is paused. */
 export class Pause {

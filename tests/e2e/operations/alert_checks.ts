@@ -17,6 +17,7 @@ const DEAD = 'pulsing_members{status="dead"}';
 const DEATHS = "pulsing_member_deaths_total";
 const UNREACHED = 'pulsing_errors_total{source="unreached"}';
 const FAILED_RUNS = 'pulsing_errors_total{source="run"}';
+const PAUSED = 'pulsing_workflow_paused{workflow="order"}';
 const SERVED = "rpc_server_call_duration_seconds_count";
 const WAITS = "pulsing_call_wait_duration_seconds_bucket";
 
@@ -53,6 +54,8 @@ const TROUBLES: readonly (readonly [string, readonly Node[], readonly string[]])
     ["CallsReachNoNode"],
   ],
   ["the first workflow fails", beside({ [FAILED_RUNS]: "0x9 1x40" }), ["WorkflowsFailed"]],
+  ["runs pause during a rolling update", beside({ [PAUSED]: "_x9 4x2 0x37" }), []],
+  ["runs stay paused", beside({ [PAUSED]: "_x9 4x40" }), ["WorkflowsPaused"]],
   ["probes are missed", beside({ 'pulsing_members{status="suspect"}': "1x50" }), ["MemberSuspect"]],
   ["the cluster splits", [ALONE, ALONE], ["ClusterSplit"]],
   ["a loop is blocked", beside({ pulsing_event_loop_delay_seconds_sum: "0+30x50" }), [
@@ -69,13 +72,25 @@ const TROUBLES: readonly (readonly [string, readonly Node[], readonly string[]])
   ["a model server dies", beside({ pulsing_model_server_up: "1x9 0x40" }), ["ModelServerDown"]],
 ];
 
+const PAUSE_OVER_RESTART = {
+  name: "the alert of paused runs outlasts a restart, and ends after they have continued",
+  interval: "1m",
+  input_series: [{ series: PAUSED, values: "4x9 stale _x15 4x4 0x30" }],
+  promql_expr_test: Object.entries({ "25m": 1, "28m": 1, "55m": 0 }).map(([eval_time, value]) => ({
+    expr: 'count(ALERTS{alertstate="firing"}) or vector(0)',
+    eval_time,
+    exp_samples: [{ labels: "{}", value }],
+  })),
+};
+
 /** Also checks that each alert fires in some trouble. */
 export async function checkAlerts(): Promise<string> {
   const shipped = readFileSync(ALERTS, "utf8").match(/(?<=alert: Pulsing)\w+/g)!;
   assert.deepEqual(new Set(TROUBLES.flatMap(([, , alerts]) => alerts)), new Set(shipped));
   await using folder = await temporaryFolder();
   const file = join(folder.path, "troubles.yaml");
-  writeFileSync(file, JSON.stringify({ rule_files: [ALERTS], tests: TROUBLES.map(testOf) }));
+  const tests = [...TROUBLES.map(testOf), PAUSE_OVER_RESTART];
+  writeFileSync(file, JSON.stringify({ rule_files: [ALERTS], tests }));
   const { status, stdout, stderr } = spawnSync("promtool", ["test", "rules", file]);
   assert.equal(status, 0, `${stdout}${stderr}`);
   return `${shipped.length} alerts in ${TROUBLES.length} troubles`;

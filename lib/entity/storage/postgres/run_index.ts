@@ -70,18 +70,26 @@ export class PostgresRunIndex implements RunIndex {
     }
   }
 
-  newest({ prefix, states, after, limit }: RunQuery): Promise<readonly IndexedRun[]> {
+  newest(
+    { prefix, states, after, limit }: RunQuery,
+    dueBy?: number,
+  ): Promise<readonly IndexedRun[]> {
     const { schema, name } = this.#target;
     const tenant = tenantOf(prefix);
     const ofTenant = tenant === "" ? "$2::bytea = ''" : "tenant = $2 AND tenant <> ''";
+    const isDue = dueBy === undefined
+      ? "$7::int8 = 0"
+      : `key IN (SELECT key FROM ${schema}.entities WHERE class = $1 AND due_at <= $7)`;
     const newest = "started_at DESC, key DESC";
     const sql = `SELECT ${COLUMNS} FROM unnest($3::text[]) s (wanted), LATERAL (
         SELECT * FROM ${schema}.runs
         WHERE class = $1 AND ${ofTenant} AND state = wanted AND (started_at, key) < ($4, $5)
+          AND ${isDue}
         ORDER BY ${newest} LIMIT $6
       ) r ORDER BY ${newest} LIMIT $6`;
     const { startedAt = Infinity, key = "" } = after ?? {};
-    return this.#runs([sql, name, bytesOfName(tenant), states, startedAt, bytesOfName(key), limit]);
+    const position = [startedAt, bytesOfName(key)];
+    return this.#runs([sql, name, bytesOfName(tenant), states, ...position, limit, dueBy ?? 0]);
   }
 
   within(prefix: string, after: string | undefined): Promise<readonly IndexedRun[]> {

@@ -81,17 +81,24 @@ export class SqliteRunIndex implements RunIndex {
     });
   }
 
-  newest({ prefix, states, after, limit }: RunQuery): Promise<readonly IndexedRun[]> {
+  newest(
+    { prefix, states, after, limit }: RunQuery,
+    dueBy?: number,
+  ): Promise<readonly IndexedRun[]> {
     const tenant = tenantOf(prefix);
     const ofTenant = tenant === "" ? "?1 = ''" : "tenant = ?1 AND tenant != ''";
+    // The plus keeps SQLite from reading by key, after which it would have to sort.
+    const isDue = dueBy === undefined
+      ? "?5 = 0"
+      : "+key IN (SELECT key FROM entities WHERE due_at <= ?5)";
     // SQLite merges the ranges of the states, and reads no more rows than it returns.
     const ranges = states.map((_, index) =>
       `SELECT ${COLUMNS} FROM runs
-      WHERE ${ofTenant} AND state = ?${5 + index} AND (started_at, key) < (?2, ?3)`
+      WHERE ${ofTenant} AND state = ?${6 + index} AND (started_at, key) < (?2, ?3) AND ${isDue}`
     );
     const query = `${ranges.join(" UNION ALL ")} ORDER BY startedAt DESC, key DESC LIMIT ?4`;
     const { startedAt = Number.MAX_VALUE, key = "" } = after ?? {};
-    return this.#runs(query, tenant, startedAt, key, limit, ...states);
+    return this.#runs(query, tenant, startedAt, key, limit, dueBy ?? 0, ...states);
   }
 
   async within(prefix: string, after: string | undefined): Promise<readonly IndexedRun[]> {
