@@ -38,7 +38,8 @@ const code = new LateModule(() => import("../workflow/dry_replay.ts"), "in simul
  * Replays each unfinished run of an export up to its last record, and lists those that would pause or
  * fail. A workflow without a `version` is checked as if it had version 1.
  *
- * The check calls no step, needs no running system, and does not touch the workflow's storage.
+ * The check calls no step, needs no running system, and does not touch the workflow's storage. Code
+ * that calls `context()` outside of its steps throws here, and is listed.
  *
  * @param workflow The workflow with the code that is to be deployed.
  * @param bytes The output of `export`. A stream is cancelled if the check fails.

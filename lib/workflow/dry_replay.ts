@@ -1,7 +1,7 @@
 /**
  * Replays the runs of an export for `checkReplay`, with the same `Execution` as a host uses.
  *
- * Each replay is stopped at its gate, which comes before any step, wait or child begins.
+ * Each replay is stopped right after its gate. No step may begin, and no record is written or sent.
  *
  * @module
  */
@@ -14,8 +14,9 @@ import { exportedEntities, type ExportedEntity } from "../entity/backup/exported
 import { asError } from "../errors.ts";
 import { untilAborted } from "../system/services/waiting.ts";
 import { systemClock } from "../world/clock.ts";
+import { inMicrotask } from "../world/microtask.ts";
 import { Execution } from "./execution/execution.ts";
-import type { Outcome } from "./execution/run_end.ts";
+import type { Ending } from "./execution/run_end.ts";
 import { Journal } from "./journal/journal.ts";
 import type { JournalRecord } from "./journal/journal_records.ts";
 import { Values } from "./journal/values.ts";
@@ -27,9 +28,8 @@ import type { WorkflowDefinition } from "./workflow_types.ts";
 /** How long the replay of one run may take, in case it awaits something outside of its steps. */
 const TIMEOUT_MS = 30_000;
 
-/** The parts of a home that an execution has no use for before its gate. */
+/** The parts of a home that keep an execution from acting. */
 const INERT = {
-  attempts: { has: () => false, begin: beyondGate, abort: beyondGate },
   mayBegin: false,
   lacksSlot: false,
   isForced: false,
@@ -65,17 +65,20 @@ async function replay(
     execution.stop();
     verdict.resolve(message);
   };
-  const onOutcome = (outcome: Outcome | undefined) => {
+  const end = ({ outcome }: Ending) => {
     const isCancelled = journal.history.cancel !== undefined;
-    if (outcome === undefined || "value" in outcome || isCancelled) return finish(undefined);
+    if ("value" in outcome || isCancelled) return finish(undefined);
     finish(`Cannot continue ${env.label}: it would fail (${asError(outcome.error)})`);
   };
+  const isRunning = (step: string) =>
+    journal.history.entries.get(step)?.history.at(-1)?.state === "running";
   const execution = new Execution({
     ...INERT,
     env,
     journal,
-    onMatch: onOutcome,
-    end: ({ outcome }) => onOutcome(outcome),
+    attempts: { has: isRunning, begin: beyondGate, abort: () => {} },
+    end,
+    onMatch: () => inMicrotask(() => finish(undefined)), // the same turn may still end the run
     pause: ({ message }) => finish(message),
   }, undefined);
   const stuck = `Cannot replay ${env.label}: it awaits something outside of its steps`;

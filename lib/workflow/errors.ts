@@ -50,13 +50,6 @@ export function deleted(label: string): Error {
   });
 }
 
-/** The error that aborts the steps that a paused run leaves behind in a forced retry. */
-export function skipped(label: string): Error {
-  return new PulsingRuntimeError(`Cannot finish the step: ${label} continues without it`, {
-    kind: "cancelled",
-  });
-}
-
 /** The error that aborts an attempt that its run no longer waits for. */
 export function givenUp(label: string): Error {
   return new PulsingRuntimeError(`Cannot finish the step here: ${label} has left this node`, {

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Ending, Outcome } from "./execution/run_end.ts";
+import type { Ending } from "./execution/run_end.ts";
 import type { Journal } from "./journal/journal.ts";
 import type { Mismatch } from "./mismatches.ts";
 import type { OpenAttempts } from "./run/open_attempts.ts";
@@ -33,8 +33,8 @@ export interface ExecutionHome {
   writeSoon(): void;
   /** Tells the run that its replay is over, and that the process has survived it. */
   onReplayed(): void;
-  /** Tells the run that its code fits its journal. `outcome` is given if the code has ended there. */
-  onMatch(outcome: Outcome | undefined): void;
+  /** Tells the run that its code fits its journal. */
+  onMatch(): void;
   /** Stops the run's code until the next try, and writes why. Its attempts and children go on. */
   pause(mismatch: Mismatch): void;
   /** Records the end of the run, stops its code, aborts its attempts, and writes it. */
@@ -45,6 +45,8 @@ export interface ExecutionHome {
 export interface RunHome extends ExecutionHome {
   readonly env: RunEnvironment;
   readonly attempts: OpenAttempts;
+  /** Whether the code has been found to fit the journal since the run was loaded. */
+  readonly hasMatched: boolean;
   /** Counts the items of a step in the stored output, from an index on. */
   countItems(step: string, from: number): Promise<number>;
   /** Tells the execution that the journal has the end of a step's attempt. */

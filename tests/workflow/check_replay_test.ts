@@ -17,6 +17,7 @@ async function exportOf(
   for (const id of ids) await rig.at(id).start();
   await rig.cluster.advance(1_000);
   if (ids.includes("cancelled")) await rig.at("cancelled").cancel();
+  if (ids.includes("retried")) await rig.at("retried").retry();
   await rig.cluster.advance(1_000);
   const bytes = new Response(rig.runs.export({ system: rig.cluster.at(0).system })).bytes();
   await rig.cluster.advance(1_000);
@@ -67,6 +68,17 @@ test("checkReplay lists a queued run that would fail, and leaves the limiter out
   const { checked, mismatches } = await check(fail("bug"), bytes);
   assert.equal(checked, 1);
   assert.match(mismatches[0]!.message, /would fail \(Error: bug\)/);
+});
+
+test("checkReplay lists a retried run that would fail for a step that it leaves out", async () => {
+  let replays = 0;
+  const bytes = await exportOf(async (run) => {
+    await run.step("charge", () => {});
+    assert.ok(replays++ > 0);
+    await run.waitFor("go");
+  }, ["retried"]);
+  const renamed: Body = (run) => Promise.all([run.step("pay", () => {}), run.waitFor("go")]);
+  assert.match((await check(renamed, bytes)).mismatches[0]!.message, /would fail.*"charge#1"/);
 });
 
 test("checkReplay needs no system, calls no step, and opens no storage", async () => {

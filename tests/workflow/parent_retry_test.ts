@@ -127,3 +127,25 @@ test("a child starts again if it has cleaned up, or somebody else has cancelled 
     assert.equal(new Set(batch.charges).size, 2);
   }
 });
+
+test("a retry does not revive a child that the workflow aborts on purpose", async () => {
+  let isBroken = true;
+  let shipments = 0;
+  await using rig = await Rig.start(async (run) => {
+    if (run.id !== "r") return await run.step("ship", () => isBroken ? never() : shipments++);
+    await pause(500); // the child's command overtakes the replay
+    const controller = new AbortController();
+    const child = run.child("ship", pul.workflow("w"), { signal: controller.signal });
+    await Promise.race([child, run.sleep("patience", { afterMs: 1_000 })]);
+    controller.abort();
+    return assert.ok(!isBroken);
+  });
+  const run = await rig.started();
+  await assert.rejects(run.result());
+  await rig.cluster.advance(1_000);
+  isBroken = false;
+  await run.retry();
+  await run.result();
+  await rig.cluster.advance(10_000);
+  assert.equal(shipments, 0);
+});

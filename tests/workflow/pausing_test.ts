@@ -260,6 +260,48 @@ test("a forced retry frees the name of a wait that has become a step", async () 
   }
 });
 
+test("a step that a forced retry has skipped is not lost to a later change of its kind", async () => {
+  const script = new Script();
+  await using rig = await Rig.start(script.of("charge ?go"), { version: 1 });
+  const run = await wakeUnder(rig, script.of("check charge ?more"));
+  await run.retry({ force: true });
+  await rig.cluster.advance(1_000);
+  await rig.deploy(script.of("check ?charge ?more"));
+  await run.send("more", "more");
+  await rig.cluster.advance(1_000);
+  await rig.deploy(script.of("check charge ?more"));
+  await run.result();
+  assert.deepEqual(script.calls, ["charge", "check"]);
+});
+
+test("a forced retry waits for a running step, and does not start it again", async () => {
+  let payments = 0;
+  const pay: Body = (run) => run.step("pay", () => pause(8_000 * ++payments));
+  const limits = { shutdownTimeoutMs: 20_000 };
+  await using rig = await Rig.start(pay, { hosts: 2, version: 1 }, { limits });
+  await rig.cluster.stop(2);
+  const run = await rig.started();
+  rig.body = (run) => run.step("check", () => {}).then(() => pay(run));
+  await rig.cluster.restart(2);
+  await rig.cluster.advance(1_000);
+  const stopped = rig.cluster.at(1).system.shutdown();
+  await rig.cluster.advance(1_000);
+  await run.retry({ force: true });
+  await run.result();
+  await stopped;
+  assert.equal(payments, 1);
+});
+
+test("a throw after a step that an earlier deploy has inserted pauses", async () => {
+  const script = new Script();
+  await using rig = await Rig.start(script.of("a b ?more"));
+  const run = await wakeUnder(rig, script.of("a new b ?more"));
+  await rig.deploy(script.of("a new ! b ?more"));
+  await run.send("more");
+  await rig.cluster.advance(1_000);
+  await assertPaused(run, /no such field/);
+});
+
 test("a child that a forced retry has left out does not pause the run when it ends", async () => {
   const body = (hasChild: boolean): Body => async (run, isChild) => {
     if (isChild) return await run.sleep("work", { afterMs: DAY });

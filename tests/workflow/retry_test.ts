@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import type * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
-import { type Body, fail, ONCE, Rig } from "./rig.ts";
+import { type Body, fail, never, ONCE, Rig } from "./rig.ts";
 
 /** An order whose bug is in a step or in the workflow's own code. */
 class Shop {
@@ -175,4 +175,18 @@ test("an abort that the fixed code no longer makes is the failure that the next 
   await run.retry({ force: true });
   await run.send("answer", 42);
   assert.equal(await run.result(), 42);
+});
+
+test("a retry does not reopen an aborted step once its compensation has begun", async () => {
+  const calls: string[] = [];
+  await using rig = await Rig.start((run) => {
+    const step = (name: string) =>
+      run.step(name, () => calls.push(name) < 3 && never(), { signal: AbortSignal.timeout(500) });
+    return step("ship").catch(() => step("refund"));
+  });
+  const run = await rig.started();
+  await assert.rejects(run.result());
+  await run.retry();
+  await run.result();
+  assert.deepEqual(calls, ["ship", "refund", "refund"]);
 });

@@ -60,7 +60,10 @@ export class ChildRuns {
 
   /** Whether a command still says what the run wants. */
   confirms(command: ChildId & Pick<ChildCommand, "wish">): boolean {
-    return this.#openChild(command)?.wish === command.wish;
+    const child = this.#openChild(command);
+    if (child?.wish !== command.wish) return false;
+    // A retry takes aborts back. Only the replay shows whether the workflow makes them again.
+    return isCancel(child.wish) || !child.wasCancelled || this.#home.hasMatched;
   }
 
   /** Records the end of a child, unless it is known or comes too late. */

@@ -8,7 +8,6 @@
  * @module
  */
 
-import { skipped } from "../errors.ts";
 import type { Entry } from "../journal/history.ts";
 import {
   leftUnasked,
@@ -27,6 +26,8 @@ import type { Outcome } from "./run_end.ts";
 export class ReplayGate {
   readonly #home: ExecutionHome;
   readonly #replay: Replay;
+  /** Whether a forced retry lets this execution go on without what does not fit. */
+  readonly #isForced: boolean;
   #isOpen = false;
   readonly #heldChanges: (() => void)[] = [];
   #lastSettled: Entry | undefined = undefined;
@@ -38,6 +39,7 @@ export class ReplayGate {
   constructor(home: ExecutionHome, replay: Replay) {
     this.#home = home;
     this.#replay = replay;
+    this.#isForced = home.isForced;
   }
 
   get isHolding(): boolean {
@@ -80,8 +82,8 @@ export class ReplayGate {
   refuseResult(reason: { why: string; advice: string }): Mismatch | undefined {
     const entry = this.#lastSettled;
     if (entry === undefined || entry.isSkipped) return undefined;
-    if (!this.#home.isForced) return refusedResult(this.#home.env.label, entry, reason);
-    this.#drop(entry, "skipped");
+    if (!this.#isForced) return refusedResult(this.#home.env.label, entry, reason);
+    this.#home.journal.add({ kind: "skipped", step: entry.step });
     return undefined;
   }
 
@@ -93,21 +95,18 @@ export class ReplayGate {
   pass(outcome: Outcome | undefined): Mismatch | undefined {
     if (this.#isOpen) return undefined;
     const mismatch = this.#findMissed(outcome);
-    if (mismatch !== undefined && !this.#home.isForced) return mismatch;
-    if (mismatch !== undefined) {
-      for (const entry of this.#bindingUnasked()) this.#drop(entry, "skipped");
-    }
+    if (mismatch !== undefined && !this.#skipByForce()) return mismatch;
     this.#isOpen = true;
-    this.#home.onMatch(outcome);
+    this.#home.onMatch();
     return undefined;
   }
 
-  /** Pauses the run, or frees the id for its new kind. Otherwise `Replay.checkKind` fails the run. */
+  /** Pauses the run, or frees the id by force. Without a `version`, `Replay.checkKind` fails it. */
   #onOtherKind(entry: Entry, kind: Entry["kind"]): Mismatch | undefined {
-    const { env: { definition, label }, journal: { history }, isForced } = this.#home;
+    const { env: { definition, label }, journal, attempts } = this.#home;
     if (definition.version === undefined) return undefined;
-    if (!isForced && isBinding(entry, history)) return otherKind(label, entry, kind);
-    if (isForced || entry.isSkipped || history.retry === "forced") this.#drop(entry, "forgotten");
+    if (!this.#isForced || attempts.has(entry.step)) return otherKind(label, entry, kind);
+    journal.add({ kind: "forgotten", step: entry.step });
     return undefined;
   }
 
@@ -130,10 +129,17 @@ export class ReplayGate {
     return this.#replay.unasked().filter((entry) => isBinding(entry, this.#home.journal.history));
   }
 
-  /** A skipped step keeps its result, so it does not run again if the workflow comes to it later. */
-  #drop({ step }: Entry, kind: "skipped" | "forgotten"): void {
-    const { journal, attempts, env } = this.#home;
-    journal.add({ kind, step });
-    if (attempts.has(step)) attempts.abort(step, skipped(env.label));
+  /**
+   * Skips the unasked entries after a forced retry, and returns whether it has.
+   *
+   * A skipped step keeps its result, in case the workflow comes to it later. So a running one has to
+   * end first, and the force is kept for the next try.
+   */
+  #skipByForce(): boolean {
+    const { journal, attempts } = this.#home;
+    const unasked = this.#bindingUnasked();
+    if (!this.#isForced || unasked.some(({ step }) => attempts.has(step))) return false;
+    for (const { step } of unasked) journal.add({ kind: "skipped", step });
+    return true;
   }
 }

@@ -18,8 +18,8 @@ export interface Entry {
   readonly step: string;
   readonly kind: StepStatus["kind"];
   readonly startedAt: number;
-  /** The index of the entry's first record. */
-  readonly begunIndex: number;
+  /** The index of the entry's first record, or of the one that has opened a sleep or wait again. */
+  begunIndex: number;
   /** How many attempts count toward the step's option `attempts`. */
   attempts: number;
   /** The attempts that have died with their process, whether they count or not. */
@@ -162,6 +162,7 @@ export class History {
     switch (record.kind) {
       case "sleep":
       case "wait":
+        entry.begunIndex = this.length;
         entry.dueAt = record.dueAt;
         return;
       case "child": {
@@ -266,19 +267,20 @@ export class History {
   }
 
   /** Reopens the failed step, the steps that failed beside it, and what the failure has aborted. */
-  #retry({ isForced }: RecordOf<"retry">): void {
+  #retry({ isForced, abortIndex = Infinity }: RecordOf<"retry">): void {
     if (this.cancelled !== undefined) this.#takeCancelBack(this.cancelled.index);
     const culprit = this.end?.culprit;
     const failedIndex = this.entries.get(culprit ?? "")?.end?.index;
-    const abortIndex = failedIndex ?? this.end?.abortIndex ?? Infinity;
     const lastStep = [...this.entries.values()].findLast(hasEffects);
     const lastBegunIndex = lastStep?.begunIndex ?? -1;
+    // A step that began after an abort may have compensated for it.
+    const firstAbort = failedIndex ?? Math.max(abortIndex, lastBegunIndex);
     this.end = undefined;
     this.retry = isForced ? "forced" : "usual";
     this.retryIndex = this.length;
     for (const entry of this.entries.values()) {
       const { step, end } = entry;
-      if (end?.kind === "aborted" && end.index >= abortIndex) {
+      if (end?.kind === "aborted" && end.index >= firstAbort) {
         entry.end = undefined;
         entry.error = undefined;
       }

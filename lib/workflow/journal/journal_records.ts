@@ -58,13 +58,18 @@ export type RunRecord =
     readonly error?: StoredError;
     /** The step whose failure `retry` takes back. The name is stored, and so is fixed. */
     readonly culprit?: string | undefined;
-    /** The index of the first abort that the workflow made as it threw. `retry` takes those back. */
+    /** The index of the first abort that the workflow made as it threw. */
     readonly abortIndex?: number;
     /** Whether a forced cancel has ended the run. The children are then cancelled by force too. */
     readonly isForced?: true;
   }
   /** The run goes on after its end. Since format 2, that end may be a cancel, which is taken back. */
-  | { readonly kind: "retry"; readonly isForced?: true };
+  | {
+    readonly kind: "retry";
+    readonly isForced?: true;
+    /** In format 2: the `abortIndex` of the end, from which on aborts are taken back. */
+    readonly abortIndex?: number;
+  };
 
 /** What a child has reported to its parent. Only a run of entity version 2 has children. */
 export interface ChildRecord {

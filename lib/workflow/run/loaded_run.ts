@@ -73,6 +73,7 @@ export class LoadedRun implements RunHome, SideWork {
   readonly attempts: OpenAttempts;
   /** The run's children, parent and slot; `undefined` while it has none of them. */
   relations: Relations | undefined = undefined;
+  hasMatched = false;
   readonly #options: LoadedRunOptions;
   readonly #lease: Lease;
   readonly #pause: Pause;
@@ -155,7 +156,9 @@ export class LoadedRun implements RunHome, SideWork {
   /** Resumes the run for its stored timer. The entity removes that timer, so it is set anew. */
   onTimer(): Promise<void> | void {
     this.#wakeAt = undefined;
-    return this.tryAgain();
+    const now = this.env.services.clock.wallTime();
+    const isEarly = this.#code.kind === "paused" && now < this.#code.nextTryAt;
+    return isEarly ? this.resume() : this.tryAgain();
   }
 
   pause(mismatch: Mismatch): void {
@@ -167,6 +170,7 @@ export class LoadedRun implements RunHome, SideWork {
   }
 
   onMatch(): void {
+    this.hasMatched = true;
     this.#pause.end("matched");
   }
 

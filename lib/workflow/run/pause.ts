@@ -34,7 +34,7 @@ export class Pause {
     const { services } = this.#env;
     const now = services.clock.wallTime();
     const at = this.stored?.at ?? now;
-    // A force that came too late for this try is kept for the next one.
+    // A force that this try could not use is kept for the next one.
     const isForced = this.stored?.isForced === true && mismatch.kind !== "version";
     this.stored = { at, error: mismatch.message, ...(isForced && { isForced }) };
     const nextTryAt = now + delayAfter(isForced ? 0 : now - at);

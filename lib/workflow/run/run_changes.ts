@@ -83,16 +83,17 @@ export function cancelRun(run: LoadedRun, mode: ForceMode): Change {
 export function retryRun(run: LoadedRun, mode: ForceMode): Change {
   const { label, entity } = run.env;
   const { journal } = run;
-  const { culprit = "" } = journal.history.end ?? {};
+  const { culprit = "", abortIndex } = journal.history.end ?? {};
+  const aborts = abortIndex !== undefined && entity.commonJournalFormat >= 2 && { abortIndex };
   const later = journal.history.stepsBegunAfter(culprit);
   if (mode === "forced") {
     entity.useLatestVersion(); // version 0.2.0 would take forgotten steps for done
     for (const step of later) journal.add({ kind: "forgotten", step });
-    journal.add({ kind: "retry", isForced: true });
+    journal.add({ kind: "retry", isForced: true, ...aborts });
   } else {
     const [first] = later;
     if (first) throw mayBeUndone(label, `step "${first}" has begun after "${culprit}" failed`);
-    journal.add({ kind: "retry" });
+    journal.add({ kind: "retry", ...aborts });
   }
   return RESUME;
 }
