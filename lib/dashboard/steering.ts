@@ -15,7 +15,6 @@ import { cancelRunning } from "../survey/causes.ts";
 import { parseKey } from "../survey/entity_queries.ts";
 import { counted } from "../survey/number_formats.ts";
 import { CANCEL_IS_KEPT, cancelRun, retryRun } from "../survey/run_steering.ts";
-import { needsEvent } from "../survey/workflow_queries.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { hostOf } from "../system/services/service_host.ts";
 import { workflow } from "../workflow/workflow.ts";
@@ -111,8 +110,8 @@ async function changeRun(system: ActorSystem, command: RunCommand): Promise<stri
 async function sendEvent(system: ActorSystem, command: EventCommand): Promise<string> {
   const { id, event, value } = command;
   const run = runOf(system, command);
-  const status = await run.status({ lastSteps: 0 });
-  if (!needsEvent(status, event)) {
+  const { waitingFor } = await run.status({ lastSteps: 0 });
+  if (!waitingFor.includes(event)) {
     throw new Error(`Cannot send "${event}" to run "${id}": it no longer waits for this event`);
   }
   await run.send(event, value);

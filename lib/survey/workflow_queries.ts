@@ -108,12 +108,7 @@ export function stepLabel({ name, step }: StepStatus): string {
 
 /** Whether a step is a wait that an event of its name would end now. */
 export function isOpenWait(status: RunStatus, { kind, state, name }: StepStatus): boolean {
-  return kind === "wait" && state === "waiting" && needsEvent(status, name);
-}
-
-/** Whether a run waits for an event that it has not got. A paused run leaves its events untaken. */
-export function needsEvent({ waitingFor, untaken }: RunStatus, name: string): boolean {
-  return waitingFor.includes(name) && !untaken?.includes(name);
+  return kind === "wait" && state === "waiting" && status.waitingFor.includes(name);
 }
 
 /** What an open step, sleep or wait is waiting for. */

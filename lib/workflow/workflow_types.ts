@@ -321,7 +321,7 @@ export interface RunStatus {
   readonly steps: readonly StepStatus[];
   /** How many steps, sleeps, waits and children the run has, also if `lastSteps` leaves some out. */
   readonly stepCount: number;
-  /** The names of the events that the run waits for. */
+  /** The names of the events that the run waits for, and that have not been sent yet. */
   readonly waitingFor: readonly string[];
   /** Present while the run is paused, because its code does not fit what it has stored. */
   readonly paused?: RunPause;

@@ -61,6 +61,15 @@ test("a run whose replay throws pauses, keeps its events, and continues after th
   }
 });
 
+test("a paused run does not ask for an event that it has got", async () => {
+  const waits: Body = (run) => Promise.all(["go", "go", "pay"].map((name) => run.waitFor(name)));
+  await using rig = await Rig.start(waits);
+  const run = await wakeUnder(rig, fail("bug"));
+  assert.deepEqual((await run.status()).waitingFor, ["go", "pay"]);
+  await run.send("go");
+  assert.deepEqual((await run.status()).waitingFor, ["pay"]);
+});
+
 test("a throw between asking for a stored wait and awaiting it pauses", async () => {
   await using rig = await Rig.start((run) => run.waitFor("go"));
   const run = await wakeUnder(rig, (run) => Promise.all([run.waitFor("go"), fail("bug")()]));

@@ -100,12 +100,17 @@ export class History {
     return this.start?.version ?? 1;
   }
 
-  /** The names of the open waits. */
+  /** The names of the open waits that lack an event. A paused run leaves its events untaken. */
   get waitingFor(): string[] {
+    if (this.end !== undefined) return [];
     const waits = this.entries.values().filter((one) =>
       one.kind === "wait" && !one.end && !one.isSkipped
     );
-    return this.end === undefined ? [...new Set(waits.map(({ step }) => nameOf(step)))] : [];
+    const byName = [...Map.groupBy(waits, ({ step }) => nameOf(step))];
+    const lacking = byName.filter(([name, open]) =>
+      open.length > (this.inbox.get(name)?.length ?? 0)
+    );
+    return lacking.map(([name]) => name);
   }
 
   describe(entry: Entry): StepStatus {
