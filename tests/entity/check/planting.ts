@@ -8,14 +8,22 @@ import type { Tamper } from "./simulated_storage.ts";
 import type { Subject } from "./subjects.ts";
 
 /** Fails unless one of the first seeds breaks the promise. Each seed calls `subject` once. */
-export async function find(
+export function find(
   promise: RegExp,
   subject: () => Subject,
   tamper?: Tamper,
 ): Promise<void> {
+  return findIn(promise, (trial) => underFaults(trial, subject(), tamper));
+}
+
+/** As `find`, for any function that runs one seed and returns the promises that it has broken. */
+export async function findIn(
+  promise: RegExp,
+  play: (trial: Trial) => Promise<string[]>,
+): Promise<void> {
   let isFound = false;
   const run = async (trial: Trial) => {
-    isFound = (await underFaults(trial, subject(), tamper)).some((broken) => promise.test(broken));
+    isFound = (await play(trial)).some((broken) => promise.test(broken));
   };
   for (let first = 1; first <= 50 && !isFound; first++) {
     await runScenario({ name: "planted fault", promise: "none", run }, { first, seeds: 1 });

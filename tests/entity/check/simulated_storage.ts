@@ -20,6 +20,11 @@ export type Tamper = (
   records: MemoryStorage,
 ) => Partial<pul.EntityStorage>;
 
+/** Is told of a write at the moment when the storage accepts it. */
+export type Watcher = (key: string, record: Write) => void;
+
+type Write = pul.EntityRecord & { readonly changes?: readonly pul.ItemChange[] };
+
 const codec = new RecordCodec({ attach() {}, detach: () => undefined });
 
 export class SimulatedStorage {
@@ -45,7 +50,13 @@ export class SimulatedStorage {
     return { load, store, due, count, close };
   };
 
-  readonly backend = ({ clock }: pul.EntityOpening): pul.EntityStorage => {
+  readonly backend = (opening: pul.EntityOpening): pul.EntityStorage => this.#open(opening);
+
+  watchedBackend(watcher: Watcher): pul.EntityBackend {
+    return (opening) => this.#open(opening, watcher);
+  }
+
+  #open({ clock }: pul.EntityOpening, watcher?: Watcher): pul.EntityStorage {
     const records = this.#records;
     const travel = async () => {
       await sleep(clock, this.#draws.int(0, this.#maxDelayMs));
@@ -56,11 +67,19 @@ export class SimulatedStorage {
       if (this.isFlaky && this.#draws.int(1, 10) === 1) throw new Error("connection reset");
     };
     const request = <R>(serve: () => R) => travel().then(serve).finally(travel);
+    const write = (key: string, record: Write, serve: () => number | undefined) =>
+      request(() => {
+        const revision = serve();
+        if (revision !== undefined) watcher?.(key, record);
+        return revision;
+      });
     const storage: FullStorage = {
       load: (key) => request(() => records.load(key)),
-      store: (...write) => request(() => this.#store(...write)),
-      commit: (...write) => request(() => records.commit(...write)),
-      delete: (...write) => request(() => records.delete(...write)),
+      store: (key, record, expected) =>
+        write(key, record, () => this.#store(key, record, expected)),
+      commit: (key, record, expected) =>
+        write(key, record, () => records.commit(key, record, expected)),
+      delete: (key, expected) => request(() => records.delete(key, expected)),
       async *readItems(key, query) {
         // In pages, between which others may write.
         const items = records.readItems(key, query);
@@ -75,7 +94,7 @@ export class SimulatedStorage {
       close() {},
     };
     return { ...storage, ...this.#tamper?.(storage, records) };
-  };
+  }
 
   #store(key: string, record: pul.EntityRecord, expected: number): number | undefined {
     const revision = this.#records.store(key, record, expected);

@@ -7,6 +7,9 @@
 import { simulate } from "../../../lib/testing/mod.ts";
 import { Trial } from "./trial.ts";
 
+/** A series of this many seeds has to reach all cases of its scenario, and prints their counts. */
+const SEEDS_FOR_CASES = 200;
+
 /** What may happen to a cluster. */
 export interface Scenario {
   readonly name: string;
@@ -18,6 +21,8 @@ export interface Scenario {
    * @default 1
    */
   readonly share?: number;
+  /** What has to happen in some of its seeds; see {@link Trial.reach}. */
+  readonly cases?: readonly string[];
   /** Lets it happen; what must hold at the end of all scenarios is checked afterwards. */
   run(trial: Trial): Promise<void>;
 }
@@ -56,12 +61,15 @@ export async function runScenario(
   { first, seeds }: Seeds,
   onSeed: (seed: number) => void = () => {},
 ): Promise<Tally> {
-  const { name } = scenario;
+  const { name, cases = [] } = scenario;
   const count = seedsOf(scenario, seeds);
   const replay = (seed: number) => replayCommand(name, seed);
   let virtualMs = 0;
-  await simulate({ seeds: count, first, name, replay, maxFailures: 1 }, async (seed, run) => {
+  const isLong = count >= SEEDS_FOR_CASES;
+  const options = { seeds: count, first, name, replay, maxFailures: 1 };
+  await simulate(isLong ? options : { ...options, onEnd() {} }, async (seed, run) => {
     onSeed(seed);
+    for (const one of isLong ? cases : []) run.sometimes(one, false);
     const trial = new Trial(run, name);
     await runTrial(scenario, trial);
     virtualMs += trial.elapsedMs;

@@ -92,6 +92,17 @@ test("a scenario with a share of the seeds is run once at least", async () => {
   assert.deepEqual(seen, [5, 5, 6, 7]);
 });
 
+test("a long series has to reach the cases of its scenario, and a short one need not", async () => {
+  const scenario: Scenario = {
+    ...BROKEN,
+    cases: ["common", "rare"],
+    run: (trial) => Promise.resolve(trial.reach("common")),
+  };
+  await runScenario(scenario, { first: 1, seeds: 20 });
+  const long = runScenario(scenario, { first: 1, seeds: 200 });
+  await assert.rejects(long, /cut: "rare" was never true in 200 seeds/);
+});
+
 test("timers that a node keeps are seen at its end", async () => {
   const belongings = new Belongings();
   const manual = new ManualClock();

@@ -161,6 +161,11 @@ export class Trial extends Draws implements AsyncDisposable {
     return (await this.cluster.add()).index;
   }
 
+  /** Notes that this seed has reached one of the `cases` of its scenario. */
+  reach(name: string): void {
+    this.#run.sometimes(name, true);
+  }
+
   /** Lets a drawn time pass. */
   async wait(minMs: number, maxMs: number = minMs): Promise<number> {
     const ms = this.int(minMs, maxMs);

@@ -1,6 +1,9 @@
 /** Workflows whose nodes crash, freeze, join, leave and lose sight of each other. */
 
 import assert from "node:assert/strict";
+import { DEPLOY_CASES, UNCHANGED_CASES } from "../../workflow/check/programs/cases.ts";
+import { underDeploys } from "../../workflow/check/programs/deploys.ts";
+import { underUnchangedCode } from "../../workflow/check/programs/unchanged_code.ts";
 import { teams } from "../../workflow/check/teams.ts";
 import { traceInMemory } from "../../workflow/check/trace.ts";
 import { trips } from "../../workflow/check/trips.ts";
@@ -36,5 +39,18 @@ export const WORKFLOW_SCENARIOS: readonly Scenario[] = [
     promise: "no call with a deadline of 10 s fails, on shared storage and in memory",
     share: 0.25,
     run: (trial) => restartInTurn(trial, teams(traceInMemory())),
+  },
+  {
+    name: "unchanged workflows with a version",
+    promise: "no run pauses, under cancels, retries, unloads, moves and crashes",
+    cases: UNCHANGED_CASES,
+    run: async (trial) => assert.deepEqual((await underUnchangedCode(trial)).slice(0, 5), []),
+  },
+  {
+    name: "workflows under deploys and rollbacks",
+    promise: "every run finishes, no stored step runs again, no event is lost, and a replay that " +
+      "pauses starts and cancels nothing",
+    cases: DEPLOY_CASES,
+    run: async (trial) => assert.deepEqual((await underDeploys(trial)).slice(0, 5), []),
   },
 ];

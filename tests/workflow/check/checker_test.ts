@@ -3,15 +3,13 @@
 import { Attempt } from "../../../lib/workflow/attempt/attempt.ts";
 import { Reporter } from "../../../lib/workflow/attempt/reporter.ts";
 import { PriorityQueue } from "../../../lib/workflow/execution/priority_queue.ts";
-import { History } from "../../../lib/workflow/journal/history.ts";
-import { Journal } from "../../../lib/workflow/journal/journal.ts";
-import type { JournalRecord } from "../../../lib/workflow/journal/journal_records.ts";
 import { OpenAttempts } from "../../../lib/workflow/run/open_attempts.ts";
 import { RunKeeper } from "../../../lib/workflow/run/run_keeper.ts";
 import { RunReader } from "../../../lib/workflow/run/run_reader.ts";
 import { find, replaced } from "../../entity/check/planting.ts";
 import type { Tamper } from "../../entity/check/simulated_storage.ts";
 import { simulatorTest } from "../../harness.ts";
+import { afterApplied, afterReplayed, whenAdded } from "./journal_planting.ts";
 import { traceInMemory } from "./trace.ts";
 import { trips } from "./trips.ts";
 
@@ -121,30 +119,4 @@ for (const [fault, [promise, tamper]] of Object.entries(PLANTED_IN_STORAGE)) {
     `the workflow simulation finds ${fault}`,
     () => find(promise, () => trips(traceInMemory()), tamper),
   );
-}
-
-type NewRecord = Parameters<Journal["add"]>[0];
-
-function whenAdded(change: (record: NewRecord) => NewRecord): Disposable {
-  const { add } = Journal.prototype;
-  return replaced(Journal.prototype, "add", function (this: Journal, record) {
-    add.call(this, change(record));
-  });
-}
-
-function afterApplied(change: (history: History, record: JournalRecord) => void): Disposable {
-  const { apply } = History.prototype;
-  return replaced(History.prototype, "apply", function (this: History, record) {
-    apply.call(this, record);
-    change(this, record);
-  });
-}
-
-/** As `afterApplied`, but only for a record that was read from the storage. */
-function afterReplayed(change: (history: History, record: JournalRecord) => void): Disposable {
-  const mark = Symbol("not stored");
-  const planted = new DisposableStack();
-  planted.use(whenAdded((record) => ({ ...record, [mark]: true })));
-  planted.use(afterApplied((history, record) => mark in record || change(history, record)));
-  return planted;
 }

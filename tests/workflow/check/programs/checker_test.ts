@@ -1,0 +1,109 @@
+/** The checker finds faults that are planted in pauses, versions and the retry of children. */
+
+import { ReplayGate } from "../../../../lib/workflow/execution/replay_gate.ts";
+import { Journal } from "../../../../lib/workflow/journal/journal.ts";
+import { Pause } from "../../../../lib/workflow/run/pause.ts";
+import { RunKeeper } from "../../../../lib/workflow/run/run_keeper.ts";
+import { findIn, replaced } from "../../../entity/check/planting.ts";
+import { simulatorTest } from "../../../harness.ts";
+import { afterApplied, whenAdded } from "../journal_planting.ts";
+import { underDeploys } from "./deploys.ts";
+import { underUnchangedCode } from "./unchanged_code.ts";
+
+/** Each changes a class of the runtime until its result is disposed. */
+type Planted = Readonly<Record<string, readonly [promise: RegExp, () => Disposable]>>;
+
+const IN_UNCHANGED_CODE: Planted = {
+  "a pause for an entry from before a retry": [
+    /^unchanged code never pauses: Cannot/,
+    () => afterApplied((history) => Object.assign(history, { retryIndex: 0 })),
+  ],
+  "a pause that is never stored": [/^unchanged code never pauses: a host warns/, () => {
+    const planted = new DisposableStack();
+    planted.use(afterApplied((history) => Object.assign(history, { retryIndex: 0 })));
+    planted.use(replaced(Pause.prototype, "store", () => {}));
+    return planted;
+  }],
+  "a gate that decides before all stored results are replayed": [
+    /^unchanged code never pauses/,
+    () =>
+      replaced(ReplayGate.prototype, "checkAsk", function (this: ReplayGate) {
+        return this.pass(undefined);
+      }),
+  ],
+};
+
+const IN_DEPLOYS: Planted = {
+  "a replay that goes on without its stored steps": [
+    /^code that does not fit changes nothing: "(rename|remove|insert)"/,
+    () => afterApplied((history) => Object.assign(history, { retryIndex: Infinity })),
+  ],
+  "a bug in new code that fails a waiting run": [
+    /^code that does not fit changes nothing: "throw"/,
+    () => {
+      const { pass } = ReplayGate.prototype;
+      return replaced(ReplayGate.prototype, "pass", function (this: ReplayGate, outcome) {
+        const mismatch = pass.call(this, outcome);
+        return mismatch?.kind === "throw" ? undefined : mismatch;
+      });
+    },
+  ],
+  "a replay that stores its children, waits and aborts before it pauses": [
+    /^a replay that pauses changes nothing/,
+    () => replaced(ReplayGate.prototype, "hold", (change) => change()),
+  ],
+  "an older host that continues a newer run": [
+    /^a run keeps its version/,
+    () => replaced(ReplayGate.prototype, "checkVersion", () => undefined),
+  ],
+  "a start that forgets its version": [
+    /^a run keeps its version/,
+    () => whenAdded((record) => record.kind === "start" ? { ...record, version: 1 } : record),
+  ],
+  "a paused run that is never tried again": [/^every run finishes: it is paused/, () => {
+    const { begin } = Pause.prototype;
+    return replaced(Pause.prototype, "begin", function (this: Pause, mismatch) {
+      return begin.call(this, mismatch) + 86_400_000;
+    });
+  }],
+  "a paused run that drops its events": [/^no event is lost/, () => {
+    const { send } = RunKeeper.prototype;
+    return replaced(RunKeeper.prototype, "send", async function (this: RunKeeper, ...event) {
+      if (this.fields.state.paused === undefined) await send.apply(this, event);
+    });
+  }],
+  "a second try without the values that the first has used": [
+    /^no event is lost/,
+    () => replaced(Journal.prototype, "restoreValues", () => {}),
+  ],
+  "a forced retry that forgets the steps of a paused run": [
+    /^a stored step never runs again/,
+    () =>
+      whenAdded((record) => record.kind === "skipped" ? { ...record, kind: "forgotten" } : record),
+  ],
+  "a retried parent that starts its cancelled child again": [
+    /^a stored step never runs again/,
+    () => {
+      const { obey } = RunKeeper.prototype;
+      return replaced(RunKeeper.prototype, "obey", async function (this: RunKeeper, command) {
+        const { state, link, hasUnsent } = this.fields.state;
+        const isRetried = state === "cancelled" && command.round > link!.round;
+        if (!isRetried) return await obey.call(this, command);
+        if (!hasUnsent) this.env.entity.delete();
+        return "later";
+      });
+    },
+  ],
+};
+
+testAll(IN_UNCHANGED_CODE, underUnchangedCode);
+testAll(IN_DEPLOYS, underDeploys);
+
+function testAll(planted: Planted, play: Parameters<typeof findIn>[1]): void {
+  for (const [fault, [promise, plant]] of Object.entries(planted)) {
+    simulatorTest(`the workflow simulation finds ${fault}`, async () => {
+      using _ = plant();
+      await findIn(promise, play);
+    });
+  }
+}
