@@ -7,7 +7,6 @@
  * @module
  */
 
-import { isDeepStrictEqual } from "node:util";
 import type {
   Tool,
   ToolApprovalConfiguration,
@@ -18,7 +17,7 @@ import type {
 import { approvalEvent } from "../client/chat/answer_stream.ts";
 import { isPulsingError, PulsingBusinessError } from "../errors.ts";
 import { controlOf } from "../workflow/run_control.ts";
-import { plainData } from "./plain_data.ts";
+import { isSameData, plainData } from "./plain_data.ts";
 import { type Steps, withSignal } from "./steps.ts";
 import type { StoredCall } from "./verdicts.ts";
 
@@ -137,7 +136,7 @@ export class Approvals {
   /** Shows a call again if a schema or a repair has changed it, so that users see what they approve. */
   #correctionOf({ name: toolName, input: given, stored }: ToolCall): UIMessageChunk[] {
     const input = plainData(given);
-    const isAsMade = stored.text !== undefined && isDeepStrictEqual(input, JSON.parse(stored.text));
+    const isAsMade = stored.text !== undefined && isSameData(input, JSON.parse(stored.text));
     if (isAsMade && stored.name === toolName) return [];
     // The chunk replaces only a part of its own kind. A call that arrives whole and invalid is dynamic.
     const dynamic = this.#tools[stored.name]?.type === "dynamic" ||
@@ -153,11 +152,11 @@ export class Approvals {
   async #inputFor({ name, input, stored }: ToolCall, subject: Subject): Promise<unknown> {
     const control = controlOf(this.#steps.run);
     const plain = plainData(input);
-    if (isDeepStrictEqual(plain, subject.input)) return input;
+    if (isSameData(plain, subject.input)) return input;
     if ((subject.toolCallId ?? stored.id) !== stored.id) {
       const why = `has asked to approve another call of the tool "${name}"`;
       await control.refuseResult(why, "restore the code that has made that call");
-    } else if (!isDeepStrictEqual(plain, input)) { // the tool expects instances, which are not stored
+    } else if (!isSameData(plain, input)) { // the tool expects instances, which are not stored
       const why = `has asked to approve another input of the tool "${name}"`;
       await control.refuseResult(why, "let its schema return the same input as before");
     }

@@ -13,3 +13,15 @@ export function plainData(value: unknown): unknown {
   if (shown !== value) return plainData(shown);
   return Object.fromEntries(Object.entries(value).map(([name, one]) => [name, plainData(one)]));
 }
+
+/** Whether a value equals a result of {@link plainData}. An instance never equals its plain form. */
+export function isSameData(plain: unknown, value: unknown): boolean {
+  if (Object(plain) !== plain || Object(value) !== value) return Object.is(plain, value);
+  const areBytes = plain instanceof Uint8Array && value instanceof Uint8Array; // also a `Buffer`
+  if (!areBytes && Object.getPrototypeOf(plain) !== Object.getPrototypeOf(value)) return false;
+  if (plain instanceof Date) return Object.is(Number(plain), Number(value));
+  const fields = Object.entries(Object(plain));
+  const other = Object(value);
+  return fields.length === Object.keys(other).length &&
+    fields.every(([name, one]) => Object.hasOwn(other, name) && isSameData(one, other[name]));
+}

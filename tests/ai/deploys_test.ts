@@ -6,6 +6,7 @@ import { z } from "zod";
 import type * as pul from "../../mod.ts";
 import { durable, type DurableOptions, readAnswer } from "../../lib/ai/mod.ts";
 import { joinParts, type ModelPart } from "../../lib/ai/model_parts.ts";
+import { isSameData } from "../../lib/ai/plain_data.ts";
 import { test } from "../harness.ts";
 import { repetitions } from "../tools/test_length.ts";
 import { type Body, never, Rig } from "../workflow/rig.ts";
@@ -143,9 +144,9 @@ const SETUPS: [Loop, pul.WorkflowOptions][] = [
   ["streamText", {}],
 ];
 
-/** Runs the body for both loops, and with and without a `version`. */
-function shopTest(name: string, body: (shop: Shop) => Promise<void>): void {
-  test(`durable: ${name}`, async () => {
+/** Makes a test that runs the body for both loops, and with and without a `version`. */
+function inShops(body: (shop: Shop) => Promise<void>): () => Promise<void> {
+  return async () => {
     for (const [loop, options] of SETUPS.slice(0, repetitions({ short: 2, long: 4 }))) {
       const shop = new Shop(loop, options);
       try {
@@ -156,7 +157,7 @@ function shopTest(name: string, body: (shop: Shop) => Promise<void>): void {
         await shop.rig?.[Symbol.asyncDispose]();
       }
     }
-  });
+  };
 }
 
 const MISMATCHES: Record<string, (shop: Shop) => [before: Change, after: Change, RegExp]> = {
@@ -182,15 +183,18 @@ const MISMATCHES: Record<string, (shop: Shop) => [before: Change, after: Change,
 };
 
 for (const [what, plan] of Object.entries(MISMATCHES)) {
-  shopTest(`a run pauses until the rollback if a tool that it has called ${what}`, async (shop) => {
-    const [before, after, reason] = plan(shop);
-    await shop.start(shop.agent(before));
-    const effects = [shop.paid.length, shop.script.requests.length];
-    await shop.assertPauses(shop.agent(after), reason);
-    await shop.rig.crash(held(shop.agent(before)));
-    await shop.finish();
-    assert.deepEqual([shop.paid.length, shop.script.requests.length], effects);
-  });
+  test(
+    `durable: a run pauses until the rollback if a tool that it has called ${what}`,
+    inShops(async (shop) => {
+      const [before, after, reason] = plan(shop);
+      await shop.start(shop.agent(before));
+      const effects = [shop.paid.length, shop.script.requests.length];
+      await shop.assertPauses(shop.agent(after), reason);
+      await shop.rig.crash(held(shop.agent(before)));
+      await shop.finish();
+      assert.deepEqual([shop.paid.length, shop.script.requests.length], effects);
+    }),
+  );
 }
 
 const HARMLESS: Record<string, (shop: Shop) => [before: Change, after: Change]> = {
@@ -207,35 +211,73 @@ const HARMLESS: Record<string, (shop: Shop) => [before: Change, after: Change]> 
 };
 
 for (const [what, plan] of Object.entries(HARMLESS)) {
-  shopTest(`a refused call stays refused after a deploy that ${what}`, async (shop) => {
-    const [before, after] = plan(shop);
-    await shop.start(shop.agent(before));
-    await shop.deploy(shop.agent(after));
-    assert.match(String(await shop.finish()), /unavailable tool|Invalid input/);
-    assert.deepEqual([shop.paid, shop.script.requests.length], [[], 2]);
-    assert.equal((await pageOf(shop.rig.at()))[0], "pay output-error");
-  });
+  test(
+    `durable: a refused call stays refused after a deploy that ${what}`,
+    inShops(async (shop) => {
+      const [before, after] = plan(shop);
+      await shop.start(shop.agent(before));
+      await shop.deploy(shop.agent(after));
+      assert.match(String(await shop.finish()), /unavailable tool|Invalid input/);
+      assert.deepEqual([shop.paid, shop.script.requests.length], [[], 2]);
+      assert.equal((await pageOf(shop.rig.at()))[0], "pay output-error");
+    }),
+  );
 }
 
-shopTest("a forced retry continues without a missing tool, also in later replays", async (shop) => {
-  shop.turns = [[payment(1)], [["ask", { order: 2 }]], [["ask", { order: 3 }]]];
-  const ask = shop.tools(ASKING).pay;
-  await shop.start(shop.agent({ tools: { ...shop.tools(), ask } }));
-  await shop.assertPauses(shop.agent({ tools: { ask } }), /model#1/);
-  await shop.rig.at().retry({ force: true });
-  assert.deepEqual([await shop.finish(), shop.paid], ["paid 3", [1, 2, 3]]);
-});
+test(
+  "durable: a forced retry continues without a missing tool, also in later replays",
+  inShops(async (shop) => {
+    shop.turns = [[payment(1)], [["ask", { order: 2 }]], [["ask", { order: 3 }]]];
+    const ask = shop.tools(ASKING).pay;
+    await shop.start(shop.agent({ tools: { ...shop.tools(), ask } }));
+    await shop.assertPauses(shop.agent({ tools: { ask } }), /model#1/);
+    await shop.rig.at().retry({ force: true });
+    assert.deepEqual([await shop.finish(), shop.paid], ["paid 3", [1, 2, 3]]);
+  }),
+);
 
-shopTest("generateText and streamText continue each other's runs", async (shop) => {
-  shop.turns = [["One moment.", payment(1)]];
-  const tools = shop.tools(ASKING);
-  const loop = shop.loop === "streamText" ? "generateText" : "streamText";
-  await shop.start(shop.agent({ tools }));
-  await shop.deploy(shop.agent({ tools, loop }));
-  assert.deepEqual([await shop.finish(), shop.paid], ["paid 1", [1]]);
-  assert.equal(shop.script.requests.length, 2);
-  assert.match(JSON.stringify(shop.script.requests[1]!.prompt), /One moment\./);
-  assert.deepEqual(await pageOf(shop.rig.at()), ["One moment.", "pay output-available", "paid 1"]);
+test(
+  "durable: generateText and streamText continue each other's runs",
+  inShops(async (shop) => {
+    shop.turns = [["One moment.", payment(1)]];
+    const tools = shop.tools(ASKING);
+    const loop = shop.loop === "streamText" ? "generateText" : "streamText";
+    await shop.start(shop.agent({ tools }));
+    await shop.deploy(shop.agent({ tools, loop }));
+    assert.deepEqual([await shop.finish(), shop.paid], ["paid 1", [1]]);
+    assert.equal(shop.script.requests.length, 2);
+    assert.match(JSON.stringify(shop.script.requests[1]!.prompt), /One moment\./);
+    assert.deepEqual(await pageOf(shop.rig.at()), [
+      "One moment.",
+      "pay output-available",
+      "paid 1",
+    ]);
+  }),
+);
+
+test("isSameData: only the same contents are equal, in any order of their fields", () => {
+  const values = () => [
+    null,
+    NaN,
+    1,
+    "1",
+    1n,
+    [],
+    {},
+    [1],
+    { a: undefined },
+    { b: undefined },
+    new Date(1),
+    new Date(2),
+    Uint8Array.of(1),
+    Uint8Array.of(2),
+    { constructor: [1] },
+  ];
+  for (const [n, one] of values().entries()) {
+    for (const [m, other] of values().entries()) assert.equal(isSameData(one, other), n === m);
+  }
+  assert.ok(isSameData({ a: 1, b: 2 }, { b: 2, a: 1 }));
+  assert.ok(!isSameData({}, new Map()));
 });
 
 test("joinParts: texts are joined by their kind and id, and keep their metadata", () => {
@@ -270,21 +312,27 @@ test("joinParts: texts are joined by their kind and id, and keep their metadata"
   });
 });
 
-shopTest("an added call with its own name takes no stored answer", async (shop) => {
-  const triage = shop.agent({ name: "triage", model: scripted(() => ["Urgent"]).model });
-  await shop.start(shop.agent());
-  await shop.deploy((run) => Promise.all([triage(run), shop.agent()(run)]));
-  if (shop.options.version) await shop.rig.at().retry({ force: true }); // it precedes the wait
-  assert.deepEqual([await shop.finish(), shop.paid], [["Urgent", "paid 1"], [1]]);
-  assert.ok((await shop.rig.steps()).includes("triage#1 done 1"));
-});
+test(
+  "durable: an added call with its own name takes no stored answer",
+  inShops(async (shop) => {
+    const triage = shop.agent({ name: "triage", model: scripted(() => ["Urgent"]).model });
+    await shop.start(shop.agent());
+    await shop.deploy((run) => Promise.all([triage(run), shop.agent()(run)]));
+    if (shop.options.version) await shop.rig.at().retry({ force: true }); // it precedes the wait
+    assert.deepEqual([await shop.finish(), shop.paid], [["Urgent", "paid 1"], [1]]);
+    assert.ok((await shop.rig.steps()).includes("triage#1 done 1"));
+  }),
+);
 
-shopTest("a stored step of the model's name that is no answer pauses the run", async (shop) => {
-  await shop.start((run) => run.step("model", () => undefined));
-  await shop.assertPauses(shop.agent(), /model#1.*not an answer of a model.*"name"/);
-  await shop.rig.at().retry({ force: true });
-  assert.deepEqual([await shop.finish(), shop.paid], ["paid 1", [1]]);
-});
+test(
+  "durable: a stored step of the model's name that is no answer pauses the run",
+  inShops(async (shop) => {
+    await shop.start((run) => run.step("model", () => undefined));
+    await shop.assertPauses(shop.agent(), /model#1.*not an answer of a model.*"name"/);
+    await shop.rig.at().retry({ force: true });
+    assert.deepEqual([await shop.finish(), shop.paid], ["paid 1", [1]]);
+  }),
+);
 
 /** Agents that take the order from `next`, so that a replay computes another input. */
 const CHANGING: Record<string, (shop: Shop, next: () => number) => Change> = {
@@ -307,9 +355,9 @@ const CHANGING: Record<string, (shop: Shop, next: () => number) => Change> = {
 };
 
 for (const [what, plan] of Object.entries(CHANGING)) {
-  shopTest(
-    `a tool runs with the input that was shown for its approval, despite ${what}`,
-    async (shop) => {
+  test(
+    `durable: a tool runs with the input that was shown for its approval, despite ${what}`,
+    inShops(async (shop) => {
       let count = 10;
       await shop.start(shop.agent({ ...plan(shop, () => ++count), ...POLICY }));
       const order = count;
@@ -320,58 +368,76 @@ for (const [what, plan] of Object.entries(CHANGING)) {
       assert.deepEqual(shown.map((part) => [ai.getToolName(part), part.input]), [["pay", {
         order,
       }]]);
-    },
+    }),
   );
 }
 
-shopTest("an approval for another input pauses a tool that expects instances", async (shop) => {
-  const agentFor = (host: string) => {
-    const inputSchema = ORDER.transform(({ order }) => ({ order: new URL(`${host}/${order}`) }));
-    return shop.agent({ tools: shop.tools({ inputSchema, ...ASKING }) });
-  };
-  await shop.start(agentFor("https://a.invalid"));
-  await shop.assertPauses(agentFor("https://b.invalid"), /another input of the tool "pay"/);
-  await shop.deploy(agentFor("https://a.invalid"));
-  await shop.finish();
-  assert.deepEqual(shop.paid.map((url) => Object(url).href), ["https://a.invalid/1"]);
-});
+test(
+  "durable: an approval for another input pauses a tool that expects instances",
+  inShops(async (shop) => {
+    const agentFor = (host: string) => {
+      const inputSchema = ORDER.transform(({ order }) => ({ order: new URL(`${host}/${order}`) }));
+      return shop.agent({ tools: shop.tools({ inputSchema, ...ASKING }) });
+    };
+    await shop.start(agentFor("https://a.invalid"));
+    await shop.assertPauses(agentFor("https://b.invalid"), /another input of the tool "pay"/);
+    await shop.deploy(agentFor("https://a.invalid"));
+    await shop.finish();
+    assert.deepEqual(shop.paid.map((url) => Object(url).href), ["https://a.invalid/1"]);
+  }),
+);
 
-shopTest("an approval for another call pauses the run", async (shop) => {
-  shop.turns = [[payment("?"), payment(2)]];
-  await shop.start(shop.agent({ ...POLICY, sdk: repairing(() => 1) }));
-  await shop.assertPauses(shop.agent(POLICY), /another call of the tool "pay"/);
-  assert.deepEqual(shop.paid, []);
-});
+test(
+  "durable: an approval for another call pauses the run",
+  inShops(async (shop) => {
+    shop.turns = [[payment("?"), payment(2)]];
+    await shop.start(shop.agent({ ...POLICY, sdk: repairing(() => 1) }));
+    await shop.assertPauses(shop.agent(POLICY), /another call of the tool "pay"/);
+    assert.deepEqual(shop.paid, []);
+  }),
+);
 
-shopTest("two calls of one tool with one id keep their own decisions", async (shop) => {
-  shop.turns = [[rawCall("pay", 1), rawCall("pay", 2)]];
-  await shop.start(shop.agent(POLICY));
-  await shop.rig.at().send((await shop.rest()).waitingFor[1]!, true);
-  await shop.finish(false);
-  assert.deepEqual(shop.paid, [2]);
-});
+test(
+  "durable: two calls of one tool with one id keep their own decisions",
+  inShops(async (shop) => {
+    shop.turns = [[rawCall("pay", 1), rawCall("pay", 2)]];
+    await shop.start(shop.agent(POLICY));
+    await shop.rig.at().send((await shop.rest()).waitingFor[1]!, true);
+    await shop.finish(false);
+    assert.deepEqual(shop.paid, [2]);
+  }),
+);
 
-shopTest("a pending approval under a wrapped model outlives its rule", async (shop) => {
-  const wrapped = { tools: shop.tools() };
-  await shop.start(shop.agent({ wrapped, ...POLICY }));
-  await shop.deploy(shop.agent({ wrapped }));
-  assert.match(String(await shop.finish(false)), /denied/);
-  assert.deepEqual(shop.paid, []);
-});
+test(
+  "durable: a pending approval under a wrapped model outlives its rule",
+  inShops(async (shop) => {
+    const wrapped = { tools: shop.tools() };
+    await shop.start(shop.agent({ wrapped, ...POLICY }));
+    await shop.deploy(shop.agent({ wrapped }));
+    assert.match(String(await shop.finish(false)), /denied/);
+    assert.deepEqual(shop.paid, []);
+  }),
+);
 
-shopTest("a new rule does not apply to the finished calls of a wrapped model", async (shop) => {
-  await shop.start(shop.agent({ wrapped: { tools: shop.tools() } }));
-  const tools = shop.tools(ASKING);
-  await shop.deploy(shop.agent({ tools, wrapped: { tools } }));
-  assert.deepEqual([await shop.finish(false), shop.paid], ["paid 1", [1]]);
-  assert.ok(!(await shop.rig.steps()).join().includes("approval"));
-});
+test(
+  "durable: a new rule does not apply to the finished calls of a wrapped model",
+  inShops(async (shop) => {
+    await shop.start(shop.agent({ wrapped: { tools: shop.tools() } }));
+    const tools = shop.tools(ASKING);
+    await shop.deploy(shop.agent({ tools, wrapped: { tools } }));
+    assert.deepEqual([await shop.finish(false), shop.paid], ["paid 1", [1]]);
+    assert.ok(!(await shop.rig.steps()).join().includes("approval"));
+  }),
+);
 
-shopTest("a wrapped model with a looser schema does not loosen the tool's", async (shop) => {
-  shop.turns = [[payment("?")]];
-  await shop.start(shop.agent({ wrapped: { tools: shop.tools({ inputSchema: z.object({}) }) } }));
-  assert.match(String(await shop.finish()), /Invalid input/);
-});
+test(
+  "durable: a wrapped model with a looser schema does not loosen the tool's",
+  inShops(async (shop) => {
+    shop.turns = [[payment("?")]];
+    await shop.start(shop.agent({ wrapped: { tools: shop.tools({ inputSchema: z.object({}) }) } }));
+    assert.match(String(await shop.finish()), /Invalid input/);
+  }),
+);
 
 const UNSTORED: Record<string, (shop: Shop) => object> = {
   "from prepareStep": ({ script: { model } }) => ({ prepareStep: () => ({ model }) }),
@@ -393,27 +459,30 @@ const UNSTORED: Record<string, (shop: Shop) => object> = {
 };
 
 for (const [what, plan] of Object.entries(UNSTORED)) {
-  shopTest(
-    `a call that no stored step has made ends the run if its tool has a rule: ${what}`,
-    async (shop) => {
+  test(
+    `durable: a call that no stored step has made ends the run if its tool has a rule: ${what}`,
+    inShops(async (shop) => {
       const agent = shop.agent({ ...POLICY, sdk: plan(shop) });
       await shop.start((run) => agent(run).catch(() => "caught"));
       await assert.rejects(shop.finish(), { kind: "not-deterministic", message: /prepareStep/ });
       assert.ok(!shop.paid.includes(1));
-    },
+    }),
   );
 }
 
-shopTest("such a call of a tool without a rule warns, and ends a cancelled run", async (shop) => {
-  const { model, requests } = scripted(() => [payment(1)]);
-  const tools = shop.tools({ execute: never });
-  await shop.start(shop.agent({ tools, sdk: { prepareStep: () => ({ model }) } }));
-  assert.match(shop.rig.warnings.join(), /wrap the model of prepareStep/);
-  assert.deepEqual(await shop.rig.steps(), ["pay#1 running 1"]);
-  await shop.rig.at().cancel();
-  await assert.rejects(shop.finish(), { kind: "cancelled" });
-  assert.equal(requests.length, 2);
-});
+test(
+  "durable: such a call of a tool without a rule warns, and ends a cancelled run",
+  inShops(async (shop) => {
+    const { model, requests } = scripted(() => [payment(1)]);
+    const tools = shop.tools({ execute: never });
+    await shop.start(shop.agent({ tools, sdk: { prepareStep: () => ({ model }) } }));
+    assert.match(shop.rig.warnings.join(), /wrap the model of prepareStep/);
+    assert.deepEqual(await shop.rig.steps(), ["pay#1 running 1"]);
+    await shop.rig.at().cancel();
+    await assert.rejects(shop.finish(), { kind: "cancelled" });
+    assert.equal(requests.length, 2);
+  }),
+);
 
 /** Agents that pay the orders 1 and 2, each once. */
 const UNCHANGED: Record<string, (shop: Shop) => Body> = {
@@ -447,9 +516,9 @@ const UNCHANGED: Record<string, (shop: Shop) => Body> = {
 };
 
 for (const [what, plan] of Object.entries(UNCHANGED)) {
-  shopTest(
-    `unchanged code that is unloaded after each step never pauses: ${what}`,
-    async (shop) => {
+  test(
+    `durable: unchanged code that is unloaded after each step never pauses: ${what}`,
+    inShops(async (shop) => {
       shop.turns = [[payment(1), payment(2)]];
       const code = plan(shop);
       let executions = 0;
@@ -464,37 +533,46 @@ for (const [what, plan] of Object.entries(UNCHANGED)) {
       await shop.finish();
       assert.deepEqual([shop.paid.sort(), shop.rig.warnings], [[1, 2], []]);
       assert.ok(executions > 4);
-    },
+    }),
   );
 }
 
-shopTest("a replay repeats the fallback after the SDK's timeout of a model", async (shop) => {
-  const { model, requests } = scripted(() => [never]);
-  const slow = shop.agent({ model, sdk: { timeout: { stepMs: 500 } } });
-  await shop.start((run) => slow(run).catch(() => shop.agent(POLICY)(run)));
-  assert.deepEqual([await shop.finish(), shop.paid, requests.length], ["paid 1", [1], 1]);
-});
+test(
+  "durable: a replay repeats the fallback after the SDK's timeout of a model",
+  inShops(async (shop) => {
+    const { model, requests } = scripted(() => [never]);
+    const slow = shop.agent({ model, sdk: { timeout: { stepMs: 500 } } });
+    await shop.start((run) => slow(run).catch(() => shop.agent(POLICY)(run)));
+    assert.deepEqual([await shop.finish(), shop.paid, requests.length], ["paid 1", [1], 1]);
+  }),
+);
 
-shopTest("a replay repeats the timeout of a tool's step", async (shop) => {
-  const tools = shop.tools({ execute: never });
-  await shop.start(shop.agent({ tools, steps: { pay: { timeoutMs: 500 } } }));
-  assert.match(String(await shop.finish()), /Timeout/);
-  assert.equal(shop.script.requests.length, 2);
-});
+test(
+  "durable: a replay repeats the timeout of a tool's step",
+  inShops(async (shop) => {
+    const tools = shop.tools({ execute: never });
+    await shop.start(shop.agent({ tools, steps: { pay: { timeoutMs: 500 } } }));
+    assert.match(String(await shop.finish()), /Timeout/);
+    assert.equal(shop.script.requests.length, 2);
+  }),
+);
 
-shopTest("only a version stops a replay after the SDK's timeout in a tool", async (shop) => {
-  const tools = shop.tools({ execute: never });
-  const slow = shop.agent({ tools, sdk: { timeout: { stepMs: 500 } } });
-  await shop.start((run) => slow(run).catch(() => "late"));
-  await shop.rig.at().send("end");
-  const { paused } = await shop.rest();
-  assert.equal(paused !== undefined, shop.options.version !== undefined);
-});
+test(
+  "durable: only a version stops a replay after the SDK's timeout in a tool",
+  inShops(async (shop) => {
+    const tools = shop.tools({ execute: never });
+    const slow = shop.agent({ tools, sdk: { timeout: { stepMs: 500 } } });
+    await shop.start((run) => slow(run).catch(() => "late"));
+    await shop.rig.at().send("end");
+    const { paused } = await shop.rest();
+    assert.equal(paused !== undefined, shop.options.version !== undefined);
+  }),
+);
 
 for (const wrapped of [undefined, {}]) {
-  shopTest(
-    `steps in the form of 0.3.0 continue${wrapped ? " under a wrapped model" : ""}`,
-    async (shop) => {
+  test(
+    `durable: steps in the form of 0.3.0 continue${wrapped ? " under a wrapped model" : ""}`,
+    inShops(async (shop) => {
       const code = shop.agent({ ...POLICY, ...(wrapped && { wrapped }) });
       await shop.start((run) => {
         const { step } = run;
@@ -508,6 +586,6 @@ for (const wrapped of [undefined, {}]) {
       await shop.deploy(code);
       assert.deepEqual(shop.paid, []);
       assert.deepEqual([await shop.finish(), shop.script.requests.length], ["paid 1", 2]);
-    },
+    }),
   );
 }
