@@ -141,8 +141,9 @@ function aborting(shop: Shop, cleanUp: Body): Body {
     try {
       const answer = run.waitFor("answer", { signal: controller.signal });
       await shop.step(run, "charge");
+      const notice = run.step("notify", () => {}, { signal: controller.signal });
       assert.ok(!shop.isBroken);
-      return await answer;
+      return (await Promise.all([answer, notice]))[0];
     } catch (error) {
       controller.abort();
       await cleanUp(run);

@@ -276,10 +276,11 @@ export class History {
     if (this.cancelled !== undefined) this.#takeCancelBack(this.cancelled.index);
     const culprit = this.end?.culprit;
     const failedIndex = this.entries.get(culprit ?? "")?.end?.index;
-    const lastStep = [...this.entries.values()].findLast(hasEffects);
-    const lastBegunIndex = lastStep?.begunIndex ?? -1;
+    const steps = [...this.entries.values()].filter(hasEffects);
+    const lastBegunIndex = steps.at(-1)?.begunIndex ?? -1;
     // A step that began after an abort may have compensated for it.
-    const firstAbort = failedIndex ?? Math.max(abortIndex, lastBegunIndex);
+    const firstAbort = failedIndex ??
+      Math.max(abortIndex, steps.findLast(hasBegun)?.begunIndex ?? 0);
     this.end = undefined;
     this.retry = isForced ? "forced" : "usual";
     this.retryIndex = this.length;
@@ -333,7 +334,7 @@ export function nameOf(step: string): string {
   return step.slice(0, step.lastIndexOf("#"));
 }
 
-/** Whether a step or a child has got to work. A cancel also records those that it ends before that. */
+/** Whether a step or a child has got to work. A cancel or an abort may have ended it before. */
 function hasBegun({ kind, history, end }: Entry): boolean {
   return kind === "child" ? end?.kind !== "cancelled" : history.length > 0;
 }
