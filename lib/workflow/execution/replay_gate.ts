@@ -3,7 +3,8 @@
  *
  * The gate decides once: when the workflow throws, returns, or first needs something that is not
  * recorded. A later pause could come after a `catch` has refunded an order, which the old code would
- * then ship.
+ * then ship. Only an entry that the code cannot use at all, for its kind or its result, pauses the run
+ * whenever it is reached.
  *
  * @module
  */
