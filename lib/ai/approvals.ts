@@ -17,7 +17,7 @@ import type {
 import { approvalEvent } from "../client/chat/answer_stream.ts";
 import { isPulsingError, PulsingBusinessError } from "../errors.ts";
 import { controlOf } from "../workflow/run_control.ts";
-import { isSameData, plainData } from "./plain_data.ts";
+import { isSameData, plainData, plainInput, restoreInput } from "./plain_data.ts";
 import { type Steps, withSignal } from "./steps.ts";
 import type { StoredCall } from "./verdicts.ts";
 
@@ -120,7 +120,7 @@ export class Approvals {
       const shown = isAutomatic ? { isAutomatic } : { reason };
       for (const chunk of this.#correctionOf(call)) await show(chunk);
       await show({ type: "tool-approval-request", approvalId: stepId, toolCallId, ...shown });
-      return { input: plainData(call.input), toolCallId, approvalId: stepId, type, reason };
+      return { input: plainInput(call.input), toolCallId, approvalId: stepId, type, reason };
     });
     if (request === undefined) return { input: call.input };
     const input = await this.#inputFor(call, request);
@@ -135,7 +135,7 @@ export class Approvals {
 
   /** Shows a call again if a schema or a repair has changed it, so that users see what they approve. */
   #correctionOf({ name: toolName, input: given, stored }: ToolCall): UIMessageChunk[] {
-    const input = plainData(given);
+    const input = plainInput(given);
     const isAsMade = stored.text !== undefined && isSameData(input, JSON.parse(stored.text));
     if (isAsMade && stored.name === toolName) return [];
     // The chunk replaces only a part of its own kind. A call that arrives whole and invalid is dynamic.
@@ -151,16 +151,17 @@ export class Approvals {
    */
   async #inputFor({ name, input, stored }: ToolCall, subject: Subject): Promise<unknown> {
     const control = controlOf(this.#steps.run);
-    const plain = plainData(input);
-    if (isSameData(plain, subject.input)) return input;
+    const toPlain = subject.toolCallId === undefined ? plainData : plainInput; // as it was stored
+    if (isSameData(toPlain(input), subject.input)) return input;
+    const restored = restoreInput({ stored: subject.input, input }, toPlain);
     if ((subject.toolCallId ?? stored.id) !== stored.id) {
       const why = `has asked to approve another call of the tool "${name}"`;
       await control.refuseResult(why, "restore the code that has made that call");
-    } else if (!isSameData(plain, input)) { // the tool expects instances, which are not stored
+    } else if (restored === undefined) {
       const why = `has asked to approve another input of the tool "${name}"`;
       await control.refuseResult(why, "let its schema return the same input as before");
     }
-    return subject.input;
+    return restored ? restored.value : subject.input;
   }
 
   /** Only `true` and `{ approved: true }` approve, since the event comes from a client. */

@@ -30,7 +30,7 @@ import {
   storedResult,
   type Streamed,
 } from "./model_parts.ts";
-import { plainData } from "./plain_data.ts";
+import { plainInput } from "./plain_data.ts";
 import { type Show, type Steps, withSignal } from "./steps.ts";
 import type { Verdict, Verdicts } from "./verdicts.ts";
 
@@ -210,7 +210,7 @@ async function showParts(
   for await (const chunk of toUIMessageStream({ stream, ...options })) {
     if (chunk.type === "error") throw errors[0] ?? new Error(chunk.errorText);
     // A schema may turn the input of a call into instances, which cannot be stored.
-    await show("input" in chunk ? { ...chunk, input: plainData(chunk.input) } : chunk);
+    await show("input" in chunk ? { ...chunk, input: plainInput(chunk.input) } : chunk);
   }
 }
 

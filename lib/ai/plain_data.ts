@@ -5,13 +5,24 @@
  * JSON, so these become what JSON would show. Dates and bytes stay as they are.
  */
 export function plainData(value: unknown): unknown {
+  return plainLevel(value, plainData);
+}
+
+/** Like {@link plainData}, but keeps the items of a `Set` or a `Map`, which an approval has to cover. */
+export function plainInput(value: unknown): unknown {
+  if (value instanceof Set) return new Set([...value].map(plainInput));
+  if (!(value instanceof Map)) return plainLevel(value, plainInput);
+  return new Map([...value].map(([key, one]) => [plainInput(key), plainInput(one)]));
+}
+
+function plainLevel(value: unknown, convert: (inner: unknown) => unknown): unknown {
   if (typeof value === "function" || typeof value === "symbol") return undefined;
   if (typeof value !== "object" || value === null) return value;
   if (value instanceof Date || ArrayBuffer.isView(value)) return value;
-  if (Array.isArray(value)) return value.map(plainData);
+  if (Array.isArray(value)) return value.map(convert);
   const shown = "toJSON" in value && typeof value.toJSON === "function" ? value.toJSON() : value;
-  if (shown !== value) return plainData(shown);
-  return Object.fromEntries(Object.entries(value).map(([name, one]) => [name, plainData(one)]));
+  if (shown !== value) return convert(shown);
+  return Object.fromEntries(Object.entries(value).map(([name, one]) => [name, convert(one)]));
 }
 
 /** Whether a value equals a result of {@link plainData}. An instance never equals its plain form. */
@@ -20,8 +31,39 @@ export function isSameData(plain: unknown, value: unknown): boolean {
   const areBytes = plain instanceof Uint8Array && value instanceof Uint8Array; // also a `Buffer`
   if (!areBytes && Object.getPrototypeOf(plain) !== Object.getPrototypeOf(value)) return false;
   if (plain instanceof Date) return Object.is(Number(plain), Number(value));
+  if (plain instanceof Set || plain instanceof Map) {
+    return isSameData([...plain], [...Object(value)]);
+  }
   const fields = Object.entries(Object(plain));
   const other = Object(value);
   return fields.length === Object.keys(other).length &&
     fields.every(([name, one]) => Object.hasOwn(other, name) && isSameData(one, other[name]));
+}
+
+/**
+ * Returns a stored input with the instances of a replay's input wherever the two agree.
+ *
+ * @param toPlain The function that has made `stored`.
+ * @returns `undefined` if an instance differs, since it cannot be made from its stored form.
+ */
+export function restoreInput(
+  { stored, input }: { readonly stored: unknown; readonly input: unknown },
+  toPlain: (value: unknown) => unknown,
+): { readonly value: unknown } | undefined {
+  const plain = toPlain(input);
+  if (isSameData(plain, stored)) return { value: input };
+  if (isSameData(plain, input)) return { value: stored };
+  const areLists = Array.isArray(stored) && Array.isArray(input) && stored.length === input.length;
+  if (!areLists && !(isRecord(stored) && isRecord(input))) return undefined;
+  const fields = new Map<string, unknown>();
+  for (const [name, one] of Object.entries(Object(stored))) {
+    const field = restoreInput({ stored: one, input: Object(input)[name] }, toPlain);
+    if (field === undefined) return undefined;
+    fields.set(name, field.value);
+  }
+  return { value: areLists ? [...fields.values()] : Object.fromEntries(fields) };
+}
+
+function isRecord(value: unknown): boolean {
+  return Object(value) === value && Object.getPrototypeOf(value) === Object.prototype;
 }

@@ -31,6 +31,8 @@ export interface Verdict {
   readonly hasRule: boolean;
   /** Absent in the steps of 0.3.0, and for a tool that the SDK had but the model's `durable` did not. */
   readonly mode?: keyof typeof MODES | undefined;
+  /** For an invalid call, which may yet reach any tool: those that had a rule. Absent in 0.3.0. */
+  readonly ruled?: readonly string[];
 }
 
 /** A call of a tool in a stored answer. */
@@ -41,6 +43,8 @@ export interface StoredCall extends Verdict {
   readonly text: string | undefined;
   /** Whether the input has arrived in pieces. */
   readonly wasStreamed: boolean;
+  /** The `hasRule` that today's code would have stored. */
+  readonly hasRuleToday: boolean;
   /** The verdicts of the `durable` whose model has made the call. */
   readonly source: Verdicts;
 }
@@ -82,11 +86,13 @@ export class Verdicts {
   /** Judges the calls of a new answer by today's tools, within the step of the model. */
   judge(parts: Parts, active: ReadonlySet<string>): Promise<Verdict[]> {
     return Promise.all(
-      parts.filter(isToolCall).map(async (call) => ({
-        isValid: active.has(call.toolName) && await this.#isValid(call.toolName, inputOf(call)),
-        hasRule: this.#shared.ruled.has(call.toolName),
-        mode: this.#modeOf(call.toolName, active),
-      })),
+      parts.filter(isToolCall).map(async (call) => {
+        const { toolName: name } = call;
+        const { ruled } = this.#shared;
+        const isValid = active.has(name) && await this.#isValid(name, inputOf(call));
+        const verdict = { isValid, hasRule: ruled.has(name), mode: this.#modeOf(name, active) };
+        return isValid ? verdict : { ...verdict, ruled: [...ruled] };
+      }),
     );
   }
 
@@ -100,6 +106,7 @@ export class Verdicts {
       wasStreamed: parts.some(({ type, id }) =>
         type === "tool-input-start" && id === call.toolCallId
       ),
+      hasRuleToday: this.#shared.ruled.has(call.toolName),
       source: this,
     }));
     this.#shared.latest = this.#latest;
@@ -108,8 +115,11 @@ export class Verdicts {
 
   /** Says why today's tools cannot follow the latest answer, in words that follow its step's id. */
   findMismatch(active: ReadonlySet<string>): string | undefined {
-    for (const { name, mode } of this.#latest.filter(({ isValid }) => isValid)) {
+    for (const { name, mode, isValid, ruled } of this.#latest) {
       const called = `has called the tool "${name}"`;
+      const wasForeign = mode === undefined && ruled !== undefined;
+      if (wasForeign && !active.has(name)) return `${called}, which is now ${MODES.inactive}`;
+      if (!isValid) continue;
       const today = this.#schemas.has(name) ? this.#modeOf(name, active) : undefined;
       if (today === undefined) return `${called}, which durable no longer has`;
       if (mode === undefined || mode === today) continue;
@@ -135,9 +145,11 @@ export class Verdicts {
   /** Whether a call that this tool has claimed has to pass the step that decides about its approval. */
   hasRule(name: string, call: StoredCall): boolean {
     const today = this.#rules.hasRule(name);
-    if (!this.#isAbout(name, call) || call.mode === "inactive") return today;
-    // The verdict of a `durable` that does not know the rule cannot lift it.
-    return call.hasRule || (today && !call.source.#rules.hasRule(name));
+    if (!this.#isAbout(name, call) || call.mode === "inactive") {
+      return today || call.ruled?.includes(name) === true;
+    }
+    // A verdict cannot lift the rule of a `durable` that is made after it.
+    return call.hasRule || (today && !call.hasRuleToday);
   }
 
   /** The schema of a tool, changed so that it agrees with the stored verdicts. */

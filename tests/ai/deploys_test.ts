@@ -173,6 +173,9 @@ const MISMATCHES: Record<string, (shop: Shop) => [before: Change, after: Change,
   "is removed under a wrapped model": (shop) => {
     return [{ wrapped: { tools: shop.tools() } }, { tools: {}, wrapped: {} }, /no longer has/];
   },
+  "is renamed under a wrapped model without the tools": (shop) => {
+    return [{ wrapped: {} }, { tools: { charge: shop.tools().pay }, wrapped: {} }, /not among/];
+  },
   "loses execute": (shop) => [{}, { tools: shop.tools({ execute: undefined }) }, /now without/],
   "gains execute": (shop) => [{ tools: shop.tools({ execute: undefined }) }, {}, /was without/],
   "moves into inWorkflow": () => [{}, { inWorkflow: ["pay"] }, /is now in "inWorkflow"/],
@@ -589,3 +592,94 @@ for (const wrapped of [undefined, {}]) {
     }),
   );
 }
+
+const WITHOUT_VERDICT: Record<string, (shop: Shop) => Change> = {
+  "a repaired name": (shop) => {
+    shop.turns = [[["Pay"]]];
+    return { sdk: repairing(() => 1) };
+  },
+  "a wrapped model without the tools": () => ({ wrapped: {} }),
+};
+
+for (const [what, plan] of Object.entries(WITHOUT_VERDICT)) {
+  test(
+    `durable: a denial outlives its rule, despite ${what}`,
+    inShops(async (shop) => {
+      await shop.start(shop.agent({ ...plan(shop), ...POLICY }));
+      await shop.rig.at().send((await shop.rest()).waitingFor[0]!, false);
+      await shop.rest();
+      await shop.deploy(shop.agent(plan(shop)));
+      await shop.finish(false);
+      assert.deepEqual(shop.paid, []);
+    }),
+  );
+}
+
+test(
+  "durable: a new toolApproval does not apply to the finished calls of a model wrapped without it",
+  inShops(async (shop) => {
+    const wrapped = { tools: shop.tools() };
+    await shop.start(shop.agent({ wrapped }));
+    await shop.deploy(shop.agent({ wrapped, ...POLICY }));
+    assert.deepEqual((await shop.rest()).waitingFor, []);
+    assert.deepEqual([await shop.finish(false), shop.paid], ["paid 1", [1]]);
+  }),
+);
+
+function agentWithSet(shop: Shop, added: number): Body {
+  const inputSchema = ORDER.transform(({ order }) => ({ order: new Set([order + added]) }));
+  return shop.agent({ tools: shop.tools({ inputSchema, ...ASKING }) });
+}
+
+test(
+  "durable: the items of a Set are shown for an approval",
+  inShops(async (shop) => {
+    await shop.start(agentWithSet(shop, 0));
+    await shop.finish();
+    const [part] = (await messageOf(shop.rig.at()))!.parts.filter(ai.isToolUIPart);
+    assert.deepEqual(part!.input, { order: new Set([1]) });
+  }),
+);
+
+test(
+  "durable: an approval holds for the items of a Set",
+  inShops(async (shop) => {
+    await shop.start(agentWithSet(shop, 0));
+    await shop.deploy(agentWithSet(shop, 1));
+    await shop.finish();
+    assert.deepEqual(shop.paid, [new Set([1])]);
+  }),
+);
+
+test(
+  "durable: a changing default beside an instance does not pause unchanged code",
+  inShops(async (shop) => {
+    let count = 0;
+    const inputSchema = z.object({
+      order: z.number().transform((order) => new URL(`https://a.invalid/${order}`)),
+      key: z.number().default(() => ++count),
+    });
+    const execute = ({ order, key }: z.output<typeof inputSchema>) => `${order.pathname} ${key}`;
+    await shop.start(shop.agent({ tools: shop.tools({ inputSchema, execute, ...ASKING }) }));
+    const key = count;
+    assert.equal(await shop.finish(), `/1 ${key}`);
+  }),
+);
+
+test(
+  "durable: a tool gets its Set after an approval of 0.3.0, which has stored no items",
+  inShops(async (shop) => {
+    await shop.start((run) => {
+      const { step } = run;
+      const oldStep = (name: string, body: (step: pul.StepContext) => unknown) =>
+        step(name, async (context) => {
+          const { toolCallId, ...rest } = Object(await body(context));
+          return toolCallId ? { ...rest, input: { order: {} } } : rest;
+        });
+      return agentWithSet(shop, 0)(Object.assign(run, { step: oldStep }));
+    });
+    await shop.deploy(agentWithSet(shop, 0));
+    await shop.finish();
+    assert.deepEqual(shop.paid, [new Set([1])]);
+  }),
+);
