@@ -26,6 +26,8 @@ export interface Host extends Release {
 export interface Witness {
   /** Returns how often the function of this step has now been called, in all executions. */
   onStep(step: string): number;
+  /** A step has given the workflow its result, which should be its id. */
+  onResult(step: string, value: unknown): void;
   onEvent(name: string, value: unknown): void;
   onDefect(step: string, defect: Defect): void;
   /** An error has reached a `catch` or a `finally` that has calls. */
@@ -42,6 +44,7 @@ export class Interpreter {
   readonly #run: pul.WorkflowContext;
   readonly #host: Host;
   readonly #witness: Witness;
+  readonly #stepCounts = new Map<string, number>();
 
   constructor(run: pul.WorkflowContext, host: Host, witness: Witness) {
     this.#run = run;
@@ -123,10 +126,8 @@ export class Interpreter {
 
   #call(call: Call, scope: Scope): Promise<unknown> {
     switch (call.kind) {
-      case "step": {
-        const options = { ...scope, cancellable: call.cancellable, attempts: 100 };
-        return this.#run.step(call.name, (step) => this.#work(call, step), options);
-      }
+      case "step":
+        return this.#step(call, scope);
       case "sleep":
         return this.#run.sleep(call.name, { ...scope, afterMs: call.ms });
       case "wait":
@@ -136,6 +137,18 @@ export class Interpreter {
       default:
         return call satisfies never;
     }
+  }
+
+  async #step(call: Call & { kind: "step" }, scope: Scope): Promise<void> {
+    const { name, cancellable } = call;
+    const count = (this.#stepCounts.get(name) ?? 0) + 1;
+    this.#stepCounts.set(name, count);
+    const id = `${name}#${count}`;
+    const work = (step: pul.StepContext) => this.#work(call, step).then(() => id);
+    this.#witness.onResult(
+      id,
+      await this.#run.step(name, work, { ...scope, cancellable, attempts: 100 }),
+    );
   }
 
   async #work({ ms, fails }: Call & { kind: "step" }, step: pul.StepContext): Promise<void> {

@@ -68,6 +68,11 @@ export class Referee {
     }
     return {
       onStep: (step) => this.#onStep(context, host, step),
+      onResult: (step, value) => {
+        if (value !== step) {
+          this.report(this.runs.get(key)!, `a step keeps its result: ${step} has ${value}`);
+        }
+      },
       onEvent: (name, value) => {
         if (value !== name) this.report(this.runs.get(key)!, `no event is lost: ${name} is empty`);
       },
@@ -102,6 +107,9 @@ export class Referee {
     const wasPaused = run.isPaused;
     run.summary = summary;
     if (run.isPaused && !wasPaused) this.#onPause(run, host, replay);
+    if (!this.hasCodeChanged && run.state === "failed" && run.error.startsWith("Cannot replay")) {
+      this.report(run, `unchanged code always replays: ${run.error}`);
+    }
     this.reach("a paused run continues", wasPaused && !run.isPaused);
     this.reach("a run waits for a slot", summary.state === "queued" && run.finished.size > 0);
   }
