@@ -9,6 +9,7 @@ import { test } from "../release.ts";
 import { share, takeTurns } from "../stateful_checks.ts";
 import type { Storage } from "../stateful_host.ts";
 import { shareQueue } from "../queue_sharing.ts";
+import { replayOldExport, retryOldParents, rollBackRuns, versionOldRuns } from "./deploys.ts";
 import { forceRuns, handOver, openExport, openStored } from "./durable_checks.ts";
 import { findOldRuns } from "./old_runs.ts";
 import { refuseTeams } from "./team_refusals.ts";
@@ -35,7 +36,11 @@ export type CheckName =
   | "storedTeams"
   | "exportedTeams"
   | "handOverTeams"
-  | "handBackTeams";
+  | "handBackTeams"
+  | "versions"
+  | "rollBack"
+  | "parents"
+  | "replay";
 
 /** The checks to run with each release. */
 export type CheckChoice = Readonly<Record<Release, readonly CheckName[]>>;
@@ -70,6 +75,19 @@ const CHECKS: Readonly<Record<Release, Checks>> = {
       "today shares parents, queued runs and waiting agents with 0.3.0, and hands them over",
       (storage) => shareTeams("today", "0.3.0", storage),
     ],
+    versions: [
+      "runs and agents of 0.3.0 continue as version 1, and pause only while the code is broken",
+      versionOldRuns,
+    ],
+    rollBack: [
+      "0.3.0 continues runs that today has paused or started with a version",
+      rollBackRuns,
+    ],
+    parents: [
+      "a retry continues the children that 0.3.0 has cancelled, unless 0.3.0 still hosts them",
+      retryOldParents,
+    ],
+    replay: ["checkReplay reads an export of 0.3.0", replayOldExport],
   },
 };
 

@@ -7,7 +7,17 @@ import { ALL_CHECKS, backendTests, type CheckChoice } from "./backend_tests.ts";
 
 const ON_SQLITE: CheckChoice = isLong ? ALL_CHECKS : {
   "0.2.0": ["handOver", "crash", "exports", "finding", "force", "teams", "storedJobs", "queues"],
-  "0.3.0": ["crash", "storedJobs", "storedTeams", "exportedTeams", "handOverTeams"],
+  "0.3.0": [
+    "crash",
+    "storedJobs",
+    "storedTeams",
+    "exportedTeams",
+    "handOverTeams",
+    "versions",
+    "rollBack",
+    "parents",
+    "replay",
+  ],
 };
 const SHARING = ["handOver", "handBack", "shareJobs", "finding"] as const;
 const IN_MEMORY: CheckChoice = isLong
