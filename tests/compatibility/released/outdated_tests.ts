@@ -134,8 +134,16 @@ const V0_2_0: readonly OutdatedTests[] = [
   },
 ];
 
+const V0_3_0: readonly OutdatedTests[] = [
+  {
+    reason: "a retry continues the children that the parent's failure has cancelled",
+    tests: ["a retry continues the failed child, restarts the cancelled ones"],
+  },
+];
+
 /** Any other failure means that a released program may break. */
-export const OUTDATED: Readonly<Record<"first" | "0.2.0", readonly OutdatedTests[]>> = {
+export const OUTDATED: Readonly<Record<"first" | "0.2.0" | "0.3.0", readonly OutdatedTests[]>> = {
   first: FIRST,
   "0.2.0": V0_2_0,
+  "0.3.0": V0_3_0,
 };

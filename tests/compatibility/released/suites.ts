@@ -132,7 +132,7 @@ const V0_3_0: Suite = {
     ...["lib/workflow/journal/journal_records.ts", "lib/workflow/warnings.ts"],
   ],
   patches: [],
-  outdated: [],
+  outdated: OUTDATED["0.3.0"],
 };
 
 /** The tests of the second release are left out: 0.2.0 has them too. */
