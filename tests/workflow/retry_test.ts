@@ -191,3 +191,21 @@ test("a retry does not reopen an aborted step once its compensation has begun", 
   await run.result();
   assert.deepEqual(calls, ["ship", "refund", "refund"]);
 });
+
+test("a forced retry repeats no step from before the failure when new code inserts one", async () => {
+  const shop = new Shop();
+  const order: Body = async (run) => {
+    await shop.step(run, "charge");
+    await run.step("address", () => assert.ok(!shop.isBroken), ONCE);
+  };
+  await using rig = await Rig.start(order, { version: 1 });
+  const run = await rig.started();
+  await assert.rejects(run.result());
+  shop.isBroken = false;
+  await rig.deploy((run) => shop.step(run, "tax").then(() => order(run)), 2);
+  await run.retry();
+  await assert.rejects(run.result(), /"charge#1".*run\.version/);
+  await run.retry({ force: true });
+  await run.result();
+  assert.deepEqual(shop.calls, ["charge", "tax"]);
+});

@@ -73,13 +73,21 @@ export class Replay {
   /** Records the decision about each unasked entry, unless one of them is refused. */
   #handleUnasked(moment: ReplayMoment): Error | undefined {
     const { journal, attempts, env } = this.#home;
-    const { retry, cancel } = journal.history;
+    const { retry, cancel, failedIndex } = journal.history;
     const decide = (entry: Entry) =>
-      decideUnasked(entry, { moment, retry, cancel, hasAttempt: attempts.has(entry.step) });
+      decideUnasked(entry, {
+        moment,
+        retry,
+        cancel,
+        failedIndex,
+        hasAttempt: attempts.has(entry.step),
+      });
     const { refuse = [], forget = [], skip = [] } = Object.groupBy(this.unasked(), decide);
     const [refused] = refuse;
     if (refused !== undefined) {
-      const why = `step "${refused.step}" has run, and the workflow no longer asks for it`;
+      const why =
+        `step "${refused.step}" has run, and the workflow no longer asks for it before it goes on ` +
+        "(if a deploy has changed the steps, put that behind run.version and retry without force)";
       return mayBeUndone(env.label, why);
     }
     for (const { step } of forget) journal.add({ kind: "forgotten", step });

@@ -23,7 +23,7 @@ export interface ReplayProgress {
 export type ReplayMoment = "past-records" | "return" | "failure";
 
 /** The circumstances in which a recorded entry was not asked for. */
-export interface UnaskedFacts extends Pick<History, "retry" | "cancel"> {
+export interface UnaskedFacts extends Pick<History, "retry" | "cancel" | "failedIndex"> {
   readonly moment: ReplayMoment;
   /** Whether the entry has a running attempt. */
   readonly hasAttempt: boolean;
@@ -82,8 +82,8 @@ export function isPastRecords(
  * - `"refuse"`: the run fails, since the step may have undone earlier ones.
  */
 export function decideUnasked(
-  entry: Pick<Entry, "kind" | "end" | "isSkipped">,
-  { moment, retry, cancel, hasAttempt }: UnaskedFacts,
+  entry: Pick<Entry, "kind" | "end" | "isSkipped" | "begunIndex">,
+  { moment, retry, cancel, failedIndex, hasAttempt }: UnaskedFacts,
 ): "keep" | "skip" | "forget" | "refuse" {
   if (entry.isSkipped) return "keep";
   // A running attempt is left to finish, since the workflow may still come to its step.
@@ -91,5 +91,7 @@ export function decideUnasked(
   if (!hasEffects(entry)) return "keep";
   if (moment === "failure") return retry === undefined ? "skip" : "keep";
   if (retry === undefined || cancel !== undefined) return "keep";
-  return retry === "forced" ? "forget" : "refuse";
+  if (retry !== "forced") return "refuse";
+  // A step from before the failure is no clean-up. New code may still come to it.
+  return entry.begunIndex < failedIndex ? "skip" : "forget";
 }

@@ -65,6 +65,8 @@ export class History {
   retry: "usual" | "forced" | undefined = undefined;
   /** The index of the record of the last retry; 0 if there was none. */
   retryIndex = 0;
+  /** The index of the last failure of a step that a retry has taken back; 0 if there was none. */
+  failedIndex = 0;
   /** How often each step was forgotten. */
   readonly generations: Map<string, number> = new Map();
   /** The run's children; `undefined` until it has asked for one. */
@@ -284,6 +286,7 @@ export class History {
     this.end = undefined;
     this.retry = isForced ? "forced" : "usual";
     this.retryIndex = this.length;
+    this.failedIndex = failedIndex ?? this.failedIndex;
     for (const entry of this.entries.values()) {
       const { step, end } = entry;
       if (end?.kind === "aborted" && end.index >= firstAbort) {
