@@ -121,7 +121,7 @@ export class Verdicts {
       if (wasForeign && !active.has(name)) return `${called}, which is now ${MODES.inactive}`;
       if (!isValid) continue;
       const today = this.#schemas.has(name) ? this.#modeOf(name, active) : undefined;
-      if (today === undefined) return `${called}, which durable no longer has`;
+      if (today === undefined) return `${called}, which durable() no longer has`;
       if (mode === undefined || mode === today) continue;
       return `${called}, which was ${MODES[mode]} and is now ${MODES[today]}`;
     }

@@ -154,3 +154,20 @@ function total(parts: readonly StateCounts[]): RunCounts {
   }
   return counts;
 }
+
+/** Counts the paused runs in the storage; `undefined` if that takes too long. */
+export async function countPaused(
+  system: ActorSystem,
+  name: string,
+  signal: AbortSignal,
+): Promise<number | undefined> {
+  const services = hostOf(system);
+  using limit = timeLimit(services.clock, "count the paused runs", { timeoutMs: COUNT_MS, signal });
+  try {
+    const search = runSearch(services, name, limit.signal);
+    return (await Array.fromAsync(findRuns(search, { paused: true }))).length;
+  } catch (error) {
+    if (signal.aborted || !limit.signal.aborted) throw error;
+    return undefined;
+  }
+}

@@ -40,12 +40,17 @@ export async function retryRun(system: ActorSystem, run: SteeredRun): Promise<st
   const summary = await steer(system, run, "retry");
   const id = shownKey(run.id);
   const pause = pauseOf(summary);
+  if (summary.state === "failed") {
+    const { error } = await handleOf(system, run).status({ lastSteps: 0 });
+    return `Run "${id}" has failed: ${error}`;
+  }
   if (before.state !== "failed" && hasEnded(summary)) {
     return `Run "${id}" has ended as "${summary.state}".`;
   }
   if (pause === undefined) return `Run "${id}" continues.`;
-  const state = summary.lease ? "its try is not over yet" : "it is paused";
-  throw new PulsingRuntimeError(`Cannot continue "${id}": ${state}. ${pause.error}`, {
+  const reason = pause.error.replace(/^Cannot .*? of workflow "[\w-]+": /, "");
+  const state = summary.lease ? "its try is not over yet, and it was paused" : "it stays paused";
+  throw new PulsingRuntimeError(`Cannot retry "${id}": ${state}, as ${reason}`, {
     kind: "wrong-state",
   });
 }

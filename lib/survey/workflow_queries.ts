@@ -112,11 +112,13 @@ export function isOpenWait(status: RunStatus, { kind, state, name }: StepStatus)
 }
 
 /** What an open step, sleep or wait is waiting for. */
-export function outlookOf(step: StepStatus, now: number): string | undefined {
+export function outlookOf(status: RunStatus, step: StepStatus, now: number): string | undefined {
   const { kind, state, dueAt, isHeldBack } = step;
   if (state !== "waiting") return undefined;
   if (isHeldBack) return "held back: it takes turns with other steps that died with their process";
   if (kind === "child") return undefined;
+  const hasEvent = status.untaken?.includes(step.name) && !isOpenWait(status, step);
+  if (kind === "wait" && hasEvent) return "its event has been sent";
   if (dueAt === undefined) return kind === "wait" ? "waits for this event" : undefined;
   const verb = { step: "next attempt", sleep: "ends", wait: "waits for this event, times out" };
   return `${verb[kind]} in ${age(Math.max(0, dueAt - now))}`;

@@ -161,7 +161,7 @@ function inShops(body: (shop: Shop) => Promise<void>): () => Promise<void> {
 }
 
 const MISMATCHES: Record<string, (shop: Shop) => [before: Change, after: Change, RegExp]> = {
-  "is removed": () => [{}, { tools: {} }, /"pay", which durable no longer has/],
+  "is removed": () => [{}, { tools: {} }, /"pay", which durable\(\) no longer has/],
   "is renamed": (shop) => [{}, { tools: { charge: shop.tools().pay } }, /no longer has/],
   "is dynamic and removed": (shop) => {
     return [{ tools: shop.tools({ type: "dynamic" }) }, { tools: {} }, /no longer has/];

@@ -216,6 +216,17 @@ test("pulsing status and pulsing workflow show paused runs, with the reason esca
   assert.match(metrics, /^pulsing_workflow_paused\{.*workflow="order".*\} 2$/m);
 });
 
+test("a paused run does not seem to wait for an event that was sent", async () => {
+  await using system = await node();
+  const { runs, start, pause } = declareOrders(system);
+  await start("a");
+  await pause("a");
+  await runs.at("a").send("go");
+  const command = inThisProcess({ PULSING_SEEDS: system.addr! })("workflow order a --text");
+  assert.equal(await command.code, 0);
+  assert.match(command.stdout, /its event has been sent/);
+});
+
 test("pulsing workflow --retry and --cancel say whether a run stays paused", async () => {
   await using system = await node();
   const { runs, start, pause, mend } = declareOrders(system);
@@ -223,7 +234,10 @@ test("pulsing workflow --retry and --cancel say whether a run stays paused", asy
   await pause("a", "b");
   const run = (words: string) =>
     inThisProcess({ PULSING_SEEDS: system.addr! })(`workflow order ${words}`);
-  assert.match((await run("a --retry").error(1)).message, /it is paused.*secret/);
+  assert.match(
+    (await run("a --retry").error(1)).message,
+    /stays paused, as its code threw.*secret/,
+  );
   const text = run("a --retry --text");
   assert.equal(await text.code, 1);
   assert.ok(text.stderr.includes("secret") && !text.stderr.includes("\x1b"));

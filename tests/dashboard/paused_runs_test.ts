@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { runSearch } from "../../lib/entity/workflow_support.ts";
+import { countPaused } from "../../lib/survey/run_lists.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";
 import { readFigures } from "../../lib/system/telemetry/service_totals.ts";
 import { findRuns } from "../../lib/workflow/finding.ts";
@@ -36,6 +37,15 @@ async function startPaused(
 function gaugeOf({ system }: { system: pul.ActorSystem }): number | undefined {
   return readFigures(hostOf(system).figures).pausedRuns[0]?.runs;
 }
+
+test("the storage has the number of paused runs right after a restart, unlike the gauge", async () => {
+  await using rig = await startPaused("ab", { isBroken: false });
+  await rig.cluster.advance(MINUTE);
+  await rig.deploy(rig.body);
+  const count = countPaused(rig.cluster.at(0).system, "w", new AbortController().signal);
+  await rig.cluster.advance(1_000);
+  assert.deepEqual([await count, gaugeOf(rig.cluster.at(1))], [2, undefined]);
+});
 
 test("a paused run is counted and listed while it sleeps, until it continues, ends or is deleted", async () => {
   const code = { isBroken: false };
@@ -124,10 +134,10 @@ test("the buttons of a paused run say what has come of them", async () => {
   await using rig = await startPaused("abc", code);
   const viewer = viewerOf(rig.cluster);
   const press = (id: string, text: string) => viewer.press(`view=workflows&name=w&key=${id}`, text);
-  assert.match(await press("a", "Retry"), /it is paused.*bug/);
+  assert.match(await press("a", "Retry"), /stays paused.*bug/);
   assert.match(await press("b", "Cancel"), /the cancel waits until it continues/);
   assert.match(await press("fine", "Cancel"), /the cancel waits until it continues/);
-  assert.equal(await press("c", "Force retry"), 'Run "c" has ended as "failed".');
+  assert.match(await press("c", "Force retry"), /^Run "c" has failed: .*bug/s);
   code.isBroken = false;
   assert.equal(await press("a", "Retry"), 'Run "a" continues.');
   assert.equal(await press("b", "Retry"), 'Run "b" has ended as "cancelled".');

@@ -1,7 +1,7 @@
 /** `pulsing workflow` */
 
 import { parseKey } from "../../survey/entity_queries.ts";
-import { RUN_STATES, runCounts, runRows } from "../../survey/run_lists.ts";
+import { countPaused, RUN_STATES, runCounts, runRows } from "../../survey/run_lists.ts";
 import { CANCEL_IS_KEPT, cancelRun, retryRun, type SteeredRun } from "../../survey/run_steering.ts";
 import { readTree } from "../../survey/run_tree.ts";
 import { inspectRun } from "../../survey/run_values.ts";
@@ -65,7 +65,7 @@ export const workflow: Command = {
     },
     force: {
       help:
-        "With --cancel: skip the clean-up. With --retry: discard the recorded steps that prevent the retry, such as a clean-up, or that keep the run paused",
+        "With --cancel: skip the clean-up. With --retry: go on without the recorded steps that prevent the retry or keep the run paused; their work may be done again",
     },
     delete: { help: "Delete the run; its catch and finally blocks do not run" },
   },
@@ -95,7 +95,11 @@ export const workflow: Command = {
         workflowRows(system, { timeoutMs, signal }),
         new Survey(system, { timeoutMs, signal }).complete(),
       ]);
-      const rows = withPausedCounts(workflows, snapshot);
+      const rows = await Promise.all(
+        withPausedCounts(workflows, snapshot).map(async (row) => (
+          { ...row, paused: await countPaused(system, row.name, signal) ?? row.paused ?? 0 }
+        )),
+      );
       return await output.result(rows, (width) => workflowTable(rows, width));
     }
     workflowNamed(name); // checks the name

@@ -75,7 +75,7 @@ export function runReport(status: InspectedRun, now: number, width: number): Lin
   ];
   const [titles = [], ...rows] = table(columns, steps, width);
   const stepLines = steps.flatMap((step, at): Line[] => {
-    const outlook = outlookOf(step, now);
+    const outlook = outlookOf(status, step, now);
     const failures = failuresOf(step).map((text) => ["  ", toned("bad", text)]);
     const value = "value" in step ? [valueLine("  ", step.value, width)] : [];
     return [

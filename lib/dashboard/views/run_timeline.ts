@@ -9,7 +9,7 @@ import {
 } from "../../survey/workflow_queries.ts";
 import { counted } from "../../survey/number_formats.ts";
 import { preview } from "../../survey/run_values.ts";
-import type { StepStatus } from "../../workflow/workflow_types.ts";
+import type { RunStatus, StepStatus } from "../../workflow/workflow_types.ts";
 import { type Html, markup, type Part } from "../page/html.ts";
 import { toned } from "../page/parts.ts";
 
@@ -28,12 +28,15 @@ export interface Axis {
 
 /** @param actionFor What the viewer can do with a step. It is shown below that step. */
 export function timeline(
-  steps: readonly StepStatus[],
+  status: RunStatus,
   now: number,
   actionFor: (step: StepStatus) => Part,
 ): Html {
+  const { steps } = status;
   const axis = axisOf(steps, now);
-  const rows = steps.map((step) => row(step, axis, now, actionFor(step)));
+  const rows = steps.map((step) =>
+    row(step, axis, { now, outlook: outlookOf(status, step, now), action: actionFor(step) })
+  );
   return markup`<div class="timeline">${rows}${
     axis.isShortened && markup`<p class="legend dim">Long waits are drawn shorter.</p>`
   }</div>`;
@@ -66,7 +69,11 @@ export function axisOf(steps: readonly StepStatus[], now: number): Axis {
   };
 }
 
-function row(step: StepStatus, { places }: Axis, now: number, action: Part): Html {
+function row(
+  step: StepStatus,
+  { places }: Axis,
+  { now, outlook, action }: { now: number; outlook: string | undefined; action: Part },
+): Html {
   const { kind, state, attempts, history } = step;
   const bar = (tone: string, span: Pick<StepStatus, "startedAt" | "endedAt">, label: string) => {
     const [from = 0, to = 0] = [span.startedAt, span.endedAt ?? now].map((at) => places.get(at));
@@ -79,7 +86,6 @@ function row(step: StepStatus, { places }: Axis, now: number, action: Part): Htm
     bar(`pause ${state === "waiting" ? "warn" : "dim"}`, step, kind),
     history.map((one) => bar(RUN_TONES[one.state], one, `attempt ${one.state}`)),
   ];
-  const outlook = outlookOf(step, now);
   const remark = kind !== "step" ? kind : attempts > 1 && counted(attempts, "attempt");
   return markup`<div class="stage">
     <span class="name">${stepLabel(step)}${remark && toned("badge dim", remark)}</span>

@@ -82,7 +82,7 @@ async function runCard(scene: Scene): Promise<Html> {
       markup`<p class="value"><b>${title}</b> <code>${preview(value, MAX_VALUE_LENGTH)}</code></p>`
     ),
     steps.length < stepCount && empty(`${counted(stepCount - steps.length, "step")} before these`),
-    steps.length > 0 ? timeline(steps, now, actionFor) : empty("No step has begun."),
+    steps.length > 0 ? timeline(status, now, actionFor) : empty("No step has begun."),
     note(pendingCancelOf(status, now)),
     note(untakenIn(status)),
   ];
