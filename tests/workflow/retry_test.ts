@@ -209,3 +209,18 @@ test("a forced retry repeats no step from before the failure when new code inser
   await run.result();
   assert.deepEqual(shop.calls, ["charge", "tax"]);
 });
+
+test("a changed kind does not pause a retried run that has begun something new", async () => {
+  for (const force of [false, true]) {
+    await using rig = await Rig.start(async (run) => {
+      await run.sleep("a", { afterMs: 1 });
+      throw new Error("bug");
+    }, { version: 1 });
+    const run = await rig.started();
+    await assert.rejects(run.result());
+    await rig.deploy((run) => run.step("new", () => {}).then(() => run.step("a", () => 7)));
+    await run.retry({ force });
+    if (force) assert.equal(await run.result(), 7);
+    else await assert.rejects(run.result(), { kind: "not-deterministic" });
+  }
+});

@@ -3,8 +3,8 @@
  *
  * The gate decides once: when the workflow throws, returns, or first needs something that is not
  * recorded. A later pause could come after a `catch` has refunded an order, which the old code would
- * then ship. Only an entry that the code cannot use at all, for its kind or its result, pauses the run
- * whenever it is reached.
+ * then ship. Only a result that `durable` refuses pauses the run later too, since a model step may
+ * end on a node with other code.
  *
  * @module
  */
@@ -27,8 +27,10 @@ import type { Outcome } from "./run_end.ts";
 export class ReplayGate {
   readonly #home: ExecutionHome;
   readonly #replay: Replay;
-  /** Whether a forced retry lets this execution go on without what does not fit. */
+  /** Whether the run is paused, and a forced retry lets it go on without what does not fit. */
   readonly #isForced: boolean;
+  /** Whether the run has failed, and this execution continues it after a forced retry. */
+  readonly #followsForcedRetry: boolean;
   #isOpen = false;
   readonly #heldChanges: (() => void)[] = [];
   #lastSettled: Entry | undefined = undefined;
@@ -41,6 +43,7 @@ export class ReplayGate {
     this.#home = home;
     this.#replay = replay;
     this.#isForced = home.isForced;
+    this.#followsForcedRetry = home.journal.history.retry === "forced";
   }
 
   get isHolding(): boolean {
@@ -102,11 +105,14 @@ export class ReplayGate {
     return undefined;
   }
 
-  /** Pauses the run, or frees the id by force. Without a `version`, `Replay.checkKind` fails it. */
+  /** Frees the id by force, or pauses the run. If it does neither, `Replay.checkKind` fails the run. */
   #onOtherKind(entry: Entry, kind: Entry["kind"]): Mismatch | undefined {
     const { env: { definition, label }, journal, attempts } = this.#home;
     if (definition.version === undefined) return undefined;
-    if (!this.#isForced || attempts.has(entry.step)) return otherKind(label, entry, kind);
+    const mayForget = this.#isForced || (this.#followsForcedRetry && this.#isOpen);
+    if (!mayForget || attempts.has(entry.step)) {
+      return this.#isOpen ? undefined : otherKind(label, entry, kind);
+    }
     journal.add({ kind: "forgotten", step: entry.step });
     return undefined;
   }
