@@ -224,3 +224,17 @@ test("a changed kind does not pause a retried run that has begun something new",
     else await assert.rejects(run.result(), { kind: "not-deterministic" });
   }
 });
+
+test("a step that a failure has aborted before its first attempt does not prevent a retry", async () => {
+  await using rig = await Rig.start(async (run) => {
+    const controller = new AbortController();
+    const first = run.step("a", ({ isRepeat }) => assert.ok(isRepeat), ONCE);
+    const second = first.finally(() => run.step("b", () => {}, { signal: controller.signal }));
+    await Promise.all([first, second]).finally(() => controller.abort());
+  });
+  const run = await rig.started();
+  await assert.rejects(run.result());
+  assert.deepEqual(await rig.steps(), ["a#1 failed 1", "b#1 cancelled 0"]);
+  await run.retry();
+  await run.result();
+});

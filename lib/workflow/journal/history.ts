@@ -86,7 +86,7 @@ export class History {
   /** The steps that have begun after the failure of another one, and so may have undone earlier work. */
   stepsBegunAfter(failed: string): string[] {
     const index = this.entries.get(failed)?.end?.index ?? Infinity;
-    const later = this.entries.values().filter((one) => hasEffects(one) && one.begunIndex > index);
+    const later = this.entries.values().filter((one) => hasBegun(one) && one.begunIndex > index);
     return [...later.map(({ step }) => step)];
   }
 
