@@ -149,3 +149,20 @@ test("a retry does not revive a child that the workflow aborts on purpose", asyn
   await rig.cluster.advance(10_000);
   assert.equal(shipments, 0);
 });
+
+test("a retried parent can be cancelled although an aborted child has ended during its failure", async () => {
+  await using rig = await Rig.start(async (run) => {
+    if (run.id !== "r") return await run.step("slow", () => pause(2_000), { cancellable: false });
+    const controller = new AbortController();
+    const child = run.child("slow", pul.workflow("w"), { signal: controller.signal });
+    await Promise.race([child, run.sleep("patience", { afterMs: 1_000 })]);
+    controller.abort();
+    await run.step("ask", ({ isRepeat }) => assert.ok(isRepeat), ONCE);
+    return await run.waitFor("never");
+  });
+  const run = await rig.started();
+  await rig.cluster.advance(5_000);
+  await run.retry();
+  await run.cancel();
+  await assert.rejects(run.$with({ timeoutMs: 10_000 }).result(), { kind: "cancelled" });
+});

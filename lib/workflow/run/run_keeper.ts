@@ -115,6 +115,9 @@ export class RunKeeper implements SideWork {
       if (command.args === undefined) return { refusal: values.encodeError(cancelled(label)) };
       const answer = await this.#becomeChild({ ...command, args: command.args });
       if (answer !== "accepted") return answer;
+    } else if (isCancel(command.wish) && hasEnded(this.fields.state)) {
+      // The parent lacks this end, which it has ignored if it was failed at the time.
+      await this.#change("continue", (run) => followParent(run, { ...link, isReported: false }));
     }
     if (isCancel(command.wish)) await this.cancel(command.wish === "cancel" ? "usual" : "forced");
     return "accepted";
