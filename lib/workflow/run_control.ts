@@ -26,7 +26,14 @@ export interface RunControl {
   warn(message: string, fields?: LogFields): void;
 }
 
+/** The control of a context that a test has written by hand. It has no run to stop. */
+const WITHOUT_RUN: RunControl = {
+  refuseResult: () => Promise.resolve(),
+  fail: (error) => Promise.reject(error),
+  warn: () => {},
+};
+
 /** Returns the control behind the first argument of a workflow. */
 export function controlOf(run: WorkflowContext): RunControl {
-  return Reflect.get(run, CONTROL);
+  return Reflect.get(run, CONTROL) ?? WITHOUT_RUN;
 }

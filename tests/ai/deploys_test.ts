@@ -683,3 +683,16 @@ test(
     assert.deepEqual(shop.paid, [new Set([1])]);
   }),
 );
+
+test("a test can call a durable tool with a context of its own", async () => {
+  const { signal } = new AbortController();
+  const step = (_name: string, body: (step: object) => unknown) => body({ signal });
+  const run = { signal, step } as unknown as pul.WorkflowContext;
+  const seven = ai.tool({ inputSchema: z.object({}), execute: () => 7 });
+  const { tools } = durable(run, {
+    model: scripted(() => []).model,
+    tools: { seven },
+    emit: false,
+  });
+  assert.equal(await tools.seven.execute({}, { toolCallId: "1", messages: [], context: {} }), 7);
+});
