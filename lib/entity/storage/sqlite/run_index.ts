@@ -86,19 +86,20 @@ export class SqliteRunIndex implements RunIndex {
     dueBy?: number,
   ): Promise<readonly IndexedRun[]> {
     const tenant = tenantOf(prefix);
-    const ofTenant = tenant === "" ? "?1 = ''" : "tenant = ?1 AND tenant != ''";
+    const ofTenant = tenant === "" ? "? = ''" : "tenant = ? AND tenant != ''";
     // The plus keeps SQLite from reading by key, after which it would have to sort.
     const isDue = dueBy === undefined
-      ? "?5 = 0"
-      : "+key IN (SELECT key FROM entities WHERE due_at <= ?5)";
+      ? "? = 0"
+      : "+key IN (SELECT key FROM entities WHERE due_at <= ?)";
     // SQLite merges the ranges of the states, and reads no more rows than it returns.
-    const ranges = states.map((_, index) =>
+    const ranges = states.map(() =>
       `SELECT ${COLUMNS} FROM runs
-      WHERE ${ofTenant} AND state = ?${6 + index} AND (started_at, key) < (?2, ?3) AND ${isDue}`
+      WHERE ${ofTenant} AND state = ? AND (started_at, key) < (?, ?) AND ${isDue}`
     );
-    const query = `${ranges.join(" UNION ALL ")} ORDER BY startedAt DESC, key DESC LIMIT ?4`;
+    const query = `${ranges.join(" UNION ALL ")} ORDER BY startedAt DESC, key DESC LIMIT ?`;
     const { startedAt = Number.MAX_VALUE, key = "" } = after ?? {};
-    return this.#runs(query, tenant, startedAt, key, limit, dueBy ?? 0, ...states);
+    const values = states.flatMap((state) => [tenant, state, startedAt, key, dueBy ?? 0]);
+    return this.#runs(query, ...values, limit);
   }
 
   async within(prefix: string, after: string | undefined): Promise<readonly IndexedRun[]> {

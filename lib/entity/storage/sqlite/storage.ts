@@ -35,9 +35,9 @@ const DUE =
   "SELECT key, due_at AS dueAt FROM entities WHERE due_at <= ? AND (due_at, key) > (?, ?) " +
   `ORDER BY due_at, key LIMIT ${PAGE}`;
 const UPDATE =
-  "UPDATE entities SET revision = revision + 1, due_at = ?, record = ? WHERE key = ? AND revision = ?";
+  "UPDATE entities SET revision = revision + 1, record = ?, due_at = ? WHERE key = ? AND revision = ?";
 const UPDATE_RECORD =
-  "UPDATE entities SET revision = revision + 1, record = ?2 WHERE due_at IS ?1 AND key = ?3 AND revision = ?4";
+  "UPDATE entities SET revision = revision + 1, record = ? WHERE due_at IS ? AND key = ? AND revision = ?";
 
 /** Opens the file of a class. */
 export const openSqliteStorage: EntityBackend = (opening) =>
@@ -180,11 +180,11 @@ class SqliteStorage implements IndexingStorage {
   }
 
   async *keys(prefix: string, after?: string): AsyncGenerator<string> {
-    const query =
-      "SELECT key FROM entities WHERE key >= max(?1, coalesce(?2, '')) AND key IS NOT ?2 " +
+    const query = "SELECT key FROM entities WHERE key >= max(?, ?) AND key IS NOT ? " +
       `ORDER BY key LIMIT ${PAGE}`;
     do {
-      const rows = await this.#session.read(() => this.#file.sql(query).all(prefix, after ?? null));
+      const values = [prefix, after ?? "", after ?? null];
+      const rows = await this.#session.read(() => this.#file.sql(query).all(...values));
       const page = rows.map(({ key }) => String(key)).filter((key) => key.startsWith(prefix));
       yield* page;
       after = page[PAGE - 1];
@@ -258,7 +258,7 @@ class SqliteStorage implements IndexingStorage {
     const { changes } = expected === 0
       ? file.sql("INSERT INTO entities VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING")
         .run(key, revision, dueAt ?? null, bytes)
-      : this.#update(dueAt ?? null, bytes, key, expected);
+      : this.#update(bytes, dueAt ?? null, key, expected);
     return Number(changes) === 1 ? revision : undefined;
   }
 
@@ -266,7 +266,7 @@ class SqliteStorage implements IndexingStorage {
    * Updates a row. Setting `due_at` rewrites its index even if it is unchanged, so it is set only
    * if needed.
    */
-  #update(...values: [dueAt: number | null, bytes: Uint8Array, key: string, expected: number]) {
+  #update(...values: [bytes: Uint8Array, dueAt: number | null, key: string, expected: number]) {
     const result = this.#file.sql(UPDATE_RECORD).run(...values);
     return Number(result.changes) === 1 ? result : this.#file.sql(UPDATE).run(...values);
   }
