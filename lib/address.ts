@@ -186,7 +186,7 @@ export function isPath(text: string): boolean {
 /**
  * Parses `host:port`. IPv6 addresses need brackets.
  *
- * @param text For example `"127.0.0.1:0"`, `"node-1.example:7000"` or `"[::1]:7000"`.
+ * @param text For example `"127.0.0.1:0"`, `"node-1.example:7700"` or `"[::1]:7700"`.
  * @throws {TypeError} The host or the port is missing or malformed.
  */
 export function parseHostPort(text: string): HostPort {
@@ -195,7 +195,7 @@ export function parseHostPort(text: string): HostPort {
   const host = match?.[1] ?? match?.[2];
   if (host === undefined || port > 65_535) {
     throw new TypeError(
-      `Cannot parse address "${text}": expected "host:port", for example "127.0.0.1:7000"`,
+      `Cannot parse address "${text}": expected "host:port", for example "127.0.0.1:7700"`,
     );
   }
   return { host, port };

@@ -18,7 +18,7 @@ spec:
   selector: { app: pulsing }
   ports:
     - name: pulsing
-      port: 7000
+      port: 7700
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -81,11 +81,11 @@ spec:
               valueFrom:
                 fieldRef: { fieldPath: status.podIP }
             - name: PULSING_ADDR
-              value: 0.0.0.0:7000
+              value: 0.0.0.0:7700
             - name: PULSING_ADVERTISE
-              value: $(POD_IP):7000
+              value: $(POD_IP):7700
             - name: PULSING_SEEDS
-              value: pulsing:7000
+              value: pulsing:7700
             - name: PULSING_PASSPHRASE
               valueFrom:
                 secretKeyRef: { name: pulsing, key: passphrase }
@@ -98,7 +98,7 @@ spec:
               value: json
           ports:
             - name: pulsing
-              containerPort: 7000
+              containerPort: 7700
           lifecycle:
             preStop: # requests still arrive until every proxy has dropped the pod
               sleep: { seconds: 5 }

@@ -62,8 +62,8 @@ export async function startPod(
   const { command, args: usual } = await runtimeCommand(runtime);
   const variables = env.map(({ name, value = SECRET }) => [
     name,
-    value.replace("$(POD_IP)", "127.0.0.1").replace("pulsing:7000", `127.0.0.1:${seedPort}`)
-      .replace("0.0.0.0", "127.0.0.1").replace(/\b7000$/, String(port)),
+    value.replace("$(POD_IP)", "127.0.0.1").replace("pulsing:7700", `127.0.0.1:${seedPort}`)
+      .replace("0.0.0.0", "127.0.0.1").replace(/\b7700$/, String(port)),
   ]);
   return new ChildProcess({
     // The packages of the library are those of this project, as long as it comes from here.

@@ -44,7 +44,7 @@ test("kubernetes: every part of the manifest has the fields of its kind, and no 
 });
 
 const WRONG = [
-  ["containerPort: 7000", 'containerPort: "7000"', /containerPort must be integer/],
+  ["containerPort: 7700", 'containerPort: "7700"', /containerPort must be integer/],
   ["image: ", "imag: ", "/spec/template/spec/containers/0/imag"],
   ["readinessProbe:", "readynessProbe:", "/spec/template/spec/containers/0/readynessProbe"],
   ["    matchLabels: { app: pulsing }", "    matchLabels: [app]", /must be object/],

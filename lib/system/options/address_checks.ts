@@ -33,7 +33,7 @@ function endpointOf(name: string, address: unknown): HostPort {
   if (typeof address === "string") return parseHostPort(address);
   throw new TypeError(
     `Cannot set option "${name}" to "${String(address)}": expected "host:port", for example ` +
-      '"127.0.0.1:7000"',
+      '"127.0.0.1:7700"',
   );
 }
 

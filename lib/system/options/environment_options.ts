@@ -84,7 +84,7 @@ function checkStandalone(variables: VariableOptions): void {
   const name = `PULSING_${option.toUpperCase()}`;
   throw new TypeError(
     `Cannot use ${name} alone: the node needs an address as well, set PULSING_ADDR, for example ` +
-      'to "0.0.0.0:7000"',
+      'to "0.0.0.0:7700"',
   );
 }
 
@@ -127,6 +127,6 @@ function checkAddress(
 ): void {
   if ((hostPortOf(completed)?.port ?? -1) >= lowestPort) return;
   throw new TypeError(
-    `Cannot use ${name} with "${address}": expected "host:port", for example "10.0.0.1:7000"`,
+    `Cannot use ${name} with "${address}": expected "host:port", for example "10.0.0.1:7700"`,
   );
 }

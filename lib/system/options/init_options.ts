@@ -25,7 +25,7 @@ export interface InitOptions {
    *
    * With port 0 the operating system chooses a free port; `system.addr` has the result. On
    * `0.0.0.0` the node listens on all network interfaces, and so it does if the host is missing:
-   * `":7000"` and `"7000"` mean `"0.0.0.0:7000"`.
+   * `":7700"` and `"7700"` mean `"0.0.0.0:7700"`.
    *
    * @default none: the system opens no port and knows only its own actors
    */

@@ -39,8 +39,8 @@ export const ADDRESS_CHECKS: readonly Check[] = [
       await lab.sh(
         "router",
         "nft 'add chain ip nat ports { type nat hook prerouting priority -100; }'",
-        "nft add rule ip nat ports tcp dport 7001 dnat to 172.17.0.2:7000",
-        "nft add rule ip nat ports tcp dport 7002 dnat to 172.17.0.3:7000",
+        "nft add rule ip nat ports tcp dport 7701 dnat to 172.17.0.2:7700",
+        "nft add rule ip nat ports tcp dport 7702 dnat to 172.17.0.3:7700",
       );
       const container = (name: string) => lab.node(name, settings("Docker", name));
       return await callAll([server, ...await Promise.all(["first", "second"].map(container))]);
@@ -67,11 +67,11 @@ export const ADDRESS_CHECKS: readonly Check[] = [
       const lines = settings("Dual stack", "node");
       const seed = await lab.node("a", lines);
       const nodes = await Promise.all([
-        lab.node("b", lines, { addr: "0.0.0.0:7000" }),
-        lab.node("c", lines, { addr: "0.0.0.0:7000" }),
-        lab.node("d", lines, { seeds: ["192.0.2.1:7000"] }), // [::] accepts IPv4 too
+        lab.node("b", lines, { addr: "0.0.0.0:7700" }),
+        lab.node("c", lines, { addr: "0.0.0.0:7700" }),
+        lab.node("d", lines, { seeds: ["192.0.2.1:7700"] }), // [::] accepts IPv4 too
       ]);
-      assert.equal((await nodes[0].do("report")).addr, "192.0.2.2:7000");
+      assert.equal((await nodes[0].do("report")).addr, "192.0.2.2:7700");
       return await callAll([seed, ...nodes]);
     },
   },

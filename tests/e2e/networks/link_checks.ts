@@ -6,14 +6,14 @@ import { eventually } from "../../harness.ts";
 import type { Check, Lab } from "./lab.ts";
 import type { LabNode } from "./lab_node.ts";
 
-const NODE = "export PULSING_ADDR=0.0.0.0:7000";
-const JOINING = `${NODE} PULSING_SEEDS=192.0.2.1:7000`;
+const NODE = "export PULSING_ADDR=0.0.0.0:7700";
+const JOINING = `${NODE} PULSING_SEEDS=192.0.2.1:7700`;
 const MACHINES = { a: "192.0.2.1", b: "192.0.2.2", c: "192.0.2.3" };
 
 const filter = (table: string, rule: string) =>
   `nft 'add table inet ${table}; add chain inet ${table} incoming { type filter hook input priority 0; }; ` +
   `add rule inet ${table} incoming ${rule}'`;
-const DROP_DIALS = filter("dials", "tcp dport 7000 tcp flags & (syn|ack) == syn drop");
+const DROP_DIALS = filter("dials", "tcp dport 7700 tcp flags & (syn|ack) == syn drop");
 const RESET = filter("resets", "tcp flags & syn == 0 reject with tcp reset");
 const limit = (device: string) =>
   `tc qdisc add dev ${device} root tbf rate 100mbit burst 128k latency 20ms`;
@@ -27,7 +27,7 @@ export const LINK_CHECKS: readonly Check[] = [
       await lab.connect("lan", MACHINES);
       await lab.sh("c", DROP_DIALS);
       await lab.node("a", NODE, { isHeadNode: true }); // followers dial only to call
-      const follower = (name: string) => lab.node(name, NODE, { headAddr: "192.0.2.1:7000" });
+      const follower = (name: string) => lab.node(name, NODE, { headAddr: "192.0.2.1:7700" });
       const [open, closed] = await Promise.all([follower("b"), follower("c")]);
       const dialledIn = sleep(500).then(() => closed.do("call", "b", 1, 0));
       const [ms] = await Promise.all([open.do("call", "c", 1, 0), dialledIn]);

@@ -19,9 +19,9 @@ const PASSPHRASE = settings("With a passphrase", "all");
 const UPGRADE = "proxy_http_version 1.1; proxy_set_header Upgrade $http_upgrade; " +
   "proxy_set_header Connection upgrade;";
 const WRONG_LOCATIONS = `
-  location /no-headers { proxy_pass http://127.0.0.1:7000/pulsing; }
-  location /prefix { proxy_pass http://127.0.0.1:7000; ${UPGRADE} }
-  location /down { proxy_pass http://127.0.0.1:7001; ${UPGRADE} }
+  location /no-headers { proxy_pass http://127.0.0.1:7700/pulsing; }
+  location /prefix { proxy_pass http://127.0.0.1:7700; ${UPGRADE} }
+  location /down { proxy_pass http://127.0.0.1:7701; ${UPGRADE} }
 `;
 
 /** A seed, further settings of the client, and what its error has to say. */
