@@ -47,6 +47,7 @@ import type {
 } from "./entity_types.ts";
 import { type CallRouter, type EntityCall, EntityTarget } from "./entity_target.ts";
 import { checkClassName, HOST_PREFIX, keyText } from "./key.ts";
+import { claimName, releaseName } from "./minified_names.ts";
 import type { EntityManagement } from "./backup/entity_management.ts";
 import { managementOf } from "./backup/management.ts";
 
@@ -90,7 +91,8 @@ let waitingCalls = 0;
  *
  * @param cls The class. It may have the hooks `onStart`, `onIdle` and `onStop`.
  * @param options The storage, when entities sleep, and how old states are converted.
- * @throws {TypeError | RangeError} An option is unknown or has a wrong value.
+ * @throws {TypeError | RangeError} An option is unknown or has a wrong value. Or the option `name`
+ * is missing, and the class has no name, or a minified one that another class has too.
  * @category Entities
  *
  * @example One cart for each user
@@ -127,6 +129,7 @@ export function entity(cls: EntityClass | string, options: EntityOptions = {}): 
   }
   const definition = define(cls, options);
   const { name, methods, system } = definition;
+  claimName(definition);
   // Synchronous once the code is loaded, so that no later call reaches an earlier class of this
   // name.
   const host = async (node: ServiceHost) => {
@@ -145,6 +148,7 @@ export function entity(cls: EntityClass | string, options: EntityOptions = {}): 
       typedProxy(refAt(name, key, options, system), cls, methods),
     async [Symbol.asyncDispose]() {
       hosting[Symbol.dispose]();
+      releaseName(definition);
       await (await code.load()).unhost(definition);
     },
   });
@@ -223,7 +227,7 @@ function define(cls: EntityClass, options: EntityOptions): EntityDefinition {
   const latestVersion: number = Reflect.get(cls, LATEST_VERSION) ?? read.version;
   const onRequest: EntityDefinition["onRequest"] = Reflect.get(cls, ON_REQUEST);
   const definition = { name: cls.name, ...read, cls, methods, isNamed, latestVersion, onRequest };
-  checkClassName(definition.name);
+  checkClassName(definition.name, isNamed ? "" : '; set the option "name"');
   if (read.system !== undefined) hostOf(read.system);
   checkPlace(definition);
   if (options.migrate !== undefined && options.version === undefined) {

@@ -48,9 +48,10 @@ export function isKeyText(text: string): boolean {
 }
 
 /** @throws {TypeError} The name does not fit into paths, file names and NATS subjects. */
-export function checkClassName(name: unknown): string {
+export function checkClassName(name: unknown, advice: string = ""): string {
   if (typeof name === "string" && /^[\w-]{1,64}$/.test(name)) return name;
   throw new TypeError(
-    `Cannot name entities "${String(name)}": expected 1 to 64 ASCII letters, digits, "_" and "-"`,
+    `Cannot name entities "${String(name)}": expected 1 to 64 ASCII letters, digits, "_" and "-"` +
+      advice,
   );
 }

@@ -19,9 +19,7 @@ import { runningNodes, type ServiceHost } from "../system/services/service_host.
 import { Router } from "./calls/router.ts";
 import type { EntityDefinition } from "./entity_types.ts";
 import { HostLifecycle } from "./host/host_lifecycle.ts";
-
-/** Names that look minified: up to two characters, three that form no word, or a leading `_`. */
-const MINIFIED = /^(?:\w{1,2}|(?![A-Z](?:[a-z]{2}|[A-Z]{2})$)\w{3}|_\w+)$/;
+import { hasMinifiedName } from "./minified_names.ts";
 
 /** The classes that one system calls or runs, by name. */
 class NodeEntities {
@@ -50,7 +48,7 @@ export function host(services: ServiceHost, definition: EntityDefinition): void 
   if (earlier?.redefine(definition)) return;
   const room = services.inRoom("entity");
   lifecycles.set(name, new HostLifecycle(room, definition, router, earlier));
-  if (definition.isNamed || definition.backend === "memory" || !MINIFIED.test(name)) return;
+  if (definition.backend === "memory" || !hasMinifiedName(definition)) return;
   room.logger.warn(
     'the name of this class looks minified, so the next build may not find its states: set "name"',
     { entity: name },

@@ -1,6 +1,7 @@
 /** Classes that are declared again, and the names that they are declared with. */
 
 import assert from "node:assert/strict";
+import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
 import { Box, code, KEYS, pause, Rig } from "./rig.ts";
 
@@ -43,4 +44,53 @@ test("entity: a stored class whose name looks minified asks for a name", async (
   const names = ["e", "Zt", "aB3", "_Room", "Job", "API", "Room"];
   assert.deepEqual(names.filter((name) => isWarned(name)), names.slice(0, 4));
   assert.ok(!isWarned("f", { name: "f" }) && !isWarned("g", { backend: "memory" }));
+});
+
+/** Evaluates a class as it is written here, which no transpiler has seen. */
+const evaluated = (text: string) => new Function("e", `return ${text}`)(Box) as typeof Box;
+const ASKS_FOR_NAME = { name: "TypeError", message: /set the option "name"/ };
+
+test("entity: a second class with the same minified name is refused on every backend", async () => {
+  for (const backend of ["memory", "sqlite", "nats", "postgres"] as const) {
+    await using _cart = pul.entity(evaluated("class f{cart(){}}"), { backend });
+    assert.throws(() => pul.entity(evaluated("class f{user(){}}"), { backend }), ASKS_FOR_NAME);
+    await using _user = pul.entity(evaluated("class f{user(){}}"), { backend, name: "User" });
+  }
+});
+
+test("entity: two classes that a minifier has made equal are refused too", async () => {
+  await using _likes = pul.entity(evaluated("class f extends e{}"));
+  assert.throws(() => pul.entity(evaluated("class f extends e{}")), ASKS_FOR_NAME);
+});
+
+test("entity: the same class with a short name, and any class with a given name, is a reload", async () => {
+  const minified = evaluated("class f{}");
+  await using declared = new AsyncDisposableStack();
+  for (const method of ["first", "second"]) {
+    declared.use(pul.entity(minified));
+    declared.use(pul.entity(evaluated("class Db extends e {}")));
+    declared.use(pul.entity(evaluated(`class g{${method}(){}}`), { name: "g" }));
+    declared.use(pul.entity(evaluated(`class Cart{${method}(){}}`)));
+  }
+  assert.throws(() => pul.entity(evaluated("class Db {}")), ASKS_FOR_NAME);
+});
+
+test("entity: a minified name belongs to its class only in the systems that host it", async () => {
+  await using one = await pul.actorSystem();
+  await using two = await pul.actorSystem();
+  const declare = (options = {}) => pul.entity(evaluated("class f extends e{}"), options);
+  const First = declare({ system: one });
+  await First.at("a").add("tea");
+  declare({ system: two });
+  assert.throws(() => declare({ system: one }), ASKS_FOR_NAME);
+  assert.throws(declare, ASKS_FOR_NAME);
+  assert.deepEqual(await First.at("a").items(), ["tea"]);
+  await Promise.all([one.shutdown(), two.shutdown()]);
+  await using _free = declare();
+});
+
+test("entity: a class whose name a bundler has removed or made invalid asks for a name", () => {
+  for (const text of ["class{}", "class ${}", "class Cart$1{}"]) {
+    assert.throws(() => pul.entity(evaluated(text)), ASKS_FOR_NAME);
+  }
 });
