@@ -7,7 +7,15 @@ import { currentEnvelope } from "../actor/current_call.ts";
 import type { ActorClass, ActorProxy, AnyProxy } from "../actor/classes/proxy.ts";
 import type { ActorId } from "../address.ts";
 import { PulsingRuntimeError } from "../errors.ts";
+import { RELOAD_ADVICE } from "../world/package_copies.ts";
 import { type ActorContext, ActorSystem } from "./actor_system.ts";
+import {
+  COPY_ADVICE,
+  endEarlierCopies,
+  hasCopy,
+  hideFromCopies,
+  showToCopies,
+} from "./other_copies.ts";
 import type { MountOptions } from "./mounted_actors.ts";
 import { defaultTransport } from "./options/named_transports.ts";
 import type { InitOptions } from "./options/init_options.ts";
@@ -39,6 +47,8 @@ interface GlobalSystem {
   readonly isOfWorker?: true;
 }
 
+const REPLACED = "a reload has replaced this code, so end its timers and loops";
+
 let global: GlobalSystem | undefined;
 let nextShutdown = new AbortController();
 
@@ -67,7 +77,8 @@ export function setWorkerSystem(system: ActorSystem): void {
  * Starts the global system, which `spawn`, `resolve` and the other functions use.
  *
  * If it runs already, `init` returns it. If it is being shut down, `init` waits for that and starts
- * a new one. In a worker, `init` returns the system of the worker and ignores the options.
+ * a new one. In a worker, `init` returns the system of the worker and ignores the options. Under
+ * `bun --hot`, it first shuts down the global system of the code from before the save.
  *
  * Environment variables can set some options that the program leaves out: `PULSING_ADDR`,
  * `PULSING_ADVERTISE`, `PULSING_SEEDS` (separated by commas, or a JSON list), `PULSING_DISCOVERY`,
@@ -106,7 +117,7 @@ export function init(options?: InitOptions): Promise<ActorSystem> {
   return Promise.reject(
     new PulsingRuntimeError(
       "Cannot initialize the global system: it runs with other options, shut it down first or " +
-        "use actorSystem() for a second one",
+        `use actorSystem() for a second one; ${RELOAD_ADVICE}`,
       { kind: "already-initialized" },
     ),
   );
@@ -376,6 +387,10 @@ export function context(): ActorContext {
 }
 
 function startGlobal(options: InitOptions): Promise<ActorSystem> {
+  if (hasCopy("later")) {
+    const text = `Cannot initialize the global system: ${REPLACED}`;
+    return Promise.reject(new PulsingRuntimeError(text, { kind: "shutdown" }));
+  }
   const onShutdown = () => {
     const { system, ending } = started;
     // Otherwise the system did not start, or `shutdown` has already done this.
@@ -392,6 +407,7 @@ function startGlobal(options: InitOptions): Promise<ActorSystem> {
     ending: undefined,
   };
   global = started;
+  showToCopies(shutdown);
   starting.then((system) => started.system = system, () => forget(started));
   return starting;
 }
@@ -405,7 +421,16 @@ async function startFilled(
   onShutdown: () => void,
   signal: AbortSignal,
 ): Promise<ActorSystem> {
-  return await ActorSystem.start(withVariables(options), defaultTransport, onShutdown, signal);
+  const filled = withVariables(options);
+  const isSecond = hasCopy("separate");
+  if (hasCopy("earlier")) await endEarlierCopies();
+  const system = await ActorSystem.start(filled, defaultTransport, onShutdown, signal);
+  if (isSecond) {
+    hostOf(system).logger.warn(
+      `another copy of the package runs a global system too, so there are two nodes: ${COPY_ADVICE}`,
+    );
+  }
+  return system;
 }
 
 function announceShutdown(): void {
@@ -435,10 +460,16 @@ function shutDownMeanwhile(): PulsingRuntimeError {
 }
 
 function forget(ended: GlobalSystem): void {
-  if (global === ended) global = undefined;
+  if (global !== ended) return;
+  global = undefined;
+  hideFromCopies();
 }
 
 function whyNone(candidate: GlobalSystem | undefined): string {
+  if (hasCopy("later")) return REPLACED;
+  if (candidate === undefined && hasCopy("separate")) {
+    return `not initialized, since init() ran in another copy of the package; ${COPY_ADVICE}`;
+  }
   if (candidate === undefined) return "not initialized, call init() first";
   if (candidate.ending === undefined) return "it is still starting, await init() first";
   return "it was shut down, call init() again";

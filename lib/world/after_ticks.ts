@@ -12,9 +12,9 @@
 import { createHook } from "node:async_hooks";
 import { nextTick } from "node:process";
 import { inMicrotask } from "./microtask.ts";
+import { sharedByCopies } from "./package_copies.ts";
 
-/** Copies of this package share one watch, since two would wait for each other's ticks forever. */
-const WATCH = Symbol.for("@pulsing/core/tick-watch");
+let watch: TickWatch | undefined;
 
 /**
  * Queues one tick after another, until nobody else has queued a tick between two of them.
@@ -56,9 +56,9 @@ class TickWatch {
  * timer or I/O. Callbacks keep their order and their async values.
  */
 export function afterTicks(callback: () => void): void {
-  const shared: { [WATCH]?: TickWatch } = Object(globalThis);
-  shared[WATCH] ??= new TickWatch();
-  void shared[WATCH].rest().then(() => nextTick(callback));
+  // Two watches would wait for each other's ticks forever.
+  watch ??= sharedByCopies("tick-watch", () => new TickWatch());
+  void watch.rest().then(() => nextTick(callback));
 }
 
 function tickHook(onTick: () => void): ReturnType<typeof createHook> {

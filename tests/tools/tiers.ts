@@ -54,6 +54,7 @@ export const SLOW: readonly string[] = [
   "tests/robustness/simulation/simulation_test.ts",
   "tests/robustness/soak/soak_test.ts",
   "tests/system/development_test.ts",
+  "tests/system/reloads_test.ts",
   "tests/system/signal_test.ts",
   "tests/testing/process_cluster_test.ts",
   "tests/transports/hand_over_test.ts",

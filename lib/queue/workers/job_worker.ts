@@ -13,6 +13,7 @@ import { checkOptions } from "../../options.ts";
 import type { HeldJob } from "./held_leases.ts";
 import { attempt, type AttemptOptions, logOutcome } from "./job_attempt.ts";
 import type { JobSource } from "./job_source.ts";
+import { OpenWorkers } from "./open_workers.ts";
 import { SoloTurns } from "./solo_turns.ts";
 import { type Permit, StartPermits } from "./start_permits.ts";
 
@@ -56,6 +57,7 @@ export class JobWorker<T> implements QueueWorker {
       loop: new StartPermits(source.limiterCalls(), rateLimit),
       solo: new StartPermits(source.limiterCalls(), rateLimit),
     };
+    options.host.service(OpenWorkers).add(this.queue, options.terms.group, this.#closing.signal);
     if (draining.aborted) this.#closing.abort();
     this.#ended = runInBackground(() => this.#work()).finally(() => work[Symbol.dispose]());
   }

@@ -12,6 +12,7 @@ import type { ActorBody } from "../../actor/cell/actor_body.ts";
 import { withCallOptions } from "../../actor/calls/call_options.ts";
 import { currentEnvelope } from "../../actor/current_call.ts";
 import { type DeadLetter, DeadLetters } from "../../actor/dead_letters.ts";
+import { RELOAD_ADVICE } from "../../world/package_copies.ts";
 import type { Terminated } from "../../actor/termination_notice.ts";
 import { Dispatcher } from "../../actor/cell/dispatcher.ts";
 import { type Interceptor, Interceptors } from "../../actor/calls/interceptors.ts";
@@ -450,7 +451,7 @@ function isServed({ state }: ActorCell): boolean {
 function alreadyExists(path: ActorPath, nodeId: NodeId): PulsingRuntimeError {
   return new PulsingRuntimeError(
     `Cannot spawn actor "${path}": it already exists on node ${nodeId}, stop it first or choose ` +
-      "another name",
+      `another name; ${RELOAD_ADVICE}`,
     { kind: "actor-exists", actor: path, nodeId },
   );
 }
