@@ -15,6 +15,6 @@ const registered = new WeakSet<ActorSystem>();
 export function shutDownOnSigterm(system: ActorSystem): void {
   if (registered.has(system)) return;
   registered.add(system);
-  const work = beforeTermination({ run: () => system.shutdown(), ends: "unless-handled" });
+  const work = beforeTermination({ signals: ["SIGTERM"], run: () => system.shutdown() });
   shutdownSignal().addEventListener("abort", () => work[Symbol.dispose](), { once: true });
 }

@@ -149,7 +149,7 @@ export class ActorSystem implements AsyncDisposable {
     const chosen = typeof named === "string" ? namedTransport(named) : named;
     const system = new ActorSystem(resolved, await chooseNetwork(resolved, chosen), onShutdown);
     try {
-      if (resolved.shutdownOnSignal) await system.#lifecycle.endOnSignal(system);
+      if (system.#lifecycle.handlesSignals) await system.#lifecycle.endOnSignal(system);
       await system.#lifecycle.open();
       await system.#join(signal);
     } catch (error) {

@@ -6,6 +6,8 @@
  */
 
 import { loadOutsideCalls } from "../world/async_scope.ts";
+import { machineOf } from "../world/clock.ts";
+import { isFirstProcess } from "../world/runtime.ts";
 import type { Readiness } from "./node/http_endpoints.ts";
 import type { NodeParts } from "./node_parts.ts";
 import { NodeDrain } from "./node_drain.ts";
@@ -43,17 +45,29 @@ export class NodeLifecycle {
     this.#logIfReady();
   }
 
-  /** Shuts the system down when the process gets SIGTERM or a Ctrl+C, then ends the process. */
+  /** Whether {@link endOnSignal} is needed. Process 1 ignores a signal that has no handler. */
+  get handlesSignals(): boolean {
+    const { shutdownOnSignal, clock } = this.#options;
+    return shutdownOnSignal || (machineOf(clock) === undefined && isFirstProcess());
+  }
+
+  /** Ends the process at SIGTERM and Ctrl+C; with `shutdownOnSignal`, after a shutdown. */
   async endOnSignal(system: { shutdown(): Promise<void> }): Promise<void> {
     const { beforeTermination } = await loadOutsideCalls(() => import("../world/termination.ts"));
-    const { clock } = this.#options;
+    const { clock, shutdownOnSignal } = this.#options;
+    const signals = ["SIGTERM", "SIGINT"] as const;
+    if (!shutdownOnSignal) {
+      this.#lastWork = beforeTermination({ signals, run: () => Promise.resolve() });
+      return;
+    }
     const run = async () => {
       const hasStarted = this.#readiness !== "joining"; // else its failure to start would be shown
       await system.shutdown();
       // Give other code that awaits the same shutdown a chance to run.
       if (hasStarted) await new Promise<void>((resolve) => clock.defer(resolve));
     };
-    this.#lastWork = beforeTermination({ run, ends: "always" });
+    const handlerMs = this.#parts.node.limits.shutdownTimeoutMs;
+    this.#lastWork = beforeTermination({ signals, run, handlerMs });
   }
 
   /** Whether the options name other nodes, or a way to find them. */

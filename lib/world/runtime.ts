@@ -117,3 +117,10 @@ export function cpuTimeMs(): number {
   const { user, system } = globals.Deno?.cpuUsage?.() ?? globals.process.cpuUsage();
   return (user + system) / 1_000;
 }
+
+/** Whether this is the main thread of process 1, which is what a container starts. */
+export function isFirstProcess(): boolean {
+  const globals = Object(globalThis);
+  if ((globals.Deno ?? globals.process)?.pid !== 1) return false;
+  return globals.process.getBuiltinModule("node:worker_threads").isMainThread;
+}

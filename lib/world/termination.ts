@@ -1,18 +1,18 @@
 /**
- * Lets work finish when the process is asked to end by a signal.
+ * Lets work finish when the process is asked to end by a signal, and then ends the process.
  *
- * This is the only file of the published code that handles signals. It is imported when it is
- * needed.
+ * It is imported when it is needed.
  *
  * @module
  */
 
 import process from "node:process";
+import { backgroundClock } from "./clock.ts";
+import { sharedByCopies } from "./package_copies.ts";
+import { type Signal, SignalListener } from "./signal_listener.ts";
 
 /** The signals, with the exit codes that shells report for processes which they have ended. */
 const EXIT_CODES = { SIGTERM: 143, SIGINT: 130 } as const;
-
-type Signal = keyof typeof EXIT_CODES;
 
 /**
  * Signals within this many milliseconds of the first one count as the same request.
@@ -24,30 +24,34 @@ const SAME_REQUEST_MS = 100;
 
 /** Work that is done before the process ends. */
 export interface LastWork {
+  /** The signals that begin it. */
+  readonly signals: readonly Signal[];
   /** Must not reject. */
   run(): Promise<void>;
   /**
-   * Which signals start the work, and whether the process ends afterwards.
-   *
-   * - `"always"`: SIGTERM and Ctrl+C begin it, and the process ends after it. A second signal ends
-   *   the process at once.
-   * - `"unless-handled"`: only SIGTERM begins it. If the program has its own handler for the signal,
-   *   that one has to end the process.
+   * How long after the signal the process ends although the program has its own handler. A second
+   * signal then ends it at once. Without this, such a handler has to end the process.
    */
-  readonly ends: "always" | "unless-handled";
+  readonly handlerMs?: number;
 }
 
 const works = new Set<LastWork>();
-const listeners = new Map<Signal, () => void>();
-/** When the first signal came, in monotonic milliseconds. */
-let firstAt: number | undefined;
+const listeners = new Map<Signal, SignalListener>();
+/** The signal that is being handled. Its time is in monotonic milliseconds. */
+let request: { readonly at: number; readonly mustEnd: boolean } | undefined;
 
 /**
  * Adds work that is done when the process gets a signal. Listening keeps no process alive.
  *
+ * One copy of the package listens for all, or each would take the other for the program's handler.
+ *
  * @returns Removes the work when it is disposed.
  */
 export function beforeTermination(work: LastWork): Disposable {
+  return sharedByCopies("before-termination", () => add)(work);
+}
+
+function add(work: LastWork): Disposable {
   works.add(work);
   listen();
   return {
@@ -58,44 +62,43 @@ export function beforeTermination(work: LastWork): Disposable {
   };
 }
 
-/**
- * Listens to the signals that have work. Once a signal has arrived, the listeners stay in place.
- */
+/** Listens to the signals that have work. While a signal is handled, the listeners stay in place. */
 function listen(): void {
-  if (firstAt !== undefined) return;
+  if (request !== undefined) return;
   for (const signal of ["SIGTERM", "SIGINT"] as const) {
-    const listener = listeners.get(signal);
-    const isNeeded = worksFor(signal).length > 0;
-    if (isNeeded === (listener !== undefined)) continue;
-    if (listener === undefined) {
-      const onSignal = () => handle(signal);
-      listeners.set(signal, onSignal);
-      process.on(signal, onSignal);
-    } else {
+    if (worksFor(signal).length === 0) {
+      listeners.get(signal)?.[Symbol.dispose]();
       listeners.delete(signal);
-      process.off(signal, listener);
+    } else if (!listeners.has(signal)) {
+      listeners.set(signal, new SignalListener(signal, () => handle(signal)));
     }
   }
 }
 
 function worksFor(signal: Signal): readonly LastWork[] {
-  return [...works].filter(({ ends }) => signal === "SIGTERM" || ends === "always");
+  return [...works].filter(({ signals }) => signals.includes(signal));
 }
 
-function handle(signal: Signal): void {
+async function handle(signal: Signal): Promise<void> {
   const code = EXIT_CODES[signal];
-  const now = performance.now();
-  const begun = worksFor(signal);
-  const mustEnd = begun.some(({ ends }) => ends === "always");
-  if (firstAt !== undefined) {
-    if (mustEnd && now - firstAt >= SAME_REQUEST_MS) process.exit(code);
+  const at = performance.now();
+  if (request !== undefined) {
+    if (request.mustEnd && at - request.at >= SAME_REQUEST_MS) process.exit(code);
     return;
   }
-  firstAt = now;
-  const isHandled = process.listenerCount(signal) > 1;
-  void Promise.all(begun.map((work) => work.run())).then(() => {
-    if (mustEnd || !isHandled) process.exit(code);
-    firstAt = undefined;
-    listen();
-  });
+  const begun = worksFor(signal);
+  const limitsMs = begun.flatMap(({ handlerMs }) => handlerMs ?? []);
+  request = { at, mustEnd: limitsMs.length > 0 };
+  await Promise.all(begun.map((work) => work.run()));
+  if (!listeners.get(signal)?.wasHandled()) process.exit(code);
+  if (request.mustEnd) return exitBy(at + Math.max(...limitsMs), code);
+  request = undefined;
+  listen();
+}
+
+/** Ends the process at a deadline, or as soon as it has nothing left to do. */
+function exitBy(deadline: number, code: number): void {
+  const exit = () => process.exit(code);
+  backgroundClock.setTimer(exit, deadline - performance.now());
+  process.once("beforeExit", exit);
 }

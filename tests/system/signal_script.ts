@@ -4,7 +4,7 @@ import process from "node:process";
 import * as pul from "../../mod.ts";
 import { Steps } from "./shutdown_actors.ts";
 
-const [doing = ""] = process.argv.slice(2);
+const [doing = "", how = ""] = process.argv.slice(2);
 // deno-lint-ignore no-console -- the test reads it
 const say = (text: string) => console.log(text);
 const options = { addr: "127.0.0.1:0", shutdownOnSignal: true, logger: pul.silentLogger };
@@ -53,4 +53,22 @@ if (doing === "nothing") {
   await system.shutdown();
   say("begun");
   setTimeout(() => {}, 20_000);
+}
+
+if (doing.startsWith("serve")) {
+  const server = setTimeout(() => say("never ended"), 40_000);
+  const drain = () =>
+    setTimeout(() => {
+      say("drained");
+      clearTimeout(server);
+    }, 300);
+  if (how === "process.on") process.on("SIGTERM", drain);
+  if (how === "process.once") process.once("SIGTERM", drain);
+  if (how === "Deno.addSignalListener") Deno.addSignalListener("SIGTERM", drain);
+  if (how.startsWith("stuck")) process.on("SIGTERM", () => {});
+  await pul.init({
+    shutdownOnSignal: doing === "serve",
+    limits: how === "stuck past the deadline" ? { shutdownTimeoutMs: 300 } : limits,
+  });
+  say("begun");
 }

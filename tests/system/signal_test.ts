@@ -1,29 +1,49 @@
-/** The option `shutdownOnSignal`, in real processes. */
+/** The option `shutdownOnSignal`, and signals without it, in real processes. */
 
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { readFileSync } from "node:fs";
 import process from "node:process";
 import { ChildProcess, runtimeCommand } from "../../lib/testing/processes/child_process.ts";
-import { eventually, runtime, test as testAnywhere } from "../harness.ts";
+import { eventually, runtime, skip, test as testAnywhere } from "../harness.ts";
 
 type Name = "SIGTERM" | "SIGINT";
+
+interface Options {
+  readonly again?: Name;
+  /** How the app handles SIGTERM. */
+  readonly how?: string;
+  readonly isFirstProcess?: boolean;
+}
+
+/** The flags of `unshare` that make a program process 1, as in a container. */
+const AS_FIRST = ["-rpf", "--kill-child"];
+const HANDLERS = ["process.on", "process.once"];
+if (runtime === "deno") HANDLERS.push("Deno.addSignalListener");
 
 const test: typeof testAnywhere = (name, fn) =>
   testAnywhere(name, fn, { needs: ["POSIX signals"] });
 
 /** Starts the script, and sends it a signal when it has begun; `again` follows until it ends. */
-async function run(doing: string, first: Name, again?: Name) {
+async function run(doing: string, first: Name, { again, how = "", isFirstProcess }: Options = {}) {
+  const { command, args } = await runtimeCommand(runtime);
   const lines: string[] = [];
   await using child = new ChildProcess({
-    command: await runtimeCommand(runtime),
+    command: isFirstProcess
+      ? { command: "unshare", args: [...AS_FIRST, command, ...args] }
+      : { command, args },
     script: new URL("./signal_script.ts", import.meta.url),
-    args: [doing],
+    args: [doing, how],
     onLine: (line) => lines.push(line),
   });
   await eventually(() => lines.includes("begun"), {
     what: `"begun" in ${lines}`,
     timeoutMs: 60_000,
   });
-  process.kill(child.pid, first);
+  const children = `/proc/${child.pid}/task/${child.pid}/children`;
+  const pid = isFirstProcess ? Number(readFileSync(children, "utf8")) : child.pid;
+  assert.ok(pid > 1);
+  process.kill(pid, first);
   const repeat = setInterval(() => again !== undefined && child.signal(again), 300);
   return { lines, end: await child.ended.finally(() => clearInterval(repeat)) };
 }
@@ -42,7 +62,7 @@ test("shutdownOnSignal: a loop over a queue finishes its body, commits, and gets
 });
 
 test("shutdownOnSignal: a second signal ends the process at once, one at the same time does not", async () => {
-  assert.equal((await run("hang", "SIGTERM", "SIGINT")).end, "with code 130");
+  assert.equal((await run("hang", "SIGTERM", { again: "SIGINT" })).end, "with code 130");
   await eventually(async () => { // a busy machine may hold the script up between the two
     const { lines, end } = await run("call and echo", "SIGINT");
     assert.deepEqual([lines, end], [["begun", "answered"], "with code 130"]);
@@ -58,3 +78,39 @@ test("shutdownOnSignal: a node that looks for the others ends without an error",
 test("shutdownOnSignal: after the end of the system a signal does what it does without it", async () => {
   assert.equal((await run("nothing", "SIGTERM")).end, "by SIGTERM");
 });
+
+for (const how of HANDLERS) {
+  test(`shutdownOnSignal: a handler of the app that was added with ${how} finishes its work`, async () => {
+    const { lines, end } = await run("serve", "SIGTERM", { how });
+    assert.deepEqual([lines, end], [["begun", "drained"], "with code 143"]);
+  });
+}
+
+test("shutdownOnSignal: a handler of the app has until the deadline, or a second signal", async () => {
+  const late = await run("serve", "SIGTERM", { how: "stuck past the deadline" });
+  assert.deepEqual(late, { lines: ["begun"], end: "with code 143" });
+  const twice = await run("serve", "SIGTERM", { how: "stuck", again: "SIGINT" });
+  assert.deepEqual(twice, { lines: ["begun"], end: "with code 130" });
+});
+
+test("shutdownOnSignal: a handler for another signal does not delay the end", async () => {
+  const ended = await run("serve", "SIGINT", { how: HANDLERS.at(-1)! });
+  assert.deepEqual(ended, { lines: ["begun"], end: "with code 130" });
+});
+
+if (spawnSync("unshare", [...AS_FIRST, "true"]).status !== 0) {
+  skip("process 1", "it needs unshare, for a namespace");
+} else {
+  for (const [name, code] of [["SIGTERM", 143], ["SIGINT", 130]] as const) {
+    test(`process 1: a node without a handler ends at ${name}`, async () => {
+      const ended = await run("serve without the option", name, { isFirstProcess: true });
+      assert.deepEqual(ended, { lines: ["begun"], end: `with code ${code}` });
+    });
+  }
+  for (const how of HANDLERS) {
+    test(`process 1: a handler that was added with ${how} decides when the process ends`, async () => {
+      const ended = await run("serve without the option", "SIGTERM", { how, isFirstProcess: true });
+      assert.deepEqual(ended, { lines: ["begun", "drained"], end: "with code 0" });
+    });
+  }
+}

@@ -169,6 +169,8 @@ export interface InitOptions {
    * Whether SIGTERM and Ctrl+C shut the system down; see `ActorSystem.shutdown`.
    *
    * The process ends after that, with the exit code 143 or 130. A second signal ends it at once.
+   * If the program has its own handler for the signal, that has until `limits.shutdownTimeoutMs`
+   * after the signal to finish.
    *
    * @default false: the signals end the process at once, and running calls fail
    */

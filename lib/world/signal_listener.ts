@@ -1,0 +1,74 @@
+/** A listener for a signal that can tell whether the program has one too. */
+
+import process from "node:process";
+
+/** The signals that ask a process to end. */
+export type Signal = "SIGTERM" | "SIGINT";
+
+/** Listens to one signal until it is disposed. Listening keeps no process alive. */
+export class SignalListener implements Disposable {
+  readonly #signal: Signal;
+  readonly #callback: () => void;
+  #wasJustRemoved = false;
+  #hadOthers = false;
+
+  constructor(signal: Signal, callback: () => void) {
+    this.#signal = signal;
+    this.#callback = callback;
+    // A listener that was added with `once` is gone by the time that a later one is called. So this
+    // one goes first, except on Deno, which ignores that order but reports the removal.
+    if ("Deno" in globalThis) {
+      process.on(signal, this.#onSignal);
+      process.on("removeListener", this.#onRemoval);
+    } else {
+      process.prependListener(signal, this.#onSignal);
+    }
+  }
+
+  /**
+   * Whether the program has handled a signal since the last call.
+   *
+   * Ask only when the process may end otherwise: on Deno, this stops listening for an instant.
+   */
+  wasHandled(): boolean {
+    const hadOthers = this.#hadOthers;
+    this.#hadOthers = false;
+    return hadOthers || this.#hasDenoListener();
+  }
+
+  [Symbol.dispose](): void {
+    process.off("removeListener", this.#onRemoval);
+    process.off(this.#signal, this.#onSignal);
+  }
+
+  readonly #onSignal = (): void => {
+    this.#hadOthers ||= this.#wasJustRemoved || process.listenerCount(this.#signal) > 1;
+    queueMicrotask(this.#callback); // after the program's listeners
+  };
+
+  readonly #onRemoval = (event: string | symbol): void => {
+    if (event !== this.#signal) return;
+    this.#wasJustRemoved = true;
+    queueMicrotask(() => this.#wasJustRemoved = false);
+  };
+
+  /**
+   * `process` does not count the listeners of `Deno.addSignalListener`, and no public API does. But
+   * Deno keeps one resource for a signal until its last listener is removed.
+   */
+  #hasDenoListener(): boolean {
+    const withOwn = countDenoSignals();
+    if (withOwn === 0) return false;
+    process.off(this.#signal, this.#onSignal);
+    const withoutOwn = countDenoSignals();
+    process.on(this.#signal, this.#onSignal);
+    return withoutOwn === withOwn;
+  }
+}
+
+/** How many signals Deno listens to; 0 on other runtimes, and if its internals have changed. */
+function countDenoSignals(): number {
+  const { Deno: deno } = Object(globalThis);
+  const resources = deno?.[deno.internal]?.core?.resources?.() ?? {};
+  return Object.values(resources).filter((kind) => kind === "signal").length;
+}
