@@ -225,14 +225,18 @@ export class SqliteStorage implements BucketStorage {
   #eraseAfter(write: "delete" | "change"): void {
     const { clock } = this.#opening;
     if (machineOf(clock) !== undefined || this.#isClosed) return; // a simulated disk has no pages
-    this.#strays ??= new StrayCopies(clock, () => this.#erase());
+    this.#strays ??= new StrayCopies(clock, {
+      emptyLog: () => this.#erase(() => this.#files.emptyWal()),
+      rebuild: () => this.#erase(() => this.#files.rebuild()),
+    });
     this.#strays.after(write);
   }
 
-  #erase(): boolean {
+  /** Returns `false` if another process is in the way. */
+  #erase(step: () => boolean | void): boolean {
     const { path: file } = this.#files;
     try {
-      return this.#files.erase();
+      return step() ?? true;
     } catch (error) {
       if (isBusy(error)) return false;
       this.#opening.logger.warn("deleted records cannot be erased from a file", { file, error });

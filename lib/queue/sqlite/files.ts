@@ -202,15 +202,14 @@ export class SqliteFiles implements Disposable {
     writeSync(this.#mark, text, 0, MARK_DIGITS, 0);
   }
 
-  /**
-   * Erases deleted rows from the "-wal" file, and their stray copies from a small log.
-   *
-   * @returns `false` if another process is using the files.
-   */
-  erase(): boolean {
-    if (!this.#isInPlace()) return true;
-    rebuildIfSmall(this.database, MAX_REBUILT_BYTES);
-    return emptyLog(this.database);
+  /** Erases deleted rows from the "-wal" file; `false` if another process is using the files. */
+  emptyWal(): boolean {
+    return !this.#isInPlace() || emptyLog(this.database);
+  }
+
+  /** Erases the stray copies of deleted rows from a small log. */
+  rebuild(): void {
+    if (this.#isInPlace()) rebuildIfSmall(this.database, MAX_REBUILT_BYTES);
   }
 
   /**

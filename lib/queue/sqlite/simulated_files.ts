@@ -40,7 +40,8 @@ export function simulatedFiles(stem: string, storage: SimulatedStorage): BucketF
     rescue() {},
     readMark: () => 0,
     writeMark() {},
-    erase: () => true,
+    emptyWal: () => true,
+    rebuild() {},
     abandon: close,
     destroy() {
       close();

@@ -24,6 +24,9 @@ import { WriteCounter } from "./write_counter.ts";
 
 /** How long to wait while other processes write. */
 const BUSY_MS = 10_000;
+/** A lock is tried each millisecond for this long, and then with longer pauses. */
+const EAGER_MS = 1_000;
+const LONG_PAUSE_MS = 10;
 /** How long reads rely on the last check of the files, because a check costs more than a read. */
 const TRUST_MS = 20;
 /** The log is emptied after this long without writes. */
@@ -56,6 +59,8 @@ export class Session {
   #tick: Timer | undefined = undefined;
   /** Whether there was a write since the last tick. */
   #hasWritten = false;
+  /** The wait for readers that all deletes share. Only an emptied log allows a new one. */
+  #erasing: Promise<void> | undefined = undefined;
   #isClosed = false;
 
   constructor(opening: EntityOpening, file: Connection) {
@@ -63,7 +68,10 @@ export class Session {
     this.#file = file;
     this.#warnings = new RateLimitedWarnings(opening.clock, opening.logger);
     this.#counter = machineOf(opening.clock) ? undefined : new WriteCounter(pathOf(opening));
-    this.#strays = this.#counter && new StrayCopies(opening.clock, () => this.#eraseStrays());
+    this.#strays = this.#counter && new StrayCopies(opening.clock, {
+      emptyLog: () => this.#emptyLog(),
+      rebuild: () => this.#tidy(() => rebuildIfSmall(this.#file.database)),
+    });
     this.#tidyLater(); // a process that was killed has left its log
   }
 
@@ -101,9 +109,9 @@ export class Session {
   /** Empties the log now. If another process keeps reading, that is left to a later tick. */
   async erase(): Promise<void> {
     this.#strays?.after("delete");
-    for (let left = ERASE_TRIES; left > 0 && !this.#emptyLog(); left--) {
-      await sleep(this.#opening.clock, 1);
-    }
+    if (this.#emptyLog()) return;
+    this.#erasing ??= this.#emptyLogAfterReaders();
+    await this.#erasing;
   }
 
   async close(): Promise<void> {
@@ -194,15 +202,17 @@ export class Session {
     if ((!isIdle && ticks < MAX_BUSY_TICKS) || !this.#emptyLog()) this.#tidyLater(ticks + 1);
   }
 
-  #emptyLog(): boolean {
-    return this.#tidy(() => emptyLog(this.#file.database));
+  async #emptyLogAfterReaders(): Promise<void> {
+    for (let left = ERASE_TRIES; left > 0; left--) {
+      await sleep(this.#opening.clock, 1);
+      if (this.#emptyLog()) return;
+    }
   }
 
-  /** Returns `false` if another process is using the file. */
-  #eraseStrays(): boolean {
-    const isDone = this.#tidy(() => rebuildIfSmall(this.#file.database));
-    this.#tidyLater();
-    return isDone;
+  #emptyLog(): boolean {
+    const isEmpty = this.#tidy(() => emptyLog(this.#file.database));
+    if (isEmpty) this.#erasing = undefined;
+    return isEmpty;
   }
 
   /** Returns `false` if another process is in the way. */
@@ -229,15 +239,17 @@ export function retryWhileLocked<R>(
   verb: string,
   opening: EntityOpening,
   work: () => R | Promise<R>,
-  until?: number,
+  lockedSince?: number,
 ): R | Promise<R> {
   try {
     return work();
   } catch (cause) {
     const { clock } = opening;
-    const end = until ?? clock.now() + BUSY_MS;
-    if (isBusy(cause) && clock.now() < end) {
-      return sleep(clock, 1).then(() => retryWhileLocked(verb, opening, work, end));
+    const since = lockedSince ?? clock.now();
+    const waitedMs = clock.now() - since;
+    if (isBusy(cause) && waitedMs < BUSY_MS) {
+      const pauseMs = waitedMs < EAGER_MS ? 1 : LONG_PAUSE_MS;
+      return sleep(clock, pauseMs).then(() => retryWhileLocked(verb, opening, work, since));
     }
     throw explained(verb, opening, cause);
   }
