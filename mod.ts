@@ -184,6 +184,7 @@ export type {
   SocketEvents,
 } from "./lib/contracts/http_handler.ts";
 export type { HttpHandler, InitOptions } from "./lib/system/options/init_options.ts";
+export type { StorageOptions } from "./lib/contracts/storage_options.ts";
 export type { Discovery } from "./lib/system/options/discovery_options.ts";
 export type { TransportName } from "./lib/system/options/named_transports.ts";
 export { DEFAULT_LIMITS, type Limits } from "./lib/limits.ts";

@@ -23,7 +23,8 @@ export interface QueueStorageOptions {
    * on, until it is removed. In memory a bucket is full at `maxBytes`, 256 MiB by default.
    * Files and PostgreSQL drop records only if `maxBytes` is set, and a NATS server drops none.
    *
-   * @default what the queue has already, else "sqlite" with a `storagePath` and "memory" without
+   * @default what the queue has already, else "sqlite" with a `storagePath`, else the `storage` of
+   * the system unless `backendOptions` are set, else "memory"
    */
   readonly backend?: string;
   /**

@@ -12,6 +12,7 @@
  * @module
  */
 
+import type { StorageOptions } from "./storage_options.ts";
 import type { KeeperThread } from "./lease_keeper.ts";
 import type { NodeId } from "../address.ts";
 import type { Limits } from "../limits.ts";
@@ -35,6 +36,8 @@ export interface WorkerSettings {
   readonly zeroCopy: "auto" | "off" | "force";
   /** The deadline of calls that set none; `undefined` for none. */
   readonly callTimeoutMs: number | undefined;
+  /** The default storage of queues, without the functions among its options. */
+  readonly storage: StorageOptions | undefined;
 }
 
 /** The two ends of a channel. Each uses call ids that the other one does not. */

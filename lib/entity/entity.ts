@@ -59,7 +59,7 @@ const BACKEND = check(
 const OPTIONS = {
   name: anything,
   adoptStorage: withDefault(boolean, false),
-  backend: withDefault(BACKEND, "memory"),
+  backend: BACKEND,
   backendOptions: withDefault(object, {}),
   idleMs: withDefault(duration, 60_000),
   maxAwake: withDefault(number(0), 10_000),
@@ -77,6 +77,8 @@ const OPTIONS = {
 export const LATEST_VERSION: unique symbol = Symbol();
 /** The static field of a workflow's class that has its `EntityDefinition.onRequest`. */
 export const ON_REQUEST: unique symbol = Symbol();
+/** The static field of a workflow's class that has its backend if nothing else names one. */
+export const DEFAULT_BACKEND: unique symbol = Symbol();
 
 const code = new LateModule(() => import("./node_entities.ts"), "in simulations too");
 /** How many calls wait for `node_entities.ts` to load. Later calls must not overtake them. */
@@ -133,8 +135,9 @@ export function entity(cls: EntityClass | string, options: EntityOptions = {}): 
   // Synchronous once the code is loaded, so that no later call reaches an earlier class of this
   // name.
   const host = async (node: ServiceHost) => {
-    using _notReady = definition.backend === "memory" ? undefined : node.addOpeningStorage();
-    (code.loaded ?? await code.load()).host(node, definition);
+    const hosted = definition.hasOwnStorage ? definition : { ...definition, ...node.storage };
+    using _notReady = hosted.backend === "memory" ? undefined : node.addOpeningStorage();
+    (code.loaded ?? await code.load()).host(node, hosted);
   };
   const hosting = onEachNode((node) => (system ?? node.system) === node.system && host(node));
   if (system !== undefined) hosting[Symbol.dispose](); // systems that start later do not host it
@@ -226,7 +229,18 @@ function define(cls: EntityClass, options: EntityOptions): EntityDefinition {
   const isNamed = options.name !== undefined;
   const latestVersion: number = Reflect.get(cls, LATEST_VERSION) ?? read.version;
   const onRequest: EntityDefinition["onRequest"] = Reflect.get(cls, ON_REQUEST);
-  const definition = { name: cls.name, ...read, cls, methods, isNamed, latestVersion, onRequest };
+  const definition: EntityDefinition = {
+    name: cls.name,
+    backend: read.storagePath ? "sqlite" : Reflect.get(cls, DEFAULT_BACKEND) ?? "memory",
+    ...read,
+    cls,
+    methods,
+    isNamed,
+    latestVersion,
+    onRequest,
+    hasOwnStorage: (options.backend ?? options.backendOptions ?? options.storagePath) !== undefined,
+    declaration: Symbol(),
+  };
   checkClassName(definition.name, isNamed ? "" : '; set the option "name"');
   if (read.system !== undefined) hostOf(read.system);
   checkPlace(definition);

@@ -44,7 +44,8 @@ export interface EntityOptions<State = unknown, Method extends string = any> {
    * Where the state is kept: `"sqlite"` for one machine, `"postgres"` or `"nats"` for several, or
    * your own.
    *
-   * @default "memory": the state moves with its key, and is lost when its node crashes
+   * @default "sqlite" with a `storagePath`, else the `storage` of the system, else "memory", where
+   * the state moves with its key, and is lost when its node crashes
    */
   readonly backend?: "memory" | "sqlite" | "nats" | "postgres" | EntityBackend;
   /**
@@ -208,6 +209,10 @@ export interface EntityDefinition
   readonly cls: EntityClass;
   /** Whether the name comes from the option `name`, and not from the class. */
   readonly isNamed: boolean;
+  /** Whether the options name a storage. If not, each system hosts a copy with its own `storage`. */
+  readonly hasOwnStorage: boolean;
+  /** Identifies the call of `entity`, also in those copies. */
+  readonly declaration: symbol;
   /** The highest version of a record that it reads as it is. Only for runs is that above `version`. */
   readonly latestVersion: number;
   /** For the class of a workflow: the `RequestHandler` of what other programs leave in its storage. */

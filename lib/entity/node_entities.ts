@@ -60,7 +60,8 @@ export async function unhost(definition: EntityDefinition): Promise<void> {
   await Promise.all(
     runningNodes().map((services) => {
       const lifecycle = services.service(NodeEntities).lifecycles.get(definition.name);
-      return lifecycle?.definition === definition ? lifecycle.close() : undefined;
+      const isHosted = lifecycle?.definition.declaration === definition.declaration;
+      return isHosted ? lifecycle.close() : undefined;
     }),
   );
 }

@@ -73,6 +73,18 @@ export async function differingPlaces(
   return streamsOf(own) === streamsOf(known) ? undefined : [streamsOf(own), streamsOf(known)];
 }
 
+/** Whether two definitions name the same servers of the same backend. */
+export async function isSameAddress(
+  one: QueueDefinition,
+  other: QueueDefinition,
+): Promise<boolean> {
+  if (one.backend !== other.backend || !hasServer(one.backend)) return false;
+  const read = one.backend === "nats"
+    ? (await loadOutsideCalls(() => import("../nats/options.ts"))).natsOptions
+    : (await loadOutsideCalls(() => import("./postgres/place.ts"))).optionsIn;
+  return read(one.backendOptions ?? {}).address === read(other.backendOptions ?? {}).address;
+}
+
 /** Makes the folder of a queue in files absolute: each node may run in a different folder. */
 export async function withStorageFolder(requested: QueueDefinition): Promise<QueueDefinition> {
   if (requested.backend !== "sqlite") return requested;

@@ -17,6 +17,8 @@ export interface QueueDefinition extends QueueStorageOptions {
   readonly isWritten?: true;
   /** Whether `storagePath` is only a default: then the queue may have another one. */
   readonly isAnyPath?: true;
+  /** Whether the backend comes from the option `storage` of the system that created the queue. */
+  readonly hasSystemStorage?: true;
 }
 
 /** The settings of a queue whose first writer does not choose any. */

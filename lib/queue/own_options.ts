@@ -8,7 +8,7 @@
  */
 
 import type { ServiceHost } from "../system/services/service_host.ts";
-import { type BackendOptions, differingPlaces } from "./backend_loading.ts";
+import { type BackendOptions, differingPlaces, isSameAddress } from "./backend_loading.ts";
 import type { FullDefinition, QueueDefinition } from "./definition.ts";
 
 /** Options that describe the queue and not the way to it. A node that leaves them out gets them. */
@@ -62,9 +62,11 @@ export class OwnOptions {
   /** The options for a bucket; `undefined` if this node has none that lead to the same records. */
   async of(
     queue: string,
-    { backend, backendOptions = {} }: FullDefinition,
+    definition: FullDefinition,
   ): Promise<BackendOptions | undefined> {
-    const { backend: ownBackend = backend, backendOptions: own } = this.#byQueue.get(queue) ?? {};
+    const { backend, backendOptions = {} } = definition;
+    const given = this.#byQueue.get(queue) ?? await this.#systemStorageFor(definition);
+    const { backend: ownBackend = backend, backendOptions: own } = given;
     if (own === undefined || ownBackend !== backend) return undefined;
     if (await differingPlaces(this.#host, backend, { own, known: backendOptions })) {
       return undefined;
@@ -84,14 +86,10 @@ export class OwnOptions {
       typeof value === "function" || JSON.stringify(own[name]) !== JSON.stringify(known[name])
     );
   }
-}
 
-/** Returns a definition that can travel: it has these options, apart from their functions. */
-export function withPlainOptions<D extends QueueDefinition>(
-  definition: D,
-  options: BackendOptions | undefined = definition.backendOptions,
-): D {
-  if (options === undefined) return definition;
-  const plain = Object.entries(options).filter(([, value]) => typeof value !== "function");
-  return { ...definition, backendOptions: Object.fromEntries(plain) };
+  /** The system's `storage`, if the queue comes from that option and is on the same server. */
+  async #systemStorageFor(known: FullDefinition): Promise<QueueDefinition> {
+    const { storage = {} } = this.#host;
+    return known.hasSystemStorage && await isSameAddress(storage, known) ? storage : {};
+  }
 }

@@ -10,7 +10,6 @@ import { randomId } from "../world/random.ts";
 import { TimeSlice } from "../world/time_slice.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import { checkArgument } from "../options.ts";
-import { withStorageFolder } from "./backend_loading.ts";
 import { SelectedBuckets } from "./clients/selected_buckets.ts";
 import { GroupBuckets } from "./clients/group_buckets.ts";
 import { QueueHandle } from "./clients/queue_handle.ts";
@@ -60,9 +59,8 @@ async function write<T extends object>(
   options: QueueWriteOptions = {},
 ): Promise<QueueWriter<T>> {
   checkQueueName(queue);
-  const { definition, batchSize } = resolveWriteOptions(queue, options);
-  const handle = new QueueHandle(host, queue, await withStorageFolder(definition));
-  await handle.open(options.signal);
+  const { definition: requested, batchSize } = resolveWriteOptions(queue, options);
+  const handle = await QueueHandle.open(host, queue, { requested, signal: options.signal });
   if (options.retention !== undefined) {
     await handle.retain({ ...options.retention }, options.signal);
   }
@@ -119,12 +117,8 @@ async function work<T extends object>(
     throw new TypeError(`Cannot work on queue "${queue}": expected a function that does a job`);
   }
   const terms = workTermsOf(queue, options);
-  const handle = new QueueHandle(
-    host,
-    queue,
-    await withStorageFolder(definitionIn(queue, options)),
-  );
-  await handle.open(options.signal);
+  const requested = definitionIn(queue, options);
+  const handle = await QueueHandle.open(host, queue, { requested, signal: options.signal });
   const { clock, draining } = host;
   draining.throwIfAborted();
   const source = new JobSource(host, handle, terms);
@@ -157,8 +151,6 @@ async function open(
   options: QueueReadOptions = {},
 ): Promise<QueueHandle> {
   checkQueueName(queue);
-  const definition = await withStorageFolder(resolveReadOptions(queue, options));
-  const handle = new QueueHandle(host, queue, definition);
-  await handle.open(options.signal);
-  return handle;
+  const requested = resolveReadOptions(queue, options);
+  return await QueueHandle.open(host, queue, { requested, signal: options.signal });
 }

@@ -40,6 +40,12 @@ import { type InstanceEvent, subscribe, type SubscribeOptions } from "./resolvin
 import type { MakeNetwork, NodeCluster } from "./network.ts";
 import { chooseNetwork } from "./network/network_choice.ts";
 import { NodeLog } from "./node_log.ts";
+import { LateModule } from "../world/late_module.ts";
+
+const storageCode = new LateModule(
+  () => import("./options/default_storage.ts"),
+  "in simulations too",
+);
 
 /**
  * What an actor's method knows about itself and the call it handles; see {@link context}.
@@ -144,7 +150,10 @@ export class ActorSystem implements AsyncDisposable {
     onShutdown: () => void = () => {},
     signal: AbortSignal = new AbortController().signal,
   ): Promise<ActorSystem> {
-    const resolved = resolveOptions(options);
+    const resolved = { ...resolveOptions(options) };
+    if (options.storage !== undefined) {
+      resolved.storage = await (await storageCode.load()).readStorage(options.storage);
+    }
     const { transport: named = transport() } = resolved;
     const chosen = typeof named === "string" ? namedTransport(named) : named;
     const system = new ActorSystem(resolved, await chooseNetwork(resolved, chosen), onShutdown);

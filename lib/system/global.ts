@@ -82,7 +82,8 @@ export function setWorkerSystem(system: ActorSystem): void {
  *
  * Environment variables can set some options that the program leaves out: `PULSING_ADDR`,
  * `PULSING_ADVERTISE`, `PULSING_SEEDS` (separated by commas, or a JSON list), `PULSING_DISCOVERY`,
- * `PULSING_PASSPHRASE`, `PULSING_JOIN_TIMEOUT_MS` and `PULSING_SHUTDOWN_ON_SIGNAL`.
+ * `PULSING_PASSPHRASE`, `PULSING_STORAGE`, `PULSING_JOIN_TIMEOUT_MS` and
+ * `PULSING_SHUTDOWN_ON_SIGNAL`.
  *
  * @param options How to start it. Absent: any global system that runs already will do.
  * @returns Resolves when the system has started, and has joined the cluster if the options name

@@ -86,9 +86,9 @@ export class NodeParts<N extends Network = Network> {
     const { links, cluster } = this.network;
     this.links = links;
     this.cluster = cluster;
-    const { random, logger } = options;
+    const { random, logger, storage } = options;
     const nodeEvents = (signal: AbortSignal) => this.resolver.nodeEvents(signal);
-    const parts = { system, node, refs, cluster, random, logger, nodeOptions, nodeEvents };
+    const parts = { system, node, refs, cluster, random, logger, storage, nodeOptions, nodeEvents };
     const host = new ServiceHost(parts);
     this.services = host;
     threads.open({ node, refs, spawning, cluster, options, system, host });

@@ -11,7 +11,13 @@ import { type CallOptions, checkCallOptions } from "../actor/calls/call_options.
 import { captureSender, currentEnvelope } from "../actor/current_call.ts";
 import { ReplyStream } from "../actor/reply_stream.ts";
 import type { StoredRequest } from "../contracts/stored_requests.ts";
-import { entity, LATEST_VERSION, ON_REQUEST, servicesOf } from "../entity/entity.ts";
+import {
+  DEFAULT_BACKEND,
+  entity,
+  LATEST_VERSION,
+  ON_REQUEST,
+  servicesOf,
+} from "../entity/entity.ts";
 import type { KeysOptions } from "../entity/backup/entity_management.ts";
 import type { Entities } from "../entity/entity_types.ts";
 import { SLOTS_KEY, WORKFLOW_PREFIX } from "../entity/key.ts";
@@ -105,7 +111,7 @@ const LIST_OPTIONS: Readonly<Record<string, Check>> = { ...COUNTS_OPTIONS, ...RU
 
 /** The options of `workflow`. `entity` checks those that are passed on to it. */
 const OPTIONS = {
-  backend: withDefault(anything, "sqlite"),
+  backend: anything,
   storagePath: anything,
   backendOptions: anything,
   adoptStorage: anything,
@@ -300,6 +306,7 @@ function runClass(definition: WorkflowDefinition) {
   return Object.defineProperties(Run, {
     name: { value: WORKFLOW_PREFIX + definition.name },
     [LATEST_VERSION]: { value: LATEST_RUN_VERSION },
+    [DEFAULT_BACKEND]: { value: "sqlite" },
     [ON_REQUEST]: { value: onRequest },
   });
 }

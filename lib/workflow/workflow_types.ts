@@ -34,7 +34,7 @@ export interface WorkflowOptions<Args extends unknown[] = unknown[]> extends
   /**
    * Where the runs are kept, as for entities.
    *
-   * @default "sqlite"
+   * @default "sqlite" with a `storagePath`, else the `storage` of the system, else "sqlite"
    */
   readonly backend?: NonNullable<EntityOptions["backend"]>;
   /**

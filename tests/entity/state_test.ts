@@ -22,9 +22,13 @@ test("entity: wrong keys and options are refused at once", () => {
     assert.throws(() => boxes.at(key as never), TypeError);
   }
   assert.throws(() => boxes.at("é".repeat(600)), RangeError);
-  const wrong = [{ idle: 1 }, { backend: "disk" }, { storagePath: "x" }, { name: "a/b" }, {
-    migrate: 1,
-  }];
+  const wrong = [
+    { idle: 1 },
+    { backend: "disk" },
+    { backend: "memory", storagePath: "x" },
+    { name: "a/b" },
+    { migrate: 1 },
+  ];
   for (const options of wrong) assert.throws(() => pul.entity(Box, options as never), TypeError);
   for (const options of [{ idleMs: -1 }, { maxAwake: NaN }, { version: 1.5 }]) {
     assert.throws(() => pul.entity(Box, options), RangeError);

@@ -35,6 +35,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/worker": ["lib", "lib/world", "lib/actor", "lib/wire", "lib/link", "lib/cluster"],
   "lib/system": [
     ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/link", "lib/cluster", "lib/worker"],
+    ...["lib/nats/options.ts", "lib/postgres/options.ts"], // to check the option `storage`
   ],
   "lib/service": ["lib", "lib/world", "lib/actor", "lib/wire", "lib/cluster", "lib/system"],
   "lib/queue": [

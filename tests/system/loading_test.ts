@@ -23,6 +23,7 @@ const PARTS: readonly (readonly [modules: RegExp, loadedBy?: string])[] = [
   [/^lib\/workflow\/(?!workflow\.ts)/],
   [/^lib\/(?:\w+\/)*(?:postgres|sqlite|nats)\//],
   [/^lib\/(?:python\/|actor\/cell\/batch_body|system\/python_class)/],
+  [/^lib\/system\/options\/default_storage\.ts/],
   [/^node_modules\//], // among them the driver of PostgreSQL, and the library for cron
   [/^lib\/(?:survey|dashboard|cli|system\/telemetry)\//],
   [/^lib\/(?:gateway|client|http|openai|testing)\//],

@@ -8,7 +8,8 @@ import { registeredBackend } from "../backends.ts";
 import { BucketLog, isVolatile, LASTING } from "../bucket_log.ts";
 import { type BucketName, STATE_SUFFIX } from "../bucket_name.ts";
 import { type FullDefinition, NUM_BUCKETS, type QueueDefinition } from "../definition.ts";
-import { OwnOptions, withPlainOptions } from "../own_options.ts";
+import { withPlainOptions } from "../../contracts/storage_options.ts";
+import { OwnOptions } from "../own_options.ts";
 import type { ServerOpening } from "../server_backend.ts";
 import { BucketState } from "../state/bucket_state.ts";
 import { LARGE_PART_BYTES } from "../state/logged_table.ts";
@@ -130,6 +131,6 @@ export function checkDurability(
   if (durability !== "always") return;
   throw new TypeError(
     `Cannot open queue "${queue}" with "durability" "always": the records of "${backend}" end ` +
-      'with their node, pass "backend" "sqlite", "nats" or "postgres"',
+      'with their node, pass "backend" "sqlite", "nats" or "postgres", or set "storage" in init',
   );
 }

@@ -33,6 +33,8 @@ export type BucketFeature = "jobs" | "rateLimit";
 export interface KnownQueue {
   /** What is known of the queue, or requested for it. */
   readonly definition: QueueDefinition;
+  /** The storage to create the queue in, while `definition` has none. It may have another one. */
+  readonly fallback: QueueDefinition;
   /**
    * Adds what a bucket knows of the queue.
    *
@@ -207,7 +209,7 @@ export class BucketClient {
     const owner = hint ?? this.#host.service(NodeBuckets).ownerOf(this.name);
     const actor = await actorOn(this.#host, owner, bucketActor(this.name));
     const attachment = await actor.$with({ timeoutMs: DEFAULT_TIMEOUT_MS }).attach(
-      this.#queue.definition,
+      { ...this.#queue.fallback, ...this.#queue.definition },
     );
     this.#queue.learn(attachment.definition);
     const { logId, generation = this.#generation } = attachment;

@@ -5,17 +5,20 @@ import type { QueueRetention, QueueWaitOptions } from "../../contracts/queue_opt
 import type { QueueStats } from "../../contracts/queues.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { WAIT_OPTIONS } from "../../system/services/waiting.ts";
+import { withStorageFolder } from "../backend_loading.ts";
 import { NodeBuckets } from "../bucket/node_buckets.ts";
 import { BucketClient, type FoundBucket, type KnownQueue } from "./bucket_client.ts";
 import { checkAgreement, type QueueDefinition, withMissing } from "../definition.ts";
 import { checkOptions } from "../../options.ts";
-import { OwnOptions, withPlainOptions } from "../own_options.ts";
+import { withPlainOptions } from "../../contracts/storage_options.ts";
+import { OwnOptions } from "../own_options.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
 import { queueStatsOf } from "./queue_stats.ts";
 
 /** A queue, as one writer or reader knows it. */
 export class QueueHandle implements KnownQueue {
   readonly queue: string;
+  fallback: QueueDefinition = {};
   readonly #host: ServiceHost;
   readonly #clients: BucketClient[] = [];
   #definition: QueueDefinition;
@@ -30,6 +33,20 @@ export class QueueHandle implements KnownQueue {
     this.#requested = requested;
   }
 
+  /** Opens a queue. A new one gets the storage of the system, unless the request names one. */
+  static async open(
+    host: ServiceHost,
+    queue: string,
+    { requested, signal }: { requested: QueueDefinition; signal: AbortSignal | undefined },
+  ): Promise<QueueHandle> {
+    const handle = new QueueHandle(host, queue, await withStorageFolder(requested));
+    if (host.storage && (requested.backend ?? requested.backendOptions) === undefined) {
+      await handle.#fallBackOn(host.storage, signal);
+    }
+    await handle.open(signal);
+    return handle;
+  }
+
   get definition(): QueueDefinition {
     return this.#definition;
   }
@@ -37,6 +54,7 @@ export class QueueHandle implements KnownQueue {
   learn(definition: QueueDefinition): void {
     checkAgreement(this.queue, definition, this.#definition);
     this.#definition = withMissing(definition, this.#definition);
+    this.fallback = {};
   }
 
   /** The client of a bucket. */
@@ -125,6 +143,17 @@ export class QueueHandle implements KnownQueue {
       });
     }));
     this.learn({ retention });
+  }
+
+  /** Asks for the queue first, so that an existing one gets none of the options of `storage`. */
+  async #fallBackOn(storage: QueueDefinition, signal: AbortSignal | undefined): Promise<void> {
+    const { definition: existing } = await new QueueHandle(this.#host, this.queue, {}).open(signal);
+    const own = await withStorageFolder({ ...withPlainOptions(storage), hasSystemStorage: true });
+    this.fallback = existing.backend === undefined ? own : existing;
+    // Memory would refuse "always", and code that asks for it must run in tests too.
+    if (storage.backend === "memory") {
+      this.#definition = { ...this.#definition, durability: "flush" };
+    }
   }
 }
 

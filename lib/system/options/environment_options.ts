@@ -59,13 +59,16 @@ export function variableOptions(environment: Environment): VariableOptions {
  * address to advertise, and nothing sets `addr`.
  */
 export function withVariables(options: InitOptions): InitOptions {
-  const variables = variableOptions(options.environment ?? systemEnvironment);
+  const environment = options.environment ?? systemEnvironment;
+  const variables = variableOptions(environment);
   const { headAddr, isHeadNode = false, meetingPoint } = options;
   const given = Object.entries(options).filter(([, value]) => value !== undefined);
   const { seeds, discovery, ...others } = variables;
   const isLed = headAddr !== undefined || isHeadNode || meetingPoint !== undefined;
+  const storage = settingOf(environment, "PULSING_STORAGE"); // the start of the system checks it
   const filled = {
     ...others,
+    ...(storage !== "" && { storage }),
     ...(seeds !== undefined && !isLed && { seeds }),
     ...(discovery !== undefined && !isLed && { discovery }),
     ...Object.fromEntries(given),

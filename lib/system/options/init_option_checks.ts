@@ -63,6 +63,7 @@ const INIT_OPTIONS = {
   ),
   mailboxCapacity: anything,
   workers: integer(1),
+  storage: anything,
   isolate: withDefault(oneOf("reference", "clone"), "reference"),
   logger: orNull(anything),
   sendStacks: orNull(withDefault(boolean, false)),
@@ -78,13 +79,13 @@ const INIT_OPTIONS = {
 } satisfies OptionTable<InitOptions>;
 
 /**
- * Checks options and fills in the defaults.
+ * Checks options and fills in the defaults. It leaves out `storage`, whose check loads code.
  *
  * @throws {TypeError} An option is unknown, malformed, or contradicts another one.
  * @throws {RangeError} A number is out of range.
  */
 export function resolveOptions(options: InitOptions): SystemOptions {
-  const { isHeadNode: _, mailboxCapacity, ...read } = readOptions(
+  const { isHeadNode: _, storage: _storage, mailboxCapacity, ...read } = readOptions(
     "",
     options,
     INIT_OPTIONS,
@@ -130,17 +131,19 @@ export function isSameOptions(one: InitOptions, other: InitOptions): boolean {
     .every((name) => isSameValue(Reflect.get(one, name), Reflect.get(other, name)));
 }
 
-function isSameValue(one: unknown, other: unknown): boolean {
+function isSameValue(one: unknown, other: unknown, depth = 3): boolean {
   if (one === other) return true;
-  if (!isPlain(one) || !isPlain(other)) return false;
+  if (depth === 0 || !isPlain(one) || !isPlain(other)) return false;
   const names = Object.keys(one);
   return names.length === Object.keys(other).length &&
-    names.every((name) => Object.hasOwn(other, name) && one[name] === other[name]);
+    names.every((name) =>
+      Object.hasOwn(other, name) && isSameValue(one[name], other[name], depth - 1)
+    );
 }
 
 /**
- * Whether a value is an array or a plain object. These are compared by content, one level deep, and
- * other objects by identity.
+ * Whether a value is an array or a plain object. These are compared by content, as deep as
+ * `storage.backendOptions.servers`, and other objects by identity.
  */
 function isPlain(value: unknown): value is Record<string, unknown> {
   if (typeof value !== "object" || value === null) return false;

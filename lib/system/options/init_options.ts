@@ -1,5 +1,6 @@
 /** The options of `init` and `actorSystem`, as a program writes them. */
 
+import type { StorageOptions } from "../../contracts/storage_options.ts";
 import type { GossipOptions } from "../../cluster/settings.ts";
 import type { HttpConnection } from "../../contracts/http_handler.ts";
 import type { Limits } from "../../limits.ts";
@@ -200,6 +201,17 @@ export interface InitOptions {
    * @default the number of CPU cores minus one, at least 1
    */
   readonly workers?: number;
+  /**
+   * The storage of every entity, workflow and new queue that sets no `backend`, `backendOptions` or
+   * `storagePath`: `"memory"`, `"sqlite:./folder"`, `"postgresql://…"`, `"nats://…"`, or an object.
+   *
+   * A wrong value fails the start. A server that is down does not, since each storage opens later.
+   * No data is moved. `docs/entity_storage.md` has the details.
+   *
+   * @default for `init`, the variable `PULSING_STORAGE`; else SQLite for workflows, and memory for
+   * entities and queues
+   */
+  readonly storage?: string | StorageOptions | undefined;
   /**
    * How messages get from one actor of this node to another.
    *

@@ -1,5 +1,6 @@
 /** The checked options of a system, as its parts read them. */
 
+import type { StorageOptions } from "../../contracts/storage_options.ts";
 import type { ClusterSettings } from "../../cluster/settings.ts";
 import type { HttpConnection } from "../../contracts/http_handler.ts";
 import type { Transport } from "../../contracts/transport.ts";
@@ -32,6 +33,7 @@ export interface SystemOptions {
   readonly shutdownOnSignal: boolean;
   readonly transport?: Transport | TransportName | undefined;
   readonly workers?: number | undefined;
+  readonly storage?: StorageOptions | undefined;
   readonly isolate: "reference" | "clone";
   readonly logger: Logger;
   readonly sendStacks: boolean;

@@ -7,6 +7,7 @@
  * @module
  */
 
+import type { StorageOptions } from "../../contracts/storage_options.ts";
 import type { Receiver } from "../../actor/actor_interfaces.ts";
 import type { ActorRef } from "../../actor/actor_ref.ts";
 import type { CallObserver } from "../../actor/call_observer.ts";
@@ -95,7 +96,15 @@ export interface RunningWork {
 /** What a host is made from. */
 type HostParts = Pick<
   ServiceHost,
-  "system" | "node" | "refs" | "cluster" | "random" | "logger" | "nodeOptions" | "nodeEvents"
+  | "system"
+  | "node"
+  | "refs"
+  | "cluster"
+  | "random"
+  | "logger"
+  | "storage"
+  | "nodeOptions"
+  | "nodeEvents"
 >;
 
 /** What the views of one host share. */
@@ -132,6 +141,8 @@ export class ServiceHost {
   readonly random: Random;
   readonly logger: Logger;
   readonly limits: Limits;
+  /** The checked option `storage`. It may contain a password. */
+  readonly storage: StorageOptions | undefined;
   /** What the node was started with; `undefined` in a worker thread. */
   readonly nodeOptions: SystemOptions | undefined;
   /**
@@ -163,6 +174,7 @@ export class ServiceHost {
     this.random = parts.random;
     this.logger = parts.logger;
     this.limits = node.limits;
+    this.storage = parts.storage;
     this.nodeOptions = parts.nodeOptions;
     this.nodeEvents = parts.nodeEvents;
     this.#root = root ?? this;

@@ -1,5 +1,6 @@
 /** Connects a pool of workers with the actors and names of its node. */
 
+import { withPlainOptions } from "../../contracts/storage_options.ts";
 import { type ActorId, isId } from "../../address.ts";
 import { readCaller } from "../../link/calls/caller_address.ts";
 import { RemoteTarget } from "../../link/calls/remote_target.ts";
@@ -45,7 +46,8 @@ export class NodePool {
         const { isolate, zeroCopy, callTimeoutMs } = options;
         const { address } = node;
         const ofNode = { nodeId, address, limits, isolate, zeroCopy, callTimeoutMs };
-        return { workerId, currentActor, ...ofNode };
+        const storage = options.storage && withPlainOptions(options.storage);
+        return { workerId, currentActor, storage, ...ofNode };
       },
       linkHost: (worker) => this.#linkHost(worker),
       labelOf: (actorId) => node.cellWithId(actorId)?.label ?? actorId,

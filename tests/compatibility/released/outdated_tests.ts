@@ -104,7 +104,13 @@ const FIRST: readonly OutdatedTests[] = [
   },
 ];
 
+const STORAGE_PATH: OutdatedTests = {
+  reason: "storagePath alone selects SQLite for an entity",
+  tests: ["entity: wrong keys and options are refused at once"],
+};
+
 const V0_2_0: readonly OutdatedTests[] = [
+  STORAGE_PATH,
   {
     reason: "a node that joins no longer aborts steps, so their readers get no retry event",
     tests: ["a node that joins takes runs over, and their readers lose and repeat nothing"],
@@ -135,6 +141,7 @@ const V0_2_0: readonly OutdatedTests[] = [
 ];
 
 const V0_3_0: readonly OutdatedTests[] = [
+  STORAGE_PATH,
   {
     reason: "a retry continues the children that the parent's failure has cancelled",
     tests: ["a retry continues the failed child, restarts the cancelled ones"],
