@@ -15,7 +15,7 @@
  */
 
 import { runCommandLine } from "./command_line.ts";
-import { runAsProcess } from "./machine/process_terminal.ts";
+import { isMainScript, runAsProcess } from "./machine/process_terminal.ts";
 
 /**
  * Runs the command that the arguments of this process name, then ends the process with its code.
@@ -31,4 +31,4 @@ export function main(): Promise<never> {
   return runAsProcess(runCommandLine);
 }
 
-if (import.meta.main) await main();
+if (import.meta.main ?? isMainScript(import.meta.url)) await main();

@@ -10,7 +10,16 @@ export function inTransaction<R>(database: SqliteDatabase, write: () => R): R {
     database.exec("COMMIT");
     return result;
   } catch (error) {
-    if (database.isTransaction) database.exec("ROLLBACK");
+    if (database.isTransaction !== false) rollBack(database);
     throw error;
+  }
+}
+
+/** Deno 2.5 has no `isTransaction`, so there SQLite may have rolled back already. */
+function rollBack(database: SqliteDatabase): void {
+  try {
+    database.exec("ROLLBACK");
+  } catch (error) {
+    if (!String(error).includes("no transaction is active")) throw error;
   }
 }

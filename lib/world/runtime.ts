@@ -60,7 +60,7 @@ export function checkPermission(permission: Permission): void {
  */
 export function oldRuntimeError(
   action: string,
-  userAgent: string = navigator.userAgent,
+  userAgent: string = ownUserAgent(),
 ): PulsingRuntimeError | undefined {
   const [name = "", version = ""] = userAgent.split("/");
   const oldest = OLDEST[name];
@@ -69,6 +69,22 @@ export function oldRuntimeError(
     `Cannot ${action}: it needs ${name} ${oldest} or later, and this is ${name} ${version}`,
     { kind: "unsupported" },
   );
+}
+
+/**
+ * Refuses a runtime on which nothing works, such as Node 20. The methods of `Set` are the newest
+ * part of the language that every system uses.
+ *
+ * @throws {PulsingRuntimeError} kind `"unsupported"`, with the version that is needed.
+ */
+export function checkRuntime(): void {
+  const error = "union" in Set.prototype ? undefined : oldRuntimeError("start a system");
+  if (error !== undefined) throw error;
+}
+
+/** Node 20 has no `navigator`. */
+function ownUserAgent(): string {
+  return globalThis.navigator?.userAgent ?? `Node.js/${globalThis.process.versions.node}`;
 }
 
 /** Compares two versions such as "3.51.3". */

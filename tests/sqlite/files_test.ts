@@ -7,6 +7,7 @@ import { DatabaseSync } from "node:sqlite";
 import { safeName } from "../../lib/queue/bucket_file_path.ts";
 import { SqliteFiles } from "../../lib/queue/sqlite/files.ts";
 import { hasWalResetBug, storedName, warnOfWalReset } from "../../lib/sqlite/files.ts";
+import { inTransaction } from "../../lib/sqlite/transaction.ts";
 import * as pul from "../../mod.ts";
 import { skip, test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
@@ -52,6 +53,17 @@ test("warnOfWalReset warns once in a process, and only of a faulty version", () 
     warnOfWalReset(database, { ...pul.silentLogger, warn });
   }
   assert.deepEqual(warned, [{ sqlite: "3.50.4" }]);
+});
+
+test("a failed transaction is undone and keeps its error on a runtime without isTransaction", () => {
+  using database = new DatabaseSync(":memory:");
+  database.exec("CREATE TABLE rows (n UNIQUE)");
+  const old = { exec: (text: string) => database.exec(text) } as DatabaseSync; // as on Deno 2.5
+  for (const onConflict of ["FAIL", "ROLLBACK"]) {
+    const write = () => database.exec(`INSERT OR ${onConflict} INTO rows VALUES (1), (1)`);
+    assert.throws(() => inTransaction(old, write), /UNIQUE/);
+    assert.equal(database.prepare("SELECT * FROM rows").get(), undefined);
+  }
 });
 
 test("a bucket is taken over even if its open lock file cannot be deleted", async () => {

@@ -2,11 +2,14 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
+import { symlinkSync } from "node:fs";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
+import { isMainScript } from "../../lib/cli/machine/process_terminal.ts";
 import { oldRuntimeError } from "../../lib/world/runtime.ts";
 import * as pul from "../../mod.ts";
 import { runtime, test } from "../harness.ts";
+import { startScript } from "../tools/other_runtime.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 
 const PROGRAM = fileURLToPath(new URL("./limited_program.ts", import.meta.url));
@@ -39,6 +42,21 @@ test("oldRuntimeError names the version that is needed, and only for older runti
     assert.equal(oldRuntimeError("listen", agent), undefined, agent);
   }
 });
+
+test("on a runtime like Node 20, starting a system names the version that is needed", async () => {
+  const program = new URL("./old_node_program.ts", import.meta.url);
+  await using script = await startScript(runtime, program);
+  const state = "it needs Node.js 24 or later, and this is Node.js 20.19.0";
+  assert.equal(script.line, `unsupported: Cannot start a system: ${state}`);
+});
+
+test("isMainScript follows the link that npm makes for a command", async () => {
+  await using folder = await temporaryFolder();
+  const link = `${folder.path}/pulsing`;
+  symlinkSync(fileURLToPath(import.meta.url), link);
+  const scripts = [link, PROGRAM, "--version", ""];
+  assert.deepEqual(scripts.filter((script) => isMainScript(import.meta.url, script)), [link]);
+}, { needs: ["symbolic links"] });
 
 test("without descriptors, sockets and databases say that too many files are open", async () => {
   const run = [process.execPath, "run", ...runtime === "deno" ? ["-A"] : [], PROGRAM];

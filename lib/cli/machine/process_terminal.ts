@@ -1,7 +1,9 @@
 /** The terminal of this process. */
 
+import { existsSync, realpathSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import process from "node:process";
+import { pathToFileURL } from "node:url";
 import { systemClock } from "../../world/clock.ts";
 import { systemEnvironment } from "../../world/environment.ts";
 import { EXIT, OUTPUT_CLOSED } from "../exit_codes.ts";
@@ -33,6 +35,11 @@ export async function runAsProcess(
   });
   await new Promise((resolve) => stderr.write("", resolve));
   return process.exit(code); // the modules of `run` may have left timers behind
+}
+
+/** Whether the process was started with a module. Node 22.16 has no `import.meta.main`. */
+export function isMainScript(url: string, script: string = process.argv[1] ?? ""): boolean {
+  return existsSync(script) && pathToFileURL(realpathSync(script)).href === url;
 }
 
 /** The first signal asks the command to end. A second one ends the process at once. */

@@ -25,6 +25,7 @@ import {
   withDefault,
 } from "../../options.ts";
 import { systemRandom } from "../../world/random.ts";
+import { checkRuntime } from "../../world/runtime.ts";
 import type { NodeRole } from "../../link/handshake/handshake_messages.ts";
 import { checkAddresses, checkDiscovery, checkHead, checkMeetingPoint } from "./address_checks.ts";
 import { DISCOVERY } from "./discovery_options.ts";
@@ -85,6 +86,7 @@ const INIT_OPTIONS = {
  * @throws {RangeError} A number is out of range.
  */
 export function resolveOptions(options: InitOptions): SystemOptions {
+  checkRuntime();
   const { isHeadNode: _, storage: _storage, mailboxCapacity, ...read } = readOptions(
     "",
     options,

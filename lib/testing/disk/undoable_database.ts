@@ -1,5 +1,6 @@
 /** `UndoableDatabase`: one SQLite database in memory, which can lose its last transaction. */
 
+import { oldRuntimeError } from "../../world/runtime.ts";
 import type { SqliteDatabase } from "../../world/simulated_machine.ts";
 
 /** One use of a database. */
@@ -22,6 +23,8 @@ export class UndoableDatabase {
   constructor(create: () => SqliteDatabase) {
     this.#create = create;
     this.#database = create();
+    const error = this.isTransaction === undefined ? oldRuntimeError("simulate SQLite") : undefined;
+    if (error !== undefined) throw error;
   }
 
   get isTransaction(): boolean {
