@@ -74,15 +74,24 @@ export function hasWalResetBug(version: string): boolean {
   return isBefore(version, { "3.44": "3.44.6", "3.50": "3.50.7" }[series] ?? "3.51.3");
 }
 
-/** Warns once in a process, before it writes a file that another process may write as well. */
+/** The version of SQLite. `process.versions.sqlite` is wrong on Deno. */
+export function sqliteVersion(database: DatabaseSync): string {
+  return String(database.prepare("SELECT sqlite_version() AS version").get()?.["version"]);
+}
+
+/** Warns once in a process. Call it only for a file that another process writes as well. */
 export function warnOfWalReset(database: DatabaseSync, logger: Logger): void {
-  // `process.versions.sqlite` is wrong on Deno.
-  const sqlite = String(database.prepare("SELECT sqlite_version() AS version").get()?.["version"]);
-  if (hasWarned || !hasWalResetBug(sqlite)) return;
+  if (hasWarned) return;
+  const sqlite = sqliteVersion(database);
+  if (!hasWalResetBug(sqlite)) return;
   hasWarned = true;
+  const advice = process.platform === "darwin" && "Bun" in globalThis
+    ? "Bun uses the SQLite of macOS, so install 3.51.3 or later and pass its library to " +
+      'Database.setCustomSQLite() of "bun:sqlite" before init()'
+    : "update the runtime to one with SQLite 3.51.3 or later";
   logger.warn(
     "in rare cases this SQLite corrupts a file that several processes write (the WAL-reset bug): " +
-      "update the runtime to one with SQLite 3.51.3 or later",
+      advice,
     { sqlite },
   );
 }

@@ -11,10 +11,19 @@
 import { realpathSync } from "node:fs";
 import { DatabaseSync, type StatementSync } from "node:sqlite";
 import type { Clock } from "../world/clock.ts";
+import type { Logger } from "../world/logger.ts";
 import { type Connection, emptyLog, statementsOf } from "./connection.ts";
 import { fileGone } from "./errors.ts";
 import { LockProbe } from "./file_locks.ts";
-import { type FileFacts, inodeOf, openDatabase, statOf } from "./files.ts";
+import {
+  type FileFacts,
+  hasWalResetBug,
+  inodeOf,
+  openDatabase,
+  sqliteVersion,
+  statOf,
+  warnOfWalReset,
+} from "./files.ts";
 import { CAN_SYNC_LOG, LogSync } from "./log_sync.ts";
 
 /** Leaves the sync after a commit to {@link LogSync}. */
@@ -45,9 +54,9 @@ interface OpenFiles {
 const shared = new Map<string | undefined, GuardedConnection>();
 
 /** Opens or creates a database. All users in this thread share a connection, and each closes it. */
-export function openGuarded(path: string, setUp: SetUp, clock: Clock): Connection {
+export function openGuarded(path: string, setUp: SetUp, clock: Clock, logger: Logger): Connection {
   const existing = shared.get(inodeOf(statOf(path)));
-  return existing?.share(setUp) ?? new GuardedConnection(path, setUp, clock);
+  return existing?.share(setUp) ?? new GuardedConnection(path, setUp, clock, logger);
 }
 
 class GuardedConnection implements Connection {
@@ -55,13 +64,17 @@ class GuardedConnection implements Connection {
   readonly #inode: string | undefined;
   readonly #setUp: SetUp;
   readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #hasWalResetBug: boolean;
   #files: OpenFiles | undefined;
   #modifiedAt: number;
   #users = 1;
 
-  constructor(path: string, setUp: SetUp, clock: Clock) {
+  constructor(path: string, setUp: SetUp, clock: Clock, logger: Logger) {
     this.#files = openFiles(path, setUp, clock);
     this.#clock = clock;
+    this.#logger = logger;
+    this.#hasWalResetBug = hasWalResetBug(sqliteVersion(this.#files.database));
     this.#path = realpathSync(path);
     this.#setUp = setUp;
     const file = statOf(path);
@@ -115,11 +128,13 @@ class GuardedConnection implements Connection {
 
   makeDurable(): void | Promise<void> {
     const files = this.#open();
-    if (files.sync === undefined) return;
+    if (files.sync === undefined && !this.#hasWalResetBug) return;
     const version = files.sql("PRAGMA data_version").get()?.["data_version"];
-    if (version !== files.version) files.sync.noteCommit("other");
+    if (version !== files.version) files.sync?.noteCommit("other");
+    const isShared = files.version !== undefined && version !== files.version;
+    if (isShared && this.#hasWalResetBug) warnOfWalReset(files.database, this.#logger);
     files.version = version;
-    return files.sync.wait();
+    return files.sync?.wait();
   }
 
   close(): void | Promise<void> {

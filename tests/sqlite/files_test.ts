@@ -9,7 +9,8 @@ import { SqliteFiles } from "../../lib/queue/sqlite/files.ts";
 import { hasWalResetBug, storedName, warnOfWalReset } from "../../lib/sqlite/files.ts";
 import { inTransaction } from "../../lib/sqlite/transaction.ts";
 import * as pul from "../../mod.ts";
-import { skip, test } from "../harness.ts";
+import { runtime, skip, test } from "../harness.ts";
+import { startScript } from "../tools/other_runtime.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 
 const DEVICES = ["con", "aux", "nul", "prn", "com1", "lpt9", "Con.sqlite", safeName("NUL")];
@@ -53,6 +54,16 @@ test("warnOfWalReset warns once in a process, and only of a faulty version", () 
     warnOfWalReset(database, { ...pul.silentLogger, warn });
   }
   assert.deepEqual(warned, [{ sqlite: "3.50.4" }]);
+});
+
+test("a faulty SQLite warns only beside another writer, with advice for its runtime", async () => {
+  await using folder = await temporaryFolder();
+  const url = new URL("./apple_sqlite_script.ts", import.meta.url);
+  await using script = await startScript(runtime, url, [folder.path]);
+  const { alone, shared } = JSON.parse(script.line);
+  assert.deepEqual(alone, []);
+  assert.equal(shared.length, 1);
+  assert.match(shared[0], runtime === "bun" ? /setCustomSQLite/ : /update the runtime/);
 });
 
 test("a failed transaction is undone and keeps its error on a runtime without isTransaction", () => {

@@ -19,7 +19,7 @@ import {
   statementsOf,
 } from "../../../sqlite/connection.ts";
 import { kernelId } from "../../../sqlite/file_locks.ts";
-import { storedName, warnOfWalReset } from "../../../sqlite/files.ts";
+import { storedName } from "../../../sqlite/files.ts";
 import { openGuarded } from "../../../sqlite/guarded_connection.ts";
 import { inTransaction } from "../../../sqlite/transaction.ts";
 import { machineOf } from "../../../world/clock.ts";
@@ -82,11 +82,11 @@ export function openFile(opening: EntityOpening): { file: Connection; id: string
     database.exec(ERASE_DELETED);
     const create = () => idOf(database, opening) ?? createSchema(database, opening);
     id = found ?? inTransaction(database, create);
-    if (simulated !== undefined) return;
-    warnOfWalReset(database, opening.logger);
-    if (found === undefined) emptyLog(database);
+    if (simulated === undefined && found === undefined) emptyLog(database);
   };
-  if (simulated === undefined) return { file: openGuarded(path, setUp, opening.clock), id };
+  if (simulated === undefined) {
+    return { file: openGuarded(path, setUp, opening.clock, opening.logger), id };
+  }
   const database = simulated.openDatabase(path, () => new DatabaseSync(":memory:"));
   setUp(database);
   const sql = statementsOf(database);
