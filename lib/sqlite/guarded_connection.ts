@@ -24,7 +24,7 @@ import {
   statOf,
   warnOfWalReset,
 } from "./files.ts";
-import { CAN_SYNC_LOG, LogSync } from "./log_sync.ts";
+import { canSyncLog, LogSync } from "./log_sync.ts";
 
 /** Leaves the sync after a commit to {@link LogSync}. */
 const LEAVE_SYNCS = "PRAGMA synchronous = NORMAL";
@@ -184,7 +184,7 @@ function openFiles(given: string, setUp: SetUp, clock: Clock): OpenFiles {
     for (const one of [database, reader]) one.exec("SELECT count(*) FROM sqlite_schema");
     const log = inodeOf(statOf(`${path}-wal`));
     const index = inodeOf(statOf(`${path}-shm`));
-    const canSync = CAN_SYNC_LOG && log !== undefined;
+    const canSync = log !== undefined && canSyncLog(path);
     if (canSync) database.exec(LEAVE_SYNCS);
     const sync = canSync ? new LogSync(database, path, clock) : undefined;
     sync?.inherit();

@@ -31,9 +31,6 @@ import { type Clock, sleep } from "../world/clock.ts";
 import { emptyLog } from "./connection.ts";
 import { isBusy, syncFailed } from "./errors.ts";
 
-/** Elsewhere SQLite syncs each commit itself. On macOS, `fdatasync` does not reach the medium. */
-export const CAN_SYNC_LOG: boolean = process.platform === "linux";
-
 /** A sync below this time stays on the event loop, since the way to a thread would add a third. */
 const QUICK_MS = 1;
 
@@ -208,6 +205,27 @@ export class LogSync {
       // The next sync tries again.
     }
     throw syncFailed(error);
+  }
+}
+
+/**
+ * Whether {@link LogSync} can make the commits of an open database durable. If not, SQLite must.
+ *
+ * On macOS only `F_FULLFSYNC` reaches the medium. Node's libuv and Deno's Rust use it for
+ * `fdatasync`, but Bun does not. On a file system that lacks it, Deno fails where SQLite would fall
+ * back to `fsync`, so it is tried once.
+ */
+export function canSyncLog(path: string, platform: string = process.platform): boolean {
+  if (platform !== "darwin" || "Bun" in globalThis) return platform === "linux";
+  let log: number | undefined;
+  try {
+    log = openSync(`${path}-wal`, "r");
+    fdatasyncSync(log);
+    return true;
+  } catch {
+    return false;
+  } finally {
+    if (log !== undefined) closeSync(log);
   }
 }
 

@@ -4,18 +4,18 @@
  */
 
 import assert from "node:assert/strict";
-import { cpSync, existsSync, statSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
 import { openSqliteStorage } from "../../lib/entity/storage/sqlite/storage.ts";
 import { openSqliteBucket } from "../../lib/queue/sqlite/storage.ts";
-import { LogSync } from "../../lib/sqlite/log_sync.ts";
+import { canSyncLog, LogSync } from "../../lib/sqlite/log_sync.ts";
 import { systemClock } from "../../lib/world/clock.ts";
 import { silentLogger } from "../../lib/world/logger.ts";
 import * as pul from "../../mod.ts";
-import { eventually, test } from "../harness.ts";
+import { eventually, runtime, test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 
-const ON_LINUX = { needs: ["syncs on another thread"] } as const;
+const OFF_LOOP = { needs: ["syncs on another thread"] } as const;
 const BYTES = Uint8Array.of(1, 2, 3);
 const NODE = { nodeId: "1".repeat(32), backendOptions: {}, logger: silentLogger };
 
@@ -40,6 +40,19 @@ function openLog(path: string) {
   return database;
 }
 
+test(
+  "on macOS, SQLite keeps its syncs on Bun and on a file system without a full flush",
+  async () => {
+    await using folder = await temporaryFolder();
+    using _database = openLog(`${folder.path}/a`);
+    const able = ["linux", "darwin", "win32"].filter((one) => canSyncLog(`${folder.path}/a`, one));
+    assert.deepEqual(able, runtime === "bun" ? ["linux"] : ["linux", "darwin"]);
+    symlinkSync("/dev/null", `${folder.path}/b-wal`); // which cannot be synced
+    assert.equal(canSyncLog(`${folder.path}/b`, "darwin"), false);
+  },
+  { needs: ["symbolic links"] },
+);
+
 test("a sync leaves the event loop only while the disk is slow", async () => {
   await using folder = await temporaryFolder();
   using database = openLog(`${folder.path}/a`);
@@ -57,7 +70,7 @@ test("a sync leaves the event loop only while the disk is slow", async () => {
   assert.ok(await leavesLoop(0));
   assert.ok(!await leavesLoop(0));
   await sync.close();
-}, ON_LINUX);
+}, OFF_LOOP);
 
 test("commits during a sync share the next one, and closing waits for it", async () => {
   await using folder = await temporaryFolder();
@@ -73,7 +86,7 @@ test("commits during a sync share the next one, and closing waits for it", async
   assert.ok(sync.wait() instanceof Promise);
   await sync.close();
   assert.equal(sync.wait(), undefined);
-}, ON_LINUX);
+}, OFF_LOOP);
 
 test("a bucket shows a durable write only after its sync", async () => {
   await using folder = await temporaryFolder();
@@ -93,7 +106,7 @@ test("a bucket shows a durable write only after its sync", async () => {
     assert.notDeepEqual(shown(), before);
   }
   await storage.close();
-}, ON_LINUX);
+}, OFF_LOOP);
 
 test("a full bucket shows what it has deleted only after a sync, also if it refuses", async () => {
   await using folder = await temporaryFolder();
@@ -105,7 +118,7 @@ test("a full bucket shows what it has deleted only after a sync, also if it refu
   await assert.rejects(Promise.resolve(refused), { kind: "limit-exceeded" });
   assert.equal(storage.upkeep!.start(), 2);
   await storage.close();
-}, ON_LINUX);
+}, OFF_LOOP);
 
 test("a lone durable job takes three syncs: its record, its lease and its end", async () => {
   await using folder = await temporaryFolder();
@@ -134,7 +147,7 @@ test("a lone durable job takes three syncs: its record, its lease and its end", 
     LogSync.prototype.noteCommit = noteCommit;
   });
   assert.equal(commits, 3);
-}, ON_LINUX);
+}, OFF_LOOP);
 
 test("a bucket empties the log that its last owner has left", async () => {
   await using folder = await temporaryFolder();
@@ -146,7 +159,7 @@ test("a bucket empties the log that its last owner has left", async () => {
   assert.equal(statSync(`${folder.path}/left/q/bucket_0.sqlite-wal`).size, 0);
   assert.equal(storage.end, 2);
   await storage.close();
-}, ON_LINUX);
+}, OFF_LOOP);
 
 test("the failed sync of another process is repaired by the next sync", async () => {
   await using folder = await temporaryFolder();
@@ -159,7 +172,7 @@ test("the failed sync of another process is repaired by the next sync", async ()
   assert.equal(statSync(`${path}-wal`).size, 0);
   assert.ok(!existsSync(`${path}-unsynced`));
   await sync.close();
-}, ON_LINUX);
+}, OFF_LOOP);
 
 test("an inherited log can be used while another program keeps reading it", async () => {
   await using folder = await temporaryFolder();
@@ -172,7 +185,7 @@ test("an inherited log can be used while another program keeps reading it", asyn
   await sync.wait();
   assert.ok(statSync(`${path}-wal`).size > 0);
   await sync.close();
-}, ON_LINUX);
+}, OFF_LOOP);
 
 test("an entity is loaded only after a sync of what another connection has stored", async () => {
   await using folder = await temporaryFolder();
@@ -190,4 +203,4 @@ test("an entity is loaded only after a sync of what another connection has store
   assert.ok(loaded instanceof Promise);
   assert.equal((await loaded)?.revision, 2);
   await storage.close();
-}, ON_LINUX);
+}, OFF_LOOP);

@@ -10,7 +10,7 @@ const LACKED_BY = {
   "symbolic links": ["win32"],
   "script of util-linux": ["win32", "darwin"],
   "/proc": ["win32", "darwin"],
-  "syncs on another thread": ["win32", "darwin"],
+  "syncs on another thread": ("Bun" in globalThis ? ["win32", "darwin"] : ["win32"]) as string[],
   "127.0.0.2": ["darwin"],
 } as const;
 

@@ -29,7 +29,7 @@ import { DatabaseSync, type StatementSync } from "node:sqlite";
 import { emptyLog, rebuildIfSmall } from "../../sqlite/connection.ts";
 import { fileGone, isBusy } from "../../sqlite/errors.ts";
 import { inodeOf, openDatabase, statOf, warnOfWalReset } from "../../sqlite/files.ts";
-import { CAN_SYNC_LOG, LogSync, markerPathOf } from "../../sqlite/log_sync.ts";
+import { canSyncLog, LogSync, markerPathOf } from "../../sqlite/log_sync.ts";
 import type { Clock } from "../../world/clock.ts";
 import type { Logger } from "../../world/logger.ts";
 
@@ -79,6 +79,7 @@ export class SqliteFiles implements Disposable {
   #lock: Database | undefined;
   /** The inode of the "-wal" file when the bucket was locked. */
   #walInode: string | undefined;
+  #canSync = false;
   /** Syncs the "-wal" file. The first sync creates it, since it keeps one more file open. */
   #sync: LogSync | undefined = undefined;
 
@@ -121,6 +122,7 @@ export class SqliteFiles implements Disposable {
       throw error;
     }
     this.#walInode = inodeOf(statOf(`${this.path}-wal`));
+    this.#canSync = this.#walInode !== undefined && canSyncLog(this.path);
     const isThere = this.#isInPlace() && fstatSync(this.#mark).nlink !== 0;
     if (isThere) this.#lock = lock;
     else lock.close();
@@ -146,7 +148,7 @@ export class SqliteFiles implements Disposable {
 
   /** Whether {@link SqliteFiles.sync} can be used. If not, SQLite must sync its commits itself. */
   get canSync(): boolean {
-    return CAN_SYNC_LOG && this.#walInode !== undefined;
+    return this.#canSync;
   }
 
   /** Makes what the last owner has left durable, even if one of its syncs has failed. */
