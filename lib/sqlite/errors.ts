@@ -1,7 +1,7 @@
 /** Translates errors of SQLite: what is wrong, and what the user can do. */
 
 import { asError, type ErrorKind, isPulsingError } from "../errors.ts";
-import { isOutOfFiles, OUT_OF_FILES } from "../world/runtime.ts";
+import { isOutOfFiles, openFileFinder, OUT_OF_FILES } from "../world/runtime.ts";
 
 /** Why SQLite or the file system failed. */
 export interface SqliteFailure {
@@ -41,11 +41,17 @@ const PATTERNS: readonly FailurePattern[] = [
     state: (path) => `"${path}-wal" was deleted during a write, which may be lost`,
   },
   {
+    pattern: /\bEBUSY\b/, // Windows deletes no open file
+    kind: "storage-in-use",
+    retryable: true,
+    state: (path) => `another program has "${path}" open, close it and try again`,
+  },
+  {
     pattern: /locked/,
     kind: "storage-in-use",
     retryable: true,
     state: (path) =>
-      `a process hangs while it writes to "${path}", find it with "fuser" and end it`,
+      `a process hangs while it writes to "${path}", find it with "${openFileFinder()}" and end it`,
   },
   {
     pattern: /malformed|not a database/,

@@ -1,6 +1,6 @@
 /** Opens SQLite files, with what differs between runtimes and operating systems. */
 
-import { mkdirSync, readdirSync, statSync } from "node:fs";
+import { mkdirSync, readdirSync, realpathSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import process from "node:process";
 import { DatabaseSync } from "node:sqlite";
@@ -41,6 +41,15 @@ export function statOf(path: string): FileFacts | undefined {
 /** Identifies an open file, to detect that another one has taken its name. */
 export function inodeOf(file: FileFacts | undefined): string | undefined {
   return file && `${file.dev}:${file.ino}`;
+}
+
+/**
+ * Tells a file from all other open ones. The ids of NTFS have 64 bits, so those of two files can
+ * round to the same number. But on Windows an open database keeps its path.
+ */
+export function identityOf(path: string, platform: string = process.platform): string | undefined {
+  const inode = inodeOf(statOf(path));
+  return inode !== undefined && platform === "win32" ? realpathSync(path) : inode;
 }
 
 /**

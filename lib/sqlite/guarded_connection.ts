@@ -18,6 +18,7 @@ import { LockProbe } from "./file_locks.ts";
 import {
   type FileFacts,
   hasWalResetBug,
+  identityOf,
   inodeOf,
   openDatabase,
   sqliteVersion,
@@ -50,18 +51,19 @@ interface OpenFiles {
   version?: unknown;
 }
 
-/** The open connections, by inode. SQLite locks a file again only after all of them have closed. */
+/** The open connections, by file. SQLite locks a file again only after all of them have closed. */
 const shared = new Map<string | undefined, GuardedConnection>();
 
 /** Opens or creates a database. All users in this thread share a connection, and each closes it. */
 export function openGuarded(path: string, setUp: SetUp, clock: Clock, logger: Logger): Connection {
-  const existing = shared.get(inodeOf(statOf(path)));
+  const existing = shared.get(identityOf(path));
   return existing?.share(setUp) ?? new GuardedConnection(path, setUp, clock, logger);
 }
 
 class GuardedConnection implements Connection {
   readonly #path: string;
   readonly #inode: string | undefined;
+  readonly #identity: string | undefined;
   readonly #setUp: SetUp;
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -80,7 +82,8 @@ class GuardedConnection implements Connection {
     const file = statOf(path);
     this.#modifiedAt = Number(file?.mtime);
     this.#inode = inodeOf(file);
-    shared.set(this.#inode, this);
+    this.#identity = identityOf(path);
+    shared.set(this.#identity, this);
   }
 
   get database(): DatabaseSync {
@@ -140,7 +143,7 @@ class GuardedConnection implements Connection {
   close(): void | Promise<void> {
     this.#users--;
     if (this.#users > 0) return;
-    shared.delete(this.#inode);
+    shared.delete(this.#identity);
     return this.#closeFiles();
   }
 

@@ -119,6 +119,11 @@ export function reasonOf(error: Error): string {
   return isOutOfFiles(error) ? `${error.message}; ${OUT_OF_FILES}` : error.message;
 }
 
+/** The program of this operating system that shows which process has a file open. */
+export function openFileFinder(): string {
+  return globalThis.process.platform === "win32" ? "resmon" : "fuser";
+}
+
 /** Whether the standard error stream goes to a terminal. */
 export function isErrorStreamTerminal(): boolean {
   const globals = Object(globalThis);

@@ -14,7 +14,7 @@ import { type Clock, silentLogger, systemClock, systemRandom } from "../../mod.t
 import { eventually, test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 
-const POSIX = { needs: ["POSIX signals"] } as const; // Windows lets nobody touch an open file
+const POSIX = { needs: ["deletion of open files"] } as const;
 const [LIST, MAP] = ["1".repeat(32), "2".repeat(32)];
 const VISITOR = fileURLToPath(new URL("./sqlite_visitor.ts", import.meta.url));
 

@@ -19,8 +19,7 @@ import { ManualClock } from "../../lib/testing/time/manual_clock.ts";
 import { test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 
-/** Windows deletes no open file. */
-const POSIX = { needs: ["sh"] } as const;
+const POSIX = { needs: ["deletion of open files", "sh"] } as const;
 const BATCH = { count: 1, bytes: new Uint8Array(10) };
 const GONE = { kind: "storage-failed", message: /bucket_0.sqlite" was deleted or replaced/ };
 

@@ -42,5 +42,5 @@ for (const [size, keptBytes] of [["small", 10], ["large", 3_000_000]] as const) 
     await using next = await pul.actorSystem();
     const [kept] = await (await next.queue.read("q", options)).get();
     assert.equal(String(kept?.text).length, keptBytes);
-  }, { needs: ["POSIX signals"] });
+  }, { needs: ["sh"] });
 }

@@ -1,12 +1,13 @@
 /** What differs between operating systems and versions of SQLite. */
 
 import assert from "node:assert/strict";
-import { existsSync, mkdirSync, readdirSync, rmSync } from "node:fs";
+import { existsSync, linkSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import process from "node:process";
 import { DatabaseSync } from "node:sqlite";
 import { safeName } from "../../lib/queue/bucket_file_path.ts";
 import { SqliteFiles } from "../../lib/queue/sqlite/files.ts";
-import { hasWalResetBug, storedName, warnOfWalReset } from "../../lib/sqlite/files.ts";
+import { sqliteFailure } from "../../lib/sqlite/errors.ts";
+import { hasWalResetBug, identityOf, storedName, warnOfWalReset } from "../../lib/sqlite/files.ts";
 import { inTransaction } from "../../lib/sqlite/transaction.ts";
 import * as pul from "../../mod.ts";
 import { runtime, skip, test } from "../harness.ts";
@@ -38,6 +39,27 @@ else {
     }
   });
 }
+
+test("identityOf: on Windows, two files with the same inode number are told apart", async () => {
+  await using folder = await temporaryFolder();
+  const identity = (name: string, system: string) => identityOf(`${folder.path}/${name}`, system);
+  writeFileSync(`${folder.path}/a`, "");
+  linkSync(`${folder.path}/a`, `${folder.path}/b`);
+  assert.equal(identity("a", "linux"), identity("b", "linux"));
+  assert.notEqual(identity("a", "win32"), identity("b", "win32"));
+  assert.equal(identity("a", "win32"), identity("./a", "win32"));
+  assert.equal(identity("none", "win32"), undefined);
+});
+
+test("the advice for a file in use can be followed on this system", () => {
+  assert.deepEqual(sqliteFailure("a", new Error("EBUSY: resource busy or locked, rm")), {
+    kind: "storage-in-use",
+    retryable: true,
+    state: 'another program has "a" open, close it and try again',
+  });
+  const { state } = sqliteFailure("a", new Error("database is locked"));
+  assert.match(state, process.platform === "win32" ? /"resmon"/ : /"fuser"/);
+});
 
 test("hasWalResetBug knows the fixed version and its two backports", () => {
   const faulty = ["3.7.0", "3.44.5", "3.45.9", "3.49.1", "3.50.4", "3.51.2"];

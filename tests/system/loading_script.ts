@@ -1,11 +1,13 @@
 /**
- * Uses one part of the package after the other, and prints the modules that are loaded after each.
+ * Uses one part of the package after the other, and lists the modules that are loaded after each.
  *
- * Its line is JSON: the URLs of the modules, by the name of the part.
+ * Its argument names a file for the result, which is too long for a line. The result is JSON: the
+ * URLs of the modules, by the name of the part.
  */
 
 // deno-lint-ignore-file no-console -- the test reads this
 
+import { writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import process from "node:process";
 import { pathToFileURL } from "node:url";
@@ -41,7 +43,8 @@ after.queue = loaded();
 await pul.entity(Counter, { backend: "memory" }).at("ann").add();
 after.entity = loaded();
 await pul.shutdown();
-console.log(JSON.stringify(after));
+writeFileSync(process.argv[2]!, JSON.stringify(after));
+console.log("done");
 
 /** Bun lists ES modules there too. */
 function cachedModules(): readonly string[] {

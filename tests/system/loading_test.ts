@@ -1,9 +1,11 @@
 /** A program loads only the parts of the package that it uses. */
 
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { ownRuntime } from "../../lib/testing/processes/child_process.ts";
 import { test } from "../harness.ts";
 import { startScript } from "../tools/other_runtime.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 
 /** What the script uses, in its order, and a module that this loads. */
 const USED: Readonly<Record<string, string>> = {
@@ -37,8 +39,11 @@ const PARTS: readonly (readonly [modules: RegExp, loadedBy?: string])[] = [
 const ROOT_URL = new URL("../../", import.meta.url).href;
 
 test("a program loads no module or package of a part that it does not use", async () => {
-  await using script = await startScript(ownRuntime, new URL("loading_script.ts", import.meta.url));
-  const after: Record<string, readonly string[]> = JSON.parse(script.line);
+  await using folder = await temporaryFolder();
+  const result = `${folder.path}/loaded.json`;
+  const script = new URL("loading_script.ts", import.meta.url);
+  await using _child = await startScript(ownRuntime, script, [result]);
+  const after: Record<string, readonly string[]> = JSON.parse(readFileSync(result, "utf8"));
   const used: (string | undefined)[] = [];
   for (const [step, needed] of Object.entries(USED)) {
     used.push(step);

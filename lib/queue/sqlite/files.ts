@@ -21,6 +21,7 @@ import {
   realpathSync,
   rmdirSync,
   rmSync,
+  unlinkSync,
   writeSync,
 } from "node:fs";
 import { dirname, resolve } from "node:path";
@@ -237,8 +238,10 @@ export class SqliteFiles implements Disposable {
     closeSync(this.#mark);
     try {
       // The mark goes first: without its log it would report lost records.
-      const companions = [`${this.path}-wal`, `${this.path}-shm`, markerPathOf(this.path)];
-      for (const path of [this.markPath, this.path, ...companions]) {
+      rmSync(this.markPath, { force: true });
+      // On Windows, Node's `rmSync` reports a file in use as a missing permission.
+      if (existsSync(this.path)) unlinkSync(this.path);
+      for (const path of [`${this.path}-wal`, `${this.path}-shm`, markerPathOf(this.path)]) {
         rmSync(path, { force: true });
       }
     } finally {

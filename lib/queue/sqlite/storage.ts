@@ -45,7 +45,7 @@ export const openSqliteBucket: Backend = async (opening) => {
   const { backendOptions, queue, bucketId } = opening;
   const maxPages = maxPagesOf(backendOptions);
   const folder = folderOf(opening.storagePath);
-  const stem = `${folder}/${storedName(folder, safeName(queue))}/bucket_${bucketId}`;
+  const stem = absolutePath(`${folder}/${storedName(folder, safeName(queue))}/bucket_${bucketId}`);
   try {
     return await afterOthers(opening.clock, () => open(stem, opening, maxPages));
   } catch (error) {

@@ -15,6 +15,7 @@ import {
   writeFileSync,
   writeSync,
 } from "node:fs";
+import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { checksumOf } from "../../../../lib/world/checksum.ts";
 import { systemClock } from "../../../../lib/world/clock.ts";
@@ -51,7 +52,7 @@ async function open(
 }
 
 /** The path of a file of the bucket. */
-const fileOf = (folder: string, ending: string) => `${folder}/orders/bucket_0.${ending}`;
+const fileOf = (folder: string, ending: string) => join(folder, "orders", `bucket_0.${ending}`);
 
 /** Copies the files as they would be on the disk if the machine stopped now. */
 function copyFiles(from: string, to: string): void {
@@ -180,7 +181,10 @@ test("a file whose pages are damaged is an error that names it", async () => {
 
 const STRANGE_FILES: Readonly<Record<string, (path: string) => void>> = {
   "storage-corrupt": (path) => writeFileSync(path, "garbage ".repeat(1_000)),
-  "storage-failed": (path) => new DatabaseSync(path).exec("CREATE TABLE mine (a)"),
+  "storage-failed": (path) => {
+    using database = new DatabaseSync(path);
+    database.exec("CREATE TABLE mine (a)");
+  },
 };
 
 for (const [kind, make] of Object.entries(STRANGE_FILES)) {
@@ -205,7 +209,7 @@ test("a file of a later version of the package is not touched", async () => {
 test("a folder that cannot be created is an error that says so", async () => {
   await using folder = await temporaryFolder();
   writeFileSync(`${folder.path}/file`, "");
-  const words = [`${folder.path}/file`, '"storagePath"'];
+  const words = [join(folder.path, "file"), '"storagePath"'];
   await refusal("storage-failed", words, () => open(`${folder.path}/file`));
 });
 
@@ -382,4 +386,4 @@ test("a bucket cannot be locked after its open files were deleted", async () => 
   owner.destroy();
   using next = new SqliteFiles(stem);
   assert.deepEqual([late.lock(), next.lock()], [false, true]);
-});
+}, { needs: ["deletion of open files"] });
