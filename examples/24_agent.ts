@@ -29,7 +29,7 @@ class Agent {
 }
 
 if (argv[2] !== undefined) {
-  pul.entity(Agent, { backend: "sqlite", storagePath: argv[2] });
+  pul.entity(Agent, { storagePath: argv[2] }); // a folder for SQLite
   await joinTestCluster(); // in production: pul.init({ addr, seeds })
 } else {
   await using cleanup = new AsyncDisposableStack();

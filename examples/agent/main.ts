@@ -1,6 +1,7 @@
 /** Starts one node of the agent, with the page, the gateway and MCP on its port. */
 
 import { readFileSync } from "node:fs";
+import process from "node:process";
 import * as pul from "@pulsing/core";
 import { bundlePage } from "./bundle.ts";
 import { startEmbedder } from "./embeddings.ts";
@@ -22,6 +23,7 @@ app.all("/mcp", (context) => serveMcp(context.req.raw));
 const { addr } = await pul.init({
   addr: `127.0.0.1:${flags.port}`,
   seeds: flags.join,
+  storage: process.env.PULSING_STORAGE || "sqlite:agent_storage",
   http: app.fetch,
   shutdownOnSignal: true,
 });

@@ -8,7 +8,6 @@ import { gateway } from "@pulsing/core/gateway";
 import * as ai from "ai";
 import { z } from "zod";
 import { historyForModel, model } from "./model.ts";
-import { storage } from "./settings.ts";
 import { toolsOf } from "./tools.ts";
 
 const MAX_MODEL_CALLS = 10;
@@ -34,7 +33,7 @@ export const Conversation = pul.entity(
       return await this.messages.slice(Math.max(0, end - 50), end);
     }
   },
-  { ...storage, readOnly: ["recent", "before"] },
+  { readOnly: ["recent", "before"] },
 );
 
 export const Answer = pul.workflow("answer", async (run, question: ai.UIMessage) => {
@@ -51,7 +50,7 @@ export const Answer = pul.workflow("answer", async (run, question: ai.UIMessage)
     stopWhen: ai.isStepCount(MAX_MODEL_CALLS),
   });
   return await readAnswer(run, result, { save: (answer) => conversation.save(answer) });
-}, { ...storage, version: 1, keepMs: 7 * 24 * 3_600_000 });
+}, { version: 1, keepMs: 7 * 24 * 3_600_000 });
 
 /** Believes the name that a client gives. Check a session or a signed token here. */
 export function identify(request: Request) {

@@ -1,4 +1,4 @@
-/** The port, the models and the storage, from the command line and the environment. */
+/** The port and the models, from the command line and the environment. */
 
 import process from "node:process";
 import { parseArgs } from "node:util";
@@ -17,8 +17,7 @@ const HELP = `deno task agent [--port N] [--join HOST:PORT] [--model-url URL --m
                           pip install sentence-transformers
 
   MODEL_API_KEY           the key for that server
-  AGENT_STORAGE           a folder for SQLite (default agent_storage), or a postgresql:// or
-                          nats:// URL`;
+  PULSING_STORAGE         a postgresql:// or nats:// URL (default sqlite:agent_storage)`;
 
 function readFlags() {
   try {
@@ -57,10 +56,3 @@ export const chatModel = provider.chatModel(flags.model);
 export const embeddingModel = flags["embedding-model"]
   ? provider.embeddingModel(flags["embedding-model"])
   : scripted.embeddingModel("words");
-
-const place = process.env.AGENT_STORAGE || "agent_storage";
-export const storage = place.startsWith("nats://")
-  ? { backend: "nats", backendOptions: { servers: place } } as const
-  : /^postgres(ql)?:\/\//.test(place)
-  ? { backend: "postgres", backendOptions: { url: place } } as const
-  : { backend: "sqlite", storagePath: place } as const;

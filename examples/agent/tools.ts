@@ -5,7 +5,6 @@ import type { DurableToolOptions } from "@pulsing/core/ai";
 import { cosineSimilarity, tool } from "ai";
 import { z } from "zod";
 import { modelId, vectorOf } from "./embeddings.ts";
-import { storage } from "./settings.ts";
 
 type Document = { id: string; user: string; text: string };
 
@@ -24,7 +23,7 @@ const Library = pul.entity(
       return found.sort((a, b) => b.score - a.score).slice(0, 3).map(({ text }) => text);
     }
   },
-  { ...storage, readOnly: ["nearest"] },
+  { readOnly: ["nearest"] },
 );
 
 // The vectors of two models cannot be compared, so each model has its own library.
@@ -33,7 +32,7 @@ const libraryOf = (user: string) => Library.at([user, modelId]);
 export function embedDocuments() {
   return pul.queue.work<Document>("documents", async ({ id, user, text }) => {
     await libraryOf(user).add(id, text, await vectorOf(text));
-  }, storage);
+  });
 }
 
 /** A call may be repeated after a crash, with the same `stepId`. Over MCP there is no step. */
@@ -48,7 +47,7 @@ export function toolsOf(user: string) {
       inputSchema: z.object({ text: z.string() }),
       async execute({ text }, options) {
         const id = callIdOf(options);
-        await using documents = await pul.queue.write<Document>("documents", storage);
+        await using documents = await pul.queue.write<Document>("documents");
         await documents.put({ id, user, text }, { jobId: id });
         return "It is kept.";
       },

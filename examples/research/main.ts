@@ -8,7 +8,8 @@ import { showProgress } from "./view.ts";
 
 const { tenant, topic, port, join: seeds, serve = false } = flags;
 const node = { addr: `127.0.0.1:${port}`, seeds, http: app.fetch, shutdownOnSignal: serve };
-const { addr } = await pul.init(node);
+const storage = process.env.PULSING_STORAGE || "sqlite:research_storage";
+const { addr } = await pul.init({ ...node, storage });
 
 if (serve) {
   console.log(`Gateway: http://${addr}/`);

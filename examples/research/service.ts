@@ -8,7 +8,7 @@ import { durable } from "@pulsing/core/ai";
 import { gateway } from "@pulsing/core/gateway";
 import { generateText, Output, tool, ToolLoopAgent } from "ai";
 import { z } from "zod";
-import { model, storage } from "./settings.ts";
+import { model } from "./settings.ts";
 
 const QUESTIONS = 20;
 const AGENTS_PER_TENANT = 5;
@@ -26,7 +26,7 @@ export const Researcher = pul.workflow("researcher", async (run, question: strin
     instructions: "Search once, and then answer the question in one sentence.",
   });
   return (await agent.generate({ prompt: question })).text;
-}, { ...storage, version: 1, concurrency: { key: (id) => id[0], perKey: AGENTS_PER_TENANT } });
+}, { version: 1, concurrency: { key: (id) => id[0], perKey: AGENTS_PER_TENANT } });
 
 export const Research = pul.workflow("research", async (run, topic: string) => {
   const plan = await generateText({
@@ -44,7 +44,7 @@ export const Research = pul.workflow("research", async (run, topic: string) => {
     prompt: `Write a short report from these findings:\n${findings.join("\n")}`,
   });
   return report.text;
-}, { ...storage, version: 1 });
+}, { version: 1 });
 
 /** Believes the tenant that a client names. Check a session or a signed token here. */
 function identify(request: Request) {

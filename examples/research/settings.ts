@@ -1,4 +1,4 @@
-/** The port, the model and the storage, from the command line and the environment. */
+/** The port and the model, from the command line and the environment. */
 
 import process from "node:process";
 import { parseArgs } from "node:util";
@@ -19,7 +19,7 @@ a kill, the same command continues.
   --model NAME      the model on that server
 
   MODEL_API_KEY     the key for that server
-  RESEARCH_STORAGE  a folder for SQLite (default research_storage), or a postgresql:// URL`;
+  PULSING_STORAGE   a postgresql:// or nats:// URL (default sqlite:research_storage)`;
 
 function readFlags() {
   try {
@@ -56,8 +56,3 @@ const provider = createOpenAICompatible({
 });
 
 export const model = provider.chatModel(flags.model);
-
-const place = process.env.RESEARCH_STORAGE || "research_storage";
-export const storage = /^postgres(ql)?:\/\//.test(place)
-  ? { backend: "postgres", backendOptions: { url: place } } as const
-  : { backend: "sqlite", storagePath: place } as const;

@@ -84,7 +84,7 @@ async function openChat(
   const browser = await sharedBrowser();
   const storage = backend === "postgres"
     ? stack.use(await PostgresProcess.start()).url
-    : stack.use(await temporaryFolder()).path;
+    : `sqlite:${stack.use(await temporaryFolder()).path}`;
   const stage = stack.use(new Stage(runtime, storage));
   const context = stack.use(await browser.newContext({ viewport: { width: 900, height: 900 } }));
   await context.addInitScript(COUNT_COPIES);

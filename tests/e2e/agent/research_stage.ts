@@ -52,7 +52,7 @@ export class ResearchStage implements AsyncDisposable {
       command: await runtimeCommand(this.#runtime),
       script: new URL("main.ts", EXAMPLE),
       args: ["--serve", "--model-url", `http://127.0.0.1:${port}`, ...seeds],
-      env: { RESEARCH_STORAGE: this.#storage },
+      env: { PULSING_STORAGE: this.#storage },
       onLine: (line) => {
         this.lines.push(line);
         const [, address] = /^Gateway: http:\/\/(.*)\/$/.exec(line) ?? [];

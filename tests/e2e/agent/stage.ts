@@ -75,7 +75,7 @@ export class Stage implements AsyncDisposable {
       command: await runtimeCommand(this.#runtime),
       script: new URL("main.ts", EXAMPLE),
       args: ["--port", "0", ...args],
-      env: { AGENT_STORAGE: this.#storage },
+      env: { PULSING_STORAGE: this.#storage },
       onLine: (line) => {
         this.lines.push(`node ${number}: ${line}`);
         const [, port] = /^Chat: .*:(\d+)\/$/.exec(line) ?? [];
