@@ -64,7 +64,11 @@ test("storage: a wrong value fails init and shows no password", async () => {
 test("storage: only init reads the variable, unless it is empty or the option is set", async () => {
   await (await pul.init(variable(" "))).shutdown();
   await (await pul.init({ ...variable("wrong"), storage: "memory" })).shutdown();
-  await using system = await pul.actorSystem({ ...variable("wrong"), addr: "127.0.0.1:0" });
+  await using system = await pul.actorSystem({
+    ...variable("wrong"),
+    addr: "127.0.0.1:0",
+    logger: pul.silentLogger,
+  });
   await backendOfQueue(system, "q");
   const pulsing = inThisProcess({ PULSING_SEEDS: system.addr!, PULSING_STORAGE: "wrong" });
   assert.equal((await pulsing("queue q").values())[0].backend, "memory");

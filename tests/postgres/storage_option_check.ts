@@ -1,0 +1,85 @@
+/** The option `storage` with real servers. */
+
+import assert from "node:assert/strict";
+import { inspect } from "node:util";
+import { type LogEntry, loggerOf } from "../../lib/world/logger.ts";
+import * as pul from "../../mod.ts";
+import { inThisProcess } from "../cli/running_command.ts";
+import { startSystem } from "../compatibility/released/package.ts";
+import { eventually } from "../harness.ts";
+import { NatsProcess, whyNoNats } from "../nats/nats_server.ts";
+import { backendOfQueue, expectProgramRuns, QueueMaker, Tally } from "../system/storage_program.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
+import { test } from "./buckets.ts";
+import { PASSWORD, urlOf, whyNoPostgres } from "./server.ts";
+
+const WHY_NOT = whyNoPostgres ?? whyNoNats;
+/** With so many buckets, both nodes own some. */
+const SPREAD = { numBuckets: 16 };
+
+const startNats = () =>
+  NatsProcess.start(["-js"], `authorization { timeout: 60, user: app, password: "${PASSWORD}" }`);
+const natsUrl = ({ address }: NatsProcess, password = PASSWORD) =>
+  `nats://app:${encodeURIComponent(password)}@${address}`;
+
+test(
+  "the same program runs in memory, on SQLite, on PostgreSQL and on NATS",
+  async ({ server }) => {
+    await using folder = await temporaryFolder();
+    await using nats = await startNats();
+    await expectProgramRuns("memory", "memory");
+    await expectProgramRuns(`sqlite:${folder.path}`, "sqlite");
+    await expectProgramRuns(server.url, "postgres");
+    await expectProgramRuns(natsUrl(nats), "nats");
+  },
+  WHY_NOT,
+);
+
+test(
+  "a storage that refuses a node keeps it unready, and shows no password",
+  async ({ server }) => {
+    await using nats = await startNats();
+    const wrong = `${PASSWORD}!`;
+    const lacksTls = natsUrl(nats).replace("nats", "tls");
+    for (
+      const storage of [urlOf(server.address, "postgres", wrong), natsUrl(nats, wrong), lacksTls]
+    ) {
+      const logged: LogEntry[] = [];
+      await using system = await startSystem({
+        storage,
+        logger: loggerOf((one) => logged.push(one)),
+      });
+      const tally = pul.entity(Tally, { system }).at("a");
+      await eventually(() => logged.some(({ message }) => message.includes("cannot be opened")));
+      const error = await tally.add().catch((error) => error);
+      assert.equal(error.kind, "storage-failed");
+      const ready = await fetch(`http://${system.addr}/ready`);
+      assert.equal(ready.status, 503);
+      const reported = await inThisProcess({ PULSING_SEEDS: system.addr! })("status").values();
+      const shown = inspect([logged, error, reported, system, await ready.text()], { depth: 20 });
+      assert.ok(!shown.includes(PASSWORD.slice(0, 6)));
+    }
+  },
+  WHY_NOT,
+);
+
+test("a node opens buckets with the password function of its own storage", async ({ server }) => {
+  const backendOptions = { url: urlOf(server.address, "postgres", ""), password: () => PASSWORD };
+  const storage = { backend: "postgres", backendOptions } as const;
+  await using one = await startSystem({ storage });
+  await using other = await startSystem({ storage, seeds: [one.addr!] });
+  assert.equal(await backendOfQueue(other, "spread", SPREAD), "postgres");
+  const maker = await other.spawnClass(QueueMaker, { placement: "worker" });
+  assert.equal(await maker.make("of a thread"), "postgres");
+});
+
+test("a queue stays on its server when a node with another storage takes it over", async () => {
+  await using first = await startNats();
+  await using second = await startNats();
+  await using one = await startSystem({ storage: natsUrl(first) });
+  await backendOfQueue(one, "q", SPREAD);
+  await using other = await startSystem({ storage: natsUrl(second), seeds: [one.addr!] });
+  await using writer = await other.queue.write("q");
+  await one.shutdown();
+  assert.equal((await writer.stats()).records, 1);
+}, WHY_NOT);
