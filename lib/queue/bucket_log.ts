@@ -6,6 +6,7 @@ import { isPulsingError, type PulsingError } from "../errors.ts";
 import { headerOf } from "./batch_header.ts";
 import type { BucketName } from "./bucket_name.ts";
 import { committedByAll, committedOffsets, type GroupOffsets } from "./group_offsets.ts";
+import type { LockedStorage } from "./lone_owner.ts";
 import { Notifier } from "./notifier.ts";
 import { notOwner } from "./ownership_error.ts";
 import type {
@@ -74,7 +75,7 @@ export class BucketLog {
   readonly newCommits: Notifier = new Notifier();
   readonly #name: BucketName;
   readonly #nodeId: NodeId;
-  readonly #storage: BucketStorage;
+  readonly #storage: LockedStorage;
   readonly #partBytes: number;
   readonly #ended = new AbortController();
   readonly #mutex = new Mutex();
@@ -130,6 +131,11 @@ export class BucketLog {
   /** The offset that the next record gets. */
   get end(): number {
     return this.#storage.end;
+  }
+
+  /** See {@link LockedStorage.endedOwner}. */
+  get endedOwner(): NodeId | undefined {
+    return this.#storage.endedOwner;
   }
 
   /** See {@link BucketStorage.maxBatchBytes}. */

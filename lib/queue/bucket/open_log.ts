@@ -41,7 +41,8 @@ export async function openLog(
 ): Promise<OpenBucket> {
   const { random, limits: { maxMessageBytes } } = host;
   const open = await backendNamed(given.backend);
-  const opening = { ...await openingOf(host, name, given), onUnreachable };
+  const isLone = host.nodeOptions !== undefined && host.nodeOptions.addr === undefined;
+  const opening = { ...await openingOf(host, name, given), onUnreachable, isLone };
   const { areOptionsBorrowed = false, backendOptions } = opening;
   const definition = areOptionsBorrowed ? given : withPlainOptions(given, backendOptions);
   const storage = await open(opening);

@@ -75,6 +75,7 @@ export class ServedBucket {
     const { log } = this;
     await this.#rewindGroups();
     await this.jobs.resume();
+    await this.groups.resume();
     if (log.canDelete && log.volatile === undefined) {
       if (!log.commits.has(GENERATION)) await log.commit(GENERATION, this.host.random.next());
       this.#generation = log.commits.get(GENERATION);

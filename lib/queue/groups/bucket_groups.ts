@@ -1,6 +1,8 @@
 /** The groups that read one bucket. */
 
+import { grantKeyOf, groupsIn } from "../group_offsets.ts";
 import { BucketGroup, type BucketGroupOptions } from "./bucket_group.ts";
+import { encodeGrant, initialState } from "./group_decision.ts";
 
 /** Opens groups when they are first needed. Valid as long as the same log is open. */
 export class BucketGroups {
@@ -9,6 +11,16 @@ export class BucketGroups {
 
   constructor(options: Omit<BucketGroupOptions, "group">) {
     this.#options = options;
+  }
+
+  /** Notes that no reader will come back, if all have ended with the last owner. */
+  async resume(): Promise<void> {
+    const { log, bucketId } = this.#options;
+    if (log.endedOwner === undefined) return;
+    for (const group of groupsIn(log.commits).keys()) {
+      const state = initialState(bucketId, await log.committed(grantKeyOf(group)), 0);
+      if (state.isAwaited) await log.commit(grantKeyOf(group), encodeGrant(state));
+    }
   }
 
   /** Waits until a group has stored its decisions, or has failed. */

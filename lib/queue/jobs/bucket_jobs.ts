@@ -202,10 +202,7 @@ export class BucketJobs implements Disposable {
       now: () => Math.floor(clock.wallTime()),
       onDropped: (group, count) => this.#dropped.add(group, count),
     };
-    await undoUnfinishedPut(store).catch((error) => {
-      // A damaged batch was stored, and must not keep the rest of the bucket from opening.
-      if (!isPulsingError(error, "storage-corrupt")) throw error;
-    });
+    await undoUnfinishedPut(store).catch(ignoreDamage);
     return store;
   }
 
@@ -215,6 +212,7 @@ export class BucketJobs implements Disposable {
     if (committed === 0) await store.storage.commit(group, 0);
     this.#log.noteCommit(group, committed);
     await jobs.ledger.finish(await jobs.ledger.begin()); // the last owner may not have committed
+    await jobs.endOrphanedLeases().catch(ignoreDamage);
     this.#groups.set(group, jobs);
     if (this.#isEnded) jobs[Symbol.dispose]();
     jobs.changed();
@@ -239,4 +237,9 @@ export class BucketJobs implements Disposable {
       this.#host.logger.debug("the state of jobs is not tidied yet", { ...this.#name, error });
     }
   }
+}
+
+/** A damaged batch must not keep the rest of the bucket from opening. */
+function ignoreDamage(error: unknown): void {
+  if (!isPulsingError(error, "storage-corrupt")) throw error;
 }

@@ -3,7 +3,7 @@
  *
  * Leases are timed by counting ticks. So a pause of this node, during which renewals wait unread,
  * does not end them, and no clocks of two machines are compared. A new owner of the bucket gives
- * every stored lease its full time.
+ * every stored lease its full time, unless its holder has certainly ended; see `lone_owner.ts`.
  *
  * @module
  */
@@ -108,6 +108,14 @@ export class GroupJobs implements Disposable {
     return held.length > 0;
   }
 
+  /** Ends the leases whose holders have ended with the last owner. Runs within `BucketLog.use`. */
+  async endOrphanedLeases(): Promise<void> {
+    const { endedOwner } = this.#store.storage;
+    if (endedOwner === undefined) return;
+    const orphaned = [...this.ledger.leases.values()].filter(({ node }) => node === endedOwner);
+    if (orphaned.length > 0) await this.#end(orphaned);
+  }
+
   /** Sets the timers and wakes idle workers, after a step of the ledger. */
   changed(): void {
     if (this.#isEnded) return;
@@ -199,6 +207,10 @@ export class GroupJobs implements Disposable {
     }
     if (this.#isEnded) return;
     if (expired.length === 0) return await this.ledger.commit();
+    await this.#end(expired);
+  }
+
+  async #end(expired: readonly Lease[]): Promise<void> {
     const step = await this.ledger.begin();
     for (const lease of expired) await this.ledger.settle(step, lease, undefined);
     await this.ledger.finish(step);

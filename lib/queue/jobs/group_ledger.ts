@@ -118,6 +118,7 @@ export class GroupLedger {
     const now = this.#store.now();
     const ahead = attempts > 1 && this.#dueAt > now ? request.ahead ?? 0 : 0;
     const total = Math.max(limit, Math.min(limit + ahead, room - SPARE_LEASES));
+    const node = this.#store.storage.loneOwner;
     let bytes = 0;
     await this.#offer(step, { limit: total, now }, (job, record) => {
       bytes += messageBytesOf(record);
@@ -129,7 +130,18 @@ export class GroupLedger {
       const attempt = isReserved ? job.attempt : job.attempt + 1;
       const { jobId } = record;
       const isAhead = jobs.length >= limit || undefined;
-      const plain = { offset, copy, attempt, jobId, holder, serial, attempts, leaseMs, isAhead };
+      const plain = {
+        offset,
+        copy,
+        attempt,
+        jobId,
+        holder,
+        serial,
+        attempts,
+        leaseMs,
+        node,
+        isAhead,
+      };
       const lease = isSuspect ? { ...plain, isSuspect, isReserved } : plain;
       step.begun.push(lease);
       jobs.push(leasedJob(record, lease));

@@ -59,6 +59,8 @@ export interface Lease extends OpenJob {
   readonly serial: number;
   readonly attempts: number;
   readonly leaseMs: number;
+  /** The node that gave it out, if the holder ends with that node; see `lone_owner.ts`. */
+  readonly node?: string | undefined;
   /** Set while the job waits to run alone. `attempt` does not include the coming one. */
   readonly isReserved?: true | undefined;
   /** Set until a prefetched job is known to have begun. `attempt` includes the coming one. */

@@ -3,14 +3,15 @@
 import type { BucketLog } from "../bucket_log.ts";
 import type { BucketName } from "../bucket_name.ts";
 import { canCommit, type GroupCommit } from "../committing_table.ts";
-import type { BucketStorage, StateTable, TableChanges } from "../storage.ts";
+import type { LockedStorage } from "../lone_owner.ts";
+import type { StateTable, TableChanges } from "../storage.ts";
 import type { Labels } from "./labels.ts";
 
 /** The storage of a bucket with its state table. Call the storage within `BucketLog.use` only. */
 export interface JobStore {
   readonly name: BucketName;
   readonly log: BucketLog;
-  readonly storage: BucketStorage;
+  readonly storage: LockedStorage;
   readonly table: StateTable;
   readonly labels: Labels;
   /** How many bytes of records an answer may have, unless its first one is larger. */

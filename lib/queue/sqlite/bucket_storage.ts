@@ -4,9 +4,9 @@ import { type Clock, machineOf, sleep } from "../../world/clock.ts";
 import { isPulsingError } from "../../errors.ts";
 import { committedByAll, type GroupOffsets } from "../group_offsets.ts";
 import type { CommittingTable } from "../committing_table.ts";
+import type { LockedStorage, LoneOpening } from "../lone_owner.ts";
 import type {
   BucketOpening,
-  BucketStorage,
   ReadLimits,
   RecordBatch,
   StorageUpkeep,
@@ -43,7 +43,9 @@ interface Outline {
 }
 
 /** One bucket in its open file. */
-export class SqliteStorage implements BucketStorage {
+export class SqliteStorage implements LockedStorage {
+  readonly loneOwner: string | undefined;
+  readonly endedOwner: string | undefined;
   readonly upkeep: StorageUpkeep = {
     start: () => this.#beforeSync?.start ?? this.#batches.start,
     commits: () =>
@@ -88,7 +90,10 @@ export class SqliteStorage implements BucketStorage {
   #hasSyncFailed = false;
   #trustedUntil = -Infinity;
 
-  constructor(opening: BucketOpening, files: BucketFiles, { batches, epoch, end }: ClaimedBucket) {
+  constructor(opening: LoneOpening, files: BucketFiles, claimed: ClaimedBucket) {
+    const { batches, epoch, end } = claimed;
+    this.loneOwner = opening.isLone ? opening.nodeId : undefined;
+    this.endedOwner = claimed.endedOwner;
     this.#opening = opening;
     this.#files = files;
     this.#batches = batches;
@@ -100,6 +105,7 @@ export class SqliteStorage implements BucketStorage {
     this.#epoch = epoch;
     this.#end = end;
     this.#markDurable();
+    this.#markLoneOwner(opening.nodeId);
     if (batches.start > 0) this.#eraseAfter("change"); // the last owner may have been killed
   }
 
@@ -188,6 +194,8 @@ export class SqliteStorage implements BucketStorage {
     try {
       if (!this.#hasSyncFailed) await this.flush();
     } finally {
+      // The workers of a node that lives on keep their jobs, although the lock is free.
+      if (!this.#opening.signal?.aborted) this.#markLoneOwner("");
       this.#strays?.close();
       this.#files[Symbol.dispose]();
     }
@@ -400,6 +408,16 @@ export class SqliteStorage implements BucketStorage {
     } catch (error) {
       const { path: file } = this.#files;
       this.#opening.logger.warn("how far a log is durable cannot be written down", { file, error });
+    }
+  }
+
+  #markLoneOwner(nodeId: string): void {
+    if (this.loneOwner === undefined) return;
+    try {
+      this.#files.writeLoneOwner(nodeId);
+    } catch (error) {
+      const { path: file } = this.#files;
+      this.#opening.logger.warn("the owner of a bucket cannot be written down", { file, error });
     }
   }
 

@@ -56,6 +56,8 @@ export interface ClaimedBucket {
   readonly epoch: number;
   /** The offset that the next record gets. */
   readonly end: number;
+  /** The last owner, if it had no address and kept the lock until its end. */
+  readonly endedOwner: string | undefined;
 }
 
 /**
@@ -75,13 +77,16 @@ export function claimBucket(files: BucketFiles, opening: BucketOpening): Claimed
     database.exec(SCHEMA);
     const holder = holderOf(database);
     const epoch = (holder?.epoch ?? 0) + 1;
-    lock(files, opening, holder);
+    const wasFree = files.lock();
+    if (!wasFree) seizeLock(files, opening, holder);
     const { nodeId } = opening;
+    const lone = files.readLoneOwner();
+    const hasEnded = wasFree && lone !== "" && lone === holder?.node && lone !== nodeId;
     database.prepare("UPDATE bucket SET epoch = ?, node = ?, process = ?")
       .run(epoch, nodeId, processId);
     const batches = new SqliteBatches(database, epoch);
     const end = recoverEnd(files, batches, opening);
-    return { batches, epoch, end };
+    return { batches, epoch, end, endedOwner: hasEnded ? lone : undefined };
   });
 }
 
@@ -105,9 +110,8 @@ function checkFormat({ path, database }: BucketFiles, opening: BucketOpening): v
   });
 }
 
-/** Locks the bucket for this process. The lock of a node that is gone is taken over. */
-function lock(files: BucketFiles, opening: BucketOpening, holder?: Holder): void {
-  if (files.lock()) return;
+/** Takes over a lock that is held, if its node is gone. */
+function seizeLock(files: BucketFiles, opening: BucketOpening, holder?: Holder): void {
   const { node = "", process } = holder ?? {};
   const mayTake = node === opening.nodeId || opening.isGone(node);
   if (mayTake && files.seizeLock(opening.logger)) return;

@@ -5,7 +5,8 @@
  * bucket_0.sqlite    the log; while it is open, "-wal" and "-shm" beside it belong to it
  * bucket_0.lock      locked by the process that has the bucket open, for as long as it lives
  * bucket_0.lock1 …   take the place of a lock that could not be deleted; the last one counts
- * bucket_0.durable   the offset below which all records have reached the disk, as text
+ * bucket_0.durable   the offset below which all records have reached the disk, as text; then the
+ *                    id of an owner without an address, unless it has closed the bucket and lives on
  * ```
  *
  * @module
@@ -42,6 +43,8 @@ export type Statement = StatementSync;
 
 /** The length of the offset in the file "durable": enough for every offset. */
 const MARK_DIGITS = 16;
+/** The length of the node id behind it. */
+const OWNER_DIGITS = 32;
 
 /** A rebuild gives space back, but stops the event loop. A node may have many buckets. */
 const MAX_REBUILT_BYTES = 1_048_576;
@@ -203,6 +206,19 @@ export class SqliteFiles implements Disposable {
   writeMark(offset: number): void {
     const text = new TextEncoder().encode(`${offset}`.padStart(MARK_DIGITS, "0"));
     writeSync(this.#mark, text, 0, MARK_DIGITS, 0);
+  }
+
+  /** Reads the id of the owner without an address; `""` if there is none. */
+  readLoneOwner(): string {
+    const text = new Uint8Array(OWNER_DIGITS);
+    const length = readSync(this.#mark, text, 0, OWNER_DIGITS, MARK_DIGITS);
+    return new TextDecoder().decode(text.subarray(0, length)).trim();
+  }
+
+  /** Overwrites that id in place, which works even while the log is locked or cannot grow. */
+  writeLoneOwner(nodeId: string): void {
+    const text = new TextEncoder().encode(nodeId.padEnd(OWNER_DIGITS));
+    writeSync(this.#mark, text, 0, OWNER_DIGITS, MARK_DIGITS);
   }
 
   /** Erases deleted rows from the "-wal" file; `false` if another process is using the files. */

@@ -40,6 +40,8 @@ export function simulatedFiles(stem: string, storage: SimulatedStorage): BucketF
     rescue() {},
     readMark: () => 0,
     writeMark() {},
+    readLoneOwner: () => "",
+    writeLoneOwner() {},
     emptyWal: () => true,
     rebuild() {},
     abandon: close,
