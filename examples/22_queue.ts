@@ -27,12 +27,12 @@ console.log("the first is in bucket", first?.bucketId, "at", first?.offset);
 
 // Any node can read. Without a group, each reader gets all records from the beginning.
 await using reader = await two.queue.read<Order>("orders");
-const orders = await reader.get();
+const orders = await readOrders(reader, 3);
 console.log("ann:", orders.filter(({ customer }) => customer === "ann").map(({ item }) => item));
 
 // The next reader of a group continues after the last commit.
 const shipping = await two.queue.read<Order>("orders", { group: "shipping" });
-console.log("to ship:", (await shipping.get()).length);
+console.log("to ship:", (await readOrders(shipping, 3)).length);
 await shipping.commit();
 await shipping.close();
 await using next = await one.queue.read<Order>("orders", { group: "shipping" });
@@ -44,3 +44,10 @@ await next.commit();
 // A queue cannot be opened with other options than it has.
 const other = one.queue.write("orders", { bucketColumn: "customer", numBuckets: 8 });
 console.log(await other.catch((error) => error.message));
+
+/** One `get` may return only some of the records. */
+async function readOrders(from: pul.QueueReader<Order>, count: number): Promise<Order[]> {
+  const found: Order[] = [];
+  while (found.length < count) found.push(...await from.get({ wait: true }));
+  return found;
+}

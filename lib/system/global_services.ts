@@ -22,7 +22,8 @@ import { hostOf } from "./services/service_host.ts";
  * const writer = await pul.queue.write("visits", { bucketColumn: "user" });
  * await writer.put([{ user: "ann", page: "/" }, { user: "ann", page: "/about" }]);
  * const reader = await pul.queue.read("visits");
- * const visits = await reader.get({ limit: 10 });
+ * const visits: pul.QueueRecord[] = [];
+ * while (visits.length < 2) visits.push(...await reader.get({ wait: true }));
  * assert.deepEqual(visits.map(({ page }) => page), ["/", "/about"]);
  * await pul.shutdown();
  * ```
