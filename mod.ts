@@ -263,6 +263,7 @@ export type {
   QueueStats,
   QueueWriter,
   RecordPlace,
+  WritableRecord,
 } from "./lib/contracts/queues.ts";
 export type {
   DeadJob,

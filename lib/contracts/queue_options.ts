@@ -57,7 +57,8 @@ export interface QueueStorageOptions {
    * lack functions. Options that lead to another schema, database or prefix than the cluster has for
    * the queue are refused.
    */
-  readonly backendOptions?: Readonly<Record<string, unknown>>;
+  // deno-lint-ignore no-explicit-any -- with `unknown`, interfaces would be rejected
+  readonly backendOptions?: Readonly<Record<string, any>>;
 }
 
 /**

@@ -37,6 +37,20 @@ import type {
 export type QueueRecord = Readonly<Record<string, unknown>>;
 
 /**
+ * A record for a writer without a type of its own: any object with fields, even if its type is an
+ * interface. Lists, functions and promises are not records.
+ *
+ * @category Queues
+ */
+export type WritableRecord = QueueRecord | {
+  // deno-lint-ignore no-explicit-any -- with `unknown`, interfaces would be rejected
+  readonly [field: string]: any;
+  readonly [Symbol.iterator]?: never;
+  readonly [Symbol.hasInstance]?: never;
+  readonly [Symbol.toStringTag]?: never;
+};
+
+/**
  * Where a record was stored.
  *
  * @category Queues
@@ -124,7 +138,7 @@ export interface QueueStats {
  * @typeParam T The type of the records.
  * @category Queues
  */
-export interface QueueWriter<T extends object = QueueRecord> extends AsyncDisposable {
+export interface QueueWriter<T extends object = WritableRecord> extends AsyncDisposable {
   /** The name of the queue. */
   readonly queue: string;
   /**
@@ -203,7 +217,8 @@ export interface QueueReader<T extends object = QueueRecord>
    */
   readonly bucketIds: readonly number[];
   /**
-   * Returns the next records, from all buckets in turn.
+   * Returns the next records, from all buckets in turn. It may return fewer than `limit` although
+   * more are stored.
    *
    * With `wait` it returns as soon as any bucket has a record. If the node of one bucket does not
    * answer, that delays the records of the others once, by 250 ms.
@@ -285,7 +300,7 @@ export interface QueueReader<T extends object = QueueRecord>
  * const { bucketId } = await writer.put({ id: "u1", data: "hello" });
  * assert.equal(bucketId, 0);
  * await using reader = await two.queue.read("jobs");
- * assert.deepEqual(await reader.get(), [{ id: "u1", data: "hello" }]);
+ * assert.deepEqual(await reader.get({ wait: true }), [{ id: "u1", data: "hello" }]);
  * ```
  */
 export interface Queues {
@@ -298,7 +313,7 @@ export interface Queues {
    * @throws {TypeError} An option is wrong, or the queue has another bucket column.
    * @throws {RangeError} A number is out of range, or the queue has another number of buckets.
    */
-  write<T extends object = QueueRecord>(
+  write<T extends object = WritableRecord>(
     name: string,
     options?: QueueWriteOptions,
   ): Promise<QueueWriter<T>>;

@@ -11,7 +11,8 @@ export interface StorageOptions {
   /** The folder of `"sqlite"`. Without it, entities and queues each use their default folder. */
   readonly storagePath?: string;
   /** The options of `"nats"` or `"postgres"`, as an entity takes them. */
-  readonly backendOptions?: Readonly<Record<string, unknown>>;
+  // deno-lint-ignore no-explicit-any -- with `unknown`, interfaces would be rejected
+  readonly backendOptions?: Readonly<Record<string, any>>;
 }
 
 /** Returns settings that can travel: they have these options, apart from their functions. */

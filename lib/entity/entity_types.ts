@@ -62,7 +62,8 @@ export interface EntityOptions<State = unknown, Method extends string = any> {
    */
   readonly adoptStorage?: boolean;
   /** Options of the backend. They are the same as for queues, such as `url` or `servers`. */
-  readonly backendOptions?: Readonly<Record<string, unknown>>;
+  // deno-lint-ignore no-explicit-any -- with `unknown`, interfaces would be rejected
+  readonly backendOptions?: Readonly<Record<string, any>>;
   /**
    * Milliseconds without a call or an open stream after which an entity sleeps.
    *

@@ -106,7 +106,8 @@ export interface ChatDelta {
    * Other fields, such as `refusal` or `reasoning_content`, reach the client unchanged. Without a
    * stream, their strings and lists are joined, and of other values the last one counts.
    */
-  readonly [field: string]: unknown;
+  // deno-lint-ignore no-explicit-any -- with `unknown`, interfaces would be rejected
+  readonly [field: string]: any;
 }
 
 /** A tool call, or a piece of one. */
@@ -126,7 +127,8 @@ export interface ToolCallDelta {
   /** The name, required in the first piece, and the next piece of the arguments as JSON text. */
   readonly function?: { readonly name?: string | null; readonly arguments?: string | null } | null;
   /** Other fields reach the client unchanged. */
-  readonly [field: string]: unknown;
+  // deno-lint-ignore no-explicit-any -- with `unknown`, interfaces would be rejected
+  readonly [field: string]: any;
 }
 
 /** Token counts. `total_tokens` is added to them. */
@@ -144,7 +146,8 @@ export interface Usage {
    */
   readonly completion_tokens?: number;
   /** Other fields, such as `prompt_tokens_details`, reach the client unchanged. */
-  readonly [field: string]: unknown;
+  // deno-lint-ignore no-explicit-any -- with `unknown`, interfaces would be rejected
+  readonly [field: string]: any;
 }
 
 /** The client's JSON body without `input` and `encoding_format`. */

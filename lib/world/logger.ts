@@ -14,7 +14,8 @@ import { type Environment, settingOf, systemEnvironment } from "./environment.ts
  *
  * @category Monitoring
  */
-export type LogFields = Readonly<Record<string, unknown>>;
+// deno-lint-ignore no-explicit-any -- with `unknown`, interfaces would be rejected
+export type LogFields = Readonly<Record<string, any>>;
 
 /**
  * The lowest level that is logged, from everything to nothing.
