@@ -2,6 +2,7 @@
 
 import "../../mod.ts"; // installs the transports, queues and topics
 import { isPulsingError } from "../errors.ts";
+import { checkRuntime } from "../world/runtime.ts";
 import { Arguments, tokensOf } from "./arguments.ts";
 import type { Command } from "./command.ts";
 import { COMMANDS } from "./commands/all_commands.ts";
@@ -54,6 +55,7 @@ async function run(
   terminal: Terminal,
   output: Output,
 ): Promise<Outcome> {
+  checkRuntime();
   const words = args.words.slice(1);
   checkWords(command, words.length);
   return await command.run({

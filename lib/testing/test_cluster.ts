@@ -1,6 +1,7 @@
 /** `TestCluster`: a whole cluster in one thread, with a simulated clock and network. */
 
 import type { ActorSystem } from "../system/actor_system.ts";
+import { checkRuntime } from "../world/runtime.ts";
 import { ClusterParts, registerParts } from "./cluster_parts.ts";
 import type { ClusterNode } from "./cluster_node.ts";
 import type { History } from "./history/history.ts";
@@ -67,6 +68,7 @@ export class TestCluster implements AsyncDisposable {
    * @throws {TypeError} An option is unknown, malformed, or one that the cluster sets itself.
    */
   static async start(size: number, options: TestClusterOptions = {}): Promise<TestCluster> {
+    checkRuntime();
     const cluster = new TestCluster(options);
     await cluster.#parts.start(size);
     return cluster;
