@@ -7,7 +7,8 @@ import { currentEnvelope } from "../actor/current_call.ts";
 import type { ActorClass, ActorProxy, AnyProxy } from "../actor/classes/proxy.ts";
 import type { ActorId } from "../address.ts";
 import { PulsingRuntimeError } from "../errors.ts";
-import { RELOAD_ADVICE } from "../world/package_copies.ts";
+import { loadSimulatedModules } from "../world/late_module.ts";
+import { isBunHot, RELOAD_ADVICE } from "../world/package_copies.ts";
 import { type ActorContext, ActorSystem } from "./actor_system.ts";
 import {
   COPY_ADVICE,
@@ -22,6 +23,7 @@ import type { InitOptions } from "./options/init_options.ts";
 import { isSameOptions } from "./options/init_option_checks.ts";
 import type { SpawnOptions } from "../actor/spawn_options.ts";
 import type { ResolveOptions } from "./resolving/resolve_arguments.ts";
+import { loadServices } from "./services/lazy_services.ts";
 import { hostOf } from "./services/service_host.ts";
 import { withVariables } from "./options/environment_options.ts";
 
@@ -424,6 +426,8 @@ async function startFilled(
 ): Promise<ActorSystem> {
   const filled = withVariables(options);
   const isSecond = hasCopy("separate");
+  // After the next save, an import would give this system the modules of another copy.
+  if (isBunHot()) await Promise.all([loadSimulatedModules(), loadServices()]);
   if (hasCopy("earlier")) await endEarlierCopies();
   const system = await ActorSystem.start(filled, defaultTransport, onShutdown, signal);
   if (isSecond) {

@@ -118,4 +118,23 @@ if (runtime === "bun") {
     assert.doesNotMatch(output, /start 2[^]*v1|start 3[^]*v2|pulsing (warn|error)/);
     assert.match(output, /a reload has replaced this code/);
   });
+
+  test("bun --hot: a step that runs during a save finishes, also if it is the first to use a queue", async () => {
+    await using folder = await temporaryFolder();
+    const program = (version: string) => `
+      globalThis.onSave?.();
+      const Order = pul.workflow("order", (run) => run.step("mail", async () => {
+        console.log("in the step");
+        await new Promise((resolve) => globalThis.onSave = resolve);
+        return await pul.queue.write("mails").then(() => "opened by ${version}", String);
+      }));
+      await pul.init({ storage: ${JSON.stringify(`sqlite:${folder.path}`)} });
+      await Order.at("a").start();
+      if ("${version}" === "v2") console.log("result: " + await Order.at("a").result());`;
+    await using app = await startApp(folder.path, program("v1"));
+    await app.printed(/in the step/);
+    await app.save(program("v2"));
+    await app.printed(/result: /);
+    assert.match(app.lines.join("\n"), /result: opened by v1/);
+  });
 }
