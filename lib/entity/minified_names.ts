@@ -12,8 +12,11 @@ import type { EntityClass, EntityDefinition } from "./entity_types.ts";
 
 type Declared = Pick<EntityDefinition, "name" | "isNamed" | "cls" | "system">;
 
-/** Names that look minified: up to two characters, three that form no word, or a leading `_`. */
-const MINIFIED = /^(?:\w{1,2}|(?![A-Z](?:[a-z]{2}|[A-Z]{2})$)\w{3}|_\w+)$/;
+/**
+ * Names that look minified: up to two characters, three that form no word, a leading `_`, or
+ * "default", which is what remains of a default export that has lost its name.
+ */
+const MINIFIED = /^(?:\w{1,2}|(?![A-Z](?:[a-z]{2}|[A-Z]{2})$)\w{3}|_\w+|default)$/;
 
 /** The declarations with a minified name that are in use. */
 const claims = new Set<Declared>();

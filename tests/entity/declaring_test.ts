@@ -63,6 +63,12 @@ test("entity: two classes that a minifier has made equal are refused too", async
   assert.throws(() => pul.entity(evaluated("class f extends e{}")), ASKS_FOR_NAME);
 });
 
+test("entity: two anonymous default exports do not share the name that both get", async () => {
+  await using _cart = pul.entity(evaluated("{ default: class { cart() {} } }.default"));
+  const user = evaluated("{ default: class { user() {} } }.default");
+  assert.throws(() => pul.entity(user), ASKS_FOR_NAME);
+});
+
 test("entity: the same class with a short name, and any class with a given name, is a reload", async () => {
   const minified = evaluated("class f{}");
   await using declared = new AsyncDisposableStack();
