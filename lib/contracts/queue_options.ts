@@ -57,8 +57,7 @@ export interface QueueStorageOptions {
    * lack functions. Options that lead to another schema, database or prefix than the cluster has for
    * the queue are refused.
    */
-  // deno-lint-ignore no-explicit-any -- with `unknown`, interfaces would be rejected
-  readonly backendOptions?: Readonly<Record<string, any>>;
+  readonly backendOptions?: Readonly<Record<string, unknown>>;
 }
 
 /**

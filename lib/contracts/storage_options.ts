@@ -11,8 +11,7 @@ export interface StorageOptions {
   /** The folder of `"sqlite"`. Without it, entities and queues each use their default folder. */
   readonly storagePath?: string;
   /** The options of `"nats"` or `"postgres"`, as an entity takes them. */
-  // deno-lint-ignore no-explicit-any -- with `unknown`, interfaces would be rejected
-  readonly backendOptions?: Readonly<Record<string, any>>;
+  readonly backendOptions?: Readonly<Record<string, unknown>>;
 }
 
 /** Returns settings that can travel: they have these options, apart from their functions. */

@@ -62,8 +62,7 @@ export interface EntityOptions<State = unknown, Method extends string = any> {
    */
   readonly adoptStorage?: boolean;
   /** Options of the backend. They are the same as for queues, such as `url` or `servers`. */
-  // deno-lint-ignore no-explicit-any -- with `unknown`, interfaces would be rejected
-  readonly backendOptions?: Readonly<Record<string, any>>;
+  readonly backendOptions?: Readonly<Record<string, unknown>>;
   /**
    * Milliseconds without a call or an open stream after which an entity sleeps.
    *

@@ -106,8 +106,7 @@ export interface ChatDelta {
    * Other fields, such as `refusal` or `reasoning_content`, reach the client unchanged. Without a
    * stream, their strings and lists are joined, and of other values the last one counts.
    */
-  // deno-lint-ignore no-explicit-any -- with `unknown`, interfaces would be rejected
-  readonly [field: string]: any;
+  readonly [field: string]: unknown;
 }
 
 /** A tool call, or a piece of one. */

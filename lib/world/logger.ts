@@ -14,8 +14,7 @@ import { type Environment, settingOf, systemEnvironment } from "./environment.ts
  *
  * @category Monitoring
  */
-// deno-lint-ignore no-explicit-any -- with `unknown`, interfaces would be rejected
-export type LogFields = Readonly<Record<string, any>>;
+export type LogFields = Readonly<Record<string, unknown>>;
 
 /**
  * The lowest level that is logged, from everything to nothing.

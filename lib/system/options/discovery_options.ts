@@ -13,8 +13,7 @@ export type Discovery = string | {
   /** Only PostgreSQL is supported. */
   readonly backend: "postgres";
   /** How to connect to PostgreSQL, as in the `backendOptions` of entities and queues. */
-  // deno-lint-ignore no-explicit-any -- with `unknown`, interfaces would be rejected
-  readonly backendOptions?: Readonly<Record<string, any>>;
+  readonly backendOptions?: Readonly<Record<string, unknown>>;
 };
 
 /** Makes the meeting point of a cluster. It is built on the system, so `mod.ts` passes it in. */

@@ -1,16 +1,12 @@
 /** Values whose type is an interface have no index signature, and must be accepted all the same. */
 
 import assert from "node:assert/strict";
-import type { ChatDelta } from "../../../lib/openai/mod.ts";
+import type { ChatDelta, ChatModel } from "../../../lib/openai/mod.ts";
 import * as pul from "../../../mod.ts";
 import { test } from "../../harness.ts";
 
 interface Mail {
   readonly id: string;
-}
-
-interface Server {
-  readonly url: string;
 }
 
 interface Tokens {
@@ -23,8 +19,8 @@ interface Delta {
 }
 
 /** Each line compiles or is an expected error; never called. */
-export async function written(mail: Mail, backendOptions: Server, delta: Delta): Promise<void> {
-  const writer = await pul.queue.write("mails", { backendOptions });
+export async function written(mail: Mail, delta: Delta): Promise<void> {
+  const writer = await pul.queue.write("mails");
   writer satisfies pul.QueueWriter<pul.QueueRecord>;
   await pul.queue.write<pul.QueueRecord>("mails") satisfies pul.QueueWriter;
   // @ts-expect-error -- a number has no fields
@@ -39,21 +35,30 @@ export async function written(mail: Mail, backendOptions: Server, delta: Delta):
   await writer.put(() => mail);
   // @ts-expect-error -- a list has no single id
   await writer.put([mail], { jobId: "one" });
-  await pul.queue.work("mails", (job: Mail) => job.id, { backendOptions });
+  await pul.queue.work("mails", (job: Mail) => job.id);
   await (await pul.topic.write("mails")).publish(mail);
   pul.entity(
     class Box {
       state = mail;
     },
-    { backendOptions },
   );
-  await pul.workflow("mail", (run, given: Mail) => run.step("send", () => given), {
-    backendOptions,
-  }).at("one").start(mail);
-  await pul.init({ discovery: { backend: "postgres", backendOptions } });
-  await pul.init({ storage: { backend: "postgres", backendOptions } });
-  pul.silentLogger.info("sent", mail);
-  delta satisfies ChatDelta;
+  await pul.workflow("mail", (run, given: Mail) => run.step("send", () => given))
+    .at("one").start(mail);
+  ({ ...delta }) satisfies ChatDelta;
+}
+
+/** An index signature of `any` admits interfaces, but would hide these mistakes; never called. */
+export async function refused(model: ChatModel, numbers: AsyncIterable<number>): Promise<void> {
+  // @ts-expect-error -- a forgotten return
+  model.chat = () => Promise.resolve();
+  // @ts-expect-error -- numbers are not pieces of an answer
+  model.chat = () => numbers;
+  // @ts-expect-error -- the entry would not show the error
+  pul.silentLogger.error("failed", new Error("lost"));
+  // @ts-expect-error -- a forgotten await, after which the options would be ignored
+  await pul.queue.write("mails", { backendOptions: Promise.resolve({}) });
+  // @ts-expect-error -- the URL belongs into the field "url"
+  await pul.init({ storage: { backend: "postgres", backendOptions: new URL("postgres://db") } });
 }
 
 test("a writer without a type takes values whose type is an interface", async () => {
