@@ -94,6 +94,10 @@ const CHECKS: NamedCommands = {
   codex: checks("e2e/codex/", "the real Codex CLI against a router"),
   sdks: checks("e2e/sdks/", "the SDKs for the OpenAI API against a router"),
   install: checks("e2e/install/", "every way to install the package, and every part"),
+  apps: checks(
+    "e2e/apps/",
+    "reloads and shutdowns in Deno.serve, Bun.serve, Next.js and SvelteKit",
+  ),
   released: script(
     "tests/compatibility/released/run.ts",
     "the tests of the releases, with the current code",

@@ -1,0 +1,246 @@
+/**
+ * Builds the apps of docs/apps.md from its code blocks and `npm pack`, and edits and stops them.
+ *
+ * The short form leaves out Next.js, SvelteKit, vitest and `deno serve`.
+ * Needs npm, git and POSIX signals.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
+import { delimiter, dirname, join } from "node:path";
+import process from "node:process";
+import { setTimeout } from "node:timers/promises";
+import { groupWith } from "../../tools/check_groups.ts";
+import { temporaryFolder } from "../../tools/temporary_folder.ts";
+import { isLong } from "../../tools/test_length.ts";
+import type { Project } from "../install/project.ts";
+import { NODE, Sources } from "../install/sources.ts";
+import { App, clear, commandOn, type Recipe, type Runtime } from "./app.ts";
+import { commandOf, filesOf, replaced, SHOP } from "./page.ts";
+import type { Server } from "./server.ts";
+
+const FRAMEWORKS = {
+  "@sveltejs/adapter-node": "6.0.6",
+  "@sveltejs/kit": "3.7.0",
+  "@sveltejs/vite-plugin-svelte": "7.4.0",
+  "@types/node": "26.6.12",
+  "@types/react": "19.3.4",
+  "next": "16.5.3",
+  "react": "19.3.1",
+  "react-dom": "19.3.1",
+  "svelte": "5.63.0",
+  "typescript": "7.1.2",
+  "vite": "8.4.6",
+  "vitest": "5.1.2",
+};
+
+const DENO_SERVE: Recipe = { heading: "Deno.serve", shop: "shop.ts", hostOption: "hostname" };
+const BUN_SERVE: Recipe = { heading: "Bun.serve", shop: "shop.ts", hostOption: "hostname" };
+const NEXT: Recipe = { heading: "Next.js", shop: "shop.ts", hostOption: "host" };
+const SVELTEKIT: Recipe = {
+  heading: "SvelteKit",
+  shop: "src/lib/server/shop.ts",
+  hostOption: "host",
+  scaffold: {
+    "src/app.html": "<head>%sveltekit.head%</head><body><div>%sveltekit.body%</div></body>",
+    // A prerendered page makes the build call the hook `init`.
+    "src/routes/+page.svelte": "<h1>Shop</h1>",
+    "src/routes/+page.ts": "export const prerender = true;",
+  },
+};
+
+const DEFAULT_EXPORT = `import { placeOrder, start } from "./shop.ts";
+await start().catch((error) => console.log(error.kind));
+export default { fetch: placeOrder };`;
+
+const TEST_MODULES = { Node: "vitest", Bun: "bun:test", Deno: "node:test" };
+
+/** The time that a wrong recipe gets to cut off a request or a step. A right one needs none. */
+const TIME_TO_FAIL_MS = 500;
+
+const check = groupWith({ name: "apps" }, async (stack) => {
+  const folder = stack.use(await temporaryFolder());
+  const env = {
+    DO_NOT_TRACK: "1",
+    NEXT_TELEMETRY_DISABLED: "1",
+    npm_config_update_notifier: "false",
+    PATH: dirname(NODE) + delimiter + process.env.PATH,
+  };
+  const sources = stack.use(new Sources(folder.path, env));
+  return await sources.installed("npm", "tarball", isLong ? FRAMEWORKS : {});
+});
+
+checkRecipe(DENO_SERVE, "Deno");
+checkRecipe(BUN_SERVE, "Bun");
+checkTests("Deno");
+checkTests("Bun");
+if (isLong) {
+  checkTests("Node");
+  checkDenoServe();
+  for (const runtime of ["Node", "Bun", "Deno"] as const) {
+    checkRecipe(NEXT, runtime);
+    checkRecipe(SVELTEKIT, runtime);
+  }
+}
+
+function checkRecipe(recipe: Recipe, runtime: Runtime): void {
+  const name = `${recipe.heading} on ${runtime}`;
+  check(`${name} runs edited code in development, and keeps the state`, async (project) => {
+    const app = await App.create(project, recipe, runtime);
+    // The page says that the others get the new handler from `start`.
+    if (recipe !== NEXT) await app.edit("latest.sendMail", "sendMail");
+    await assertReloads(app);
+    await project.run("git", "init");
+    const untracked = await project.run("git", "ls-files", "-o", "--exclude-standard", "*.sqlite*");
+    assert.equal(untracked, "");
+  });
+  check(`${name} finishes its work at SIGTERM in production, and resumes runs`, async (project) => {
+    const app = await App.create(project, recipe, runtime);
+    if (recipe === NEXT || recipe === SVELTEKIT) await app.build();
+    assert.ok(!existsSync(join(project.path, "data")), "the build has started a system");
+    await assertDrains(app);
+    await assertResumes(app);
+    if (recipe === NEXT && runtime === "Node") await assertNextStartCutsSteps(app);
+  });
+}
+
+function checkTests(runtime: Runtime): void {
+  check(`the tests of the page pass on ${runtime}, and store nothing`, async (project) => {
+    const tests = replaced(filesOf("Tests")["shop.test.ts"]!, "vitest", TEST_MODULES[runtime]);
+    clear(project);
+    project.write({ "shop.ts": SHOP, "shop.test.ts": tests });
+    const command = commandOn(runtime, commandOf("Tests", runtime));
+    const { isOk, stdout, stderr } = await project.attempt(...command);
+    assert.ok(isOk, stdout + stderr);
+    assert.match(stdout + stderr, /\b2 pass/);
+    assert.ok(!existsSync(join(project.path, "data")));
+  });
+}
+
+function checkDenoServe(): void {
+  check("deno serve closes its server at SIGTERM, and keeps running", async (project) => {
+    await using server = await denoServe(project, "-A");
+    await server.until(() => server.order("ann"));
+    server.terminate();
+    await server.until(async () => !await server.isListening());
+    await setTimeout(TIME_TO_FAIL_MS);
+    assert.ok(server.isRunning);
+  });
+  check("deno serve --parallel has a state for each thread in memory", async (project) => {
+    const inMemory = project.with({ PULSING_STORAGE: "memory" });
+    await using server = await denoServe(inMemory, "-A --parallel");
+    assert.equal(await server.until(() => server.order("ann")), "order 1");
+    await server.until(async () =>
+      await server.order("ann", { connection: "close" }) === "order 1"
+    );
+  });
+  check("deno serve --parallel cannot share a queue on SQLite", async (project) => {
+    await using server = await denoServe(project, "-A --parallel");
+    await server.printed("storage-in-use");
+  });
+}
+
+async function denoServe(project: Project, flags: string): Promise<Server> {
+  const app = await App.create(project.with({ DENO_JOBS: "2" }), DENO_SERVE, "Deno");
+  project.write({ "main.ts": DEFAULT_EXPORT });
+  return app.serve(`deno serve ${flags} main.ts`);
+}
+
+async function assertReloads(app: App): Promise<void> {
+  await using server = await app.start("development");
+  let orders = 0;
+  let visitors = 0;
+
+  /** Waits for the edit, and then expects only the new code. `#` is the number of the order. */
+  async function assertMails(mail: string): Promise<void> {
+    await server.until(async () => {
+      const user = `visitor${++visitors}`;
+      await server.order(user);
+      await server.printed(`to ${user}:`);
+      return server.output.includes(mail.replace("ann", user).replace("#", "1"));
+    }, mail);
+    for (let count = 0; count < 4; count++) {
+      await server.order("ann");
+      await server.printed(mail.replace("#", String(++orders)));
+    }
+  }
+
+  await assertMails("mail to ann: order # is paid");
+  await app.edit("is paid", "is settled");
+  await assertMails("mail to ann: order # is settled");
+  await app.edit("`order ", "`purchase ");
+  await assertMails("mail to ann: purchase # is settled");
+  await app.edit("`mail to", "`letter to");
+  await assertMails("letter to ann: purchase # is settled");
+
+  await app.edit("`letter to", "] `letter to");
+  await server.until(async () => {
+    await server.order("nobody").catch(() => {}); // frameworks compile at a request
+    return server.output.includes("console.log(]");
+  }, "the syntax error");
+  await app.edit("] `letter to", "`note to");
+  await assertMails("note to ann: purchase # is settled");
+  // Other warnings may come from the requests that overlap a reload.
+  assert.doesNotMatch(server.output, /pulsing warn.*(apps\.md|copy|SQLite)/);
+}
+
+/** Sends SIGTERM during a request and a step. The step outlasts the request. */
+async function assertDrains(app: App): Promise<void> {
+  await using server = await app.start("production");
+  app.hold("step");
+  assert.equal(await server.order("ann"), "order 1");
+  await server.printed("step of ann begins");
+  app.hold("request");
+  const answer = server.order("bob").catch(String);
+  await server.printed("request of bob begins");
+  server.terminate();
+  await setTimeout(TIME_TO_FAIL_MS);
+  app.release("request");
+  assert.equal(await answer, "order 1");
+  await server.until(async () => !await server.isListening());
+  await setTimeout(TIME_TO_FAIL_MS);
+  app.release("step");
+  assert.equal(await server.ended(), 0, server.output);
+  assert.match(server.output, /step of ann goes on/);
+  assertNoWarnings(server);
+
+  await using next = await app.start("production");
+  for (const user of ["ann", "bob"]) {
+    await next.until(() => (server.output + next.output).includes(`mail to ${user}: order 1`));
+  }
+  assert.doesNotMatch(next.output, /step of ann begins/);
+}
+
+/** Kills a server in a step. Next.js declares the workflow again when it loads the route. */
+async function assertResumes(app: App): Promise<void> {
+  app.hold("step");
+  {
+    await using killed = await app.start("production");
+    await killed.order("eve");
+    await killed.printed("step of eve begins");
+  }
+  await using server = await app.start("production");
+  await server.printed("step of eve begins");
+  assert.equal(await server.order("ann"), "order 2");
+  app.release("step");
+  await server.printed("mail to eve: order 1 is paid");
+  assert.equal(server.output.match(/step of eve begins/g)?.length, 1, server.output);
+  assertNoWarnings(server);
+}
+
+/** This is why the page has a custom server. */
+async function assertNextStartCutsSteps(app: App): Promise<void> {
+  app.hold("step");
+  await using server = app.serve("npx next start");
+  await server.until(() => server.order("joe"));
+  await server.printed("step of joe begins");
+  server.terminate();
+  assert.equal(await server.ended(), 143);
+}
+
+/** A busy machine can block the event loop, so that warning does not count. */
+function assertNoWarnings({ output }: Server): void {
+  assert.doesNotMatch(output, /pulsing (warn|error)(?!.* was blocked)/);
+}
