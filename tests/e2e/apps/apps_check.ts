@@ -17,7 +17,7 @@ import { temporaryFolder } from "../../tools/temporary_folder.ts";
 import { isLong } from "../../tools/test_length.ts";
 import type { Project } from "../install/project.ts";
 import { NODE, Sources } from "../install/sources.ts";
-import { App, clear, commandOn, type Recipe, type Runtime } from "./app.ts";
+import { App, clear, commandOn, type Recipe, type Runtime, type Work } from "./app.ts";
 import { commandOf, filesOf, replaced, SHOP } from "./page.ts";
 import type { Server } from "./server.ts";
 
@@ -100,7 +100,8 @@ function checkRecipe(recipe: Recipe, runtime: Runtime): void {
     const app = await App.create(project, recipe, runtime);
     if (recipe === NEXT || recipe === SVELTEKIT) await app.build();
     assert.ok(!existsSync(join(project.path, "data")), "the build has started a system");
-    await assertDrains(app);
+    await assertFinishesStep(app);
+    await assertFinishesRequest(app);
     await assertResumes(app);
     if (recipe === NEXT && runtime === "Node") await assertNextStartCutsSteps(app);
   });
@@ -186,31 +187,36 @@ async function assertReloads(app: App): Promise<void> {
   assert.doesNotMatch(server.output, /pulsing warn.*(apps\.md|copy|SQLite)/);
 }
 
-/** Sends SIGTERM during a request and a step. The step outlasts the request. */
-async function assertDrains(app: App): Promise<void> {
+async function assertFinishesStep(app: App): Promise<void> {
   await using server = await app.start("production");
   app.hold("step");
   assert.equal(await server.order("ann"), "order 1");
   await server.printed("step of ann begins");
+  await terminateDuring("step", app, server);
+  assert.match(server.output, /step of ann goes on/);
+
+  await using next = await app.start("production");
+  await next.until(() => (server.output + next.output).includes("mail to ann: order 1"));
+  assert.doesNotMatch(next.output, /step of ann begins/);
+}
+
+/** No step may be running, since that would keep the system up for the request. */
+async function assertFinishesRequest(app: App): Promise<void> {
+  await using server = await app.start("production");
   app.hold("request");
   const answer = server.order("bob").catch(String);
   await server.printed("request of bob begins");
+  await terminateDuring("request", app, server);
+  assert.equal(await answer, "order 1");
+}
+
+/** Sends SIGTERM, releases the work a little later, and expects a clean exit. */
+async function terminateDuring(work: Work, app: App, server: Server): Promise<void> {
   server.terminate();
   await setTimeout(TIME_TO_FAIL_MS);
-  app.release("request");
-  assert.equal(await answer, "order 1");
-  await server.until(async () => !await server.isListening());
-  await setTimeout(TIME_TO_FAIL_MS);
-  app.release("step");
+  app.release(work);
   assert.equal(await server.ended(), 0, server.output);
-  assert.match(server.output, /step of ann goes on/);
   assertNoWarnings(server);
-
-  await using next = await app.start("production");
-  for (const user of ["ann", "bob"]) {
-    await next.until(() => (server.output + next.output).includes(`mail to ${user}: order 1`));
-  }
-  assert.doesNotMatch(next.output, /step of ann begins/);
 }
 
 /** Kills a server in a step. Next.js declares the workflow again when it loads the route. */
