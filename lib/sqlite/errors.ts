@@ -70,7 +70,7 @@ const PATTERNS: readonly FailurePattern[] = [
     pattern: /unable to open|ENOTDIR|EEXIST|EISDIR|ENOENT/,
     kind: "storage-failed",
     retryable: false,
-    state: (path) => `"${path}" cannot be made there, choose another "storagePath"`,
+    state: (path) => `"${path}" cannot be made there, choose another "storagePath" or "storage"`,
   },
   {
     pattern: /disk I\/O error/,

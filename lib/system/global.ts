@@ -49,7 +49,9 @@ interface GlobalSystem {
   readonly isOfWorker?: true;
 }
 
-const REPLACED = "a reload has replaced this code, so end its timers and loops";
+const REPLACED =
+  "a reload has replaced this code; check that the new code has started without an " +
+  "error, and end the timers of the old";
 
 let global: GlobalSystem | undefined;
 let nextShutdown = new AbortController();

@@ -106,7 +106,7 @@ function checkFormat({ path, database }: BucketFiles, opening: BucketOpening): v
   throw storageError("open", opening, {
     kind: "storage-failed",
     retryable: false,
-    state: `"${path}" is ${what}, choose another "storagePath"`,
+    state: `"${path}" is ${what}, choose another "storagePath" or "storage"`,
   });
 }
 

@@ -135,7 +135,7 @@ function idOf(database: Database, opening: EntityOpening): string | undefined {
   const unusable = (what: string) =>
     new PulsingRuntimeError(
       `Cannot open the state of "${opening.name}": "${pathOf(opening)}" is ${what}, choose ` +
-        'another "storagePath"',
+        'another "storagePath" or "storage"',
       { kind: "storage-failed" },
     );
   if (valueOf("SELECT count(*) FROM sqlite_schema") === 0) return undefined;
