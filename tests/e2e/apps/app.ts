@@ -86,8 +86,13 @@ export class App {
     this.#port = port;
   }
 
+  /** The page's command for a mode. */
+  command(mode: "development" | "build" | "production"): string {
+    return commandOf(this.#recipe.heading, mode);
+  }
+
   async build(): Promise<void> {
-    const line = commandOf(this.#recipe.heading, "build");
+    const line = this.command("build");
     // On Bun, SvelteKit's build does not exit, with or without this package.
     const runtime = this.#runtime === "Bun" && line.includes("vite") ? "Node" : this.#runtime;
     await this.project.run(...commandOn(runtime, line));
@@ -96,7 +101,7 @@ export class App {
   /** Runs the page's command for a mode, and waits for the port. */
   async start(mode: "development" | "production"): Promise<Server> {
     await using stack = new AsyncDisposableStack();
-    const server = stack.use(this.serve(commandOf(this.#recipe.heading, mode)));
+    const server = stack.use(this.serve(this.command(mode)));
     await server.until(() => server.isListening());
     stack.move();
     return server;

@@ -89,7 +89,7 @@ function checkRecipe(recipe: Recipe, runtime: Runtime): void {
   const name = `${recipe.heading} on ${runtime}`;
   check(`${name} runs edited code in development, and keeps the state`, async (project) => {
     const app = await App.create(project, recipe, runtime);
-    // The page says that the others get the new handler from `start`.
+    // The others must also get the new handler from `start` alone.
     if (recipe !== NEXT) await app.edit("latest.sendMail", "sendMail");
     await assertReloads(app);
     await project.run("git", "init");
@@ -102,7 +102,10 @@ function checkRecipe(recipe: Recipe, runtime: Runtime): void {
     assert.ok(!existsSync(join(project.path, "data")), "the build has started a system");
     await assertFinishesStep(app);
     await assertFinishesRequest(app);
+    await assertFinishesUpload(app);
     await assertResumes(app);
+    await assertEndsUnderLoad(app);
+    await assertFailsToStart(app);
     if (recipe === NEXT && runtime === "Node") await assertNextStartCutsSteps(app);
   });
 }
@@ -208,6 +211,40 @@ async function assertFinishesRequest(app: App): Promise<void> {
   await server.printed("request of bob begins");
   await terminateDuring("request", app, server);
   assert.equal(await answer, "order 1");
+}
+
+async function assertFinishesUpload(app: App): Promise<void> {
+  await using server = await app.start("production");
+  await server.order("kim"); // frameworks load a route at its first request
+  const answer = await server.orderSlowly("kim", async () => {
+    await setTimeout(TIME_TO_FAIL_MS);
+    server.terminate();
+    await setTimeout(TIME_TO_FAIL_MS);
+  });
+  assert.match(answer, /order 2/);
+  assert.equal(await server.ended(), 0, server.output);
+}
+
+/** Clients that keep their connections busy must not keep the server from ending. */
+async function assertEndsUnderLoad(app: App): Promise<void> {
+  await using server = await app.start("production");
+  let answers = 0;
+  const client = async () => {
+    while (server.isRunning) await server.order("max").then(() => answers++, () => setTimeout(10));
+  };
+  const clients = Array.from({ length: 16 }, client);
+  await server.printed("mail to max: order 50 ");
+  answers = 0;
+  server.terminate();
+  assert.equal(await server.ended(), 0, server.output);
+  await Promise.all(clients);
+  assert.ok(answers < 20 * clients.length, `it answered ${answers} requests after the signal`);
+}
+
+async function assertFailsToStart(app: App): Promise<void> {
+  await using server = app.serve(`PULSING_STORAGE=wrong ${app.command("production")}`);
+  assert.equal(await server.ended(), 1, server.output);
+  assert.match(server.output, /Cannot use "storage"/);
 }
 
 /** Sends SIGTERM, releases the work a little later, and expects a clean exit. */

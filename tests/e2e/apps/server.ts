@@ -50,6 +50,24 @@ export class Server implements AsyncDisposable {
     return text;
   }
 
+  /** Places an order whose last byte is sent after `pause`, and returns the raw response. */
+  async orderSlowly(user: string, pause: () => Promise<void>): Promise<string> {
+    const body = JSON.stringify({ user });
+    const head = [
+      "POST /orders HTTP/1.1",
+      `Host: 127.0.0.1:${this.#port}`,
+      "Connection: close",
+      "Content-Type: application/json",
+      `Content-Length: ${body.length}`,
+    ];
+    const socket = connect(this.#port, "127.0.0.1").setEncoding("utf8");
+    const answer = Array.fromAsync(socket).then((parts) => parts.join(""), String);
+    socket.write(`${head.join("\r\n")}\r\n\r\n${body.slice(0, -1)}`);
+    await pause();
+    socket.write(body.slice(-1));
+    return await answer;
+  }
+
   /** Whether the port accepts a connection. This sends no request. */
   async isListening(): Promise<boolean> {
     const socket = connect(this.#port, "127.0.0.1");
