@@ -19,6 +19,7 @@ test("a channel to a thread that has just ended closes its port", async () => {
       isolate: "reference",
       zeroCopy: "auto",
       callTimeoutMs: undefined,
+      storage: undefined,
     }, () => ends++);
     thread.connection.start(IGNORING);
     return { id, thread };
