@@ -175,7 +175,8 @@ export const CALL_CASES: readonly Case[] = [
     expected: [
       new pul.PulsingRuntimeError(
         `Cannot spawn actor "actors/taken": it already exists on node ${anId}, stop it first or ` +
-          "choose another name",
+          "choose another name; if a development server has reloaded this code, call shutdown() " +
+          "before init(), as in docs/apps.md#reloads",
         { kind: "actor-exists", actor: "actors/taken", nodeId: anId },
       ),
       1,

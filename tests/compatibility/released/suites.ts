@@ -4,6 +4,7 @@
  * @module
  */
 
+import { RELOAD_ADVICE } from "../../../lib/world/package_copies.ts";
 import { OUTDATED, type OutdatedTests } from "./outdated_tests.ts";
 
 /** The tests of one release. All paths are below the root of the project. */
@@ -22,6 +23,13 @@ export interface Suite {
   readonly patches: readonly (readonly [string, string, string])[];
   readonly outdated: readonly OutdatedTests[];
 }
+
+/** The message for a name in use has more advice now. The test of every distance compares it. */
+const NAME_IN_USE = [
+  "tests/distances/call_cases.ts",
+  '"choose another name"',
+  `"choose another name; ${RELOAD_ADVICE}"`,
+] as const;
 
 const FIRST: Suite = {
   folders: ["distances", "integration", "interop", "simulation"],
@@ -46,6 +54,7 @@ const FIRST: Suite = {
     ...["lib/testing/child_process.ts", "lib/testing/until.ts"],
   ],
   patches: [
+    NAME_IN_USE,
     // Such names throw only when they are called. The case is a part of the test of every distance,
     // so listing those tests as outdated would hide all other cases.
     [
@@ -109,7 +118,7 @@ const V0_2_0: Suite = {
     // To today's code, these are backends that a user has written for 0.2.0.
     ...["lib/entity/memory_storage.ts", "lib/queue/sqlite/storage.ts"],
   ],
-  patches: [],
+  patches: [NAME_IN_USE],
   outdated: OUTDATED["0.2.0"],
 };
 
@@ -131,7 +140,7 @@ const V0_3_0: Suite = {
     ...["lib/entity/storage/memory_storage.ts", "lib/entity/storage/record_codec.ts"],
     ...["lib/workflow/journal/journal_records.ts", "lib/workflow/warnings.ts"],
   ],
-  patches: [],
+  patches: [NAME_IN_USE],
   outdated: OUTDATED["0.3.0"],
 };
 
