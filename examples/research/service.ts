@@ -20,9 +20,12 @@ const search = tool({
   execute: ({ query }) => `The library of this example is empty, and has nothing on "${query}".`,
 });
 
+/** The agents outlast an outage of the provider of up to six hours. */
+const steps = { model: { retryForMs: 6 * 3_600_000 } };
+
 export const Researcher = pul.workflow("researcher", async (run, question: string) => {
   const agent = new ToolLoopAgent({
-    ...durable(run, { model, tools: { search } }),
+    ...durable(run, { model, tools: { search }, steps }),
     instructions: "Search once, and then answer the question in one sentence.",
   });
   return (await agent.generate({ prompt: question })).text;
@@ -30,7 +33,7 @@ export const Researcher = pul.workflow("researcher", async (run, question: strin
 
 export const Research = pul.workflow("research", async (run, topic: string) => {
   const plan = await generateText({
-    ...durable(run, { model, emit: false }),
+    ...durable(run, { model, steps, emit: false }),
     output: Output.object({ schema: z.object({ questions: z.array(z.string()) }) }),
     prompt: `Ask ${QUESTIONS} questions, as JSON, about: ${topic}`,
   });
@@ -40,7 +43,7 @@ export const Research = pul.workflow("research", async (run, topic: string) => {
   );
   const findings = answers.filter((one) => one.status === "fulfilled").map(({ value }) => value);
   const report = await generateText({
-    ...durable(run, { model }),
+    ...durable(run, { model, steps }),
     prompt: `Write a short report from these findings:\n${findings.join("\n")}`,
   });
   return report.text;

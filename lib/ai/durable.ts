@@ -53,7 +53,7 @@ export interface DurableOptions<Tools extends ToolSet> {
   /**
    * The options of each tool's step, and under `model` those of the model's, whatever its `name`.
    *
-   * A tool that throws is tried again only if its options have `attempts` or `retryAfter`.
+   * A tool that throws is tried again only with `attempts`, `retryForMs` or `retryAfter`.
    */
   readonly steps?: { readonly [Name in "model" | keyof NoInfer<Tools>]?: StepOptions };
   /** The tools that are not steps. Their `execute` is workflow code, and may use `run`. */

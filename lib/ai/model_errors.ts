@@ -1,13 +1,28 @@
 /** Decides whether and when a call of a model is repeated, and restores its stored error. */
 
 import { APICallError } from "ai";
+import { KEEPS_SLOT } from "../workflow/run_control.ts";
+import type { StepOptions } from "../workflow/workflow_types.ts";
 
 /** The SDK's errors about a request that no server has seen. */
 const MISTAKE =
   /^AI_(?:Load\w+|Invalid(?:Argument|Prompt)|NoSuch\w+|UnsupportedFunctionality)Error$/;
 
-/** The `retryAfter` of a model's step: `"never"`, the pause that the server asks for, or nothing. */
-export function retryAfterOf(error: unknown): number | "never" | undefined {
+/** The shortest pause that a server can ask for under `retryForMs`, where no count ends the calls. */
+const SHORTEST_PAUSE_MS = 1_000;
+
+/** Adds what is known of providers to the options of a model's step. The user's `retryAfter` wins. */
+export function modelStepOptions(given: StepOptions = {}): StepOptions & { [KEEPS_SLOT]: true } {
+  const shortestMs = given.retryForMs === undefined ? 0 : given.minBackoffMs ?? SHORTEST_PAUSE_MS;
+  return {
+    ...given,
+    retryAfter: (error, step) => given.retryAfter?.(error, step) ?? retryAfterOf(error, shortestMs),
+    [KEEPS_SLOT]: true,
+  };
+}
+
+/** Returns `"never"`, the pause that the server asks for, or nothing. */
+export function retryAfterOf(error: unknown, shortestMs: number = 0): number | "never" | undefined {
   if (isFinal(error)) return "never";
   const { responseHeaders, cause } = Object(error);
   const headers = new Headers(responseHeaders ?? cause?.responseHeaders);
@@ -17,7 +32,8 @@ export function retryAfterOf(error: unknown): number | "never" | undefined {
     parseFloat(asked) * 1_000,
     Date.parse(asked) - Date.parse(headers.get("date") ?? ""),
   ];
-  return pauses.find((ms) => ms >= 0);
+  const pause = pauses.find((ms) => ms >= 0);
+  return pause === undefined ? undefined : Math.max(pause, shortestMs);
 }
 
 function isFinal(error: unknown): boolean {

@@ -18,7 +18,7 @@ import {
 } from "ai";
 import { controlOf } from "../workflow/run_control.ts";
 import type { StepOptions } from "../workflow/workflow_types.ts";
-import { restoreError, retryAfterOf } from "./model_errors.ts";
+import { modelStepOptions, restoreError } from "./model_errors.ts";
 import {
   appendPart,
   fromStored,
@@ -110,8 +110,6 @@ async function answerTo(request: ModelRequest, plan: ModelPlan, ask: Ask): Promi
 /** The result is unknown, since other code may have stored a step of this name. */
 async function takeStep(request: ModelRequest, plan: ModelPlan, ask: Ask): Promise<unknown> {
   const { name, steps, verdicts, options } = plan;
-  const retryAfter: StepOptions["retryAfter"] = (error, step) =>
-    options?.retryAfter?.(error, step) ?? retryAfterOf(error);
   try {
     return await steps.take<StoredAnswer>(name, async ({ signal: abortSignal }, show) => {
       const active = activeTools(request);
@@ -121,7 +119,7 @@ async function takeStep(request: ModelRequest, plan: ModelPlan, ask: Ask): Promi
         (parts) => showParts(parts, { tools, show }),
       );
       return { ...answer, calls: await verdicts.judge(contentOf(answer), active) };
-    }, withSignal({ ...options, retryAfter }, request.abortSignal));
+    }, withSignal(modelStepOptions(options), request.abortSignal));
   } catch (error) {
     throw restoreError(error);
   }

@@ -96,7 +96,7 @@ function callInStep(
   options: DurableToolOptions,
   { name, steps, options: given = {} }: ToolPlan,
 ): Promise<unknown> {
-  const isRetried = given.attempts !== undefined || given.retryAfter !== undefined;
+  const isRetried = (given.attempts ?? given.retryForMs ?? given.retryAfter) !== undefined;
   // Unlike `attempts: 1`, this still repeats an attempt that has died with its process.
   const stepOptions: StepOptions = isRetried ? given : { ...given, retryAfter: () => "never" };
   return steps.take(name, async (step, show) => {

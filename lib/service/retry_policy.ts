@@ -69,9 +69,13 @@ export interface FailedAttempt {
  * @param what The owner of the options, for the error.
  * @throws {RangeError} The longest delay is shorter than the shortest.
  */
-export function backoffRangeOf(what: string, given: Partial<BackoffRange>): BackoffRange {
+export function backoffRangeOf(
+  what: string,
+  given: Partial<BackoffRange>,
+  defaultMaxMs: number = DEFAULT_MAX_BACKOFF_MS,
+): BackoffRange {
   const { minBackoffMs = Math.min(DEFAULT_MIN_BACKOFF_MS, given.maxBackoffMs ?? Infinity) } = given;
-  const { maxBackoffMs = Math.max(DEFAULT_MAX_BACKOFF_MS, minBackoffMs) } = given;
+  const { maxBackoffMs = Math.max(defaultMaxMs, minBackoffMs) } = given;
   if (maxBackoffMs < minBackoffMs) {
     checkOption(what, "maxBackoffMs", maxBackoffMs, integer(minBackoffMs));
   }

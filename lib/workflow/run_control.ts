@@ -12,6 +12,9 @@ import type { WorkflowContext } from "./workflow_types.ts";
 /** The key of the control in a context. A bundler may give `durable` another copy of this file. */
 export const CONTROL: unique symbol = Symbol.for("pulsing.runControl");
 
+/** An option of steps: with `true`, the run keeps its slot in short pauses, as with `retryForMs`. */
+export const KEEPS_SLOT: unique symbol = Symbol.for("pulsing.keepsSlot");
+
 /** Stops a run in ways that its code cannot catch. Each execution has one. */
 export interface RunControl {
   /**

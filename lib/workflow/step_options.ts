@@ -26,7 +26,11 @@ import {
   retryDelay,
 } from "../service/retry_policy.ts";
 import { finalErrors } from "./errors.ts";
+import { KEEPS_SLOT } from "./run_control.ts";
 import type { SleepOptions, StepContext, StepOptions, WaitForOptions } from "./workflow_types.ts";
+
+/** The longest pause in which a run may keep its slot, and the longest backoff under `retryForMs`. */
+export const SHORT_PAUSE_MS = 60_000;
 
 const TIME = range("a Date, or milliseconds from 0 on", (ms) => ms >= 0 && ms <= 8.64e15);
 
@@ -39,6 +43,7 @@ const FORMS = {
 
 const STEP = {
   attempts: ATTEMPTS,
+  retryForMs: duration,
   ...RETRY_OPTIONS,
   cancellable: withDefault(boolean, true),
   signal: abortSignal,
@@ -53,9 +58,23 @@ const WAIT = {
 const CHILD = { args: withDefault(list, []), signal: abortSignal };
 
 /** The options of a step, with their defaults. */
-export interface CheckedStepOptions extends Required<Omit<StepOptions, "retryAfter" | "signal">> {
+export interface CheckedStepOptions
+  extends Required<Omit<StepOptions, "retryAfter" | "retryForMs" | "signal">> {
   readonly signal: AbortSignal | undefined;
   readonly retryAfter: StepOptions["retryAfter"];
+  readonly retryForMs: number | undefined;
+  /** Whether the run keeps its slot in short pauses, so that the next run does not fail as well. */
+  readonly keepsSlot: boolean;
+}
+
+/** An attempt that has thrown. */
+export interface StepFailure {
+  readonly error: unknown;
+  readonly step: StepContext;
+  /** The time since the step's first failure. */
+  readonly failingForMs: number;
+  /** A random number from 0 to 1: steps that failed together should not return together. */
+  readonly chance: number;
 }
 
 /** The checked options of a sleep or a wait. */
@@ -88,8 +107,20 @@ export function checkStepOptions(
     throw new TypeError(`Cannot begin ${what}: expected a function, as in ${FORMS.step}`);
   }
   const read = readOptionBag(what, options, STEP);
-  const { attempts, timeoutMs, retryAfter, cancellable, signal } = read;
-  return { attempts, timeoutMs, retryAfter, cancellable, signal, ...backoffRangeOf(what, read) };
+  const { attempts, timeoutMs, retryAfter, retryForMs, cancellable, signal } = read;
+  const isTimed = retryForMs !== undefined;
+  const backoff = backoffRangeOf(what, read, isTimed ? SHORT_PAUSE_MS : undefined);
+  const keepsSlot = isTimed || KEEPS_SLOT in Object(options);
+  return {
+    attempts,
+    timeoutMs,
+    retryAfter,
+    retryForMs,
+    cancellable,
+    signal,
+    keepsSlot,
+    ...backoff,
+  };
 }
 
 /** Checks that a sleep has exactly one valid time. Throws a `TypeError` or `RangeError`. */
@@ -138,21 +169,23 @@ export function checkChildOptions(
 /**
  * The delay before the next attempt; `"never"` if the error is final.
  *
- * @param chance A random number from 0 to 1: steps that failed together should not return together.
  * @param onMistake Gets what `retryAfter` has thrown, or why its answer is of no use.
  */
 export function delayAfter(
   options: CheckedStepOptions,
-  { error, step, chance }: { error: unknown; step: StepContext; chance: number },
+  { error, step, failingForMs, chance }: StepFailure,
   onMistake: (error: unknown) => void,
 ): number | "never" {
-  const { attempts, retryAfter } = options;
+  const { attempts, retryAfter, retryForMs } = options;
   const isFinal = isPulsingError(error, "business") || finalErrors.has(Object(error));
-  if (isFinal || step.attempt >= attempts) return "never";
-  return retryDelay("the step", options, {
+  const leftMs = (retryForMs ?? Infinity) - failingForMs;
+  const isLast = retryForMs === undefined ? step.attempt >= attempts : leftMs <= 0;
+  if (isFinal || isLast) return "never";
+  const delay = retryDelay("the step", options, {
     attempt: step.attempt,
     retryAfter: () => retryAfter?.(error, step),
     onMistake,
     chance: () => chance,
   });
+  return delay === "never" ? delay : Math.min(delay, leftMs);
 }

@@ -195,6 +195,16 @@ export interface StepOptions {
    */
   readonly attempts?: number;
   /**
+   * For how many milliseconds after the first failure the step is tried again, to outlast an outage.
+   * The last pause is cut short to end at that time.
+   *
+   * `attempts` then counts only attempts that die with their process. The run keeps its slot during
+   * pauses of up to a minute, so queued runs do not meet the outage.
+   *
+   * @default none: `attempts` bounds all failures
+   */
+  readonly retryForMs?: number;
+  /**
    * The delay after the first failed attempt, in milliseconds. It doubles with each further one, and
    * up to a quarter is added at random.
    *
@@ -204,7 +214,7 @@ export interface StepOptions {
   /**
    * The longest delay between two attempts, in milliseconds.
    *
-   * @default 3 600 000, or `minBackoffMs` if that is more
+   * @default 3 600 000, or 60 000 with `retryForMs`; `minBackoffMs` if that is more
    */
   readonly maxBackoffMs?: number;
   /**

@@ -34,6 +34,8 @@ export interface StepCode {
 export interface AttemptPlan extends Pick<StepContext, "stepId" | "attempt" | "isRepeat"> {
   readonly id: AttemptId;
   readonly code: StepCode;
+  /** The wall time of the step's first failure, if it had one. */
+  readonly firstFailedAt: number | undefined;
   readonly outputLength: number;
   /** The user who has started the run, as JSON. */
   readonly user: string | undefined;
@@ -185,15 +187,17 @@ export class Attempt {
     const { services: { clock, random, draining }, entity, values } = this.env;
     if (draining.aborted && Object(error).kind === "shutdown") return this.interrupt(error);
     const fields = { step: this.id.step, attempt: this.#plan.attempt };
+    const now = clock.wallTime();
+    const failingForMs = now - (this.#plan.firstFailedAt ?? now);
     const delayMs = delayAfter(
       this.#plan.code.options,
-      { error, step: this.#context, chance: randomFraction(random) },
+      { error, step: this.#context, failingForMs, chance: randomFraction(random) },
       (error) => entity.warn('"retryAfter" of a step has failed', { ...fields, error }),
     );
     if (Object(error).kind !== "business") entity.warn("a step has failed", { ...fields, error });
     const stored = values.encodeError(error);
     if (delayMs === "never") this.#finish({ kind: "failed", error: stored });
-    else this.#finish({ kind: "backoff", error: stored, dueAt: clock.wallTime() + delayMs });
+    else this.#finish({ kind: "backoff", error: stored, dueAt: now + delayMs });
     this.#abort(error);
   }
 

@@ -126,6 +126,11 @@ export class Execution {
     return !this.isActive && this.#pendingSteps === 0;
   }
 
+  /** Whether a step is in a pause during which the run keeps its slot. */
+  get keepsSlot(): boolean {
+    return this.#waits.keepsSlot;
+  }
+
   /** The wall time at which the next sleep, timeout or backoff ends. */
   get dueAt(): number {
     return this.#waits.dueAt;
@@ -422,8 +427,9 @@ export class Execution {
     const entry = this.#entry(step.id) as Entry; // a step rests only after an attempt
     const pending = this.#pending.get(step.id) as PendingEntry; // the step is not settled yet
     if (entry.end !== undefined) this.#ready.add(entry.end.index, pending);
-    else if (entry.dueAt !== undefined) this.#waits.add(entry);
-    else this.#fresh.push(step);
+    else if (entry.dueAt !== undefined) {
+      this.#waits.add(entry, { keepsSlot: step.keepsSlot(entry) });
+    } else this.#fresh.push(step);
     // If the code after a suspect kills the process, the next replay is to be blamed, not the step.
     if (entry.end !== undefined && entry.deaths > 0) this.#mustWrite = true;
   }

@@ -12,6 +12,12 @@ export class OpenWaits {
   readonly #timed = new PriorityQueue<Entry>();
   /** The waits for each name of an event, the oldest first. No set is empty. */
   readonly #byName = new Map<string, Set<Entry>>();
+  /** The pauses during which the run keeps its slot. */
+  readonly #withSlot = new Set<Entry>();
+
+  get keepsSlot(): boolean {
+    return this.#withSlot.size > 0;
+  }
 
   /** The earliest wall time at which an entry is due; `Infinity` if none has a time. */
   get dueAt(): number {
@@ -23,9 +29,10 @@ export class OpenWaits {
     return this.#byName.get(name)?.values().next().value;
   }
 
-  add(entry: Entry): void {
+  add(entry: Entry, { keepsSlot }: { keepsSlot?: boolean } = {}): void {
     const { dueAt = 0, kind, step } = entry;
     if (dueAt < Infinity) this.#timed.add(dueAt, entry);
+    if (keepsSlot) this.#withSlot.add(entry);
     if (kind !== "wait") return;
     const name = nameOf(step);
     this.#byName.set(name, (this.#byName.get(name) ?? new Set()).add(entry));
@@ -35,6 +42,7 @@ export class OpenWaits {
     const { dueAt = 0, kind } = entry;
     const name = nameOf(entry.step);
     if (dueAt < Infinity) this.#timed.delete(dueAt, entry);
+    this.#withSlot.delete(entry);
     const waits = kind === "wait" ? this.#byName.get(name) : undefined;
     if (waits?.delete(entry) && waits.size === 0) this.#byName.delete(name);
   }

@@ -8,6 +8,7 @@ import type { Attempt, StepCode } from "../attempt/attempt.ts";
 import { died } from "../errors.ts";
 import type { Entry } from "../journal/history.ts";
 import type { ExecutionHome } from "../run_home.ts";
+import { SHORT_PAUSE_MS } from "../step_options.ts";
 import { Suspects } from "./suspects.ts";
 
 /**
@@ -40,7 +41,7 @@ export class Step {
     const { services, values } = this.#home.env;
     const entry = journal.history.entries.get(this.id);
     const lastState = entry?.history.at(-1)?.state;
-    if (entry !== undefined && entry.attempts >= this.code.options.attempts) {
+    if (entry !== undefined && !this.#hasAttemptsLeft(entry)) {
       const thrown = lastState === "lost" ? undefined : entry.error;
       const error = thrown ?? values.encodeError(died(this.id));
       journal.add({ kind: "failed", step: this.id, error });
@@ -57,6 +58,19 @@ export class Step {
   release(): void {
     this.#leaveSuspects?.();
     this.#leaveSuspects = undefined;
+  }
+
+  /** Whether the run keeps its slot during the pause that follows the step's last attempt. */
+  keepsSlot({ dueAt = Infinity, history }: Entry): boolean {
+    const pauseMs = dueAt - (history.at(-1)?.endedAt ?? 0);
+    return this.code.options.keepsSlot && Math.floor(pauseMs) <= SHORT_PAUSE_MS;
+  }
+
+  /** Under `retryForMs`, only the attempts that have died count. */
+  #hasAttemptsLeft({ attempts, failures }: Entry): boolean {
+    const { options } = this.code;
+    const used = options.retryForMs === undefined ? attempts : attempts - failures;
+    return used < options.attempts;
   }
 
   #beginAsSuspect(entry: Entry): void {

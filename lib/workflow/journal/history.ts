@@ -22,6 +22,10 @@ export interface Entry {
   begunIndex: number;
   /** How many attempts count toward the step's option `attempts`. */
   attempts: number;
+  /** How many of those have thrown and were followed by a pause. */
+  failures: number;
+  /** When the first of those failures was recorded. */
+  firstFailedAt: number | undefined;
   /** The attempts that have died with their process, whether they count or not. */
   deaths: number;
   /** The token of the step's last attempt. */
@@ -144,6 +148,8 @@ export class History {
       startedAt: at,
       begunIndex: this.length,
       attempts: 0,
+      failures: 0,
+      firstFailedAt: undefined,
       deaths: 0,
       token: undefined,
       group: undefined,
@@ -203,6 +209,8 @@ export class History {
         entry.hasOutput = true;
         return;
       case "backoff":
+        entry.failures++;
+        entry.firstFailedAt ??= at;
         entry.dueAt = record.dueAt;
         entry.error = record.error;
         return endAttempt(entry, "failed", at, record.error);
@@ -297,6 +305,8 @@ export class History {
         end.index >= lastBegunIndex;
       if (step !== culprit && (!hasEffects(entry) || (end !== undefined && !isBeside))) continue;
       entry.attempts = 0;
+      entry.failures = 0;
+      entry.firstFailedAt = undefined;
       entry.deaths = 0;
       entry.end = undefined;
       entry.dueAt = undefined;

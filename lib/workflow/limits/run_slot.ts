@@ -17,7 +17,7 @@ const LONG_QUEUE = 100;
 /**
  * What a run is doing, as far as its slot is concerned.
  *
- * - `"working"`: the run works or has not been replayed yet, and keeps what it has.
+ * - `"working"`: the run works, pauses in an outage or has not been replayed yet, and keeps what it has.
  * - `"blocked"`: the run has steps that are ready to begin, and needs a slot.
  * - `"idle"`: the run only waits or has ended, and gives its slot back.
  */

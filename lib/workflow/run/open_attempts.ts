@@ -110,6 +110,7 @@ export class OpenAttempts {
       stepId: `${start?.uid}${generation === undefined ? "" : `.${generation}`}/${step}`,
       attempt: entry.attempts,
       isRepeat: entry.history.length > 1,
+      firstFailedAt: entry.firstFailedAt,
       outputLength: journal.outputLength,
       user: start?.user,
       traceparent: start?.traceparent,

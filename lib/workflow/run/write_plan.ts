@@ -13,7 +13,10 @@ import type { Activity } from "../limits/run_slot.ts";
 import type { RunState } from "../workflow_types.ts";
 
 /** What a plan needs to know about the execution of a workflow. */
-export type ExecutionFacts = Pick<Execution, "isActive" | "isBlocked" | "isWaiting" | "dueAt">;
+export type ExecutionFacts = Pick<
+  Execution,
+  "isActive" | "isBlocked" | "isWaiting" | "keepsSlot" | "dueAt"
+>;
 
 /** What a run is doing when it is written. */
 export interface RunFacts {
@@ -76,7 +79,7 @@ export function activityOf(run: RunFacts): Activity {
   if (run.code.kind === "paused" && !run.hasAttempts) return "idle";
   if (run.code.kind !== "running") return "working"; // only a finished replay shows what it needs
   if (run.code.execution.isBlocked) return "blocked";
-  return isWorking(run) ? "working" : "idle";
+  return isWorking(run) || run.code.execution.keepsSlot ? "working" : "idle";
 }
 
 /** Decides the public state of a run, its stored timer, and whether it is unloaded. */

@@ -9,7 +9,13 @@ import {
 } from "../../../lib/workflow/run/write_plan.ts";
 import { test } from "../../harness.ts";
 
-const IDLE = { isActive: false, isBlocked: false, isWaiting: false, dueAt: Infinity };
+const IDLE = {
+  isActive: false,
+  isBlocked: false,
+  isWaiting: false,
+  keepsSlot: false,
+  dueAt: Infinity,
+};
 const STOPPED: RunFacts = { code: { kind: "not-running" }, hasAttempts: false, end: undefined };
 const ENDED: RunFacts = { ...STOPPED, end: { state: "done", at: 90 } };
 const ACTIVE = executing({ isActive: true });

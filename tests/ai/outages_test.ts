@@ -1,0 +1,74 @@
+/** Queued agents while their provider is down. With `--long`, there are 5 000 of them. */
+
+import assert from "node:assert/strict";
+import * as ai from "ai";
+import { z } from "zod";
+import type * as pul from "../../mod.ts";
+import { durable } from "../../lib/ai/mod.ts";
+import { test } from "../harness.ts";
+import { repetitions } from "../tools/test_length.ts";
+import { Rig } from "../workflow/rig.ts";
+import { scripted } from "./script.ts";
+
+const HOUR = 3_600_000;
+
+interface Outage {
+  readonly ms: number;
+  readonly agents: number;
+  readonly slots: number;
+  readonly step?: pul.StepOptions;
+  readonly headers?: Record<string, string>;
+}
+
+/** Starts the agents during the outage, and waits for all of them. */
+async function liveThrough({ ms, agents, slots, step = {}, headers = {} }: Outage) {
+  let isDown = true;
+  const refusal = { message: "later", url: "", requestBodyValues: {}, statusCode: 503 };
+  const { model, requests } = scripted(() => {
+    if (isDown) throw new ai.APICallError({ ...refusal, responseHeaders: headers });
+    return ["Hello"];
+  });
+  await using rig = await Rig.start(async (run) => {
+    await ai.generateText({ ...durable(run, { model, steps: { model: step } }), prompt: "Hi" });
+  }, { hosts: 2, concurrency: { total: slots } });
+  const runs = Array.from({ length: agents }, (_, n) => rig.at(`${n}`));
+  for (const run of runs) await run.start();
+  await rig.cluster.advance(ms);
+  isDown = false;
+  const refusals = requests.length;
+  let failed = 0;
+  for (const run of runs) await run.result().catch(() => failed++);
+  return { failed, refusals };
+}
+
+test("a short outage fails only the agents that have a slot", async () => {
+  const { failed } = await liveThrough({ ms: 25_000, agents: 20, slots: 2 });
+  assert.equal(failed, 2);
+});
+
+test("an outage of an hour fails none of many agents with retryForMs", async () => {
+  const agents = repetitions({ short: 50, long: 5_000 });
+  const slots = agents / 25;
+  const step = { retryForMs: 2 * HOUR };
+  const { failed, refusals } = await liveThrough({ ms: HOUR, agents, slots, step });
+  assert.equal(failed, 0);
+  assert.ok(refusals > 60 * slots && refusals < 70 * slots, `${refusals} refusals`);
+}, { timeoutMs: 600_000 });
+
+test("under retryForMs, a Retry-After of 0 makes no busy loop", async () => {
+  const outage = { ms: 9_500, agents: 1, slots: 1, headers: { "retry-after": "0" } };
+  const counts = await liveThrough({ ...outage, step: { retryForMs: HOUR } });
+  assert.deepEqual(counts, { failed: 0, refusals: 10 });
+});
+
+test("a tool with retryForMs is retried", async () => {
+  let calls = 0;
+  const { model } = scripted((turn) => turn === 0 ? [["look"]] : ["Done"]);
+  const look = ai.tool({ inputSchema: z.object({}), execute: () => assert.ok(++calls > 7) });
+  await using rig = await Rig.start(async (run) => {
+    const steps = { look: { retryForMs: HOUR } };
+    await ai.generateText({ ...durable(run, { model, tools: { look }, steps }), prompt: "Hi" });
+  });
+  await (await rig.started()).result();
+  assert.equal(calls, 8);
+});
