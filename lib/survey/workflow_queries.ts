@@ -116,11 +116,15 @@ export function outlookOf(status: RunStatus, step: StepStatus, now: number): str
   const { kind, state, dueAt, isHeldBack } = step;
   if (state !== "waiting") return undefined;
   if (isHeldBack) return "held back: it takes turns with other steps that died with their process";
-  if (kind === "child") return undefined;
   const hasEvent = status.untaken?.includes(step.name) && !isOpenWait(status, step);
   if (kind === "wait" && hasEvent) return "its event has been sent";
   if (dueAt === undefined) return kind === "wait" ? "waits for this event" : undefined;
-  const verb = { step: "next attempt", sleep: "ends", wait: "waits for this event, times out" };
+  const verb = {
+    step: "next attempt",
+    sleep: "ends",
+    wait: "waits for this event, times out",
+    child: "times out",
+  };
   return `${verb[kind]} in ${age(Math.max(0, dueAt - now))}`;
 }
 

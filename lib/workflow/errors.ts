@@ -4,8 +4,8 @@
  * @module
  */
 
-import { PulsingRuntimeError } from "../errors.ts";
-import type { Entry } from "./journal/history.ts";
+import { PulsingRuntimeError, PulsingTimeoutError } from "../errors.ts";
+import { type Entry, nameOf } from "./journal/history.ts";
 
 /** The most steps, sleeps and waits of one run. A replay reads them all. */
 export const MAX_STEPS = 100_000;
@@ -65,6 +65,12 @@ export function outOfShutdownTime(workflow: string): Error {
       '"shutdownTimeoutMs" for long steps',
     { kind: "not-owner", retryable: true },
   );
+}
+
+/** The error of a wait or a child whose `timeoutMs` has passed. */
+export function timedOut(label: string, { kind, step, timeoutMs }: Entry): Error {
+  const method = kind === "child" ? "child" : "waitFor";
+  return new PulsingTimeoutError(`${method}("${nameOf(step)}") in ${label}`, timeoutMs);
 }
 
 export function died(step: string): Error {

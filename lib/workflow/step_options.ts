@@ -55,7 +55,7 @@ const WAIT = {
   timeoutMs: withDefault(duration, Infinity),
   signal: abortSignal,
 } satisfies OptionTable<WaitForOptions>;
-const CHILD = { args: withDefault(list, []), signal: abortSignal };
+const CHILD = { args: withDefault(list, []), ...WAIT };
 
 /** The options of a step, with their defaults. */
 export interface CheckedStepOptions
@@ -87,6 +87,7 @@ export interface CheckedWaitOptions {
 export interface CheckedChildOptions {
   readonly workflow: string;
   readonly args: readonly unknown[];
+  readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
 }
 
@@ -162,8 +163,8 @@ export function checkChildOptions(
       `Cannot begin ${what}: expected what workflow() returns, as in ${FORMS.child}`,
     );
   }
-  const { args, signal } = readOptionBag(what, options, CHILD);
-  return { workflow, args, signal };
+  const { args, timeoutMs, signal } = readOptionBag(what, options, CHILD);
+  return { workflow, args, timeoutMs: timeoutMs > MAX_DELAY_MS ? Infinity : timeoutMs, signal };
 }
 
 /**

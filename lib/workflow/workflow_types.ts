@@ -122,6 +122,7 @@ export interface WorkflowContext {
    *
    * @param workflow The child's workflow, which any node may host. The child waits while none does.
    * @returns A copy of the child's result. Rejects with a copy of its error.
+   * @throws {PulsingTimeoutError} The child has not reported its end within `timeoutMs`.
    */
   child<Args extends unknown[], Result>(
     name: string,
@@ -140,6 +141,13 @@ export interface WorkflowContext {
 export interface ChildOptions<Args extends unknown[] = unknown[]> {
   /** The arguments of the child. They may be left out if it needs none. */
   readonly args: Readonly<Args>;
+  /**
+   * Milliseconds after which the child is cancelled, including the time in which it is queued. The
+   * time is fixed when the run first gets here, and begins anew at a `retry`.
+   *
+   * @default Infinity
+   */
+  readonly timeoutMs?: number;
   /** A signal that cancels the child. `child` then rejects at once with the signal's reason. */
   readonly signal?: AbortSignal;
 }

@@ -14,11 +14,17 @@
 
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { currentEnvelope, outsideCalls, runAcrossTurns } from "../../actor/current_call.ts";
-import { PulsingTimeoutError } from "../../errors.ts";
 import { afterTicks } from "../../world/after_ticks.ts";
 import { inMicrotask } from "../../world/microtask.ts";
 import { Attempt } from "../attempt/attempt.ts";
-import { hostsTooOld, insideStep, MAX_STEPS, quietRejection, tooManySteps } from "../errors.ts";
+import {
+  hostsTooOld,
+  insideStep,
+  MAX_STEPS,
+  quietRejection,
+  timedOut,
+  tooManySteps,
+} from "../errors.ts";
 import { causeChain } from "../journal/error_fields.ts";
 import { type Entry, hasEffects, nameOf } from "../journal/history.ts";
 import type { Journal } from "../journal/journal.ts";
@@ -162,8 +168,11 @@ export class Execution {
   /** Queues the recorded end of a child. A child that is not pending yet reads that end later. */
   onChildEnd(id: string): void {
     const pending = this.#pending.get(id);
-    const end = this.#entry(id)?.end;
-    if (pending !== undefined && end !== undefined) this.#ready.add(end.index, pending);
+    const entry = this.#entry(id);
+    if (pending !== undefined && entry?.end !== undefined) {
+      this.#waits.delete(entry);
+      this.#ready.add(entry.end.index, pending);
+    }
     this.wake();
   }
 
@@ -279,9 +288,8 @@ export class Execution {
       this.#pendingSteps++;
     }
     if (entry?.end !== undefined) return this.#ready.add(entry.end.index, pending);
-    if ("workflow" in planned) {
-      if (entry === undefined) this.#gate.hold(() => this.#addChild(pending.id, planned));
-    } else if (!(planned instanceof Step)) {
+    if ("workflow" in planned) this.#gate.hold(() => this.#openChild(pending.id, planned));
+    else if (!(planned instanceof Step)) {
       this.#openWait(kind === "wait" ? kind : "sleep", pending, planned);
     } else if (this.#home.attempts.has(pending.id)) this.#active.add(planned);
     else this.#fresh.push(planned);
@@ -304,9 +312,18 @@ export class Execution {
     return undefined;
   }
 
-  #addChild(step: string, { workflow, args }: ChildPlan): void {
-    this.#hasNewChild = true;
-    this.#journal.add({ kind: "child", step, workflow, args });
+  /** Records a new child, and watches its timeout. A retry lets that begin anew. */
+  #openChild(step: string, { workflow, args, timeoutMs }: ChildPlan): void {
+    const recorded = this.#entry(step);
+    if (recorded?.end !== undefined) return; // it has reported while the gate was closed
+    if (recorded === undefined) {
+      this.#hasNewChild = true;
+      this.#journal.add({ kind: "child", step, workflow, args });
+    }
+    if (recorded?.dueAt === undefined && timeoutMs < Infinity) {
+      this.#journal.add({ kind: "timeout", step, timeoutMs });
+    }
+    this.#waits.add(this.#entry(step) as Entry); // a record has made the entry
   }
 
   #openWait(
@@ -397,10 +414,8 @@ export class Execution {
       const pending = entry && this.#pending.get(entry.step);
       if (entry === undefined || pending === undefined) return;
       if (pending.step !== undefined) this.#advance(pending.step);
-      else if (entry.kind === "wait" && by === "time") {
-        const waitedMs = (entry.dueAt ?? 0) - entry.startedAt;
-        const operation = `waitFor("${nameOf(entry.step)}") in ${label}`;
-        this.#reject(pending, "failed", new PulsingTimeoutError(operation, waitedMs));
+      else if (entry.kind !== "sleep" && by === "time") {
+        this.#reject(pending, "failed", timedOut(label, entry));
       } else {
         this.#ready.add(history.length, pending);
         this.#journal.add({ kind: "done", step: pending.id });

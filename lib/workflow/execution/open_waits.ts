@@ -1,5 +1,5 @@
 /**
- * Decides which sleep, wait or pause between attempts ends next.
+ * Decides which sleep, wait, timeout or pause between attempts ends next.
  *
  * @module
  */
@@ -30,7 +30,7 @@ export class OpenWaits {
   }
 
   add(entry: Entry, { keepsSlot }: { keepsSlot?: boolean } = {}): void {
-    const { dueAt = 0, kind, step } = entry;
+    const { dueAt = Infinity, kind, step } = entry;
     if (dueAt < Infinity) this.#timed.add(dueAt, entry);
     if (keepsSlot) this.#withSlot.add(entry);
     if (kind !== "wait") return;
@@ -39,7 +39,7 @@ export class OpenWaits {
   }
 
   delete(entry: Entry): void {
-    const { dueAt = 0, kind } = entry;
+    const { dueAt = Infinity, kind } = entry;
     const name = nameOf(entry.step);
     if (dueAt < Infinity) this.#timed.delete(dueAt, entry);
     this.#withSlot.delete(entry);

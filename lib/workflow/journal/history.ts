@@ -34,8 +34,10 @@ export interface Entry {
   group: number | undefined;
   isHeldBack: boolean;
   history: AttemptStatus[];
-  /** When a sleep, timeout or backoff ends; `undefined` otherwise, and for a wait after `retry`. */
+  /** When a sleep, timeout or backoff ends; `undefined` otherwise, and where `retry` has reset it. */
   dueAt: number | undefined;
+  /** The length of the timeout of a wait or a child, for its error. */
+  timeoutMs: number;
   hasOutput: boolean;
   isSkipped: boolean;
   error: StoredError | undefined;
@@ -156,6 +158,7 @@ export class History {
       isHeldBack: false,
       history: [],
       dueAt: undefined,
+      timeoutMs: Infinity,
       hasOutput: false,
       isSkipped: false,
       error: undefined,
@@ -176,10 +179,16 @@ export class History {
       case "sleep":
       case "wait":
         entry.begunIndex = this.length;
+        if (entry.dueAt === undefined) entry.timeoutMs = record.dueAt - at;
         entry.dueAt = record.dueAt;
+        return;
+      case "timeout":
+        entry.timeoutMs = record.timeoutMs;
+        entry.dueAt = at + record.timeoutMs;
         return;
       case "child": {
         const { workflow, args } = record;
+        entry.dueAt = Infinity;
         this.children ??= new ChildTable();
         this.children.add({ step: entry.step, workflow, args, birth: this.length });
         return;
@@ -238,8 +247,11 @@ export class History {
         if (record.isVoided) entry.hasOutput = false;
         entry.error = record.error;
         entry.end = { kind: record.kind, at, index: this.length };
+        // A child that fails before it has ended has timed out.
+        if (record.kind !== "failed" || this.children?.get(entry.step)?.phase !== "ended") {
+          this.children?.update(entry.step, { wish: "cancel" });
+        }
         if (record.kind === "failed") return endAttempt(entry, "failed", at, record.error);
-        this.children?.update(entry.step, { wish: "cancel" });
         return endAttempt(entry, "interrupted", at);
       default:
         return record satisfies never;

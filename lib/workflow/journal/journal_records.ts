@@ -82,6 +82,8 @@ export interface ChildRecord {
 export type StepRecord =
   | { readonly kind: "sleep" | "wait"; readonly dueAt: number }
   | { readonly kind: "child"; readonly workflow: string; readonly args: Uint8Array }
+  /** In format 2: the time of a child begins, at its start or after a retry. Older hosts ignore it. */
+  | { readonly kind: "timeout"; readonly timeoutMs: number }
   /** An attempt begins. It is stored before its function runs, so that its death can be counted. */
   | {
     readonly kind: "attempt";
