@@ -14,7 +14,13 @@ export interface Flag {
 /** Flags by their names. */
 export type Flags = Readonly<Record<string, Flag>>;
 
-const UNITS_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 };
+const UNITS_MS: Readonly<Record<string, number>> = {
+  ms: 1,
+  s: 1_000,
+  m: 60_000,
+  h: 3_600_000,
+  d: 86_400_000,
+};
 
 /** Parsed arguments. The constructor and all methods throw a {@link CommandError} for misuse. */
 export class Arguments {
@@ -54,10 +60,10 @@ export class Arguments {
   durationMs(name: string, fallback: number): number {
     const text = this.text(name);
     if (text === undefined) return fallback;
-    const [, amount, unit = ""] = /^([\d.]+)(ms|s|m|h)$/.exec(text) ?? [];
+    const [, amount, unit = ""] = /^([\d.]+)(ms|s|m|h|d)$/.exec(text) ?? [];
     const ms = Number(amount) * (UNITS_MS[unit] ?? NaN);
     if (ms > 0) return Math.ceil(ms);
-    throw misused(name, `expected a time such as 500ms, 10s or 2m, not "${text}"`);
+    throw misused(name, `expected a time such as 500ms, 10s, 2m or 30d, not "${text}"`);
   }
 
   choice<T extends string>(name: string, choices: readonly T[]): T | undefined {

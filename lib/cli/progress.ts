@@ -42,7 +42,13 @@ export class Progress implements Disposable {
     this.#isDrawn = true;
   }
 
-  [Symbol.dispose](): void {
+  /** Removes the bar until its next update, so that a line can be printed. */
+  clear(): void {
     if (this.#isDrawn) this.#invocation.terminal.writeError("\r\x1b[K");
+    this.#isDrawn = false;
+  }
+
+  [Symbol.dispose](): void {
+    this.clear();
   }
 }

@@ -23,6 +23,8 @@ export interface Terminal {
   writeError(text: string): void;
   /** The width of the window that shows the standard error; `undefined` if none does. */
   errorColumns?(): number | undefined;
+  /** Whether a person sees the standard error and types the standard input. */
+  isInteractive?(): boolean;
   /** The standard input. */
   input(): AsyncIterable<Uint8Array>;
   readFile(path: string): Promise<Uint8Array>;

@@ -35,6 +35,8 @@ export interface TypedFilter extends Omit<RunFilter, "prefix"> {
   /** The start of the runs' ids, as a person has typed it. */
   readonly prefix?: string | undefined;
   readonly paused?: true | undefined;
+  /** For {@link runRows}: only the runs that have ended before this time. */
+  readonly endedBefore?: number | undefined;
   /** Whether paused runs have their `paused` without that filter too. It reads each waiting run. */
   readonly showsPauses?: boolean;
   readonly signal: AbortSignal;
@@ -55,13 +57,18 @@ export interface RunOverview {
 export async function* runRows(
   system: ActorSystem,
   name: string,
-  { prefix, showsPauses, signal, ...filter }: TypedFilter,
+  { prefix, showsPauses, endedBefore, signal, ...filter }: TypedFilter,
 ): AsyncGenerator<RunRow> {
   const search = runSearch(hostOf(system), name, signal);
-  const lists = parsePrefixes(prefix).map((prefix) => findRuns(search, { ...filter, prefix }));
+  // No index knows of ends, but a run that has ended before a time has also started before it.
+  const query = endedBefore === undefined
+    ? filter
+    : { ...filter, after: filter.after ?? { id: "", startedAt: endedBefore }, limit: Infinity };
+  const lists = parsePrefixes(prefix).map((prefix) => findRuns(search, { ...query, prefix }));
   let left = filter.limit ?? Infinity;
   const runs = showsPauses && !filter.paused ? readPauses(search, merged(lists)) : merged(lists);
   for await (const run of runs) {
+    if (endedBefore !== undefined && (run.endedAt ?? Infinity) >= endedBefore) continue;
     yield showsPauses || filter.paused ? rowWithPause(run) : rowOf(run);
     left--;
     if (left === 0) return;

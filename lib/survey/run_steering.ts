@@ -1,16 +1,26 @@
 /**
- * Retries and cancels a run for the command and the live page, and says what has come of it.
+ * Retries, cancels and deletes a run for the command and the live page, and tells the outcome.
  *
  * @module
  */
 
-import { runSearch } from "../entity/workflow_support.ts";
-import { PulsingRuntimeError } from "../errors.ts";
+import { entity } from "../entity/entity.ts";
+import { WORKFLOW_PREFIX } from "../entity/key.ts";
+import { runSearch, searchPauses } from "../entity/workflow_support.ts";
+import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
+import { effectOfFailedCall } from "../failed_calls.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { hostOf } from "../system/services/service_host.ts";
+import { type ConditionalChange, meetsCondition } from "../workflow/run/run_condition.ts";
 import { hasEnded, pauseOf, type RunSummary } from "../workflow/run/run_fields.ts";
 import { workflow } from "../workflow/workflow.ts";
-import type { RunAddress, RunPause, WorkflowRun } from "../workflow/workflow_types.ts";
+import type {
+  RunAddress,
+  RunPause,
+  RunRow,
+  RunState,
+  WorkflowRun,
+} from "../workflow/workflow_types.ts";
 import { sleep } from "../world/clock.ts";
 import { shownKey } from "./entity_queries.ts";
 import { timeLimit } from "./timeout_signal.ts";
@@ -28,6 +38,15 @@ export interface SteeredRun extends RunAddress {
   readonly force: boolean;
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
+}
+
+/** What a bulk command does to its runs. */
+export type Verb = ConditionalChange["verb"];
+
+/** A change of many runs, and the filter that has listed them. */
+export interface BulkChange extends Omit<SteeredRun, "id" | "signal"> {
+  readonly verb: Verb;
+  readonly filter: { readonly state: readonly RunState[]; readonly paused?: true | undefined };
 }
 
 /**
@@ -63,25 +82,91 @@ export async function cancelRun(
   return pauseOf(await steer(system, run, "cancel"));
 }
 
+/** Changes a listed run, unless it no longer matches. `"paused"` means that it stays paused. */
+export async function changeListedRun(
+  system: ActorSystem,
+  { id, state, startedAt, endedAt, paused }: RunRow,
+  { verb, filter, ...options }: BulkChange,
+): Promise<"changed" | "skipped" | "paused"> {
+  const run = { ...options, id, signal: hostOf(system).ended };
+  const mustBePaused = filter.paused ?? verb === "retry";
+  const states = verb === "retry" ? [state] : filter.state;
+  const condition = { startedAt, endedAt, states, mustBePaused };
+  if (!await changeRepeatedly(system, run, { verb, force: run.force, condition })) return "skipped";
+  if (paused === undefined || verb === "delete") return "changed";
+  return pauseOf(await afterReplay(system, run)) ? "paused" : "changed";
+}
+
+/** Repeats a change while its run moves or has messages to deliver. The condition makes that safe. */
+async function changeRepeatedly(
+  system: ActorSystem,
+  run: SteeredRun,
+  change: ConditionalChange,
+): Promise<boolean> {
+  const { clock } = hostOf(system);
+  const deadline = clock.now() + run.timeoutMs;
+  const pauses = searchPauses();
+  let { condition } = change;
+  for (;;) {
+    try {
+      return await changeIf(system, run, { ...change, condition });
+    } catch (error) {
+      const hasUnsent = isPulsingError(error, "wrong-state") && error.retryable;
+      const effect = hasUnsent ? "maybe-done" : effectOfFailedCall(error);
+      if (effect === undefined || clock.now() >= deadline) throw error;
+      // A delete first cancels a run that has a parent, a child or a slot.
+      if (change.verb === "delete" && effect === "maybe-done") {
+        condition = { ...condition, states: [...condition.states, "cancelled"] };
+      }
+    }
+    await sleep(clock, pauses.next(), run.signal);
+  }
+}
+
+/** Hosts up to 0.3.0 cannot check a condition, so it is checked here, just before the call. */
+async function changeIf(
+  system: ActorSystem,
+  run: SteeredRun,
+  change: ConditionalChange,
+): Promise<boolean> {
+  const { timeoutMs, signal } = run;
+  const proxy = entity(WORKFLOW_PREFIX + run.workflow).at(run.id, { system }).$any();
+  try {
+    return await proxy.$with({ timeoutMs, signal })["changeIf"]?.(change);
+  } catch (error) {
+    if (!isPulsingError(error, "method-not-found")) throw error;
+  }
+  const { verb, force, condition } = change;
+  if (!meetsCondition(await summaryOf(system, run), condition)) return false;
+  const handle = handleOf(system, run);
+  await (verb === "delete" ? handle.$delete() : handle[verb]({ force }));
+  return true;
+}
+
 /** Calls a run, and waits for the replay that the call has caused, which may pause it or end a pause. */
 async function steer(
   system: ActorSystem,
   run: SteeredRun,
   method: "retry" | "cancel",
 ): Promise<RunSummary> {
-  const services = hostOf(system);
-  const { clock } = services;
-  const { workflow: name, id, force, ...options } = run;
-  await handleOf(system, run)[method]({ force });
+  await handleOf(system, run)[method]({ force: run.force });
+  return await afterReplay(system, run);
+}
+
+async function afterReplay(system: ActorSystem, run: SteeredRun): Promise<RunSummary> {
+  const { clock } = hostOf(system);
   const deadline = clock.now() + TRY_MS;
   for (;;) {
-    await sleep(clock, POLL_MS, options.signal);
-    using limit = timeLimit(clock, `read the run after its ${method}`, options);
-    const summary: RunSummary = Object(
-      await runSearch(services, name, limit.signal).storedState(id),
-    );
+    await sleep(clock, POLL_MS, run.signal);
+    const summary = await summaryOf(system, run);
     if (!isReplaying(summary) || clock.now() >= deadline) return summary;
   }
+}
+
+async function summaryOf(system: ActorSystem, run: SteeredRun): Promise<RunSummary> {
+  const services = hostOf(system);
+  using limit = timeLimit(services.clock, "read the state of the run", run);
+  return Object(await runSearch(services, run.workflow, limit.signal).storedState(run.id));
 }
 
 function handleOf(system: ActorSystem, run: SteeredRun): WorkflowRun {

@@ -51,6 +51,7 @@ import type { ChildCommand, ChildEnd } from "./children/child_commands.ts";
 import type { Limiter } from "./limits/limiter.ts";
 import type { RunTicket, RunTicketChange } from "./limits/tickets.ts";
 import type { JournalRecord, StoredOutput } from "./journal/journal_records.ts";
+import type { ConditionalChange } from "./run/run_condition.ts";
 import type { RunSummary } from "./run/run_fields.ts";
 import type { RunKeeper } from "./run/run_keeper.ts";
 import type {
@@ -262,6 +263,9 @@ function runClass(definition: WorkflowDefinition) {
     }
     forceRetry() {
       return this.#keeper.retry("forced");
+    }
+    changeIf(change: ConditionalChange) {
+      return this.#keeper.changeIf(change);
     }
     report(report: Report) {
       return this.#keeper.report(report);

@@ -40,6 +40,9 @@ export interface WorkflowOptions<Args extends unknown[] = unknown[]> extends
   /**
    * Milliseconds after which a run that has ended is deleted. Its id can then be started again.
    *
+   * A new or shorter time does not apply to runs that have already ended. Delete those with
+   * `pulsing workflow NAME --delete --older-than 30d`.
+   *
    * @default Infinity
    */
   readonly keepMs?: number;

@@ -19,7 +19,12 @@ export type Variables = Readonly<Record<string, string>>;
 /** Starts a command. Arguments that are given as one text are split at spaces. */
 export type Pulsing = (
   args: string | readonly string[],
-  options?: { readonly env?: Variables; readonly input?: string | Uint8Array },
+  options?: {
+    readonly env?: Variables;
+    readonly input?: string | Uint8Array;
+    /** In this process: a person, who is called when the command waits for what they type. */
+    readonly answer?: () => string | Promise<string>;
+  },
 ) => RunningCommand;
 
 // deno-lint-ignore no-explicit-any -- what a command has printed
@@ -78,7 +83,7 @@ export function inThisProcess(
   clock: Clock = systemClock,
   columns: number | undefined = undefined,
 ): Pulsing {
-  return (args, { env, input = "" } = {}) => {
+  return (args, { env, input = "", answer } = {}) => {
     const [running, end] = [new RunningCommand(), new AbortController()];
     running.signal = () => end.abort();
     running.code = runCommandLine(wordsOf(args), {
@@ -88,7 +93,9 @@ export function inThisProcess(
       size: () => columns === undefined ? undefined : { columns, rows: 40 },
       write: (text) => Promise.resolve(void (running.stdout += text)),
       writeError: (text) => running.stderr += text,
+      isInteractive: () => answer !== undefined,
       async *input() {
+        if (answer) yield new TextEncoder().encode(await answer());
         yield typeof input === "string" ? new TextEncoder().encode(input) : input;
       },
       readFile,

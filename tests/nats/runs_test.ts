@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
+import { checkBulk } from "../cli/bulk_rules.ts";
 import { skip, test as testAnywhere } from "../harness.ts";
 import { checkFinding, checkValues, startNode } from "../workflow/finding_rules.ts";
 import { pause } from "../workflow/rig.ts";
@@ -22,6 +23,7 @@ function storageAt({ address: servers }: NatsProcess) {
 test("nats: runs are found by a scan, and their values may be as large as the server allows", async (usual) => {
   await using large = await NatsProcess.start(["-js"], "max_payload: 4MB");
   await checkFinding(storageAt(usual));
+  await checkBulk(storageAt(large));
   await checkValues(storageAt(usual), 1_000_000, 1_048_576);
   await checkValues(storageAt(large), 4_000_000, 4 * 1_048_576);
 });

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { scriptOfAllParts } from "../../lib/cli/postgres_parts.ts";
+import { checkBulk } from "../cli/bulk_rules.ts";
 import { skip, test as testAnywhere } from "../harness.ts";
 import { isLong } from "../tools/test_length.ts";
 import {
@@ -30,6 +31,7 @@ test("postgres: list and counts show each change through PgBouncer, and use the 
   await checkFinding(storageAt(bouncer.url));
   assert.deepEqual(await server.sql("SELECT count(*) FROM pulsing.runs"), [{ count: 18 }]);
   await checkPausedFilter(storageAt(bouncer.url));
+  await checkBulk(storageAt(bouncer.url, { schema: "bulk" }));
   if (isLong) await checkManyRuns(storageAt(bouncer.url, { schema: "many" }));
 });
 

@@ -21,6 +21,8 @@ export class Rig implements AsyncDisposable {
   body: Body;
   /** The `version` that nodes get when they start. */
   version: number | undefined;
+  /** The `keepMs` that nodes get when they start, in place of the first one. */
+  keepMs: number | undefined;
   readonly warnings: string[] = [];
 
   constructor(body: Body) {
@@ -43,6 +45,7 @@ export class Rig implements AsyncDisposable {
         pul.workflow("w", rig.body, {
           ...options,
           ...(rig.version && { version: rig.version }),
+          ...(rig.keepMs && { keepMs: rig.keepMs }),
           system,
         }),
       ...init,

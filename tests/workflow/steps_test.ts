@@ -192,6 +192,26 @@ test("the end of a run aborts its open steps, and keepMs deletes it", async () =
   assert.equal((await rig.at().status()).state, "not-started");
 });
 
+test("a new or shorter keepMs deletes no run that ended before", async () => {
+  for (const before of [{}, { keepMs: 30 * DAY }]) {
+    await using rig = await Rig.start(() => 1, before);
+    const old = await rig.started();
+    await old.result();
+    rig.keepMs = DAY;
+    await rig.deploy(rig.body);
+    await rig.at("new").start();
+    await rig.at("new").result();
+    // No call that wakes the run gives it the new time.
+    await old.start();
+    await old.cancel();
+    await assert.rejects(old.send("late"), { kind: "wrong-state" });
+    await assert.rejects(old.retry(), { kind: "wrong-state" });
+    await rig.cluster.skip(2 * DAY);
+    await rig.until("not-started", "new");
+    assert.equal(await old.result(), 1);
+  }
+});
+
 test("a run that waits leaves memory without its finally, and thirty days take few turns", async () => {
   let [replays, finals] = [0, 0];
   await using rig = await Rig.start(async (run) => {

@@ -16,6 +16,7 @@ import { CommandError } from "../exit_codes.ts";
 import { wholeValuesOf } from "../input_values.ts";
 import { familyReport, sendCommands } from "../text/run_family.ts";
 import { countTable, runReport, runTable, workflowTable } from "../text/workflow_tables.ts";
+import { bulkRequest, filterOf, FILTERS, runBulk } from "./workflow_bulk.ts";
 
 /** Rows of a table without `--limit`. JSON has no such bound, since it is not kept in memory. */
 const DEFAULT_ROWS = 100;
@@ -29,24 +30,31 @@ interface Found extends Invocation {
 
 const ACTIONS = {
   send: { run: send, words: 2, flags: ["send", "value", "event-id"] },
-  cancel: { run: cancel, words: 2, flags: ["cancel", "force"] },
-  retry: { run: retry, words: 2, flags: ["retry", "force"] },
-  delete: { run: remove, words: 2, flags: ["delete"] },
+  cancel: { run: cancel, words: 2, flags: ["cancel", "force", "yes"] },
+  retry: { run: retry, words: 2, flags: ["retry", "force", "yes"] },
+  delete: { run: remove, words: 2, flags: ["delete", "yes"] },
   counts: { run: count, words: 1, flags: ["counts", "prefix"] },
   show: { run: show, words: 2, flags: ["limit"] },
-  list: { run: list, words: 1, flags: ["state", "paused", "prefix", "limit"] },
+  list: { run: list, words: 1, flags: [...FILTERS, "limit"] },
 } satisfies Record<string, Action<Found>>;
+
+/** Without an id, these actions work on all runs that match. */
+const BULK_VERBS = ["cancel", "retry", "delete"] as const;
 
 export const workflow: Command = {
   name: "workflow",
   usage: "[name] [id]",
-  summary: "List the runs of a workflow; show, answer, cancel or retry one",
+  summary: "List, show, answer, retry, cancel or delete the runs of a workflow",
   details:
-    "Without a name, lists the workflows. With one, lists its runs, the newest first; with an id, shows that run with its arguments, steps, results and errors. An id is a word, or a JSON list of strings.",
+    "Without a name, lists the workflows. With one, lists its runs, the newest first; with an id, shows that run with its arguments, steps, results and errors. An id is a word, or a JSON list of strings. Without an id, --retry, --cancel and --delete work on all runs that match --state, --prefix, --paused and --older-than. They need at least one of these filters, print the count, and ask before they begin.",
   flags: {
-    state: { value: "a,b", help: `List only the runs in these states: ${RUN_STATES.join(", ")}` },
-    paused: { help: "List only the runs that do not fit their code, each with the reason" },
+    state: { value: "a,b", help: `Only the runs in these states: ${RUN_STATES.join(", ")}` },
+    paused: { help: "Only the runs that do not fit their code; a list has the reasons" },
     prefix: { value: "id", help: "Only the runs of this tenant, or with this id prefix" },
+    "older-than": {
+      value: "time",
+      help: "Only the runs that ended longer ago than this, such as 30d",
+    },
     counts: { help: "Count the runs in each state" },
     limit: {
       value: "n",
@@ -68,6 +76,7 @@ export const workflow: Command = {
         "With --cancel: skip the clean-up. With --retry: go on without the recorded steps that prevent the retry or keep the run paused; their work may be done again",
     },
     delete: { help: "Delete the run; its catch and finally blocks do not run" },
+    yes: { help: "Retry, cancel or delete all runs that match without asking" },
   },
   examples: {
     "Find the runs that have failed": "workflow refund --state failed",
@@ -78,10 +87,12 @@ export const workflow: Command = {
     "Send a run the event that it waits for":
       "workflow refund order-7 --send approval --value true",
     "Try the failed step of a run again": "workflow refund order-7 --retry",
+    "Retry all runs that have failed": "workflow refund --retry --state failed",
+    "Delete old runs from a script": "workflow refund --delete --older-than 30d --yes",
   },
   async run(invocation) {
     const { words: [name, id = ""], output, terminal: { signal }, timeoutMs, visit } = invocation;
-    const action = chooseAction<Found>(ACTIONS, invocation, ["a workflow", "run id"]);
+    const action = actionOf(invocation);
     const repeated = ["send", "value"].find((flag) => invocation.args.all(flag).length > 1);
     if (repeated) throw new CommandError("usage", `Cannot use --${repeated} twice: send one event`);
     // An event without a value would decline an approval.
@@ -104,16 +115,28 @@ export const workflow: Command = {
     }
     workflowNamed(name); // checks the name
     await findWorkflow(system, name, { timeoutMs, signal });
-    await action.run({ ...invocation, name, id, system });
+    await action({ ...invocation, name, id, system });
   },
 };
 
+/** Checks the flags before the command connects. An empty id is an id, and never means all runs. */
+function actionOf(invocation: Invocation): Action<Found>["run"] {
+  const { args, words } = invocation;
+  const nouns = ["a workflow", "run id"] as const;
+  const verb = BULK_VERBS.find((one) => args.has(one));
+  if (verb === undefined || words.length !== 1) {
+    return chooseAction<Found>(ACTIONS, invocation, nouns).run;
+  }
+  const request = bulkRequest(verb, invocation);
+  const run = (found: Found) => runBulk({ ...found, ...request });
+  const bulk = { run, words: 1, flags: [...ACTIONS[verb].flags, ...FILTERS] };
+  return chooseAction<Found>({ ...ACTIONS, [verb]: bulk }, invocation, nouns).run;
+}
+
 async function list(found: Found): Promise<void> {
-  const { args, system, name, output, terminal: { clock, signal } } = found;
+  const { args, system, name, output, terminal: { clock } } = found;
   const limit = limitOf(found);
-  const filter = { state: args.choices("state", RUN_STATES), prefix: args.text("prefix"), limit };
-  const paused = args.has("paused") || undefined;
-  const runs = runRows(system, name, { ...filter, paused, showsPauses: !output.isJson, signal });
+  const runs = runRows(system, name, { ...filterOf(found), limit, showsPauses: !output.isJson });
   if (output.isJson) {
     for await (const row of runs) await output.value(row);
     return;

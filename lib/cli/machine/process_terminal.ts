@@ -29,6 +29,7 @@ export async function runAsProcess(
       stderr.write(text);
     },
     errorColumns: () => stderr.isTTY ? stderr.columns || 80 : undefined,
+    isInteractive: () => stderr.isTTY && process.stdin.isTTY,
     input: () => process.stdin,
     readFile,
     onInput,

@@ -11,7 +11,7 @@ import type { Envelope } from "../../actor/calls/envelope.ts";
 import { currentEnvelope } from "../../actor/current_call.ts";
 import { attachSideWork, type SideWork } from "../../entity/workflow_support.ts";
 import { isPulsingError } from "../../errors.ts";
-import { checkArgument, list } from "../../options.ts";
+import { checkArgument, list, oneOf } from "../../options.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { randomId } from "../../world/random.ts";
 import { NodeAttempts } from "../attempt/node_attempts.ts";
@@ -55,6 +55,7 @@ import {
   retryRun,
   UNCHANGED,
 } from "./run_changes.ts";
+import { type ConditionalChange, meetsCondition } from "./run_condition.ts";
 import { checkStarted, hasEnded, isOpen, pauseOf, type RunFields, TIMER } from "./run_fields.ts";
 import { RunReader } from "./run_reader.ts";
 
@@ -171,6 +172,17 @@ export class RunKeeper implements SideWork {
     }
     if (hasContinued) return Promise.resolve(); // the run's own timer has beaten the caller
     return Promise.reject(wrongState("retry", this.env.label, `it is "${state}", not "failed"`));
+  }
+
+  /** Checks a condition and changes the run in one turn. Returns whether the condition was met. */
+  async changeIf({ verb, force, condition }: ConditionalChange): Promise<boolean> {
+    checkArgument("verb", verb, oneOf("retry", "cancel", "delete"));
+    if (!meetsCondition(this.fields.state, condition)) return false;
+    if (verb === "delete") {
+      await this.beforeDelete();
+      this.env.entity.delete();
+    } else await this[verb](force ? "forced" : "usual");
+    return true;
   }
 
   /**

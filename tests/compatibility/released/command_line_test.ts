@@ -1,8 +1,12 @@
 /** Nodes of the release accept the command line, although they know neither visitors nor reports. */
 
 import assert from "node:assert/strict";
+import { summary } from "../../cli/bulk_rules.ts";
 import { inThisProcess } from "../../cli/running_command.ts";
+import { temporaryFolder } from "../../tools/temporary_folder.ts";
 import { isLong } from "../../tools/test_length.ts";
+import type { start } from "./bulk_host.ts";
+import { startNode } from "./node_process.ts";
 import { startWithRelease, test } from "./release.ts";
 
 const CLUSTERS = {
@@ -31,3 +35,21 @@ for (const [kind, options] of Object.entries(CLUSTERS)) {
     assert.equal((await pulsing("call system/core members").values())[0].length, 1);
   });
 }
+
+test("bulk commands keep to their filters on a host of 0.3.0, which knows only some", async () => {
+  await using folder = await temporaryFolder();
+  const program = new URL("./bulk_host.ts", import.meta.url);
+  await using old = await startNode<typeof start>("0.3.0", program, folder.path);
+  const pulsing = inThisProcess({ PULSING_SEEDS: old.addr });
+  const bulk = async (words: string) => (await pulsing(`workflow w --yes ${words}`).values())[0];
+  assert.equal((await bulk("--delete --paused")).matched, 0);
+  assert.equal((await bulk("--cancel --force --prefix c")).cancelled, 1);
+  assert.equal((await bulk("--delete --older-than 1h")).matched, 0);
+  const answer = () => old.host.fail("a").then(() => "y\n");
+  assert.deepEqual(
+    await pulsing("workflow w --delete --state running,waiting", { answer }).values(),
+    summary({ matched: 2, deleted: 1, skipped: 1 }),
+  );
+  assert.equal((await bulk("--retry --state failed")).retried, 1);
+  assert.deepEqual((await pulsing("workflow w").values()).map(({ id }) => id), ["c", "a"]);
+});

@@ -1,0 +1,169 @@
+/**
+ * `pulsing workflow NAME --retry | --cancel | --delete` without an id.
+ *
+ * The runs are listed once, before the question. So the command changes no run that it has not
+ * counted, and never meets a run twice.
+ *
+ * @module
+ */
+
+import { isPulsingError } from "../../errors.ts";
+import { parseKey, shownKey } from "../../survey/entity_queries.ts";
+import { RUN_STATES, runRows, type TypedFilter } from "../../survey/run_lists.ts";
+import { changeListedRun, type Verb } from "../../survey/run_steering.ts";
+import { findWorkflow, shownState } from "../../survey/workflow_queries.ts";
+import type { ActorSystem } from "../../system/actor_system.ts";
+import type { ListedState, RunRow } from "../../workflow/workflow_types.ts";
+import type { Invocation } from "../command.ts";
+import { CommandError } from "../exit_codes.ts";
+import { linesOf } from "../input_values.ts";
+import { Progress } from "../progress.ts";
+
+/** The flags that select runs. */
+export const FILTERS: readonly string[] = ["state", "prefix", "paused", "older-than"];
+
+const OPEN_STATES: readonly ListedState[] = ["queued", "running", "waiting"];
+
+/** How many runs are changed at a time. The others wait in the list. */
+const MAX_IN_FLIGHT = 64;
+
+/** Each verb's participle, and the states of the runs that it can change. */
+const VERBS: Record<Verb, { readonly done: string; readonly states: readonly ListedState[] }> = {
+  retry: { done: "retried", states: ["failed", "waiting"] }, // a paused run is waiting
+  cancel: { done: "cancelled", states: OPEN_STATES },
+  delete: { done: "deleted", states: RUN_STATES },
+};
+
+/** A checked command line. */
+export interface BulkRequest {
+  readonly verb: Verb;
+  readonly filter: TypedFilter & { readonly state: readonly ListedState[] };
+}
+
+type Bulk = Invocation & BulkRequest & { readonly name: string; readonly system: ActorSystem };
+type Tally = Record<"changed" | "skipped" | "paused" | "errors" | "left", number>;
+
+/** Reads the flags that select runs. */
+export function filterOf({ args, terminal: { clock, signal } }: Invocation): BulkRequest["filter"] {
+  const ageMs = args.durationMs("older-than", 0);
+  const paused = args.has("paused") || undefined;
+  const state = (args.choices("state", RUN_STATES) ?? RUN_STATES)
+    .filter((one) => !paused || one === "waiting")
+    .filter((one) => ageMs === 0 || !OPEN_STATES.includes(one));
+  const endedBefore = ageMs === 0 ? undefined : Math.max(0, Math.floor(clock.wallTime() - ageMs));
+  return { state, prefix: args.text("prefix"), paused, endedBefore, signal };
+}
+
+/** @throws {CommandError} The flags may select other runs than were meant, or nobody can confirm. */
+export function bulkRequest(verb: Verb, invocation: Invocation): BulkRequest {
+  const { args, terminal } = invocation;
+  const misused = (why: string) => new CommandError("usage", `Cannot use --${verb}: ${why}`);
+  if (!FILTERS.some((flag) => args.has(flag))) {
+    throw misused(`expected a run id, or one of --${FILTERS.join(", --")}`);
+  }
+  const repeated = FILTERS.find((flag) => args.all(flag).length > 1);
+  if (repeated) throw misused(`--${repeated} is given twice`);
+  const filter = filterOf(invocation);
+  if (filter.prefix !== undefined && parseKey(filter.prefix).length === 0) {
+    throw misused("--prefix is empty");
+  }
+  const state = filter.state.filter((one) => VERBS[verb].states.includes(one));
+  if (state.length === 0) {
+    const hint = args.has("older-than") ? ", --older-than selects runs that have ended" : "";
+    throw misused(`no run that matches these filters can be ${VERBS[verb].done}${hint}`);
+  }
+  if (!args.has("yes") && !terminal.isInteractive?.()) {
+    throw misused("there is no terminal to confirm on, add --yes");
+  }
+  return { verb, filter: { ...filter, state } };
+}
+
+/** Counts, asks, changes the runs, and prints a summary, also after an interruption. */
+export async function runBulk(bulk: Bulk): Promise<void> {
+  const { verb, output } = bulk;
+  const rows = await select(bulk);
+  if (rows.length > 0) await confirm(bulk, rows);
+  const tally = { changed: 0, skipped: 0, paused: 0, errors: 0, left: rows.length };
+  try {
+    await changeAll(bulk, rows, tally);
+  } finally {
+    const { changed, ...others } = tally;
+    const summary = { matched: rows.length, [VERBS[verb].done]: changed, ...others };
+    await output.result(summary, () => [[figuresOf(summary) || "No run matches."]]);
+  }
+  if (verb === "cancel" && tally.paused > 0) {
+    output.note("A paused run is cancelled when it continues, or at once with --force.");
+  }
+  const failures = tally.errors + (verb === "retry" ? tally.paused : 0);
+  if (failures === 0) return;
+  const why = tally.errors > 0 ? "see the errors above" : "--paused shows why they stay paused";
+  throw new CommandError("failed", `Cannot ${verb} ${failures} of ${rows.length} runs: ${why}`);
+}
+
+async function select(bulk: Bulk): Promise<RunRow[]> {
+  const { system, name, verb, filter } = bulk;
+  using progress = new Progress(bulk);
+  const rows: RunRow[] = [];
+  for await (const row of runRows(system, name, { ...filter, showsPauses: verb !== "delete" })) {
+    if (verb !== "retry" || shownState(row) !== "waiting") rows.push(row);
+    progress.show(`${rows.length} found`, NaN);
+  }
+  // Retried runs queue in their old order. Other verbs empty the queue before they free slots.
+  return verb === "retry" ? rows.reverse() : rows;
+}
+
+async function confirm(bulk: Bulk, rows: readonly RunRow[]): Promise<void> {
+  const { args, verb, name, output, terminal } = bulk;
+  const states = [...Map.groupBy(rows, shownState)].map(([state, all]) => `${all.length} ${state}`);
+  const runs = `${rows.length} ${rows.length === 1 ? "run" : "runs"} of "${name}"`;
+  const manner = args.has("force") ? " by force" : "";
+  output.note(`About to ${verb} ${runs}${manner}: ${states.join(", ")}.`);
+  if (args.has("yes")) return;
+  terminal.writeError("Continue? [y/N] ");
+  const { value: answer = "" } = await linesOf(terminal).next();
+  if (/^y(es)?$/i.test(answer.trim())) return;
+  throw new CommandError("failed", `Cannot ${verb} ${runs}: it was not confirmed`);
+}
+
+/** Ctrl+C lets the calls in flight finish, since a delete may have only cancelled its run so far. */
+async function changeAll(bulk: Bulk, rows: readonly RunRow[], tally: Tally): Promise<void> {
+  const { system, name, verb, filter, args, output, timeoutMs, terminal: { signal } } = bulk;
+  const change = { workflow: name, verb, filter, force: args.has("force"), timeoutMs };
+  using progress = new Progress(bulk);
+  const work = async (queue: Iterable<RunRow>) => {
+    for (const row of queue) {
+      signal.throwIfAborted();
+      tally.left--;
+      try {
+        const outcome = await changeListedRun(system, row, change);
+        tally[outcome]++;
+      } catch (thrown) {
+        tally.errors++;
+        progress.clear();
+        output.error(thrown, `  run: ${shownKey(row.id)}`, { id: row.id });
+        // Without a host, each of the remaining runs would wait for its timeout.
+        const hasAnswered = isPulsingError(thrown, "wrong-state");
+        if (!hasAnswered) await findWorkflow(system, name, { timeoutMs, signal });
+      }
+      progress.show(`${tally.left} of ${rows.length} left`, 1 - tally.left / rows.length);
+    }
+  };
+  for (const generation of parentsFirst(rows)) {
+    const queue = generation.values();
+    const workers = Array.from({ length: MAX_IN_FLIGHT }, () => work(queue));
+    await Promise.allSettled(workers);
+    await Promise.all(workers); // throws the first failure
+  }
+}
+
+/** Groups runs by their depth. A parent would react to the end of its child, usually by failing. */
+function parentsFirst(rows: readonly RunRow[]): RunRow[][] {
+  const byDepth = Map.groupBy(rows, ({ id, parent }) => parent === undefined ? 0 : id.length);
+  return [...byDepth].sort(([one], [other]) => one - other).map(([, generation]) => generation);
+}
+
+/** `matched: 3, deleted: 2, skipped: 1`, without the figures that are 0. */
+function figuresOf(summary: Readonly<Record<string, number>>): string {
+  const figures = Object.entries(summary).filter(([, count]) => count > 0);
+  return figures.map(([word, count]) => `${word}: ${count}`).join(", ");
+}

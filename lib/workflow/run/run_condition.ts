@@ -1,0 +1,33 @@
+/**
+ * The condition under which a bulk command changes a run that it has listed some time before.
+ *
+ * @module
+ */
+
+import type { RunState } from "../workflow_types.ts";
+import { pauseOf, type RunSummary } from "./run_fields.ts";
+
+/** The argument of the remote method `changeIf`. The names of all fields are fixed by the wire. */
+export interface ConditionalChange {
+  readonly verb: "retry" | "cancel" | "delete";
+  readonly force: boolean;
+  readonly condition: RunCondition;
+}
+
+/** What must still be true of a listed run. */
+export interface RunCondition {
+  /** The listed start, which tells the run from a later one with the same id. */
+  readonly startedAt: number;
+  /** The listed end, if any. A run that was retried since has another end, or none. */
+  readonly endedAt: number | undefined;
+  readonly states: readonly RunState[];
+  /** Whether a waiting run has to be paused. */
+  readonly mustBePaused: boolean;
+}
+
+export function meetsCondition(run: RunSummary, condition: RunCondition): boolean {
+  if (run.startedAt !== condition.startedAt) return false;
+  if (condition.endedAt !== undefined && run.endedAt !== condition.endedAt) return false;
+  if (condition.mustBePaused && run.state === "waiting" && !pauseOf(run)) return false;
+  return condition.states.includes(run.state);
+}
