@@ -30,15 +30,7 @@ import type { DatabaseSync } from "node:sqlite";
 import { type Clock, sleep } from "../world/clock.ts";
 import { emptyLog } from "./connection.ts";
 import { isBusy, syncFailed } from "./errors.ts";
-
-/** A sync below this time stays on the event loop, since the way to a thread would add a third. */
-const QUICK_MS = 1;
-
-/**
- * So many quick syncs in a row show a quick disk. A sync on another thread seems slow whenever the
- * machine is busy, so a longer row would keep quick disks off the event loop, at thrice the CPU time.
- */
-const QUICK_ROW = 2;
+import { SyncPlace } from "./sync_place.ts";
 
 /** How long a repair waits for other processes, and how often it tries. */
 const REPAIR_MS = 5_000;
@@ -61,11 +53,11 @@ export class LogSync {
   readonly #clock: Clock;
   /** SQLite has no locks on the log, so closing this descriptor drops none. */
   readonly #log: number;
+  readonly #place = new SyncPlace();
   #noted = 0;
   #durable = 0;
   /** What {@link LogSync.#noted} was after the last commit of this connection. */
   #lastOwn = 0;
-  #quickInARow = 0;
   #running: RunningSync | undefined = undefined;
   /** The sync that follows the running one. */
   #next: Promise<void> | undefined = undefined;
@@ -135,14 +127,13 @@ export class LogSync {
   #sync(): void | Promise<void> {
     const covers = this.#noted;
     const beganAt = this.#clock.now();
-    // Others have mostly synced their commits, and even a slow disk is quick with nothing to write.
+    // Others have mostly synced their commits.
     const hasWork = this.#lastOwn > this.#durable;
     const finish = (error: unknown) => {
-      if (this.#clock.now() - beganAt >= QUICK_MS) this.#quickInARow = 0;
-      else if (hasWork) this.#quickInARow++;
+      this.#place.note({ beganAt, endedAt: this.#clock.now(), hasWork });
       return this.#finish(covers, error);
     };
-    const finishing = this.#quickInARow >= QUICK_ROW
+    const finishing = this.#place.isOnLoop
       ? finish(this.#syncNow())
       : new Promise((resolve) => fdatasync(this.#log, resolve)).then(finish);
     if (!(finishing instanceof Promise)) return;
