@@ -1,6 +1,7 @@
 /** What a model has answered, in the form in which its step stores it. */
 
 import type { wrapLanguageModel } from "ai";
+import { isSameData } from "./plain_data.ts";
 
 /** A model in the SDK's current form. The SDK exports no name for it. */
 export type Model = ReturnType<typeof wrapLanguageModel>;
@@ -8,6 +9,14 @@ export type ModelRequest = Parameters<Model["doGenerate"]>[0];
 export type Generated = Awaited<ReturnType<Model["doGenerate"]>>;
 export type Streamed = Awaited<ReturnType<Model["doStream"]>>;
 export type ModelPart = Streamed["stream"] extends ReadableStream<infer Part> ? Part : never;
+/** A piece of a text, of reasoning, or of the input of a tool. */
+export type DeltaPart = Extract<ModelPart, { delta: string }>;
+
+/** Whether two deltas differ only in their text. */
+export function isContinuation(last: DeltaPart, next: DeltaPart): boolean {
+  return last.type === next.type && last.id === next.id &&
+    isSameData(last.providerMetadata, next.providerMetadata);
+}
 
 /** Appends a part of a stream. Deltas that follow each other become one, to keep the journal small. */
 export function appendPart(parts: ModelPart[], part: ModelPart): void {

@@ -18,6 +18,8 @@ import {
 } from "ai";
 import { controlOf } from "../workflow/run_control.ts";
 import type { StepOptions } from "../workflow/workflow_types.ts";
+import { DeltaShortcut } from "./delta_shortcut.ts";
+import { mergeDeltas, type MergePlan, ReadFailure } from "./merged_deltas.ts";
 import { modelStepOptions, restoreError } from "./model_errors.ts";
 import {
   appendPart,
@@ -52,8 +54,14 @@ type StoredAnswer = Answer & { readonly calls: readonly Verdict[] };
 /** Calls the model within its step. */
 type Ask = (
   request: ModelRequest & { abortSignal: AbortSignal },
-  show: (parts: ReadableStream<ModelPart>) => Promise<void>,
+  output: Output,
 ) => Promise<Answer>;
+
+/** Where a step shows an answer, and the tools that the answer may call. */
+interface Output {
+  readonly tools: ToolSet;
+  readonly show: Show;
+}
 
 /** Wraps a model so that each of its calls is a step. */
 export function durableModel(given: Exclude<LanguageModel, string>, plan: ModelPlan): Model {
@@ -61,9 +69,9 @@ export function durableModel(given: Exclude<LanguageModel, string>, plan: ModelP
     model: given,
     middleware: {
       async wrapGenerate({ model, params }) {
-        const answer = await answerTo(params, plan, async (request, show) => {
+        const answer = await answerTo(params, plan, async (request, output) => {
           const result = await model.doGenerate(request);
-          if (plan.steps.isEmitting) await show(await partsOf(result, request));
+          if (plan.steps.isEmitting) await showParts(await partsOf(result, request), output);
           return storedResult(result);
         });
         const result = "parts" in answer ? joinParts(answer.parts, answer.response) : answer;
@@ -71,10 +79,11 @@ export function durableModel(given: Exclude<LanguageModel, string>, plan: ModelP
       },
 
       async wrapStream({ model, params }) {
-        const answer = await answerTo(params, plan, async (request, show) => {
+        const answer = await answerTo(params, plan, async (request, output) => {
           const { stream, response } = await model.doStream(request);
           const parts: ModelPart[] = [];
-          await show(recording(stream, parts, request.abortSignal));
+          const read = recording(stream, parts, request.abortSignal);
+          await showMerged({ read, onNextTick: controlOf(plan.steps.run).onNextTick }, output);
           return { parts, response };
         });
         const stream = "parts" in answer
@@ -114,10 +123,7 @@ async function takeStep(request: ModelRequest, plan: ModelPlan, ask: Ask): Promi
     return await steps.take<StoredAnswer>(name, async ({ signal: abortSignal }, show) => {
       const active = activeTools(request);
       const tools = declarationsOf(plan.tools, active);
-      const answer = await ask(
-        { ...request, abortSignal },
-        (parts) => showParts(parts, { tools, show }),
-      );
+      const answer = await ask({ ...request, abortSignal }, { tools, show });
       return { ...answer, calls: await verdicts.judge(contentOf(answer), active) };
     }, withSignal(modelStepOptions(options), request.abortSignal));
   } catch (error) {
@@ -152,7 +158,7 @@ async function partsOf(
 }
 
 /**
- * Passes parts on and keeps them. It fails if the stream ends before the answer does.
+ * Returns a function that reads and keeps the next part. It fails if the stream ends too early.
  *
  * The provider has the signal too, but on Deno a `fetch` ignores its signal once its `Response` has
  * been garbage collected. Cancelling the stream still closes the connection.
@@ -161,24 +167,30 @@ function recording(
   stream: ReadableStream<ModelPart>,
   parts: ModelPart[],
   signal: AbortSignal,
-): ReadableStream<ModelPart> {
+): MergePlan["read"] {
   const reader = stream.getReader();
   const cancel = () => reader.cancel(signal.reason).catch(() => {}); // the abort may have failed it
   if (signal.aborted) void cancel();
   else signal.addEventListener("abort", cancel);
-  return new ReadableStream({
-    async pull(controller) {
-      const { done, value: part } = await reader.read();
-      if (!done) {
-        appendPart(parts, part);
-        return controller.enqueue(part);
-      }
-      if (parts.some(({ type }) => type === "finish" || type === "error")) {
-        return controller.close();
-      }
+  return async () => {
+    const { done, value: part } = await reader.read();
+    if (!done) appendPart(parts, part);
+    else if (!parts.some(({ type }) => type === "finish" || type === "error")) {
       throw new Error("Cannot read the answer of the model: its stream has ended too early");
-    },
-  });
+    }
+    return part;
+  };
+}
+
+/** Shows an answer while it arrives, in fewer chunks than it has deltas. */
+async function showMerged(source: Omit<MergePlan, "divert">, output: Output): Promise<void> {
+  const shortcut = new DeltaShortcut(output.show);
+  const parts = mergeDeltas({ ...source, divert: (part) => shortcut.take(part) });
+  try {
+    await showParts(parts, { ...output, show: (chunk) => shortcut.show(chunk) });
+  } catch (error) {
+    throw error instanceof ReadFailure ? error.cause : error;
+  }
 }
 
 /**
@@ -190,7 +202,7 @@ function recording(
  */
 async function showParts(
   parts: ReadableStream<ModelPart>,
-  { tools, show }: { readonly tools: ToolSet; readonly show: Show },
+  { tools, show }: Output,
 ): Promise<void> {
   const errors: unknown[] = [];
   const { stream } = streamText({

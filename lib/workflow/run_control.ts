@@ -6,6 +6,7 @@
  * @module
  */
 
+import { systemClock, type Timer } from "../world/clock.ts";
 import type { LogFields } from "../world/logger.ts";
 import type { WorkflowContext } from "./workflow_types.ts";
 
@@ -15,7 +16,7 @@ export const CONTROL: unique symbol = Symbol.for("pulsing.runControl");
 /** An option of steps: with `true`, the run keeps its slot in short pauses, as with `retryForMs`. */
 export const KEEPS_SLOT: unique symbol = Symbol.for("pulsing.keepsSlot");
 
-/** Stops a run in ways that its code cannot catch. Each execution has one. */
+/** Stops a run in ways that its code cannot catch, and paces its output. Each execution has one. */
 export interface RunControl {
   /**
    * Pauses the run, because the code does not fit the result of the step that has just settled.
@@ -27,6 +28,8 @@ export interface RunControl {
   /** Ends the run with an error. Never resolves. */
   fail(error: Error): Promise<never>;
   warn(message: string, fields?: LogFields): void;
+  /** Calls back when the steps of this node next emit what they hold. It outlives the execution. */
+  onNextTick(callback: () => void): Timer;
 }
 
 /** The control of a context that a test has written by hand. It has no run to stop. */
@@ -34,6 +37,7 @@ const WITHOUT_RUN: RunControl = {
   refuseResult: () => Promise.resolve(),
   fail: (error) => Promise.reject(error),
   warn: () => {},
+  onNextTick: (callback) => systemClock.setTimer(callback, 0),
 };
 
 /** Returns the control behind the first argument of a workflow. */

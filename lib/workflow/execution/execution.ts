@@ -17,6 +17,7 @@ import { currentEnvelope, outsideCalls, runAcrossTurns } from "../../actor/curre
 import { afterTicks } from "../../world/after_ticks.ts";
 import { inMicrotask } from "../../world/microtask.ts";
 import { Attempt } from "../attempt/attempt.ts";
+import { OutputTicks } from "../attempt/output_ticks.ts";
 import {
   hostsTooOld,
   insideStep,
@@ -213,6 +214,7 @@ export class Execution {
         return never();
       },
       warn: (message, fields) => this.#home.env.entity.warn(message, fields),
+      onNextTick: (callback) => this.#home.env.services.service(OutputTicks).onNext(callback),
     };
   }
 
