@@ -237,6 +237,7 @@ function define(cls: EntityClass, options: EntityOptions): EntityDefinition {
     methods,
     isNamed,
     latestVersion,
+    isWorkflow: onRequest !== undefined,
     onRequest,
     hasOwnStorage: (options.backend ?? options.backendOptions ?? options.storagePath) !== undefined,
     declaration: Symbol(),

@@ -215,6 +215,11 @@ export interface EntityDefinition
   readonly declaration: symbol;
   /** The highest version of a record that it reads as it is. Only for runs is that above `version`. */
   readonly latestVersion: number;
+  /**
+   * Whether the class stores a workflow. Its calls then have no effect before they are stored, and
+   * its lists only grow.
+   */
+  readonly isWorkflow: boolean;
   /** For the class of a workflow: the `RequestHandler` of what other programs leave in its storage. */
   readonly onRequest?:
     | ((request: StoredRequest, system: ActorSystem) => Promise<Error | undefined>)

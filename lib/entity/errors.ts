@@ -43,6 +43,11 @@ export function replaced(actor: string): PulsingRuntimeError {
   );
 }
 
+/** Whether an error says that another instance of this very entity is in the way. */
+export function isOwnConflict(error: unknown, actor: string): error is PulsingRuntimeError {
+  return isPulsingError(error, "not-owner") && error.actor === actor;
+}
+
 /** Fails the calls of an instance that has a later revision than its storage. */
 export function writesLost(actor: string): PulsingRuntimeError {
   return new PulsingRuntimeError(

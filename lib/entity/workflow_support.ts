@@ -14,6 +14,7 @@ import { currentEnvelope } from "../actor/current_call.ts";
 import type { EntityKey } from "../actor/entity_context.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import type { LogFields } from "../world/logger.ts";
+import { replaced } from "./errors.ts";
 import { RunSearch } from "./runs/run_search.ts";
 import type { ListField } from "./instance/collections/list_field.ts";
 import type { EntityCell } from "./instance/entity_cell.ts";
@@ -74,6 +75,8 @@ export interface EntityInstance {
   useLatestVersion(): void;
   /** In a turn: stores the changes so far, which then stay if the turn fails. */
   save(): Promise<void>;
+  /** Rejects so that the running call is sent again after a pause. It must have changed nothing. */
+  postponeCall(): Promise<never>;
   /** In a turn: deletes the entity. */
   delete(): void;
   /** Reads a range of a list in pages of a bounded size. The event loop runs between them. */
@@ -212,6 +215,10 @@ class CellInstance implements EntityInstance {
 
   save(): Promise<void> {
     return this.#cell.entity.save();
+  }
+
+  postponeCall(): Promise<never> {
+    return Promise.reject(replaced(this.#cell.label));
   }
 
   delete(): void {

@@ -109,8 +109,9 @@ export class NodeList {
     this.#hasWarned = true;
     const { address, schemaName: schema } = this.#client.options;
     this.#node.logger.warn(
-      "another cluster uses the same storage, so timers and steps may run twice: let the nodes " +
-        'reach each other and join them with "discovery", or give each cluster its own "schema"',
+      "another cluster uses the same storage, so timers of entities may run twice and only one " +
+        'cluster can open a queue: if that matters, join the nodes with "discovery", or give each ' +
+        'cluster its own "schema"',
       { address, schema, nodeId: found[0] },
     );
   }

@@ -86,6 +86,16 @@ export const entityStorageChecks: Readonly<Record<string, EntityStorageCheck>> =
     await expectDue(one, 10, []);
   },
 
+  async "a fence refuses the next write, and keeps the record"(one, other) {
+    if (other.fence === undefined) return;
+    await other.fence("a");
+    const first = await one.store("a", recordOf(1, 5), 0) ?? 0;
+    await other.fence("a");
+    expect("a write after a fence", await one.store("a", recordOf(2), first), undefined);
+    await expectRecord(one, "a", { ...recordOf(1), revision: (await other.load("a"))?.revision });
+    await expectDue(one, 10, [["a", 5]]);
+  },
+
   async "of concurrent writes exactly one is stored"(one, other) {
     for (let round = 0, revision = 0; round < 5; round++) {
       const writes = [one, other, one, other].map((to, n) =>

@@ -26,6 +26,15 @@ export class InitialStateCall extends LocalAsk {
   }
 }
 
+/** Makes the next write of any other instance fail, if the storage can do that. */
+export async function fence({ storage, definition }: EntityHome, key: string): Promise<void> {
+  try {
+    await storage.fence?.(key);
+  } catch (error) {
+    throw storageFailed("store", labelOf(definition.name, key), error);
+  }
+}
+
 /** Reads only the revision of a record, which also works if the record is damaged. */
 export async function loadRevision(
   { storage, definition }: EntityHome,

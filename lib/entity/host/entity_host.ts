@@ -60,6 +60,7 @@ export class EntityHost implements EntityHome, BackupHost {
   readonly owners: KnownHosts;
   readonly slots: Map<string, KeySlot> = new Map();
   readonly holds: WriteHolds = new WriteHolds();
+  readonly keysToFence: Set<string> = new Set();
   readonly awake: AwakeEntities;
   readonly handover: Handover;
   readonly watchers: ChangeWatchers = new ChangeWatchers(this);
@@ -159,8 +160,7 @@ export class EntityHost implements EntityHome, BackupHost {
   }
 
   /** Refuses calls so that their senders look for the owner again. */
-  turnAway(envelopes: readonly Envelope[]): void {
-    let error: PulsingRuntimeError | undefined;
+  turnAway(envelopes: readonly Envelope[], error?: PulsingRuntimeError): void {
     for (const envelope of envelopes) {
       this.#refused.add(envelope);
       error ??= this.#whyNotHere();
@@ -344,6 +344,7 @@ export class EntityHost implements EntityHome, BackupHost {
     void this.#alarms.scan();
     this.watchers.sweep();
     this.mover?.sweep();
+    this.keysToFence.clear();
     this.indexer?.onTick(this.counts.writes);
     for (const slot of this.slots.values()) slot.check();
     if (clock.now() >= this.#sweepAt) {

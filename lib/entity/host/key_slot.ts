@@ -16,11 +16,11 @@ import type { Runnable } from "../../actor/cell/dispatcher.ts";
 import { DELETE } from "../../actor/classes/methods.ts";
 import { mailboxFull } from "../../actor/mailbox.ts";
 import { asError, isPulsingError, type PulsingRuntimeError } from "../../errors.ts";
-import { labelOf } from "../errors.ts";
+import { isOwnConflict, labelOf } from "../errors.ts";
 import type { CellSlot, EntityCell } from "../instance/entity_cell.ts";
 import { TimerCall } from "../instance/timer_run.ts";
 import type { RecordContent } from "../storage/record_codec.ts";
-import { InitialStateCall, load, loadRevision, start, wakesToDelete } from "./activation.ts";
+import { fence, InitialStateCall, load, loadRevision, start, wakesToDelete } from "./activation.ts";
 import type { EntityHost } from "./entity_host.ts";
 import { Grace } from "./grace.ts";
 
@@ -142,6 +142,10 @@ export class KeySlot implements CellSlot, Runnable {
     if (envelopes.length > 0) this.#waiting = [...envelopes, ...this.#waiting];
   }
 
+  turnAway(envelopes: readonly Envelope[], error: PulsingRuntimeError): void {
+    this.home.turnAway([...envelopes, ...this.#takeAll()], error);
+  }
+
   onStored(content: RecordContent, revision: number): void {
     this.home.onStored(this, content, revision);
   }
@@ -153,6 +157,7 @@ export class KeySlot implements CellSlot, Runnable {
   onFailure(error: Error): void {
     const isConflict = isPulsingError(error, "not-owner");
     if (isConflict) this.home.counts.conflicts++;
+    if (isConflict && this.home.definition.isWorkflow) return; // no call and no step fails
     const fields = { actor: this.#label, error, ...(isConflict && { remedy: CONFLICT_REMEDY }) };
     this.home.warn("an entity has ended because it cannot store", fields);
   }
@@ -199,6 +204,7 @@ export class KeySlot implements CellSlot, Runnable {
       const first = this.#waiting[0];
       const last = this.#waiting.at(-1);
       if (first === undefined) return;
+      if (home.keysToFence.delete(key)) await fence(home, key);
       const { version, latestVersion } = home.definition;
       const mayNeedState = first.method === DELETE && latestVersion > version;
       const isBare = mayNeedState ? !await wakesToDelete(home, key) : isBareCall(first);
@@ -357,8 +363,4 @@ function isBareCall(envelope: Envelope): boolean {
 
 function readersOf({ runner, reads }: EntityCell): number {
   return runner.openStreams + (reads?.running ?? 0);
-}
-
-function isOwnConflict(error: Error, label: string): boolean {
-  return isPulsingError(error, "not-owner") && error.actor === label;
 }

@@ -107,7 +107,10 @@ export class EntityBody implements ActorBody, TurnEnd {
     if (envelope instanceof TimerCall) return this.#runTimer(envelope);
     const result = this.#turn(envelope, () => this.#methods.run(method, envelope), this);
     if (!(result instanceof Promise)) return this.#opened(result, envelope);
-    return result.then((value) => this.#opened(value, envelope));
+    return result.then((value) => this.#opened(value, envelope), (error) => {
+      this.#cell.onCallFailed(envelope, error);
+      throw error;
+    });
   }
 
   unwrap(_envelope: Envelope, result: object): unknown {

@@ -14,7 +14,7 @@ import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { LogFields } from "../../world/logger.ts";
 import type { EntityDefinition } from "../entity_types.ts";
 import type { CallRouter } from "../entity_target.ts";
-import { labelOf } from "../errors.ts";
+import { isOwnConflict, labelOf } from "../errors.ts";
 import type { KnownHosts } from "../ownership/known_hosts.ts";
 import type { RecordCodec, RecordContent } from "../storage/record_codec.ts";
 import type { EntityStorage } from "../storage/entity_storage.ts";
@@ -40,6 +40,8 @@ export interface EntityHome {
   readonly codec: RecordCodec;
   readonly owners: KnownHosts;
   readonly holds: WriteHolds;
+  /** The keys whose next wake first interrupts their other writer. They are forgotten each second. */
+  readonly keysToFence: Set<string>;
   /** Whether the node shuts down, or has disposed of the class. */
   readonly isLeaving: boolean;
   /** Waits for the side work that has outlived its instances, when the host leaves. */
@@ -59,6 +61,8 @@ export interface CellSlot {
   post(envelope: Envelope): PulsingRuntimeError | undefined;
   /** Takes back messages that the cell will not handle. They go to the next instance. */
   requeue(envelopes: readonly Envelope[]): void;
+  /** Refuses messages and all that wait behind them. Their senders repeat them in their order. */
+  turnAway(envelopes: readonly Envelope[], error: PulsingRuntimeError): void;
   onStored(content: RecordContent, revision: number): void;
   onDeleted(): void;
   onFailure(error: Error): void;
@@ -165,7 +169,9 @@ export class EntityCell extends ActorCell {
 
   /** Where streams and read-only calls read the items of collections. */
   get storedItems(): ItemReader {
-    return this.#grace ?? this.writer;
+    if (this.#grace !== undefined) return this.#grace;
+    if (!this.home.definition.isWorkflow) return this.writer;
+    return { read: (read) => this.writer.read(read, "immutable") };
   }
 
   override get entity(): InstanceContext {
@@ -209,6 +215,14 @@ export class EntityCell extends ActorCell {
     super.post(envelope);
     // The cycle check may replace the reply. The sender has the old one, so nobody handles the new.
     if (envelope instanceof LocalAsk && envelope.reply !== reply) envelope.reply.catch(() => {});
+  }
+
+  /** Lets the sender of a failed call repeat it, if the call has certainly had no effect. */
+  onCallFailed(envelope: Envelope, error: unknown): void {
+    if (!this.#isRepeatedAfter(error)) return;
+    // A run that streams is written more often than it can be loaded, so the call would lose again.
+    if (this.isBare || this.#sideWork?.mayFence) this.home.keysToFence.add(this.key);
+    this.#slot.turnAway([envelope, ...this.takeQueued()], error);
   }
 
   /** Keeps the instance awake, and its key on this node, while some work is busy. */
@@ -277,10 +291,16 @@ export class EntityCell extends ActorCell {
     return error;
   }
 
+  /** A method of the user is never repeated: it may have had effects before its write was refused. */
+  #isRepeatedAfter(error: unknown): error is PulsingRuntimeError {
+    return this.home.definition.isWorkflow && isOwnConflict(error, this.label);
+  }
+
   #fail(error: Error): void {
     this.#slot.onFailure(error);
     if (this.state !== "running") return; // the hook that waits for the write gets the error
-    this.runner.failCalls(error);
+    // A call that may be repeated ends by itself, since only its turn knows whether it was stored.
+    if (!this.#isRepeatedAfter(error)) this.runner.failCalls(error);
     void this.stop("failed");
   }
 }

@@ -59,6 +59,9 @@ export type ReadItems = (query: ItemQuery) => Iterable<StoredItem> | AsyncIterab
 /** A read of items. No write of its instance runs until it has ended. */
 export type ItemRead<R> = (read: ReadItems) => Promise<R>;
 
+/** Whether a later write may change the items of a read. */
+type Mutability = "mutable" | "immutable";
+
 /** The revision after a write; `undefined` if the key did not have the expected one. */
 type NewRevision = number | undefined;
 
@@ -76,7 +79,7 @@ export class RecordWriter {
   #isClosed = false;
   #steps = 0;
   #lastStep: Promise<unknown> | undefined = undefined;
-  /** The write that has not begun. A later one joins it, unless a read has come between them. */
+  /** The write that has not begun. A later one joins it, unless a read or check is between them. */
   #nextWrite: Write | undefined = undefined;
   /** The reads of items. They run beside each other, and the next write waits for them. */
   #reads: Set<Promise<unknown>> | undefined = undefined;
@@ -128,13 +131,14 @@ export class RecordWriter {
   /**
    * Reads items after the earlier writes and before the later ones.
    *
-   * Rejects as `confirm` does, since the items may have been those of another instance.
+   * Rejects as `confirm` does, since the items may have been those of another instance. Immutable
+   * items are valid at any later revision, so they can be read while another instance keeps writing.
    */
-  async read<R>(read: ItemRead<R>): Promise<R> {
+  async read<R>(read: ItemRead<R>, items: Mutability = "mutable"): Promise<R> {
     if (this.#isDeleted) throw replaced(this.#access.label);
     this.#reads ??= new Set();
     const reads = this.#reads;
-    const running = this.#read(read);
+    const running = this.#read(read, items);
     this.#nextWrite = undefined;
     reads.add(running);
     try {
@@ -151,6 +155,7 @@ export class RecordWriter {
    * @throws {PulsingRuntimeError} Kind `"not-owner"`, or the error of the storage. It may also reject.
    */
   confirm(): Promise<unknown> | undefined {
+    this.#nextWrite = undefined; // or this check could fail a later call whose write is stored
     if (!this.isSettled) return this.after(() => this.#check());
     const checked = this.#check();
     return checked && this.#add(checked);
@@ -186,19 +191,23 @@ export class RecordWriter {
     void this.after(reads === undefined ? step : () => reads.then(step));
   }
 
-  async #read<R>(read: ItemRead<R>): Promise<R> {
+  async #read<R>(read: ItemRead<R>, items: Mutability): Promise<R> {
     const { storage, key, label } = this.#access;
     await this.#lastStep;
     if (this.#failure !== undefined) throw this.#failure;
     const seen = new Set<number>();
+    let isValid = false;
     try {
-      return await read(itemsOf(storage, key, this.#revision, (revision) => seen.add(revision)));
+      const result = await read(itemsOf(storage, key, this.#revision, (one) => seen.add(one)));
+      isValid = items === "immutable"
+        ? Math.min(...seen) >= this.#revision
+        : seen.size === 1 && seen.has(this.#revision);
+      return result;
     } catch (error) {
-      seen.clear();
       this.#trustedUntil = -Infinity;
       throw storageFailed("load", label, error);
     } finally {
-      if (seen.size !== 1 || !seen.has(this.#revision)) await this.#check();
+      if (!isValid) await this.#check();
     }
   }
 

@@ -19,6 +19,8 @@ export interface SideWork {
   readonly isBusy: boolean;
   /** How many times `idleMs` the entity stays awake, since waking it would be costly. At least 1. */
   readonly idleFactor?: number;
+  /** Whether another cluster does this work now, and can afford to be interrupted. */
+  readonly mayFence?: boolean;
   /**
    * Ends the work for good, because the key moves or the node shuts down. It may be called again.
    *

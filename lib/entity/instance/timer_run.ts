@@ -7,6 +7,7 @@
 import { LocalAsk } from "../../actor/calls/local_ask.ts";
 import { TraceChain } from "../../actor/calls/trace_chain.ts";
 import { loadCron } from "../cron.ts";
+import { isOwnConflict } from "../errors.ts";
 import { afterRun, delayed, earliest, retryDelayMs, type StoredTimer } from "../timer_schedule.ts";
 import type { EntityCell } from "./entity_cell.ts";
 import type { TurnEnd } from "./transactions.ts";
@@ -77,7 +78,8 @@ export class TimerRun implements TurnEnd {
     const { home: { services: { logger } }, label: actor } = this.#cell;
     const { name: timer, failures } = this.#due;
     const fields = { actor, timer, failures: failures + 1, error };
-    logger.warn("a timer failed and will run again", fields);
+    // After a conflict, the timer belongs to the instance that has stored first.
+    if (!isOwnConflict(error, actor)) logger.warn("a timer failed and will run again", fields);
     this.#delay(retryDelayMs(failures));
   }
 

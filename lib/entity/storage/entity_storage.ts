@@ -162,6 +162,13 @@ export interface EntityStorage {
     expected: number,
   ): number | undefined | Promise<number | undefined>;
   /**
+   * Gives the record of a key, if it has one, a new revision, and changes nothing else.
+   *
+   * This interrupts a node of another cluster that keeps writing a run. Without this method, a call
+   * to such a run has to fit between two of its writes.
+   */
+  fence?(key: string): void | Promise<void>;
+  /**
    * Lists the keys whose `dueAt` is at most `until`, the earliest first.
    *
    * Each node calls this once a second, and may leave the loop early. The list may lag behind the

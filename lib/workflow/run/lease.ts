@@ -19,6 +19,8 @@ const RENEW_MS_PER_LEASE = 2;
 const BATCH_MS = 500;
 /** How late a renewal may be. */
 const SLACK_MS = 2_500;
+/** In this last part of a lease, other clusters leave the record to the holder. */
+const RESERVED_MS = 2_000;
 export const SHORTEST_LEASE_MS: number = RENEW_MS + SLACK_MS;
 
 /** A lease as it is stored. The names of its fields are fixed. */
@@ -53,9 +55,7 @@ export class Lease {
 
   /** Whether a process outside of this cluster holds the lease, or has died holding it just now. */
   get isForeign(): boolean {
-    const { stored } = this;
-    if (stored === undefined || stored.until <= this.#services.clock.wallTime()) return false;
-    return !isInCluster(this.#services, stored.nodeId);
+    return foreignLease(this.#services, this.stored) !== "none";
   }
 
   /** How many replays in a row have died with their process. Read this before `hold` resets it. */
@@ -113,6 +113,22 @@ export class Lease {
     const batchedMs = delayMs - (clock.now() + delayMs) % BATCH_MS;
     this.#timer = outsideCalls(() => clock.setTimer(onDue, batchedMs));
   }
+}
+
+/**
+ * Whether a process outside of this cluster holds a lease, and whether its renewal is late.
+ *
+ * Each write from here makes the holder load the run again. A series of them could keep a late holder
+ * from renewing, and its running steps would count as lost.
+ */
+export function foreignLease(
+  services: ServiceHost,
+  lease: StoredLease | undefined,
+): "none" | "fresh" | "late" {
+  if (lease === undefined || isInCluster(services, lease.nodeId)) return "none";
+  const leftMs = lease.until - services.clock.wallTime();
+  if (leftMs <= 0) return "none";
+  return leftMs < RESERVED_MS ? "late" : "fresh";
 }
 
 /** Whether a node is this one, or a member of its cluster that is not known to be dead. */

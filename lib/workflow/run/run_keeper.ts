@@ -43,6 +43,7 @@ import type { RunTicket, StoredRunSlot } from "../limits/tickets.ts";
 import { callInBatch } from "../messages/run_calls.ts";
 import { type RunEnvironment, runEnvironment } from "../run_environment.ts";
 import type { WorkflowDefinition } from "../workflow_types.ts";
+import { foreignLease } from "./lease.ts";
 import { LoadedRun } from "./loaded_run.ts";
 import {
   acceptSlot,
@@ -87,6 +88,10 @@ export class RunKeeper implements SideWork {
 
   get idleFactor(): number {
     return this.#run?.relations?.children.idleFactor ?? 1;
+  }
+
+  get mayFence(): boolean {
+    return this.#foreignLease === "fresh";
   }
 
   start(args: unknown[]): boolean {
@@ -136,16 +141,18 @@ export class RunKeeper implements SideWork {
   /** Records the ends of children. A run that has ended ignores them, and asks again after a retry. */
   takeChildEnds(ends: readonly ChildEnd[]): Promise<void> {
     if (!isOpen(this.fields.state)) return Promise.resolve();
-    return this.#change("report to", (run) => {
+    return this.#changeAfterRenewal("report to", (run) => {
       for (const end of ends) run.relations?.children.takeEnd(end);
       return RESUME;
     });
   }
 
   /** Takes a slot, and returns whether the run has that ticket. If not, the limiter frees the slot. */
-  grant(ticket: RunTicket): Promise<boolean> {
+  grant(ticket: RunTicket): boolean | Promise<boolean> {
     const { slot } = this.fields.state;
-    if (slot?.number !== ticket.number || slot.phase === "free") return Promise.resolve(false);
+    if (slot?.number !== ticket.number || slot.phase === "free") return false;
+    // A repeated grant must not interrupt another cluster. A later audit compares the `uid`.
+    if (slot.phase === "held" && this.#foreignLease !== "none") return true;
     return this.#change("continue", (run) => {
       const hasTicket = run.journal.history.start?.uid === ticket.uid;
       if (!hasTicket || slot.phase === "held") return { ...UNCHANGED, answer: hasTicket };
@@ -154,7 +161,7 @@ export class RunKeeper implements SideWork {
   }
 
   send(name: string, value: unknown, id: string | undefined): Promise<void> {
-    return this.#change("send to", (run) => addEvent(run, { name, value, id }));
+    return this.#changeAfterRenewal("send to", (run) => addEvent(run, { name, value, id }));
   }
 
   cancel(mode: ForceMode): Promise<void> {
@@ -234,6 +241,10 @@ export class RunKeeper implements SideWork {
     this.#run?.stop();
   }
 
+  get #foreignLease() {
+    return foreignLease(this.env.services, this.fields.state.lease);
+  }
+
   /** Whether this node, as the last host, keeps serving the run because it has attempts of it. */
   get #isLastHostWithAttempts(): boolean {
     const { entity, services, label } = this.env;
@@ -255,6 +266,12 @@ export class RunKeeper implements SideWork {
     const continuing = run[next]();
     if (continuing !== undefined) await continuing;
     return settled;
+  }
+
+  /** Like `#change`, for calls that come in any number. A late holder of the lease writes first. */
+  #changeAfterRenewal(verb: string, change: (run: LoadedRun) => Change): Promise<void> {
+    if (this.#foreignLease === "late") return this.env.entity.postponeCall();
+    return this.#change(verb, change);
   }
 
   /** Returns the run in memory, or else reads a copy that is not kept. To change it, use `#change`. */

@@ -185,6 +185,14 @@ class PostgresStorage implements IndexingStorage {
     return await this.#write("delete", { key, expected, record: undefined, changes: [] }) === 0;
   }
 
+  async fence(key: string): Promise<void> {
+    const { schema, name } = this.#target;
+    const sql = `UPDATE ${schema}.entities SET revision = DEFAULT WHERE class = $1 AND key = $2`;
+    await this.#client.write([[sql, name, bytesOfName(key)]]).catch((error) =>
+      this.#fail("store", key, error)
+    );
+  }
+
   async stageItems(key: string, changes: readonly ItemChange[]): Promise<void> {
     this.#checkSizes({ key, changes });
     const { schema, name } = this.#target;

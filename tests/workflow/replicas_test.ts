@@ -1,0 +1,293 @@
+/** Replicas: nodes that share a storage, but form no cluster. */
+
+import assert from "node:assert/strict";
+import * as pul from "../../mod.ts";
+import { MemoryStorage } from "../../lib/entity/storage/memory_storage.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
+import { TestCluster } from "../../lib/testing/mod.ts";
+import { sleep } from "../../lib/world/clock.ts";
+import { test } from "../harness.ts";
+import { type Body, never, ONCE, pause } from "./rig.ts";
+
+const upTo = (length: number) => Array.from({ length }, (_, n) => n);
+
+/** Three replicas. A request to their storage takes 1 to 3 ms in each direction. */
+class Replicas implements AsyncDisposable {
+  readonly cluster: TestCluster;
+  readonly warnings: string[];
+  readonly #records = new MemoryStorage();
+  /** Whether the next writes are stored, and then fail. */
+  losesAnswers = false;
+  canFence = true;
+
+  constructor(cluster: TestCluster, warnings: string[]) {
+    this.cluster = cluster;
+    this.warnings = warnings;
+  }
+
+  static async start(): Promise<Replicas> {
+    const warnings: string[] = [];
+    const warn = (message: string, fields?: pul.LogFields) => {
+      if (fields?.entity ?? fields?.actor) warnings.push(message);
+    };
+    const cluster = await TestCluster.start(3, { logger: { ...pul.silentLogger, warn } });
+    cluster.partition([0], [1], [2]);
+    await cluster.advance(40_000);
+    return new Replicas(cluster, warnings);
+  }
+
+  /** Declares something on each replica. */
+  async declare<T>(make: (options: Pick<pul.EntityOptions, "system" | "backend">) => T) {
+    const all = this.cluster.nodes.map(({ system }) =>
+      make({ system, backend: () => this.#open(system) })
+    );
+    await this.cluster.advance(1_000);
+    return all as [T, T, T];
+  }
+
+  /** Declares a workflow, and returns each replica's handle of one run. */
+  run(body: Body) {
+    return this.declare((options) => pul.workflow("w", body, options).at("r"));
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.cluster[Symbol.asyncDispose]();
+  }
+
+  #open(system: pul.ActorSystem): pul.EntityStorage {
+    const records = this.#records;
+    const { clock, random } = hostOf(system);
+    const request = async <T>(work: () => T) => {
+      await sleep(clock, 1 + random.next() % 3);
+      const answer = work();
+      await sleep(clock, 1 + random.next() % 3);
+      return answer;
+    };
+    return {
+      load: (key) => request(() => records.load(key)),
+      store: (...write) => request(() => records.store(...write)),
+      delete: (...write) => request(() => records.delete(...write)),
+      fence: (key) =>
+        request(() => {
+          const stored = records.load(key);
+          if (stored === undefined || !this.canFence) return;
+          const dueAt = [...records.due(Infinity)].find((due) => due.key === key)?.dueAt;
+          records.commit(key, { bytes: stored.bytes, dueAt, changes: [] }, stored.revision);
+        }),
+      commit: async (...write) => {
+        const revision = await request(() => records.commit(...write));
+        if (this.losesAnswers) throw new Error("no answer");
+        return revision;
+      },
+      async *readItems(key, query) {
+        yield* await request(() => [...records.readItems(key, query)]);
+      },
+      due: (until) => records.due(until),
+      count: () => records.count(),
+      close() {},
+    };
+  }
+}
+
+/** A workflow that streams numbers in one endless step, and takes events beside it. */
+function streaming(pauseMs: number) {
+  const seen = { attempts: 0, aborts: 0, events: [] as unknown[] };
+  const body: Body = (run) => {
+    const streamed = run.step("stream", async ({ emit, signal }) => {
+      seen.attempts++;
+      signal.onabort = () => seen.aborts++;
+      for (let n = 0;; n++) {
+        await emit(n);
+        await pause(pauseMs);
+      }
+    }, ONCE);
+    const listen = async () => {
+      for (let n = 0;; n++) seen.events[n] = await run.waitFor("note");
+    };
+    return Promise.all([streamed, listen()]);
+  };
+  return { seen, body };
+}
+
+test("events from another replica reach a streaming run once and in order", async () => {
+  await using replicas = await Replicas.start();
+  const { seen, body } = streaming(1);
+  const [here, there] = await replicas.run(body);
+  await here.start();
+  for (const round of upTo(10)) {
+    await Promise.all(upTo(3).map((n) => there.send("note", 3 * round + n)));
+    await replicas.cluster.advance(100);
+  }
+  await replicas.cluster.advance(2_000);
+  assert.deepEqual(seen, { attempts: 1, aborts: 0, events: upTo(30) });
+  assert.deepEqual(replicas.warnings, []);
+});
+
+test("another replica cancels and deletes streaming runs", async () => {
+  await using replicas = await Replicas.start();
+  const { seen, body } = streaming(1);
+  const [here, there] = await replicas.declare((options) => pul.workflow("w", body, options));
+  for (const n of upTo(12)) {
+    await here.at(`${n}`).start();
+    await replicas.cluster.advance(50 + n);
+    const run = there.at(`${n}`);
+    await (n % 2 === 0 ? run.$delete() : run.cancel({ force: n > 6 }));
+    await replicas.cluster.advance(500);
+    assert.equal((await run.status()).state, n % 2 === 0 ? "not-started" : "cancelled");
+  }
+  assert.deepEqual(seen, { attempts: 12, aborts: 12, events: [] });
+});
+
+test("of replicas that start or retry a run at once, one does it", async () => {
+  await using replicas = await Replicas.start();
+  let attempts = 0;
+  const work = () => ++attempts === 1 ? Promise.reject(new Error("no")) : never();
+  const runs = await replicas.run((run) => run.step("work", work, ONCE));
+  const started = await Promise.all(runs.map((run) => run.start()));
+  assert.deepEqual(started.sort(), [false, false, true]);
+  for (const run of runs) await assert.rejects(run.result(), /no/);
+  const retried = await Promise.all(runs.map((run) => run.retry().catch(({ kind }) => kind)));
+  assert.deepEqual(retried.sort(), ["wrong-state", "wrong-state", undefined]);
+  await replicas.cluster.advance(10_000);
+  assert.equal(attempts, 2);
+});
+
+test("a flood of events from other replicas repeats no running step", async () => {
+  await using replicas = await Replicas.start();
+  const { seen, body } = streaming(1_000);
+  const [here, ...others] = await replicas.run(body);
+  await here.start();
+  await Promise.all(others.map(async (run) => {
+    for (const n of upTo(400)) await run.send("note", n);
+  }));
+  await replicas.cluster.advance(5_000);
+  assert.deepEqual([seen.attempts, seen.aborts, seen.events.length], [1, 0, 800]);
+});
+
+test("another replica reads a run that is written without a break", async () => {
+  await using replicas = await Replicas.start();
+  const [here, there] = await replicas.run(streaming(1).body);
+  await here.start();
+  await replicas.cluster.advance(100);
+  assert.equal((await there.$with({ timeoutMs: 50 }).status()).state, "running");
+  const items: unknown[] = [];
+  for await (const event of there.output()) {
+    if (event.kind === "item" && items.push(event.value) === 1_000) break;
+  }
+  assert.deepEqual(items, upTo(1_000));
+  assert.ok((await here.status()).outputLength < 2_200);
+});
+
+test("a call that loses against every write of another replica ends with its timeout", async () => {
+  await using replicas = await Replicas.start();
+  const { seen, body } = streaming(1);
+  const [here, there] = await replicas.run(body);
+  await here.start();
+  await replicas.cluster.advance(100);
+  replicas.canFence = false;
+  await assert.rejects(there.$with({ timeoutMs: 500 }).send("note", 1), { kind: "timeout" });
+  assert.deepEqual(seen, { attempts: 1, aborts: 0, events: [] });
+});
+
+test("events that all replicas send at once arrive once, in the order of each sender", async () => {
+  await using replicas = await Replicas.start();
+  const { seen, body } = streaming(1);
+  const runs = await replicas.run(body);
+  await runs[0].start();
+  const sent: Promise<void>[] = [];
+  for (const n of upTo(150)) {
+    sent.push(runs[n % 3]!.send("note", n));
+    await replicas.cluster.advance(n % 11);
+  }
+  await Promise.all(sent);
+  await replicas.cluster.advance(2_000);
+  const bySender = (events: unknown[]) => Map.groupBy(events, (n) => Number(n) % 3);
+  assert.deepEqual(bySender(seen.events), bySender(upTo(150)));
+  assert.equal(seen.attempts, 1);
+});
+
+test("a send that may have been stored is not repeated", async () => {
+  await using replicas = await Replicas.start();
+  const { seen, body } = streaming(1_000);
+  const [here, there] = await replicas.run(body);
+  await here.start();
+  await replicas.cluster.advance(100);
+  replicas.losesAnswers = true;
+  await assert.rejects(there.send("note", 1), { kind: "storage-failed" });
+  replicas.losesAnswers = false;
+  await replicas.cluster.advance(3_000);
+  assert.deepEqual(seen.events, [1]);
+});
+
+test("replicas run each step once, through sleeps, children and limits", async () => {
+  await using replicas = await Replicas.start();
+  const seen = { steps: 0, working: 0, most: 0 };
+  const work = async () => {
+    seen.steps++;
+    seen.working++;
+    seen.most = Math.max(seen.most, seen.working);
+    await pause(300);
+    seen.working--;
+  };
+  const body: Body = async (run, children: number) => {
+    await run.sleep("nap", { afterMs: 3_000 });
+    await run.step("work", work, ONCE);
+    await Promise.all(upTo(children).map(() => run.child("ask", pul.workflow("w"), { args: [0] })));
+  };
+  const all = await replicas.declare((options) =>
+    pul.workflow("w", body, { ...options, concurrency: { total: 2 } })
+  );
+  await Promise.all(all.map((runs, n) => runs.at(`${n}`).start(3)));
+  await Promise.all(upTo(3).map((n) => all[0].at(`${n}`).result()));
+  assert.deepEqual(seen, { steps: 12, working: 0, most: 2 });
+  assert.deepEqual(replicas.warnings, []);
+});
+
+test("a limiter on another replica does not interrupt a streaming run", async () => {
+  await using replicas = await Replicas.start();
+  let executions = 0;
+  const body: Body = (run) => {
+    if (run.id !== "stream") return;
+    executions++;
+    return streaming(1).body(run);
+  };
+  const [here, there] = await replicas.declare((options) =>
+    pul.workflow("w", body, { ...options, concurrency: { total: 2 } })
+  );
+  await here.at("stream").start();
+  await replicas.cluster.advance(200);
+  await there.at("other").start();
+  await there.at("other").result();
+  await replicas.cluster.advance(1_000);
+  assert.equal(executions, 1);
+});
+
+test("replicas repeat no method of an entity, but each may run its timer", async () => {
+  await using replicas = await Replicas.start();
+  let effects = 0;
+  class Counter {
+    state = { count: 0 };
+    async add() {
+      effects++;
+      await pause(100);
+      return ++this.state.count;
+    }
+    async *watch() {
+      yield await never();
+    }
+    async plan() {
+      await pul.context().schedule<Counter>("add", { afterMs: 5_000 }).add();
+    }
+  }
+  const all = await replicas.declare((options) => pul.entity(Counter, options).at("c"));
+  const answers = await Promise.all(all.map((one) => one.add().catch(({ kind }) => kind)));
+  assert.deepEqual(answers.sort(), [1, "not-owner", "not-owner"]);
+  assert.equal(effects, 3);
+  await all[0].plan();
+  await replicas.cluster.advance(20_000);
+  assert.equal(effects, 6);
+  const watched = await all[0].watch();
+  assert.equal(await all[1].add(), 3);
+  await assert.rejects(watched.next(), { kind: "not-owner" });
+  assert.ok(replicas.warnings.includes("an entity has ended because it cannot store"));
+});
