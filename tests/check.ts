@@ -24,6 +24,7 @@ const POSTGRES_FAULTS = [
   "entities --seconds 40",
   "entities --seconds 40 --pgbouncer",
   "entities --seconds 40 --failover",
+  "entities --seconds 40 --replicas",
   "workflows --seconds 40",
   "workflows --seconds 40 --pgbouncer",
   "workflows --seconds 40 --failover",

@@ -7,7 +7,7 @@
 // deno-lint-ignore-file no-console -- a command-line tool
 
 import * as pul from "../../../mod.ts";
-import { ProcessCluster } from "../../../lib/testing/mod.ts";
+import { ProcessCluster, type Runtime } from "../../../lib/testing/mod.ts";
 import { sleep, systemClock as clock } from "../../../lib/world/clock.ts";
 import { readArguments, UsageError } from "../../tools/command_line.ts";
 import { NatsCluster } from "../../nats/nats_cluster.ts";
@@ -29,6 +29,7 @@ const HELP =
   --failover    the one fault of PostgreSQL is a failover to a synchronous standby
   --rolling     only restarts the processes in turn, with SIGTERM; then no call may fail
   --short       a rolling restart of two processes for two seconds, with deadlines for a busy machine
+  --replicas    the processes form no cluster, and each gets calls; --short kills them too
   --verbose     shows the logs of the processes
 
 At the end all processes are killed, and a new one runs the remaining timers. The promises are in
@@ -42,6 +43,7 @@ const OPTIONS = {
   failover: { type: "boolean" },
   rolling: { type: "boolean" },
   short: { type: "boolean" },
+  replicas: { type: "boolean" },
   verbose: { type: "boolean" },
   help: { type: "boolean", short: "h" },
 } as const;
@@ -53,15 +55,22 @@ const PATIENT_MS = 90_000;
 /** How long the last timers may take. */
 const TIMERS_MS = 90_000;
 
+/** A process, as its cluster knows it. */
+interface Host {
+  readonly cluster: ProcessCluster;
+  readonly index: number;
+}
+
 /** Runs the check that the command line describes, and returns its exit code. */
 export async function checkUnderFaults(
   load: "entities" | "workflows",
   args: readonly string[],
 ): Promise<number> {
-  const { help, backend, short, rolling = short, verbose, ...values } = readArguments(
-    args,
-    OPTIONS,
-  );
+  const { help, backend, short, replicas, rolling = short && !replicas, verbose, ...values } =
+    readArguments(
+      args,
+      OPTIONS,
+    );
   const [seconds, seed] = [short ? 2 : Number(values.seconds), Number(values.seed)];
   if (help) return console.log(HELP), 0;
   if (
@@ -79,47 +88,64 @@ export async function checkUnderFaults(
   const place = backendOptions ? { backendOptions } : { storagePath: folder.path };
   const tracePath = load === "workflows" ? `${folder.path}/trace` : undefined;
   const limits = short ? { shutdownTimeoutMs: PATIENT_MS / 2 } : {};
-  await using cluster = await ProcessCluster.start({
-    script: new URL("./node_script.ts", import.meta.url),
-    runtimes: short ? ["deno", "bun"] : ["deno", "bun", "bun"],
-    args: [JSON.stringify({ backend, ...place, idleMs: 500, tracePath, limits })],
-    system: { logger: pul.silentLogger },
-    startTimeoutMs: PATIENT_MS,
-    stopTimeoutMs: PATIENT_MS,
-    output: (line, index) => verbose && console.log(`[node ${index}] ${line}`),
-  });
+  const runtimes: Runtime[] = short && !replicas ? ["deno", "bun"] : ["deno", "bun", "bun"];
+  // A replica is the only host in its cluster. The other node there makes its calls.
+  const groups = replicas ? runtimes.map((runtime) => [runtime]) : [runtimes];
+  await using stack = new AsyncDisposableStack();
+  const clusters: ProcessCluster[] = [];
+  for (const [first, runtimes] of groups.entries()) {
+    const cluster = await ProcessCluster.start({
+      script: new URL("./node_script.ts", import.meta.url),
+      runtimes,
+      args: [JSON.stringify({ backend, ...place, idleMs: 500, tracePath, limits })],
+      system: { logger: pul.silentLogger },
+      startTimeoutMs: PATIENT_MS,
+      stopTimeoutMs: PATIENT_MS,
+      output: (line, index) => verbose && console.log(`[node ${first + index}] ${line}`),
+    });
+    clusters.push(stack.use(cluster));
+  }
+  const systems = clusters.map(({ system }) => system);
+  const hosts = clusters.flatMap((cluster) =>
+    cluster.nodes.map(({ index }) => ({ cluster, index }))
+  );
   const subjects = subjectsOf(tracePath);
-  const onFault = (index: number) => {
+  const onFault = ({ cluster, index }: Host) => {
     for (const subject of subjects) {
       subject.onFault?.(cluster.nodes[index]!.nodeId, clock.wallTime());
     }
   };
+  const keys = short && replicas ? 3 : 16;
   const loads = await Promise.all(
     subjects.map(async ({ name, Callers }) => {
-      await cluster.system.resolve(`system/entities/${name}`, { timeoutMs: 60_000 });
+      for (const system of systems) {
+        await system.resolve(`system/entities/${name}`, { timeoutMs: 60_000 });
+      }
       return {
         name,
-        callers: new Callers(new Draws(seed, name), 16, short ? PATIENT_MS : undefined),
+        callers: new Callers(new Draws(seed, name), keys, short ? PATIENT_MS : undefined),
       };
     }),
   );
   const all = loads.map(({ callers }) => callers);
   const over = AbortSignal.timeout(1_000 * seconds);
-  for (const callers of all) callers.start(cluster.system, clock, 40);
+  for (const system of systems) {
+    for (const callers of all) callers.start(system, clock, 40 * systems.length);
+  }
   await Promise.all([
-    rolling
-      ? restartInTurn(cluster, over)
-      : strike(cluster, new Draws(seed, "faults"), over, onFault),
+    rolling ? restartInTurn(hosts, over) : strike(hosts, new Draws(seed, "faults"), over, onFault),
     rolling ||
     nats?.rollFaults(over, ({ kind, server }) => console.log(`${kind} NATS server ${server}`)),
-    rolling || postgres?.rollFaults(over, console.log),
+    rolling || short || postgres?.rollFaults(over, console.log),
   ]);
-  await Promise.all(all.map((callers) => callers.stop(cluster.system)));
+  await Promise.all(all.flatMap((callers) => systems.map((system) => callers.stop(system))));
   const isAnswered = all.every(({ calls }) => calls.some(({ answer }) => answer));
-  const failures = rolling ? all.flatMap(({ failures }) => failures) : [];
-  for (const { index } of cluster.nodes) onFault(index); // all are killed now
+  const isWrong = (error: unknown) =>
+    replicas ? load === "workflows" && pul.isPulsingError(error, "not-owner") : rolling;
+  const failures = all.flatMap(({ failures }) => failures).filter(({ error }) => isWrong(error));
+  for (const host of hosts) onFault(host); // all are killed now
   const violations = [
-    ...await checkAfterCrash(cluster, all),
+    ...await checkAfterCrash(hosts, all),
     ...failures.map(({ id, method, error }) => `${id} (${method}) failed: ${error}`),
   ];
   for (const { name, callers } of loads) console.log(`${name}: ${summaryOf(callers)}`);
@@ -127,37 +153,40 @@ export async function checkUnderFaults(
   return violations.length === 0 && isAnswered ? 0 : 1;
 }
 
-async function restartInTurn(cluster: ProcessCluster, over: AbortSignal): Promise<void> {
-  for (let index = 0; !over.aborted; index = (index + 1) % cluster.nodes.length) {
+async function restartInTurn(hosts: Host[], over: AbortSignal): Promise<void> {
+  for (let at = 0; !over.aborted; at = (at + 1) % hosts.length) {
+    const { cluster, index } = hosts[at]!;
     await sleep(clock, 500);
-    console.log(`restart node ${index}`);
+    console.log(`restart node ${at}`);
     await cluster.stop(index);
     await cluster.restart(index);
   }
 }
 
 async function strike(
-  cluster: ProcessCluster,
+  hosts: Host[],
   draws: Draws,
   over: AbortSignal,
-  onFault: (index: number) => void,
+  onFault: (host: Host) => void,
 ): Promise<void> {
   for (let turn = 0; !over.aborted; turn++) {
     await sleep(clock, draws.int(500, 3_000));
-    const { index } = draws.pick(cluster.nodes);
+    const host = draws.pick(hosts);
+    const { cluster, index } = host;
     const isFreeze = turn % 8 === 2;
-    console.log(`${isFreeze ? "freeze" : "kill -9"} node ${index}`);
-    onFault(index);
+    console.log(`${isFreeze ? "freeze" : "kill -9"} node ${hosts.indexOf(host)}`);
+    onFault(host);
     await (isFreeze ? cluster.freeze(index) : cluster.kill(index));
     await sleep(clock, isFreeze ? FREEZE_MS : draws.int(0, 1_000));
     await (isFreeze ? cluster.thaw(index) : cluster.restart(index));
   }
 }
 
-async function checkAfterCrash(cluster: ProcessCluster, all: Callers[]): Promise<string[]> {
+async function checkAfterCrash(hosts: Host[], all: Callers[]): Promise<string[]> {
   console.log("kill -9 all nodes");
-  await Promise.all(cluster.nodes.map(({ index }) => cluster.kill(index)));
-  await cluster.restart(1);
+  await Promise.all(hosts.map(({ cluster, index }) => cluster.kill(index)));
+  const { cluster, index } = hosts[1]!;
+  await cluster.restart(index);
   for (const end = clock.now() + TIMERS_MS;; await sleep(clock, 250)) {
     const violations = await Promise.all(all.map((one) => one.violations(cluster.system))).then(
       (found) => found.flat(),
