@@ -6,6 +6,7 @@ export const UNCHANGED_CASES = [
   "a replay follows an abort",
   "a replay follows a lost attempt",
   "a replay follows a timeout",
+  "a replay follows the timeout of a child",
   "a clean-up after a cancel is replayed",
   "a grandchild is replayed",
   "a run waits for a slot",

@@ -133,22 +133,24 @@ export class Interpreter {
       case "wait":
         return this.#wait(call, scope);
       case "child":
-        return this.#run.child(call.name, Programs, { ...scope, args: [call.program] });
+        return this.#run.child(call.name, Programs, {
+          ...scope,
+          args: [call.program],
+          timeoutMs: call.timeoutMs,
+        });
       default:
         return call satisfies never;
     }
   }
 
   async #step(call: Call & { kind: "step" }, scope: Scope): Promise<void> {
-    const { name, cancellable } = call;
+    const { name, cancellable, retryForMs } = call;
+    const options = { ...scope, cancellable, attempts: 100, ...retryForMs && { retryForMs } };
     const count = (this.#stepCounts.get(name) ?? 0) + 1;
     this.#stepCounts.set(name, count);
     const id = `${name}#${count}`;
     const work = (step: pul.StepContext) => this.#work(call, step).then(() => id);
-    this.#witness.onResult(
-      id,
-      await this.#run.step(name, work, { ...scope, cancellable, attempts: 100 }),
-    );
+    this.#witness.onResult(id, await this.#run.step(name, work, options));
   }
 
   async #work({ ms, fails }: Call & { kind: "step" }, step: pul.StepContext): Promise<void> {

@@ -12,10 +12,11 @@ export type Call =
       /** Whether the first call fails only its attempt, or the step until its run is retried. */
       readonly fails: "never" | "attempt" | "step";
       readonly cancellable: boolean;
+      readonly retryForMs?: number;
     }
     | { readonly kind: "sleep"; readonly ms: number }
     | { readonly kind: "wait"; readonly timeoutMs: number; readonly catchesTimeout: boolean }
-    | { readonly kind: "child"; readonly program: Program }
+    | { readonly kind: "child"; readonly program: Program; readonly timeoutMs: number }
   );
 
 export type Program =
@@ -69,6 +70,7 @@ export function drawProgram(draws: Draws, style: Style, generations = 2): Progra
       ms: draws.pick([0, 0, 100, 900]),
       fails: oneIn(style === "any" ? 3 : 6) ? draws.pick(["attempt", "step", "step"]) : "never",
       cancellable: !oneIn(5),
+      ...style === "any" && oneIn(3) && { retryForMs: draws.pick([300, 60_000]) },
     };
   }
 
@@ -80,7 +82,9 @@ export function drawProgram(draws: Draws, style: Style, generations = 2): Progra
       return { kind, name: nameFor(kind), timeoutMs, catchesTimeout: style === "sound" };
     }
     if (kind === "step" || generations === 0) return step();
-    return { kind, name: nameFor(kind), program: drawProgram(draws, style, generations - 1) };
+    const program = drawProgram(draws, style, generations - 1);
+    const timeoutMs = style === "any" && oneIn(2) ? draws.pick([0, 500, 4_000]) : Infinity;
+    return { kind, name: nameFor(kind), program, timeoutMs };
   }
 
   function part(depth: number): Program {

@@ -202,6 +202,10 @@ export class Referee {
       "a replay follows a timeout",
       run.all("failed").some((one) => run.waits.has(one.step)),
     );
+    this.reach(
+      "a replay follows the timeout of a child",
+      run.all("failed").some(({ error }) => error.message.includes('child("')),
+    );
     this.reach("a clean-up after a cancel is replayed", run.hasCleanedUp);
     this.reach("a grandchild is replayed", hasGoneOn && run.id.length === 3);
     this.reach("a newer host replays a run", hasGoneOn && host.version > run.version);
