@@ -91,3 +91,22 @@ test("a run frees its slot when a signal ends the step that pauses", async () =>
   await rig.cluster.advance(6_000);
   assert.equal((await rig.at("next").status()).state, "done");
 });
+
+for (const options of [{ retryForMs: MINUTE }, { attempts: 3 }]) {
+  test(`a retry renews the ${Object.keys(options)} of a step that the failure has aborted`, async () => {
+    let calls = 0;
+    await using rig = await Rig.start((run) => {
+      const controller = new AbortController();
+      return Promise.all([
+        run.step("ask", () => assert.equal(++calls, 5), { ...options, signal: controller.signal }),
+        run.waitFor("go", { timeoutMs: 2_000 }),
+      ]).finally(() => controller.abort());
+    });
+    const run = await rig.started();
+    await assert.rejects(run.result(), { kind: "timeout" });
+    await rig.cluster.advance(MINUTE);
+    await run.retry();
+    await run.send("go", 1);
+    await run.result();
+  });
+}

@@ -315,7 +315,8 @@ export class History {
       }
       const isBeside = culprit !== undefined && end?.kind === "failed" &&
         end.index >= lastBegunIndex;
-      if (step !== culprit && (!hasEffects(entry) || (end !== undefined && !isBeside))) continue;
+      const isRenewed = hasEffects(entry) && (entry.end === undefined || isBeside);
+      if (step !== culprit && !isRenewed) continue;
       entry.attempts = 0;
       entry.failures = 0;
       entry.firstFailedAt = undefined;
