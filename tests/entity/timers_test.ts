@@ -208,6 +208,43 @@ test("entity timer: slow runs hold up no other key, up to a limit that is logged
   }
 });
 
+test("entity timer: due timers stay in the storage while its reads or writes are slow", async () => {
+  await using rig = await Rig.start(1, { idleMs: 100 });
+  const plan = code(() => schedule("t", { afterMs: 5_000 }).add("rang"));
+  await rig.run(Promise.all(Array.from({ length: 1_100 }, (_, n) => rig.at(`${n}`).run(plan))));
+  const reads = Promise.withResolvers<void>();
+  const writes = Promise.withResolvers<void>();
+  rig.beforeLoad = () => reads.promise;
+  rig.beforeStore = () => writes.promise;
+  rig.writes = 0;
+  await rig.cluster.advance(5_500);
+  reads.resolve();
+  await rig.cluster.advance(500);
+  const { awake } = await rig.stats();
+  writes.resolve();
+  await rig.cluster.advance(500);
+  assert.equal(awake, 1_024);
+  assert.equal(rig.writes, 1_100);
+});
+
+test("entity timer: slow runs make room for others only up to maxAwakeBytes", async () => {
+  await using rig = await Rig.start(1, { maxAwakeBytes: 10_000 });
+  let begun = 0;
+  const think = code(() => {
+    begun++;
+    return pause(2_000);
+  });
+  const plan = code((self) => {
+    self.add("x".repeat(1_000));
+    return schedule("t", { afterMs: 0 }).run(think);
+  });
+  await rig.run(Promise.all(Array.from({ length: 1_100 }, (_, n) => rig.at(`${n}`).run(plan))));
+  await rig.cluster.advance(1_500);
+  assert.equal(begun, 1_024 + 10);
+  await rig.cluster.advance(4_000);
+  assert.equal(begun, 1_100);
+});
+
 test("entity timer: has the user who set it, after a sleep and in what it leads to", async () => {
   await using rig = await Rig.start(2, { idleMs: 100 });
   const users: unknown[] = [];

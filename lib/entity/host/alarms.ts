@@ -4,20 +4,25 @@
  * The storage is the only list of timers. Each host scans it for timers that are due soon, and sets
  * an alarm for those of its own keys. So timers need no handover, and distant ones take no memory.
  *
+ * Due timers wait there too while `MAX_ALARMS` are ringing. A timer makes room early only if the code
+ * of its class holds it up. If the storage or the node is slow, more wakes would only take memory.
+ *
  * @module
  */
 
 import { outsideCalls } from "../../actor/current_call.ts";
 import { machineOf, type Timer } from "../../world/clock.ts";
 import { TimerCall } from "../instance/timer_run.ts";
+import { WORKFLOW_PREFIX } from "../key.ts";
 import { earliest, retryDelayMs } from "../timer_schedule.ts";
 import type { EntityHost } from "./entity_host.ts";
+import type { KeySlot } from "./key_slot.ts";
 
 /** How far ahead alarms are set. It is longer than the time between two scans. */
 const HORIZON_MS = 2_000;
 /** The most alarms that are set or have just begun to ring. Other timers wait in the storage. */
 const MAX_ALARMS = 1_024;
-/** A timer that runs longer than this counts against `limits.runningCalls`, not `MAX_ALARMS`. */
+/** A timer whose code runs this long counts against `runningCalls` and `maxAwakeBytes` instead. */
 const SLOW_MS = 100;
 /** The most keys whose backoff is kept in memory because their entities could not store it. */
 const MAX_BACKOFFS = 16_384;
@@ -29,8 +34,9 @@ export class Alarms {
   readonly #host: EntityHost;
   readonly #set = new Map<string, Timer>();
   readonly #ringing = new Set<string>();
-  /** How many of the ringing alarms have rung for longer than {@link SLOW_MS}. */
+  /** How many of the ringing alarms are slow, and the encoded size of their states. */
   #slow = 0;
+  #slowBytes = 0;
   #ownedSince = Infinity;
   readonly #backoffs = new Map<string, { readonly failures: number; readonly until: number }>();
   #isScanning = false;
@@ -122,7 +128,7 @@ export class Alarms {
     const { observer } = this.#host.services.node;
     if (observer === undefined) slot.post(call);
     else observer.apart(() => slot.post(call)); // else a periodic timer is one endless trace
-    await this.#untilEnded(key, call);
+    await this.#untilEnded(slot, call);
     this.#ringing.delete(key);
     const next = earliest(slot.cell?.body?.state.stored.timers ?? []);
     // If the entity has stored the failure, the stored backoff applies. It delays only the timer
@@ -132,16 +138,28 @@ export class Alarms {
     this.#catchUp();
   }
 
-  async #untilEnded(key: string, call: TimerCall): Promise<void> {
-    let isSlow = false;
-    const timer = this.#host.services.clock.setTimer(() => {
-      isSlow = true;
+  async #untilEnded(slot: KeySlot, call: TimerCall): Promise<void> {
+    const { key } = slot;
+    const { definition, services: { clock } } = this.#host;
+    let slowBytes: number | undefined;
+    const check = () => {
+      if (awaitsStorage(slot) || this.#slowBytes > definition.maxAwakeBytes) {
+        timer = clock.setTimer(check, SLOW_MS);
+        return;
+      }
+      slowBytes = slot.cell?.body?.state.stored.state.length ?? 0;
       this.#slow++;
+      this.#slowBytes += slowBytes;
       this.#catchUp();
-    }, SLOW_MS);
+    };
+    // The timer of a workflow's run awaits no code of the user, only the storage and its turn to load.
+    const isRun = definition.name.startsWith(WORKFLOW_PREFIX);
+    let timer = isRun ? undefined : clock.setTimer(check, SLOW_MS);
     await call.reply.then(() => this.#backoffs.delete(key), () => this.#backOff(key));
-    timer.cancel();
-    if (isSlow) this.#slow--;
+    timer?.cancel();
+    if (slowBytes === undefined) return;
+    this.#slow--;
+    this.#slowBytes -= slowBytes;
   }
 
   #backOff(key: string): void {
@@ -150,4 +168,9 @@ export class Alarms {
     if (this.#backoffs.size >= MAX_BACKOFFS) this.#backoffs.clear();
     this.#backoffs.set(key, { failures: failures + 1, until });
   }
+}
+
+/** Whether an entity is being loaded, or has a write under way. */
+function awaitsStorage({ cell }: KeySlot): boolean {
+  return cell === undefined || !cell.writer.isSettled;
 }
