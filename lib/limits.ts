@@ -75,6 +75,15 @@ export interface Limits {
    */
   readonly rememberedEnds: number;
   /**
+   * Bytes of the workflow runs that a node keeps loaded while they wait or are queued. A run counts
+   * 16 KiB, plus the size of its journal.
+   *
+   * Above it, the runs that have been idle longest are unloaded, except for the last eight.
+   *
+   * @default 33_554_432
+   */
+  readonly idleRunBytes: number;
+  /**
    * Dead letters that wait for one reader. Above it that reader loses the oldest.
    *
    * @default 1_024
@@ -385,6 +394,7 @@ export const DEFAULT_LIMITS: Limits = Object.freeze({
   delayedCalls: 16_384,
   watches: 65_536,
   rememberedEnds: 1_024,
+  idleRunBytes: 33_554_432,
   deadLetters: 1_024,
   turnMessages: 2_048,
   maxMessageBytes: 1_073_741_824,

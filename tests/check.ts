@@ -69,6 +69,7 @@ const CHECKS: NamedCommands = {
   entities: script("tests/entity/check/run.ts", "entities in real processes under faults"),
   workflows: script("tests/workflow/check/run.ts", "workflows in real processes under faults"),
   deploy: script("tests/workflow/check/deploy.ts", "a rolling update under runs in long steps"),
+  backlog: checks("workflow/check/backlog", "runs that wake together, under a small heap"),
   versions: checks("postgres/versions", "waiting agents under a broken deploy and its rollback"),
   "postgres-faults": {
     about: "entities, workflows and queue on PostgreSQL: directly, pooled and with a failover",

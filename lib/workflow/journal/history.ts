@@ -55,6 +55,8 @@ export type PendingEvent = RecordOf<"event"> & { readonly index: number };
 /** A run, as far as its records have been applied. */
 export class History {
   length = 0;
+  /** The encoded size of all arguments, results and events, which the workflow's code may hold. */
+  valueBytes = 0;
   start: RecordOf<"start"> | undefined = undefined;
   end: RecordOf<"end"> | undefined = undefined;
   readonly entries: Map<string, Entry> = new Map();
@@ -87,6 +89,8 @@ export class History {
     else if (record.kind === "end") this.#end(record);
     else this.#retry(record);
     this.length++;
+    if ("args" in record) this.valueBytes += record.args.length;
+    if ("value" in record) this.valueBytes += record.value?.length ?? 0;
   }
 
   /** The steps that have begun after the failure of another one, and so may have undone earlier work. */

@@ -55,7 +55,7 @@ export class Limiter implements SideWork {
     return !this.#isStopped && (this.#outbox.isBusy || (this.#book?.shares.queued ?? 0) > 0);
   }
 
-  /** Applies requests and returns, and answers for each how many runs of its key are queued. */
+  /** Applies requests and returns, and answers for each how many runs are queued; 0 if it has a slot. */
   async change(changes: readonly RunTicketChange[]): Promise<number[]> {
     await this.#update(async (book) => {
       await book.apply(changes);
@@ -63,7 +63,8 @@ export class Limiter implements SideWork {
         if (kind === "request") this.#oldestSince ??= ticket.since;
       }
     });
-    return changes.map(({ ticket }) => this.#book?.shares.queuedOf(ticket.key) ?? 0);
+    const { held, shares } = this.#book as SlotBook; // the update has loaded it
+    return changes.map(({ ticket }) => held.has(nameOfTicket(ticket)) ? 0 : shares.queued);
   }
 
   /** Handles the stored timer: reads the limits again, and repeats the grants when that is due. */

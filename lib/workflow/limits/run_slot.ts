@@ -11,7 +11,7 @@ import type { RunHome } from "../run_home.ts";
 import type { RunTicket, RunTicketChange, StoredRunSlot } from "./tickets.ts";
 
 const TOPIC = "slot";
-/** A new run leaves memory at once if more runs of its key than this are queued. */
+/** A queued run leaves memory early if more runs than this are queued. */
 const LONG_QUEUE = 100;
 
 /**
@@ -31,8 +31,8 @@ export class RunSlot {
   readonly #outbox: Outbox;
   /** The state whose message is in the outbox. */
   #sent: StoredRunSlot | undefined = undefined;
-  /** How many runs with the same key are queued, as the limiter has last answered. */
-  #queued = 0;
+  /** How many runs are queued, as the limiter has last answered. Until then, the queue counts as long. */
+  #queued = Infinity;
 
   constructor(home: RunHome, outbox: Outbox, stored: StoredRunSlot) {
     this.#home = home;
@@ -50,9 +50,9 @@ export class RunSlot {
     return this.stored.phase === "queued" && this.stored.number === 1;
   }
 
-  /** Whether the run will wait long for its first slot, and so need not stay in memory. */
+  /** Whether the run may wait long for its slot, and so need not stay in memory. */
   get isInLongQueue(): boolean {
-    return this.awaitsFirstSlot && this.#queued > LONG_QUEUE;
+    return this.stored.phase === "queued" && this.stored.isTold && this.#queued > LONG_QUEUE;
   }
 
   /** Takes the slot, if the run waits for the grant of this ticket. */

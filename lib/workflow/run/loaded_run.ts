@@ -14,12 +14,13 @@
  * that records it.
  *
  * **Unloaded.** The first write that finds the run ended and all its messages delivered unloads it,
- * and so does a retry. An open run leaves memory only with the instance of its entity: when the key
- * moves, a write fails, the run is deleted, or the entity sleeps, which `isBusy` prevents.
+ * and so does a retry. `IdleRuns` evicts an open run that only waits, also if readers keep its entity
+ * awake. Any run leaves memory with the instance of its entity: when the key moves, a write fails,
+ * the run is deleted, or the entity sleeps, which `isBusy` prevents.
  *
  * One stored timer brings a run back. It is due with the next sleep, timeout or resent message, or
- * when the lease of a working run ends, which happens only if the instance is gone. A run that awaits
- * its first slot is woken by the limiter's grant.
+ * when the lease of a working run ends, which happens only if the instance is gone. A queued run
+ * is also woken by the limiter's grant.
  *
  * @module
  */
@@ -38,6 +39,7 @@ import type { Mismatch } from "../mismatches.ts";
 import type { RunEnvironment } from "../run_environment.ts";
 import type { RunHome } from "../run_home.ts";
 import { WARNINGS } from "../warnings.ts";
+import { type IdleRun, IdleRuns } from "./idle_runs.ts";
 import { Lease } from "./lease.ts";
 import { OpenAttempts } from "./open_attempts.ts";
 import { Pause } from "./pause.ts";
@@ -62,12 +64,14 @@ export interface LoadedRunOptions {
   readonly journal: Journal;
   readonly fields: RunFields;
   readonly reader: RunReader;
+  /** Tells the keeper that neither a replay nor a message to the limiter is under way. */
+  onSettled(): void;
   /** Tells the keeper to drop the run. */
   onUnload(): void;
 }
 
 /** A run in memory, from the call that loads its journal until it is unloaded or its instance ends. */
-export class LoadedRun implements RunHome, SideWork {
+export class LoadedRun implements RunHome, SideWork, IdleRun {
   readonly env: RunEnvironment;
   readonly journal: Journal;
   readonly attempts: OpenAttempts;
@@ -82,6 +86,8 @@ export class LoadedRun implements RunHome, SideWork {
   /** What to call once the next `write` is durable. */
   #afterWrite: (() => void)[] = [];
   #isWriteDue = false;
+  /** Whether the next `write` unloads the run, if it finds it idle. */
+  #isEvictionDue = false;
   #writes = 0;
   /** The time of the stored timer, if this instance has set it. */
   #wakeAt: number | undefined = undefined;
@@ -124,6 +130,10 @@ export class LoadedRun implements RunHome, SideWork {
   /** Whether the run waits for its first slot, so that none of its code has run. */
   get awaitsFirstSlot(): boolean {
     return this.relations?.slot?.awaitsFirstSlot === true;
+  }
+
+  get isInLongQueue(): boolean {
+    return this.relations?.slot?.isInLongQueue === true;
   }
 
   /** Runs a workflow whose code has never run, if it may, and stores the run in the current call. */
@@ -224,17 +234,24 @@ export class LoadedRun implements RunHome, SideWork {
         const handOutReceipts = this.attempts.checkpoint();
         if (handOutReceipts !== undefined) callbacks.push(handOutReceipts);
         this.#store();
+        if (this.#isEvictionDue) this.#unloadIfIdle();
       });
     } catch (error) {
       this.#fail(error);
       return;
     }
-    if (this.relations?.slot?.isInLongQueue) this.env.entity.sleepIfIdle();
-    if (callbacks.length === 0) return;
+    if (this.awaitsFirstSlot && this.isInLongQueue) this.env.entity.sleepIfIdle();
+    if (callbacks.length === 0) return this.#reportActivity();
     const turn = this.#yieldAfterWrite();
     if (turn !== undefined) await turn;
     for (const callback of callbacks) callback();
     this.#recheck?.();
+    this.#reportActivity();
+  }
+
+  evict(): void {
+    this.#isEvictionDue = true;
+    void this.write().then(() => this.env.entity.sleepIfIdle());
   }
 
   /** Hands the run over because its key moves. Attempts go on, and report to the next instance. */
@@ -256,14 +273,39 @@ export class LoadedRun implements RunHome, SideWork {
     this.#releaseSurvivor();
     this.attempts.detach();
     this.relations?.outbox.stop();
+    this.env.services.service(IdleRuns).delete(this);
     this.#recheck?.();
   }
 
-  /** Drops an ended run from memory. If it still has messages, its stored timer loads it again. */
+  /** Drops an ended or stopped run from memory. If it still has messages, its stored timer loads it again. */
   unload(): void {
     this.#instance = nextInstanceState(this.#instance, { kind: "unload" });
     this.relations?.outbox.stop();
+    this.env.services.service(IdleRuns).delete(this);
     this.#options.onUnload();
+  }
+
+  #unloadIfIdle(): void {
+    this.#isEvictionDue = false;
+    if (!this.#isIdle) return;
+    this.stop();
+    this.unload();
+  }
+
+  /** Tells those who bound the node's memory what the run does after a write. */
+  #reportActivity(): void {
+    if (this.#instance.kind === "unloaded") return; // the keeper may have loaded the run anew
+    const isTelling = this.relations?.slot?.stored.isTold === false;
+    if (!isTelling && !("guard" in this.#code)) this.#options.onSettled();
+    const idleRuns = this.env.services.service(IdleRuns);
+    if (this.#isIdle) idleRuns.add(this);
+    else idleRuns.delete(this);
+  }
+
+  /** Whether the run only waits, and has no slot. Its stored timer or a call would bring it back. */
+  get #isIdle(): boolean {
+    if (this.#instance.kind !== "active" || this.attempts.size > 0 || this.isBusy) return false;
+    return this.relations?.slot?.stored.phase !== "held";
   }
 
   /** Resolves when the event loop has had a turn; `undefined` if it needs none yet. */
@@ -385,6 +427,7 @@ export class LoadedRun implements RunHome, SideWork {
       this.#fail(error);
       throw error;
     }
+    this.#reportActivity();
   }
 
   /** Puts all that is new into the write of the entity's current turn, as `write_plan.ts` decides. */

@@ -44,6 +44,7 @@ import { callInBatch } from "../messages/run_calls.ts";
 import { type RunEnvironment, runEnvironment } from "../run_environment.ts";
 import type { WorkflowDefinition } from "../workflow_types.ts";
 import { foreignLease } from "./lease.ts";
+import { LoadPermits, type ReturnPermit } from "./load_permits.ts";
 import { LoadedRun } from "./loaded_run.ts";
 import {
   acceptSlot,
@@ -70,6 +71,8 @@ export class RunKeeper implements SideWork {
   readonly fields: RunFields;
   /** The run in memory, from the first call that changes it until it is unloaded. */
   #run: LoadedRun | undefined = undefined;
+  /** Gives back the permit with which the run was loaded. */
+  #returnPermit: ReturnPermit | undefined = undefined;
   #isMoving = false;
   /** Ends the last wait of `#unlessMoving`. */
   #onMove: (() => void) | undefined = undefined;
@@ -153,7 +156,7 @@ export class RunKeeper implements SideWork {
     if (slot?.number !== ticket.number || slot.phase === "free") return false;
     // A repeated grant must not interrupt another cluster. A later audit compares the `uid`.
     if (slot.phase === "held" && this.#foreignLease !== "none") return true;
-    return this.#change("continue", (run) => {
+    return this.#changeNow("continue", (run) => {
       const hasTicket = run.journal.history.start?.uid === ticket.uid;
       if (!hasTicket || slot.phase === "held") return { ...UNCHANGED, answer: hasTicket };
       return acceptSlot(run, ticket);
@@ -210,9 +213,8 @@ export class RunKeeper implements SideWork {
   /** Takes the output and the outcome of an attempt that another instance began. */
   report(report: Report): Promise<Receipt> {
     const { state } = this.fields;
-    if (isOpen(state)) {
-      return this.#change("report to", (run) => ({ ...RESUME, answer: run.attempts.take(report) }));
-    }
+    const take = (run: LoadedRun) => ({ ...RESUME, answer: run.attempts.take(report) });
+    if (isOpen(state)) return this.#changeNow("report to", take);
     const endedAs = state.state === "cancelled" ? cancelled : ended;
     const reasonFor = hasEnded(state) ? endedAs : deleted;
     return Promise.resolve({ kind: "over", reason: reasonFor(this.env.label) });
@@ -239,6 +241,8 @@ export class RunKeeper implements SideWork {
   stop(): void {
     if (this.env.entity.isDeleted) this.#run?.attempts.abortAll(() => deleted(this.env.label));
     this.#run?.stop();
+    this.#onMove?.();
+    this.#returnPermit?.();
   }
 
   get #foreignLease() {
@@ -251,13 +255,38 @@ export class RunKeeper implements SideWork {
     return entity.isLastHost && services.service(NodeAttempts).hasRun(label);
   }
 
+  /** Like `#changeNow`, but first waits for a permit, unless the run is in memory or was working. */
+  #change<Answer>(verb: string, change: (run: LoadedRun) => Change<Answer>): Promise<Answer> {
+    const changeNow = () => this.#changeNow(verb, change);
+    const needsPermit = this.#run === undefined && this.fields.state.lease === undefined;
+    return needsPermit ? this.#withPermit(changeNow) : changeNow();
+  }
+
+  /** Runs code that loads the run. If the run stays in memory, it has the permit until it settles. */
+  async #withPermit<Answer>(load: () => Promise<Answer>): Promise<Answer> {
+    const { services, workflow } = this.env;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.#returnPermit = services.service(LoadPermits).request(workflow, resolve);
+    try {
+      await this.#unlessMoving(promise);
+      return await load();
+    } finally {
+      if (this.#run === undefined) this.#returnPermit();
+    }
+  }
+
   /**
    * Loads the run, changes it, keeps it in memory, and lets it continue, which also stores the
    * change. A run that was loaded for this call is dropped if `change` throws or changes nothing.
    *
+   * Grants and reports of attempts need no permit, so that a backlog does not delay running work.
+   *
    * @param verb Completes "Cannot … run", for a run that has not started.
    */
-  async #change<Answer>(verb: string, change: (run: LoadedRun) => Change<Answer>): Promise<Answer> {
+  async #changeNow<Answer>(
+    verb: string,
+    change: (run: LoadedRun) => Change<Answer>,
+  ): Promise<Answer> {
     const run = await this.#load(verb);
     const { next, answer } = change(run);
     if (next === undefined) return answer;
@@ -285,11 +314,13 @@ export class RunKeeper implements SideWork {
 
   #loadedRun(journal: Journal): LoadedRun {
     const { env, fields, reader } = this;
+    const onSettled = () => this.#returnPermit?.();
     const onUnload = () => {
+      onSettled();
       reader.rememberEnd(this.#run?.journal.history);
       this.#run = undefined;
     };
-    return new LoadedRun(env, { journal, fields, reader, onUnload });
+    return new LoadedRun(env, { journal, fields, reader, onSettled, onUnload });
   }
 
   /** Loads an ended run anew, and replays it. `link` is given if the run's parent asks for that. */

@@ -22,7 +22,7 @@
  * active, leaving  stop         left             the key moves, the instance ends, or a write fails
  * left             hand-over    left             the last write of a busy run is under way
  * left             handed-over  left             that write is over
- * any              unload       unloaded         the run has ended and has no messages, or is retried
+ * any              unload       unloaded         the run has ended and has no messages, is retried or evicted
  * ```
  *
  * A handover outlasts `stop`, and keeps the run busy until `handed-over`.
@@ -67,7 +67,7 @@ export type InstanceState =
   | { readonly kind: "leaving"; readonly handover: Promise<void> }
   /** The code has stopped, and is not replayed here. What calls still add to the journal is stored. */
   | { readonly kind: "left"; readonly handover?: Promise<void> }
-  /** Nothing is stored any more, since a retry may have loaded the run anew. */
+  /** Nothing is stored any more, since a call may have loaded the run anew. */
   | { readonly kind: "unloaded" };
 
 /** What changes an {@link InstanceState}. */

@@ -1,0 +1,66 @@
+/**
+ * Bounds the memory of the loaded runs that only wait: for a time, an event, a child, a slot or other
+ * code. Such a run is in memory only to save a replay.
+ *
+ * @module
+ */
+
+import { outsideCalls } from "../../actor/current_call.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
+import type { Timer } from "../../world/clock.ts";
+import type { History } from "../journal/history.ts";
+
+/** What a loaded run and each of its records count besides their values. */
+const RUN_BYTES = 16_384;
+const RECORD_BYTES = 256;
+/** This many runs stay whatever their size, so that a huge run is not replayed after each wait. */
+const MIN_RUNS = 8;
+/** How long a run stays in a long queue. A run that has begun passes new ones, so it may be next. */
+const LONG_QUEUE_MS = 1_000;
+
+/** A loaded run that has nothing to do. */
+export interface IdleRun {
+  readonly journal: { readonly history: Pick<History, "length" | "valueBytes"> };
+  readonly isInLongQueue: boolean;
+  /** Unloads the run, unless it has got work by then. */
+  evict(): void;
+}
+
+/** The idle runs of all workflows of a node. Those that have been idle longest are unloaded first. */
+export class IdleRuns {
+  readonly #services: ServiceHost;
+  readonly #runs = new Map<IdleRun, { bytes: number; timer: Timer | undefined }>();
+  #bytes = 0;
+
+  constructor(services: ServiceHost) {
+    this.#services = services;
+  }
+
+  /** Adds a run, or moves it to the end. */
+  add(run: IdleRun): void {
+    const { clock, limits } = this.#services;
+    const { length, valueBytes } = run.journal.history;
+    const bytes = RUN_BYTES + length * RECORD_BYTES + valueBytes;
+    const setTimer = () => clock.setTimer(() => this.#evict(run), LONG_QUEUE_MS);
+    this.delete(run);
+    this.#runs.set(run, { bytes, timer: run.isInLongQueue ? outsideCalls(setTimer) : undefined });
+    this.#bytes += bytes;
+    for (const oldest of this.#runs.keys()) {
+      if (this.#bytes <= limits.idleRunBytes || this.#runs.size <= MIN_RUNS) return;
+      this.#evict(oldest);
+    }
+  }
+
+  delete(run: IdleRun): void {
+    const entry = this.#runs.get(run);
+    if (entry === undefined) return;
+    entry.timer?.cancel();
+    this.#bytes -= entry.bytes;
+    this.#runs.delete(run);
+  }
+
+  #evict(run: IdleRun): void {
+    this.delete(run);
+    outsideCalls(() => run.evict());
+  }
+}

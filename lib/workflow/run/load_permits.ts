@@ -1,0 +1,55 @@
+/**
+ * Bounds the runs that a node loads and replays at once.
+ *
+ * A call that resumes a run ends before the replay does. So without permits, timers and callers
+ * would load runs faster than the storage and the limiter can put them away again.
+ *
+ * @module
+ */
+
+import { outsideCalls } from "../../actor/current_call.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
+import type { Clock, Timer } from "../../world/clock.ts";
+
+/** The permits of one workflow. Further calls wait in their order, at most one for each run. */
+export const PERMITS = 128;
+/** A permit ends after this long, so runs that wait as suspects or for a lost limiter block nobody. */
+const PERMIT_MS = 5_000;
+
+/** Gives a permit back. A second call is harmless. */
+export type ReturnPermit = () => void;
+
+/** The permits of all workflows of a node. Each has its own, since each may have its own storage. */
+export class LoadPermits {
+  readonly #clock: Clock;
+  readonly #lines = new Map<string, { held: Set<unknown>; waiting: Set<() => void> }>();
+
+  constructor({ clock }: ServiceHost) {
+    this.#clock = clock;
+  }
+
+  /**
+   * Calls back when a run may be loaded, perhaps at once.
+   *
+   * @returns A function that gives up the permit, or the place in line.
+   */
+  request(workflow: string, onPermit: () => void): ReturnPermit {
+    const line = this.#lines.get(workflow) ?? { held: new Set(), waiting: new Set() };
+    this.#lines.set(workflow, line);
+    let timer: Timer | undefined;
+    const admit = () => {
+      line.waiting.delete(admit);
+      line.held.add(admit);
+      timer = outsideCalls(() => this.#clock.setTimer(giveBack, PERMIT_MS));
+      onPermit();
+    };
+    const giveBack = () => {
+      timer?.cancel();
+      line.waiting.delete(admit);
+      if (line.held.delete(admit)) line.waiting.values().next().value?.();
+    };
+    if (line.held.size < PERMITS) admit();
+    else line.waiting.add(admit);
+    return giveBack;
+  }
+}

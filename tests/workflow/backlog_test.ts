@@ -1,0 +1,111 @@
+/** Which runs stay in memory when many wait or wake at once. A replay shows that a run had left. */
+
+import assert from "node:assert/strict";
+import type * as pul from "../../mod.ts";
+import { LoadPermits, PERMITS } from "../../lib/workflow/run/load_permits.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
+import { test } from "../harness.ts";
+import { type Body, pause } from "./rig.ts";
+import { stateOf, Team } from "./team.ts";
+
+const idsOf = (length: number) => Array.from({ length }, (_, n) => `${n}`);
+const results = (runs: pul.WorkflowRun[]) => Promise.all(runs.map((run) => run.result()));
+
+async function startAll(team: Team, count: number): Promise<pul.WorkflowRun[]> {
+  const runs = [];
+  for (const id of idsOf(count)) {
+    runs.push(await team.started("kid", id));
+    await team.cluster.advance(1);
+  }
+  return runs;
+}
+
+test("queued runs that have begun leave memory, and keep their place, timeouts and cancel", async () => {
+  let limit = 200;
+  const order: unknown[] = [];
+  const body: Body = async (run) => {
+    await run.sleep("night", { afterMs: 10_000 });
+    const work = run.step("work", () => order.push(run.id));
+    if (run.id === "148") {
+      return await Promise.race([work, run.sleep("deadline", { afterMs: 8_000 })]);
+    }
+    await work.catch(() => run.step("clean up", () => order.push("cleaned")));
+  };
+  await using team = await Team.start({ kid: { body, concurrency: { perKey: () => limit } } });
+  const runs = await startAll(team, 150);
+  await team.until(runs[149]!, "waiting");
+  limit = 0;
+  await team.cluster.advance(13_000);
+  assert.ok(await team.awake("kid") <= 101);
+  await runs[149]!.cancel();
+  await team.cluster.advance(7_000);
+  assert.equal(await stateOf(runs[148]!), "done");
+  limit = 1;
+  await results(runs.slice(0, 148));
+  assert.deepEqual(order, ["cleaned", ...idsOf(148)]);
+});
+
+test("a short wait for a slot costs no replay, also beside a long queue", async () => {
+  let executions = 0;
+  const body: Body = async (run) => {
+    if (run.id !== "0") return await run.step("work", () => pause(500));
+    executions++;
+    for (let round = 0; round < 5; round++) {
+      await run.step("work", () => pause(500));
+      await run.sleep("rest", { afterMs: 100 });
+    }
+  };
+  await using team = await Team.start({ kid: { body, concurrency: { total: 1 } } });
+  const [first] = await startAll(team, 120);
+  await first!.result();
+  assert.equal(executions, 1);
+});
+
+test("above idleRunBytes the longest idle runs are unloaded, also if they have readers", async () => {
+  for (const [idleRunBytes, unloaded] of [[10_000_000, 0], [1_200_000, 2], [1, 4]] as const) {
+    const executions: unknown[] = [];
+    const body: Body = async (run) => {
+      executions.push(run.id);
+      const text = await run.step("gather", () => pause(1_000).then(() => "x".repeat(100_000)));
+      await run.waitFor("go");
+      return text.length;
+    };
+    await using team = await Team.start({ kid: body }, { limits: { idleRunBytes } });
+    const runs = await startAll(team, 12);
+    const reading = results(runs);
+    await team.cluster.advance(2_000);
+    for (const run of runs) await run.send("go");
+    assert.deepEqual(await reading, runs.map(() => 100_000));
+    assert.deepEqual(executions.slice(12), idsOf(unloaded));
+  }
+});
+
+test("a node replays a bounded number of runs at once", async () => {
+  let replaying = 0;
+  let most = 0;
+  const body: Body = async (run) => {
+    await run.waitFor("go");
+    replaying++;
+    most = Math.max(most, replaying);
+    await run.step("work", () => replaying--);
+  };
+  await using team = await Team.start({ kid: { body, idleMs: 100 } });
+  const runs = await startAll(team, 2 * PERMITS);
+  await team.cluster.advance(1_000);
+  await Promise.all(runs.map((run) => run.send("go")));
+  await results(runs);
+  assert.equal(most, PERMITS);
+});
+
+test("replays that hang delay the other runs of their workflow by five seconds", async () => {
+  await using team = await Team.start({
+    kid: { body: (run) => run.sleep("s", { afterMs: 500 }), idleMs: 100 },
+  });
+  const permits = hostOf(team.cluster.at(1).system).service(LoadPermits);
+  for (let n = 0; n < PERMITS; n++) permits.request("kid", () => {});
+  const run = await team.started("kid");
+  await team.cluster.advance(4_000);
+  assert.equal(await stateOf(run), "waiting");
+  await team.cluster.advance(1_100);
+  assert.equal(await stateOf(run), "done");
+});
