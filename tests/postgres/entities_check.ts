@@ -199,3 +199,50 @@ test("postgres: a page of timers does not read the whole class, even with outdat
   }, PATIENT);
   assert.ok(Number(read) < 6_000, `${read} rows were read`);
 });
+
+test("postgres: commits with items read only their own records, even with outdated statistics", async () => {
+  await using server = await PostgresProcess.start({ autovacuum: "off" });
+  await using storages = new Storages();
+  const storage = await storages.open({ url: server.url });
+  await server.psql(`INSERT INTO pulsing.entities (class, key, record)
+    SELECT 'Other', convert_to(n::text, 'UTF8'), '' FROM generate_series(1, 1000) n`);
+  const changes = [{
+    kind: "put",
+    collection: COLLECTION,
+    key: 0,
+    bytes: Uint8Array.of(1),
+  }] as const;
+  await Promise.all(
+    Array.from({ length: 100 }, (_, n) => storage.commit(`${n}`, { ...record(), changes }, 0)),
+  );
+  await storage.close();
+  const sql = `SELECT seq_tup_read + idx_tup_fetch AS n FROM pg_stat_user_tables
+    WHERE relname = 'entities' AND n_tup_upd = 100`;
+  const read = await eventually(async () => (await server.sql(sql))[0]?.["n"], PATIENT);
+  assert.ok(Number(read) < 500, `${read} rows were read`);
+});
+
+test("postgres: an append to a stored list does not log the unchanged state again", async () => {
+  class Notes {
+    state = { text: "x".repeat(1_000) };
+    notes = pul.storedList<number>();
+
+    add(): void {
+      this.notes.push(1);
+    }
+  }
+  await using server = await PostgresProcess.start({ autovacuum: "off" });
+  await using system = await pul.actorSystem();
+  const notes = pul.entity(Notes, {
+    system,
+    backend: "postgres",
+    backendOptions: { url: server.url },
+  }).at("a");
+  const sql = "SELECT pg_current_wal_insert_lsn() - '0/0' AS n";
+  const logged = async () => Number((await server.sql(sql))[0]?.["n"]);
+  await notes.add();
+  const before = await logged();
+  for (let n = 0; n < 50; n++) await notes.add();
+  const bytes = (await logged() - before) / 50;
+  assert.ok(bytes < 1_000, `${bytes} bytes for each append`);
+});

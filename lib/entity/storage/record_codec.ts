@@ -121,7 +121,9 @@ export class RecordCodec {
       head.setUint8(0, newFeatureOf(content) === undefined ? 1 : FORMAT);
       head.setUint32(1, checksumOf([record.subarray(HEAD_BYTES)]));
     };
-    const bytes = this.encode({ version, state, timers, ...more }, HEAD_BYTES, fillHead);
+    // PostgreSQL does not log the unchanged end of a row, and an append changes only `collections`.
+    const first = more.collections && { collections: more.collections };
+    const bytes = this.encode({ ...first, version, state, timers, ...more }, HEAD_BYTES, fillHead);
     this.#movable("state", bytes);
     return { bytes, dueAt: earliest(timers)?.dueAt };
   }

@@ -168,9 +168,10 @@ export function itemStatements(
     "bytea",
     ({ change }) => itemKey(change.key),
   ];
+  // `OFFSET 0` forces a lookup for each row. As a join, it may compare all rows with all records.
   const isStored = writeId === undefined ? "true" : `EXISTS (SELECT FROM ${schema}.entities e
     WHERE (e.class, e.key, e.write_id) = (w.class, w.entity, '${writeId}')
-    AND e.xmin = pg_current_xact_id()::xid)`;
+    AND e.xmin = pg_current_xact_id()::xid OFFSET 0)`;
   const collections = `${schema}.entity_collections c`;
   const isNamed = `(c.class, c.entity, c.id) = (w.class, w.entity, w.id) AND ${isStored}`;
   // Without the lock on a record, another node could drop the collection and miss these items.
