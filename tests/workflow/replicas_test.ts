@@ -19,6 +19,8 @@ class Replicas implements AsyncDisposable {
   /** Whether the next writes are stored, and then fail. */
   losesAnswers = false;
   canFence = true;
+  /** The replicas whose requests hang. */
+  readonly stalled = new Set<pul.ActorSystem>();
 
   constructor(cluster: TestCluster, warnings: string[]) {
     this.cluster = cluster;
@@ -59,6 +61,7 @@ class Replicas implements AsyncDisposable {
     const { clock, random } = hostOf(system);
     const request = async <T>(work: () => T) => {
       await sleep(clock, 1 + random.next() % 3);
+      while (this.stalled.has(system)) await sleep(clock, 10);
       const answer = work();
       await sleep(clock, 1 + random.next() % 3);
       return answer;
@@ -90,7 +93,7 @@ class Replicas implements AsyncDisposable {
 }
 
 /** A workflow that streams numbers in one endless step, and takes events beside it. */
-function streaming(pauseMs: number) {
+function streaming(pauseMs: number, options = ONCE) {
   const seen = { attempts: 0, aborts: 0, events: [] as unknown[] };
   const body: Body = (run) => {
     const streamed = run.step("stream", async ({ emit, signal }) => {
@@ -100,7 +103,7 @@ function streaming(pauseMs: number) {
         await emit(n);
         await pause(pauseMs);
       }
-    }, ONCE);
+    }, options);
     const listen = async () => {
       for (let n = 0;; n++) seen.events[n] = await run.waitFor("note");
     };
@@ -241,6 +244,24 @@ test("replicas run each step once, through sleeps, children and limits", async (
   await Promise.all(upTo(3).map((n) => all[0].at(`${n}`).result()));
   assert.deepEqual(seen, { steps: 12, working: 0, most: 2 });
   assert.deepEqual(replicas.warnings, []);
+});
+
+test("after an outage that outlasts a lease, the first replica back repeats the step", async () => {
+  await using replicas = await Replicas.start();
+  const { cluster, stalled } = replicas;
+  const { seen, body } = streaming(1_000, { attempts: 2 });
+  const [here] = await replicas.run(body);
+  await here.start();
+  await cluster.advance(100);
+  for (const [outageMs, attempts] of [[2_000, 1], [6_000, 2]] as const) {
+    for (const { system } of cluster.nodes) stalled.add(system);
+    await cluster.advance(outageMs);
+    stalled.delete(cluster.at(1).system);
+    await cluster.advance(outageMs / 4);
+    stalled.clear();
+    await cluster.advance(5_000);
+    assert.deepEqual(seen, { attempts, aborts: attempts - 1, events: [] });
+  }
 });
 
 test("a limiter on another replica does not interrupt a streaming run", async () => {

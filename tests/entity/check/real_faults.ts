@@ -30,6 +30,7 @@ const HELP =
   --rolling     only restarts the processes in turn, with SIGTERM; then no call may fail
   --short       a rolling restart of two processes for two seconds, with deadlines for a busy machine
   --replicas    the processes form no cluster, and each gets calls; --short kills them too
+  --outages     with --replicas, the servers fail too, which cuts the replicas off from each other
   --verbose     shows the logs of the processes
 
 At the end all processes are killed, and a new one runs the remaining timers. The promises are in
@@ -44,6 +45,7 @@ const OPTIONS = {
   rolling: { type: "boolean" },
   short: { type: "boolean" },
   replicas: { type: "boolean" },
+  outages: { type: "boolean" },
   verbose: { type: "boolean" },
   help: { type: "boolean", short: "h" },
 } as const;
@@ -128,15 +130,20 @@ export async function checkUnderFaults(
     }),
   );
   const all = loads.map(({ callers }) => callers);
+  const hasOutages = replicas ? values.outages : !rolling;
+  const onOutage = (name: string) => {
+    console.log(name);
+    if (replicas) hosts.forEach(onFault); // the storage is their only link
+  };
   const over = AbortSignal.timeout(1_000 * seconds);
   for (const system of systems) {
     for (const callers of all) callers.start(system, clock, 40 * systems.length);
   }
   await Promise.all([
     rolling ? restartInTurn(hosts, over) : strike(hosts, new Draws(seed, "faults"), over, onFault),
-    rolling ||
-    nats?.rollFaults(over, ({ kind, server }) => console.log(`${kind} NATS server ${server}`)),
-    rolling || short || postgres?.rollFaults(over, console.log),
+    hasOutages &&
+    nats?.rollFaults(over, ({ kind, server }) => onOutage(`${kind} NATS server ${server}`)),
+    hasOutages && postgres?.rollFaults(over, onOutage),
   ]);
   await Promise.all(all.flatMap((callers) => systems.map((system) => callers.stop(system))));
   const isAnswered = all.every(({ calls }) => calls.some(({ answer }) => answer));
