@@ -6,7 +6,7 @@ import { LoadPermits, PERMITS } from "../../lib/workflow/run/load_permits.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";
 import { test } from "../harness.ts";
 import { type Body, pause } from "./rig.ts";
-import { stateOf, Team } from "./team.ts";
+import { Kid, stateOf, Team } from "./team.ts";
 
 const idsOf = (length: number) => Array.from({ length }, (_, n) => `${n}`);
 const results = (runs: pul.WorkflowRun[]) => Promise.all(runs.map((run) => run.result()));
@@ -90,11 +90,11 @@ test("a node replays a bounded number of runs at once", async () => {
     await run.step("work", () => replaying--);
   };
   await using team = await Team.start({ kid: { body, idleMs: 100 } });
-  const runs = await startAll(team, 2 * PERMITS);
+  const runs = await startAll(team, 2 * PERMITS.usual);
   await team.cluster.advance(1_000);
   await Promise.all(runs.map((run) => run.send("go")));
   await results(runs);
-  assert.equal(most, PERMITS);
+  assert.equal(most, PERMITS.usual);
 });
 
 test("replays that hang delay the other runs of their workflow by five seconds", async () => {
@@ -102,10 +102,22 @@ test("replays that hang delay the other runs of their workflow by five seconds",
     kid: { body: (run) => run.sleep("s", { afterMs: 500 }), idleMs: 100 },
   });
   const permits = hostOf(team.cluster.at(1).system).service(LoadPermits);
-  for (let n = 0; n < PERMITS; n++) permits.request("kid", () => {});
+  for (let n = 0; n < PERMITS.usual; n++) permits.request("kid", "usual", () => {});
   const run = await team.started("kid");
   await team.cluster.advance(4_000);
   assert.equal(await stateOf(run), "waiting");
   await team.cluster.advance(1_100);
+  assert.equal(await stateOf(run), "done");
+});
+
+test("the end of a child does not wait behind the other wakes of its parent's workflow", async () => {
+  await using team = await Team.start({
+    parent: { body: (run) => run.child("kid", Kid), idleMs: 100 },
+    kid: (run) => run.sleep("s", { afterMs: 500 }),
+  });
+  const permits = hostOf(team.cluster.at(1).system).service(LoadPermits);
+  for (let n = 0; n < PERMITS.usual; n++) permits.request("parent", "usual", () => {});
+  const run = await team.started("parent");
+  await team.cluster.advance(1_000);
   assert.equal(await stateOf(run), "done");
 });

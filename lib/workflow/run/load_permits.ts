@@ -11,10 +11,17 @@ import { outsideCalls } from "../../actor/current_call.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { Clock, Timer } from "../../world/clock.ts";
 
-/** The permits of one workflow. Further calls wait in their order, at most one for each run. */
-export const PERMITS = 128;
+/**
+ * The permits of one workflow. Further calls wait in their order, at most one for each run.
+ *
+ * A child stays in memory until its parent has its report, so parents must load faster than children.
+ */
+export const PERMITS = { "usual": 128, "child-end": 512 } as const;
 /** A permit ends after this long, so runs that wait as suspects or for a lost limiter block nobody. */
 const PERMIT_MS = 5_000;
+
+/** Why a run is loaded. Each reason has its own line. */
+export type LoadReason = keyof typeof PERMITS;
 
 /** Gives a permit back. A second call is harmless. */
 export type ReturnPermit = () => void;
@@ -33,9 +40,10 @@ export class LoadPermits {
    *
    * @returns A function that gives up the permit, or the place in line.
    */
-  request(workflow: string, onPermit: () => void): ReturnPermit {
-    const line = this.#lines.get(workflow) ?? { held: new Set(), waiting: new Set() };
-    this.#lines.set(workflow, line);
+  request(workflow: string, reason: LoadReason, onPermit: () => void): ReturnPermit {
+    const name = `${workflow} ${reason}`;
+    const line = this.#lines.get(name) ?? { held: new Set(), waiting: new Set() };
+    this.#lines.set(name, line);
     let timer: Timer | undefined;
     const admit = () => {
       line.waiting.delete(admit);
@@ -48,7 +56,7 @@ export class LoadPermits {
       line.waiting.delete(admit);
       if (line.held.delete(admit)) line.waiting.values().next().value?.();
     };
-    if (line.held.size < PERMITS) admit();
+    if (line.held.size < PERMITS[reason]) admit();
     else line.waiting.add(admit);
     return giveBack;
   }

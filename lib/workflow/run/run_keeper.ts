@@ -44,7 +44,7 @@ import { callInBatch } from "../messages/run_calls.ts";
 import { type RunEnvironment, runEnvironment } from "../run_environment.ts";
 import type { WorkflowDefinition } from "../workflow_types.ts";
 import { foreignLease } from "./lease.ts";
-import { LoadPermits, type ReturnPermit } from "./load_permits.ts";
+import { LoadPermits, type LoadReason, type ReturnPermit } from "./load_permits.ts";
 import { LoadedRun } from "./loaded_run.ts";
 import {
   acceptSlot,
@@ -147,7 +147,7 @@ export class RunKeeper implements SideWork {
     return this.#changeAfterRenewal("report to", (run) => {
       for (const end of ends) run.relations?.children.takeEnd(end);
       return RESUME;
-    });
+    }, "child-end");
   }
 
   /** Takes a slot, and returns whether the run has that ticket. If not, the limiter frees the slot. */
@@ -256,17 +256,21 @@ export class RunKeeper implements SideWork {
   }
 
   /** Like `#changeNow`, but first waits for a permit, unless the run is in memory or was working. */
-  #change<Answer>(verb: string, change: (run: LoadedRun) => Change<Answer>): Promise<Answer> {
+  #change<Answer>(
+    verb: string,
+    change: (run: LoadedRun) => Change<Answer>,
+    reason: LoadReason = "usual",
+  ): Promise<Answer> {
     const changeNow = () => this.#changeNow(verb, change);
     const needsPermit = this.#run === undefined && this.fields.state.lease === undefined;
-    return needsPermit ? this.#withPermit(changeNow) : changeNow();
+    return needsPermit ? this.#withPermit(reason, changeNow) : changeNow();
   }
 
   /** Runs code that loads the run. If the run stays in memory, it has the permit until it settles. */
-  async #withPermit<Answer>(load: () => Promise<Answer>): Promise<Answer> {
+  async #withPermit<Answer>(reason: LoadReason, load: () => Promise<Answer>): Promise<Answer> {
     const { services, workflow } = this.env;
     const { promise, resolve } = Promise.withResolvers<void>();
-    this.#returnPermit = services.service(LoadPermits).request(workflow, resolve);
+    this.#returnPermit = services.service(LoadPermits).request(workflow, reason, resolve);
     try {
       await this.#unlessMoving(promise);
       return await load();
@@ -298,9 +302,13 @@ export class RunKeeper implements SideWork {
   }
 
   /** Like `#change`, for calls that come in any number. A late holder of the lease writes first. */
-  #changeAfterRenewal(verb: string, change: (run: LoadedRun) => Change): Promise<void> {
+  #changeAfterRenewal(
+    verb: string,
+    change: (run: LoadedRun) => Change,
+    reason?: LoadReason,
+  ): Promise<void> {
     if (this.#foreignLease === "late") return this.env.entity.postponeCall();
-    return this.#change(verb, change);
+    return this.#change(verb, change, reason);
   }
 
   /** Returns the run in memory, or else reads a copy that is not kept. To change it, use `#change`. */
