@@ -13,7 +13,6 @@
 import { outsideCalls } from "../../actor/current_call.ts";
 import { machineOf, type Timer } from "../../world/clock.ts";
 import { TimerCall } from "../instance/timer_run.ts";
-import { WORKFLOW_PREFIX } from "../key.ts";
 import { earliest, retryDelayMs } from "../timer_schedule.ts";
 import type { EntityHost } from "./entity_host.ts";
 import type { KeySlot } from "./key_slot.ts";
@@ -153,8 +152,7 @@ export class Alarms {
       this.#catchUp();
     };
     // The timer of a workflow's run awaits no code of the user, only the storage and its turn to load.
-    const isRun = definition.name.startsWith(WORKFLOW_PREFIX);
-    let timer = isRun ? undefined : clock.setTimer(check, SLOW_MS);
+    let timer = definition.isWorkflow ? undefined : clock.setTimer(check, SLOW_MS);
     await call.reply.then(() => this.#backoffs.delete(key), () => this.#backOff(key));
     timer?.cancel();
     if (slowBytes === undefined) return;
