@@ -20,6 +20,11 @@ async function startAll(team: Team, count: number): Promise<pul.WorkflowRun[]> {
   return runs;
 }
 
+function takeAllPermits(team: Team): void {
+  const permits = hostOf(team.cluster.at(1).system).service(LoadPermits);
+  for (let n = 0; n < PERMITS.usual; n++) permits.request("kid", "usual", () => {});
+}
+
 test("queued runs that have begun leave memory, and keep their place, timeouts and cancel", async () => {
   let limit = 200;
   const order: unknown[] = [];
@@ -101,8 +106,7 @@ test("replays that hang delay the other runs of their workflow by five seconds",
   await using team = await Team.start({
     kid: { body: (run) => run.sleep("s", { afterMs: 500 }), idleMs: 100 },
   });
-  const permits = hostOf(team.cluster.at(1).system).service(LoadPermits);
-  for (let n = 0; n < PERMITS.usual; n++) permits.request("kid", "usual", () => {});
+  takeAllPermits(team);
   const run = await team.started("kid");
   await team.cluster.advance(4_000);
   assert.equal(await stateOf(run), "waiting");
@@ -120,4 +124,52 @@ test("the end of a child does not wait behind the other wakes of its parent's wo
   const run = await team.started("parent");
   await team.cluster.advance(1_000);
   assert.equal(await stateOf(run), "done");
+});
+
+test("a send that times out while it waits for its turn can be repeated", async () => {
+  const body: Body = async (run) => [await run.waitFor("go"), await run.waitFor("go")];
+  await using team = await Team.start({ kid: { body, idleMs: 100 } });
+  const run = await team.started("kid");
+  await team.cluster.advance(1_000);
+  takeAllPermits(team);
+  await assert.rejects(run.$with({ timeoutMs: 100 }).send("go", 1, { id: "first" }));
+  await run.send("go", 1, { id: "first" });
+  await team.crash();
+  await run.send("go", 2);
+  assert.deepEqual(await run.result(), [1, 2]);
+  assert.deepEqual(team.warnings, []);
+});
+
+test("a shutdown does not wait for the turn of a timer or a send, and loses neither", async () => {
+  const body: Body = (run) => run.waitFor("go", { timeoutMs: 2_000 }).catch(() => "late");
+  await using team = await Team.start({ kid: { body, idleMs: 100 } });
+  const timed = await team.started("kid", "timed");
+  await team.cluster.advance(1_000);
+  const told = await team.started("kid", "told");
+  await team.cluster.advance(500);
+  takeAllPermits(team);
+  const sending = told.send("go", "sent");
+  await team.cluster.advance(600);
+  const shutdown = team.cluster.at(1).system.shutdown().then(() => "over");
+  const second = team.cluster.advance(1_000);
+  assert.equal(await Promise.race([shutdown, second]), "over");
+  await Promise.all([sending, second]);
+  await team.crash();
+  assert.deepEqual(await results([timed, told]), ["late", "sent"]);
+});
+
+test("a run that is evicted while it awaits I/O beside a wait goes on after one replay", async () => {
+  for (const hasStep of [true, false]) {
+    let executions = 0;
+    const body: Body = async (run) => {
+      executions++;
+      await Promise.race([run.waitFor("stop"), pause(500)]);
+      if (hasStep) await run.step("work", () => {});
+    };
+    await using team = await Team.start({ kid: body }, { limits: { idleRunBytes: 1 } });
+    const runs = await startAll(team, 20);
+    await team.cluster.advance(2_000);
+    assert.deepEqual(await Promise.all(runs.map(stateOf)), runs.map(() => "done"));
+    assert.equal(executions, 20 + 12);
+  }
 });

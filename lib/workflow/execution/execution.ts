@@ -93,6 +93,7 @@ export class Execution {
   #turnsInARow = 0;
   #bytesInARow = 0;
   #isStopped = false;
+  #onLateCode: (() => void) | undefined = undefined;
 
   /** Calls the workflow in a microtask. `guard` is `undefined` unless this is a replay. */
   constructor(home: ExecutionHome, guard: ReplayCrashGuard | undefined) {
@@ -159,6 +160,14 @@ export class Execution {
     }
   }
 
+  /** Calls back once if the workflow asks for something, returns or throws after `stop`. */
+  watchLateCode(callback: () => void): void {
+    this.#onLateCode = () => {
+      this.#onLateCode = undefined;
+      callback();
+    };
+  }
+
   /** Continues a step whose attempt has ended. A step that is not pending yet reads that end later. */
   onAttemptEnd(id: string): void {
     const step = this.#pending.get(id)?.step;
@@ -220,6 +229,7 @@ export class Execution {
 
   /** Returns whether the execution may change the run, and pauses the run if the gate refuses that. */
   #passGate(outcome: Outcome | undefined): boolean {
+    if (this.#isStopped) this.#onLateCode?.();
     const mismatch = this.#isStopped ? undefined : this.#gate.pass(outcome);
     if (mismatch !== undefined) this.#pause(mismatch);
     if (this.#isStopped) return false;
@@ -249,7 +259,10 @@ export class Execution {
       outer.refuse(error);
       return quietRejection(error);
     }
-    if (this.#isStopped) return never();
+    if (this.#isStopped) {
+      this.#onLateCode?.();
+      return never();
+    }
     try {
       const id = this.#replay.nextId(checkName(kind, name));
       const { promise, resolve, reject } = StepPromise.pending();

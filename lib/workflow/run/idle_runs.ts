@@ -9,6 +9,10 @@ import { outsideCalls } from "../../actor/current_call.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { Timer } from "../../world/clock.ts";
 import type { History } from "../journal/history.ts";
+import { callRun } from "../messages/run_calls.ts";
+import type { RunEnvironment } from "../run_environment.ts";
+import { WARNINGS } from "../warnings.ts";
+import { TIMER } from "./run_fields.ts";
 
 /** What a loaded run and each of its records count besides their values. */
 const RUN_BYTES = 16_384;
@@ -30,6 +34,8 @@ export interface IdleRun {
 export class IdleRuns {
   readonly #services: ServiceHost;
   readonly #runs = new Map<IdleRun, { bytes: number; timer: Timer | undefined }>();
+  /** The labels of the runs that `recall` is waking. */
+  readonly #recalling = new Set<string>();
   #bytes = 0;
 
   constructor(services: ServiceHost) {
@@ -57,6 +63,22 @@ export class IdleRuns {
     entry.timer?.cancel();
     this.#bytes -= entry.bytes;
     this.#runs.delete(run);
+  }
+
+  /**
+   * Wakes an evicted run whose code has gone on. That run only seemed idle: it awaited a timer or I/O
+   * beside an open wait, so nothing that is stored would bring it back.
+   */
+  recall({ workflow, entity, label }: RunEnvironment): void {
+    const call = { to: { workflow, id: entity.key }, method: TIMER, argument: undefined };
+    this.#recalling.add(label);
+    void outsideCalls(() => callRun(this.#services, call))
+      .catch((error) => entity.warn(WARNINGS.awaitOutside, { error }))
+      .finally(() => this.#recalling.delete(label));
+  }
+
+  isRecalling({ label }: RunEnvironment): boolean {
+    return this.#recalling.has(label);
   }
 
   #evict(run: IdleRun): void {

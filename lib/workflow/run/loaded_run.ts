@@ -81,6 +81,8 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
   readonly #options: LoadedRunOptions;
   readonly #lease: Lease;
   readonly #pause: Pause;
+  /** Whether an eviction has interrupted the code of this run, so that no other may follow. */
+  readonly #isRecalled: boolean;
   #code: CodeState = { kind: "not-running" };
   #instance: InstanceState = { kind: "active" };
   /** What to call once the next `write` is durable. */
@@ -103,6 +105,7 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
     this.attempts = new OpenAttempts(this, lease?.until ?? 0);
     this.#lease = new Lease(env.services, lease && { ...lease }, () => this.#renew());
     this.#pause = new Pause(env, fields.state);
+    this.#isRecalled = env.services.service(IdleRuns).isRecalling(env);
     if (parent || slot || journal.history.children) {
       this.relations = new Relations(this, fields.state);
     }
@@ -288,6 +291,7 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
   #unloadIfIdle(): void {
     this.#isEvictionDue = false;
     if (!this.#isIdle) return;
+    this.#execution?.watchLateCode(() => this.env.services.service(IdleRuns).recall(this.env));
     this.stop();
     this.unload();
   }
@@ -298,7 +302,7 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
     const isTelling = this.relations?.slot?.stored.isTold === false;
     if (!isTelling && !("guard" in this.#code)) this.#options.onSettled();
     const idleRuns = this.env.services.service(IdleRuns);
-    if (this.#isIdle) idleRuns.add(this);
+    if (this.#isIdle && !this.#isRecalled) idleRuns.add(this);
     else idleRuns.delete(this);
   }
 
