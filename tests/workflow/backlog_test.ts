@@ -173,3 +173,16 @@ test("a run that is evicted while it awaits I/O beside a wait goes on after one 
     assert.equal(executions, 20 + 12);
   }
 });
+
+test("a retried parent is not evicted until its cancelled children continue", async () => {
+  await using team = await Team.start({
+    kid: (run) => run.waitFor("go"),
+    boss: (run) => run.child("ask", Kid, { timeoutMs: 3_000 }),
+  }, { limits: { idleRunBytes: 1 } });
+  const ids = idsOf(20);
+  const bosses = await Promise.all(ids.map((id) => team.started("boss", id)));
+  await team.cluster.advance(4_000);
+  await Promise.all(bosses.map((boss) => boss.retry()));
+  await team.cluster.advance(1_000);
+  for (const id of ids) assert.equal(await stateOf(team.at("kid", [id, "ask#1"])), "waiting");
+});

@@ -27,6 +27,7 @@ export class ChildRuns {
   readonly #home: RunHome;
   readonly #outbox: Outbox;
   #hasReports = false;
+  #hasRevived = false;
 
   constructor(home: RunHome, outbox: Outbox) {
     this.#home = home;
@@ -45,6 +46,11 @@ export class ChildRuns {
     return Math.max(1, entries.size / ENTRIES_PER_IDLE_TIME);
   }
 
+  /** Whether a cancelled child may still ask to continue, which only a replayed run `confirms`. */
+  get isReviving(): boolean {
+    return this.#hasRevived && !this.#outbox.isEmpty;
+  }
+
   /** Puts a command into the outbox for each child that may not know what the journal wants of it. */
   sendChanges(): void {
     for (const child of this.#home.journal.history.children?.takeChanged() ?? []) {
@@ -53,6 +59,7 @@ export class ChildRuns {
       if (isTold) this.#outbox.drop(topic);
       else {
         const command = this.#commandFor(child);
+        if (child.wasCancelled && !isCancel(child.wish)) this.#hasRevived = true;
         this.#outbox.put(topic, () => this.#send(child.workflow, command));
       }
     }

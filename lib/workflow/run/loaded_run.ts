@@ -309,6 +309,7 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
   /** Whether the run only waits, and has no slot. Its stored timer or a call would bring it back. */
   get #isIdle(): boolean {
     if (this.#instance.kind !== "active" || this.attempts.size > 0 || this.isBusy) return false;
+    if (this.hasMatched && this.relations?.children.isReviving) return false;
     return this.relations?.slot?.stored.phase !== "held";
   }
 
