@@ -19,6 +19,10 @@ class Replicas implements AsyncDisposable {
   /** Whether the next writes are stored, and then fail. */
   losesAnswers = false;
   canFence = true;
+  /** How much longer a read of items takes. */
+  pageMs = 0;
+  /** By how much a loaded revision is below the stored one. */
+  lostRevisions = 0;
   /** The replicas whose requests hang. */
   readonly stalled = new Set<pul.ActorSystem>();
 
@@ -66,8 +70,12 @@ class Replicas implements AsyncDisposable {
       await sleep(clock, 1 + random.next() % 3);
       return answer;
     };
+    const delayPage = () => this.pageMs > 0 && sleep(clock, this.pageMs);
     return {
-      load: (key) => request(() => records.load(key)),
+      load: async (key) => {
+        const stored = await request(() => records.load(key));
+        return stored && { ...stored, revision: stored.revision - this.lostRevisions };
+      },
       store: (...write) => request(() => records.store(...write)),
       delete: (...write) => request(() => records.delete(...write)),
       fence: (key) =>
@@ -83,6 +91,7 @@ class Replicas implements AsyncDisposable {
         return revision;
       },
       async *readItems(key, query) {
+        await delayPage();
         yield* await request(() => [...records.readItems(key, query)]);
       },
       due: (until) => records.due(until),
@@ -179,6 +188,50 @@ test("another replica reads a run that is written without a break", async () => 
   }
   assert.deepEqual(items, upTo(1_000));
   assert.ok((await here.status()).outputLength < 2_200);
+});
+
+test("overlapping status calls on another replica do not interrupt each other", async () => {
+  await using replicas = await Replicas.start();
+  const [here, there] = await replicas.run(streaming(5).body);
+  await here.start();
+  replicas.pageMs = 50;
+  const asked: Promise<unknown>[] = [];
+  for (const _ of upTo(30)) {
+    const status = there.$with({ timeoutMs: 200 }).status();
+    asked.push(status.then(({ state }) => state, ({ kind }) => kind));
+    await replicas.cluster.advance(20);
+  }
+  assert.deepEqual(new Set(await Promise.all(asked)), new Set(["running"]));
+});
+
+test("status calls do not hold off an event for a run with a long journal", async () => {
+  await using replicas = await Replicas.start();
+  const { seen, body } = streaming(5);
+  const [here, there] = await replicas.run(async (run) => {
+    await Promise.all(upTo(400).map(() => run.step("fill", () => {})));
+    await body(run);
+  });
+  await here.start();
+  await replicas.cluster.advance(200);
+  const calls: Promise<unknown>[] = [];
+  for (const n of upTo(60)) {
+    calls.push(there.status({ lastSteps: 0 }));
+    if (n === 5 || n === 25) calls.push(there.send("note", n));
+    await replicas.cluster.advance(10);
+  }
+  assert.deepEqual(seen, { attempts: 1, aborts: 0, events: [5, 25] });
+  await Promise.all(calls);
+});
+
+test("a run whose storage has lost writes is logged, unlike a conflict", async () => {
+  await using replicas = await Replicas.start();
+  const [here] = await replicas.run((run) => run.waitFor("end"));
+  await here.start();
+  await here.send("note", 1);
+  await replicas.cluster.advance(100);
+  replicas.lostRevisions = 1;
+  await here.status();
+  assert.deepEqual(replicas.warnings, ["an entity has ended because it cannot store"]);
 });
 
 test("a call that loses against every write of another replica ends with its timeout", async () => {

@@ -60,7 +60,7 @@ export class EntityHost implements EntityHome, BackupHost {
   readonly owners: KnownHosts;
   readonly slots: Map<string, KeySlot> = new Map();
   readonly holds: WriteHolds = new WriteHolds();
-  readonly keysToFence: Set<string> = new Set();
+  readonly keysToFence: Map<string, string | undefined> = new Map();
   readonly awake: AwakeEntities;
   readonly handover: Handover;
   readonly watchers: ChangeWatchers = new ChangeWatchers(this);

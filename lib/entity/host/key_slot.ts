@@ -134,7 +134,7 @@ export class KeySlot implements CellSlot, Runnable {
   check(): void {
     const { cell } = this;
     cell?.entity.tick();
-    if (this.#isRetiring) return this.#schedule();
+    if (this.#isRetiring || this.#waiting.length > 0) return this.#schedule();
     if (cell?.state === "running" && readersOf(cell) > 0 && !this.#isPending) this.#confirm(cell);
   }
 
@@ -157,8 +157,9 @@ export class KeySlot implements CellSlot, Runnable {
   onFailure(error: Error): void {
     const isConflict = isPulsingError(error, "not-owner");
     if (isConflict) this.home.counts.conflicts++;
-    if (isConflict && this.home.definition.isWorkflow) return; // no call and no step fails
-    const fields = { actor: this.#label, error, ...(isConflict && { remedy: CONFLICT_REMEDY }) };
+    const isReplaced = isConflict && !this.cell?.writer.hasLostWrites;
+    if (isReplaced && this.home.definition.isWorkflow) return; // no call and no step fails
+    const fields = { actor: this.#label, error, ...(isReplaced && { remedy: CONFLICT_REMEDY }) };
     this.home.warn("an entity has ended because it cannot store", fields);
   }
 
@@ -166,7 +167,10 @@ export class KeySlot implements CellSlot, Runnable {
     if (cell !== this.cell) {
       if (cell.inFlight === 0) void cell.stop(this.#stopReason);
     } else if (this.#isRetiring) this.#schedule();
-    else this.home.awake.touch(this);
+    else {
+      this.home.awake.touch(this);
+      if (this.#waiting.length > 0 && !this.#isPending) this.#schedule();
+    }
   }
 
   onEnd(cell: EntityCell): void {
@@ -204,7 +208,7 @@ export class KeySlot implements CellSlot, Runnable {
       const first = this.#waiting[0];
       const last = this.#waiting.at(-1);
       if (first === undefined) return;
-      if (home.keysToFence.delete(key)) await fence(home, key);
+      if (this.#takeFence()) await fence(home, key);
       const { version, latestVersion } = home.definition;
       const mayNeedState = first.method === DELETE && latestVersion > version;
       const isBare = mayNeedState ? !await wakesToDelete(home, key) : isBareCall(first);
@@ -227,6 +231,15 @@ export class KeySlot implements CellSlot, Runnable {
       this.#failAll(error);
       this.requeue(kept);
     }
+  }
+
+  /** Whether a call that has lost a conflict is back. A fence for a reader would be wasted. */
+  #takeFence(): boolean {
+    const { keysToFence } = this.home;
+    const lost = keysToFence.get(this.key);
+    if (lost === undefined || !this.#waiting.some(({ method }) => method === lost)) return false;
+    keysToFence.delete(this.key);
+    return true;
   }
 
   /**
@@ -260,6 +273,7 @@ export class KeySlot implements CellSlot, Runnable {
 
   /** Checks that the instance was not replaced, and then delivers the calls that wait now. */
   #confirm(cell: EntityCell): void {
+    if (!this.#isRetiring && isRacing(cell)) return; // `onProgress` tries again
     const last = this.#waiting.at(-1);
     const failed = (error: unknown) => {
       if (cell.writer.isOpen) this.#failAll(asError(error)); // else the next instance gets them
@@ -359,6 +373,15 @@ export class KeySlot implements CellSlot, Runnable {
 /** Whether a call needs neither the stored state nor the hooks. */
 function isBareCall(envelope: Envelope): boolean {
   return envelope.method === DELETE || envelope instanceof InitialStateCall;
+}
+
+/**
+ * Whether an instance has running calls while another cluster keeps writing its record.
+ *
+ * A check would end its reads and delay its write, so calls that overlap would never get an answer.
+ */
+function isRacing({ runner, sideWork }: EntityCell): boolean {
+  return runner.runningCalls > runner.openStreams && sideWork?.isForeign === true;
 }
 
 function readersOf({ runner, reads }: EntityCell): number {

@@ -40,8 +40,8 @@ export interface EntityHome {
   readonly codec: RecordCodec;
   readonly owners: KnownHosts;
   readonly holds: WriteHolds;
-  /** The keys whose next wake first interrupts their other writer. They are forgotten each second. */
-  readonly keysToFence: Set<string>;
+  /** For each key, the method whose next call interrupts the other writer. Emptied each second. */
+  readonly keysToFence: Map<string, string | undefined>;
   /** Whether the node shuts down, or has disposed of the class. */
   readonly isLeaving: boolean;
   /** Waits for the side work that has outlived its instances, when the host leaves. */
@@ -221,7 +221,9 @@ export class EntityCell extends ActorCell {
   onCallFailed(envelope: Envelope, error: unknown): void {
     if (!this.#isRepeatedAfter(error)) return;
     // A run that streams is written more often than it can be loaded, so the call would lose again.
-    if (this.isBare || this.#sideWork?.mayFence) this.home.keysToFence.add(this.key);
+    if (this.isBare || this.#sideWork?.mayFence) {
+      this.home.keysToFence.set(this.key, envelope.method);
+    }
     this.#slot.turnAway([envelope, ...this.takeQueued()], error);
   }
 

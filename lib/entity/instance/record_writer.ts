@@ -84,6 +84,7 @@ export class RecordWriter {
   /** The reads of items. They run beside each other, and the next write waits for them. */
   #reads: Set<Promise<unknown>> | undefined = undefined;
   #isDeleted = false;
+  #hasLostWrites = false;
 
   constructor(access: RecordAccess) {
     this.#access = access;
@@ -103,6 +104,11 @@ export class RecordWriter {
   /** Whether writes are still accepted. */
   get isOpen(): boolean {
     return !this.#isClosed && this.#failure === undefined;
+  }
+
+  /** Whether the storage has shown an earlier revision than it had confirmed. */
+  get hasLostWrites(): boolean {
+    return this.#hasLostWrites;
   }
 
   /** Adds a write. If it fails, all later steps do. */
@@ -284,7 +290,8 @@ export class RecordWriter {
     const { label } = this.#access;
     if (stored >= this.#revision) return this.#fail(replaced(label));
     this.#access.collections.notifyReset();
-    return this.#fail(stored === 0 ? replaced(label) : writesLost(label));
+    this.#hasLostWrites = stored > 0;
+    return this.#fail(this.#hasLostWrites ? writesLost(label) : replaced(label));
   }
 
   #fail(error: Error): Error {

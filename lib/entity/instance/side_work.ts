@@ -19,6 +19,8 @@ export interface SideWork {
   readonly isBusy: boolean;
   /** How many times `idleMs` the entity stays awake, since waking it would be costly. At least 1. */
   readonly idleFactor?: number;
+  /** Whether another cluster does this work now. */
+  readonly isForeign?: boolean;
   /** Whether another cluster does this work now, and can afford to be interrupted. */
   readonly mayFence?: boolean;
   /**

@@ -43,7 +43,7 @@ import type { RunTicket, StoredRunSlot } from "../limits/tickets.ts";
 import { callInBatch } from "../messages/run_calls.ts";
 import { type RunEnvironment, runEnvironment } from "../run_environment.ts";
 import type { WorkflowDefinition } from "../workflow_types.ts";
-import { foreignLease } from "./lease.ts";
+import { foreignLease, type StoredLease } from "./lease.ts";
 import { LoadPermits, type LoadReason, type ReturnPermit } from "./load_permits.ts";
 import { LoadedRun } from "./loaded_run.ts";
 import {
@@ -69,6 +69,8 @@ export class RunKeeper implements SideWork {
   readonly reader: RunReader;
   readonly env: RunEnvironment;
   readonly fields: RunFields;
+  /** Kept for the slot, whose reads of the state during a call would count as late changes. */
+  readonly #leaseAtWake: StoredLease | undefined;
   /** The run in memory, from the first call that changes it until it is unloaded. */
   #run: LoadedRun | undefined = undefined;
   /** Gives back the permit with which the run was loaded. */
@@ -81,6 +83,7 @@ export class RunKeeper implements SideWork {
     const entity = attachSideWork(this);
     this.env = runEnvironment(entity, definition);
     this.fields = fields;
+    this.#leaseAtWake = fields.state.lease;
     this.reader = new RunReader(this.env, fields);
     entity.beforeHostEnds(finisherOf(entity.services, definition.name));
   }
@@ -91,6 +94,10 @@ export class RunKeeper implements SideWork {
 
   get idleFactor(): number {
     return this.#run?.relations?.children.idleFactor ?? 1;
+  }
+
+  get isForeign(): boolean {
+    return foreignLease(this.env.services, this.#leaseAtWake) !== "none";
   }
 
   get mayFence(): boolean {
