@@ -71,9 +71,10 @@ export class IdleRuns {
    */
   recall({ workflow, entity, label }: RunEnvironment): void {
     const call = { to: { workflow, id: entity.key }, method: TIMER, argument: undefined };
+    entity.warn(WARNINGS.awaitOutside);
     this.#recalling.add(label);
     void outsideCalls(() => callRun(this.#services, call))
-      .catch((error) => entity.warn(WARNINGS.awaitOutside, { error }))
+      .catch((error) => entity.warn("an unloaded run cannot be woken", { error }))
       .finally(() => this.#recalling.delete(label));
   }
 
