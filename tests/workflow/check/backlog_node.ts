@@ -33,7 +33,7 @@ const sleep = (run: pul.WorkflowContext) => run.sleep("night", { afterMs: DAY })
 const waitFor = (run: pul.WorkflowContext) => run.waitFor("go");
 const callProvider = () => assert.ok(isMorning);
 const send = (run: pul.WorkflowRun) => run.send("go");
-const ONE_DAY_LATER = { backoffMs: DAY, maxBackoffMs: DAY };
+const ONE_DAY_LATER: pul.StepOptions = { minBackoffMs: DAY, maxBackoffMs: DAY };
 
 const CAUSES: Record<string, Cause> = {
   "sleeps": { rest: sleep },
@@ -75,9 +75,8 @@ async function wakeRuns({ rest, wake }: Cause): Promise<void> {
   if (cause === "paused runs") {
     await restartLater();
     Digest = declare(rest, 1);
-    await until(async () =>
-      (await Array.fromAsync(Digest.list({ paused: true, limit: runs }))).length === runs
-    );
+    const listPaused = () => Array.fromAsync(Digest.list({ paused: true, limit: runs }));
+    await until(async () => (await listPaused()).length === runs, 5_000); // it reads each run
   }
   isMorning = true;
   if (wake === undefined) {
@@ -166,8 +165,11 @@ function untilCount(
   return until(async () => (await workflow.counts({ system }))[state] >= count);
 }
 
-async function until(isSo: () => boolean | Promise<boolean>): Promise<void> {
-  while (!await isSo()) await pause(Math.max(100, runs / 50));
+async function until(
+  isSo: () => boolean | Promise<boolean>,
+  pauseMs = Math.max(100, runs / 50),
+): Promise<void> {
+  while (!await isSo()) await pause(pauseMs);
 }
 
 function sampleHeap(): void {
