@@ -94,7 +94,10 @@ test("a bulk retry tries each run once, goes on after a refusal, and can be forc
   tries.length = 0;
   const retry = commandFor(system)("workflow w --retry --state failed --yes");
   assert.deepEqual(await retry.values(1), summary({ matched: 70, retried: 69, errors: 1 }));
-  assert.match(retry.stderr, /"wrong-state".*force.*"id":"r0".*\n.*Cannot retry 1 of 70 runs/);
+  assert.match(
+    retry.stderr,
+    /"wrong-state".*force.*"id":"r0".*\n.*--force.*\n.*Cannot retry 1 of 70 runs/,
+  );
   await allFailed();
   assert.deepEqual(tries.toSorted(), ids.slice(1).sort());
   const forced = commandFor(system)("workflow w --retry --prefix r0 --force --yes");

@@ -27,6 +27,10 @@ const OPEN_STATES: readonly ListedState[] = ["queued", "running", "waiting"];
 /** How many runs are changed at a time. The others wait in the list. */
 const MAX_IN_FLIGHT = 64;
 
+const AFTER_ERRORS =
+  "A change that has timed out may have been stored. Repeat the command for the rest, " +
+  "with --force if an error asks for that.";
+
 /** Each verb's participle, and the states of the runs that it can change. */
 const VERBS: Record<Verb, { readonly done: string; readonly states: readonly ListedState[] }> = {
   retry: { done: "retried", states: ["failed", "waiting"] }, // a paused run is waiting
@@ -96,6 +100,7 @@ export async function runBulk(bulk: Bulk): Promise<void> {
   }
   const failures = tally.errors + (verb === "retry" ? tally.paused : 0);
   if (failures === 0) return;
+  if (tally.errors > 0) output.note(AFTER_ERRORS);
   const why = tally.errors > 0 ? "see the errors above" : "--paused shows why they stay paused";
   throw new CommandError("failed", `Cannot ${verb} ${failures} of ${rows.length} runs: ${why}`);
 }
