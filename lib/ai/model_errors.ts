@@ -2,27 +2,35 @@
 
 import { APICallError } from "ai";
 import { KEEPS_SLOT } from "../workflow/run_control.ts";
+import { stepBackoffOf } from "../workflow/step_options.ts";
 import type { StepOptions } from "../workflow/workflow_types.ts";
+import { backoffMs } from "../world/backoff.ts";
+
+type Pause = number | "never" | undefined;
 
 /** The SDK's errors about a request that no server has seen. */
 const MISTAKE =
   /^AI_(?:Load\w+|Invalid(?:Argument|Prompt)|NoSuch\w+|UnsupportedFunctionality)Error$/;
 
-/** The shortest pause that a server can ask for under `retryForMs`, where no count ends the calls. */
-const SHORTEST_PAUSE_MS = 1_000;
-
 /** Adds what is known of providers to the options of a model's step. The user's `retryAfter` wins. */
 export function modelStepOptions(given: StepOptions = {}): StepOptions & { [KEEPS_SLOT]: true } {
-  const shortestMs = given.retryForMs === undefined ? 0 : given.minBackoffMs ?? SHORTEST_PAUSE_MS;
   return {
     ...given,
-    retryAfter: (error, step) => given.retryAfter?.(error, step) ?? retryAfterOf(error, shortestMs),
+    retryAfter: (error, step) =>
+      given.retryAfter?.(error, step) ?? unlessShorter(retryAfterOf(error), given, step.attempt),
     [KEEPS_SLOT]: true,
   };
 }
 
+/** Prefers the backoff to a shorter pause, which would use up the attempts within seconds. */
+function unlessShorter(asked: Pause, options: StepOptions, attempt: number): Pause {
+  if (typeof asked !== "number") return asked;
+  const { minBackoffMs, maxBackoffMs } = stepBackoffOf("the model's step", options);
+  return asked > backoffMs(minBackoffMs, maxBackoffMs, attempt - 1) ? asked : undefined;
+}
+
 /** Returns `"never"`, the pause that the server asks for, or nothing. */
-export function retryAfterOf(error: unknown, shortestMs: number = 0): number | "never" | undefined {
+export function retryAfterOf(error: unknown): Pause {
   if (isFinal(error)) return "never";
   const { responseHeaders, cause } = Object(error);
   const headers = new Headers(responseHeaders ?? cause?.responseHeaders);
@@ -32,8 +40,7 @@ export function retryAfterOf(error: unknown, shortestMs: number = 0): number | "
     parseFloat(asked) * 1_000,
     Date.parse(asked) - Date.parse(headers.get("date") ?? ""),
   ];
-  const pause = pauses.find((ms) => ms >= 0);
-  return pause === undefined ? undefined : Math.max(pause, shortestMs);
+  return pauses.find((ms) => ms >= 0);
 }
 
 function isFinal(error: unknown): boolean {

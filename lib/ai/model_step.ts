@@ -174,10 +174,13 @@ function recording(
   else signal.addEventListener("abort", cancel);
   return async () => {
     const { done, value: part } = await reader.read();
-    if (!done) appendPart(parts, part);
-    else if (!parts.some(({ type }) => type === "finish" || type === "error")) {
+    const isCutOff = done
+      ? !parts.some(({ type }) => type === "finish" || type === "error")
+      : part.type === "finish" && part.finishReason.unified === "interrupted";
+    if (isCutOff) {
       throw new Error("Cannot read the answer of the model: its stream has ended too early");
     }
+    if (!done) appendPart(parts, part);
     return part;
   };
 }

@@ -19,6 +19,7 @@ import {
 } from "../options.ts";
 import {
   ATTEMPTS,
+  type BackoffRange,
   backoffRangeOf,
   DELAY,
   MAX_DELAY_MS,
@@ -109,9 +110,8 @@ export function checkStepOptions(
   }
   const read = readOptionBag(what, options, STEP);
   const { attempts, timeoutMs, retryAfter, retryForMs, cancellable, signal } = read;
-  const isTimed = retryForMs !== undefined;
-  const backoff = backoffRangeOf(what, read, isTimed ? SHORT_PAUSE_MS : undefined);
-  const keepsSlot = isTimed || KEEPS_SLOT in Object(options);
+  const backoff = stepBackoffOf(what, read);
+  const keepsSlot = retryForMs !== undefined || KEEPS_SLOT in Object(options);
   return {
     attempts,
     timeoutMs,
@@ -122,6 +122,11 @@ export function checkStepOptions(
     keepsSlot,
     ...backoff,
   };
+}
+
+/** The shortest and the longest pause of a step, with their defaults. */
+export function stepBackoffOf(what: string, given: StepOptions): BackoffRange {
+  return backoffRangeOf(what, given, given.retryForMs === undefined ? undefined : SHORT_PAUSE_MS);
 }
 
 /** Checks that a sleep has exactly one valid time. Throws a `TypeError` or `RangeError`. */

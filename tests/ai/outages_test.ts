@@ -8,7 +8,7 @@ import { durable } from "../../lib/ai/mod.ts";
 import { test } from "../harness.ts";
 import { repetitions } from "../tools/test_length.ts";
 import { Rig } from "../workflow/rig.ts";
-import { scripted } from "./script.ts";
+import { type Line, pageOf, scripted } from "./script.ts";
 
 const HOUR = 3_600_000;
 
@@ -55,10 +55,24 @@ test("an outage of an hour fails none of many agents with retryForMs", async () 
   assert.ok(refusals > 60 * slots && refusals < 70 * slots, `${refusals} refusals`);
 }, { timeoutMs: 600_000 });
 
-test("under retryForMs, a Retry-After of 0 makes no busy loop", async () => {
-  const outage = { ms: 9_500, agents: 1, slots: 1, headers: { "retry-after": "0" } };
-  const counts = await liveThrough({ ...outage, step: { retryForMs: HOUR } });
-  assert.deepEqual(counts, { failed: 0, refusals: 10 });
+test("a Retry-After of 0 neither fails the backlog nor makes a busy loop", async () => {
+  const outage = { ms: 9_500, agents: 3, slots: 1, headers: { "retry-after": "0" } };
+  for (const step of [{}, { retryForMs: HOUR }]) {
+    assert.deepEqual(await liveThrough({ ...outage, step }), { failed: 0, refusals: 4 });
+  }
+});
+
+test("a stream that ends as interrupted is retried, and its tools do not run", async () => {
+  const usage = { inputTokens: {}, outputTokens: {} };
+  const cutOff = { type: "finish", finishReason: { unified: "interrupted" }, usage } as Line;
+  const answers: Line[][] = [["Half of", ["look"], cutOff], ["All of it"]];
+  const { model } = scripted(() => answers.shift()!);
+  const tools = { look: ai.tool({ inputSchema: z.object({}), execute: () => 1 }) };
+  await using rig = await Rig.start((run) =>
+    ai.streamText({ ...durable(run, { model, tools }), prompt: "Hi" }).text
+  );
+  assert.deepEqual(await pageOf(await rig.started()), ["All of it"]);
+  assert.deepEqual(await rig.steps(), ["model#1 done 2"]);
 });
 
 test("a tool with retryForMs is retried", async () => {

@@ -76,6 +76,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/world",
     "lib/workflow/workflow_types.ts",
     "lib/workflow/run_control.ts",
+    "lib/workflow/step_options.ts",
     "lib/client/chat/answer_stream.ts",
   ],
   "lib/gateway": [
