@@ -1,4 +1,4 @@
-/** Runs the recipes of docs/agents.md on a simulated cluster. */
+/** Runs the recipes of docs/agent_recipes.md on a simulated cluster. */
 
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -14,7 +14,7 @@ import { ROOT } from "../tools/source_file.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { DAY, never } from "../workflow/rig.ts";
 
-const PAGE = readFileSync(`${ROOT}docs/agents.md`, "utf8").replaceAll("\r\n", "\n");
+const PAGE = readFileSync(`${ROOT}docs/agent_recipes.md`, "utf8").replaceAll("\r\n", "\n");
 
 agents.setTracingDisabled(true);
 

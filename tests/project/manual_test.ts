@@ -56,7 +56,8 @@ test("docs/protocol.md has every kind of frame and every extension, with their n
 
 test("all pages name files, folders and headings that are there", () => {
   const paths = [...pages.keys()].map((name) => `docs/${name}`);
-  const missing = ["README.md", ".github/CONTRIBUTING.md", ...paths].flatMap((path) => {
+  const tours = ["examples/agent/README.md", "examples/research/README.md"];
+  const missing = ["README.md", ".github/CONTRIBUTING.md", ...tours, ...paths].flatMap((path) => {
     const text = readFileSync(ROOT + path, "utf8");
     const quoted = text.matchAll(/`((?:lib|tests|transports|examples|bench)\/[\w./-]*)`/g);
     const linked = text.matchAll(/\]\(([\w./-]*)(#[\w-]*)?\)/g);
