@@ -1,7 +1,9 @@
-/** The chunks that `chatTransport` gives to the AI SDK. `deno task check agent` runs the SDK itself. */
+/** The chunks that `chatTransport` gives to the AI SDK, and what the SDK makes of them. */
 
 import assert from "node:assert/strict";
+import * as ai from "ai";
 import * as pul from "../../mod.ts";
+import { durable, readAnswer } from "../../lib/ai/mod.ts";
 import { ShownChunks } from "../../lib/client/chat/shown_chunks.ts";
 import {
   type ChatMessage,
@@ -9,6 +11,7 @@ import {
   type ChatTransportOptions,
   connect,
 } from "../../lib/client/mod.ts";
+import { outline, scripted } from "../ai/script.ts";
 import { eventually, test } from "../harness.ts";
 import { startSite } from "./site.ts";
 
@@ -158,4 +161,61 @@ test("chat transport: the input reaches the run, and the run's error fails the s
   await assert.rejects(send(), { message: JSON.stringify(QUESTION) });
   await assert.rejects(send({ input: ({ chatId }) => chatId }), { message: '"chat"' });
   assert.throws(() => chat.transportOf({ onStop: "no" as never }), TypeError);
+});
+
+/** What `useChat` has inside, without React. */
+class SdkChat extends ai.AbstractChat<ai.UIMessage> {
+  constructor(transport: ai.ChatTransport<ai.UIMessage>, messages: ai.UIMessage[] = []) {
+    const state: ai.ChatState<ai.UIMessage> = {
+      status: "ready",
+      error: undefined,
+      messages,
+      pushMessage: (message) => state.messages.push(message),
+      popMessage: () => state.messages.pop(),
+      replaceMessage: (index, message) => state.messages.splice(index, 1, message),
+      snapshot: (value) => structuredClone(value),
+    };
+    const sendAutomaticallyWhen = ai.lastAssistantMessageIsCompleteWithApprovalResponses;
+    super({ id: "chat", transport, state, sendAutomaticallyWhen });
+  }
+
+  get shown(): string {
+    return this.messages.flatMap(outline).join(", ");
+  }
+}
+
+test("chat transport: the SDK shows an answer once across a retry, a reload, an approval and a stop", async () => {
+  const cut = Promise.withResolvers<void>();
+  const { model, requests } = scripted((turn, { abortSignal }) => {
+    const aborted = () => new Promise((resolve) => abortSignal!.addEventListener("abort", resolve));
+    if (requests.length === 1) return ["Lost", () => cut.promise];
+    return turn === 0 ? ["Paying", ["pay"]] : ["Paid", aborted];
+  });
+  const pay = ai.tool({ inputSchema: ai.jsonSchema({}), needsApproval: true, execute: () => 1 });
+  await using chat = await startChat((run) => {
+    const settings = durable(run, { model, tools: { pay }, steps: { model: { minBackoffMs: 1 } } });
+    return readAnswer(
+      run,
+      ai.streamText({ ...settings, prompt: "Pay", stopWhen: ai.isStepCount(2) }),
+    );
+  });
+
+  const first = new SdkChat(chat.transportOf());
+  const sent = first.sendMessage({ text: "Pay" });
+  await eventually(() => first.shown === "Pay, Lost");
+  cut.reject(new Error("The connection is cut"));
+  await sent;
+  assert.equal(first.shown, "Pay, Paying, pay approval-requested");
+
+  const answer = first.lastMessage!;
+  const messages = [first.messages[0]!, { ...answer, parts: [] }];
+  const reloaded = new SdkChat(chat.transportOf({ messages }), messages);
+  await reloaded.resumeStream();
+  assert.equal(reloaded.shown, first.shown);
+
+  const { id } = answer.parts.find(ai.isToolUIPart)!.approval!;
+  await reloaded.addToolApprovalResponse({ id, approved: true });
+  await eventually(() => reloaded.shown === "Pay, Paying, pay output-available, Paid");
+  await reloaded.stop();
+  await eventually(async () => await chat.stateOf(answer.id) === "cancelled");
 });
