@@ -4,7 +4,7 @@ import process from "node:process";
 import * as pul from "@pulsing/core";
 import { app, Research } from "./service.ts";
 import { flags } from "./settings.ts";
-import { showProgress } from "./view.ts";
+import { printable, showProgress } from "./view.ts";
 
 const { tenant, topic, port, join: seeds, serve = false } = flags;
 const node = { addr: `127.0.0.1:${port}`, seeds, http: app.fetch, shutdownOnSignal: serve };
@@ -23,14 +23,16 @@ async function research(): Promise<void> {
   const run = Research.at([tenant, topic]);
   // A run that has ended makes room for a new one. Any other is continued.
   if ((await run.status()).endedAt !== undefined) await run.$delete();
-  console.log(`${await run.start(topic) ? "Researching" : "Continuing"} "${topic}" for ${tenant}`);
+  const verb = await run.start(topic) ? "Researching" : "Continuing";
+  console.log(printable(`${verb} "${topic}" for ${tenant}`));
   process.once("SIGINT", () => run.cancel());
   await showProgress(run);
-  console.log(await run.result().catch((error) => error.message));
+  const report = await run.result().catch((error: Error) => error.message);
+  for (const line of report.split("\n")) console.log(printable(line));
 }
 
 async function list(): Promise<void> {
   for await (const { id, state, startedAt } of Research.list({ prefix: [tenant], limit: 50 })) {
-    console.log(new Date(startedAt).toISOString(), state.padEnd(9), id[1]);
+    console.log(new Date(startedAt).toISOString(), state.padEnd(9), printable(`${id[1]}`));
   }
 }

@@ -13,6 +13,11 @@ interface Row {
 
 const MARKS = { queued: "·", working: "▸", done: "✓", failed: "✗", cancelled: "–" };
 
+/** Blanks control characters, with which a user's or a model's text could command the terminal. */
+export function printable(line: string): string {
+  return line.replace(/\p{Cc}/gu, " ");
+}
+
 /** Resolves when the run has ended. */
 export async function showProgress(run: pul.WorkflowRun): Promise<void> {
   const rows = new Map<string, Row>();
@@ -67,7 +72,7 @@ class Screen {
     moveCursor(stdout, 0, -this.#height);
     clearScreenDown(stdout);
     for (const line of lines) {
-      console.log(line.replace(/\p{Cc}/gu, " ").slice(0, stdout.columns - 1));
+      console.log(printable(line).slice(0, stdout.columns - 1));
     }
     this.#height = lines.length;
   }

@@ -35,6 +35,7 @@ for (const runtime of isLong ? ["deno", "bun"] as const : ["deno"] as const) {
     "two nodes start": (stage) => stage.start().then(() => stage.start()),
     "the runs of two tenants survive kill -9 of each node": survives,
     "after a cancel the model gets no further request": stops,
+    "the list of runs prints no escape sequence of a user": listsPlainly,
   }, ({ lines }) => lines.slice(-40).join("\n"));
 }
 
@@ -74,6 +75,14 @@ async function stops(stage: ResearchStage): Promise<void> {
   await eventually(() => stage.held === 0, { what: "the aborts of the requests", timeoutMs });
   await sleep(2_000);
   assert.equal(stage.requests.length - before, 0, "requests after the cancel");
+}
+
+async function listsPlainly(stage: ResearchStage): Promise<void> {
+  await using client = await stage.connect("initech");
+  const run = client.workflow("research").at(["initech", "\x1b[31mred\x9b0m"]);
+  await run.start("colours");
+  await run.cancel();
+  assert.match(await stage.command("--list", "--tenant", "initech"), / \[31mred 0m$/m);
 }
 
 async function moreRequests({ requests }: ResearchStage, count: number): Promise<void> {

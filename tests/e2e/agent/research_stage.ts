@@ -74,6 +74,20 @@ export class ResearchStage implements AsyncDisposable {
     return connect(`http://${this.#nodes.at(-1)?.address}`, { token: tenant });
   }
 
+  /** Runs the example's command beside the nodes, and returns what it prints. */
+  async command(...args: string[]): Promise<string> {
+    const lines: string[] = [];
+    await using child = new ChildProcess({
+      command: await runtimeCommand(this.#runtime),
+      script: new URL("main.ts", EXAMPLE),
+      args: [...args, ...this.#nodes.flatMap(({ address }) => ["--join", address])],
+      env: { PULSING_STORAGE: this.#storage },
+      onLine: (line) => lines.push(line),
+    });
+    await child.ended;
+    return lines.join("\n");
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     while (this.#nodes.length > 0) await this.#kill();
     this.#model.close();
