@@ -14,9 +14,11 @@ import {
   readOptionBag,
   required,
 } from "../options.ts";
+import { controlOf } from "../workflow/run_control.ts";
 import type { StepOptions, WorkflowContext } from "../workflow/workflow_types.ts";
 import { type ApprovalContext, Approvals } from "./approvals.ts";
 import { durableModel } from "./model_step.ts";
+import { watchOperations } from "./operation.ts";
 import { Steps } from "./steps.ts";
 import { durableTool, isInToolOf } from "./tool_step.ts";
 import { Verdicts } from "./verdicts.ts";
@@ -28,6 +30,8 @@ type ToolSet = ai.ToolSet;
 type ModelObject = Exclude<ai.LanguageModel, string>;
 /** @internal */
 type ToolApproval<Tools extends ToolSet> = ai.ToolApprovalConfiguration<Tools, ApprovalContext>;
+/** @internal */
+type TelemetryOptions<Tools extends ToolSet> = ai.TelemetryOptions<ApprovalContext, Tools>;
 
 /**
  * The options of {@link durable}.
@@ -50,6 +54,8 @@ export interface DurableOptions<Tools extends ToolSet> {
   readonly tools?: Tools;
   /** Which calls of tools need an approval, as in the SDK. `needsApproval` works too. */
   readonly toolApproval?: ToolApproval<NoInfer<Tools>>;
+  /** The SDK's option of this name. Given here, it reports each call once, whatever is replayed. */
+  readonly telemetry?: TelemetryOptions<NoInfer<Tools>>;
   /**
    * The options of each tool's step, and under `model` those of the model's, whatever its `name`.
    *
@@ -82,6 +88,8 @@ export interface DurableSettings<Tools extends ToolSet> {
   readonly maxRetries: 0;
   /** Keeps `streamText` from printing a cancel, or a failure that the step has logged. */
   readonly onError: () => void;
+  /** Keeps replays out of the telemetry. Under this name it yields to either of the SDK's options. */
+  readonly experimental_telemetry?: Pick<TelemetryOptions<ToolSet>, "integrations">;
 }
 
 const RUN = check("the first argument of a workflow", (run) => "step" in Object(run));
@@ -91,6 +99,7 @@ const OPTIONS = {
   name: nonEmptyText,
   tools: object,
   toolApproval: anything,
+  telemetry: object,
   steps: object,
   inWorkflow: list,
   emit: boolean,
@@ -162,6 +171,7 @@ export function durable<Tools extends ToolSet = Record<never, never>>(
     toolApproval: (call) => approvals.takeContexts(call),
     maxRetries: 0,
     onError: () => {},
+    experimental_telemetry: watchOperations(controlOf(run), given.telemetry),
   };
 }
 

@@ -37,6 +37,12 @@ export function storedResult({ request: _, response, content, ...rest }: Generat
   };
 }
 
+/** Keeps the server of a request, which telemetry reports. The rest of its URL may hold a key. */
+export function storedRequest({ request }: Pick<Generated, "request">): Pick<Generated, "request"> {
+  const url = URL.parse(request?.url ?? "")?.origin;
+  return url === undefined ? {} : { request: { url } };
+}
+
 /** Joins the parts of a stream into the answer that `doGenerate` would have given. */
 export function joinParts(parts: readonly ModelPart[], response: Streamed["response"]): Generated {
   const content: object[] = [];

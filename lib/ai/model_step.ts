@@ -29,9 +29,11 @@ import {
   type Model,
   type ModelPart,
   type ModelRequest,
+  storedRequest,
   storedResult,
   type Streamed,
 } from "./model_parts.ts";
+import { currentModelCall } from "./operation.ts";
 import { plainInput } from "./plain_data.ts";
 import { type Show, type Steps, withSignal } from "./steps.ts";
 import type { Verdict, Verdicts } from "./verdicts.ts";
@@ -46,7 +48,7 @@ export interface ModelPlan {
 }
 
 /** An answer in the form in which it was asked for. After a deploy, the SDK may want the other. */
-type Answer = Generated | { readonly parts: ModelPart[]; readonly response: Streamed["response"] };
+type Answer = Generated | Omit<Streamed, "stream"> & { readonly parts: ModelPart[] };
 
 /** The result of a model's step. */
 type StoredAnswer = Answer & { readonly calls: readonly Verdict[] };
@@ -65,31 +67,44 @@ interface Output {
 
 /** Wraps a model so that each of its calls is a step. */
 export function durableModel(given: Exclude<LanguageModel, string>, plan: ModelPlan): Model {
+  const control = controlOf(plan.steps.run);
   return wrapLanguageModel({
     model: given,
     middleware: {
       async wrapGenerate({ model, params }) {
-        const answer = await answerTo(params, plan, async (request, output) => {
-          const result = await model.doGenerate(request);
+        const { timeouts, reported } = currentModelCall(control);
+        const ask: Ask = async (request, output) => {
+          const result = await reported(() => model.doGenerate(request));
+          if (result.finishReason.unified === "interrupted") throw cutOff();
           if (plan.steps.isEmitting) await showParts(await partsOf(result, request), output);
-          return storedResult(result);
-        });
+          return { ...storedResult(result), ...storedRequest(result) };
+        };
+        const answer = await timeouts.runModel(
+          params.abortSignal,
+          () => answerTo(params, plan, ask),
+        );
         const result = "parts" in answer ? joinParts(answer.parts, answer.response) : answer;
         return { ...result, content: result.content.map(fromStored) };
       },
 
       async wrapStream({ model, params }) {
-        const answer = await answerTo(params, plan, async (request, output) => {
-          const { stream, response } = await model.doStream(request);
+        const { timeouts, reported } = currentModelCall(control);
+        const ask: Ask = async (request, output) => {
+          const result = await reported(() => model.doStream(request));
           const parts: ModelPart[] = [];
-          const read = recording(stream, parts, request.abortSignal);
-          await showMerged({ read, onNextTick: controlOf(plan.steps.run).onNextTick }, output);
-          return { parts, response };
-        });
-        const stream = "parts" in answer
-          ? streamOf(answer.parts.map(fromStored))
-          : await partsOf({ ...answer, content: answer.content.map(fromStored) }, params);
-        return { stream, ...(answer.response && { response: answer.response }) };
+          const read = timeouts.limitPauses(recording(result.stream, parts, request.abortSignal));
+          await showMerged({ read, onNextTick: control.onNextTick }, output);
+          return { parts, response: result.response, ...storedRequest(result) };
+        };
+        const answer = await timeouts.runModel(
+          params.abortSignal,
+          () => answerTo(params, plan, ask),
+        );
+        const parts = "parts" in answer
+          ? answer.parts
+          : await Array.fromAsync(await partsOf(answer, params));
+        const stream = streamOf([...parts.map(fromStored), ...timeouts.lastParts]);
+        return { stream, request: answer.request, response: answer.response };
       },
     },
   });
@@ -177,12 +192,14 @@ function recording(
     const isCutOff = done
       ? !parts.some(({ type }) => type === "finish" || type === "error")
       : part.type === "finish" && part.finishReason.unified === "interrupted";
-    if (isCutOff) {
-      throw new Error("Cannot read the answer of the model: its stream has ended too early");
-    }
+    if (isCutOff) throw cutOff();
     if (!done) appendPart(parts, part);
     return part;
   };
+}
+
+function cutOff(): Error {
+  return new Error("Cannot read the answer of the model: its stream has ended too early");
 }
 
 /** Shows an answer while it arrives, in fewer chunks than it has deltas. */

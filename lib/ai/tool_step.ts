@@ -6,6 +6,7 @@ import { controlOf } from "../workflow/run_control.ts";
 import type { StepContext, StepOptions, WorkflowContext } from "../workflow/workflow_types.ts";
 import { AsyncScope } from "../world/async_scope.ts";
 import type { Approvals } from "./approvals.ts";
+import { reportTool } from "./operation.ts";
 import { plainData } from "./plain_data.ts";
 import { type Show, type Steps, withSignal } from "./steps.ts";
 import type { Verdicts } from "./verdicts.ts";
@@ -100,8 +101,10 @@ function callInStep(
   // Unlike `attempts: 1`, this still repeats an attempt that has died with its process.
   const stepOptions: StepOptions = isRetried ? given : { ...given, retryAfter: () => "never" };
   return steps.take(name, async (step, show) => {
-    const result = execute({ ...options, ...step, abortSignal: step.signal });
-    const output = plainData(await finalOutput(result, options.toolCallId, show));
+    const own = { ...options, ...step, abortSignal: step.signal };
+    const output = plainData(
+      await reportTool(() => finalOutput(execute(own), own.toolCallId, show)),
+    );
     await show(outputChunk(options.toolCallId, output));
     return output;
   }, withSignal(stepOptions, options.abortSignal));
@@ -114,7 +117,8 @@ async function callInWorkflow(
 ): Promise<unknown> {
   const { toolCallId } = options;
   steps.run.signal.throwIfAborted();
-  const output = await runOfTool.run(steps.run, () => finalOutput(execute(options), toolCallId));
+  const call = () => runOfTool.run(steps.run, () => finalOutput(execute(options), toolCallId));
+  const output = await (controlOf(steps.run).isReplaying() ? call() : reportTool(call));
   await steps.show(`${name}:output`, [outputChunk(toolCallId, plainData(output))]);
   return output;
 }

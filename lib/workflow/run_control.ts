@@ -6,7 +6,7 @@
  * @module
  */
 
-import { systemClock, type Timer } from "../world/clock.ts";
+import { type Clock, systemClock, type Timer } from "../world/clock.ts";
 import type { LogFields } from "../world/logger.ts";
 import type { WorkflowContext } from "./workflow_types.ts";
 
@@ -15,6 +15,13 @@ export const CONTROL: unique symbol = Symbol.for("pulsing.runControl");
 
 /** An option of steps: with `true`, the run keeps its slot in short pauses, as with `retryForMs`. */
 export const KEEPS_SLOT: unique symbol = Symbol.for("pulsing.keepsSlot");
+
+/** A timeout that has fired in an earlier execution. */
+export interface RecordedTimeout {
+  readonly reason: unknown;
+  /** Rejects when the replay reaches the place of the timeout. */
+  readonly fired: Promise<never>;
+}
 
 /** Stops a run in ways that its code cannot catch, and paces its output. Each execution has one. */
 export interface RunControl {
@@ -30,6 +37,13 @@ export interface RunControl {
   warn(message: string, fields?: LogFields): void;
   /** Calls back when the steps of this node next emit what they hold. It outlives the execution. */
   onNextTick(callback: () => void): Timer;
+  readonly clock: Clock;
+  /** Whether the latest result was stored before the run was loaded, or has been settled before. */
+  isReplaying(): boolean;
+  /** Calls back when the workflow's function is abandoned or has ended. */
+  onStop(callback: () => void): void;
+  /** The journal's entry for a timeout that follows the step that has just settled. */
+  timeoutAfterResult(): { recorded?: RecordedTimeout; record(reason: unknown): void };
 }
 
 /** The control of a context that a test has written by hand. It has no run to stop. */
@@ -38,6 +52,10 @@ const WITHOUT_RUN: RunControl = {
   fail: (error) => Promise.reject(error),
   warn: () => {},
   onNextTick: (callback) => systemClock.setTimer(callback, 0),
+  clock: systemClock,
+  isReplaying: () => false,
+  onStop: () => {},
+  timeoutAfterResult: () => ({ record: () => {} }),
 };
 
 /** Returns the control behind the first argument of a workflow. */

@@ -561,14 +561,12 @@ test(
 );
 
 test(
-  "durable: only a version stops a replay after the SDK's timeout in a tool",
+  "durable: a replay ends the loop at the SDK's timeout in a tool",
   inShops(async (shop) => {
     const tools = shop.tools({ execute: never });
     const slow = shop.agent({ tools, sdk: { timeout: { stepMs: 500 } } });
     await shop.start((run) => slow(run).catch(() => "late"));
-    await shop.rig.at().send("end");
-    const { paused } = await shop.rest();
-    assert.equal(paused !== undefined, shop.options.version !== undefined);
+    assert.deepEqual([await shop.finish(), shop.script.requests.length], ["late", 1]);
   }),
 );
 

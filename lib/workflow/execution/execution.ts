@@ -42,6 +42,7 @@ import { PriorityQueue } from "./priority_queue.ts";
 import { Replay } from "./replay.ts";
 import type { ReplayCrashGuard } from "./replay_crash_guard.ts";
 import { ReplayGate } from "./replay_gate.ts";
+import { isBinding } from "./replay_rules.ts";
 import { type Ask, type ChildPlan, type Plan, runContext } from "./run_context.ts";
 import type { Ending, Outcome } from "./run_end.ts";
 import { Step } from "./step.ts";
@@ -93,6 +94,9 @@ export class Execution {
   #turnsInARow = 0;
   #bytesInARow = 0;
   #isStopped = false;
+  readonly #onStop: (() => void)[] = [];
+  /** The index of the first record that is new to the run's code. */
+  readonly #firstUnseen: number;
   #onLateCode: (() => void) | undefined = undefined;
 
   /** Calls the workflow in a microtask. `guard` is `undefined` unless this is a replay. */
@@ -109,6 +113,7 @@ export class Execution {
       reject: (pending, kind, error) => this.#reject(pending, kind, error),
     });
     this.#guard = guard;
+    this.#firstUnseen = home.journal.firstUnseen;
     // Any caller may wake a run, so the workflow sees the async values of none.
     outsideCalls(() => inMicrotask(() => this.#run()));
   }
@@ -154,6 +159,7 @@ export class Execution {
   /** Abandons the workflow's function where it is. Running attempts go on. */
   stop(): void {
     this.#isStopped = true;
+    for (const callback of this.#onStop.splice(0)) callback();
     for (const step of this.#active) step.release();
     for (const { signal, onAbort } of this.#pending.values()) {
       if (onAbort !== undefined) signal?.removeEventListener("abort", onAbort);
@@ -224,7 +230,34 @@ export class Execution {
       },
       warn: (message, fields) => this.#home.env.entity.warn(message, fields),
       onNextTick: (callback) => this.#home.env.services.service(OutputTicks).onNext(callback),
+      clock: this.#home.env.services.clock,
+      isReplaying: () => {
+        const end = this.#gate.lastSettled?.end;
+        return end ? end.index < this.#firstUnseen : this.#journal.history.entries.size > 0;
+      },
+      onStop: (callback) => this.#isStopped ? callback() : this.#onStop.push(callback),
+      timeoutAfterResult: () => this.#timeoutAfterResult(),
     };
+  }
+
+  /** A timeout is recorded as a sleep that was aborted at once. A retry takes it back. */
+  #timeoutAfterResult(): ReturnType<RunControl["timeoutAfterResult"]> {
+    const name = `${this.#gate.lastSettled?.step.replace("#", ":")}:timeout`;
+    const ask = (reason: unknown) =>
+      this.#ask<never>(
+        "sleep",
+        name,
+        () => ({ dueAt: Infinity, signal: AbortSignal.abort(reason) }),
+      );
+    const record = (reason: unknown) => {
+      if (this.#isStopped) return;
+      this.wake();
+      ask(reason).catch(() => {}); // the caller has the reason
+    };
+    const entry = this.#entry(this.#replay.nextId(name));
+    if (entry?.error === undefined || !isBinding(entry, this.#journal.history)) return { record };
+    const reason = this.#home.env.values.decodeError(entry.error);
+    return { record, recorded: { reason, fired: ask(reason) } };
   }
 
   /** Returns whether the execution may change the run, and pauses the run if the gate refuses that. */
@@ -490,6 +523,7 @@ export class Execution {
     this.#settled++;
     if (entry.end?.kind !== "aborted") this.#abortIndex = undefined;
     if (step !== undefined) this.#pendingSteps--;
+    this.#journal.firstUnseen = Math.max(this.#journal.firstUnseen, (entry.end?.index ?? 0) + 1);
     this.#gate.onSettled(entry);
     this.#mistakes.onSettled(pending, entry);
     if (onAbort !== undefined) signal?.removeEventListener("abort", onAbort);

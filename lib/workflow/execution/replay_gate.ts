@@ -46,6 +46,10 @@ export class ReplayGate {
     this.#followsForcedRetry = home.journal.history.retry === "forced";
   }
 
+  get lastSettled(): Entry | undefined {
+    return this.#lastSettled;
+  }
+
   get isHolding(): boolean {
     return this.#heldChanges.length > 0;
   }

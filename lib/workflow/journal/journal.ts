@@ -25,6 +25,8 @@ export class Journal {
   readonly output: StoredOutput[] = [];
   /** The length of the run's output, including what is not written yet. */
   outputLength: number;
+  /** The records from this index on were added since the load, and no execution has got them. */
+  firstUnseen: number = Infinity;
   readonly #clock: Clock;
 
   constructor(clock: Clock, outputLength: number) {

@@ -102,6 +102,7 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
     this.#options = options;
     this.env = env;
     this.journal = journal;
+    journal.firstUnseen = journal.history.length;
     this.attempts = new OpenAttempts(this, lease?.until ?? 0);
     this.#lease = new Lease(env.services, lease && { ...lease }, () => this.#renew());
     this.#pause = new Pause(env, fields.state);

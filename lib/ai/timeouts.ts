@@ -1,0 +1,97 @@
+/**
+ * Makes the SDK's `timeout` work in a run.
+ *
+ * The SDK gets an answer only when it is complete, so the step has to watch the pauses in its stream.
+ * And no timer of the SDK fires in a replay, so the journal has to say where one has ended the loop.
+ *
+ * @module
+ */
+
+import type { RecordedTimeout, RunControl } from "../workflow/run_control.ts";
+import type { ModelPart } from "./model_parts.ts";
+
+type Read = () => Promise<ModelPart | undefined>;
+
+/** The timeouts of one call of the SDK. */
+export class Timeouts {
+  readonly #control: RunControl;
+  readonly #limits: { readonly firstChunkMs?: number; readonly chunkMs?: number };
+  readonly #isStream: boolean;
+  #recorded: RecordedTimeout | undefined = undefined;
+  #hasFired = false;
+  #unwatch: (() => void) | undefined = undefined;
+
+  constructor(control: RunControl, start: { timeout?: unknown; operationId?: string }) {
+    this.#control = control;
+    this.#limits = Object(start.timeout);
+    this.#isStream = start.operationId === "ai.streamText";
+  }
+
+  /** What a replay appends to the latest answer. `stopWhen` may allow no later call that could fail. */
+  get lastParts(): ModelPart[] {
+    return this.#recorded ? [{ type: "error", error: this.#recorded.reason }] : [];
+  }
+
+  /** Takes the step of a model, which records its own timeout, and watches the time after it. */
+  async runModel<T>(signal: AbortSignal | undefined, step: () => Promise<T>): Promise<T> {
+    this.stopWatching();
+    if (this.#recorded !== undefined) await this.#recorded.fired;
+    const answer = await step();
+    const { recorded, record } = this.#control.timeoutAfterResult();
+    this.#recorded = recorded;
+    recorded?.fired.catch(() => {
+      this.#hasFired = true;
+    });
+    const onAbort = () => {
+      if (recorded === undefined && signal?.reason?.name === "TimeoutError") record(signal.reason);
+    };
+    signal?.addEventListener("abort", onAbort);
+    this.#unwatch = () => signal?.removeEventListener("abort", onAbort);
+    return answer;
+  }
+
+  /** As in the SDK, no tool begins after a timeout, and only `generateText` awaits those that run. */
+  async runTool<T>(execute: () => PromiseLike<T>): Promise<T> {
+    const recorded = this.#recorded;
+    if (this.#hasFired) throw recorded?.reason;
+    return await (recorded && this.#isStream
+      ? Promise.race([execute(), recorded.fired])
+      : execute());
+  }
+
+  stopWatching(): void {
+    this.#unwatch?.();
+  }
+
+  /** Makes the reading of one attempt fail at `firstChunkMs` or `chunkMs`. Only time in `read` counts. */
+  limitPauses(read: Read): Read {
+    const { firstChunkMs = Infinity, chunkMs = Infinity } = this.#limits;
+    if (firstChunkMs === Infinity && chunkMs === Infinity) return read;
+    const { clock } = this.#control;
+    let limitMs = firstChunkMs;
+    let waitedMs = 0;
+    return async () => {
+      const { promise, reject } = Promise.withResolvers<never>();
+      const begunAt = clock.now();
+      const timer = clock.setTimer(() => reject(silentFor(limitMs)), limitMs - waitedMs);
+      const part = await Promise.race([read(), promise]).finally(() => timer.cancel());
+      waitedMs = isOutput(part) ? 0 : waitedMs + clock.now() - begunAt;
+      if (isOutput(part)) limitMs = chunkMs;
+      if (part?.type === "finish") limitMs = Infinity;
+      return part;
+    };
+  }
+}
+
+/** Whether the SDK counts a part as a chunk. */
+function isOutput(part: ModelPart | undefined): boolean {
+  if (part === undefined) return false;
+  return "delta" in part
+    ? part.delta !== ""
+    : ["tool-call", "file", "reasoning-file"].includes(part.type);
+}
+
+function silentFor(ms: number): DOMException {
+  const message = `Cannot read the answer of the model: it has sent no content for ${ms} ms`;
+  return new DOMException(message, "TimeoutError");
+}

@@ -1,0 +1,112 @@
+/** The SDK's `timeout` in a run. */
+
+import assert from "node:assert/strict";
+import * as ai from "ai";
+import { z } from "zod";
+import type * as pul from "../../mod.ts";
+import { durable, readAnswer } from "../../lib/ai/mod.ts";
+import { test } from "../harness.ts";
+import { never, pause, Rig } from "../workflow/rig.ts";
+import { type Line, pageOf, scripted } from "./script.ts";
+
+const inputSchema = z.object({});
+const wait = (ms: number) => () => pause(ms);
+const PING = { type: "ping" } as const;
+
+test("timeout: firstChunkMs and chunkMs fail an attempt whose model is silent, despite pings", async () => {
+  const attempts: Line[][] = [
+    [wait(600), PING, wait(600), "Late."],
+    ["Half.", wait(60), PING, wait(60), "Late."],
+    [wait(900), "One.", wait(90), "Two.", wait(90), "Three."],
+  ];
+  const { model, requests } = scripted(() => attempts.shift()!);
+  await using rig = await Rig.start(async (run) => {
+    const agent = new ai.ToolLoopAgent(durable(run, { model, telemetry: { isEnabled: false } }));
+    const timeout = { firstChunkMs: 1_000, chunkMs: 100 };
+    await readAnswer(run, await agent.stream({ prompt: "Hi", timeout }));
+  });
+  assert.deepEqual(await pageOf(await rig.started()), ["One.", "Two.", "Three."]);
+  const reasons = requests.slice(0, 2).map(({ abortSignal }) => abortSignal?.reason.name);
+  assert.deepEqual(reasons, ["TimeoutError", "TimeoutError"]);
+});
+
+interface Place {
+  readonly tool?: object;
+  readonly inWorkflow?: string[];
+  readonly sdk?: object;
+}
+
+const PLACES: Record<string, (run: pul.WorkflowContext) => Place> = {
+  "the last round": () => ({ sdk: { stopWhen: ai.isStepCount(1) } }),
+  "a tool with another behind it": () => ({ sdk: { toolCallConcurrency: 1 } }),
+  "an approval": () => ({ tool: { needsApproval: true } }),
+  "a tool in inWorkflow": (run) => ({
+    tool: { execute: () => run.step("work", wait(2_000)) },
+    inWorkflow: ["slow"],
+  }),
+};
+
+const LOOPS = {
+  generateText: (_run: pul.WorkflowContext, options: Parameters<typeof ai.generateText>[0]) =>
+    ai.generateText(options),
+  streamText: (run: pul.WorkflowContext, options: Parameters<typeof ai.streamText>[0]) =>
+    readAnswer(run, ai.streamText(options)),
+};
+
+for (const [name, loop] of Object.entries(LOOPS)) {
+  for (const [place, placeIn] of Object.entries(PLACES)) {
+    test(`${name}: a replay repeats a timeout during ${place}`, async () => {
+      const { model, requests } = scripted(() => [["slow"], ["slow"]]);
+      const outcomes: string[] = [];
+      await using rig = await Rig.start(async (run) => {
+        const { tool, inWorkflow, sdk } = placeIn(run);
+        const tools = { slow: { inputSchema, execute: never, ...tool } };
+        const settings = durable<ai.ToolSet>(run, { model, tools, inWorkflow });
+        const call = {
+          prompt: "Hi",
+          timeout: { stepMs: 500 },
+          stopWhen: ai.isStepCount(3),
+          ...sdk,
+        };
+        outcomes.push(await loop(run, { ...settings, ...call }).then(() => "done", () => "late"));
+        await run.step("after", () => {});
+        await run.waitFor("end");
+      }, { version: 1 });
+      const run = await rig.started();
+      await rig.cluster.advance(3_000);
+      const { length } = await rig.steps();
+      await rig.deploy(rig.body);
+      await run.send("end");
+      await rig.until("done");
+      assert.deepEqual(outcomes, [outcomes[0], outcomes[0]]);
+      assert.deepEqual([requests.length, (await rig.steps()).length, rig.warnings], [
+        1,
+        length,
+        [],
+      ]);
+    });
+  }
+
+  test(`${name}: a retry continues a run that a timeout during a tool has failed`, async () => {
+    const { model } = scripted((turn) => turn === 0 ? [["slow"]] : ["Done."]);
+    let execute: () => unknown = never;
+    await using rig = await Rig.start(async (run) => {
+      const settings = durable<ai.ToolSet>(run, {
+        model,
+        tools: { slow: { inputSchema, execute } },
+      });
+      await loop(run, {
+        ...settings,
+        prompt: "Hi",
+        timeout: { stepMs: 500 },
+        stopWhen: ai.isStepCount(3),
+      });
+    }, { version: 1 });
+    const run = await rig.started();
+    await rig.until("failed");
+    execute = () => "quick";
+    await run.retry();
+    await run.result();
+    assert.equal((await pageOf(run)).at(-1), "Done.");
+  });
+}
