@@ -40,7 +40,9 @@ export async function* answerChunks(source: AnswerSource): AsyncGenerator<Chunk>
   for (let count = 0;; count++) {
     const next = output.next();
     const open = shown.openApprovals;
-    if (open.length > 0 && !isBehindPage && await waitsFor(open, count, next, source)) return;
+    if (open.length > 0 && !isBehindPage && await waitsFor(open, count, next, source)) {
+      return yield* shown.hideQueuedCalls();
+    }
     const { done, value: event } = await next;
     if (done) return yield* ending(source);
     const chunks = shown.read(event);

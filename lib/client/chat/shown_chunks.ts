@@ -87,6 +87,21 @@ export class ShownChunks {
     return [{ type: "reset-step" }, ...chunks];
   }
 
+  /**
+   * Returns the chunks that hide the calls which only wait behind others, until the next rewrite.
+   *
+   * `useChat` sends no decision while the page shows a call without an approval or a result.
+   */
+  hideQueuedCalls(): Chunk[] {
+    const chunks = this.rewrite();
+    const queued = new Set<unknown>();
+    for (const { type, toolCallId } of chunks) {
+      if (type === "tool-input-available") queued.add(toolCallId);
+      else queued.delete(toolCallId);
+    }
+    return queued.size === 0 ? [] : chunks.filter(({ toolCallId }) => !queued.has(toolCallId));
+  }
+
   #retry(step: string): Chunk[] {
     if (this.#fixed.has(step)) {
       throw new TypeError(
