@@ -20,6 +20,7 @@ import { type ApprovalContext, Approvals } from "./approvals.ts";
 import { durableModel } from "./model_step.ts";
 import { watchOperations } from "./operation.ts";
 import { Steps } from "./steps.ts";
+import { trackStreams } from "./streamed_calls.ts";
 import { durableTool, isInToolOf } from "./tool_step.ts";
 import { Verdicts } from "./verdicts.ts";
 
@@ -70,6 +71,13 @@ export interface DurableOptions<Tools extends ToolSet> {
    * @default true, except within a tool of the same run
    */
   readonly emit?: boolean;
+  /**
+   * Whether the output and the saved answer have the text of every error of a tool. Otherwise they have
+   * only that of a `PulsingBusinessError`. The model always gets the text.
+   *
+   * @default false
+   */
+  readonly exposeErrors?: boolean;
 }
 
 /**
@@ -103,6 +111,7 @@ const OPTIONS = {
   steps: object,
   inWorkflow: list,
   emit: boolean,
+  exposeErrors: boolean,
 } satisfies OptionTable<DurableOptions<ToolSet>>;
 
 /**
@@ -161,12 +170,14 @@ export function durable<Tools extends ToolSet = Record<never, never>>(
   const approvals = new Approvals(steps, { tools, policy: given.toolApproval });
   const hasRule = (tool: string) => approvals.hasRule(tool);
   const verdicts = new Verdicts(run, { tools, inWorkflow, hasRule });
+  const { exposeErrors = false } = given;
   const durableTools = Object.entries(tools).map(([name, tool]) => {
     const plan = { name, options: stepOptions[name], isInWorkflow: inWorkflow.includes(name) };
-    return [name, durableTool(tool, { ...plan, steps, approvals, verdicts })];
+    return [name, durableTool(tool, { ...plan, steps, approvals, verdicts, exposeErrors })];
   });
+  const modelPlan = { name, steps, tools, verdicts, options: stepOptions["model"] };
   return {
-    model: durableModel(model, { name, steps, tools, verdicts, options: stepOptions["model"] }),
+    model: trackStreams(durableModel(model, modelPlan), steps),
     tools: Object.fromEntries(durableTools),
     toolApproval: (call) => approvals.takeContexts(call),
     maxRetries: 0,

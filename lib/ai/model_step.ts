@@ -16,7 +16,7 @@ import {
   toUIMessageStream,
   wrapLanguageModel,
 } from "ai";
-import { controlOf } from "../workflow/run_control.ts";
+import { controlOf, WATCHER } from "../workflow/run_control.ts";
 import type { StepOptions } from "../workflow/workflow_types.ts";
 import { DeltaShortcut } from "./delta_shortcut.ts";
 import { mergeDeltas, type MergePlan, ReadFailure } from "./merged_deltas.ts";
@@ -36,6 +36,7 @@ import {
 import { currentModelCall } from "./operation.ts";
 import { plainInput } from "./plain_data.ts";
 import { type Show, type Steps, withSignal } from "./steps.ts";
+import { watchers } from "./streamed_calls.ts";
 import type { Verdict, Verdicts } from "./verdicts.ts";
 
 /** What the steps of a model need besides the model. */
@@ -134,13 +135,14 @@ async function answerTo(request: ModelRequest, plan: ModelPlan, ask: Ask): Promi
 /** The result is unknown, since other code may have stored a step of this name. */
 async function takeStep(request: ModelRequest, plan: ModelPlan, ask: Ask): Promise<unknown> {
   const { name, steps, verdicts, options } = plan;
+  const watched = { ...modelStepOptions(options), [WATCHER]: watchers.get(request) };
   try {
     return await steps.take<StoredAnswer>(name, async ({ signal: abortSignal }, show) => {
       const active = activeTools(request);
       const tools = declarationsOf(plan.tools, active);
       const answer = await ask({ ...request, abortSignal }, { tools, show });
       return { ...answer, calls: await verdicts.judge(contentOf(answer), active) };
-    }, withSignal(modelStepOptions(options), request.abortSignal));
+    }, withSignal(watched, request.abortSignal));
   } catch (error) {
     throw restoreError(error);
   }

@@ -2,8 +2,13 @@
 
 import * as ai from "ai";
 import { callback, checkOptions, type OptionTable, text } from "../options.ts";
+import { controlOf } from "../workflow/run_control.ts";
 import type { StepContext, WorkflowContext } from "../workflow/workflow_types.ts";
-import { denialOf } from "./approvals.ts";
+import { messageOf } from "./answer_message.ts";
+import { decisionChunks, denialOf } from "./approvals.ts";
+import { type RunStreams, type StreamedCall, streamsOf, weave } from "./streamed_calls.ts";
+import { shownErrorText } from "./tool_errors.ts";
+import { isInToolOf } from "./tool_step.ts";
 
 // `deno doc` would ask for the types of the SDK to be exported if they were named directly.
 /** @internal */
@@ -28,15 +33,24 @@ export interface ReadAnswerOptions<Message extends UIMessage = UIMessage> {
   /**
    * Stores the message, in the step `"save"`, which a cancel does not abort.
    *
-   * After a failure or a cancel, it gets the calls of the model and of tools that had ended.
+   * After a failure or a cancel, it gets what the output has shown so far.
    */
   readonly save?: (message: Message, step: StepContext) => unknown;
+}
+
+/** What a stream has had. The first of `calls` holds what has come before any durable call. */
+interface Reading {
+  readonly calls: StreamedCall[];
+  readonly failures: unknown[];
 }
 
 const OPTIONS: OptionTable<ReadAnswerOptions> = { id: text, save: callback };
 
 /**
  * Reads the result of `streamText` or `agent.stream` to its end, and returns the UI message.
+ *
+ * The message has what the run's output has shown, as changed by the SDK's transforms. It can be given
+ * to a model again: a call of a tool that has no result is marked as failed.
  *
  * The SDK reports a failure only as a part of its stream, so a workflow that awaits `result.text`
  * could end as if it had succeeded. This function throws instead.
@@ -75,16 +89,10 @@ export async function readAnswer<Tools extends ToolSet, Message extends UIMessag
 ): Promise<Message> {
   checkOptions("readAnswer", options, OPTIONS);
   const { id = [run.id].flat().at(-1) ?? "", save } = options;
-  const failures: unknown[] = [];
-  const ended = Promise.withResolvers<Message>();
-  const chunks = ai.toUIMessageStream<Tools, Message>({
-    stream: result.stream.pipeThrough(withoutFailures(failures)),
-    sendSources: true,
-    generateMessageId: () => id,
-    onEnd: ({ responseMessage }) => ended.resolve(responseMessage),
-  });
-  await chunks.pipeTo(new WritableStream());
-  const message = await ended.promise;
+  const reading = await readStream(run, result.stream);
+  const { failures } = reading;
+  const chunks = await chunksOf(run, id, reading);
+  const message = await messageOf(id, chunks) as Message; // the caller has declared the type
   const saveStep = async (step: StepContext) => {
     await save?.(message, step); // the result of `save` is not stored
   };
@@ -94,27 +102,78 @@ export async function readAnswer<Tools extends ToolSet, Message extends UIMessag
   return message;
 }
 
-/** Takes the failures out of a stream. A denied call is shown as denied, not as one that has failed. */
-function withoutFailures<Tools extends ToolSet>(
-  failures: unknown[],
-): TransformStream<TextStreamPart<Tools>, TextStreamPart<Tools>> {
-  return new TransformStream({
-    transform(part, controller) {
+async function readStream<Tools extends ToolSet>(
+  run: WorkflowContext,
+  stream: ReadableStream<TextStreamPart<Tools>>,
+): Promise<Reading> {
+  const streams = streamsOf(run);
+  const { calls, failures }: Reading = { calls: [{ isShown: false, chunks: [] }], failures: [] };
+  streams.readers++;
+  try {
+    for await (const part of stream) {
+      const call = part.type === "start-step" &&
+        streams.calls.get(Object(part.request).pulsingStep);
+      if (call) {
+        call.reader = isInToolOf(run) ? "sub-agent" : "agent";
+        calls.push(call);
+      }
+      const { chunks = [] } = calls.at(-1) ?? {};
       if (part.type === "error") failures.push(part.error);
       else if (part.type === "abort") failures.push(new DOMException(part.reason, "AbortError"));
-      else for (const shown of withDenial(part)) controller.enqueue(shown);
-    },
-  });
+      else chunks.push(...convert(part, chunks, streams));
+    }
+  } catch (error) {
+    failures.push(error);
+  }
+  streams.readers--;
+  return { calls, failures };
 }
 
-function withDenial<Tools extends ToolSet>(part: TextStreamPart<Tools>): TextStreamPart<Tools>[] {
-  const decision = part.type === "tool-error" ? denialOf(part.error) : undefined;
-  if (part.type !== "tool-error" || decision === undefined) return [part];
-  const { toolCallId, toolName, input } = part;
-  const toolCall = { type: "tool-call", toolCallId, toolName, input };
+/** Converts a part as the SDK does, except that errors and denials are as the output shows them. */
+function convert<Tools extends ToolSet>(
+  part: TextStreamPart<Tools>,
+  earlier: readonly ai.UIMessageChunk[],
+  { errorTexts }: RunStreams,
+): ai.UIMessageChunk[] {
+  if (part.type !== "tool-error" || part.providerExecuted) {
+    const options = { sendStart: false, sendFinish: false, sendSources: true };
+    const chunk = ai.toUIMessageChunk(part, options);
+    return chunk === undefined ? [] : [chunk];
+  }
+  const { toolCallId, error } = part;
+  if (earlier.some((one) => one.type === "tool-input-error" && one.toolCallId === toolCallId)) {
+    return []; // the SDK reports an invalid call twice
+  }
+  const decision = denialOf(error);
+  if (decision === undefined) {
+    const errorText = errorTexts.get(error) ?? shownErrorText(error, { exposeErrors: false });
+    return [{ type: "tool-output-error", toolCallId, errorText }];
+  }
+  const { approvalId } = decision;
   return [
-    { type: "tool-approval-request", approvalId: decision.approvalId, toolCall },
-    { type: "tool-approval-response", ...decision, toolCall },
-    { type: "tool-output-denied", toolCallId, toolName },
-  ] as TextStreamPart<Tools>[]; // the name and the input are those of a call of one of the tools
+    { type: "tool-approval-request", approvalId, toolCallId },
+    ...decisionChunks(toolCallId, decision),
+  ];
+}
+
+/** The chunks of a stream. If a page shows it, they include the rest of the output since the last answer. */
+async function chunksOf(
+  run: WorkflowContext,
+  id: string,
+  { calls: own, failures }: Reading,
+): Promise<unknown[]> {
+  const { calls, failed } = streamsOf(run);
+  const streamed = own.flatMap(({ chunks }) => chunks);
+  // An empty stream names no call, so it may belong to any that was not read.
+  const isShown = streamed.length === 0
+    ? calls.values().every((call) => call.isShown || call.reader !== undefined)
+    : own.some((call) => call.isShown);
+  if (!isShown || isInToolOf(run)) return streamed;
+  const control = controlOf(run);
+  const steps = control.stepsWithOutput();
+  const items = steps.every((step) => calls.has(step)) ? [] : await control.takeOutput(steps);
+  const chunks = [...failed.get(id) ?? [], ...weave(own, items, calls)];
+  if (failures.length > 0) failed.set(id, chunks);
+  else failed.delete(id);
+  return chunks;
 }

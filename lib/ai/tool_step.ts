@@ -1,14 +1,17 @@
 /** A tool whose calls are steps, or workflow code. */
 
 import type { Tool, ToolExecutionOptions, UIMessageChunk } from "ai";
-import { asError, PulsingRuntimeError } from "../errors.ts";
+import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import { controlOf } from "../workflow/run_control.ts";
 import type { StepContext, StepOptions, WorkflowContext } from "../workflow/workflow_types.ts";
 import { AsyncScope } from "../world/async_scope.ts";
+import { NO_RESULT } from "./answer_message.ts";
 import type { Approvals } from "./approvals.ts";
 import { reportTool } from "./operation.ts";
 import { plainData } from "./plain_data.ts";
 import { type Show, type Steps, withSignal } from "./steps.ts";
+import { streamsOf } from "./streamed_calls.ts";
+import { fromStepError, shownErrorText, toStepError } from "./tool_errors.ts";
 import type { Verdicts } from "./verdicts.ts";
 
 /** @internal `deno doc` would otherwise ask for the type of the SDK to be exported. */
@@ -30,6 +33,7 @@ export interface ToolPlan {
   readonly name: string;
   readonly options: StepOptions | undefined;
   readonly isInWorkflow: boolean;
+  readonly exposeErrors: boolean;
   readonly steps: Steps;
   readonly approvals: Approvals;
   readonly verdicts: Verdicts;
@@ -60,8 +64,10 @@ export function durableTool(tool: Tool, plan: ToolPlan): Tool {
     async execute(given: unknown, options: DurableToolOptions) {
       const { toolCallId } = options;
       const showError = async (error: unknown): Promise<never> => {
+        const isStopped = steps.run.signal.aborted && isPulsingError(error, "cancelled");
+        const errorText = isStopped ? NO_RESULT : shownErrorText(error, plan);
+        streamsOf(steps.run).errorTexts.set(error, errorText);
         // A step that has failed takes its output back, so another one shows the error.
-        const errorText = String(asError(error));
         await steps.show(`${name}:error`, [{ type: "tool-output-error", toolCallId, errorText }]);
         throw error;
       };
@@ -99,15 +105,21 @@ function callInStep(
 ): Promise<unknown> {
   const isRetried = (given.attempts ?? given.retryForMs ?? given.retryAfter) !== undefined;
   // Unlike `attempts: 1`, this still repeats an attempt that has died with its process.
-  const stepOptions: StepOptions = isRetried ? given : { ...given, retryAfter: () => "never" };
-  return steps.take(name, async (step, show) => {
+  const retryAfter: StepOptions["retryAfter"] = (error, step) =>
+    isRetried ? given.retryAfter?.(fromStepError(error), step) : "never";
+  const attempt = async (step: StepContext, show: Show) => {
     const own = { ...options, ...step, abortSignal: step.signal };
     const output = plainData(
       await reportTool(() => finalOutput(execute(own), own.toolCallId, show)),
     );
     await show(outputChunk(options.toolCallId, output));
     return output;
-  }, withSignal(stepOptions, options.abortSignal));
+  };
+  return steps.take(
+    name,
+    (step, show) => attempt(step, show).catch((thrown) => Promise.reject(toStepError(thrown))),
+    withSignal({ ...given, retryAfter }, options.abortSignal),
+  ).catch((error) => Promise.reject(fromStepError(error)));
 }
 
 async function callInWorkflow(

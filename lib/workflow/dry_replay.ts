@@ -18,7 +18,7 @@ import { inMicrotask } from "../world/microtask.ts";
 import { Execution } from "./execution/execution.ts";
 import type { Ending } from "./execution/run_end.ts";
 import { Journal } from "./journal/journal.ts";
-import type { JournalRecord } from "./journal/journal_records.ts";
+import type { JournalRecord, StoredOutput } from "./journal/journal_records.ts";
 import { Values } from "./journal/values.ts";
 import { isOpen, type RunSummary } from "./run/run_fields.ts";
 import { labelOfRun } from "./run_environment.ts";
@@ -46,18 +46,22 @@ export async function* replayExport(
 ): AsyncGenerator<{ id: EntityKey; message: string | undefined }, void> {
   const { from = WORKFLOW_PREFIX + definition.name, signal = new AbortController().signal } =
     options;
-  for await (const run of exportedEntities(bytes, { ...options, from, list: "journal" })) {
+  const lists = ["journal", "emitted"];
+  for await (const run of exportedEntities(bytes, { ...options, from, lists })) {
     if (!isOpen(run.state as RunSummary)) continue; // the export is of a workflow
     const journal = new Journal(systemClock, 0);
-    for (const item of run.items) journal.history.apply(run.codec.decode(item) as JournalRecord);
-    const message = await replay(environmentOf(run, definition), journal, signal);
+    const [records = [], output = []] = run.items;
+    for (const item of records) journal.history.apply(run.codec.decode(item) as JournalRecord);
+    const readOutput = (from: number) =>
+      Promise.resolve(output.slice(from).map((item) => run.codec.decode(item) as StoredOutput));
+    const message = await replay(environmentOf(run, definition), { journal, readOutput }, signal);
     yield { id: run.key, message };
   }
 }
 
 async function replay(
   env: ExecutionEnvironment,
-  journal: Journal,
+  { journal, readOutput }: Pick<ExecutionHome, "journal" | "readOutput">,
   signal: AbortSignal,
 ): Promise<string | undefined> {
   const verdict = Promise.withResolvers<string | undefined>();
@@ -76,6 +80,7 @@ async function replay(
     ...INERT,
     env,
     journal,
+    readOutput,
     attempts: { has: isRunning, begin: beyondGate, abort: () => {} },
     end,
     onMatch: () => inMicrotask(() => finish(undefined)), // the same turn may still end the run

@@ -13,6 +13,23 @@ import type { WorkflowContext } from "./workflow_types.ts";
 /** The key of the control in a context. A bundler may give `durable` another copy of this file. */
 export const CONTROL: unique symbol = Symbol.for("pulsing.runControl");
 
+/** An option of steps: a {@link StepWatcher}. */
+export const WATCHER: unique symbol = Symbol.for("pulsing.stepWatcher");
+
+/** Follows one step from within the workflow's code. */
+export interface StepWatcher {
+  /** Gets the step's id, such as `"model#1"`. */
+  onAsked(step: string): void;
+  /** Is called if a cancel ends the step after it has emitted, a turn before `run.signal` aborts. */
+  beforeCancel(): void;
+}
+
+/** A value that a step has emitted. */
+export interface EmittedItem {
+  readonly step: string;
+  readonly value: unknown;
+}
+
 /** An option of steps: with `true`, the run keeps its slot in short pauses, as with `retryForMs`. */
 export const KEEPS_SLOT: unique symbol = Symbol.for("pulsing.keepsSlot");
 
@@ -34,6 +51,10 @@ export interface RunControl {
   refuseResult(why: string, advice: string): Promise<void>;
   /** Ends the run with an error. Never resolves. */
   fail(error: Error): Promise<never>;
+  /** The steps that have ended with output, as far as the workflow has come and not taken it. */
+  stepsWithOutput(): string[];
+  /** Takes the items of some of those steps. Nothing else settles meanwhile, so replays agree. */
+  takeOutput(steps: readonly string[]): Promise<EmittedItem[]>;
   warn(message: string, fields?: LogFields): void;
   /** Calls back when the steps of this node next emit what they hold. It outlives the execution. */
   onNextTick(callback: () => void): Timer;
@@ -50,6 +71,8 @@ export interface RunControl {
 const WITHOUT_RUN: RunControl = {
   refuseResult: () => Promise.resolve(),
   fail: (error) => Promise.reject(error),
+  stepsWithOutput: () => [],
+  takeOutput: () => Promise.resolve([]),
   warn: () => {},
   onNextTick: (callback) => systemClock.setTimer(callback, 0),
   clock: systemClock,

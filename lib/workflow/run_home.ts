@@ -6,6 +6,7 @@
 
 import type { Ending } from "./execution/run_end.ts";
 import type { Journal } from "./journal/journal.ts";
+import type { StoredOutput } from "./journal/journal_records.ts";
 import type { Mismatch } from "./mismatches.ts";
 import type { OpenAttempts } from "./run/open_attempts.ts";
 import type { RunEnvironment } from "./run_environment.ts";
@@ -31,6 +32,8 @@ export interface ExecutionHome {
   write(): Promise<void>;
   /** Writes the journal once the current microtasks have added their records. */
   writeSoon(): void;
+  /** Reads the output from an index on. Never rejects: after a failure the run has stopped here. */
+  readOutput(from: number): Promise<StoredOutput[]>;
   /** Tells the run that its replay is over, and that the process has survived it. */
   onReplayed(): void;
   /** Tells the run that its code fits its journal. */

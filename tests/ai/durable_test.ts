@@ -393,7 +393,7 @@ test("durable: an id in place of a model, and the name of no tool, are refused",
   assert.throws(refused({ instructions: "" }), /"instructions"/);
 });
 
-test("readAnswer: after a cancel it saves what had ended, with a denied call as denied", async () => {
+test("readAnswer: after a cancel it saves what was shown, with a denied call as denied", async () => {
   const { model, requests } = scripted((turn) =>
     turn === 0 ? ["May I?", ["send"]] : ["Half", never]
   );
@@ -408,9 +408,9 @@ test("readAnswer: after a cancel it saves what had ended, with a denied call as 
   await rig.cluster.until(() => requests.length === 2);
   await run.cancel();
   await assert.rejects(run.result(), { kind: "cancelled" });
-  assert.deepEqual(saved.map(outline), [["May I?", "send output-denied"]]);
+  assert.deepEqual(saved.map(outline), [["May I?", "send output-denied", "Half"]]);
   assert.equal(saved[0]!.id, "r");
-  assert.equal((await ai.convertToModelMessages(saved)).at(-1)!.role, "tool");
+  assert.equal((await ai.convertToModelMessages(saved)).at(-2)!.role, "tool");
 });
 
 test("retryAfterOf: only a refusal or a mistake is final, and the server sets the pause", () => {

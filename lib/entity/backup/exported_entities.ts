@@ -17,8 +17,8 @@ import { chunksOf, ExportReader, nextChunk } from "./export_format.ts";
 export interface ExportedEntity {
   readonly key: EntityKey;
   readonly state: unknown;
-  /** The encoded items of the list that was asked for. */
-  readonly items: Uint8Array[];
+  /** The encoded items of the lists that were asked for, in the order of their names. */
+  readonly items: Uint8Array[][];
   /** Decodes the items. References to entities belong to the global system. */
   readonly codec: RecordCodec;
 }
@@ -26,13 +26,13 @@ export interface ExportedEntity {
 /**
  * Yields the complete entities of an export, and has one of them in memory at a time.
  *
- * @param options `from` names the expected class, and `list` the only collection that is kept.
+ * @param options `from` names the expected class, and `lists` the only collections that are kept.
  */
 export async function* exportedEntities(
   source: Uint8Array | AsyncIterable<Uint8Array>,
-  options: Pick<ImportOptions, "signal" | "onProgress"> & { from: string; list: string },
+  options: Pick<ImportOptions, "signal" | "onProgress"> & { from: string; lists: string[] },
 ): AsyncGenerator<ExportedEntity, void> {
-  const { from, list, signal = new AbortController().signal, onProgress } = options;
+  const { from, lists, signal = new AbortController().signal, onProgress } = options;
   const codec = new RecordCodec({
     detach: refRecordOf,
     attach: (record) => attachEntity(record, undefined),
@@ -50,9 +50,10 @@ export async function* exportedEntities(
       if (part.kind !== "entity") throw reader.damaged();
       const key = JSON.parse(part.key);
       const { state, collections } = codec.fromRecord(part.record, labelOf(from, part.key));
-      const items: Uint8Array[] = [];
+      const items = lists.map((): Uint8Array[] => []);
       for (part = await reader.read(); part.kind === "items"; part = await reader.read()) {
-        if (collections?.[part.collection]?.name === list) items.push(...part.values);
+        const name = collections?.[part.collection]?.name ?? "";
+        items[lists.indexOf(name)]?.push(...part.values);
       }
       if (part.kind !== "done") continue; // the export has this entity again further on
       yield { key, state: codec.decode(state), items, codec };

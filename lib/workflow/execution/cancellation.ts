@@ -15,6 +15,7 @@ import { runAcrossTurns } from "../../actor/current_call.ts";
 import { cancelled, ended } from "../errors.ts";
 import type { Entry } from "../journal/history.ts";
 import type { ExecutionHome } from "../run_home.ts";
+import type { OwnOutput } from "./own_output.ts";
 import type { PendingEntry } from "./pending_entry.ts";
 import type { Ending } from "./run_end.ts";
 
@@ -23,6 +24,7 @@ export interface CancelTarget {
   /** The context in which the listeners of `run.signal` run. */
   readonly envelope: Envelope;
   readonly pending: ReadonlyMap<string, PendingEntry>;
+  readonly output: OwnOutput;
   /** Ends a pending entry with an error, unless it has ended. */
   reject(pending: PendingEntry, kind: "aborted" | "cancelled", error: unknown): void;
 }
@@ -33,6 +35,7 @@ export class Cancellation {
   readonly #target: CancelTarget;
   readonly #controller = new AbortController();
   #heldEnding: Ending | undefined = undefined;
+  #isAnnounced = false;
 
   constructor(home: ExecutionHome, target: CancelTarget) {
     this.#home = home;
@@ -60,6 +63,26 @@ export class Cancellation {
     const cancellable = [...this.#target.pending.values()].filter(isCancellable);
     const error = cancellable.length > 0 ? cancelled(this.#home.env.label) : undefined;
     for (const pending of cancellable) this.#target.reject(pending, "cancelled", error);
+  }
+
+  /**
+   * Offers the output of all cancelled steps to the workflow, before the first of them is settled.
+   *
+   * @param next The entry that would be settled now.
+   * @returns Whether that has taken this turn.
+   */
+  announce(next: PendingEntry | undefined): boolean {
+    const { cancel, entries } = this.#home.journal.history;
+    if (cancel === undefined || next === undefined || this.#isAnnounced) return false;
+    if (entries.get(next.id)?.end?.kind !== "cancelled") return false;
+    this.#isAnnounced = true;
+    for (const { id, step } of this.#target.pending.values()) {
+      const entry = entries.get(id);
+      if (entry?.end?.kind !== "cancelled" || !entry.hasOutput) continue;
+      this.#target.output.onEnded(entry);
+      step?.code.options.watcher?.beforeCancel();
+    }
+    return true;
   }
 
   /** Aborts `run.signal` if the entry that is being settled is the place for that. */

@@ -30,13 +30,14 @@ import { causeChain } from "../journal/error_fields.ts";
 import { type Entry, hasEffects, nameOf } from "../journal/history.ts";
 import type { Journal } from "../journal/journal.ts";
 import type { Mismatch } from "../mismatches.ts";
-import type { RunControl } from "../run_control.ts";
+import type { EmittedItem, RunControl } from "../run_control.ts";
 import type { ExecutionHome } from "../run_home.ts";
 import { type CheckedWaitOptions, checkName } from "../step_options.ts";
 import { WARNINGS } from "../warnings.ts";
 import { Cancellation } from "./cancellation.ts";
 import { Mistakes } from "./mistakes.ts";
 import { OpenWaits } from "./open_waits.ts";
+import { OwnOutput } from "./own_output.ts";
 import type { PendingEntry } from "./pending_entry.ts";
 import { PriorityQueue } from "./priority_queue.ts";
 import { Replay } from "./replay.ts";
@@ -68,6 +69,9 @@ export class Execution {
   readonly #replay: Replay;
   readonly #gate: ReplayGate;
   readonly #cancellation: Cancellation;
+  readonly #output: OwnOutput;
+  /** The reads of the output that the workflow has asked for. Each takes a whole turn. */
+  readonly #reads: (() => Promise<void>)[] = [];
   /** The steps to advance in the next turn that has no entry to settle. */
   #fresh: Step[] = [];
   /** The steps that have an attempt, or wait for their turn as suspects. */
@@ -105,11 +109,13 @@ export class Execution {
     this.#journal = home.journal;
     this.#envelope = home.env.entity.envelope(home.journal.history.start?.user);
     this.#mistakes = new Mistakes(home, this.#pending);
+    this.#output = new OwnOutput(home);
     this.#replay = new Replay(home);
     this.#gate = new ReplayGate(home, this.#replay);
     this.#cancellation = new Cancellation(home, {
       envelope: this.#envelope,
       pending: this.#pending,
+      output: this.#output,
       reject: (pending, kind, error) => this.#reject(pending, kind, error),
     });
     this.#guard = guard;
@@ -228,6 +234,8 @@ export class Execution {
         if (this.#passGate({ error })) this.#abandon(error);
         return never();
       },
+      stepsWithOutput: () => [...this.#output.steps],
+      takeOutput: (steps) => this.#takeOutput(steps),
       warn: (message, fields) => this.#home.env.entity.warn(message, fields),
       onNextTick: (callback) => this.#home.env.services.service(OutputTicks).onNext(callback),
       clock: this.#home.env.services.clock,
@@ -268,6 +276,17 @@ export class Execution {
     if (this.#isStopped) return false;
     this.#gate.release();
     return true;
+  }
+
+  #takeOutput(steps: readonly string[]): Promise<EmittedItem[]> {
+    if (this.#isStopped) this.#onLateCode?.();
+    this.wake();
+    return new Promise((resolve) => {
+      this.#reads.push(async () => {
+        const items = await this.#output.take(new Set(steps));
+        if (!this.#isStopped) resolve(items);
+      });
+    });
   }
 
   /** Stops the workflow where it is. A throw would run its `catch` and `finally`. */
@@ -398,6 +417,11 @@ export class Execution {
   readonly #turn = (): void => {
     if (this.#isStopped) return;
     this.#gate.release();
+    const read = this.#reads.shift();
+    if (read !== undefined) {
+      outsideCalls(read).then(this.#queueTurn, (error) => this.#abandon(error));
+      return;
+    }
     const needsNew = this.#ready.first === undefined && this.#pending.size > 0;
     if (needsNew && !this.#passGate(undefined)) return;
     if (this.#ready.first === undefined) this.#decide();
@@ -407,6 +431,7 @@ export class Execution {
       void this.#home.write().then(this.#queueTurn);
       return;
     }
+    if (this.#cancellation.announce(this.#ready.first)) return inMicrotask(this.#queueTurn);
     const next = this.#ready.shift();
     if (next === undefined) return this.#onIdle();
     this.#settle(next);
@@ -527,6 +552,7 @@ export class Execution {
     this.#gate.onSettled(entry);
     this.#mistakes.onSettled(pending, entry);
     if (onAbort !== undefined) signal?.removeEventListener("abort", onAbort);
+    this.#output.onEnded(entry);
     this.#cancellation.onSettled(entry);
     try {
       if (entry.end?.kind === "aborted" && signal?.aborted) return reject(signal.reason);

@@ -50,6 +50,7 @@ export function runContext(
     step: (name, body, given) =>
       ask("step", name, (id) => {
         const options = checkStepOptions(name, body, given);
+        options.watcher?.onAsked(id);
         return new Step(home, id, { body, options, inScopes: captureScopes() });
       }),
     sleep: (name, options) => ask("sleep", name, () => checkSleepOptions(name, options, now())),

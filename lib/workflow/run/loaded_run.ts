@@ -35,6 +35,7 @@ import { MAX_DEAD_REPLAYS, ReplayCrashGuard } from "../execution/replay_crash_gu
 import { type Ending, endRun } from "../execution/run_end.ts";
 import { History } from "../journal/history.ts";
 import type { Journal } from "../journal/journal.ts";
+import type { StoredOutput } from "../journal/journal_records.ts";
 import type { Mismatch } from "../mismatches.ts";
 import type { RunEnvironment } from "../run_environment.ts";
 import type { RunHome } from "../run_home.ts";
@@ -217,6 +218,18 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
       count += page.filter((event) => event.step === step).length;
     }
     return count;
+  }
+
+  async readOutput(from: number): Promise<StoredOutput[]> {
+    const { emitted } = this.#options.fields;
+    const { outputLength } = this.journal;
+    try {
+      if (emitted.length < outputLength) await this.write();
+      return (await Array.fromAsync(this.env.entity.pages(emitted, from, outputLength))).flat();
+    } catch (error) {
+      if (this.#execution !== undefined) this.#fail(error);
+      return [];
+    }
   }
 
   writeSoon(): void {

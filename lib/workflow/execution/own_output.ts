@@ -1,0 +1,46 @@
+/**
+ * Hands a workflow what its own steps have emitted, for `readAnswer`.
+ *
+ * The output of a step that has ended is fixed, and the execution takes no turn during a read. So each
+ * replay gets the same items at the same place, and the journal needs no record of that.
+ *
+ * @module
+ */
+
+import type { Entry } from "../journal/history.ts";
+import type { StoredOutput } from "../journal/journal_records.ts";
+import type { EmittedItem } from "../run_control.ts";
+import type { ExecutionHome } from "../run_home.ts";
+
+/** Reads each event of the output at most once for one execution. */
+export class OwnOutput {
+  /** The steps with items that the workflow may take, since it has reached their ends. */
+  readonly steps: Set<string> = new Set();
+  readonly #home: ExecutionHome;
+  /** The items that were read, and are neither void nor taken. */
+  #items: (StoredOutput & { readonly kind: "item" })[] = [];
+  #length = 0;
+
+  constructor(home: ExecutionHome) {
+    this.#home = home;
+  }
+
+  onEnded({ step, hasOutput }: Entry): void {
+    if (hasOutput) this.steps.add(step);
+  }
+
+  /** Removes the items of some steps and returns them. Only one call may run at a time. */
+  async take(steps: ReadonlySet<string>): Promise<EmittedItem[]> {
+    for (const event of await this.#home.readOutput(this.#length)) {
+      if (event.kind === "item") this.#items.push(event);
+      if (event.kind === "retry") {
+        this.#items = this.#items.filter(({ step }) => step !== event.step);
+      }
+      this.#length++;
+    }
+    const taken = this.#items.filter(({ step }) => steps.has(step));
+    this.#items = this.#items.filter(({ step }) => !steps.has(step));
+    for (const step of steps) this.steps.delete(step);
+    return taken.map(({ step, value }) => ({ step, value: this.#home.env.values.decode(value) }));
+  }
+}

@@ -1,0 +1,268 @@
+/** The saved answer: it agrees with the page, and a model accepts it. */
+
+import assert from "node:assert/strict";
+import * as ai from "ai";
+import { z } from "zod";
+import * as pul from "../../mod.ts";
+import { messageOfOutput, NO_RESULT } from "../../lib/ai/answer_message.ts";
+import {
+  durable,
+  type DurableOptions,
+  type DurableToolOptions,
+  readAnswer,
+} from "../../lib/ai/mod.ts";
+import { checkReplay } from "../../lib/testing/mod.ts";
+import { test } from "../harness.ts";
+import { never, pause, Rig } from "../workflow/rig.ts";
+import { type Line, messageOf, outline, pageOf, scripted, toolResults } from "./script.ts";
+
+const SOURCE: Line = { type: "source", sourceType: "url", id: "s", url: "https://a.invalid/" };
+const providerMetadata = { one: { itemId: "item" } };
+const THOUGHT: Line[] = [
+  { type: "reasoning-start", id: "r", providerMetadata },
+  { type: "reasoning-delta", id: "r", delta: "Hm" },
+  { type: "reasoning-end", id: "r" },
+];
+const begun = (delta: string): Line[] => [
+  { type: "text-start", id: "t", providerMetadata },
+  { type: "text-delta", id: "t", delta },
+];
+const refuse = () => Promise.reject(new ai.LoadAPIKeyError({ message: "no key" }));
+const json = (value: unknown) => JSON.parse(JSON.stringify(value));
+const errorsOf = (message?: ai.UIMessage) =>
+  message?.parts.flatMap((part) => Object(part).errorText ?? []);
+
+function toolOf(execute: (step: Required<DurableToolOptions>) => unknown, more = {}): ai.Tool {
+  const inputSchema = z.object({ count: z.number().optional() });
+  return ai.tool({ inputSchema, execute: (_input, options) => execute(Object(options)), ...more });
+}
+
+function agentOf(turns: Line[][], options: Partial<DurableOptions<ai.ToolSet>> = {}) {
+  const { model, requests } = scripted((turn) => turns[turn] ?? ["Done."]);
+  const saved: ai.UIMessage[] = [];
+  const answer = (run: pul.WorkflowContext, sdk: object = {}, more: object = {}) => {
+    const call = { prompt: "Hi", stopWhen: ai.isStepCount(9), ...sdk };
+    const result = ai.streamText({ ...durable(run, { model, ...options, ...more }), ...call });
+    return readAnswer(run, result, { save: (message) => saved.push(message) });
+  };
+  return { answer, saved, requests };
+}
+
+/** Starts the run, and cancels it once it hangs. */
+async function stopped(rig: Rig): Promise<pul.WorkflowRun> {
+  const run = await rig.started();
+  await rig.cluster.advance(1_000);
+  await run.cancel();
+  await assert.rejects(run.result(), { kind: "cancelled" });
+  return run;
+}
+
+async function assertAccepted(message: ai.UIMessage | undefined): Promise<void> {
+  const question = { id: "q", role: "user", parts: [{ type: "text", text: "Go on" }] };
+  const valid = await ai.validateUIMessages({ messages: [question, json(message), question] });
+  const messages = await ai.convertToModelMessages(valid);
+  await ai.generateText({ model: scripted(() => ["Yes"]).model, messages });
+}
+
+async function assertAsShown(message: unknown, run: pul.WorkflowRun): Promise<void> {
+  assert.deepEqual(json(message).parts, json(await messageOf(run)).parts);
+}
+
+test("readAnswer: the saved answer has the parts that the page shows, also after a crash", async () => {
+  const look = toolOf(async ({ emit, isRepeat }) => {
+    if (!isRepeat) await emit({ type: "data-lost", data: 0 });
+    await emit({ type: "data-progress", id: "p", data: 1 });
+    await emit({ type: "data-toast", data: 1, transient: true });
+    await pause(100);
+    if (!isRepeat) await rig.crashHere();
+    await emit({ type: "data-progress", id: "p", data: 2 });
+    return "seen";
+  });
+  const pay = toolOf(() => "paid", { needsApproval: true });
+  const { answer, saved } = agentOf([
+    [...THOUGHT, "Wait.", SOURCE, ["look"], ["look", { count: "many" }]],
+    [["pay"], ["pay"]],
+  ], { tools: { look, pay } });
+  await using rig: Rig = await Rig.start(async (run) => {
+    await run.step("find", ({ emit }) => emit({ type: "source-url", sourceId: "1", url: "a:b" }));
+    return await answer(run);
+  });
+  const run = await rig.started();
+  const { waitingFor } = await rig.until("waiting");
+  await run.send(waitingFor[0]!, true);
+  await run.send(waitingFor[1]!, { approved: false, reason: "once is enough" });
+  assert.deepEqual(json([await run.result()]), json(saved));
+  await assertAsShown(saved[0], run);
+  await assertAccepted(saved[0]);
+  assert.deepEqual(rig.warnings, []);
+});
+
+for (const given of ["", ", with run.signal"]) {
+  const signalOf = (run: pul.WorkflowContext) => given ? { abortSignal: run.signal } : {};
+
+  test(`readAnswer: a cancel keeps the text that was shown, without half parts${given}`, async () => {
+    const half: Line = { type: "tool-input-start", id: "c", toolName: "look" };
+    const file: Line = { type: "file", mediaType: "a/b", data: { type: "data", data: "AAAA" } };
+    const lines: Line[] = [...THOUGHT, SOURCE, file, ["look"], half, ...begun("So far"), never];
+    const { answer, saved } = agentOf([lines], { tools: { look: toolOf(() => assert.fail()) } });
+    await using rig = await Rig.start((run) => answer(run, signalOf(run)));
+    const run = await stopped(rig);
+    assert.deepEqual(json(saved[0]).parts, [
+      { type: "step-start" },
+      { type: "reasoning", id: "r", text: "Hm", state: "done" },
+      { type: "source-url", sourceId: "s", url: "https://a.invalid/" },
+      { type: "file", mediaType: "a/b", url: "data:a/b;base64,AAAA" },
+      { type: "text", text: "So far", state: "done" },
+    ]);
+    const ofOutput = await messageOfOutput("r", await Array.fromAsync(run.output()));
+    assert.deepEqual(json([ofOutput]), json(saved));
+    assert.deepEqual(rig.warnings, []);
+  });
+
+  test(`readAnswer: a cancel closes each open call and approval${given}`, async () => {
+    const tools = {
+      ask: toolOf(never, { needsApproval: true }),
+      hang: toolOf(({ emit }) => emit({ type: "data-note", data: 1 }).then(never)),
+      count: toolOf(async function* () {
+        yield 1;
+        await never();
+      }),
+      look: toolOf(() => "seen"),
+    };
+    const options = { tools, exposeErrors: true, toolApproval: { hang: "approved" } } as const;
+    const { answer, saved } = agentOf([[["ask"], ["hang"], ["count"], ["look"]]], options);
+    await using rig = await Rig.start((run) => answer(run, signalOf(run)));
+    const events = await Array.fromAsync((await stopped(rig)).output());
+    for (const message of [saved[0]!, await messageOfOutput("r", events)]) {
+      assert.deepEqual(errorsOf(message), Array(3).fill(NO_RESULT));
+      assert.deepEqual(outline(message).slice(3), ["look output-available", "data-note undefined"]);
+      await assertAccepted(message);
+    }
+  });
+
+  test(`readAnswer: what a transform removes stays out, also after a cancel${given}`, async () => {
+    const experimental_transform = () =>
+      new TransformStream({
+        transform(part, controller) {
+          if (part.type.startsWith("reasoning") || part.toolName === "hidden") return;
+          controller.enqueue(JSON.parse(JSON.stringify(part).replaceAll("secret", "***")));
+        },
+      });
+    const look = toolOf(() => "secret");
+    const { answer, saved } = agentOf([
+      [...THOUGHT, "A secret", ["look"], ["hidden"]],
+      [...begun("More secret"), never],
+    ], { tools: { look, hidden: look }, toolApproval: () => "approved" });
+    await using rig = await Rig.start((run) =>
+      answer(run, { experimental_transform, ...signalOf(run) })
+    );
+    await stopped(rig);
+    assert.deepEqual(saved.map(outline), [["A ***", "look output-available", "More ***"]]);
+    assert.doesNotMatch(JSON.stringify(saved), /secret/);
+  });
+}
+
+test("readAnswer: a cancel keeps the text of a node that has died, and only its last attempt", async () => {
+  const turns = [[...begun("First"), never]];
+  const { answer, saved } = agentOf(turns);
+  await using rig = await Rig.start(answer);
+  const run = await rig.started();
+  await rig.cluster.advance(1_000);
+  turns[0] = [...begun("Second"), never];
+  await rig.crash();
+  rig.cluster.kill(1);
+  await rig.cluster.restart(1);
+  turns[0] = [never];
+  await run.cancel();
+  await assert.rejects(run.result(), { kind: "cancelled" });
+  assert.deepEqual(saved.map(outline), [["Second"]]);
+});
+
+test("readAnswer: a turn with only reasoning or white space is left out", async () => {
+  const { answer, saved } = agentOf([[...THOUGHT, ...begun("\n"), never]]);
+  await using rig = await Rig.start(answer);
+  await stopped(rig);
+  assert.deepEqual(saved[0]!.parts, []);
+});
+
+test("durable: without readAnswer, a cancel does not resolve the text with its first half", async () => {
+  const { model } = scripted(() => ["Half", never]);
+  const other = agentOf([[never]], { emit: false });
+  const texts: string[] = [];
+  await using rig = await Rig.start((run) => {
+    const { text } = ai.streamText({ ...durable(run, { model }), prompt: "Hi" });
+    return Promise.allSettled([text.then((one) => texts.push(one)), other.answer(run)]);
+  });
+  await stopped(rig);
+  assert.deepEqual([texts, other.saved.map(outline)], [[], [[]]]);
+});
+
+test("readAnswer: a call of a tool without execute is closed, and other output is skipped", async () => {
+  const stray = ["10 %", null, { type: "text-delta", id: "none", delta: "x" }, { type: "error" }];
+  const look = toolOf(({ emit }) => Promise.all(stray.map(emit)));
+  const tools = { look, locate: toolOf(never, { execute: undefined }) };
+  const { answer, saved } = agentOf([[["look"], ["locate"]]], { tools });
+  await using rig = await Rig.start(answer);
+  await (await rig.started()).result();
+  assert.deepEqual(saved.map(outline), [["look output-available", "locate output-error"]]);
+  await assertAccepted(saved[0]);
+});
+
+test("readAnswer: a failed answer and its fallback are saved as the page shows them", async () => {
+  const broken = agentOf([[["look"]], ["Lost", refuse]], { tools: { look: toolOf(() => 1) } });
+  const spare = agentOf([]);
+  await using rig = await Rig.start((run) => broken.answer(run).catch(() => spare.answer(run)));
+  const run = await rig.started();
+  await run.result();
+  assert.deepEqual(broken.saved.map(outline), [["look output-available"]]);
+  assert.deepEqual(spare.saved.map(outline), [await pageOf(run)]);
+});
+
+test("readAnswer: each answer of a run has its own output, and the same in each replay", async () => {
+  let count = 0;
+  const look = toolOf(({ emit }) => emit({ type: `data-${++count}`, data: 0 }));
+  const { answer } = agentOf([[["look"]], [() => pause(900), "Done."]], { tools: { look } });
+  const title = agentOf([[() => pause(300), "Title"]], { emit: false, name: "title" });
+  const body = async (run: pul.WorkflowContext) => {
+    const answers = [...await Promise.all([answer(run), title.answer(run)]), await answer(run)];
+    await run.waitFor(answers.map((one) => outline(one).slice(-2)).join("; "));
+  };
+  await using rig = await Rig.start(body, { version: 1 });
+  const run = await rig.started();
+  const { waitingFor } = await rig.until("waiting");
+  assert.deepEqual(waitingFor, ["data-1 undefined,Done.; Title; data-2 undefined,Done."]);
+  const bytes = new Response(rig.runs.export({ system: rig.cluster.at(0).system })).bytes();
+  await rig.cluster.advance(1_000);
+  await using workflow = pul.workflow("w", body);
+  assert.deepEqual(await checkReplay(workflow, await bytes), { checked: 1, mismatches: [] });
+  await rig.crash();
+  await run.send(waitingFor[0]!);
+  await rig.until("done");
+  assert.deepEqual(rig.warnings, []);
+});
+
+for (const exposeErrors of [false, true]) {
+  const shown = exposeErrors ? "too" : "only a business error";
+  test(`durable: the model reads all that a tool throws, and the page ${shown}`, async () => {
+    const business = new pul.PulsingBusinessError("gone", "sold out");
+    const thrown = [business, new Error("no login"), { code: 7, hint: "x".repeat(2_000) }, "oops"];
+    const texts = [String(business), "Error: no login", JSON.stringify(thrown[2]), "oops"];
+    const fail = toolOf(({ toolCallId }) => Promise.reject(thrown[parseInt(toolCallId)]));
+    const asked: unknown[] = [];
+    const retryAfter = (error: unknown) => {
+      asked.push(error);
+      return "never" as const;
+    };
+    const options = { tools: { fail }, exposeErrors, steps: { fail: { retryAfter } } };
+    const { answer, saved, requests } = agentOf(thrown.map(() => [["fail"]]), options);
+    await using rig = await Rig.start(answer);
+    const run = await rig.started();
+    await assertAsShown(await run.result(), run);
+    assert.deepEqual(requests.slice(1).map(toolResults), texts);
+    assert.deepEqual(asked, thrown.slice(1));
+    assert.deepEqual(
+      errorsOf(saved[0]),
+      exposeErrors ? texts : texts.fill("An error occurred.", 1),
+    );
+  });
+}
