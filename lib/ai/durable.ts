@@ -19,6 +19,7 @@ import type { StepOptions, WorkflowContext } from "../workflow/workflow_types.ts
 import { type ApprovalContext, Approvals } from "./approvals.ts";
 import { durableModel } from "./model_step.ts";
 import { watchOperations } from "./operation.ts";
+import { offerToPage } from "./page_tools.ts";
 import { Steps } from "./steps.ts";
 import { trackStreams } from "./streamed_calls.ts";
 import { durableTool, isInToolOf } from "./tool_step.ts";
@@ -163,10 +164,15 @@ export function durable<Tools extends ToolSet = Record<never, never>>(
   readOptionBag("durable", options ?? {}, OPTIONS);
   // The SDK checks the inputs and the contexts of tools, so their types do not matter from here on.
   const given = options as unknown as DurableOptions<Record<string, ai.Tool>>;
-  const { model, name = "model", tools = {}, steps: stepOptions = {}, inWorkflow = [] } = given;
+  const { model, name = "model", steps: stepOptions = {} } = given;
+  const isEmitting = given.emit ?? !isInToolOf(run);
+  const inPage = isEmitting ? offerToPage(run, given.tools ?? {}) : {};
+  const pageTools = Object.keys(inPage);
+  const tools = { ...given.tools, ...inPage };
+  const inWorkflow = [...given.inWorkflow ?? [], ...pageTools];
   checkNames("steps", Object.keys(stepOptions), ["model", ...Object.keys(tools)]);
   checkNames("inWorkflow", inWorkflow, Object.keys(tools));
-  const steps = new Steps(run, { isEmitting: given.emit ?? !isInToolOf(run) });
+  const steps = new Steps(run, { isEmitting, pageTools });
   const approvals = new Approvals(steps, { tools, policy: given.toolApproval });
   const hasRule = (tool: string) => approvals.hasRule(tool);
   const verdicts = new Verdicts(run, { tools, inWorkflow, hasRule });

@@ -2,11 +2,23 @@
  * Runs the agent loop of the [AI SDK](https://ai-sdk.dev) in a workflow.
  *
  * {@link durable} makes each call of a model or a tool a step, so the loop continues after a crash or
- * a deploy. This entry point needs the package `ai`, version 7.
+ * a deploy. {@link chat} adds the history and the routes that `useChat` needs.
+ *
+ * This entry point needs the package `ai`, version 7.
  *
  * @module
  */
 
+export { chat } from "./chat/chat.ts";
+export type {
+  Chat,
+  ChatAnswer,
+  ChatFetchOptions,
+  ChatHandle,
+  ChatInput,
+  ChatOptions,
+  ChatQuestion,
+} from "./chat/chat_types.ts";
 export { durable } from "./durable.ts";
 export type { DurableOptions, DurableSettings } from "./durable.ts";
 export { readAnswer } from "./read_answer.ts";

@@ -77,7 +77,7 @@ export function fromStored<Part extends object>(part: Part): Part {
 }
 
 /** A `URL` cannot be stored, so its text is. */
-function toStored<Part extends object>(part: Part): Part {
+export function toStored<Part extends object>(part: Part): Part {
   return withFileUrl(part, String);
 }
 

@@ -10,10 +10,18 @@ export type Show = (chunk: UIMessageChunk) => Promise<void>;
 export class Steps {
   readonly run: WorkflowContext;
   readonly isEmitting: boolean;
+  readonly #pageTools: readonly string[];
 
-  constructor(run: WorkflowContext, { isEmitting }: { readonly isEmitting: boolean }) {
+  constructor(
+    run: WorkflowContext,
+    { isEmitting, pageTools }: {
+      readonly isEmitting: boolean;
+      readonly pageTools: readonly string[];
+    },
+  ) {
     this.run = run;
     this.isEmitting = isEmitting;
+    this.#pageTools = pageTools;
   }
 
   /**
@@ -28,8 +36,7 @@ export class Steps {
     options: StepOptions = {},
   ): Promise<T> {
     this.run.signal.throwIfAborted();
-    const hide = () => Promise.resolve();
-    return await this.run.step(name, (s) => body(s, this.isEmitting ? s.emit : hide), options);
+    return await this.run.step(name, (step) => body(step, this.#showIn(step)), options);
   }
 
   /** Emits chunks for workflow code, which can do that only in a step. */
@@ -38,6 +45,16 @@ export class Steps {
     await this.take(name, async (_step, show) => {
       for (const chunk of chunks) await show(chunk);
     });
+  }
+
+  /** Marks the calls of the page's tools, which a chat holds back until the run waits for them. */
+  #showIn({ emit }: StepContext): Show {
+    if (!this.isEmitting) return () => Promise.resolve();
+    return (chunk) => {
+      const isForPage = chunk.type === "tool-input-available" &&
+        this.#pageTools.includes(chunk.toolName);
+      return emit(isForPage ? { ...chunk, isForPage } : chunk);
+    };
   }
 }
 

@@ -1,11 +1,11 @@
 /** Reads the body of a request within limits for its size and its time. */
 
+import { HonoRequest } from "hono/request";
 import { asError } from "../errors.ts";
 import type { Clock } from "../world/clock.ts";
 import { decodeText } from "../world/text_decoding.ts";
 import type { BodyBudget, BodyShare } from "./body_budget.ts";
 import { brokenOff, openBody } from "./body_stream.ts";
-import type { HonoRequest } from "./http_app.ts";
 import { badRequest, HttpError, overLimit } from "./http_error.ts";
 
 /** The bounds of a request body. */
@@ -45,6 +45,15 @@ export async function readJson(
   const bytes = await readBytes(request, limits, clock, share);
   const text = readText(() => decodeText(bytes));
   return text === "" ? undefined : parseJson(text);
+}
+
+/** Does what {@link readJson} does, for a request that has not come through Hono. */
+export function readPlainJson(
+  request: Request,
+  limits: BodyLimits,
+  clock: Clock,
+): Promise<unknown> {
+  return readJson(new HonoRequest(request), limits, clock);
 }
 
 /** @throws {HttpError} 400, with the line: the bytes that `decode` reads are not valid text. */

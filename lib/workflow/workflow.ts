@@ -32,6 +32,7 @@ import {
   checkArgument,
   checkOptions,
   duration,
+  type Filled,
   integer,
   isObject,
   isText,
@@ -111,7 +112,7 @@ const COUNTS_OPTIONS: OptionTable<KeysOptions> = {
 const LIST_OPTIONS: Readonly<Record<string, Check>> = { ...COUNTS_OPTIONS, ...RUN_FILTER };
 
 /** The options of `workflow`. `entity` checks those that are passed on to it. */
-const OPTIONS = {
+export const WORKFLOW_OPTIONS: OptionTable<WorkflowOptions> & { keepMs: Filled<number> } = {
   backend: anything,
   storagePath: anything,
   backendOptions: anything,
@@ -122,7 +123,7 @@ const OPTIONS = {
   keepMs: withDefault(duration, Infinity),
   concurrency: object,
   version: integer(1),
-} satisfies OptionTable<WorkflowOptions>;
+};
 
 const isLimit = (value: unknown) => value === Infinity || integer(1).accepts(value);
 const CONCURRENCY = {
@@ -194,7 +195,7 @@ export function workflow(name: string, body?: unknown, options?: WorkflowOptions
   const { keepMs, version, concurrency: limits, ...storage } = readOptionBag(
     what,
     options,
-    OPTIONS,
+    WORKFLOW_OPTIONS,
   );
   const definition = {
     name,

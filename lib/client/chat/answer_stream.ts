@@ -56,24 +56,35 @@ export async function* answerChunks(source: AnswerSource): AsyncGenerator<Chunk>
 }
 
 /** Whether the run, at `count` events, waits for one of the approvals before `next` resolves. */
-async function waitsFor(
+function waitsFor(
   ids: readonly string[],
   count: number,
   next: Promise<unknown>,
   { run, clock, signal }: AnswerSource,
-): Promise<boolean> {
+): Promise<true | undefined> {
+  return whileSilent({ clock, signal, next }, async (signal) => {
+    const status = await run.$with({ signal }).status({ lastSteps: 0 });
+    const isAsked = ids.some((id) => status.waitingFor.includes(approvalEvent(id)));
+    return (status.state === "waiting" && isAsked && status.outputLength === count) || undefined;
+  });
+}
+
+/** Calls `look` after growing pauses, until it finds something or the `next` event has arrived. */
+export async function whileSilent<T>(
+  { clock, signal, next }: Pick<AnswerSource, "clock" | "signal"> & { next: Promise<unknown> },
+  look: (signal: AbortSignal) => Promise<T | undefined>,
+): Promise<T | undefined> {
   const arrived = new AbortController();
   const onNext = () => arrived.abort();
   next.then(onNext, onNext);
-  const patient = run.$with({ signal: AbortSignal.any([signal, arrived.signal]) });
+  const either = AbortSignal.any([signal, arrived.signal]);
   for (let pauseMs = PAUSE_MS;; pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS)) {
     try {
       await sleep(clock, pauseMs, arrived.signal);
-      const { state, waitingFor, outputLength } = await patient.status({ lastSteps: 0 });
-      const isAsked = ids.some((id) => waitingFor.includes(approvalEvent(id)));
-      if (state === "waiting" && isAsked && outputLength === count) return true;
+      const found = await look(either);
+      if (found !== undefined) return found;
     } catch (error) {
-      if (arrived.signal.aborted) return false;
+      if (arrived.signal.aborted) return undefined;
       if (!isPulsingError(error) || !error.retryable) throw error;
     }
   }
@@ -89,14 +100,22 @@ async function* ending({ run, signal, clock }: AnswerSource): AsyncGenerator<Chu
 /** Attempts of a call that is safe to repeat. Each waits for a connection by itself. */
 const ATTEMPTS = 8;
 
+/** Whether a call may succeed if it is repeated soon. */
+export function isLostCall(error: unknown): boolean {
+  return isPulsingError(error) && error.retryable && error.kind !== "node-unreachable";
+}
+
 /** Repeats a call that a lost node has interrupted. */
-export async function repeated<T>(clock: Clock, call: () => Promise<T>): Promise<T> {
+export async function repeated<T>(
+  clock: Clock,
+  call: () => Promise<T>,
+  isLost: (error: unknown) => boolean = isLostCall,
+): Promise<T> {
   for (let attempt = 1;; attempt++) {
     try {
       return await call();
     } catch (error) {
-      const isLost = isPulsingError(error) && error.retryable && error.kind !== "node-unreachable";
-      if (!isLost || attempt === ATTEMPTS) throw error;
+      if (!isLost(error) || attempt === ATTEMPTS) throw error;
     }
     await sleep(clock, PAUSE_MS * 2 ** attempt);
   }

@@ -77,7 +77,11 @@ export class ShownChunks {
   /** Adds a decision of the user, which no step has to emit. The next {@link rewrite} keeps it. */
   decide({ id: approvalId, approved, reason }: Approval): void {
     this.#decided.add(approvalId);
-    const chunk = { type: "tool-approval-response", approvalId, approved, reason };
+    this.keep({ type: "tool-approval-response", approvalId, approved, reason });
+  }
+
+  /** Adds a chunk that the page has although no step has emitted it. */
+  keep(chunk: Chunk): void {
     this.#tail.push({ step: "", chunk });
   }
 
@@ -91,12 +95,14 @@ export class ShownChunks {
    * Returns the chunks that hide the calls which only wait behind others, until the next rewrite.
    *
    * `useChat` sends no decision while the page shows a call without an approval or a result.
+   *
+   * @param kept The ids of the calls that the page has to run.
    */
-  hideQueuedCalls(): Chunk[] {
+  hideQueuedCalls(kept: readonly unknown[] = []): Chunk[] {
     const chunks = this.rewrite();
     const queued = new Set<unknown>();
     for (const { type, toolCallId } of chunks) {
-      if (type === "tool-input-available") queued.add(toolCallId);
+      if (type === "tool-input-available" && !kept.includes(toolCallId)) queued.add(toolCallId);
       else queued.delete(toolCallId);
     }
     return queued.size === 0 ? [] : chunks.filter(({ toolCallId }) => !queued.has(toolCallId));

@@ -1,0 +1,147 @@
+/** `chat`: a workflow that answers messages, with their history and the routes of `useChat`. */
+
+import type * as ai from "ai";
+import { DEFAULT_BACKEND, entity, servicesOf } from "../../entity/entity.ts";
+import type { EntityClass } from "../../entity/entity_types.ts";
+import {
+  anything,
+  callback,
+  check,
+  checkArgument,
+  checkOptions,
+  duration,
+  integer,
+  isText,
+  type OptionTable,
+  readOptionBag,
+  withDefault,
+} from "../../options.ts";
+import { workflow, WORKFLOW_OPTIONS } from "../../workflow/workflow.ts";
+import type { WorkflowContext } from "../../workflow/workflow_types.ts";
+import { attachPage } from "../page_tools.ts";
+import { readAnswer } from "../read_answer.ts";
+import { ChatList } from "./chat_list.ts";
+import type { Chat, ChatAnswer, ChatInput, ChatOptions } from "./chat_types.ts";
+import { type ChatParts, Conversation } from "./conversation.ts";
+import { toModelMessages, withModelOutputs, withoutModelOutputs } from "./model_outputs.ts";
+import { CHAT_ID, USER } from "./posted_message.ts";
+import { serve } from "./routes.ts";
+import { UserChat } from "./user_chat.ts";
+
+/** @internal `deno doc` would otherwise ask for the type of the SDK to be exported. */
+type ToolSet = ai.ToolSet;
+
+const PATH = check<string>('a path that begins with "/"', (one) => isText(one) && one[0] === "/");
+
+const OPTIONS = {
+  ...WORKFLOW_OPTIONS,
+  keepMs: withDefault(duration, 7 * 24 * 3_600_000),
+  path: withDefault(PATH, "/api/chat"),
+  maxHistory: withDefault(integer(0), 50),
+  maxBodyBytes: withDefault(integer(1), 8 * 1024 * 1024),
+} satisfies OptionTable<ChatOptions>;
+
+/**
+ * Declares a chat agent for the AI SDK's `useChat`, whose answers survive reloads and crashes.
+ *
+ * It stores the messages of each user, checks what clients send, and answers each message in a run of
+ * a workflow. `docs/chat.md` has the details.
+ *
+ * @param name The name of the workflow: up to 55 of `A-Z a-z 0-9 _ -`.
+ * @param answer Calls the SDK with the settings of `durable`. It runs again in each replay.
+ * @param options Those of a workflow, the path, and the limits.
+ * @throws {TypeError | RangeError} The name or an option is wrong.
+ *
+ * @example Serve the chats of a user
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import { chat, durable } from "@pulsing/core/ai";
+ * import { streamText } from "ai";
+ * import { MockLanguageModelV4 } from "ai/test";
+ * import assert from "node:assert/strict";
+ *
+ * const model = new MockLanguageModelV4();
+ * await using system = await pul.actorSystem({ storage: "memory" });
+ * await using Support = chat("support", (run, { messages }) => {
+ *   return streamText({ ...durable(run, { model }), messages });
+ * }, { system });
+ *
+ * const response = await Support.fetch(new Request("http://localhost/api/chat"), { user: "ann" });
+ * assert.deepEqual(await response.json(), []);
+ * ```
+ */
+export function chat<Tools extends ToolSet>(
+  name: string,
+  answer: ChatAnswer<Tools>,
+  options?: ChatOptions,
+): Chat {
+  checkArgument("answer", answer, callback);
+  const read = readOptionBag(`chat "${name}"`, options, OPTIONS);
+  const { path, maxHistory, maxBodyBytes, ...workflowOptions } = read;
+  const { version: _version, keepMs: _keepMs, concurrency: _limits, ...storage } = workflowOptions;
+
+  const body = (run: WorkflowContext, input: ChatInput) => answerIn(run, input, { answer, parts });
+  const runs = workflow(name, body, workflowOptions);
+  const lists = entity(onDisk(ChatList), { ...storage, name: `chats-${name}`, readOnly: ["list"] });
+  class OwnConversation extends Conversation {
+    constructor() {
+      super(parts);
+    }
+  }
+  const conversations = entity(onDisk(OwnConversation), {
+    ...storage,
+    name: `chat-${name}`,
+    readOnly: ["messages", "find", "current"],
+  });
+  const parts: ChatParts = { runs, lists, conversations, maxHistory };
+
+  return {
+    workflow: runs,
+    async fetch(request, given) {
+      checkOptions("fetch", given, { user: anything, system: anything });
+      const services = servicesOf(given?.system, storage.system);
+      return await serve(request, given?.user, { parts, services, path, maxBodyBytes });
+    },
+    at(user, chatId, given = {}) {
+      checkArgument("user", user, USER);
+      checkArgument("chatId", chatId, CHAT_ID);
+      checkOptions("at", given, { system: anything });
+      const services = () => servicesOf(given.system, storage.system);
+      return new UserChat([user, chatId], { parts, services });
+    },
+    async [Symbol.asyncDispose]() {
+      // The runs go first, since their last steps call the conversations.
+      for (const part of [runs, conversations, lists]) await part[Symbol.asyncDispose]();
+    },
+  };
+}
+
+/** The body of a chat's workflow. */
+async function answerIn<Tools extends ToolSet>(
+  run: WorkflowContext,
+  { uiMessages: history, body }: ChatInput,
+  { answer, parts }: { readonly answer: ChatAnswer<Tools>; readonly parts: ChatParts },
+): Promise<ai.UIMessage> {
+  const [user = "", chatId = ""] = run.id;
+  const page = attachPage(run);
+  const messages = await toModelMessages(history);
+  const uiMessages = history.map(withoutModelOutputs);
+  const result = await answer(run, { messages, uiMessages, user, chatId, body });
+  if (result?.stream === undefined || page.tools === undefined) {
+    throw new TypeError(
+      `Cannot read the answer of chat "${parts.runs.name}": ` +
+        "return streamText({ ...durable(run, { model, tools }), messages })",
+    );
+  }
+  return await readAnswer(run, result, {
+    async save(message) {
+      const stored = await withModelOutputs(message, page.tools ?? {});
+      await parts.conversations.at([user, chatId]).save(stored);
+    },
+  });
+}
+
+/** Gives a class the default backend of workflows. */
+function onDisk<C extends EntityClass>(cls: C): C {
+  return Object.assign(cls, { [DEFAULT_BACKEND]: "sqlite" });
+}

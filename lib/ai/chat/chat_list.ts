@@ -1,0 +1,53 @@
+/** The entity that lists the chats of one user. Its fields are stored, so their names are fixed. */
+
+import { type StoredMap, storedMap } from "../../entity/stored_collections.ts";
+import { context } from "../../system/global.ts";
+
+/** A chat, with the time of its last question in milliseconds since 1970. */
+export interface ChatRow {
+  readonly id: string;
+  readonly updatedAt: number;
+}
+
+/** Returns a key of a stored map that sorts before those of all lower counts. */
+export function newestFirst(count: number): string {
+  return `${Number.MAX_SAFE_INTEGER - count}`;
+}
+
+/** The chats of the user who is its key. A change costs the same however many there are. */
+export class ChatList {
+  state = { changeCount: 0, chatCount: 0 };
+  rows: StoredMap<ChatRow> = storedMap();
+  /** The key of each chat in `rows`. */
+  rowKeys: StoredMap<string> = storedMap();
+
+  /** Adds a chat, or moves it to the top. */
+  async put(row: ChatRow): Promise<void> {
+    await this.#drop(row.id);
+    const key = newestFirst(this.state.changeCount++);
+    this.rows.set(key, row);
+    this.rowKeys.set(row.id, key);
+    this.state.chatCount++;
+  }
+
+  async remove(chatId: string): Promise<void> {
+    await this.#drop(chatId);
+    if (this.state.chatCount === 0) context().delete();
+  }
+
+  /** Lists the newest chats, or those that are older than a chat. */
+  async list(before: string | undefined, limit: number | undefined): Promise<ChatRow[]> {
+    const after = before === undefined ? "" : await this.rowKeys.get(before);
+    if (after === undefined) return [];
+    const entries = this.rows.entries({ after, limit: limit ?? this.state.chatCount });
+    return await Array.fromAsync(entries, ([, row]) => row);
+  }
+
+  async #drop(chatId: string): Promise<void> {
+    const key = await this.rowKeys.get(chatId);
+    if (key === undefined) return;
+    this.rows.delete(key);
+    this.rowKeys.delete(chatId);
+    this.state.chatCount--;
+  }
+}

@@ -1,0 +1,110 @@
+/** What `chat` takes and returns. */
+
+import type * as ai from "ai";
+import type { EntityAtOptions } from "../../entity/entity_types.ts";
+import type { Workflow, WorkflowContext, WorkflowOptions } from "../../workflow/workflow_types.ts";
+
+// `deno doc` would ask for the types of the SDK to be exported if they were named directly.
+/** @internal */
+type UIMessage = ai.UIMessage;
+/** @internal */
+type ModelMessage = ai.ModelMessage;
+/** @internal */
+type ToolSet = ai.ToolSet;
+/** @internal */
+type StreamResult<Tools extends ToolSet> = {
+  readonly stream: ReadableStream<ai.TextStreamPart<Tools>>;
+};
+
+/** The argument of a chat's run, whose id is `[user, chatId, answerId]`. */
+export interface ChatInput {
+  /** The recent history as the page shows it, ending with the new message. */
+  readonly uiMessages: UIMessage[];
+  /** The request's fields besides those of the SDK. They come from the client, unchecked. */
+  readonly body: Readonly<Record<string, unknown>>;
+}
+
+/** What a chat has to answer. */
+export interface ChatQuestion extends ChatInput {
+  /** The recent history for the model, ending with the new message. */
+  readonly messages: ModelMessage[];
+  /** The user who owns the chat. */
+  readonly user: string;
+  /** The id of the chat, which is unique only for its user. */
+  readonly chatId: string;
+}
+
+/**
+ * Workflow code that answers a message. It returns the result of `streamText` or `agent.stream`.
+ *
+ * @typeParam Tools The tools by their names.
+ */
+export type ChatAnswer<Tools extends ToolSet = ToolSet> = (
+  run: WorkflowContext,
+  question: ChatQuestion,
+) => StreamResult<Tools> | PromiseLike<StreamResult<Tools>>;
+
+/** The options of `chat`. Its messages are kept in the storage of its workflow. */
+export interface ChatOptions extends WorkflowOptions<[ChatInput]> {
+  /**
+   * The path under which `fetch` serves the chats, as in the URL of the requests that it gets.
+   *
+   * @default "/api/chat"
+   */
+  readonly path?: string;
+  /**
+   * The most messages that an answer gets before the new one.
+   *
+   * @default 50
+   */
+  readonly maxHistory?: number;
+  /**
+   * The most bytes of a request's body. A larger one gets 413.
+   *
+   * @default 8_388_608 (8 MiB)
+   */
+  readonly maxBodyBytes?: number;
+  /**
+   * Milliseconds after which the run of an answer is deleted. Its message stays.
+   *
+   * @default 604_800_000 (7 days)
+   */
+  readonly keepMs?: number;
+}
+
+/** The options of a chat's `fetch`. */
+export interface ChatFetchOptions extends EntityAtOptions {
+  /** The id of the authenticated user. Without one, the response has the status 401. */
+  readonly user: string | null | undefined;
+}
+
+/** One chat of one user, for programs that do not use HTTP. */
+export interface ChatHandle {
+  /**
+   * Adds a message, and resolves with its answer. It keeps waiting while that waits for a page.
+   *
+   * @param options The `signal` ends the wait, but not the answer.
+   * @throws The error of an answer that has failed, or the kind `"cancelled"` if it was stopped.
+   */
+  send(text: string, options?: { readonly signal?: AbortSignal }): Promise<UIMessage>;
+  /** Returns the newest messages, or those before the one with the id `before`: at most 100. */
+  messages(options?: { readonly before?: string | undefined }): Promise<UIMessage[]>;
+  /** Stops the running answer and those behind it, and waits up to 5 s until its text is stored. */
+  stop(): Promise<void>;
+  /** Deletes the messages and their runs. Runs that are left after 5 s go in the background. */
+  $delete(): Promise<void>;
+}
+
+/** The chats of all users with one agent. Disposing it hands them to other nodes. */
+export interface Chat extends AsyncDisposable {
+  /** The workflow, which has one run for each answer that has begun. */
+  readonly workflow: Workflow<[ChatInput], UIMessage>;
+  /** Answers a request of `useChat`. `docs/chat.md` lists the routes. */
+  fetch(request: Request, options: ChatFetchOptions): Promise<Response>;
+  /**
+   * Returns a chat of a user. Nothing is stored before its first message.
+   *
+   * @throws {TypeError} The user or the id is empty or too long, or has control characters.
+   */
+  at(user: string, chatId: string, options?: EntityAtOptions): ChatHandle;
+}

@@ -1,0 +1,256 @@
+/**
+ * The entity of one chat, which has its messages and starts their runs, one at a time.
+ *
+ * A change only stores what has to happen, together with a timer. `advance` then makes the runs and
+ * the user's list agree with that. It can be repeated at any point, so a crash loses nothing.
+ *
+ * The fields are stored and other nodes call the methods, so all their names are fixed.
+ *
+ * @module
+ */
+
+import type { UIMessage } from "ai";
+import { servicesOf } from "../../entity/entity.ts";
+import type { Entities, EntityProxy } from "../../entity/entity_types.ts";
+import { type StoredMap, storedMap } from "../../entity/stored_collections.ts";
+import { type ErrorKind, isPulsingError } from "../../errors.ts";
+import { context } from "../../system/global.ts";
+import type { Workflows } from "../../workflow/workflow_types.ts";
+import { isSameData } from "../plain_data.ts";
+import { type AnswerRun, failureText, hasEnded, waitsForUser } from "./answer_run.ts";
+import type { ChatList } from "./chat_list.ts";
+import type { ChatInput } from "./chat_types.ts";
+import type { Turn } from "./history.ts";
+import type { Question } from "./posted_message.ts";
+import { type PlacedTurn, Transcript } from "./transcript.ts";
+
+/** The most answers of a chat that are running or waiting for their turn. */
+export const MAX_OPEN_ANSWERS = 16;
+/** How many runs one call deletes, so that other calls get their turn. */
+const DELETED_AT_ONCE = 64;
+/** When a run is looked at again: just after its answer is saved, usually, and while it is paused. */
+const CHECK_AFTER_MS = { saved: 20, usual: 1_000, paused: 10_000 };
+/** The kinds with which a run refuses to start for good. */
+const REFUSALS: readonly ErrorKind[] = [
+  "limit-exceeded",
+  "not-encodable",
+  "actor-error",
+  "business",
+];
+
+/** What `chat` declares. */
+export interface ChatParts {
+  readonly runs: Workflows<[ChatInput], UIMessage>;
+  readonly conversations: Entities<EntityProxy<Conversation>>;
+  readonly lists: Entities<EntityProxy<ChatList>>;
+  readonly maxHistory: number;
+}
+
+/** The id of the answer to a question, or why the question was refused. */
+export type Asked = { readonly answerId: string } | { readonly refusal: "full" | "id-of-answer" };
+
+/** An answer as it is stored. While it is queued, it has no run. */
+export interface FoundAnswer extends Pick<Turn, "answer" | "failure"> {
+  readonly isQueued: boolean;
+}
+
+interface OpenAnswer {
+  readonly id: string;
+  phase: "queued" | "started" | "stopping" | "saved";
+}
+
+interface State {
+  turnCount: number;
+  /** The answers whose end has not been seen, the oldest first. Only the first can have a run. */
+  open: OpenAnswer[];
+  lastAnswerId?: string | undefined;
+  /** The time of a change that the user's list lacks. */
+  unlistedAt?: number | undefined;
+  hasRemovedRuns: boolean;
+}
+
+/** The chat with the key `[user, chatId]`. Each of its calls is safe to repeat. */
+export class Conversation {
+  state: State = { turnCount: 0, open: [], hasRemovedRuns: false };
+  turns: StoredMap<Turn> = storedMap();
+  positions: StoredMap<number> = storedMap();
+  files: StoredMap<string[]> = storedMap();
+  /** The `body` of each open answer. */
+  bodies: StoredMap<ChatInput["body"]> = storedMap();
+  /** The ids of the removed answers whose runs have yet to be deleted. */
+  removedRuns: StoredMap<true> = storedMap();
+  readonly #transcript = new Transcript(this);
+  readonly #parts: ChatParts;
+
+  constructor(parts: ChatParts) {
+    this.#parts = parts;
+  }
+
+  messages(before: string | undefined): Promise<UIMessage[]> {
+    return this.#transcript.page(before);
+  }
+
+  async find(answerId: string): Promise<FoundAnswer | undefined> {
+    const isQueued = this.state.open.some(({ id, phase }) => id === answerId && phase === "queued");
+    const turn = await this.#transcript.find(answerId);
+    if (turn?.answer.id !== answerId) return undefined;
+    return { answer: turn.answer, failure: turn.failure, isQueued };
+  }
+
+  /** The ids of the open answers, or else that of the last one, whose run may have been retried. */
+  current(): string[] {
+    const { open, lastAnswerId } = this.state;
+    if (open.length > 0) return open.map(({ id }) => id);
+    return lastAnswerId === undefined ? [] : [lastAnswerId];
+  }
+
+  /** Stores a new, edited or repeated question. If it needs a new answer, that gets `answerId`. */
+  async ask({ message, body, isRegenerated }: Question, answerId: string): Promise<Asked> {
+    const turn = await this.#transcript.find(message.id);
+    if (turn === undefined) {
+      if (this.state.open.length >= MAX_OPEN_ANSWERS) return { refusal: "full" };
+    } else {
+      if (turn.answer.id === message.id) return { refusal: "id-of-answer" };
+      const isRepeated = isRegenerated
+        ? turn.answer.id === answerId
+        : isSameData((await this.#transcript.withFiles(turn.question)).parts, message.parts);
+      if (isRepeated) return { answerId: turn.answer.id };
+      await this.#removeFrom(turn.position);
+    }
+    this.#transcript.append(message, answerId);
+    this.bodies.set(answerId, body);
+    this.state.open.push({ id: answerId, phase: "queued" });
+    this.state.lastAnswerId = answerId;
+    this.state.unlistedAt = servicesOf(undefined).clock.wallTime();
+    await this.#advanceAfter(CHECK_AFTER_MS.usual);
+    return { answerId };
+  }
+
+  /** Takes the answer from the last step of its run. */
+  async save(answer: UIMessage): Promise<void> {
+    await this.#transcript.update(answer.id, { answer });
+    const [first] = this.state.open;
+    if (first?.id !== answer.id) return;
+    first.phase = "saved";
+    await this.#advanceAfter(CHECK_AFTER_MS.saved);
+  }
+
+  async stop(): Promise<void> {
+    const ids = this.current();
+    if (ids.length === 0) return;
+    if (this.state.open.length === 0) this.state.open = ids.map((id) => ({ id, phase: "started" }));
+    this.#stop(ids);
+    await this.#advanceAfter(CHECK_AFTER_MS.usual);
+  }
+
+  /** Removes all messages. The entity deletes itself after their runs. */
+  async clear(): Promise<void> {
+    if (this.state.turnCount === 0) return;
+    await this.#removeFrom(0);
+    this.state.lastAnswerId = undefined;
+    this.state.unlistedAt = servicesOf(undefined).clock.wallTime();
+    await this.#advanceAfter(CHECK_AFTER_MS.usual);
+  }
+
+  /** Does what is due. Resolves with whether a run has yet to end after a stop, or to be deleted. */
+  async advance(): Promise<boolean> {
+    const wasCleared = this.state.turnCount === 0 && this.state.hasRemovedRuns;
+    const checkAfterMs = await this.#advanceAnswers();
+    await this.#updateList();
+    const deletedCount = await this.#deleteRuns();
+    const { open: [first], hasRemovedRuns } = this.state;
+    if (deletedCount > 0 && hasRemovedRuns) await this.#advanceAfter(0);
+    else if (checkAfterMs !== undefined) await this.#advanceAfter(checkAfterMs);
+    else if (wasCleared) context().delete();
+    else context().unschedule("advance");
+    return hasRemovedRuns || (first !== undefined && first.phase !== "started");
+  }
+
+  async #removeFrom(position: number): Promise<void> {
+    const ids = await this.#transcript.removeFrom(position);
+    for (const id of ids) this.removedRuns.set(id, true);
+    this.state.hasRemovedRuns = true;
+    this.#stop(ids);
+  }
+
+  /** The first answer stays open even if it seems queued, since a crash may have hidden its start. */
+  #stop(ids: readonly string[]): void {
+    const [first] = this.state.open;
+    for (const answer of this.state.open.filter(({ id }) => ids.includes(id))) {
+      if (answer === first) answer.phase = "stopping";
+      else this.#close(answer);
+    }
+  }
+
+  #close({ id }: OpenAnswer): void {
+    this.state.open = this.state.open.filter((answer) => answer.id !== id);
+    this.bodies.delete(id);
+  }
+
+  /** Closes the answers that have ended, and starts the next. Returns when to look again, if ever. */
+  async #advanceAnswers(): Promise<number | undefined> {
+    const [first, next] = this.state.open;
+    if (first === undefined) return undefined;
+    if (first.phase === "queued") await this.#start(first);
+    const run = this.#runOf(first.id);
+    const status = await run.status({ lastSteps: 0 });
+    if (next !== undefined && waitsForUser(status)) first.phase = "stopping";
+    const isStopping = first.phase === "stopping";
+    if (isStopping && !hasEnded(status)) await run.cancel();
+    // A paused run keeps the cancel, and saves its text when its code fits again.
+    if (hasEnded(status) || (isStopping && status.paused)) {
+      if (status.state === "failed") {
+        await this.#transcript.update(first.id, { failure: failureText(undefined) });
+      }
+      this.#close(first);
+      return await this.#advanceAnswers();
+    }
+    if (first.phase === "started" && next === undefined) return undefined;
+    if (status.paused) return CHECK_AFTER_MS.paused;
+    return CHECK_AFTER_MS.usual;
+  }
+
+  async #start(answer: OpenAnswer): Promise<void> {
+    const turn = await this.#transcript.find(answer.id) as PlacedTurn; // a removed one is not queued
+    const uiMessages = await this.#transcript.history(turn, this.#parts.maxHistory);
+    const body = await this.bodies.get(answer.id) ?? {};
+    try {
+      await this.#runOf(answer.id).start({ uiMessages, body });
+    } catch (error) {
+      if (!isPulsingError(error) || error.retryable || !REFUSALS.includes(error.kind)) throw error;
+      const fields = { workflow: this.#parts.runs.name, error };
+      servicesOf(undefined).logger.warn("the run of an answer has not started", fields);
+      await this.#transcript.update(answer.id, { failure: failureText(error) });
+    }
+    answer.phase = "started";
+  }
+
+  async #updateList(): Promise<void> {
+    const { unlistedAt: updatedAt, turnCount } = this.state;
+    if (updatedAt === undefined) return;
+    const [user = "", id = ""] = context().key;
+    const list = this.#parts.lists.at(user);
+    await (turnCount === 0 ? list.remove(id) : list.put({ id, updatedAt }));
+    this.state.unlistedAt = undefined;
+  }
+
+  /** Deletes some runs of removed answers, but none that is still cleaning up. Returns how many. */
+  async #deleteRuns(): Promise<number> {
+    if (!this.state.hasRemovedRuns) return 0;
+    const entries = this.removedRuns.entries({ limit: DELETED_AT_ONCE });
+    const ids = await Array.fromAsync(entries, ([id]) => id);
+    const ended = ids.filter((id) => id !== this.state.open[0]?.id);
+    await Promise.all(ended.map((id) => this.#runOf(id).$delete()));
+    for (const id of ended) this.removedRuns.delete(id);
+    this.state.hasRemovedRuns = ids.length === DELETED_AT_ONCE || ended.length < ids.length;
+    return ended.length;
+  }
+
+  #advanceAfter(afterMs: number): Promise<void> {
+    return context().schedule<Conversation>("advance", { afterMs }).advance();
+  }
+
+  #runOf(answerId: string): AnswerRun {
+    return this.#parts.runs.at([...context().key, answerId]);
+  }
+}

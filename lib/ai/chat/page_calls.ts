@@ -1,0 +1,80 @@
+/**
+ * Decides when a page hears of the call of a tool.
+ *
+ * `useChat` calls `onToolCall` for each `tool-input-available`, also in a replay. So a call that the
+ * page must not run is sent as an input that is still streaming, which its output then completes. A
+ * tool of the page is announced only at the end of a stream, while the run waits for it.
+ *
+ * @module
+ */
+
+import { approvalEvent } from "../../client/chat/answer_stream.ts";
+import type { Chunk, ShownChunks } from "../../client/chat/shown_chunks.ts";
+import type { RunStatus } from "../../workflow/workflow_types.ts";
+import { outputEvent } from "../page_tools.ts";
+import { isEventOfUser } from "./answer_run.ts";
+import { toJson } from "./history.ts";
+
+/** The calls of one stream that have no result yet. */
+export class PageCalls {
+  /** The `tool-input-available` of each call, by the call's id. */
+  readonly #inputs = new Map<unknown, Chunk>();
+  /** The id of the call of each approval that was asked for and not decided. */
+  readonly #approvals = new Map<string, unknown>();
+
+  /** Whether the run may come to wait for the user without any further output. */
+  get mayWait(): boolean {
+    return this.#approvals.size > 0 || this.#inputs.values().some((call) => call["isForPage"]);
+  }
+
+  /** Returns chunks as the page gets them. A call whose result is among them is not announced. */
+  pass(chunks: readonly Chunk[]): Chunk[] {
+    for (const chunk of chunks) this.#note(chunk);
+    return chunks.flatMap((chunk) => {
+      if (chunk.type !== "tool-input-available" || chunk["providerExecuted"]) return [chunk];
+      const isOpen = this.#inputs.get(chunk["toolCallId"]) === chunk;
+      return isOpen && !chunk["isForPage"] ? [chunk] : asStreaming(chunk);
+    });
+  }
+
+  /**
+   * Returns the chunks that end the stream, if the run waits only for the user.
+   *
+   * The page replies only when all other calls have their results. So the stream goes on while one of
+   * those may get its result from a child, a sleep or an event. Otherwise they wait for the user too,
+   * as the tool around a sub-agent does, and are hidden until the next stream.
+   */
+  handOver({ state, waitingFor, steps }: RunStatus, shown: ShownChunks): Chunk[] | undefined {
+    const asked = [...this.#approvals].filter(([id]) => waitingFor.includes(approvalEvent(id)));
+    const awaited = [...this.#inputs].filter(([id]) => waitingFor.includes(outputEvent(`${id}`)));
+    if (state !== "waiting" || asked.length + awaited.length === 0) return undefined;
+    const others = new Set(this.#inputs.keys());
+    for (const [, callId] of asked) others.delete(callId);
+    for (const [callId] of awaited) others.delete(callId);
+    const announced = awaited.map(([, { isForPage: _, ...chunk }]) => chunk);
+    if (others.size === 0) return announced;
+    if (steps.some((one) => one.endedAt === undefined && !isEventOfUser(one.name))) {
+      return undefined;
+    }
+    return [...this.pass(shown.hideQueuedCalls(awaited.map(([id]) => id))), ...announced];
+  }
+
+  #note(chunk: Chunk): void {
+    const { type, toolCallId, approvalId = "", providerExecuted, preliminary } = chunk;
+    if (type === "reset-step") {
+      this.#inputs.clear();
+      this.#approvals.clear();
+    }
+    if (type === "tool-input-available" && !providerExecuted) this.#inputs.set(toolCallId, chunk);
+    if (type === "tool-approval-request") this.#approvals.set(approvalId, toolCallId);
+    if (type === "tool-approval-response") this.#approvals.delete(approvalId);
+    if (type.startsWith("tool-output-") && !preliminary) this.#inputs.delete(toolCallId);
+  }
+}
+
+function asStreaming({ input = null, isForPage: _, ...call }: Chunk): Chunk[] {
+  return [
+    { ...call, type: "tool-input-start" },
+    { type: "tool-input-delta", toolCallId: call["toolCallId"], inputTextDelta: toJson(input) },
+  ];
+}

@@ -1,0 +1,156 @@
+/** The chunks that a page gets of one answer: up to its end, or until it waits for the user. */
+
+import { whileSilent } from "../../client/chat/answer_stream.ts";
+import { type Chunk, ShownChunks } from "../../client/chat/shown_chunks.ts";
+import type { RunStatus } from "../../workflow/workflow_types.ts";
+import { type AnswerRun, failureText, hasEnded } from "./answer_run.ts";
+import { persistently } from "./node_calls.ts";
+import { PageCalls } from "./page_calls.ts";
+import type { Continuation } from "./posted_message.ts";
+import type { UserChat } from "./user_chat.ts";
+
+/** How many of a run's newest steps are searched for waits that are not the user's. */
+const SEARCHED_STEPS = 256;
+
+const FINISH: Chunk = { type: "finish" };
+/** Keeps `sendAutomaticallyWhen` from posting an answer that cannot go on. */
+const FINISH_FOR_GOOD: Chunk = { type: "finish", finishReason: "interrupted" };
+
+/** One response to a page. */
+export class PageStream {
+  readonly #chat: UserChat;
+  readonly #answerId: string;
+  readonly #run: AnswerRun;
+  readonly #reading = new AbortController();
+  readonly #shown = new ShownChunks();
+  readonly #calls = new PageCalls();
+  /** For a page that has the start of the answer: how much, and what the run has taken from it. */
+  #continued: { status: RunStatus; stepCount: number; taken: Chunk[] } | undefined;
+
+  constructor(chat: UserChat, answerId: string) {
+    this.#chat = chat;
+    this.#answerId = answerId;
+    this.#run = chat.runOf(answerId).$with({ signal: this.#reading.signal });
+  }
+
+  /** Sends the run the replies that it waits for. The stream then continues the page's message. */
+  async continueWith({ replies, stepCount }: Continuation): Promise<void> {
+    const status = await this.#status();
+    const awaited = new Set(status.waitingFor);
+    const taken: Chunk[] = [];
+    for (const { event, value, chunk } of replies) {
+      if (!awaited.delete(event)) continue;
+      // Two tabs reply with the same id. A later call differs even if its model repeats ids.
+      const id = `${event} ${stepCount}`;
+      try {
+        await persistently(this.#chat.services, () => this.#run.send(event, value, { id }));
+        taken.push(chunk);
+      } catch (error) {
+        if (!hasEnded(await this.#status())) throw error;
+      }
+    }
+    this.#continued = { status, stepCount, taken };
+  }
+
+  /** Yields the chunks in batches. A failure becomes the last chunk. */
+  async *read(): AsyncGenerator<Chunk[]> {
+    try {
+      yield [{ type: "start", messageId: this.#answerId }];
+      await this.#chat.untilStarted(this.#answerId, this.#reading.signal);
+      const status = this.#continued?.status ?? await this.#status();
+      if (status.state === "not-started") yield await this.#withoutRun();
+      else yield* this.#follow(status.outputLength);
+    } catch (error) {
+      if (!this.#reading.signal.aborted) yield await this.#afterFailure(error);
+    } finally {
+      this.close();
+    }
+  }
+
+  /** Ends the reading, but not the answer. */
+  close(): void {
+    this.#reading.abort();
+  }
+
+  async *#follow(storedCount: number): AsyncGenerator<Chunk[]> {
+    const output = this.#run.output();
+    const stored: Chunk[][] = [];
+    while (stored.length < storedCount) {
+      const { done, value: event } = await output.next();
+      if (done) break;
+      stored.push(this.#shown.read(event));
+    }
+    yield this.#calls.pass(this.#lackedOf(stored.flat()));
+    for (let count = stored.length;; count++) {
+      const next = output.next();
+      const awaited = this.#calls.mayWait ? await this.#handOver(count, next) : undefined;
+      if (awaited !== undefined) return yield [...awaited, FINISH];
+      const { done, value: event } = await next;
+      if (done) return yield await this.#ending();
+      yield this.#calls.pass(this.#shown.read(event));
+    }
+  }
+
+  /** A page that continues keeps all but its last step, which is written anew. */
+  #lackedOf(stored: Chunk[]): Chunk[] {
+    if (this.#continued === undefined) return stored;
+    const { stepCount, taken } = this.#continued;
+    const starts = stored.flatMap(({ type }, index) => type === "start-step" ? [index + 1] : []);
+    const from = [0, ...starts][Math.min(stepCount, starts.length)];
+    // The run shows a reply only when it has a slot again. An outdated tab's reply does not count.
+    const replies = stepCount === starts.length ? taken : [];
+    for (const chunk of replies) this.#shown.keep(chunk);
+    return [{ type: "reset-step" }, ...stored.slice(from), ...replies];
+  }
+
+  #handOver(count: number, next: Promise<unknown>): Promise<Chunk[] | undefined> {
+    const wait = { clock: this.#chat.services.clock, signal: this.#reading.signal, next };
+    return whileSilent(wait, async (signal) => {
+      const status = await this.#run.$with({ signal }).status({ lastSteps: SEARCHED_STEPS });
+      if (status.outputLength !== count) return undefined;
+      return this.#calls.handOver(status, this.#shown);
+    });
+  }
+
+  async #ending(): Promise<Chunk[]> {
+    const { state } = await this.#status();
+    if (state === "failed") {
+      const errorText = await this.#run.result().then(failureText, failureText);
+      return [{ type: "error", errorText }];
+    }
+    if (state !== "done") return [{ type: "abort" }, FINISH_FOR_GOOD];
+    const endsWithCall = this.#shown.rewrite().some(({ type, providerExecuted }) =>
+      type.startsWith("tool-output-") && !providerExecuted
+    );
+    const wasOver = this.#continued !== undefined && hasEnded(this.#continued.status);
+    return [endsWithCall || wasOver ? FINISH_FOR_GOOD : FINISH];
+  }
+
+  /** The answer was stopped or refused before its start, or its run has been deleted since. */
+  async #withoutRun(): Promise<Chunk[]> {
+    if (this.#continued !== undefined) return [FINISH_FOR_GOOD];
+    const found = await this.#chat.find(this.#answerId);
+    if (found?.failure !== undefined) return [{ type: "error", errorText: found.failure }];
+    const texts = found?.answer.parts.filter((part) => part.type === "text") ?? [];
+    const chunks = texts.flatMap(({ text: delta }, index) => [
+      { type: "text-start", id: `${index}` },
+      { type: "text-delta", id: `${index}`, delta },
+      { type: "text-end", id: `${index}` },
+    ]);
+    return [...chunks, FINISH_FOR_GOOD];
+  }
+
+  async #afterFailure(error: unknown): Promise<Chunk[]> {
+    const status = await this.#status().catch(() => undefined);
+    if (status?.state === "not-started") return [{ type: "abort" }, FINISH_FOR_GOOD];
+    const { logger, draining } = this.#chat.services;
+    // A page reconnects after a broken stream, as after a crash.
+    if (draining.aborted) throw error;
+    logger.warn("the stream of an answer has failed", { error });
+    return [{ type: "error", errorText: "Cannot read the rest of the answer: reload the page" }];
+  }
+
+  #status(): Promise<RunStatus> {
+    return this.#run.status({ lastSteps: 0 });
+  }
+}

@@ -1,0 +1,192 @@
+/** The HTTP routes of a chat, as the SDK's `DefaultChatTransport` calls them. */
+
+import { UI_MESSAGE_STREAM_HEADERS } from "ai";
+import { type ErrorKind, isPulsingError } from "../../errors.ts";
+import {
+  badRequest,
+  HttpError,
+  notFound,
+  notHandled,
+  toHttpError,
+  wrongMethod,
+} from "../../http/http_error.ts";
+import { readPlainJson } from "../../http/request_body.ts";
+import { checkOption, integer } from "../../options.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
+import type { Timer } from "../../world/clock.ts";
+import type { ChatParts } from "./conversation.ts";
+import { toJson } from "./history.ts";
+import { asOneWait, persistently, systemOf } from "./node_calls.ts";
+import { PageStream } from "./page_stream.ts";
+import { CHAT_ID, field, MESSAGE_ID, readPosted, USER } from "./posted_message.ts";
+import { UserChat } from "./user_chat.ts";
+
+/** Long enough for photos on a slow connection. */
+const BODY_TIMEOUT_MS = 120_000;
+/** `Bun.serve` closes a connection after 10 silent seconds. */
+const KEEP_ALIVE_MS = 5_000;
+
+/** Two users have the same URLs, so no cache may keep a response. Compression would hold back text. */
+const HEADERS = { "cache-control": "no-store, no-transform", "x-content-type-options": "nosniff" };
+
+/** The statuses of the errors that a request has caused itself. */
+const STATUSES: { readonly [Kind in ErrorKind]?: number } = {
+  "invalid-message": 400,
+  "limit-exceeded": 413,
+  "mailbox-full": 429,
+};
+
+const SEND_LESS = "use smaller files, and send only the last message with " +
+  "new DefaultChatTransport({ prepareSendMessagesRequest: ({ id, messages, trigger, body }) => " +
+  "({ body: { ...body, id, trigger, messages: messages.slice(-1) } }) })";
+
+/** What the routes of one chat agent need. */
+export interface Site {
+  readonly parts: ChatParts;
+  readonly services: ServiceHost;
+  readonly path: string;
+  readonly maxBodyBytes: number;
+}
+
+interface Visit extends Site {
+  readonly request: Request;
+  readonly user: string;
+}
+
+type Handlers = Readonly<Record<string, () => Promise<Response>>>;
+
+/** Answers a request. An error is plain text, since `useChat` makes the body its error's message. */
+export async function serve(request: Request, user: unknown, site: Site): Promise<Response> {
+  if (user && typeof user !== "string") checkOption("fetch", "user", user, USER);
+  try {
+    if (!user) throw new HttpError(401, "unauthenticated", "Cannot use the chat: sign in first");
+    const handlers = handlersOf({ ...site, request, user: field("the user", user, USER) });
+    const [, handler] = Object.entries(handlers).find(([name]) => name === request.method) ?? [];
+    if (handler === undefined) throw wrongMethod(request.method, Object.keys(handlers));
+    return await handler();
+  } catch (error) {
+    const { status, message, headers } = httpErrorOf(error);
+    if (status >= 500) site.services.logger.error("a request of a chat has failed", { error });
+    const type = { "content-type": "text/plain; charset=utf-8" };
+    return new Response(message, { status, headers: { ...HEADERS, ...type, ...headers } });
+  }
+}
+
+function handlersOf(visit: Visit): Handlers {
+  const { pathname, searchParams: query } = new URL(visit.request.url);
+  const base = visit.path.replace(/\/$/, "");
+  const match = /^(?:\/([^/]+)(\/stream)?)?\/?$/.exec(pathname.slice(base.length));
+  if (!pathname.startsWith(base) || match === null) {
+    throw notFound(pathname, `it is no route of a chat whose "path" is "${visit.path}"`);
+  }
+  const [, encodedId, stream] = match;
+  if (encodedId === undefined) return { GET: () => list(visit, query), POST: () => post(visit) };
+  const chat = chatOf(visit, field("the id of a chat", decoded(encodedId), CHAT_ID));
+  if (stream) return { GET: () => resume(chat), DELETE: () => chat.stop().then(noContent) };
+  return {
+    GET: () => chat.messages({ before: beforeOf(query) }).then(json),
+    DELETE: () => chat.$delete().then(noContent),
+  };
+}
+
+async function list({ parts, services, user }: Visit, query: URLSearchParams): Promise<Response> {
+  const given = query.get("limit");
+  const limit = given === null ? undefined : field('"limit"', Number(given), integer(1));
+  const chats = parts.lists.at(user, systemOf(services));
+  return json(await persistently(services, () => chats.list(beforeOf(query), limit)));
+}
+
+async function post(visit: Visit): Promise<Response> {
+  const posted = readPosted(await bodyOf(visit));
+  const chat = chatOf(visit, posted.chatId);
+  if (posted.kind === "question") {
+    return events(new PageStream(chat, await chat.ask(posted.question)), chat.services);
+  }
+  if (await chat.find(posted.answerId) === undefined) {
+    throw badRequest('the chat has no such answer, and a new message must have the role "user"');
+  }
+  const stream = new PageStream(chat, posted.answerId);
+  await stream.continueWith(posted);
+  return events(stream, chat.services);
+}
+
+async function resume(chat: UserChat): Promise<Response> {
+  const id = await chat.answerToResume();
+  return id === undefined ? noContent() : events(new PageStream(chat, id), chat.services);
+}
+
+async function bodyOf({ request, maxBodyBytes, services }: Visit): Promise<unknown> {
+  // A form of another site cannot send this type, so it cannot use the user's cookies.
+  if (!/^application\/json\s*(;|$)/i.test(request.headers.get("content-type") ?? "")) {
+    const message = 'Cannot accept the request: its content-type must be "application/json"';
+    throw new HttpError(415, "invalid-message", message);
+  }
+  try {
+    const limits = { maxBodyBytes, bodyTimeoutMs: BODY_TIMEOUT_MS };
+    return await readPlainJson(request, limits, services.clock);
+  } catch (error) {
+    if (!(error instanceof HttpError) || error.status !== 413) throw error;
+    throw new HttpError(413, "limit-exceeded", `${error.message}; ${SEND_LESS}`);
+  }
+}
+
+function chatOf({ user, parts, services }: Visit, chatId: string): UserChat {
+  return new UserChat([user, chatId], { parts, services: () => services });
+}
+
+function beforeOf(query: URLSearchParams): string | undefined {
+  return query.has("before") ? field('"before"', query.get("before"), MESSAGE_ID) : undefined;
+}
+
+function decoded(segment: string): string {
+  try {
+    return decodeURIComponent(segment);
+  } catch {
+    throw badRequest("the id of the chat is not percent-encoded UTF-8");
+  }
+}
+
+function httpErrorOf(error: unknown): HttpError {
+  if (!isPulsingError(error)) return toHttpError(error);
+  const status = STATUSES[error.kind];
+  if (status !== undefined) return new HttpError(status, error.kind, error.message);
+  return error.retryable || error.kind === "shutdown" ? notHandled(error) : toHttpError(error);
+}
+
+function json(value: unknown): Response {
+  const headers = { ...HEADERS, "content-type": "application/json" };
+  return new Response(toJson(value), { headers });
+}
+
+function noContent(): Response {
+  return new Response(null, { status: 204, headers: HEADERS });
+}
+
+/** Sends a stream as server-sent events, with one write for each batch. */
+function events(stream: PageStream, services: ServiceHost): Response {
+  const batches = stream.read();
+  const encoder = new TextEncoder();
+  let keepAlive: Timer | undefined;
+  const body = new ReadableStream<Uint8Array>({
+    async pull(controller) {
+      const write = (text: string) => controller.enqueue(encoder.encode(text));
+      const commentLater = () => {
+        keepAlive = services.clock.setTimer(() => {
+          write(": keep-alive\n\n");
+          commentLater();
+        }, KEEP_ALIVE_MS);
+      };
+      commentLater();
+      const next = asOneWait(services, () => batches.next());
+      const { done, value: chunks } = await next.finally(() => keepAlive?.cancel());
+      const lines = done ? ["[DONE]"] : chunks.map(toJson);
+      write(lines.map((line) => `data: ${line}\n\n`).join("") || ":\n\n");
+      if (done) controller.close();
+    },
+    cancel() {
+      keepAlive?.cancel();
+      stream.close();
+    },
+  }, { highWaterMark: 0 });
+  return new Response(body, { headers: { ...UI_MESSAGE_STREAM_HEADERS, ...HEADERS } });
+}
