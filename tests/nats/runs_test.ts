@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
+import { checkChat } from "../ai/chat/storage_rules.ts";
 import { checkBulk } from "../cli/bulk_rules.ts";
 import { skip, test as testAnywhere } from "../harness.ts";
 import { checkFinding, checkValues, startNode } from "../workflow/finding_rules.ts";
@@ -26,6 +27,10 @@ test("nats: runs are found by a scan, and their values may be as large as the se
   await checkBulk(storageAt(large));
   await checkValues(storageAt(usual), 1_000_000, 1_048_576);
   await checkValues(storageAt(large), 4_000_000, 4 * 1_048_576);
+});
+
+test("nats: replicas share a chat, which refuses a photo above max_payload", async (server) => {
+  await checkChat(`nats://${server.address}`, 413);
 });
 
 test("nats: children keep to their limits, and their queue outlives its node", async (server) => {

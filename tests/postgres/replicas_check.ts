@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { setTimeout as pause } from "node:timers/promises";
 import * as pul from "../../mod.ts";
+import { checkChat } from "../ai/chat/storage_rules.ts";
 import { eventually } from "../harness.ts";
 import { isLong } from "../tools/test_length.ts";
 import { Nodes, PATIENT } from "./nodes.ts";
@@ -32,6 +33,11 @@ test("postgres: a replica reaches runs that another one writes without a break",
   await assert.rejects(there.at("cancelled").result(), { kind: "cancelled" });
   const rows = await Array.fromAsync(there.list());
   assert.deepEqual(rows.map(({ state }) => state).sort(), ["cancelled", "done"]);
+});
+
+test("postgres: replicas share a chat", async () => {
+  await using server = await PostgresProcess.start();
+  await checkChat(server.url, 200);
 });
 
 if (isLong) {
