@@ -3,6 +3,7 @@
 import { whileSilent } from "../../client/chat/answer_stream.ts";
 import { type Chunk, ShownChunks } from "../../client/chat/shown_chunks.ts";
 import type { RunStatus } from "../../workflow/workflow_types.ts";
+import { NO_RESULT } from "../answer_message.ts";
 import { type AnswerRun, failureText, hasEnded } from "./answer_run.ts";
 import { persistently } from "./node_calls.ts";
 import { PageCalls } from "./page_calls.ts";
@@ -15,6 +16,17 @@ const SEARCHED_STEPS = 256;
 const FINISH: Chunk = { type: "finish" };
 /** Keeps `sendAutomaticallyWhen` from posting an answer that cannot go on. */
 const FINISH_FOR_GOOD: Chunk = { type: "finish", finishReason: "interrupted" };
+
+/** The chunks of one response. */
+export type ChunkSource = Pick<PageStream, "read" | "close">;
+
+/** Leaves the page's message as it is. */
+export const NOTHING_MORE: ChunkSource = {
+  async *read() {
+    yield [FINISH_FOR_GOOD];
+  },
+  close() {},
+};
 
 /** One response to a page. */
 export class PageStream {
@@ -114,16 +126,18 @@ export class PageStream {
 
   async #ending(): Promise<Chunk[]> {
     const { state } = await this.#status();
+    const lastStep = this.#shown.rewrite();
+    const closing = closingOf(lastStep);
     if (state === "failed") {
       const errorText = await this.#run.result().then(failureText, failureText);
-      return [{ type: "error", errorText }];
+      return [...closing, { type: "error", errorText }];
     }
-    if (state !== "done") return [{ type: "abort" }, FINISH_FOR_GOOD];
-    const endsWithCall = this.#shown.rewrite().some(({ type, providerExecuted }) =>
+    if (state !== "done") return [...closing, { type: "abort" }, FINISH_FOR_GOOD];
+    const endsWithCall = [...lastStep, ...closing].some(({ type, providerExecuted }) =>
       type.startsWith("tool-output-") && !providerExecuted
     );
     const wasOver = this.#continued !== undefined && hasEnded(this.#continued.status);
-    return [endsWithCall || wasOver ? FINISH_FOR_GOOD : FINISH];
+    return [...closing, endsWithCall || wasOver ? FINISH_FOR_GOOD : FINISH];
   }
 
   /** The answer was stopped or refused before its start, or its run has been deleted since. */
@@ -153,4 +167,21 @@ export class PageStream {
   #status(): Promise<RunStatus> {
     return this.#run.status({ lastSteps: 0 });
   }
+}
+
+/** Ends the parts that are open, so that the page shows no spinner or button for an ended answer. */
+function closingOf(chunks: readonly Chunk[]): Chunk[] {
+  const closing = new Map<unknown, Chunk>();
+  for (const { type, id, toolCallId, preliminary } of chunks) {
+    const [kind, phase] = type.split("-");
+    if (kind === "text" || kind === "reasoning") {
+      if (phase === "start") closing.set(`${kind} ${id}`, { type: `${kind}-end`, id });
+      if (phase === "end") closing.delete(`${kind} ${id}`);
+    } else if (type === "tool-input-start" || type === "tool-input-available") {
+      closing.set(toolCallId, { type: "tool-output-error", toolCallId, errorText: NO_RESULT });
+    } else if (type === "tool-input-error" || (phase === "output" && !preliminary)) {
+      closing.delete(toolCallId);
+    }
+  }
+  return [...closing.values()];
 }

@@ -58,11 +58,13 @@ export interface Continuation {
 /** The body of a `POST`. */
 export type Posted =
   | { readonly kind: "question"; readonly chatId: string; readonly question: Question }
+  /** A reply to an answer before the last one. The message behind that answer has stopped it. */
+  | { readonly kind: "outdated"; readonly chatId: string }
   | ({ readonly kind: "continuation"; readonly chatId: string } & Continuation);
 
 /** @throws {HttpError} 400, with the field that is wrong. */
 export function readPosted(json: unknown): Posted {
-  const { id, messages, trigger, messageId: _, ...body } = field("the body", json, RECORD);
+  const { id, messages, trigger, messageId: continued, ...body } = field("the body", json, RECORD);
   const chatId = field('"id"', id, CHAT_ID);
   field('"trigger"', trigger ?? "submit-message", TRIGGER);
   const last = field('the last of "messages"', field('"messages"', messages, LIST).at(-1), RECORD);
@@ -71,6 +73,9 @@ export function readPosted(json: unknown): Posted {
   const role = field('the "role" of a message', last["role"], oneOf("user", "assistant"));
   const parts = field('"parts"', last["parts"], LIST).map((part) => field("a part", part, RECORD));
   if (role === "assistant") {
+    if (trigger === "submit-message" && (continued ?? messageId) !== messageId) {
+      return { kind: "outdated", chatId };
+    }
     const isStart = (part: Record<string, unknown>) => part["type"] === "step-start";
     const stepCount = parts.filter(isStart).length;
     const replies = parts.slice(parts.findLastIndex(isStart) + 1).flatMap(repliesOf);

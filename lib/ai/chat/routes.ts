@@ -17,7 +17,7 @@ import type { Timer } from "../../world/clock.ts";
 import type { ChatParts } from "./conversation.ts";
 import { toJson } from "./history.ts";
 import { asOneWait, persistently, systemOf } from "./node_calls.ts";
-import { PageStream } from "./page_stream.ts";
+import { type ChunkSource, NOTHING_MORE, PageStream } from "./page_stream.ts";
 import { CHAT_ID, field, MESSAGE_ID, readPosted, USER } from "./posted_message.ts";
 import { UserChat } from "./user_chat.ts";
 
@@ -99,6 +99,7 @@ async function list({ parts, services, user }: Visit, query: URLSearchParams): P
 async function post(visit: Visit): Promise<Response> {
   const posted = readPosted(await bodyOf(visit));
   const chat = chatOf(visit, posted.chatId);
+  if (posted.kind === "outdated") return events(NOTHING_MORE, chat.services);
   if (posted.kind === "question") {
     return events(new PageStream(chat, await chat.ask(posted.question)), chat.services);
   }
@@ -163,7 +164,7 @@ function noContent(): Response {
 }
 
 /** Sends a stream as server-sent events, with one write for each batch. */
-function events(stream: PageStream, services: ServiceHost): Response {
+function events(stream: ChunkSource, services: ServiceHost): Response {
   const batches = stream.read();
   const encoder = new TextEncoder();
   let keepAlive: Timer | undefined;

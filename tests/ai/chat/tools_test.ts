@@ -5,12 +5,14 @@ import * as ai from "ai";
 import { z } from "zod";
 import { durable } from "../../../lib/ai/mod.ts";
 import { test } from "../../harness.ts";
+import { never } from "../../workflow/rig.ts";
 import { type Line, scripted, toolResults } from "../script.ts";
 import { agent, inputSchema, type Page, Site } from "./site.ts";
 
 const TOOLS = {
   add: ai.tool({ inputSchema, execute: () => "3" }),
   mail: ai.tool({ inputSchema, needsApproval: true, execute: () => "sent" }),
+  hang: ai.tool({ inputSchema, execute: (): Promise<string> => never() }),
   zone: ai.tool({ inputSchema, outputSchema: z.string() }),
   camera: ai.tool({ inputSchema, needsApproval: true, outputSchema: z.string() }),
 };
@@ -172,4 +174,35 @@ test("later answers get what toModelOutput has made of an output, and the page d
   for (const text of ["go", "b"]) await site.chat.at("ann", "1").send(text);
   assert.equal(toolResults(answer.requests[1]!), "for the model");
   assert.deepEqual(JSON.stringify(await site.get("/1")).match(/for the \w+/g), ["for the page"]);
+});
+
+test("a stop ends the open texts and calls of the page as it ends the stored ones", async () => {
+  const half: Line[] = [{ type: "text-start", id: "t" }, {
+    type: "text-delta",
+    id: "t",
+    delta: "ha",
+  }, never];
+  await using site = await Site.start(agent({ half, calls: [["mail"], ["hang"]] }, TOOLS));
+  const page = await site.open();
+  for (const text of ["half", "calls"]) {
+    const sent = page.sendMessage({ text });
+    await site.cluster.advance(1_000);
+    await site.chat.at("ann", "1").stop();
+    await sent;
+  }
+  assert.deepEqual(JSON.parse(JSON.stringify(page.messages[1])), (await site.get("/1"))[1]);
+  assert.deepEqual(page.lines, await site.lines());
+});
+
+test("a decision about an earlier answer leaves the later messages of the page alone", async () => {
+  await using site = await Site.start(calling(["mail"]));
+  const page = await site.open();
+  for (const text of ["go", "b"]) await page.sendMessage({ text });
+  await page.addToolApprovalResponse({
+    id: Object(page.messages[1]!.parts[1]).approval.id,
+    approved: true,
+  });
+  await page.sendMessage();
+  assert.deepEqual(page.lines, ["go", "mail approval-responded", "b", "re b"]);
+  assert.deepEqual(await site.lines(), ["go", "mail output-error", "b", "re b"]);
 });
