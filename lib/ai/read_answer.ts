@@ -2,7 +2,7 @@
 
 import * as ai from "ai";
 import { callback, checkOptions, type OptionTable, text } from "../options.ts";
-import { controlOf } from "../workflow/run_control.ts";
+import { controlOf, SAVES } from "../workflow/run_control.ts";
 import type { StepContext, WorkflowContext } from "../workflow/workflow_types.ts";
 import { messageOf } from "./answer_message.ts";
 import { decisionChunks, denialOf } from "./approvals.ts";
@@ -33,7 +33,8 @@ export interface ReadAnswerOptions<Message extends UIMessage = UIMessage> {
   /**
    * Stores the message, in the step `"save"`, which a cancel does not abort.
    *
-   * After a failure or a cancel, it gets what the output has shown so far.
+   * After a failure or a cancel, it gets what the output has shown so far. If a retry continues
+   * the answer, it is called again with the same id.
    */
   readonly save?: (message: Message, step: StepContext) => unknown;
 }
@@ -96,7 +97,10 @@ export async function readAnswer<Tools extends ToolSet, Message extends UIMessag
   const saveStep = async (step: StepContext) => {
     await save?.(message, step); // the result of `save` is not stored
   };
-  if (save !== undefined) await run.step("save", saveStep, { cancellable: false });
+  const isDraft = failures.length > 0 || run.signal.aborted;
+  const stepOptions = { cancellable: false, [SAVES]: isDraft ? "draft" : "result" };
+  // The first failure is thrown, since a retry has to continue there.
+  if (save) await run.step("save", saveStep, stepOptions).catch((error) => failures.push(error));
   run.signal.throwIfAborted();
   if (failures.length > 0) throw failures[0];
   return message;

@@ -13,6 +13,12 @@ import type { WorkflowContext } from "./workflow_types.ts";
 /** The key of the control in a context. A bundler may give `durable` another copy of this file. */
 export const CONTROL: unique symbol = Symbol.for("pulsing.runControl");
 
+/** An option of steps: what the step saves. Such a step undoes nothing, so it prevents no retry. */
+export const SAVES: unique symbol = Symbol.for("pulsing.saves");
+
+/** A `"draft"` is what a failure or a cancel has left. A retry forgets its step, so that it runs again. */
+export type Saved = "draft" | "result";
+
 /** An option of steps: a {@link StepWatcher}. */
 export const WATCHER: unique symbol = Symbol.for("pulsing.stepWatcher");
 

@@ -27,7 +27,7 @@ import {
   retryDelay,
 } from "../service/retry_policy.ts";
 import { finalErrors } from "./errors.ts";
-import { KEEPS_SLOT, type StepWatcher, WATCHER } from "./run_control.ts";
+import { KEEPS_SLOT, type Saved, SAVES, type StepWatcher, WATCHER } from "./run_control.ts";
 import type { SleepOptions, StepContext, StepOptions, WaitForOptions } from "./workflow_types.ts";
 
 /** The longest pause in which a run may keep its slot, and the longest backoff under `retryForMs`. */
@@ -66,6 +66,7 @@ export interface CheckedStepOptions
   readonly retryForMs: number | undefined;
   /** Whether the run keeps its slot in short pauses, so that the next run does not fail as well. */
   readonly keepsSlot: boolean;
+  readonly saves: Saved | undefined;
   readonly watcher: StepWatcher | undefined;
 }
 
@@ -121,6 +122,7 @@ export function checkStepOptions(
     cancellable,
     signal,
     keepsSlot,
+    saves: Object(options)[SAVES],
     watcher: Object(options)[WATCHER],
     ...backoff,
   };

@@ -266,3 +266,72 @@ for (const exposeErrors of [false, true]) {
     );
   });
 }
+
+for (
+  const cause of ["the model", "the model, with another error", "the model and save", "prepareStep"]
+) {
+  test(`readAnswer: retry() needs no force, and saves the complete answer after a failure of ${cause}`, async () => {
+    let isBroken = true;
+    const breakIn = (place: string) => isBroken && cause.includes(place) ? refuse() : undefined;
+    const { model } = scripted((turn) => turn ? [() => breakIn("model"), "Done."] : [["look"]]);
+    let looks = 0;
+    const saved = new Map<string, string[]>();
+    const save = (message: ai.UIMessage, { stepId }: pul.StepContext) => {
+      saved.set(stepId, outline(message));
+      return breakIn("save");
+    };
+    await using rig = await Rig.start((run) => {
+      const result = ai.streamText({
+        ...durable(run, { model, tools: { look: toolOf(() => ++looks) } }),
+        prompt: "Hi",
+        stopWhen: ai.isStepCount(9),
+        prepareStep: ({ stepNumber }) => stepNumber ? breakIn("prepareStep") : undefined,
+      });
+      const answer = readAnswer(run, result, { save });
+      return cause.includes("another") ? answer.catch(refuse) : answer;
+    }, { version: 1 });
+    const run = await rig.started();
+    await rig.until("failed");
+    await run.retry();
+    await rig.until("failed");
+    isBroken = false;
+    await run.retry();
+    await run.result();
+    const draft = ["look output-available"];
+    assert.deepEqual([looks, ...saved.values()], [1, draft, draft, [...draft, "Done."]]);
+  });
+}
+
+test("readAnswer: a retry repeats no earlier save, and a clean-up still needs force", async () => {
+  const turns: Line[][] = [[refuse]];
+  const earlier = agentOf([[refuse]]);
+  const last = agentOf(turns);
+  await using rig = await Rig.start(async (run) => {
+    await earlier.answer(run).catch(() => {});
+    await last.answer(run).finally(() => run.step("refund", () => {}));
+  });
+  const run = await rig.started();
+  await rig.until("failed");
+  turns.pop();
+  await assert.rejects(run.retry(), /"refund#1" has begun/);
+  await run.retry({ force: true });
+  await run.result();
+  assert.deepEqual([earlier.saved.length, last.saved.map(outline)], [1, [[], ["Done."]]]);
+});
+
+test("readAnswer: a child that has only saved since its cancel is continued", async () => {
+  let looks = 0;
+  const turns: Line[][] = [[["look"]], ["Half", never]];
+  const { answer, saved } = agentOf(turns, { tools: { look: toolOf(() => ++looks) } });
+  const check = () => turns.length > 1 && pause(1_000).then(refuse);
+  await using rig: Rig = await Rig.start((run) => {
+    if (run.id !== "r") return answer(run);
+    return Promise.all([run.child("ask", rig.runs), run.step("check", check, { attempts: 1 })]);
+  }, { version: 1 });
+  const run = await rig.started();
+  await rig.cluster.advance(3_000);
+  turns.pop();
+  await run.retry();
+  await run.result();
+  assert.deepEqual([looks, saved.map((one) => outline(one).slice(1))], [1, [["Half"], ["Done."]]]);
+});

@@ -321,7 +321,8 @@ export class Execution {
       const pending = { id, turn: this.#settled, promise, resolve, reject };
       const planned = plan(pending.id);
       this.#replay.count(name);
-      this.#lastFailure = undefined;
+      const savesDraft = planned instanceof Step && planned.code.options.saves === "draft";
+      if (!savesDraft) this.#lastFailure = undefined;
       // Between two turns, only a timer, I/O or other foreign code can have resumed the workflow.
       if (!this.#isScheduled) {
         this.#home.env.entity.warn(WARNINGS.awaitOutside, { step: pending.id });

@@ -4,6 +4,7 @@
  * @module
  */
 
+import type { Saved } from "../run_control.ts";
 import type { AttemptStatus, StepStatus } from "../workflow_types.ts";
 import { ChildTable } from "./child_table.ts";
 import type { ChildRecord, JournalRecord, StepRecord, StoredError } from "./journal_records.ts";
@@ -32,6 +33,7 @@ export interface Entry {
   token: number | undefined;
   /** How many suspects ran together at most in the last attempt, if that is known. */
   group: number | undefined;
+  saves: Saved | undefined;
   isHeldBack: boolean;
   history: AttemptStatus[];
   /** When a sleep, timeout or backoff ends; `undefined` otherwise, and where `retry` has reset it. */
@@ -100,11 +102,21 @@ export class History {
     return [...later.map(({ step }) => step)];
   }
 
+  /** The steps that have saved a draft because of the failure or the cancel that has ended the run. */
+  get lastDrafts(): string[] {
+    const entries = [...this.entries.values()];
+    // If the workflow's own code has thrown, it has done so after it began its last other step.
+    const index = this.cancelled?.index ?? this.entries.get(this.end?.culprit ?? "")?.end?.index ??
+      entries.findLast((one) => one.saves !== "draft" && hasBegun(one))?.begunIndex ?? 0;
+    const drafts = entries.filter((one) => one.saves === "draft" && one.begunIndex > index);
+    return drafts.map(({ step }) => step);
+  }
+
   /** Whether a cancelled run has work or events to keep, and no clean-up may have undone that work. */
   get canTakeCancelBack(): boolean {
     const { cancelled, end, entries, inboxSize } = this;
     if (cancelled === undefined || end?.isForced || entries.size + inboxSize === 0) return false;
-    return !entries.values().some((entry) => entry.begunIndex > cancelled.index && hasBegun(entry));
+    return !entries.values().some((entry) => entry.begunIndex > cancelled.index && mayUndo(entry));
   }
 
   /** The version of the workflow under which the run was started. */
@@ -159,6 +171,7 @@ export class History {
       deaths: 0,
       token: undefined,
       group: undefined,
+      saves: undefined,
       isHeldBack: false,
       history: [],
       dueAt: undefined,
@@ -203,6 +216,7 @@ export class History {
         entry.attempts++;
         entry.token = record.token;
         entry.group = record.group;
+        entry.saves = record.saves;
         this.retry = undefined;
         entry.hasOutput = false;
         entry.dueAt = undefined;
@@ -367,6 +381,10 @@ export function nameOf(step: string): string {
 /** Whether a step or a child has got to work. A cancel or an abort may have ended it before. */
 function hasBegun({ kind, history, end }: Entry): boolean {
   return kind === "child" ? end?.kind !== "cancelled" : history.length > 0;
+}
+
+function mayUndo(entry: Entry): boolean {
+  return entry.saves === undefined && hasBegun(entry);
 }
 
 function endAttempt(

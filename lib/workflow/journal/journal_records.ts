@@ -10,6 +10,7 @@
  * @module
  */
 
+import type { Saved } from "../run_control.ts";
 import type { ChildState } from "../workflow_types.ts";
 import type { ErrorFields } from "./error_fields.ts";
 
@@ -92,6 +93,8 @@ export type StepRecord =
     readonly token?: number;
     /** How many suspects run together at most, if the step is one. */
     readonly group?: number;
+    /** What the step saves, if that is all it does. Version 0.3.0 takes it for any other step. */
+    readonly saves?: Saved;
   }
   /** A suspect waits for its turn. */
   | { readonly kind: "held" }
@@ -105,7 +108,7 @@ export type StepRecord =
   | { readonly kind: "interrupted" }
   /** A replay has gone on without the entry, since the code has changed. */
   | { readonly kind: "skipped" }
-  /** A forced retry has dropped the step. Only in a run of version 2. */
+  /** A retry has dropped the step. Only in a run of version 2. */
   | { readonly kind: "forgotten" }
   /** The entry has succeeded. A wait has no `value`: it takes the oldest event of its name. */
   | { readonly kind: "done"; readonly value?: Uint8Array }

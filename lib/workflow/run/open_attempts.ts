@@ -100,7 +100,9 @@ export class OpenAttempts {
     const { entries, start, generations } = journal.history;
     const attempts = services.service(NodeAttempts);
     const id = { step, nodeId: services.nodeId, token: attempts.nextToken() };
-    journal.add({ kind: "attempt", ...id, ...(group !== undefined && { group }) });
+    const { saves } = code.options;
+    const marks = { ...(group !== undefined && { group }), ...(saves && { saves }) };
+    journal.add({ kind: "attempt", ...id, ...marks });
     const entry = entries.get(step) as Entry; // the record has made the entry
     const generation = generations.get(step);
     const open = this.#add(id);

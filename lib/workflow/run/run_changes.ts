@@ -78,7 +78,7 @@ export function cancelRun(run: LoadedRun, mode: ForceMode): Change {
 
 /**
  * Reopens a failed run or a cancelled child. A step that began after a failure prevents that, unless
- * the retry is forced.
+ * it only saves or the retry is forced.
  */
 export function retryRun(run: LoadedRun, mode: ForceMode): Change {
   const { label, entity } = run.env;
@@ -86,13 +86,16 @@ export function retryRun(run: LoadedRun, mode: ForceMode): Change {
   const { culprit = "", abortIndex } = journal.history.end ?? {};
   const aborts = abortIndex !== undefined && entity.commonJournalFormat >= 2 && { abortIndex };
   const later = journal.history.stepsBegunAfter(culprit);
+  const { entries, lastDrafts } = journal.history;
   if (mode === "forced") {
     entity.useLatestVersion(); // version 0.2.0 would take forgotten steps for done
-    for (const step of later) journal.add({ kind: "forgotten", step });
+    for (const step of new Set([...later, ...lastDrafts])) journal.add({ kind: "forgotten", step });
     journal.add({ kind: "retry", isForced: true, ...aborts });
   } else {
-    const [first] = later;
+    const canForget = !entity.hasOlderHosts;
+    const first = later.find((step) => !canForget || entries.get(step)?.saves === undefined);
     if (first) throw mayBeUndone(label, `step "${first}" has begun after "${culprit}" failed`);
+    if (canForget) { for (const step of lastDrafts) journal.add({ kind: "forgotten", step }); }
     journal.add({ kind: "retry", ...aborts });
   }
   return RESUME;
