@@ -7,18 +7,19 @@
  * @module
  */
 
-import type {
-  Tool,
-  ToolApprovalConfiguration,
-  ToolApprovalStatus,
-  ToolExecutionOptions,
-  UIMessageChunk,
+import {
+  generateId,
+  type Tool,
+  type ToolApprovalConfiguration,
+  type ToolApprovalStatus,
+  type ToolExecutionOptions,
+  type UIMessageChunk,
 } from "ai";
 import { approvalEvent } from "../client/chat/answer_stream.ts";
 import { isPulsingError, PulsingBusinessError } from "../errors.ts";
 import { controlOf } from "../workflow/run_control.ts";
 import { isSameData, plainData, plainInput, restoreInput } from "./plain_data.ts";
-import { type Steps, withSignal } from "./steps.ts";
+import { type Show, type Steps, withSignal } from "./steps.ts";
 import type { StoredCall } from "./verdicts.ts";
 
 /** The `runtimeContext` of the SDK's call, as `toolApproval` gets it. */
@@ -35,6 +36,16 @@ export interface ToolCall {
   readonly options: ToolExecutionOptions<unknown>;
   /** The call as the model has made it, before a schema or a repair has changed it. */
   readonly stored: StoredCall;
+  /** The steps that can reach the user, if the call is one of a sub-agent that emits nothing. */
+  readonly relay: Steps | undefined;
+}
+
+/** A call that may run. */
+export interface Approved {
+  readonly input: unknown;
+  readonly decision?: Decision;
+  /** The id under which the relay has shown the call. */
+  readonly relayedId?: string | undefined;
 }
 
 /** What an approval was asked for. The steps of 0.3.0 have no `toolCallId`. */
@@ -96,21 +107,22 @@ export class Approvals {
    * @param onError Gets a failure that is not a denial, and throws it.
    * @throws {PulsingBusinessError} The call is denied. The SDK gives the message to the model.
    */
-  async approvedInput(
+  async approve(
     call: ToolCall,
     onError: (error: unknown) => Promise<never>,
-  ): Promise<unknown> {
-    const { input, decision } = await this.#decide(call).catch(onError);
-    if (decision === undefined || decision.approved) return input;
+  ): Promise<Approved> {
+    const approved = await this.#decide(call).catch(onError);
+    const { decision } = approved;
+    if (decision === undefined || decision.approved) return approved;
     const reason = decision.reason ? `: ${decision.reason}` : "";
     const message = `Cannot call the tool "${call.name}": the call was denied${reason}`;
     throw new PulsingBusinessError(DENIED, message, decision);
   }
 
-  async #decide(call: ToolCall): Promise<{ input: unknown; decision?: Decision }> {
-    const { name, options: { toolCallId, abortSignal } } = call;
+  async #decide(call: ToolCall): Promise<Approved> {
+    const { name, relay, options: { toolCallId, abortSignal } } = call;
     // The rule may look into a database, so a replay has to find its answer in the journal.
-    const request = await this.#steps.take(`${name}:approval`, async ({ stepId }, show) => {
+    const request = await this.#steps.take(`${name}:approval`, async ({ stepId, emit }, show) => {
       const status = await this.#askRule(call);
       const { type, reason } = typeof status === "object"
         ? status
@@ -118,30 +130,45 @@ export class Approvals {
       if (type === undefined || type === "not-applicable") return undefined;
       const isAutomatic = type !== "user-approval";
       const shown = isAutomatic ? { isAutomatic } : { reason };
-      for (const chunk of this.#correctionOf(call)) await show(chunk);
+      for (const chunk of this.correctionOf(call)) await show(chunk);
       await show({ type: "tool-approval-request", approvalId: stepId, toolCallId, ...shown });
-      return { input: plainInput(call.input), toolCallId, approvalId: stepId, type, reason };
+      const request = {
+        input: plainInput(call.input),
+        toolCallId,
+        approvalId: stepId,
+        type,
+        reason,
+      };
+      const isRelayed = relay !== undefined && !isAutomatic;
+      return {
+        ...request,
+        ...(isRelayed && { relayedId: await relayRequest(name, request, emit) }),
+      };
     });
     if (request === undefined) return { input: call.input };
     const input = await this.#inputFor(call, request);
-    const { approvalId, type } = request;
+    const { approvalId, type, relayedId } = request;
     const answer = type === "user-approval"
       ? await this.#wait(approvalId, abortSignal)
       : { approved: type === "approved", reason: request.reason };
     const decision = { approvalId, ...answer };
-    await this.#steps.show(`${name}:decision`, decisionChunks(toolCallId, decision));
-    return { input, decision };
+    // The stored request decides, so the replay of one that was not relayed adds no step.
+    const steps = relayedId && relay ? relay : this.#steps;
+    await steps.show(`${name}:decision`, decisionChunks(relayedId ?? toolCallId, decision));
+    return { input, decision, relayedId };
   }
 
   /** Shows a call again if a schema or a repair has changed it, so that users see what they approve. */
-  #correctionOf({ name: toolName, input: given, stored }: ToolCall): UIMessageChunk[] {
+  correctionOf({ name: toolName, input: given, stored }: ToolCall): UIMessageChunk[] {
     const input = plainInput(given);
     const isAsMade = stored.text !== undefined && isSameData(input, JSON.parse(stored.text));
     if (isAsMade && stored.name === toolName) return [];
     // The chunk replaces only a part of its own kind. A call that arrives whole and invalid is dynamic.
     const dynamic = this.#tools[stored.name]?.type === "dynamic" ||
       !(stored.isValid || stored.wasStreamed);
-    return [{ type: "tool-input-available", toolCallId: stored.id, toolName, input, dynamic }];
+    const { id: toolCallId, providerMetadata } = stored;
+    const call = { toolCallId, toolName, input, ...(providerMetadata && { providerMetadata }) };
+    return [{ type: "tool-input-available", ...call, dynamic }];
   }
 
   /**
@@ -197,6 +224,23 @@ export class Approvals {
       : needsApproval;
     return isNeeded ? "user-approval" : undefined;
   }
+}
+
+/**
+ * Shows a sub-agent's call with its request, and returns the id of that part.
+ *
+ * The outer agent's model may have used the call's own id, so the part gets a new one.
+ */
+async function relayRequest(
+  toolName: string,
+  request: { input: unknown; approvalId: string; reason: string | undefined },
+  show: Show,
+): Promise<string> {
+  const { input, approvalId, reason } = request;
+  const toolCallId = generateId();
+  await show({ type: "tool-input-available", toolCallId, toolName, input, dynamic: true });
+  await show({ type: "tool-approval-request", approvalId, toolCallId, ...(reason && { reason }) });
+  return toolCallId;
 }
 
 function entryOf(table: PolicyTable | undefined, name: string): PolicyTable[string] | undefined {

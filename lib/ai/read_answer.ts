@@ -139,11 +139,7 @@ function convert<Tools extends ToolSet>(
   earlier: readonly ai.UIMessageChunk[],
   { errorTexts }: RunStreams,
 ): ai.UIMessageChunk[] {
-  if (part.type !== "tool-error" || part.providerExecuted) {
-    const options = { sendStart: false, sendFinish: false, sendSources: true };
-    const chunk = ai.toUIMessageChunk(part, options);
-    return chunk === undefined ? [] : [chunk];
-  }
+  if (part.type !== "tool-error" || part.providerExecuted) return sdkChunks(part);
   const { toolCallId, error } = part;
   if (earlier.some((one) => one.type === "tool-input-error" && one.toolCallId === toolCallId)) {
     return []; // the SDK reports an invalid call twice
@@ -151,13 +147,19 @@ function convert<Tools extends ToolSet>(
   const decision = denialOf(error);
   if (decision === undefined) {
     const errorText = errorTexts.get(error) ?? shownErrorText(error, { exposeErrors: false });
-    return [{ type: "tool-output-error", toolCallId, errorText }];
+    return sdkChunks({ ...part, error: errorText });
   }
   const { approvalId } = decision;
   return [
     { type: "tool-approval-request", approvalId, toolCallId },
     ...decisionChunks(toolCallId, decision),
   ];
+}
+
+function sdkChunks<Tools extends ToolSet>(part: TextStreamPart<Tools>): ai.UIMessageChunk[] {
+  const options = { sendStart: false, sendFinish: false, sendSources: true };
+  const chunk = ai.toUIMessageChunk(part, options);
+  return chunk === undefined ? [] : [chunk];
 }
 
 /** The chunks of a stream. If a page shows it, they include the rest of the output since the last answer. */

@@ -1,12 +1,12 @@
 /** A tool whose calls are steps, or workflow code. */
 
-import type { Tool, ToolExecutionOptions, UIMessageChunk } from "ai";
+import type { ProviderMetadata, Tool, ToolExecutionOptions, UIMessageChunk } from "ai";
 import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import { controlOf } from "../workflow/run_control.ts";
 import type { StepContext, StepOptions, WorkflowContext } from "../workflow/workflow_types.ts";
 import { AsyncScope } from "../world/async_scope.ts";
 import { NO_RESULT } from "./answer_message.ts";
-import type { Approvals } from "./approvals.ts";
+import type { Approvals, Approved } from "./approvals.ts";
 import { reportTool } from "./operation.ts";
 import { plainData } from "./plain_data.ts";
 import { type Show, type Steps, withSignal } from "./steps.ts";
@@ -41,44 +41,88 @@ export interface ToolPlan {
 
 type Execute = (options: DurableToolOptions) => unknown;
 
+/** Where and how the output shows one call. */
+interface CallView {
+  readonly steps: Steps;
+  /** The fields of each chunk with a result. */
+  readonly fields: { toolCallId: string; providerMetadata?: ProviderMetadata; output?: null };
+  /** What has to be shown before the result. */
+  readonly before: readonly UIMessageChunk[];
+}
+
 const WRAP_MODEL = "wrap the model of prepareStep as durable(run, { model, tools }).model";
 
-/** The run of the tool in `inWorkflow` that is running. */
-const runOfTool = new AsyncScope<WorkflowContext>();
+/** Within a tool in `inWorkflow`: the steps of the nearest agent around it that emits, if any does. */
+const outerSteps = new AsyncScope<Steps>();
 
 /** Whether the caller is a tool in `inWorkflow` of this run, such as a sub-agent. */
 export function isInToolOf(run: WorkflowContext): boolean {
-  return runOfTool.get() === run;
+  return outerSteps.get()?.run === run;
 }
 
 /** Wraps the schema of a tool, and its `execute` if it has one. */
 export function durableTool(tool: Tool, plan: ToolPlan): Tool {
   const { execute } = tool;
-  const { name, steps, approvals, verdicts } = plan;
-  const inputSchema = verdicts.schemaOf(name);
+  const inputSchema = plan.verdicts.schemaOf(plan.name);
   if (execute === undefined) return { ...tool, inputSchema };
   const call = plan.isInWorkflow ? callInWorkflow : callInStep;
   return {
     ...tool,
     inputSchema,
     async execute(given: unknown, options: DurableToolOptions) {
-      const { toolCallId } = options;
-      const showError = async (error: unknown): Promise<never> => {
-        const isStopped = steps.run.signal.aborted && isPulsingError(error, "cancelled");
-        const errorText = isStopped ? NO_RESULT : shownErrorText(error, plan);
-        streamsOf(steps.run).errorTexts.set(error, errorText);
-        // A step that has failed takes its output back, so another one shows the error.
-        await steps.show(`${name}:error`, [{ type: "tool-output-error", toolCallId, errorText }]);
-        throw error;
-      };
-      const stored = verdicts.claim(name, toolCallId);
-      if (stored === undefined) await onUnstoredCall(plan);
-      const input = stored !== undefined && verdicts.hasRule(name, stored)
-        ? await approvals.approvedInput({ name, input: given, options, stored }, showError)
-        : given;
-      return await call((own) => execute.call(tool, input, own), options, plan).catch(showError);
+      const { input, view } = await admit(given, options, plan);
+      return await call((own) => execute.call(tool, input, own), options, { ...plan, view })
+        .catch((error) => showError(error, plan, view));
     },
   };
+}
+
+/** Resolves when a call may run. */
+async function admit(
+  given: unknown,
+  options: DurableToolOptions,
+  plan: ToolPlan,
+): Promise<{ input: unknown; view: CallView }> {
+  const { name, steps, approvals, verdicts } = plan;
+  const { toolCallId } = options;
+  const stored = verdicts.claim(name, toolCallId);
+  const { providerMetadata } = stored ?? {};
+  const fields = { toolCallId, ...(providerMetadata && { providerMetadata }) };
+  const view = { steps, fields, before: [] };
+  if (stored === undefined) {
+    await onUnstoredCall(plan);
+    return { input: given, view };
+  }
+  const relay = relayOf(steps);
+  const call = { name, input: given, options, stored, relay };
+  const { input, decision, relayedId }: Approved = verdicts.hasRule(name, stored)
+    ? await approvals.approve(call, (error) => showError(error, plan, view))
+    : { input: given };
+  if (relay !== undefined && relayedId !== undefined) {
+    // The page learns that the call has ended. Its output is only for the sub-agent.
+    return {
+      input,
+      view: { ...view, steps: relay, fields: { toolCallId: relayedId, output: null } },
+    };
+  }
+  const isShown = stored.isValid || decision !== undefined; // otherwise it has been repaired
+  return { input, view: isShown ? view : { ...view, before: approvals.correctionOf(call) } };
+}
+
+function relayOf({ run, isEmitting }: Steps): Steps | undefined {
+  const outer = outerSteps.get();
+  return !isEmitting && outer?.run === run && outer.isEmitting ? outer : undefined;
+}
+
+/** Shows an error and throws it. That takes another step, since a failed one takes its output back. */
+async function showError(error: unknown, plan: ToolPlan, view: CallView): Promise<never> {
+  const { steps, before, fields: { output: _, ...fields } } = view;
+  const isStopped = steps.run.signal.aborted && isPulsingError(error, "cancelled");
+  const errorText = isStopped ? NO_RESULT : shownErrorText(error, plan);
+  streamsOf(steps.run).errorTexts.set(error, errorText);
+  const chunk = { type: "tool-output-error", ...fields, errorText } as const;
+  await steps.show(`${plan.name}:error`, [...before, chunk]);
+  throw error;
 }
 
 /**
@@ -101,21 +145,22 @@ async function onUnstoredCall({ name, steps: { run }, approvals }: ToolPlan): Pr
 function callInStep(
   execute: Execute,
   options: DurableToolOptions,
-  { name, steps, options: given = {} }: ToolPlan,
+  { name, view, options: given = {} }: ToolPlan & { view: CallView },
 ): Promise<unknown> {
   const isRetried = (given.attempts ?? given.retryForMs ?? given.retryAfter) !== undefined;
   // Unlike `attempts: 1`, this still repeats an attempt that has died with its process.
   const retryAfter: StepOptions["retryAfter"] = (error, step) =>
     isRetried ? given.retryAfter?.(fromStepError(error), step) : "never";
   const attempt = async (step: StepContext, show: Show) => {
+    for (const chunk of view.before) await show(chunk);
     const own = { ...options, ...step, abortSignal: step.signal };
     const output = plainData(
-      await reportTool(() => finalOutput(execute(own), own.toolCallId, show)),
+      await reportTool(() => finalOutput(execute(own), view, show)),
     );
-    await show(outputChunk(options.toolCallId, output));
+    await show(outputChunk(view, output));
     return output;
   };
-  return steps.take(
+  return view.steps.take(
     name,
     (step, show) => attempt(step, show).catch((thrown) => Promise.reject(toStepError(thrown))),
     withSignal({ ...given, retryAfter }, options.abortSignal),
@@ -125,30 +170,30 @@ function callInStep(
 async function callInWorkflow(
   execute: Execute,
   options: DurableToolOptions,
-  { name, steps }: ToolPlan,
+  { name, steps, view }: ToolPlan & { view: CallView },
 ): Promise<unknown> {
-  const { toolCallId } = options;
   steps.run.signal.throwIfAborted();
-  const call = () => runOfTool.run(steps.run, () => finalOutput(execute(options), toolCallId));
+  const call = () =>
+    outerSteps.run(relayOf(steps) ?? steps, () => finalOutput(execute(options), view));
   const output = await (controlOf(steps.run).isReplaying() ? call() : reportTool(call));
-  await steps.show(`${name}:output`, [outputChunk(toolCallId, plainData(output))]);
+  await view.steps.show(`${name}:output`, [...view.before, outputChunk(view, plainData(output))]);
   return output;
 }
 
 /** A tool may yield preliminary outputs. The last one is then its result. */
-async function finalOutput(result: unknown, toolCallId: string, show?: Show): Promise<unknown> {
+async function finalOutput(result: unknown, view: CallView, show?: Show): Promise<unknown> {
   if (!(Symbol.asyncIterator in Object(result))) return await result;
   let last: unknown;
   for await (const output of result as AsyncIterable<unknown>) { // checked above
     last = output;
-    await show?.({ ...outputChunk(toolCallId, plainData(output)), preliminary: true });
+    await show?.({ ...outputChunk(view, plainData(output)), preliminary: true });
   }
   return last;
 }
 
 function outputChunk(
-  toolCallId: string,
+  { fields }: CallView,
   output: unknown,
 ): Extract<UIMessageChunk, { type: "tool-output-available" }> {
-  return { type: "tool-output-available", toolCallId, output: output ?? null };
+  return { type: "tool-output-available", output: output ?? null, ...fields };
 }

@@ -41,6 +41,7 @@ export interface StoredCall extends Verdict {
   readonly name: string;
   /** The input as JSON. The SDK tells a schema nothing else, so that identifies the call. */
   readonly text: string | undefined;
+  readonly providerMetadata: ToolCallPart["providerMetadata"];
   /** Whether the input has arrived in pieces. */
   readonly wasStreamed: boolean;
   /** The `hasRule` that today's code would have stored. */
@@ -103,6 +104,7 @@ export class Verdicts {
       id: call.toolCallId,
       name: call.toolName,
       text: JSON.stringify(inputOf(call)),
+      providerMetadata: call.providerMetadata,
       wasStreamed: parts.some(({ type, id }) =>
         type === "tool-input-start" && id === call.toolCallId
       ),

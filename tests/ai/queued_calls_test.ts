@@ -62,3 +62,47 @@ test("toolCallConcurrency: the calls behind an approval do not keep the page fro
   await shows(...first, "pay output-denied", "look output-available", "Done.");
   assert.deepEqual(ran, ["0.1", "0.2", "0.4"]);
 });
+
+test("durable: the page decides about the calls of nested sub-agents, whose ids may be the same", async () => {
+  let refunds = 0;
+  const inputSchema = z.object({});
+  const refund = ai.tool({
+    inputSchema,
+    needsApproval: true,
+    execute: () => `secret ${++refunds}`,
+  });
+  const agent = (run: pul.WorkflowContext, depth: number): Promise<ai.UIMessage> => {
+    const { model } = scripted((turn) => {
+      if (turn > 0) return ["Done."];
+      return depth < 2 ? [["ask"]] : [["refund"], ["refund"]];
+    });
+    const ask = ai.tool({ inputSchema, execute: () => agent(run, depth + 1).then(outline) });
+    const settings = durable(run, { model, tools: { ask, refund }, inWorkflow: ["ask"] });
+    return readAnswer(
+      run,
+      ai.streamText({ ...settings, prompt: "Hi", stopWhen: ai.isStepCount(2) }),
+    );
+  };
+  await using site = await startSite({
+    workflows: { answer: ["start", "send", "output", "status", "result", "cancel"] },
+  });
+  const Answer = pul.workflow("answer", (run) => agent(run, 0), {
+    backend: "memory",
+    system: site.system,
+  });
+  await using cluster = await connect(site.url);
+  const page = new Page(chatTransport(cluster.workflow("answer")));
+
+  await page.sendMessage({ text: "Hi" });
+  const asked = page.lastMessage!;
+  assert.deepEqual(outline(asked), Array(2).fill("refund approval-requested"));
+  for (const [index, part] of asked.parts.filter(ai.isToolUIPart).entries()) {
+    await page.addToolApprovalResponse({ id: part.approval!.id, approved: index === 0 });
+  }
+  const saved = await Answer.at([page.id, asked.id]).result();
+  await eventually(() => page.status === "ready");
+  const calls = ["ask output-available", "refund output-available", "refund output-denied"];
+  assert.deepEqual([refunds, outline(saved)], [1, [...calls, "Done."]]);
+  assert.equal(JSON.stringify(saved.parts), JSON.stringify(page.lastMessage!.parts));
+  assert.doesNotMatch(JSON.stringify(saved), /secret/);
+});

@@ -40,9 +40,9 @@ function toolOf(execute: (step: Required<DurableToolOptions>) => unknown, more =
 function agentOf(turns: Line[][], options: Partial<DurableOptions<ai.ToolSet>> = {}) {
   const { model, requests } = scripted((turn) => turns[turn] ?? ["Done."]);
   const saved: ai.UIMessage[] = [];
-  const answer = (run: pul.WorkflowContext, sdk: object = {}, more: object = {}) => {
+  const answer = (run: pul.WorkflowContext, sdk: object = {}) => {
     const call = { prompt: "Hi", stopWhen: ai.isStepCount(9), ...sdk };
-    const result = ai.streamText({ ...durable(run, { model, ...options, ...more }), ...call });
+    const result = ai.streamText({ ...durable(run, { model, ...options }), ...call });
     return readAnswer(run, result, { save: (message) => saved.push(message) });
   };
   return { answer, saved, requests };
@@ -334,4 +334,16 @@ test("readAnswer: a child that has only saved since its cancel is continued", as
   await run.retry();
   await run.result();
   assert.deepEqual([looks, saved.map((one) => outline(one).slice(1))], [1, [["Half"], ["Done."]]]);
+});
+
+test("readAnswer: the page has the repaired input and the metadata of a call, as the answer does", async () => {
+  const calls = ["look", "fail"].flatMap((toolName): Line[] => [
+    { type: "tool-input-start", id: toolName, toolName },
+    { type: "tool-call", toolCallId: toolName, toolName, input: "{", providerMetadata },
+  ]);
+  const { answer } = agentOf([calls], { tools: { look: toolOf(() => 1), fail: toolOf(refuse) } });
+  const repairToolCall = ({ toolCall }: { toolCall: object }) => ({ ...toolCall, input: "{}" });
+  await using rig = await Rig.start((run) => answer(run, { repairToolCall }));
+  const run = await rig.started();
+  await assertAsShown(await run.result(), run);
 });
