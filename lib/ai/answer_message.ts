@@ -1,39 +1,11 @@
 /** Folds chunks into a message as a page does, and closes what a model would refuse. */
 
 import { createUIMessageStream, isToolUIPart, type UIMessage, type UIMessageChunk } from "ai";
-import type { OutputEvent } from "../workflow/workflow_types.ts";
 
 type Part = UIMessage["parts"][number];
 
 /** The error of a call that was stopped, or that nobody has answered. The model reads it. */
 export const NO_RESULT = "The answer has ended before this call had a result.";
-
-/** Makes a message of the whole output of a run. No transform of the SDK applies to it. */
-export function messageOfOutput(id: string, events: Iterable<OutputEvent>): Promise<UIMessage> {
-  let items: (OutputEvent & { readonly kind: "item" })[] = [];
-  for (const event of events) {
-    if (event.kind === "item") items.push(event);
-    if (event.kind === "retry") items = items.filter(({ step }) => step !== event.step);
-  }
-  const unfinished = new Set<string>();
-  for (const { step, value } of items) {
-    if (Object(value).type === "start-step") unfinished.add(step);
-    if (Object(value).type === "finish-step") unfinished.delete(step);
-  }
-  const chunks = items.flatMap(({ step, value }) =>
-    unfinished.has(step) ? keptOfUnfinished(value) : [value]
-  );
-  return messageOf(id, chunks);
-}
-
-/**
- * What remains of a chunk whose model call was stopped. Its tools have not run, and its metadata refers
- * to a response that the provider has not completed.
- */
-export function keptOfUnfinished(value: unknown): UIMessageChunk[] {
-  const { providerMetadata: _, ...chunk } = Object(value);
-  return /^(?:start-step|text-|reasoning-|source-|file)/.test(chunk.type) ? [chunk] : [];
-}
 
 /** Makes a message that can be given to a model. It skips values that are not chunks of it. */
 export async function messageOf(id: string, values: readonly unknown[]): Promise<UIMessage> {

@@ -11,7 +11,6 @@
 import { type UIMessageChunk, wrapLanguageModel } from "ai";
 import { controlOf, type EmittedItem, type StepWatcher } from "../workflow/run_control.ts";
 import type { WorkflowContext } from "../workflow/workflow_types.ts";
-import { keptOfUnfinished } from "./answer_message.ts";
 import { appendPart, type Model, type ModelPart, type ModelRequest } from "./model_parts.ts";
 import type { Steps } from "./steps.ts";
 
@@ -87,8 +86,7 @@ function stoppedStream(
 ): ReadableStream<ModelPart> {
   return new ReadableStream({
     start(controller) {
-      const chunks = items.flatMap(({ value }) => keptOfUnfinished(value));
-      for (const part of partsOf(chunks)) controller.enqueue(part);
+      for (const part of partsOf(items)) controller.enqueue(part);
     },
     async pull(controller) {
       const error = await answer.catch((error) => error);
@@ -99,17 +97,23 @@ function stoppedStream(
   });
 }
 
-/** Turns chunks back into parts, and ends the open texts so that transforms release them. */
-function partsOf(chunks: readonly UIMessageChunk[]): ModelPart[] {
+/**
+ * Turns the chunks of a stopped call back into parts, and ends open texts so that transforms release them.
+ *
+ * Calls of tools are left out, since they must not run. So is the metadata, which refers to a response
+ * that the provider has not completed.
+ */
+function partsOf(items: readonly EmittedItem[]): ModelPart[] {
   const parts: ModelPart[] = [];
   const ends = new Map<string, ModelPart>();
-  for (const chunk of chunks) {
-    const [kind, phase] = chunk.type.split("-");
-    const { sourceId, ...part } = Object(chunk);
+  for (const { value } of items) {
+    const { providerMetadata: _, sourceId, ...part } = Object(value);
+    const [kind, phase] = part.type.split("-");
+    if (!["text", "reasoning", "source", "file"].includes(kind)) continue;
     if (kind === "source") parts.push({ ...part, type: kind, sourceType: phase, id: sourceId });
-    else if (chunk.type.endsWith("file")) {
+    else if (part.type.endsWith("file")) {
       parts.push({ ...part, data: { type: "data", data: part.url.split(";base64,")[1] } });
-    } else if (kind !== "start") appendPart(parts, part);
+    } else appendPart(parts, part);
     if (phase === "start") ends.set(`${kind} ${part.id}`, { ...part, type: `${kind}-end` });
     if (phase === "end") ends.delete(`${kind} ${part.id}`);
   }

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import * as ai from "ai";
 import { z } from "zod";
 import * as pul from "../../mod.ts";
-import { messageOfOutput, NO_RESULT } from "../../lib/ai/answer_message.ts";
+import { NO_RESULT } from "../../lib/ai/answer_message.ts";
 import {
   durable,
   type DurableOptions,
@@ -49,12 +49,11 @@ function agentOf(turns: Line[][], options: Partial<DurableOptions<ai.ToolSet>> =
 }
 
 /** Starts the run, and cancels it once it hangs. */
-async function stopped(rig: Rig): Promise<pul.WorkflowRun> {
+async function stopped(rig: Rig): Promise<void> {
   const run = await rig.started();
   await rig.cluster.advance(1_000);
   await run.cancel();
   await assert.rejects(run.result(), { kind: "cancelled" });
-  return run;
 }
 
 async function assertAccepted(message: ai.UIMessage | undefined): Promise<void> {
@@ -106,7 +105,7 @@ for (const given of ["", ", with run.signal"]) {
     const lines: Line[] = [...THOUGHT, SOURCE, file, ["look"], half, ...begun("So far"), never];
     const { answer, saved } = agentOf([lines], { tools: { look: toolOf(() => assert.fail()) } });
     await using rig = await Rig.start((run) => answer(run, signalOf(run)));
-    const run = await stopped(rig);
+    await stopped(rig);
     assert.deepEqual(json(saved[0]).parts, [
       { type: "step-start" },
       { type: "reasoning", id: "r", text: "Hm", state: "done" },
@@ -114,8 +113,6 @@ for (const given of ["", ", with run.signal"]) {
       { type: "file", mediaType: "a/b", url: "data:a/b;base64,AAAA" },
       { type: "text", text: "So far", state: "done" },
     ]);
-    const ofOutput = await messageOfOutput("r", await Array.fromAsync(run.output()));
-    assert.deepEqual(json([ofOutput]), json(saved));
     assert.deepEqual(rig.warnings, []);
   });
 
@@ -132,12 +129,11 @@ for (const given of ["", ", with run.signal"]) {
     const options = { tools, exposeErrors: true, toolApproval: { hang: "approved" } } as const;
     const { answer, saved } = agentOf([[["ask"], ["hang"], ["count"], ["look"]]], options);
     await using rig = await Rig.start((run) => answer(run, signalOf(run)));
-    const events = await Array.fromAsync((await stopped(rig)).output());
-    for (const message of [saved[0]!, await messageOfOutput("r", events)]) {
-      assert.deepEqual(errorsOf(message), Array(3).fill(NO_RESULT));
-      assert.deepEqual(outline(message).slice(3), ["look output-available", "data-note undefined"]);
-      await assertAccepted(message);
-    }
+    await stopped(rig);
+    const message = saved[0]!;
+    assert.deepEqual(errorsOf(message), Array(3).fill(NO_RESULT));
+    assert.deepEqual(outline(message).slice(3), ["look output-available", "data-note undefined"]);
+    await assertAccepted(message);
   });
 
   test(`readAnswer: what a transform removes stays out, also after a cancel${given}`, async () => {
@@ -183,6 +179,7 @@ test("readAnswer: a turn with only reasoning or white space is left out", async 
   await using rig = await Rig.start(answer);
   await stopped(rig);
   assert.deepEqual(saved[0]!.parts, []);
+  await assertAccepted(saved[0]);
 });
 
 test("durable: without readAnswer, a cancel does not resolve the text with its first half", async () => {
