@@ -23,7 +23,7 @@ export function appendPart(parts: ModelPart[], part: ModelPart): void {
   if (part.type === "ping" || part.type === "raw") return;
   const last = parts.at(-1);
   const isContinued = last !== undefined && "delta" in last && "delta" in part &&
-    last.type === part.type && last.id === part.id && part.providerMetadata === undefined;
+    isContinuation(last, part);
   if (isContinued) last.delta += part.delta;
   else parts.push(toStored({ ...part }));
 }

@@ -140,12 +140,21 @@ async function takeStep(request: ModelRequest, plan: ModelPlan, ask: Ask): Promi
     return await steps.take<StoredAnswer>(name, async ({ signal: abortSignal }, show) => {
       const active = activeTools(request);
       const tools = declarationsOf(plan.tools, active);
-      const answer = await ask({ ...request, abortSignal }, { tools, show });
+      const output = {
+        tools,
+        show: request.toolChoice?.type === "none" ? withoutCalls(show) : show,
+      };
+      const answer = await ask({ ...request, abortSignal }, output);
       return { ...answer, calls: await verdicts.judge(contentOf(answer), active) };
     }, withSignal(watched, request.abortSignal));
   } catch (error) {
     throw restoreError(error);
   }
+}
+
+/** The SDK withholds the calls that `toolChoice` forbids, since a page might run them. */
+function withoutCalls(show: Show): Show {
+  return (chunk) => "toolCallId" in chunk ? Promise.resolve() : show(chunk);
 }
 
 function isStoredAnswer(value: unknown): value is StoredAnswer {

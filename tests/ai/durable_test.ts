@@ -356,6 +356,33 @@ test("durable: a part that is an error fails the attempt, and Retry-After sets t
   assert.equal(Math.round((third!.startedAt - second!.endedAt!) / 1_000), 90);
 });
 
+test("durable: generateText retries an answer that is interrupted, and runs none of its tools", async () => {
+  const { model: whole, requests } = scripted(() => requests.length === 1 ? [["pay"]] : ["Done."]);
+  const finishReason = { unified: "interrupted", raw: undefined } as const;
+  const model = ai.wrapLanguageModel({
+    model: whole,
+    middleware: {
+      wrapGenerate: async ({ doGenerate }) => ({
+        ...await doGenerate(),
+        ...(requests.length === 1 && { finishReason }),
+      }),
+    },
+  });
+  await using rig = await Rig.start((run) =>
+    LOOPS.generateText(run, { model, tools: { pay: toolOf(never) } })
+  );
+  assert.deepEqual(await pageOf(await rig.started()), ["Done."]);
+  assert.deepEqual(await rig.steps(), ["model#1 done 2"]);
+});
+
+test("durable: the page does not get a call that toolChoice forbids", async () => {
+  const options = { model: calling("Wait.", ["pay"]).model, tools: { pay: toolOf(never) } };
+  await using rig = await Rig.start((run) =>
+    readAnswer(run, ai.streamText({ ...durable(run, options), ...CALL, toolChoice: "none" }))
+  );
+  assert.deepEqual(await pageOf(await rig.started()), ["Wait."]);
+});
+
 test("durable: retry() continues a run at the call of the model that has failed", async () => {
   let isBroken = true;
   const { model } = scripted((turn) => {
