@@ -53,7 +53,8 @@ export function watchOperations(
 }
 
 function registered(): Telemetry[] {
-  return globalThis.AI_SDK_TELEMETRY_INTEGRATIONS ?? [];
+  // A second copy of the SDK, such as that of `@ai-sdk/react`, declares this with its own types.
+  return Object(globalThis).AI_SDK_TELEMETRY_INTEGRATIONS ?? [];
 }
 
 function watcher(control: RunControl, integrations: readonly Telemetry[]): Telemetry {
