@@ -1,30 +1,29 @@
-/** Starts one node of the agent, with the page, the gateway and MCP on its port. */
+/** Starts one node of the agent, with the page, the chat and MCP on its port. */
 
-import { readFileSync } from "node:fs";
 import process from "node:process";
 import * as pul from "@pulsing/core";
 import { bundlePage } from "./bundle.ts";
 import { startEmbedder } from "./embeddings.ts";
 import { serveMcp } from "./mcp.ts";
-import { app } from "./server.ts";
+import { Agent, identify } from "./server.ts";
 import { flags } from "./settings.ts";
 import { embedDocuments } from "./tools.ts";
 
-const page = readFileSync(new URL("index.html", import.meta.url), "utf8");
-const script = await bundlePage();
+const files = await bundlePage();
 
-app.get("/", (context) => context.html(page));
-app.get(
-  "/page.js",
-  (context) => context.body(script, 200, { "content-type": "text/javascript" }),
-);
-app.all("/mcp", (context) => serveMcp(context.req.raw));
+function serve(request: Request) {
+  const { pathname } = new URL(request.url);
+  const file = files.get(pathname);
+  if (file) return new Response(file.text, { headers: { "content-type": file.type } });
+  if (pathname === "/mcp") return serveMcp(request);
+  return Agent.fetch(request, { user: identify(request) });
+}
 
 const { addr } = await pul.init({
   addr: `127.0.0.1:${flags.port}`,
   seeds: flags.join,
   storage: process.env.PULSING_STORAGE || "sqlite:agent_storage",
-  http: app.fetch,
+  http: serve,
   shutdownOnSignal: true,
 });
 await startEmbedder();

@@ -1,21 +1,9 @@
-/** The model, and how much of a conversation it gets. */
+/** The model, and what happens when its server rejects a request. */
 
 import * as pul from "@pulsing/core";
 import * as ai from "ai";
 import { chatModel } from "./settings.ts";
-
-/** Each run stores its history, so this bounds what an answer takes on disk. */
-const MAX_HISTORY_CHARACTERS = 200_000;
-
-/** The newest messages that fit, without their photos. */
-export function historyForModel(messages: ai.UIMessage[]): ai.UIMessage[] {
-  const history = messages.map((message) => ({
-    ...message,
-    parts: message.parts.filter(({ type }) => type !== "file"),
-  }));
-  while (JSON.stringify(history).length > MAX_HISTORY_CHARACTERS) history.shift();
-  return history;
-}
+import { printLine } from "./terminal.ts";
 
 type Model = ReturnType<typeof ai.wrapLanguageModel>;
 type Request = Parameters<Model["doStream"]>[0];
@@ -36,7 +24,7 @@ async function stream(
   } catch (error) {
     if (!ai.APICallError.isInstance(error) || error.isRetryable || !error.statusCode) throw error;
     if (!/context.(size|length|window)/i.test(error.message)) {
-      console.error(`The model's server says: ${error.message}`); // not for the user's eyes
+      printLine(`The model's server says: ${error.message}`); // not for the user's eyes
       const message = `The model's server has refused the request with status ${error.statusCode}.`;
       throw new pul.PulsingBusinessError("refused", message);
     }

@@ -8,13 +8,13 @@ type Message = { role: string; content: string | unknown[] };
 const WORD_MS = 60;
 const DIMENSIONS = 256;
 
-export async function scriptedModel(request: Request): Promise<Response> {
+export async function scriptedModel(request: Request, wordMs: number = WORD_MS): Promise<Response> {
   const { input, messages } = await request.json();
   if (input) return Response.json({ data: input.map((t: string) => ({ embedding: count(t) })) });
   async function* events() {
     const { text, call } = replyTo(messages.at(-1));
     for (const content of text.split(/(?<= )/)) {
-      await sleep(WORD_MS, undefined, { signal: request.signal });
+      await sleep(wordMs, undefined, { signal: request.signal });
       yield event({ delta: { content } });
     }
     if (call) yield event({ delta: { tool_calls: [call] } });
@@ -34,6 +34,7 @@ export async function scriptedModel(request: Request): Promise<Response> {
 function replyTo({ role, content }: Message): { text: string; call?: object } {
   if (Array.isArray(content)) return { text: "I have got a photo, but a script cannot see." };
   if (role === "tool") return { text: `The tool has answered: ${content}` };
+  if (/^time\b/i.test(content)) return calling("localTime", {});
   const [, verb = "", rest = ""] = /^(\w+)\s+(.+)/s.exec(content.trim()) ?? [];
   const [to, ...words] = rest.split(" ");
   switch (verb.toLowerCase()) {
@@ -47,7 +48,8 @@ function replyTo({ role, content }: Message): { text: string; call?: object } {
   const length = /^count/i.test(content) ? Math.min(parseInt(rest) || 200, 10_000) : 0;
   const numbers = Array.from({ length }, (_, index) => index + 1);
   return {
-    text: `I am a scripted model in process ${process.pid}. I know "count", "remember TEXT", ` +
+    text:
+      `I am a scripted model in process ${process.pid}. I know "count", "time", "remember TEXT", ` +
       `"search WORDS" and "email NAME TEXT". ${numbers.join(" ")}`.trim(),
   };
 }

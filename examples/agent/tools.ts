@@ -5,6 +5,7 @@ import type { DurableToolOptions } from "@pulsing/core/ai";
 import { cosineSimilarity, tool } from "ai";
 import { z } from "zod";
 import { modelId, vectorOf } from "./embeddings.ts";
+import { printLine } from "./terminal.ts";
 
 type Document = { id: string; user: string; text: string };
 
@@ -40,6 +41,15 @@ function callIdOf({ stepId }: DurableToolOptions) {
   return stepId ?? crypto.randomUUID();
 }
 
+/** A tool without `execute` runs in the page, and the answer waits for its output. */
+export const pageTools = {
+  localTime: tool({
+    description: "Tells the date, the time and the time zone of the user's device",
+    inputSchema: z.object({}),
+    outputSchema: z.string(),
+  }),
+};
+
 export function toolsOf(user: string) {
   return {
     addDocument: tool({
@@ -63,7 +73,7 @@ export function toolsOf(user: string) {
       needsApproval: true,
       execute({ to, text }, options) {
         // Give the id to a real mail service as its idempotency key.
-        console.log(`Email ${callIdOf(options)} from ${user} to ${to}: ${text}`);
+        printLine(`Email ${callIdOf(options)} from ${user} to ${to}: ${text}`);
         return `The email to ${to} was printed in the server's terminal.`;
       },
     }),

@@ -1,13 +1,12 @@
 /**
- * The agent example in Chromium, while its nodes are killed. Also needs python3.
+ * The agent example in Chromium and on PostgreSQL, while its nodes are killed. Also needs python3.
  *
- * The long form adds Bun and PostgreSQL. `PULSING_TEST_SCREENSHOTS` names a folder that gets a
+ * The long form adds Bun and SQLite. `PULSING_TEST_SCREENSHOTS` names a folder that gets a
  * picture of the page after each step.
  *
  * @module
  */
 
-import assert from "node:assert/strict";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
 import type { Runtime } from "../../../lib/testing/processes/child_process.ts";
@@ -21,7 +20,8 @@ import {
   sharedBrowser,
   whyNoChromium,
 } from "../browser/shared_browser.ts";
-import { CHECKS, COUNT_COPIES } from "./checks.ts";
+import { COUNT_COPIES } from "./chat_page.ts";
+import { CHECKS, LONG_CHECKS } from "./checks.ts";
 import { addSourceChecks, addSteps, denoIn } from "./example.ts";
 import { EXAMPLE, Stage } from "./stage.ts";
 
@@ -38,21 +38,21 @@ const STEPS: typeof CHECKS = {
   async "a node starts and serves the page"(stage, page) {
     await Promise.all([stage.listen(), stage.start()]);
     await page.goto(`${stage.url}/?user=ann`);
+    await page.getByLabel("Message").waitFor();
   },
   ...CHECKS,
+  ...isLong && LONG_CHECKS,
 };
 
 const deno = denoIn(EXAMPLE);
 
 addSourceChecks("the agent example", EXAMPLE);
 
-const checkBundle = groupWith({ name: "the agent example" }, () => deno("install"));
-checkBundle("the page can be bundled with the package from JSR", bundleFromRegistry);
-
-addChat("deno", "sqlite");
+addChat("deno", "postgres");
 if (isLong) {
+  addChat("bun", "postgres");
+  addChat("deno", "sqlite");
   addChat("bun", "sqlite");
-  addChat("deno", "postgres");
 }
 
 function addChat(runtime: Runtime, backend: Backend): void {
@@ -86,7 +86,8 @@ async function openChat(
     ? stack.use(await PostgresProcess.start()).url
     : `sqlite:${stack.use(await temporaryFolder()).path}`;
   const stage = stack.use(new Stage(runtime, storage));
-  const context = stack.use(await browser.newContext({ viewport: { width: 900, height: 900 } }));
+  const device = { viewport: { width: 1100, height: 800 }, timezoneId: "Asia/Kathmandu" };
+  const context = stack.use(await browser.newContext(device));
   await context.addInitScript(COUNT_COPIES);
   const page = await context.newPage();
   page.setDefaultTimeout(60_000);
@@ -97,20 +98,4 @@ async function openChat(
 
 async function describe({ stage, page }: Chat): Promise<string> {
   return [...stage.lines.slice(-40), await page.innerText("body").catch(String)].join("\n");
-}
-
-/** As with JSR, the client's modules have URLs and are not in `node_modules`. */
-async function bundleFromRegistry(): Promise<void> {
-  const asked: string[] = [];
-  await using registry = Deno.serve(
-    { hostname: "127.0.0.1", port: 0, onListen() {} },
-    async (request) => {
-      const { pathname } = new URL(request.url);
-      asked.push(pathname);
-      return new Response(await Deno.readTextFile(new URL(`../..${pathname}`, EXAMPLE)));
-    },
-  );
-  const client = `http://127.0.0.1:${registry.addr.port}/lib/client/mod.ts`;
-  await deno("eval", `import { bundlePage } from "./bundle.ts"; await bundlePage("${client}");`);
-  assert.ok(asked.length > 1);
 }

@@ -1,4 +1,4 @@
-/** What a user of the agent example sees. The checks run in order, in one conversation. */
+/** What a user of the agent example sees. The checks run in order, in one tab. */
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
@@ -7,43 +7,70 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import type { Page } from "playwright-core";
 import { eventually } from "../../harness.ts";
+import {
+  beginCount,
+  finishCount,
+  lastAnswer,
+  midAnswer,
+  PATIENT,
+  ready,
+  reload,
+  say,
+} from "./chat_page.ts";
 import { EXAMPLE, type Stage } from "./stage.ts";
-
-const PATIENT = { timeoutMs: 60_000 };
-const COUNT = Array.from({ length: 20 }, (_, index) => index + 1).join(" ");
 
 type Check = (stage: Stage, page: Page) => Promise<void>;
 
 export const CHECKS: Readonly<Record<string, Check>> = {
   async "an answer survives a reload"(stage, page) {
-    await beginCount(stage, page);
+    await beginCount(stage.model, page);
     await page.reload();
     await midAnswer(page);
-    await finishCount(stage, page);
-    assert.equal(stage.modelCalls.length, 1);
+    await finishCount(stage.model, page);
+    assert.equal(stage.model.calls.length, 1);
   },
 
   async "an answer survives a node that joins"(stage, page) {
-    await beginCount(stage, page);
+    await beginCount(stage.model, page);
     await stage.start();
-    await finishCount(stage, page);
+    await finishCount(stage.model, page);
   },
 
-  async "an answer survives a kill -9 of its node, and shows no text twice"(stage, page) {
-    await beginCount(stage, page);
-    const { length } = stage.modelCalls;
-    await stage.kill(stage.modelCalls.at(-1)!.node);
-    await eventually(() => stage.modelCalls.length > length, PATIENT);
-    await finishCount(stage, page);
-    assert.equal(await page.evaluate("mostCopies"), 1);
+  async "an answer survives kill -9 of the node that calls the model"(stage, page) {
+    const { writer } = await beginCountOnTwoNodes(stage, page);
+    const { length } = stage.model.calls;
+    await stage.kill(writer);
+    await eventually(() => stage.model.calls.length > length, PATIENT);
+    await finishCount(stage.model, page);
   },
 
-  async "stop ends the call of the model"(stage, page) {
-    await beginCount(stage, page);
+  async "an answer survives kill -9 of the node that serves the page"(stage, page) {
+    await stage.start();
+    const { other } = await beginCountOnTwoNodes(stage, page);
+    await stage.kill(other);
+    await finishCount(stage.model, page);
+  },
+
+  async "stop ends the call of the model, and keeps the text that was read"(stage, page) {
+    await stage.start();
+    await beginCount(stage.model, page);
+    const read = await lastAnswer(page).textContent();
     await page.getByText("Stop").click();
-    await eventually(() => stage.modelCalls.at(-1)!.isAborted, PATIENT);
-    stage.release();
+    await eventually(() => stage.model.calls.at(-1)!.isAborted, PATIENT);
+    stage.model.release();
     await ready(page);
+    assert.equal(await lastAnswer(page).textContent(), read);
+    const stored = await (await request(stage, "ann", "GET", `/${chatIdOf(page)}`)).json();
+    assert.equal(stored.at(-1).parts.at(-1).text, read);
+    await assertSameAfterReload(page);
+  },
+
+  async "a tool runs in the browser, and not again after a reload"(stage, page) {
+    const { length } = stage.model.calls;
+    await say(page, "time");
+    await lastAnswer(page).getByText(/answered: .*GMT\+0545/).waitFor(); // only the tab is in Nepal
+    await assertSameAfterReload(page);
+    assert.equal(stage.model.calls.length, length + 2);
   },
 
   async "a tool that is denied does not run"(stage, page) {
@@ -55,10 +82,19 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     assert.deepEqual(emails(stage, "eve"), []);
   },
 
+  async "a new message ends the wait for an approval"(stage, page) {
+    await say(page, "email eve later");
+    await page.getByText("Approve").waitFor();
+    await say(page, "hello");
+    assert.equal(await page.getByText("Approve").count(), 0);
+    await assertSameAfterReload(page);
+    assert.deepEqual(emails(stage, "eve"), []);
+  },
+
   async "a refusal of the model is final, and its reason does not reach the user"(stage) {
-    const { length } = stage.modelCalls;
-    await assert.rejects(ask(stage, "cy", "forbidden"), /refused the request with status 401\."/);
-    assert.equal(stage.modelCalls.length, length + 1);
+    const { length } = stage.model.calls;
+    await assert.rejects(ask(stage, "cy", "forbidden"), /refused the request with status 401\.\n$/);
+    assert.equal(stage.model.calls.length, length + 1);
   },
 
   async "a message that is too long for the model does not fail later ones"(stage) {
@@ -66,38 +102,22 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     assert.match((await ask(stage, "di", "hello")).stdout, /I am a scripted model/);
   },
 
-  async "a conversation of more than a megabyte still gets answers"(stage) {
-    const text = `hello ${"語".repeat(19_000)}`; // 57 KB
-    const post = async (path: string, ...args: unknown[]) => {
-      const headers = { authorization: "Bearer fay", "content-type": "application/json" };
-      const init = { method: "POST", headers, body: JSON.stringify(args) };
-      const response = await fetch(`${stage.url}/workflows/answer/fay/${path}`, init);
-      assert.ok(response.ok, await response.text());
-    };
-    for (let n = 0; n < 20; n++) {
-      await post(`a${n}/start`, { id: `q${n}`, role: "user", parts: [{ type: "text", text }] });
-      await post(`a${n}/result`);
-    }
-  },
-
-  async "an approval comes after a reload and a restart of all nodes"(stage, page) {
+  async "an approval comes after a reload, while all nodes are down"(stage, page) {
     await say(page, "email bob hello");
     await page.getByText("Approve").waitFor();
     await page.reload();
     await page.getByText("Approve").waitFor();
     await ready(page);
     await stage.kill(...stage.nodes.keys());
-    await stage.start("built-in script");
     await page.getByText("Approve").click();
+    await stage.start("built-in script");
     await lastAnswer(page).getByText("was printed").waitFor();
     await ready(page);
     const texts = await lastAnswer(page).locator("p").allTextContents();
     assert.deepEqual(texts.map((text) => text.slice(0, 9)), ["My script", "The tool "]);
     assert.equal(emails(stage, "bob").length, 1);
-    const shown = await lastAnswer(page).textContent();
-    await page.reload();
-    assert.equal(await lastAnswer(page).textContent(), shown);
-    assert.equal(await page.locator("article").count(), 12);
+    await assertSameAfterReload(page);
+    assert.equal(await page.locator("article").count(), 20);
   },
 
   async "the official MCP client adds a document, which the page then finds"(stage, page) {
@@ -114,77 +134,143 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     await say(page, "what is this?");
     await lastAnswer(page).getByText("I have got a photo").waitFor();
     await ready(page);
-    await page.reload();
+    await reload(page);
     await page.getByAltText("A photo").waitFor({ state: "attached" });
   },
 
-  async "the caller in Python approves a tool"(stage) {
-    const script = fileURLToPath(new URL("ask.py", EXAMPLE));
-    const asking = run("python3", [script, "email cy hi", "--url", stage.url, "--user", "py"]);
-    asking.child.stdin?.end("y\n");
-    assert.match((await asking).stdout, /^My script.*\n\[sendEmail .*\nApprove.*was printed.*\n$/);
-    assert.equal(emails(stage, "cy").length, 1);
+  async "an edit replaces its question and all that follows"(_stage, page) {
+    await ready(page);
+    await page.getByText("Edit").nth(1).click();
+    await page.getByLabel("New text").fill("count 2");
+    await page.keyboard.press("Enter");
+    await lastAnswer(page).getByText(/ 1 2$/).waitFor();
+    await assertSameAfterReload(page);
+    assert.deepEqual(await page.locator(".user p").allTextContents(), ["count 20", "count 2"]);
   },
 
-  async "a user reaches nothing of another user"(stage) {
-    for (const path of ["entities/Conversation/ann/recent", "workflows/answer/ann/1/output"]) {
-      const init = { method: "POST", headers: { authorization: "Bearer eve" } };
-      const response = await fetch(`${stage.url}/${path}`, init);
-      await response.body?.cancel();
-      assert.equal(response.status, 403);
-    }
+  async "a regeneration replaces the last answer"(_stage, page) {
+    await page.getByText("Answer again").click();
+    await page.locator("main[data-status=streaming]").waitFor();
+    await assertSameAfterReload(page);
+    assert.equal(await page.locator("article").count(), 4);
+  },
+
+  async "the list has the newest chat first, and opens and deletes chats"(_stage, page) {
+    await page.getByText("New chat").click();
+    await page.getByRole("button", { name: "email bob hello" }).click();
+    await page.getByText("Approve").waitFor();
+    await listed(page, ["email bob hello", "count 20"]);
+    await page.getByRole("link", { name: "count 20" }).click();
+    await lastAnswer(page).getByText(/ 1 2$/).waitFor();
+    await page.goBack();
+    await page.getByText("Approve").waitFor();
+    page.once("dialog", (dialog) => dialog.accept());
+    await page.getByLabel("Delete").first().click();
+    await listed(page, ["count 20"]);
+    await page.getByRole("link", { name: "count 20" }).click();
+    await lastAnswer(page).getByText(/ 1 2$/).waitFor();
+  },
+
+  async "the caller in Python approves a tool, and runs the tool of the page"(stage) {
+    const { stdout } = await ask(stage, "py", "email cy hi");
+    assert.match(stdout, /^My script.*\n\[sendEmail]\nApprove.*"cy".*\n.*was printed.*\n$/);
+    assert.equal(emails(stage, "cy").length, 1);
+    assert.match((await ask(stage, "py", "time")).stdout, /answered: .*\d\d:\d\d/);
+  },
+
+  async "neither a node nor the caller in Python prints a user's escape sequences"(stage) {
+    const { stdout } = await ask(stage, "py", "email \x1b[31mdi\x9b0m one\r\ntwo");
+    assert.match(stdout, /The email to {2}\[31mdi 0m was printed/);
+    assert.doesNotMatch(stdout.replaceAll("\n", ""), /\p{Cc}/u);
+    assert.match(emails(stage, " [31mdi 0m").join(), /: one {2}two$/);
+  },
+
+  async "a user reaches nothing of another user"(stage, page) {
+    const chat = `/${chatIdOf(page)}`;
+    assert.deepEqual(await (await request(stage, "eve", "GET", "")).json(), []);
+    assert.deepEqual(await (await request(stage, "eve", "GET", chat)).json(), []);
+    assert.equal((await request(stage, "eve", "GET", `${chat}/stream`)).status, 204);
+    await (await request(stage, "eve", "DELETE", chat)).text();
+    await assertSameAfterReload(page);
+    const nameless = await request(stage, "", "GET", chat);
+    assert.equal(nameless.status, 401, await nameless.text());
   },
 };
 
-/** Runs in the page: how often the opening of an answer has ever stood in one message. */
-export const COUNT_COPIES = `globalThis.mostCopies = 0;
-new MutationObserver(() => {
-  for (const { textContent } of document.querySelectorAll("article")) {
-    mostCopies = Math.max(mostCopies, textContent.split("I am a scripted").length - 1);
-  }
-}).observe(document, { subtree: true, childList: true, characterData: true });`;
+/** The checks that follow in the long form. */
+export const LONG_CHECKS: Readonly<Record<string, Check>> = {
+  async "an answer survives the shutdown of the node that serves the page"(stage, page) {
+    await stage.kill(...stage.nodes.keys()); // their model cannot be held
+    await stage.start();
+    await stage.start();
+    const { other } = await beginCountOnTwoNodes(stage, page);
+    await stage.end(other, "SIGTERM");
+    await finishCount(stage.model, page);
+  },
+
+  async "a conversation of more than a megabyte still gets answers, and is shown in pages"(
+    stage,
+    page,
+  ) {
+    const text = `hello ${"語".repeat(7_000)}`; // 21 KB
+    for (let n = 0; n < 51; n++) {
+      const messages = [{ id: `q${n}`, role: "user", parts: [{ type: "text", text }] }];
+      const body = { id: "long", trigger: "submit-message", messages };
+      const response = await request(stage, "fay", "POST", "", body);
+      assert.match(await response.text(), /scripted[^]*"type":"finish"/);
+    }
+    await using tab = await page.context().newPage();
+    await tab.goto(`${stage.url}/?user=fay#long`);
+    await tab.getByText("Show earlier").click();
+    await eventually(async () => await tab.locator("article").count() === 102, PATIENT);
+  },
+};
 
 function run(program: string, args: string[]) {
   return promisify(execFile)(program, args, { timeout: PATIENT.timeoutMs });
 }
 
+/** Asks with the caller in Python, which approves one call. */
 function ask(stage: Stage, user: string, question: string) {
   const script = fileURLToPath(new URL("ask.py", EXAMPLE));
-  return run("python3", [script, question, "--url", stage.url, "--user", user]);
+  const asking = run("python3", [script, question, "--url", stage.url, "--user", user]);
+  asking.child.stdin?.end("y\n");
+  return asking;
 }
 
-function lastAnswer(page: Page) {
-  return page.locator("article:last-of-type.assistant");
+function request(stage: Stage, user: string, method: string, path: string, body?: object) {
+  const headers = { authorization: `Bearer ${user}`, "content-type": "application/json" };
+  return fetch(`${stage.url}/api/chat${path}`, { method, headers, body: JSON.stringify(body) });
 }
 
-async function ready(page: Page): Promise<void> {
-  await page.locator("main[data-status=ready]").waitFor();
+function chatIdOf(page: Page): string {
+  return new URL(page.url()).hash.slice(1);
 }
 
-async function say(page: Page, text: string): Promise<void> {
+async function listed(page: Page, titles: string[]): Promise<void> {
+  const shown = () => page.locator("nav li span").allTextContents();
+  await eventually(async () => `${await shown()}` === `${titles}`, {
+    ...PATIENT,
+    what: `${titles}`,
+  });
+}
+
+async function assertSameAfterReload(page: Page): Promise<void> {
   await ready(page);
-  const count = await page.locator("article").count();
-  await page.getByLabel("Message").fill(text);
-  await page.keyboard.press("Enter");
-  await page.locator("article").nth(count + 1).waitFor({ state: "attached" });
+  const shown = await page.locator("article").allTextContents();
+  await reload(page);
+  assert.deepEqual(await page.locator("article").allTextContents(), shown);
 }
 
-async function beginCount(stage: Stage, page: Page): Promise<void> {
-  stage.hold();
-  await say(page, "count 20");
+/** Begins an answer, and lets the page read it from the node that does not call the model. */
+async function beginCountOnTwoNodes(stage: Stage, page: Page) {
+  await beginCount(stage.model, page);
+  const writer = stage.model.calls.at(-1)!.node;
+  const other = [...stage.nodes.keys()].find((node) => node !== writer)!;
+  stage.routeTo(other);
+  await page.reload();
   await midAnswer(page);
-}
-
-async function midAnswer(page: Page): Promise<void> {
-  await lastAnswer(page).getByText(" 1 2 3").waitFor();
-  assert.equal(await page.locator("main").getAttribute("data-status"), "streaming");
-}
-
-async function finishCount(stage: Stage, page: Page): Promise<void> {
-  stage.release();
-  await ready(page);
-  const whole = new RegExp(`^I am a scripted model in process \\d+\\.\\D+${COUNT}$`);
-  assert.match(`${await lastAnswer(page).textContent()}`, whole);
+  return { writer, other };
 }
 
 function emails(stage: Stage, to: string): string[] {

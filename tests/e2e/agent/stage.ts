@@ -6,18 +6,15 @@
  */
 
 import { once } from "node:events";
-import { type AddressInfo, connect, createServer } from "node:net";
-import { scriptedModel } from "../../../examples/agent/scripted_model.ts";
+import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import {
   ChildProcess,
   type Runtime,
   runtimeCommand,
 } from "../../../lib/testing/processes/child_process.ts";
+import { ModelServer } from "./model_server.ts";
 
 export const EXAMPLE: URL = new URL("../../../examples/agent/", import.meta.url);
-
-/** An answer that is held stops after this many words. */
-const WORDS_BEFORE_HOLD = 30;
 
 interface Node {
   readonly child: ChildProcess;
@@ -29,24 +26,23 @@ export class Stage implements AsyncDisposable {
   readonly nodes: Map<number, Node> = new Map();
   /** All that the nodes have printed. */
   readonly lines: string[] = [];
-  /** For each call of the model, the number of its node and whether it was aborted. */
-  readonly modelCalls: { readonly node: number; isAborted: boolean }[] = [];
+  readonly model: ModelServer = new ModelServer();
   readonly #runtime: Runtime;
   readonly #storage: string;
+  readonly #clients = new Set<Socket>();
   readonly #balancer = createServer((client) => {
-    const node = [...this.nodes.values()][this.#connections++ % this.nodes.size];
+    this.#clients.add(client);
+    client.once("close", () => this.#clients.delete(client));
+    const node = this.nodes.get(this.#preferred) ??
+      [...this.nodes.values()][this.#connections++ % this.nodes.size];
     const server = node && connect(node.port, "127.0.0.1");
     if (server === undefined) return void client.destroy();
     for (const [from, to] of [[client, server], [server, client]] as const) {
       from.setNoDelay().on("error", () => to.destroy()).pipe(to);
     }
   });
-  readonly #model = Deno.serve(
-    { hostname: "127.0.0.1", port: 0, onListen() {} },
-    (request) => this.#answer(request),
-  );
-  #hold: PromiseWithResolvers<void> | undefined = undefined;
   #connections = 0;
+  #preferred = 0;
   #started = 0;
 
   constructor(runtime: Runtime, storage: string) {
@@ -68,7 +64,7 @@ export class Stage implements AsyncDisposable {
     const number = ++this.#started;
     const args = [...this.nodes.values()].flatMap(({ port }) => ["--join", `127.0.0.1:${port}`]);
     if (model === "model server") {
-      args.push("--model-url", `http://127.0.0.1:${this.#model.addr.port}/${number}`);
+      args.push("--model-url", this.model.urlFor(number));
     }
     const ready = Promise.withResolvers<number>();
     const child = new ChildProcess({
@@ -86,57 +82,27 @@ export class Stage implements AsyncDisposable {
     this.nodes.set(number, { child, port: await ready.promise });
   }
 
+  /** Cuts all connections, and sends new ones to this node for as long as it lives. */
+  routeTo(number: number): void {
+    this.#preferred = number;
+    for (const client of this.#clients) client.destroy(new Error("The balancer has a new route"));
+  }
+
   /** Ends nodes as `kill -9` does. */
   async kill(...numbers: number[]): Promise<void> {
-    await Promise.all(numbers.map(async (number) => {
-      const { child } = this.nodes.get(number)!;
-      this.nodes.delete(number);
-      child.signal("SIGKILL");
-      await child.ended;
-    }));
+    await Promise.all(numbers.map((number) => this.end(number, "SIGKILL")));
   }
 
-  /** Lets long answers stop in the middle until {@link release}. */
-  hold(): void {
-    this.#hold = Promise.withResolvers();
-  }
-
-  release(): void {
-    this.#hold?.resolve();
+  async end(number: number, signal: "SIGKILL" | "SIGTERM"): Promise<void> {
+    const { child } = this.nodes.get(number)!;
+    this.nodes.delete(number);
+    child.signal(signal);
+    await child.ended;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    this.release();
     await this.kill(...this.nodes.keys());
     this.#balancer.close();
-    await this.#model.shutdown();
+    await this.model[Symbol.asyncDispose]();
   }
-
-  async #answer(request: Request): Promise<Response> {
-    const call = { node: parseInt(new URL(request.url).pathname.slice(1)), isAborted: false };
-    this.modelCalls.push(call);
-    const text = await request.text();
-    if (text.includes("overflow")) return refusal(400, "it exceeds the available context size");
-    if (/"forbidden"}]/.test(text)) return refusal(401, "wrong key sk-secret");
-    const copy = new Request(request.url, { method: "POST", body: text });
-    const reader = (await scriptedModel(copy)).body!.getReader();
-    let words = 0;
-    const body = new ReadableStream({
-      pull: async (controller) => {
-        if (++words > WORDS_BEFORE_HOLD) await this.#hold?.promise;
-        const { done, value } = await reader.read();
-        if (done) controller.close();
-        else controller.enqueue(value);
-      },
-      cancel() {
-        call.isAborted = true;
-        return reader.cancel();
-      },
-    });
-    return new Response(body, { headers: { "content-type": "text/event-stream" } });
-  }
-}
-
-function refusal(status: number, message: string): Response {
-  return Response.json({ error: { message } }, { status });
 }

@@ -1,0 +1,94 @@
+/** The page: the user's chats, and the one whose id follows the `#` of the address. */
+
+import { generateId, type UIMessage } from "ai";
+import { useEffect, useState, useSyncExternalStore } from "react";
+import { createRoot } from "react-dom/client";
+import * as api from "./api.ts";
+import { Conversation } from "./conversation.tsx";
+import { textOf } from "./message.tsx";
+
+const TIME = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "short" });
+
+function App() {
+  const id = useSyncExternalStore(onHashChange, () => location.hash.slice(1));
+  const [chats, setChats] = useState<api.ChatRow[]>([]);
+  const [loaded, setLoaded] = useState<{ id: string; messages: UIMessage[] }>();
+  const [error, setError] = useState<Error>();
+
+  useEffect(() => {
+    if (id === "") return location.replace(`#${generateId()}`);
+    let isOpen = true;
+    api.loadMessages(id).then((messages) => isOpen && setLoaded({ id, messages }), setError);
+    return () => {
+      isOpen = false;
+      setLoaded(undefined);
+      setError(undefined);
+    };
+  }, [id]);
+
+  /** The server lists only ids and times, so the browser remembers a title for each chat. */
+  function onChange([first]: UIMessage[]) {
+    if (first) localStorage.setItem(titleKey(id), textOf(first).slice(0, 80));
+    api.listChats().then(setChats, setError);
+  }
+
+  async function remove(chatId: string) {
+    if (!confirm("Delete this chat?")) return;
+    await api.deleteChat(chatId);
+    localStorage.removeItem(titleKey(chatId));
+    if (chatId === id) location.replace("#");
+    setChats(await api.listChats());
+  }
+
+  return (
+    <>
+      <nav aria-label="Chats">
+        <h1>
+          Agent <small>{api.user}</small>
+        </h1>
+        <a className="button" href="#">New chat</a>
+        <ul>
+          {chats.map((chat) => (
+            <li key={chat.id} aria-current={chat.id === id}>
+              <a href={`#${chat.id}`}>
+                <span>{localStorage.getItem(titleKey(chat.id)) || "Chat"}</span>
+                <small>{TIME.format(chat.updatedAt)}</small>
+              </a>
+              <button
+                type="button"
+                className="quiet"
+                aria-label="Delete"
+                onClick={() => remove(chat.id).catch(setError)}
+              >
+                ×
+              </button>
+            </li>
+          ))}
+        </ul>
+      </nav>
+      <section>
+        {error && <p role="alert">{error.message}</p>}
+        {loaded?.id === id && (
+          <Conversation
+            key={id}
+            id={id}
+            stored={loaded.messages}
+            onChange={onChange}
+            onError={setError}
+          />
+        )}
+      </section>
+    </>
+  );
+}
+
+function titleKey(id: string) {
+  return `title/${api.user}/${id}`;
+}
+
+function onHashChange(listener: () => void) {
+  addEventListener("hashchange", listener);
+  return () => removeEventListener("hashchange", listener);
+}
+
+createRoot(document.getElementById("app")!).render(<App />);

@@ -1,0 +1,64 @@
+/** The scripted model of the agent example as a server, whose answers a check can hold. */
+
+import { scriptedModel } from "../../../examples/agent/scripted_model.ts";
+
+/** An answer that is held stops after this many words. */
+const WORDS_BEFORE_HOLD = 30;
+const WORD_MS = 5;
+
+export class ModelServer implements AsyncDisposable {
+  /** For each call of the model, the number of its node and whether it was aborted. */
+  readonly calls: { readonly node: number; isAborted: boolean }[] = [];
+  readonly #server = Deno.serve(
+    { hostname: "127.0.0.1", port: 0, onListen() {} },
+    (request) => this.#answer(request),
+  );
+  #hold: PromiseWithResolvers<void> | undefined = undefined;
+
+  /** The base URL under which calls are recorded as those of this node. */
+  urlFor(node: number): string {
+    return `http://127.0.0.1:${this.#server.addr.port}/${node}`;
+  }
+
+  /** Lets long answers stop in the middle until {@link release}. */
+  hold(): void {
+    this.#hold = Promise.withResolvers();
+  }
+
+  release(): void {
+    this.#hold?.resolve();
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.release();
+    await this.#server.shutdown();
+  }
+
+  async #answer(request: Request): Promise<Response> {
+    const call = { node: parseInt(new URL(request.url).pathname.slice(1)), isAborted: false };
+    this.calls.push(call);
+    const text = await request.text();
+    if (text.includes("overflow")) return refusal(400, "it exceeds the available context size");
+    if (/"forbidden"}]/.test(text)) return refusal(401, "wrong key sk-secret");
+    const copy = new Request(request.url, { method: "POST", body: text });
+    const reader = (await scriptedModel(copy, WORD_MS)).body!.getReader();
+    let words = 0;
+    const body = new ReadableStream({
+      pull: async (controller) => {
+        if (++words > WORDS_BEFORE_HOLD) await this.#hold?.promise;
+        const { done, value } = await reader.read();
+        if (done) controller.close();
+        else controller.enqueue(value);
+      },
+      cancel() {
+        call.isAborted = true;
+        return reader.cancel();
+      },
+    });
+    return new Response(body, { headers: { "content-type": "text/event-stream" } });
+  }
+}
+
+function refusal(status: number, message: string): Response {
+  return Response.json({ error: { message } }, { status });
+}
