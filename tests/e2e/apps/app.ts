@@ -86,6 +86,10 @@ export class App {
     this.#port = port;
   }
 
+  get url(): string {
+    return `http://127.0.0.1:${this.#port}`;
+  }
+
   /** The page's command for a mode. */
   command(mode: "development" | "build" | "production"): string {
     return commandOf(this.#recipe.heading, mode);

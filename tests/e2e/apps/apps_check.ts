@@ -2,7 +2,7 @@
  * Builds the apps of docs/apps.md from its code blocks and `npm pack`, and edits and stops them.
  *
  * The short form leaves out Next.js, SvelteKit, vitest and `deno serve`.
- * Needs npm, git and POSIX signals.
+ * Needs npm, git and POSIX signals, and the long form Chromium.
  *
  * @module
  */
@@ -12,21 +12,27 @@ import { existsSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
 import process from "node:process";
 import { setTimeout } from "node:timers/promises";
+import { skip } from "../../harness.ts";
 import { groupWith } from "../../tools/check_groups.ts";
 import { temporaryFolder } from "../../tools/temporary_folder.ts";
 import { isLong } from "../../tools/test_length.ts";
+import { whyNoChromium } from "../browser/shared_browser.ts";
 import type { Project } from "../install/project.ts";
 import { NODE, Sources } from "../install/sources.ts";
 import { App, clear, commandOn, type Recipe, type Runtime, type Work } from "./app.ts";
+import { assertChats } from "./next_chat.ts";
 import { commandOf, filesOf, replaced, SHOP } from "./page.ts";
 import type { Server } from "./server.ts";
 
 const FRAMEWORKS = {
+  "@ai-sdk/openai-compatible": "3.0.103",
+  "@ai-sdk/react": "4.0.192",
   "@sveltejs/adapter-node": "6.0.6",
   "@sveltejs/kit": "3.7.0",
   "@sveltejs/vite-plugin-svelte": "7.4.0",
   "@types/node": "26.6.12",
   "@types/react": "19.3.4",
+  "ai": "7.1.5",
   "next": "16.5.3",
   "react": "19.3.1",
   "react-dom": "19.3.1",
@@ -82,6 +88,7 @@ if (isLong) {
   for (const runtime of ["Node", "Bun", "Deno"] as const) {
     checkRecipe(NEXT, runtime);
     checkRecipe(SVELTEKIT, runtime);
+    checkChat(runtime);
   }
 }
 
@@ -108,6 +115,12 @@ function checkRecipe(recipe: Recipe, runtime: Runtime): void {
     await assertFailsToStart(app);
     if (recipe === NEXT && runtime === "Node") await assertNextStartCutsSteps(app);
   });
+}
+
+function checkChat(runtime: Runtime): void {
+  const name = `a chat in Next.js on ${runtime} keeps its text at a reload, a kill and a stop`;
+  if (whyNoChromium !== undefined) return skip(name, whyNoChromium);
+  check(name, async (project) => assertChats(await App.create(project, NEXT, runtime)));
 }
 
 function checkTests(runtime: Runtime): void {
