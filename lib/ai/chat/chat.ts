@@ -3,6 +3,8 @@
 import type * as ai from "ai";
 import { DEFAULT_BACKEND, entity, servicesOf } from "../../entity/entity.ts";
 import type { EntityClass } from "../../entity/entity_types.ts";
+import { isPulsingError } from "../../errors.ts";
+import { HttpError } from "../../http/http_error.ts";
 import {
   anything,
   callback,
@@ -25,7 +27,7 @@ import type { Chat, ChatAnswer, ChatInput, ChatOptions } from "./chat_types.ts";
 import { type ChatParts, Conversation } from "./conversation.ts";
 import { toModelMessages, withModelOutputs, withoutModelOutputs } from "./model_outputs.ts";
 import { CHAT_ID, USER } from "./posted_message.ts";
-import { serve } from "./routes.ts";
+import { refusal, serve } from "./routes.ts";
 import { UserChat } from "./user_chat.ts";
 
 /** @internal `deno doc` would otherwise ask for the type of the SDK to be exported. */
@@ -99,8 +101,14 @@ export function chat<Tools extends ToolSet>(
     workflow: runs,
     async fetch(request, given) {
       checkOptions("fetch", given, { user: anything, system: anything });
-      const services = servicesOf(given?.system, storage.system);
-      return await serve(request, given?.user, { parts, services, path, maxBodyBytes });
+      try {
+        const services = servicesOf(given?.system, storage.system);
+        return await serve(request, given?.user, { parts, services, path, maxBodyBytes });
+      } catch (error) {
+        if (!isPulsingError(error, "not-initialized")) throw error;
+        // A page reconnects while its node shuts down, and must learn that it can try again.
+        return refusal(new HttpError(503, error.kind, error.message));
+      }
     },
     at(user, chatId, given = {}) {
       checkArgument("user", user, USER);

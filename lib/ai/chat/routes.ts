@@ -55,7 +55,7 @@ interface Visit extends Site {
 
 type Handlers = Readonly<Record<string, () => Promise<Response>>>;
 
-/** Answers a request. An error is plain text, since `useChat` makes the body its error's message. */
+/** Answers a request. */
 export async function serve(request: Request, user: unknown, site: Site): Promise<Response> {
   if (user && typeof user !== "string") checkOption("fetch", "user", user, USER);
   try {
@@ -65,11 +65,18 @@ export async function serve(request: Request, user: unknown, site: Site): Promis
     if (handler === undefined) throw wrongMethod(request.method, Object.keys(handlers));
     return await handler();
   } catch (error) {
-    const { status, message, headers } = httpErrorOf(error);
-    if (status >= 500) site.services.logger.error("a request of a chat has failed", { error });
-    const type = { "content-type": "text/plain; charset=utf-8" };
-    return new Response(message, { status, headers: { ...HEADERS, ...type, ...headers } });
+    const failure = httpErrorOf(error);
+    if (failure.status >= 500) {
+      site.services.logger.error("a request of a chat has failed", { error });
+    }
+    return refusal(failure);
   }
+}
+
+/** An error is plain text, since `useChat` makes the body its error's message. */
+export function refusal({ status, message, headers }: HttpError): Response {
+  const type = { "content-type": "text/plain; charset=utf-8" };
+  return new Response(message, { status, headers: { ...HEADERS, ...type, ...headers } });
 }
 
 function handlersOf(visit: Visit): Handlers {

@@ -2,6 +2,8 @@
 
 import assert from "node:assert/strict";
 import * as ai from "ai";
+import * as pul from "../../../mod.ts";
+import { chat } from "../../../lib/ai/mod.ts";
 import { test } from "../../harness.ts";
 import { never } from "../../workflow/rig.ts";
 import { agent, inputSchema, linesOf, question, Site } from "./site.ts";
@@ -149,4 +151,17 @@ test("older messages are read in pages", async () => {
   assert.deepEqual(linesOf(older), ["0", "re 0", "1", "re 1"]);
   assert.deepEqual(linesOf(await site.get(`/1?before=${older[1].id}`)), ["0"]);
   assert.deepEqual(await site.get(`/1?before=${older[0].id}`), []);
+});
+
+test("a chat responds with 503 while it has no running system", async () => {
+  await using Support = chat("unavailable", never);
+  async function statusOn(options?: { system: pul.ActorSystem }) {
+    const request = new Request("http://localhost/api/chat/1");
+    return (await Support.fetch(request, { user: "ann", ...options })).status;
+  }
+  const before = await statusOn();
+  const system = await pul.init({ storage: "memory", logger: pul.silentLogger });
+  const running = await statusOn().finally(() => pul.shutdown());
+  const after = [await statusOn(), await statusOn({ system })];
+  assert.deepEqual([before, running, ...after], [503, 200, 503, 503]);
 });
