@@ -10,7 +10,7 @@ export type Show = (chunk: UIMessageChunk) => Promise<void>;
 export class Steps {
   readonly run: WorkflowContext;
   readonly isEmitting: boolean;
-  readonly #pageTools: readonly string[];
+  readonly pageTools: readonly string[];
 
   constructor(
     run: WorkflowContext,
@@ -21,7 +21,7 @@ export class Steps {
   ) {
     this.run = run;
     this.isEmitting = isEmitting;
-    this.#pageTools = pageTools;
+    this.pageTools = pageTools;
   }
 
   /**
@@ -52,7 +52,7 @@ export class Steps {
     if (!this.isEmitting) return () => Promise.resolve();
     return (chunk) => {
       const isForPage = chunk.type === "tool-input-available" &&
-        this.#pageTools.includes(chunk.toolName);
+        this.pageTools.includes(chunk.toolName);
       return emit(isForPage ? { ...chunk, isForPage } : chunk);
     };
   }

@@ -106,7 +106,11 @@ async function admit(
     };
   }
   const isShown = stored.isValid || decision !== undefined; // otherwise it has been repaired
-  return { input, view: isShown ? view : { ...view, before: approvals.correctionOf(call) } };
+  if (isShown) return { input, view };
+  const before = approvals.correctionOf(call);
+  if (!steps.pageTools.includes(name)) return { input, view: { ...view, before } };
+  await steps.show(`${name}:input`, before); // the page needs the call in order to run it
+  return { input, view };
 }
 
 function relayOf({ run, isEmitting }: Steps): Steps | undefined {

@@ -206,3 +206,34 @@ test("a decision about an earlier answer leaves the later messages of the page a
   assert.deepEqual(page.lines, ["go", "mail approval-responded", "b", "re b"]);
   assert.deepEqual(await site.lines(), ["go", "mail output-error", "b", "re b"]);
 });
+
+test("the page runs a call that repairToolCall has mended", async () => {
+  const repairToolCall = ({ toolCall }: { toolCall: object }) => ({
+    ...toolCall,
+    toolName: "zone",
+  });
+  await using site = await Site.start(calling(["Zone"], { repairToolCall }));
+  const page = await site.open({ zone: "Oslo" });
+  void page.sendMessage({ text: "go" });
+  await site.cluster.advance(1_000);
+  assert.deepEqual(page.called, ["zone"]);
+  assert.deepEqual(page.lines, ["go", "zone output-available|Oslo"]);
+  assert.deepEqual(await site.lines(), page.lines);
+});
+
+test("the page decides about the calls of a sub-agent", async () => {
+  await using site = await Site.start((run, { messages }) => {
+    async function execute() {
+      const settings = durable(run, { model: calling(["mail"]).model, tools: TOOLS });
+      return (await ai.generateText({ ...settings, messages, stopWhen: ai.isStepCount(2) })).text;
+    }
+    const tools = { sub: ai.tool({ inputSchema, execute }) };
+    const settings = durable(run, { model: calling(["sub"]).model, tools, inWorkflow: ["sub"] });
+    return ai.streamText({ ...settings, messages, stopWhen: ai.isStepCount(2) });
+  });
+  const page = await site.open();
+  await page.sendMessage({ text: "go" });
+  await page.decide(true);
+  await until(site, page, "sent");
+  assert.deepEqual(await site.lines(), page.lines);
+});
