@@ -81,6 +81,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/client/chat/shown_chunks.ts",
     ...["lib/system", "lib/http/http_error.ts", "lib/http/request_body.ts"],
     ...["lib/entity/entity.ts", "lib/entity/entity_types.ts", "lib/entity/stored_collections.ts"],
+    "lib/entity/key.ts",
     "lib/workflow/workflow.ts",
   ],
   "lib/gateway": [

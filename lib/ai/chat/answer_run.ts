@@ -9,13 +9,22 @@ import type { ChatInput } from "./chat_types.ts";
 
 export type AnswerRun = WorkflowRun<[ChatInput], UIMessage>;
 
+/** How many of a run's newest steps are searched for waits that are not the user's. */
+export const SEARCHED_STEPS = 256;
+
 /** Whether a run has ended, or does not exist. */
 export function hasEnded({ state }: RunStatus): boolean {
   return state !== "queued" && state !== "running" && state !== "waiting";
 }
 
-/** Whether a run executes no step, and waits for an approval or for a tool of the page. */
-export function waitsForUser({ state, waitingFor }: RunStatus): boolean {
+/** Whether a run is paused and stopped. It saves its text when its code fits again. */
+export function isGivenUp({ paused, cancelledAt }: RunStatus): boolean {
+  return paused !== undefined && cancelledAt !== undefined;
+}
+
+/** Whether a run has no step or child at work, and waits for an approval or a tool of the page. */
+export function waitsForUser({ state, waitingFor, steps }: RunStatus): boolean {
+  if (steps.some(({ kind, endedAt }) => kind === "child" && endedAt === undefined)) return false;
   return state === "waiting" && waitingFor.some(isEventOfUser);
 }
 

@@ -26,12 +26,16 @@ import { ChatList } from "./chat_list.ts";
 import type { Chat, ChatAnswer, ChatInput, ChatOptions } from "./chat_types.ts";
 import { type ChatParts, Conversation } from "./conversation.ts";
 import { toModelMessages, withModelOutputs, withoutModelOutputs } from "./model_outputs.ts";
+import { persistently } from "./node_calls.ts";
 import { CHAT_ID, USER } from "./posted_message.ts";
 import { refusal, serve } from "./routes.ts";
 import { UserChat } from "./user_chat.ts";
 
 /** @internal `deno doc` would otherwise ask for the type of the SDK to be exported. */
 type ToolSet = ai.ToolSet;
+
+/** The page learns of an answer's end from its run, on another replica a second late. */
+const SHORTEST_KEEP_MS = 5_000;
 
 const PATH = check<string>('a path that begins with "/"', (one) => isText(one) && one[0] === "/");
 
@@ -83,7 +87,8 @@ export function chat<Tools extends ToolSet>(
   const { version: _version, keepMs: _keepMs, concurrency: _limits, ...storage } = workflowOptions;
 
   const body = (run: WorkflowContext, input: ChatInput) => answerIn(run, input, { answer, parts });
-  const runs = workflow(name, body, workflowOptions);
+  const keepMs = Math.max(read.keepMs, SHORTEST_KEEP_MS);
+  const runs = workflow(name, body, { ...workflowOptions, keepMs });
   const lists = entity(onDisk(ChatList), { ...storage, name: `chats-${name}`, readOnly: ["list"] });
   class OwnConversation extends Conversation {
     constructor() {
@@ -142,9 +147,10 @@ async function answerIn<Tools extends ToolSet>(
     );
   }
   return await readAnswer(run, result, {
-    async save(message) {
+    async save(message, { signal }) {
       const stored = await withModelOutputs(message, page.tools ?? {});
-      await parts.conversations.at([user, chatId]).save(stored);
+      const conversation = parts.conversations.at([user, chatId]);
+      await persistently(servicesOf(undefined), () => conversation.save(stored), signal);
     },
   });
 }

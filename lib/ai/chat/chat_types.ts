@@ -65,7 +65,7 @@ export interface ChatOptions extends WorkflowOptions<[ChatInput]> {
    */
   readonly maxBodyBytes?: number;
   /**
-   * Milliseconds after which the run of an answer is deleted. Its message stays.
+   * Milliseconds after which the run of an answer is deleted, but at least 5 s. Its message stays.
    *
    * @default 604_800_000 (7 days)
    */

@@ -10,14 +10,22 @@
  */
 
 import type { UIMessage } from "ai";
-import { servicesOf } from "../../entity/entity.ts";
+import { entity, servicesOf } from "../../entity/entity.ts";
 import type { Entities, EntityProxy } from "../../entity/entity_types.ts";
+import { WORKFLOW_PREFIX } from "../../entity/key.ts";
 import { type StoredMap, storedMap } from "../../entity/stored_collections.ts";
 import { type ErrorKind, isPulsingError } from "../../errors.ts";
 import { context } from "../../system/global.ts";
 import type { Workflows } from "../../workflow/workflow_types.ts";
+import { Backoff } from "../../world/backoff.ts";
 import { isSameData } from "../plain_data.ts";
-import { type AnswerRun, failureText, hasEnded, waitsForUser } from "./answer_run.ts";
+import {
+  type AnswerRun,
+  failureText,
+  hasEnded,
+  SEARCHED_STEPS,
+  waitsForUser,
+} from "./answer_run.ts";
 import type { ChatList } from "./chat_list.ts";
 import type { ChatInput } from "./chat_types.ts";
 import type { Turn } from "./history.ts";
@@ -28,8 +36,8 @@ import { type PlacedTurn, Transcript } from "./transcript.ts";
 export const MAX_OPEN_ANSWERS = 16;
 /** How many runs one call deletes, so that other calls get their turn. */
 const DELETED_AT_ONCE = 64;
-/** When a run is looked at again: just after its answer is saved, usually, and while it is paused. */
-const CHECK_AFTER_MS = { saved: 20, usual: 1_000, paused: 10_000 };
+/** When a run is looked at again: just after a change, usually, and while it cannot go on. */
+const CHECK_AFTER_MS = { soon: 20, usual: 1_000, stuck: 10_000 };
 /** The kinds with which a run refuses to start for good. */
 const REFUSALS: readonly ErrorKind[] = [
   "limit-exceeded",
@@ -80,6 +88,7 @@ export class Conversation {
   /** The ids of the removed answers whose runs have yet to be deleted. */
   removedRuns: StoredMap<true> = storedMap();
   readonly #transcript = new Transcript(this);
+  readonly #pauses = new Backoff(CHECK_AFTER_MS.soon, CHECK_AFTER_MS.stuck);
   readonly #parts: ChatParts;
 
   constructor(parts: ChatParts) {
@@ -122,7 +131,7 @@ export class Conversation {
     this.state.open.push({ id: answerId, phase: "queued" });
     this.state.lastAnswerId = answerId;
     this.state.unlistedAt = servicesOf(undefined).clock.wallTime();
-    await this.#advanceAfter(CHECK_AFTER_MS.usual);
+    await this.#onChange();
     return { answerId };
   }
 
@@ -132,7 +141,7 @@ export class Conversation {
     const [first] = this.state.open;
     if (first?.id !== answer.id) return;
     first.phase = "saved";
-    await this.#advanceAfter(CHECK_AFTER_MS.saved);
+    await this.#onChange(CHECK_AFTER_MS.soon);
   }
 
   async stop(): Promise<void> {
@@ -140,7 +149,7 @@ export class Conversation {
     if (ids.length === 0) return;
     if (this.state.open.length === 0) this.state.open = ids.map((id) => ({ id, phase: "started" }));
     this.#stop(ids);
-    await this.#advanceAfter(CHECK_AFTER_MS.usual);
+    await this.#onChange();
   }
 
   /** Removes all messages. The entity deletes itself after their runs. */
@@ -149,7 +158,7 @@ export class Conversation {
     await this.#removeFrom(0);
     this.state.lastAnswerId = undefined;
     this.state.unlistedAt = servicesOf(undefined).clock.wallTime();
-    await this.#advanceAfter(CHECK_AFTER_MS.usual);
+    await this.#onChange();
   }
 
   /** Does what is due. Resolves with whether a run has yet to end after a stop, or to be deleted. */
@@ -160,8 +169,9 @@ export class Conversation {
     const deletedCount = await this.#deleteRuns();
     const { open: [first], hasRemovedRuns } = this.state;
     if (deletedCount > 0 && hasRemovedRuns) await this.#advanceAfter(0);
-    else if (checkAfterMs !== undefined) await this.#advanceAfter(checkAfterMs);
-    else if (wasCleared) context().delete();
+    else if (checkAfterMs < Infinity || hasRemovedRuns) {
+      await this.#advanceAfter(Math.min(this.#pauses.next(), checkAfterMs));
+    } else if (wasCleared) context().delete();
     else context().unschedule("advance");
     return hasRemovedRuns || (first !== undefined && first.phase !== "started");
   }
@@ -187,13 +197,13 @@ export class Conversation {
     this.bodies.delete(id);
   }
 
-  /** Closes the answers that have ended, and starts the next. Returns when to look again, if ever. */
-  async #advanceAnswers(): Promise<number | undefined> {
+  /** Closes the answers that have ended, and starts the next. Returns the longest time to wait. */
+  async #advanceAnswers(): Promise<number> {
     const [first, next] = this.state.open;
-    if (first === undefined) return undefined;
+    if (first === undefined) return Infinity;
     if (first.phase === "queued") await this.#start(first);
     const run = this.#runOf(first.id);
-    const status = await run.status({ lastSteps: 0 });
+    const status = await run.status({ lastSteps: next === undefined ? 0 : SEARCHED_STEPS });
     if (next !== undefined && waitsForUser(status)) first.phase = "stopping";
     const isStopping = first.phase === "stopping";
     if (isStopping && !hasEnded(status)) await run.cancel();
@@ -205,8 +215,8 @@ export class Conversation {
       this.#close(first);
       return await this.#advanceAnswers();
     }
-    if (first.phase === "started" && next === undefined) return undefined;
-    if (status.paused) return CHECK_AFTER_MS.paused;
+    if (first.phase === "started" && next === undefined) return Infinity;
+    if (status.paused) return CHECK_AFTER_MS.stuck;
     return CHECK_AFTER_MS.usual;
   }
 
@@ -240,10 +250,20 @@ export class Conversation {
     const entries = this.removedRuns.entries({ limit: DELETED_AT_ONCE });
     const ids = await Array.fromAsync(entries, ([id]) => id);
     const ended = ids.filter((id) => id !== this.state.open[0]?.id);
-    await Promise.all(ended.map((id) => this.#runOf(id).$delete()));
-    for (const id of ended) this.removedRuns.delete(id);
-    this.state.hasRemovedRuns = ids.length === DELETED_AT_ONCE || ended.length < ids.length;
-    return ended.length;
+    // A run refuses while it owes a child a message. Its handle would then try for a minute.
+    const runs = entity(WORKFLOW_PREFIX + this.#parts.runs.name);
+    const results = await Promise.allSettled(ended.map(async (id) => {
+      await runs.at([...context().key, id]).$delete();
+      this.removedRuns.delete(id);
+    }));
+    const { length } = results.filter(({ status }) => status === "fulfilled");
+    this.state.hasRemovedRuns = ids.length === DELETED_AT_ONCE || length < ids.length;
+    return length;
+  }
+
+  #onChange(afterMs: number = CHECK_AFTER_MS.usual): Promise<void> {
+    this.#pauses.reset();
+    return this.#advanceAfter(afterMs);
   }
 
   #advanceAfter(afterMs: number): Promise<void> {

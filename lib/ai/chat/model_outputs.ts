@@ -9,6 +9,7 @@
 
 import * as ai from "ai";
 import { fromStored, toStored } from "../model_parts.ts";
+import { toJson } from "./history.ts";
 
 type ModelOutput = ai.ToolResultPart["output"];
 
@@ -53,9 +54,12 @@ export async function toModelMessages(messages: ai.UIMessage[]): Promise<ai.Mode
   const converted = messages.map((message) => {
     const tools: ai.ToolSet = {};
     const parts = message.parts.map((part) => {
-      if (!ai.isToolUIPart(part) || !("modelOutput" in part)) return part;
+      if (!ai.isToolUIPart(part)) return part;
+      const { modelOutput, ...shown } = Object(part);
+      const call = JSON.parse(toJson(shown)); // the SDK throws at a bigint
+      if (modelOutput === undefined) return call;
       tools[ai.getToolName(part)] = AS_STORED;
-      return { ...Object(part), output: part.modelOutput };
+      return { ...call, output: modelOutput };
     });
     return ai.convertToModelMessages([{ ...message, parts }], { tools });
   });

@@ -1,21 +1,45 @@
 /** How the routes of a chat call its entities from their node. */
 
-import { isLostCall, repeated } from "../../client/chat/answer_stream.ts";
 import type { EntityAtOptions } from "../../entity/entity_types.ts";
+import { isPulsingError } from "../../errors.ts";
 import { effectOfFailedCall } from "../../failed_calls.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
-import { machineOf } from "../../world/clock.ts";
+import { backoffMs } from "../../world/backoff.ts";
+import { machineOf, sleep } from "../../world/clock.ts";
+
+/** Their pauses take 5 s together. Bun closes a silent connection after 10 s. */
+const REPEATS = 7;
+const FIRST_PAUSE_MS = 40;
+const LONGEST_PAUSE_MS = 2_560;
 
 /** The options of `at` with which this node sends the calls. */
 export function systemOf({ system }: ServiceHost): EntityAtOptions {
   return { system: system as ActorSystem }; // the system of a node is always one
 }
 
-/** Repeats a call that a crash, a move, a delete or another replica has interrupted. */
-export function persistently<T>(services: ServiceHost, call: () => Promise<T>): Promise<T> {
-  const isLost = (error: unknown) => isLostCall(error) || effectOfFailedCall(error) !== undefined;
-  return asOneWait(services, () => repeated(services.clock, call, isLost));
+/**
+ * Repeats a call that a crash, a move, an outage, a delete or another replica has interrupted.
+ *
+ * @param signal Lets it go on beyond a few seconds, until that aborts or the node shuts down.
+ */
+export function persistently<T>(
+  services: ServiceHost,
+  call: () => Promise<T>,
+  signal?: AbortSignal,
+): Promise<T> {
+  return asOneWait(services, async () => {
+    for (let count = 0;; count++) {
+      try {
+        return await call();
+      } catch (error) {
+        const isLost = isPulsingError(error) && (error.retryable || effectOfFailedCall(error));
+        const isOver = signal === undefined ? count === REPEATS : services.draining.aborted;
+        if (!isLost || isOver) throw error;
+      }
+      await sleep(services.clock, backoffMs(FIRST_PAUSE_MS, LONGEST_PAUSE_MS, count), signal);
+    }
+  });
 }
 
 /** Lets the simulator move its clock while a test awaits work that has pauses. */

@@ -4,29 +4,15 @@ import { whileSilent } from "../../client/chat/answer_stream.ts";
 import { type Chunk, ShownChunks } from "../../client/chat/shown_chunks.ts";
 import type { RunStatus } from "../../workflow/workflow_types.ts";
 import { NO_RESULT } from "../answer_message.ts";
-import { type AnswerRun, failureText, hasEnded } from "./answer_run.ts";
+import { type AnswerRun, failureText, hasEnded, isGivenUp, SEARCHED_STEPS } from "./answer_run.ts";
 import { persistently } from "./node_calls.ts";
 import { PageCalls } from "./page_calls.ts";
 import type { Continuation } from "./posted_message.ts";
 import type { UserChat } from "./user_chat.ts";
 
-/** How many of a run's newest steps are searched for waits that are not the user's. */
-const SEARCHED_STEPS = 256;
-
 const FINISH: Chunk = { type: "finish" };
 /** Keeps `sendAutomaticallyWhen` from posting an answer that cannot go on. */
-const FINISH_FOR_GOOD: Chunk = { type: "finish", finishReason: "interrupted" };
-
-/** The chunks of one response. */
-export type ChunkSource = Pick<PageStream, "read" | "close">;
-
-/** Leaves the page's message as it is. */
-export const NOTHING_MORE: ChunkSource = {
-  async *read() {
-    yield [FINISH_FOR_GOOD];
-  },
-  close() {},
-};
+export const FINISH_FOR_GOOD: Chunk = { type: "finish", finishReason: "interrupted" };
 
 /** One response to a page. */
 export class PageStream {
@@ -73,7 +59,7 @@ export class PageStream {
       if (status.state === "not-started") yield await this.#withoutRun();
       else yield* this.#follow(status.outputLength);
     } catch (error) {
-      if (!this.#reading.signal.aborted) yield await this.#afterFailure(error);
+      yield this.#reading.signal.aborted ? this.#stopped() : await this.#afterFailure(error);
     } finally {
       this.close();
     }
@@ -82,6 +68,11 @@ export class PageStream {
   /** Ends the reading, but not the answer. */
   close(): void {
     this.#reading.abort();
+  }
+
+  /** Ends a silent stream whose run will not end soon. No output tells of that. Never rejects. */
+  async closeIfGivenUp(): Promise<void> {
+    if (await this.#run.status({ lastSteps: 0 }).then(isGivenUp, () => false)) this.close();
   }
 
   async *#follow(storedCount: number): AsyncGenerator<Chunk[]> {
@@ -132,12 +123,16 @@ export class PageStream {
       const errorText = await this.#run.result().then(failureText, failureText);
       return [...closing, { type: "error", errorText }];
     }
-    if (state !== "done") return [...closing, { type: "abort" }, FINISH_FOR_GOOD];
+    if (state !== "done") return this.#stopped();
     const endsWithCall = [...lastStep, ...closing].some(({ type, providerExecuted }) =>
       type.startsWith("tool-output-") && !providerExecuted
     );
     const wasOver = this.#continued !== undefined && hasEnded(this.#continued.status);
     return [...closing, endsWithCall || wasOver ? FINISH_FOR_GOOD : FINISH];
+  }
+
+  #stopped(): Chunk[] {
+    return [...closingOf(this.#shown.rewrite()), { type: "abort" }, FINISH_FOR_GOOD];
   }
 
   /** The answer was stopped or refused before its start, or its run has been deleted since. */
@@ -156,7 +151,7 @@ export class PageStream {
 
   async #afterFailure(error: unknown): Promise<Chunk[]> {
     const status = await this.#status().catch(() => undefined);
-    if (status?.state === "not-started") return [{ type: "abort" }, FINISH_FOR_GOOD];
+    if (status?.state === "not-started") return this.#stopped();
     const { logger, draining } = this.#chat.services;
     // A page reconnects after a broken stream, as after a crash.
     if (draining.aborted) throw error;
@@ -165,7 +160,7 @@ export class PageStream {
   }
 
   #status(): Promise<RunStatus> {
-    return this.#run.status({ lastSteps: 0 });
+    return persistently(this.#chat.services, () => this.#run.status({ lastSteps: 0 }));
   }
 }
 

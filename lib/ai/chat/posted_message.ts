@@ -68,7 +68,7 @@ export function readPosted(json: unknown): Posted {
   const chatId = field('"id"', id, CHAT_ID);
   field('"trigger"', trigger ?? "submit-message", TRIGGER);
   const last = field('the last of "messages"', field('"messages"', messages, LIST).at(-1), RECORD);
-  if (!isShallow([last, body], MAX_DEPTH)) throw badRequest(`it nests over ${MAX_DEPTH} levels`);
+  checkStorable([last, body], MAX_DEPTH);
   const messageId = field('the "id" of a message', last["id"], MESSAGE_ID);
   const role = field('the "role" of a message', last["role"], oneOf("user", "assistant"));
   const parts = field('"parts"', last["parts"], LIST).map((part) => field("a part", part, RECORD));
@@ -130,9 +130,11 @@ function repliesOf(part: Record<string, unknown>): Reply[] {
   return [{ event: outputEvent(toolCallId), value, chunk }];
 }
 
-function isShallow(value: unknown, depth: number): boolean {
-  if (typeof value !== "object" || value === null) return true;
-  return depth >= 0 && Object.values(value).every((inner) => isShallow(inner, depth - 1));
+function checkStorable(value: unknown, depth: number): void {
+  if (typeof value !== "object" || value === null) return;
+  if (depth < 0) throw badRequest(`it nests over ${MAX_DEPTH} levels`);
+  if (Object.hasOwn(value, "__proto__")) throw badRequest('it has a field "__proto__"');
+  for (const inner of Object.values(value)) checkStorable(inner, depth - 1);
 }
 
 function idOf(maxBytes: number): Check<string> {

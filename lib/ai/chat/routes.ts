@@ -1,7 +1,7 @@
 /** The HTTP routes of a chat, as the SDK's `DefaultChatTransport` calls them. */
 
 import { UI_MESSAGE_STREAM_HEADERS } from "ai";
-import { type ErrorKind, isPulsingError } from "../../errors.ts";
+import { isPulsingError } from "../../errors.ts";
 import {
   badRequest,
   HttpError,
@@ -17,7 +17,7 @@ import type { Timer } from "../../world/clock.ts";
 import type { ChatParts } from "./conversation.ts";
 import { toJson } from "./history.ts";
 import { asOneWait, persistently, systemOf } from "./node_calls.ts";
-import { type ChunkSource, NOTHING_MORE, PageStream } from "./page_stream.ts";
+import { FINISH_FOR_GOOD, PageStream } from "./page_stream.ts";
 import { CHAT_ID, field, MESSAGE_ID, readPosted, USER } from "./posted_message.ts";
 import { UserChat } from "./user_chat.ts";
 
@@ -28,17 +28,12 @@ const KEEP_ALIVE_MS = 5_000;
 
 /** Two users have the same URLs, so no cache may keep a response. Compression would hold back text. */
 const HEADERS = { "cache-control": "no-store, no-transform", "x-content-type-options": "nosniff" };
-
-/** The statuses of the errors that a request has caused itself. */
-const STATUSES: { readonly [Kind in ErrorKind]?: number } = {
-  "invalid-message": 400,
-  "limit-exceeded": 413,
-  "mailbox-full": 429,
-};
+const STREAM_HEADERS = { ...UI_MESSAGE_STREAM_HEADERS, ...HEADERS };
 
 const SEND_LESS = "use smaller files, and send only the last message with " +
-  "new DefaultChatTransport({ prepareSendMessagesRequest: ({ id, messages, trigger, body }) => " +
-  "({ body: { ...body, id, trigger, messages: messages.slice(-1) } }) })";
+  "new DefaultChatTransport({ prepareSendMessagesRequest: " +
+  "({ id, messages, trigger, messageId, body }) => " +
+  "({ body: { ...body, id, trigger, messageId, messages: messages.slice(-1) } }) })";
 
 /** What the routes of one chat agent need. */
 export interface Site {
@@ -106,7 +101,11 @@ async function list({ parts, services, user }: Visit, query: URLSearchParams): P
 async function post(visit: Visit): Promise<Response> {
   const posted = readPosted(await bodyOf(visit));
   const chat = chatOf(visit, posted.chatId);
-  if (posted.kind === "outdated") return events(NOTHING_MORE, chat.services);
+  if (posted.kind === "outdated") {
+    return new Response(`data: ${toJson(FINISH_FOR_GOOD)}\n\ndata: [DONE]\n\n`, {
+      headers: STREAM_HEADERS,
+    });
+  }
   if (posted.kind === "question") {
     return events(new PageStream(chat, await chat.ask(posted.question)), chat.services);
   }
@@ -156,9 +155,12 @@ function decoded(segment: string): string {
 
 function httpErrorOf(error: unknown): HttpError {
   if (!isPulsingError(error)) return toHttpError(error);
-  const status = STATUSES[error.kind];
-  if (status !== undefined) return new HttpError(status, error.kind, error.message);
-  return error.retryable || error.kind === "shutdown" ? notHandled(error) : toHttpError(error);
+  const { kind, message, retryable } = error;
+  if (retryable || kind === "shutdown") return notHandled(error);
+  if (kind === "invalid-message") return new HttpError(400, kind, message);
+  if (kind === "mailbox-full") return new HttpError(429, kind, message);
+  if (kind !== "limit-exceeded") return toHttpError(error);
+  return new HttpError(413, kind, "Cannot store the message: it has too many bytes");
 }
 
 function json(value: unknown): Response {
@@ -171,7 +173,7 @@ function noContent(): Response {
 }
 
 /** Sends a stream as server-sent events, with one write for each batch. */
-function events(stream: ChunkSource, services: ServiceHost): Response {
+function events(stream: PageStream, services: ServiceHost): Response {
   const batches = stream.read();
   const encoder = new TextEncoder();
   let keepAlive: Timer | undefined;
@@ -181,6 +183,7 @@ function events(stream: ChunkSource, services: ServiceHost): Response {
       const commentLater = () => {
         keepAlive = services.clock.setTimer(() => {
           write(": keep-alive\n\n");
+          void stream.closeIfGivenUp();
           commentLater();
         }, KEEP_ALIVE_MS);
       };
@@ -196,5 +199,5 @@ function events(stream: ChunkSource, services: ServiceHost): Response {
       stream.close();
     },
   }, { highWaterMark: 0 });
-  return new Response(body, { headers: { ...UI_MESSAGE_STREAM_HEADERS, ...HEADERS } });
+  return new Response(body, { headers: STREAM_HEADERS });
 }

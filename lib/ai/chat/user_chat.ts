@@ -7,7 +7,7 @@ import { abortSignal, check, checkArgument, isText, readOptionBag } from "../../
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { sleep } from "../../world/clock.ts";
 import { randomId } from "../../world/random.ts";
-import { type AnswerRun, hasEnded } from "./answer_run.ts";
+import { type AnswerRun, hasEnded, isGivenUp } from "./answer_run.ts";
 import type { ChatHandle } from "./chat_types.ts";
 import {
   type ChatParts,
@@ -102,13 +102,14 @@ export class UserChat implements ChatHandle {
     return asked.answerId;
   }
 
-  find(answerId: string): Promise<FoundAnswer | undefined> {
-    return this.#call((conversation) => conversation.find(answerId));
+  find(answerId: string, signal?: AbortSignal): Promise<FoundAnswer | undefined> {
+    return this.#call((conversation) => conversation.find(answerId), signal);
   }
 
   /** Waits until an answer is no longer queued. If it was stopped there, it never gets a run. */
-  untilStarted(answerId: string, signal: AbortSignal | undefined): Promise<void> {
-    return this.#pollWhile(async () => (await this.find(answerId))?.isQueued === true, signal);
+  untilStarted(answerId: string, signal: AbortSignal = this.services.ended): Promise<void> {
+    const isQueued = async () => (await this.find(answerId, signal))?.isQueued === true;
+    return this.#pollWhile(isQueued, signal);
   }
 
   /** Returns the id of the answer that a page has to read after a reload, if there is one. */
@@ -118,8 +119,7 @@ export class UserChat implements ChatHandle {
       const found = await this.find(id);
       if (found === undefined) continue;
       const status = await this.runOf(id).status({ lastSteps: 0 });
-      const isGivenUp = status.paused !== undefined && status.cancelledAt !== undefined;
-      if (found.isQueued || !(hasEnded(status) || isGivenUp)) return id;
+      if (found.isQueued || !(hasEnded(status) || isGivenUp(status))) return id;
       const ageMs = this.services.clock.wallTime() - (status.endedAt ?? 0);
       if (status.state === "done" && ageMs < RESUMED_AFTER_END_MS) justDone = id;
     }
@@ -146,9 +146,12 @@ export class UserChat implements ChatHandle {
     });
   }
 
-  #call<T>(call: (conversation: EntityProxy<Conversation>) => Promise<T>): Promise<T> {
+  #call<T>(
+    call: (conversation: EntityProxy<Conversation>) => Promise<T>,
+    signal?: AbortSignal,
+  ): Promise<T> {
     const conversation = this.#access.parts.conversations.at(this.#key, systemOf(this.services));
-    return persistently(this.services, () => call(conversation));
+    return persistently(this.services, () => call(conversation), signal);
   }
 }
 

@@ -100,22 +100,14 @@ async function* ending({ run, signal, clock }: AnswerSource): AsyncGenerator<Chu
 /** Attempts of a call that is safe to repeat. Each waits for a connection by itself. */
 const ATTEMPTS = 8;
 
-/** Whether a call may succeed if it is repeated soon. */
-export function isLostCall(error: unknown): boolean {
-  return isPulsingError(error) && error.retryable && error.kind !== "node-unreachable";
-}
-
 /** Repeats a call that a lost node has interrupted. */
-export async function repeated<T>(
-  clock: Clock,
-  call: () => Promise<T>,
-  isLost: (error: unknown) => boolean = isLostCall,
-): Promise<T> {
+export async function repeated<T>(clock: Clock, call: () => Promise<T>): Promise<T> {
   for (let attempt = 1;; attempt++) {
     try {
       return await call();
     } catch (error) {
-      if (!isLost(error) || attempt === ATTEMPTS) throw error;
+      const isLost = isPulsingError(error) && error.retryable && error.kind !== "node-unreachable";
+      if (!isLost || attempt === ATTEMPTS) throw error;
     }
     await sleep(clock, PAUSE_MS * 2 ** attempt);
   }
