@@ -56,7 +56,7 @@ export interface DurableOptions<Tools extends ToolSet> {
   readonly tools?: Tools;
   /** Which calls of tools need an approval, as in the SDK. `needsApproval` works too. */
   readonly toolApproval?: ToolApproval<NoInfer<Tools>>;
-  /** The SDK's option of this name. Given here, it reports each call once, whatever is replayed. */
+  /** The SDK's option of this name. Give it here if it has `integrations` or `isEnabled: false`. */
   readonly telemetry?: TelemetryOptions<NoInfer<Tools>>;
   /**
    * The options of each tool's step, and under `model` those of the model's, whatever its `name`.
@@ -97,7 +97,7 @@ export interface DurableSettings<Tools extends ToolSet> {
   readonly maxRetries: 0;
   /** Keeps `streamText` from printing a cancel, or a failure that the step has logged. */
   readonly onError: () => void;
-  /** Keeps replays out of the telemetry. Under this name it yields to either of the SDK's options. */
+  /** Is only present if `durable` has got the option `telemetry`. */
   readonly experimental_telemetry?: Pick<TelemetryOptions<ToolSet>, "integrations">;
 }
 
@@ -181,14 +181,15 @@ export function durable<Tools extends ToolSet = Record<never, never>>(
     const plan = { name, options: stepOptions[name], isInWorkflow: inWorkflow.includes(name) };
     return [name, durableTool(tool, { ...plan, steps, approvals, verdicts, exposeErrors })];
   });
-  const modelPlan = { name, steps, tools, verdicts, options: stepOptions["model"] };
+  const hasTelemetry = given.telemetry !== undefined;
+  const modelPlan = { name, steps, tools, verdicts, hasTelemetry, options: stepOptions["model"] };
   return {
     model: trackStreams(durableModel(model, modelPlan), steps),
     tools: Object.fromEntries(durableTools),
     toolApproval: (call) => approvals.takeContexts(call),
     maxRetries: 0,
     onError: () => {},
-    experimental_telemetry: watchOperations(controlOf(run), given.telemetry),
+    ...watchOperations(controlOf(run), given.telemetry),
   };
 }
 

@@ -46,6 +46,8 @@ export interface ModelPlan {
   readonly tools: Readonly<Record<string, Tool>>;
   readonly verdicts: Verdicts;
   readonly options: StepOptions | undefined;
+  /** Whether `durable` has got the option `telemetry`. */
+  readonly hasTelemetry: boolean;
 }
 
 /** An answer in the form in which it was asked for. After a deploy, the SDK may want the other. */
@@ -73,7 +75,7 @@ export function durableModel(given: Exclude<LanguageModel, string>, plan: ModelP
     model: given,
     middleware: {
       async wrapGenerate({ model, params }) {
-        const { timeouts, reported } = currentModelCall(control);
+        const { timeouts, reported } = currentModelCall(control, plan);
         const ask: Ask = async (request, output) => {
           const result = await reported(() => model.doGenerate(request));
           if (result.finishReason.unified === "interrupted") throw cutOff();
@@ -89,7 +91,7 @@ export function durableModel(given: Exclude<LanguageModel, string>, plan: ModelP
       },
 
       async wrapStream({ model, params }) {
-        const { timeouts, reported } = currentModelCall(control);
+        const { timeouts, reported } = currentModelCall(control, plan);
         const ask: Ask = async (request, output) => {
           const result = await reported(() => model.doStream(request));
           const parts: ModelPart[] = [];

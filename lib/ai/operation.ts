@@ -11,6 +11,7 @@ import type { Telemetry, TelemetryOptions } from "ai";
 import type { RunControl } from "../workflow/run_control.ts";
 import { AsyncScope } from "../world/async_scope.ts";
 import { denialOf } from "./approvals.ts";
+import { registered, wrapRegistered } from "./registered_telemetry.ts";
 import { type Hook, Report, type Span } from "./telemetry.ts";
 import { Timeouts } from "./timeouts.ts";
 
@@ -21,43 +22,70 @@ type Reported = <T>(call: () => PromiseLike<T>) => Promise<T>;
 export interface ModelCall {
   readonly timeouts: Timeouts;
   readonly reported: Reported;
+  /** Where the SDK has found the integration of `durable`. */
+  readonly source?: "registry" | "option";
 }
 
-const modelCall = new AsyncScope<ModelCall>();
-const toolCall = new AsyncScope<Reported>();
+const BYPASSED = 'give "telemetry" to durable, not to the SDK: its "integrations" and ' +
+  '"isEnabled: false" make replays repeat events or miss timeouts';
+const REPLACED =
+  'give "telemetry" to durable alone: a call of the SDK has replaced or left out that setting';
 
-/** Within a model: its call. Warns if the settings of `durable` were replaced, and that matters. */
-export function currentModelCall(control: RunControl): ModelCall {
-  const call = modelCall.get();
+const modelCall = new AsyncScope<ModelCall>();
+const toolCall = new AsyncScope<{ report: Report; event: { readonly toolCallId: string } }>();
+/** The calls that `generateObject` and `streamObject` have announced. They give a model no scope. */
+const objectCalls = new WeakMap<RunControl, ModelCall[]>();
+
+/** Within a model: its call. Warns if an option of the SDK keeps `durable` from seeing that. */
+export function currentModelCall(
+  control: RunControl,
+  { hasTelemetry }: { readonly hasTelemetry: boolean },
+): ModelCall {
+  const call = modelCall.get() ?? objectCalls.get(control)?.shift();
+  if (hasTelemetry && call?.source === "registry") control.warn(REPLACED);
   if (call !== undefined) return call;
-  if (registered().length > 0) {
-    control.warn('replays repeat telemetry: give "telemetry" to durable, and spread its settings');
-  }
+  control.warn(BYPASSED);
   return { timeouts: new Timeouts(control, {}), reported: async (call) => await call() };
 }
 
-/** Within a tool: runs its code, and reports that it starts. */
-export function reportTool<T>(execute: () => Promise<T>): Promise<T> {
-  return toolCall.get()?.(execute) ?? execute();
+/** Within the step of a tool: runs its code once its start is reported. */
+export async function reportTool<T>(execute: () => Promise<T>, signal: AbortSignal): Promise<T> {
+  const call = toolCall.get();
+  await call?.report.open(spanOf(call.event));
+  signal.throwIfAborted();
+  return await reportToolAtOnce(execute);
 }
 
-/** Returns the SDK's `telemetry` option for the user's. */
+/** Like {@link reportTool}, for workflow code. A wait would change the order of its steps. */
+export function reportToolAtOnce<T>(execute: () => Promise<T>): PromiseLike<T> {
+  const call = toolCall.get();
+  if (call === undefined) return execute();
+  call.report.open(spanOf(call.event));
+  return call.report.run("executeTool", call.event, execute);
+}
+
+/**
+ * Watches the operations of the calling workflow, and returns the settings for `given`.
+ *
+ * Without that option there are none, since they would replace one that stands before them.
+ */
 export function watchOperations(
   control: RunControl,
-  given: TelemetryOptions = {},
-): TelemetryOptions {
-  if (given.isEnabled === false) {
-    return { recordInputs: false, recordOutputs: false, integrations: watcher(control, []) };
-  }
-  return { ...given, integrations: watcher(control, [given.integrations ?? registered()].flat()) };
+  given: TelemetryOptions | undefined,
+): { experimental_telemetry?: TelemetryOptions } {
+  wrapRegistered(control, (integrations) => watcher(control, integrations, "registry"));
+  if (given === undefined) return {};
+  const off = { recordInputs: false, recordOutputs: false, integrations: [] };
+  const options = given.isEnabled === false ? off : given;
+  const integrations = watcher(control, [options.integrations ?? registered()].flat(), "option");
+  return { experimental_telemetry: { ...options, integrations } };
 }
 
-function registered(): Telemetry[] {
-  // A second copy of the SDK, such as that of `@ai-sdk/react`, declares this with its own types.
-  return Object(globalThis).AI_SDK_TELEMETRY_INTEGRATIONS ?? [];
-}
-
-function watcher(control: RunControl, integrations: readonly Telemetry[]): Telemetry {
+function watcher(
+  control: RunControl,
+  integrations: readonly Telemetry[],
+  source: ModelCall["source"],
+): Telemetry {
   // Events may follow the end of an operation, so it stays. The journal bounds their number.
   const operations = new Map<string, { report: Report; timeouts: Timeouts }>();
   const of = (event: unknown) => operations.get(Object(event).callId);
@@ -65,14 +93,13 @@ function watcher(control: RunControl, integrations: readonly Telemetry[]): Telem
     of(event)?.report.start(span, hook, event);
   const end = (span: Span, hook: Hook) => (event: unknown) => {
     if (span === "operation") of(event)?.timeouts.stopWatching();
-    return of(event)?.report.end(span, hook, Object(event));
+    of(event)?.report.end(span, hook, Object(event));
   };
   // The SDK copies an event for each hook, so these are left out while nobody listens.
   const innerHooks: Telemetry = {
     onStepStart: start("step", "onStepStart"),
     onStepEnd: end("step", "onStepEnd"),
     onStepError: end("step", "onStepError"),
-    onObjectStepStart: start("step", "onObjectStepStart"),
     onObjectStepEnd: end("step", "onObjectStepEnd"),
     onLanguageModelCallStart: start("model", "onLanguageModelCallStart"),
     onLanguageModelCallEnd: end("model", "onLanguageModelCallEnd"),
@@ -92,18 +119,28 @@ function watcher(control: RunControl, integrations: readonly Telemetry[]): Telem
     onEnd: end("operation", "onEnd"),
     onAbort: end("operation", "onAbort"),
     onError: end("operation", "onError"),
+    onObjectStepStart(event) {
+      const operation = of(event);
+      if (operation === undefined) return;
+      const { report, timeouts } = operation;
+      report.start("step", "onObjectStepStart", event);
+      const reported: Reported = (call) => report.open("step").then(call);
+      objectCalls.set(control, [...objectCalls.get(control) ?? [], { timeouts, reported, source }]);
+    },
     executeLanguageModelCall({ execute, ...event }) {
       const operation = of(event);
       if (operation === undefined) return execute();
-      const reported: Reported = (call) => operation.report.run("model", event, call);
-      return modelCall.run({ timeouts: operation.timeouts, reported }, execute);
+      const { report, timeouts } = operation;
+      const reported: Reported = (call) =>
+        report.open("model").then(() => report.run("executeLanguageModelCall", event, call));
+      return modelCall.run({ timeouts, reported, source }, execute);
     },
     executeTool({ execute, ...event }) {
       const operation = of(event);
       if (operation === undefined) return execute();
-      const reported: Reported = (call) => operation.report.run(spanOf(event), event, call);
-      return operation.timeouts.runTool(() => toolCall.run(reported, execute)).catch((error) => {
-        if (denialOf(error) !== undefined) operation.report.omit(spanOf(event));
+      const { report, timeouts } = operation;
+      return timeouts.runTool(() => toolCall.run({ report, event }, execute)).catch((error) => {
+        if (denialOf(error) !== undefined) report.omit(spanOf(event));
         throw error;
       });
     },

@@ -4,6 +4,9 @@
  * The SDK announces a call before anyone knows whether its step is stored. So each start is held
  * until a step really runs within it, or until it ends with a result that is new to the run.
  *
+ * Only steps wait for an integration. If workflow code did, a replay would take its steps in another
+ * order, and they would get each other's results.
+ *
  * @module
  */
 
@@ -18,13 +21,15 @@ interface Start {
   readonly hook: Hook;
   readonly event: object;
   isOmitted?: true;
-  sent?: Promise<void>;
+  isSent?: true;
 }
 
 /** The events of one call of the SDK, in one execution of the workflow. */
 export class Report {
   readonly #control: RunControl;
   readonly #starts = new Map<Span, Start>();
+  /** The last event of each integration that is still busy. The next step waits for them all. */
+  readonly #busy = new Map<Telemetry, Promise<unknown>>();
   #integrations: readonly Telemetry[];
 
   constructor(control: RunControl, integrations: readonly Telemetry[]) {
@@ -42,50 +47,61 @@ export class Report {
     if (start !== undefined) start.isOmitted = true;
   }
 
-  async end(span: Span, hook: Hook, event: object): Promise<void> {
-    const { sent, isOmitted } = this.#starts.get(span) ?? {};
-    const isNew = sent !== undefined || !(isOmitted || this.#control.isReplaying());
-    const opened = isNew ? this.#open(span) : undefined;
+  end(span: Span, hook: Hook, event: object): void {
+    const { isSent, isOmitted } = this.#starts.get(span) ?? {};
+    if (isSent || !(isOmitted || this.#control.isReplaying())) {
+      this.open(span);
+      this.#send(hook, event);
+      if (hook === "onStepEnd") this.#send("onStepFinish", event);
+    }
     this.#starts.delete(span);
-    if (!isNew) return;
-    await opened;
-    await this.#send(hook, event);
-    if (hook === "onStepEnd") await this.#send("onStepFinish", event);
+  }
+
+  /** Sends the start of a span and of those around it. Resolves when all events are handled. */
+  open(span: Span): Promise<unknown> {
+    const spans: Span[] = span === "operation" ? [span] : ["operation", "step", span];
+    for (const start of spans.flatMap((one) => this.#starts.get(one) ?? [])) {
+      if (!start.isSent) this.#send(start.hook, start.event);
+      start.isSent = true;
+    }
+    return Promise.all(this.#busy.values());
   }
 
   /** Runs a model or a tool in the context that the integrations give it, such as its span. */
-  async run<T>(span: Span, event: object, call: () => PromiseLike<T>): Promise<T> {
-    await this.#open(span);
-    const hook = span === "model" ? "executeLanguageModelCall" : "executeTool";
+  run<T>(hook: keyof Telemetry, event: object, call: () => PromiseLike<T>): PromiseLike<T> {
     const wrapped = this.#integrations.reduce(
       (execute, integration) => () =>
         Object(integration)[hook]?.({ ...event, execute }) ?? execute(),
       call,
     );
-    return await wrapped();
+    return wrapped();
   }
 
   /** Ends an operation whose execution has stopped. Integrations would keep its spans for ever. */
   abandon(callId: string): void {
     const reason = new DOMException("The run was unloaded, or has ended", "AbortError");
-    const isOpen = this.#starts.get("operation")?.sent !== undefined;
-    if (isOpen) void this.#send("onAbort", { callId, steps: [], reason });
+    if (this.#starts.get("operation")?.isSent) this.#send("onAbort", { callId, steps: [], reason });
     this.#integrations = [];
   }
 
-  /** Sends the start of a span, after the starts of those around it. */
-  async #open(span: Span): Promise<void> {
-    const spans: Span[] = span === "operation" ? [span] : ["operation", "step", span];
-    for (const start of spans.flatMap((one) => this.#starts.get(one) ?? [])) {
-      start.sent ??= this.#send(start.hook, start.event);
-      await start.sent;
+  /** Hands an event to each integration at once, or after its earlier events. */
+  #send(hook: Hook, event: object): void {
+    for (const one of this.#integrations) {
+      const result = this.#busy.get(one)?.then(() => notify(one, hook, event)) ??
+        notify(one, hook, event);
+      if (result === undefined) continue;
+      const handled: Promise<unknown> = Promise.allSettled([result]).then(() => {
+        if (this.#busy.get(one) === handled) this.#busy.delete(one);
+      });
+      this.#busy.set(one, handled);
     }
   }
+}
 
-  /** Never rejects. The SDK ignores the errors of integrations too. */
-  async #send(hook: Hook, event: object): Promise<void> {
-    await Promise.allSettled(
-      this.#integrations.map(async (one) => await Object(one)[hook]?.(event)),
-    );
+function notify(integration: Telemetry, hook: Hook, event: object): unknown {
+  try {
+    return Object(integration)[hook]?.(event);
+  } catch {
+    return undefined; // the SDK ignores the errors of integrations too
   }
 }

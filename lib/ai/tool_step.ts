@@ -7,7 +7,7 @@ import type { StepContext, StepOptions, WorkflowContext } from "../workflow/work
 import { AsyncScope } from "../world/async_scope.ts";
 import { NO_RESULT } from "./answer_message.ts";
 import type { Approvals, Approved } from "./approvals.ts";
-import { reportTool } from "./operation.ts";
+import { reportTool, reportToolAtOnce } from "./operation.ts";
 import { plainData } from "./plain_data.ts";
 import { type Show, type Steps, withSignal } from "./steps.ts";
 import { streamsOf } from "./streamed_calls.ts";
@@ -159,7 +159,7 @@ function callInStep(
     for (const chunk of view.before) await show(chunk);
     const own = { ...options, ...step, abortSignal: step.signal };
     const output = plainData(
-      await reportTool(() => finalOutput(execute(own), view, show)),
+      await reportTool(() => finalOutput(execute(own), view, show), step.signal),
     );
     await show(outputChunk(view, output));
     return output;
@@ -179,7 +179,7 @@ async function callInWorkflow(
   steps.run.signal.throwIfAborted();
   const call = () =>
     outerSteps.run(relayOf(steps) ?? steps, () => finalOutput(execute(options), view));
-  const output = await (controlOf(steps.run).isReplaying() ? call() : reportTool(call));
+  const output = await (controlOf(steps.run).isReplaying() ? call() : reportToolAtOnce(call));
   await view.steps.show(`${name}:output`, [...view.before, outputChunk(view, plainData(output))]);
   return output;
 }

@@ -65,6 +65,8 @@ export interface RunControl {
   /** Calls back when the steps of this node next emit what they hold. It outlives the execution. */
   onNextTick(callback: () => void): Timer;
   readonly clock: Clock;
+  /** Identifies the running code, in any run. Each execution and each attempt has its own value. */
+  readonly currentCall: () => object | undefined;
   /** Whether the latest result was stored before the run was loaded, or has been settled before. */
   isReplaying(): boolean;
   /** Calls back when the workflow's function is abandoned or has ended. */
@@ -82,6 +84,7 @@ const WITHOUT_RUN: RunControl = {
   warn: () => {},
   onNextTick: (callback) => systemClock.setTimer(callback, 0),
   clock: systemClock,
+  currentCall: () => undefined,
   isReplaying: () => false,
   onStop: () => {},
   timeoutAfterResult: () => ({ record: () => {} }),

@@ -156,12 +156,121 @@ test("telemetry: a model and a tool run in the context of their spans", async ()
   assert.deepEqual(contexts, ["model", "tool"]);
 });
 
-test("telemetry: the SDK's own option still wins, with a warning", async () => {
-  for (const option of ["telemetry", "experimental_telemetry"]) {
-    using tracer = new Tracer();
-    await using rig = await Rig.start(agent([], {}, { [option]: { isEnabled: false } }));
+for (const option of ["telemetry", "experimental_telemetry"]) {
+  test(`telemetry: the SDK's option ${option} holds before and after the settings of durable`, async () => {
+    using _tracer = new Tracer();
+    const heard: string[] = [];
+    ai.registerTelemetry({
+      onLanguageModelCallStart({ functionId, messages }) {
+        heard.push(`${functionId} ${messages?.length}`);
+      },
+    });
+    const { model } = scripted(() => ["Done."]);
+    const own = (functionId: string) => ({ [option]: { functionId, recordInputs: false } });
+    await using rig = await Rig.start(async (run) => {
+      const prompt = "Secret";
+      await ai.generateText({ ...own("before"), ...durable(run, { model }), prompt });
+      await ai.streamText({ ...durable(run, { model }), ...own("after"), prompt }).text;
+      await new ai.ToolLoopAgent({ ...durable(run, { model }), ...own("agent") })
+        .generate({ prompt });
+      await run.waitFor("end");
+    }, UNLOADING);
+    await answerSlowly(rig, true);
+    assert.deepEqual([heard, rig.warnings], [["before 0", "after 0", "agent 0"], []]);
+  });
+}
+
+test("telemetry: it stays off if that is set before the settings of durable", async () => {
+  using tracer = new Tracer();
+  const { model } = scripted(() => ["Done."]);
+  const off = { isEnabled: false };
+  await using rig = await Rig.start(async (run) => {
+    await ai.generateText({ telemetry: off, ...durable(run, { model }), prompt: "Hi" });
+    await ai.generateText({
+      experimental_telemetry: off,
+      ...durable(run, { model }),
+      prompt: "Hi",
+    });
+  });
+  await answerSlowly(rig);
+  assert.deepEqual(tracer.ended, []);
+});
+
+test("telemetry: a run warns of each option of the SDK that bypasses durable", async () => {
+  const mistakes = [
+    agent([], {}, { telemetry: { integrations: {} } }),
+    agent([], {}, { experimental_telemetry: { isEnabled: false } }),
+    agent([], { telemetry: { recordInputs: false } }, { telemetry: { functionId: "f" } }),
+  ];
+  for (const body of mistakes) {
+    await using rig = await Rig.start(body);
     await answerSlowly(rig);
-    assert.deepEqual(tracer.ended, []);
     assert.match(rig.warnings.join(), /give "telemetry" to durable/);
   }
+});
+
+test("telemetry: a wrapped model alone is reported once, also in generateObject", async () => {
+  using tracer = new Tracer();
+  await using rig = await Rig.start(async (run) => {
+    const { model } = durable(run, { model: scripted(() => ["{}"]).model });
+    await ai.generateText({ model, prompt: "Hi" });
+    await ai.generateObject({ model, prompt: "Hi", schema: inputSchema });
+    await run.waitFor("end");
+  }, UNLOADING);
+  await answerSlowly(rig, true);
+  assert.deepEqual([tracer.ended, rig.warnings], [["model", "1 tokens", "1 tokens"], []]);
+});
+
+test("telemetry: a workflow can register an integration, and other code sees the plain list", async () => {
+  using tracer = new Tracer();
+  const late = {};
+  const lists: unknown[] = [];
+  const note = () => lists.push(globalThis.AI_SDK_TELEMETRY_INTEGRATIONS);
+  await using rig = await Rig.start(async (run) => {
+    await agent([])(run);
+    ai.registerTelemetry(late);
+    await run.step("note", note);
+  });
+  await answerSlowly(rig);
+  note();
+  assert.deepEqual(lists, [[tracer, late], [tracer, late]]);
+});
+
+test("telemetry: a slow integration gets its events in order, and changes no order of steps", async () => {
+  const delays = [200, 100];
+  const heard: string[] = [];
+  const integrations: ai.Telemetry = {
+    async onToolExecutionStart() {
+      await pause(delays.shift()!);
+      heard.push("start");
+    },
+    onToolExecutionEnd() {
+      heard.push("end");
+    },
+  };
+  const results = new Set<string>();
+  await using rig = await Rig.start(async (run) => {
+    const echo = (name: string) => ({
+      inputSchema,
+      execute: async () => results.add(`${name} got ${await run.step("echo", () => name)}`).size,
+    });
+    const options = { tools: { a: echo("a"), b: echo("b") }, inWorkflow: ["a", "b"] };
+    await agent([[["a"], ["b"]]], { ...options, telemetry: { integrations } })(run);
+    await run.waitFor("end");
+  }, UNLOADING);
+  await answerSlowly(rig, true);
+  assert.deepEqual([...results].sort(), ["a got a", "b got b"]);
+  assert.deepEqual([heard, rig.warnings], [["start", "start", "end", "end"], []]);
+});
+
+test("telemetry: a tool that is cancelled while it waits for an integration does not run", async () => {
+  let calls = 0;
+  const tools = { look: { inputSchema, execute: () => calls++ } };
+  const telemetry = { integrations: { onToolExecutionStart: () => pause(2_000) } };
+  await using rig = await Rig.start(agent([[["look"]]], { tools, telemetry }));
+  const run = await rig.started();
+  await rig.cluster.advance(500);
+  await run.cancel();
+  await rig.cluster.advance(3_000);
+  assert.equal(calls, 0);
 });

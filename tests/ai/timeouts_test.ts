@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import * as ai from "ai";
 import { z } from "zod";
 import type * as pul from "../../mod.ts";
-import { durable, readAnswer } from "../../lib/ai/mod.ts";
+import { durable, type DurableOptions, readAnswer } from "../../lib/ai/mod.ts";
 import { test } from "../harness.ts";
 import { never, pause, Rig } from "../workflow/rig.ts";
 import { type Line, pageOf, scripted } from "./script.ts";
@@ -13,22 +13,35 @@ const inputSchema = z.object({});
 const wait = (ms: number) => () => pause(ms);
 const PING = { type: "ping" } as const;
 
-test("timeout: firstChunkMs and chunkMs fail an attempt whose model is silent, despite pings", async () => {
-  const attempts: Line[][] = [
-    [wait(600), PING, wait(600), "Late."],
-    ["Half.", wait(60), PING, wait(60), "Late."],
-    [wait(900), "One.", wait(90), "Two.", wait(90), "Three."],
-  ];
-  const { model, requests } = scripted(() => attempts.shift()!);
-  await using rig = await Rig.start(async (run) => {
-    const agent = new ai.ToolLoopAgent(durable(run, { model, telemetry: { isEnabled: false } }));
-    const timeout = { firstChunkMs: 1_000, chunkMs: 100 };
-    await readAnswer(run, await agent.stream({ prompt: "Hi", timeout }));
+type Model = DurableOptions<ai.ToolSet>["model"];
+
+const TELEMETRY = {
+  "off": (run: pul.WorkflowContext, model: Model) =>
+    durable(run, { model, telemetry: { isEnabled: false } }),
+  "given to the SDK": (run: pul.WorkflowContext, model: Model) => ({
+    ...durable(run, { model }),
+    telemetry: { functionId: "f" },
+  }),
+};
+
+for (const [how, settingsOf] of Object.entries(TELEMETRY)) {
+  test(`timeout: firstChunkMs and chunkMs fail a silent attempt despite pings, with telemetry ${how}`, async () => {
+    const attempts: Line[][] = [
+      [wait(600), PING, wait(600), "Late."],
+      ["Half.", wait(60), PING, wait(60), "Late."],
+      [wait(900), "One.", wait(90), "Two.", wait(90), "Three."],
+    ];
+    const { model, requests } = scripted(() => attempts.shift()!);
+    await using rig = await Rig.start(async (run) => {
+      const agent = new ai.ToolLoopAgent(settingsOf(run, model));
+      const timeout = { firstChunkMs: 1_000, chunkMs: 100 };
+      await readAnswer(run, await agent.stream({ prompt: "Hi", timeout }));
+    });
+    assert.deepEqual(await pageOf(await rig.started()), ["One.", "Two.", "Three."]);
+    const reasons = requests.slice(0, 2).map(({ abortSignal }) => abortSignal?.reason.name);
+    assert.deepEqual(reasons, ["TimeoutError", "TimeoutError"]);
   });
-  assert.deepEqual(await pageOf(await rig.started()), ["One.", "Two.", "Three."]);
-  const reasons = requests.slice(0, 2).map(({ abortSignal }) => abortSignal?.reason.name);
-  assert.deepEqual(reasons, ["TimeoutError", "TimeoutError"]);
-});
+}
 
 interface Place {
   readonly tool?: object;
@@ -39,6 +52,20 @@ interface Place {
 const PLACES: Record<string, (run: pul.WorkflowContext) => Place> = {
   "the last round": () => ({ sdk: { stopWhen: ai.isStepCount(1) } }),
   "a tool with another behind it": () => ({ sdk: { toolCallConcurrency: 1 } }),
+  "a call with the SDK's telemetry option": () => ({ sdk: { telemetry: { functionId: "f" } } }),
+  ...Object.fromEntries(
+    ["onStepEnd", "onEnd"].map((callback) => [
+      `a step in ${callback}`,
+      (run: pul.WorkflowContext) => ({
+        tool: { execute: () => "quick" },
+        sdk: {
+          [callback]: () => run.step("work", wait(2_000)),
+          timeout: { totalMs: 500 },
+          stopWhen: ai.isStepCount(1),
+        },
+      }),
+    ]),
+  ),
   "an approval": () => ({ tool: { needsApproval: true } }),
   "a tool in inWorkflow": (run) => ({
     tool: { execute: () => run.step("work", wait(2_000)) },

@@ -239,6 +239,7 @@ export class Execution {
       warn: (message, fields) => this.#home.env.entity.warn(message, fields),
       onNextTick: (callback) => this.#home.env.services.service(OutputTicks).onNext(callback),
       clock: this.#home.env.services.clock,
+      currentCall: currentEnvelope,
       isReplaying: () => {
         const end = this.#gate.lastSettled?.end;
         return end ? end.index < this.#firstUnseen : this.#journal.history.entries.size > 0;
