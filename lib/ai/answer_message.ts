@@ -1,62 +1,112 @@
 /** Folds chunks into a message as a page does, and closes what a model would refuse. */
 
-import { createUIMessageStream, isToolUIPart, type UIMessage, type UIMessageChunk } from "ai";
+import {
+  createUIMessageStream,
+  type DynamicToolUIPart,
+  isDataUIPart,
+  isToolUIPart,
+  type ToolUIPart,
+  type UIMessage,
+  type UIMessageChunk,
+} from "ai";
 
 type Part = UIMessage["parts"][number];
 
 /** The error of a call that was stopped, or that nobody has answered. The model reads it. */
 export const NO_RESULT = "The answer has ended before this call had a result.";
 
-/** Makes a message that can be given to a model. It skips values that are not chunks of it. */
-export async function messageOf(id: string, values: readonly unknown[]): Promise<UIMessage> {
+/** Makes the message that a page would show. */
+export async function messageOf(id: string, chunks: readonly UIMessageChunk[]): Promise<UIMessage> {
   const ended = Promise.withResolvers<UIMessage>();
   await createUIMessageStream({
-    execute: ({ writer }) => chunksAmong(values).forEach((chunk) => writer.write(chunk)),
+    execute: ({ writer }) => withoutOrphans(chunks).forEach((chunk) => writer.write(chunk)),
     onEnd: ({ responseMessage }) => ended.resolve(responseMessage),
   }).pipeTo(new WritableStream());
-  const message = await ended.promise;
-  const steps: Part[][] = [[]];
-  for (const part of message.parts.flatMap(closed)) {
-    if (part.type === "step-start") steps.push([]);
-    steps.at(-1)?.push(part);
-  }
-  return { ...message, id, parts: steps.flatMap(withoutLoneReasoning) };
+  return { ...await ended.promise, id };
 }
 
-/** Leaves out what the SDK would throw at: other values, and chunks of a part that has not begun. */
-function chunksAmong(values: readonly unknown[]): UIMessageChunk[] {
-  /** The parts that have begun, each with the id of its latest approval. */
-  const begun = new Map<string, unknown>();
-  return values.map(Object).filter(({ type, id, toolCallId, approvalId }) => {
-    if (typeof type !== "string" || type === "tool-input-delta") return false; // the input follows
-    if (type === "reset-step") begun.clear();
-    if (type === "tool-approval-response") return begun.values().some((one) => one === approvalId);
-    const [, kind, phase] = /^(text|reasoning)-(start|delta|end)$/.exec(type) ?? [];
-    if (kind === undefined && !type.startsWith("tool-")) return true;
-    const key = `${kind} ${kind ? id : toolCallId}`;
-    if (phase === "start" || type.startsWith("tool-input-")) begun.set(key, null);
-    if (type === "tool-approval-request" && begun.has(key)) begun.set(key, approvalId);
-    return phase === "end" ? begun.delete(key) : begun.has(key);
+/** Leaves out the chunks of parts that have not begun, at which the SDK would throw. */
+function withoutOrphans(chunks: readonly UIMessageChunk[]): UIMessageChunk[] {
+  const texts = new Set<string>();
+  const thoughts = new Set<string>();
+  /** The calls of tools by their ids, each with the id of its latest approval. */
+  const calls = new Map<string, string | undefined>();
+  return chunks.filter((chunk) => {
+    const open = chunk.type.startsWith("text") ? texts : thoughts;
+    switch (chunk.type) {
+      case "text-start":
+      case "reasoning-start":
+        open.add(chunk.id);
+        return true;
+      case "text-delta":
+      case "reasoning-delta":
+        return open.has(chunk.id);
+      case "text-end":
+      case "reasoning-end":
+        return open.delete(chunk.id);
+      case "tool-input-start":
+      case "tool-input-available":
+      case "tool-input-error":
+        calls.set(chunk.toolCallId, undefined);
+        return true;
+      case "tool-input-delta":
+        return false; // the whole input follows
+      case "tool-approval-request":
+        if (calls.has(chunk.toolCallId)) calls.set(chunk.toolCallId, chunk.approvalId);
+        return calls.has(chunk.toolCallId);
+      case "tool-approval-response":
+        return calls.values().some((id) => id === chunk.approvalId);
+      case "reset-step":
+        for (const begun of [texts, thoughts, calls]) begun.clear();
+        return true;
+      default:
+        return !isToolResult(chunk) || calls.has(chunk.toolCallId);
+    }
   });
+}
+
+/** Whether a chunk has the output, the error or the denial of a call. */
+export function isToolResult(
+  chunk: UIMessageChunk,
+): chunk is Extract<UIMessageChunk, { type: `tool-output-${string}` }> {
+  return chunk.type.startsWith("tool-output-");
+}
+
+/** Returns a copy of a message that can be given to a model. */
+export function fitForModel<Message extends UIMessage>(message: Message): Message {
+  const rounds: Part[][] = [[]];
+  for (const part of message.parts.flatMap(closed)) {
+    if (part.type === "step-start") rounds.push([]);
+    rounds.at(-1)?.push(part);
+  }
+  const parts = rounds.flatMap((round) => round.some(isContent) ? round : round.filter(isForPage));
+  return { ...message, parts };
 }
 
 function closed(part: Part): Part[] {
   if (part.type === "text" && part.text === "") return [];
   if (part.type === "text" || part.type === "reasoning") return [{ ...part, state: "done" }];
-  if (!isToolUIPart(part) || part.state === "output-denied") return [part];
-  const call = { ...Object(part) };
-  if (!call.approval?.approved) delete call.approval;
-  if (part.state.startsWith("output-") && !call.preliminary) return [call];
-  // Only the provider can write the result of its own tool.
-  if (part.state === "input-streaming" || part.providerExecuted) return [];
-  const without = { output: undefined, preliminary: undefined };
-  return [{ ...call, ...without, state: "output-error", errorText: NO_RESULT }];
+  return isToolUIPart(part) ? closedCall(part) : [part];
 }
 
-/** Providers refuse a turn that has only reasoning or white space. */
-function withoutLoneReasoning(step: Part[]): Part[] {
-  const rest = step.filter((part) =>
-    part.type === "text" ? part.text.trim() !== "" : !/^(?:step-start|reasoning)/.test(part.type)
-  );
-  return rest.every(({ type }) => /^(?:data|source)-/.test(type)) ? rest : step;
+function closedCall(part: ToolUIPart | DynamicToolUIPart): Part[] {
+  if (part.state === "output-denied") return [part];
+  const call = { ...part };
+  if (!call.approval?.approved) delete call.approval;
+  if (call.state === "output-error") return [call];
+  if (call.state === "output-available" && !call.preliminary) return [call];
+  // Only the provider can write the result of its own tool.
+  if (call.state === "input-streaming" || call.providerExecuted) return [];
+  const bare = { ...call, output: undefined, preliminary: undefined };
+  return [{ ...bare, state: "output-error", errorText: NO_RESULT } as Part]; // no approval is open
+}
+
+/** Providers refuse a round without such a part, as one that has only reasoning or white space. */
+function isContent(part: Part): boolean {
+  if (part.type === "text") return part.text.trim() !== "";
+  return !isForPage(part) && !["step-start", "reasoning", "reasoning-file"].includes(part.type);
+}
+
+function isForPage(part: Part): boolean {
+  return isDataUIPart(part) || part.type === "source-url" || part.type === "source-document";
 }

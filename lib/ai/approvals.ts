@@ -54,6 +54,14 @@ interface Subject {
   readonly toolCallId?: string;
 }
 
+/** The result of the step that has asked a rule, unless the rule does not apply. */
+interface ApprovalRequest extends Subject {
+  readonly approvalId: string;
+  readonly type: "approved" | "denied" | "user-approval";
+  readonly reason: string | undefined;
+  readonly relayedId?: string;
+}
+
 /** The answer to a request for an approval. It is the `details` of the error of a denied call. */
 export interface Decision {
   readonly approvalId: string;
@@ -109,20 +117,23 @@ export class Approvals {
    */
   async approve(
     call: ToolCall,
-    onError: (error: unknown) => Promise<never>,
+    onError: (error: unknown, relayedId?: string) => Promise<never>,
   ): Promise<Approved> {
-    const approved = await this.#decide(call).catch(onError);
+    const request = await this.#request(call).catch(onError);
+    if (request === undefined) return { input: call.input };
+    const approved = await this.#decide(call, request)
+      .catch((error) => onError(error, request.relayedId));
     const { decision } = approved;
-    if (decision === undefined || decision.approved) return approved;
+    if (decision.approved) return approved;
     const reason = decision.reason ? `: ${decision.reason}` : "";
     const message = `Cannot call the tool "${call.name}": the call was denied${reason}`;
     throw new PulsingBusinessError(DENIED, message, decision);
   }
 
-  async #decide(call: ToolCall): Promise<Approved> {
-    const { name, relay, options: { toolCallId, abortSignal } } = call;
-    // The rule may look into a database, so a replay has to find its answer in the journal.
-    const request = await this.#steps.take(`${name}:approval`, async ({ stepId, emit }, show) => {
+  /** The rule may look into a database, so a replay has to find its answer in the journal. */
+  #request(call: ToolCall): Promise<ApprovalRequest | undefined> {
+    const { name, relay, options: { toolCallId } } = call;
+    return this.#steps.take(`${name}:approval`, async ({ stepId, emit }, show) => {
       const status = await this.#askRule(call);
       const { type, reason } = typeof status === "object"
         ? status
@@ -132,20 +143,18 @@ export class Approvals {
       const shown = isAutomatic ? { isAutomatic } : { reason };
       for (const chunk of this.correctionOf(call)) await show(chunk);
       await show({ type: "tool-approval-request", approvalId: stepId, toolCallId, ...shown });
-      const request = {
-        input: plainInput(call.input),
-        toolCallId,
-        approvalId: stepId,
-        type,
-        reason,
-      };
-      const isRelayed = relay !== undefined && !isAutomatic;
-      return {
-        ...request,
-        ...(isRelayed && { relayedId: await relayRequest(name, request, emit) }),
-      };
+      const input = plainInput(call.input);
+      const request = { input, toolCallId, approvalId: stepId, type, reason };
+      if (relay === undefined || isAutomatic) return request;
+      return { ...request, relayedId: await relayRequest(name, request, emit) };
     });
-    if (request === undefined) return { input: call.input };
+  }
+
+  async #decide(
+    call: ToolCall,
+    request: ApprovalRequest,
+  ): Promise<Approved & { decision: Decision }> {
+    const { name, relay, options: { toolCallId, abortSignal } } = call;
     const input = await this.#inputFor(call, request);
     const { approvalId, type, relayedId } = request;
     const answer = type === "user-approval"
@@ -233,7 +242,7 @@ export class Approvals {
  */
 async function relayRequest(
   toolName: string,
-  request: { input: unknown; approvalId: string; reason: string | undefined },
+  request: ApprovalRequest,
   show: Show,
 ): Promise<string> {
   const { input, approvalId, reason } = request;

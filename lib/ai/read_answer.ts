@@ -1,12 +1,14 @@
 /** `readAnswer`: the end of a `streamText` in a workflow. */
 
 import * as ai from "ai";
+import { isPulsingError } from "../errors.ts";
 import { callback, checkOptions, type OptionTable, text } from "../options.ts";
 import { controlOf, SAVES } from "../workflow/run_control.ts";
 import type { StepContext, WorkflowContext } from "../workflow/workflow_types.ts";
-import { messageOf } from "./answer_message.ts";
+import { chunksOf, type Reading } from "./answer_chunks.ts";
+import { fitForModel, messageOf } from "./answer_message.ts";
 import { decisionChunks, denialOf } from "./approvals.ts";
-import { type RunStreams, type StreamedCall, streamsOf, weave } from "./streamed_calls.ts";
+import { type RunStreams, stepOf, type StreamedCall, streamsOf } from "./streamed_calls.ts";
 import { shownErrorText } from "./tool_errors.ts";
 import { isInToolOf } from "./tool_step.ts";
 
@@ -33,16 +35,12 @@ export interface ReadAnswerOptions<Message extends UIMessage = UIMessage> {
   /**
    * Stores the message, in the step `"save"`, which a cancel does not abort.
    *
+   * Its message can be given to a model again: a call of a tool without a result is marked as failed.
+   *
    * After a failure or a cancel, it gets what the output has shown so far. If a retry continues
    * the answer, it is called again with the same id.
    */
   readonly save?: (message: Message, step: StepContext) => unknown;
-}
-
-/** What a stream has had. The first of `calls` holds what has come before any durable call. */
-interface Reading {
-  readonly calls: StreamedCall[];
-  readonly failures: unknown[];
 }
 
 const OPTIONS: OptionTable<ReadAnswerOptions> = { id: text, save: callback };
@@ -50,8 +48,8 @@ const OPTIONS: OptionTable<ReadAnswerOptions> = { id: text, save: callback };
 /**
  * Reads the result of `streamText` or `agent.stream` to its end, and returns the UI message.
  *
- * The message has what the run's output has shown, as changed by the SDK's transforms. It can be given
- * to a model again: a call of a tool that has no result is marked as failed.
+ * The message has what the run's output has shown, as changed by the SDK's transforms. The call of a
+ * tool without `execute` stays open in it, so that the workflow can answer that call.
  *
  * The SDK reports a failure only as a part of its stream, so a workflow that awaits `result.text`
  * could end as if it had succeeded. This function throws instead.
@@ -95,15 +93,23 @@ export async function readAnswer<Tools extends ToolSet, Message extends UIMessag
   const chunks = await chunksOf(run, id, reading);
   const message = await messageOf(id, chunks) as Message; // the caller has declared the type
   const saveStep = async (step: StepContext) => {
-    await save?.(message, step); // the result of `save` is not stored
+    await save?.(fitForModel(message), step); // the result of `save` is not stored
   };
   const isDraft = failures.length > 0 || run.signal.aborted;
   const stepOptions = { cancellable: false, [SAVES]: isDraft ? "draft" : "result" };
   // The first failure is thrown, since a retry has to continue there.
   if (save) await run.step("save", saveStep, stepOptions).catch((error) => failures.push(error));
   run.signal.throwIfAborted();
-  if (failures.length > 0) throw failures[0];
+  if (failures.length > 0) throw asLive(run, failures[0]);
   return message;
+}
+
+/** The SDK reports its timeout as an abort. A replay gets the stored reason instead. */
+function asLive(run: WorkflowContext, error: unknown): unknown {
+  const isTimeout = error instanceof Error && error.name === "TimeoutError";
+  if (!isTimeout || !controlOf(run).isAbortReason(error)) return error;
+  // By the cause, `retry()` finds the step that was aborted.
+  return Object.assign(new DOMException(String(error), "AbortError"), { cause: error });
 }
 
 async function readStream<Tools extends ToolSet>(
@@ -111,43 +117,55 @@ async function readStream<Tools extends ToolSet>(
   stream: ReadableStream<TextStreamPart<Tools>>,
 ): Promise<Reading> {
   const streams = streamsOf(run);
-  const { calls, failures }: Reading = { calls: [{ isShown: false, chunks: [] }], failures: [] };
+  let call: StreamedCall = { isShown: false, chunks: [] };
+  const calls = [call];
+  const failures: unknown[] = [];
+  const toolErrors = new Map<string, unknown>();
   streams.readers++;
   try {
     for await (const part of stream) {
-      const call = part.type === "start-step" &&
-        streams.calls.get(Object(part.request).pulsingStep);
-      if (call) {
+      const next = part.type === "start-step" && streams.calls.get(stepOf(part.request));
+      if (next) {
+        call = next;
         call.reader = isInToolOf(run) ? "sub-agent" : "agent";
         calls.push(call);
       }
-      const { chunks = [] } = calls.at(-1) ?? {};
+      const { chunks } = call;
       if (part.type === "error") failures.push(part.error);
       else if (part.type === "abort") failures.push(new DOMException(part.reason, "AbortError"));
-      else chunks.push(...convert(part, chunks, streams));
+      else if (part.type !== "tool-error" || part.providerExecuted) chunks.push(...sdkChunks(part));
+      else {
+        toolErrors.set(part.toolCallId, part.error);
+        chunks.push(...errorChunks(part, chunks, streams));
+      }
     }
   } catch (error) {
     failures.push(error);
   }
   streams.readers--;
+  // A tool that was stopped with the whole answer has no error of its own.
+  const isStop = (error: unknown) =>
+    failures.includes(error) || (run.signal.aborted && isPulsingError(error, "cancelled"));
+  call.chunks = call.chunks.filter((chunk) =>
+    chunk.type !== "tool-output-error" || !isStop(toolErrors.get(chunk.toolCallId))
+  );
   return { calls, failures };
 }
 
-/** Converts a part as the SDK does, except that errors and denials are as the output shows them. */
-function convert<Tools extends ToolSet>(
-  part: TextStreamPart<Tools>,
+/** Converts the error or the denial of a call as the output shows it. */
+function errorChunks<Tools extends ToolSet>(
+  part: ai.TypedToolError<Tools>,
   earlier: readonly ai.UIMessageChunk[],
-  { errorTexts }: RunStreams,
+  { exposed }: RunStreams,
 ): ai.UIMessageChunk[] {
-  if (part.type !== "tool-error" || part.providerExecuted) return sdkChunks(part);
-  const { toolCallId, error } = part;
+  const { toolName, toolCallId, error } = part;
   if (earlier.some((one) => one.type === "tool-input-error" && one.toolCallId === toolCallId)) {
     return []; // the SDK reports an invalid call twice
   }
   const decision = denialOf(error);
   if (decision === undefined) {
-    const errorText = errorTexts.get(error) ?? shownErrorText(error, { exposeErrors: false });
-    return sdkChunks({ ...part, error: errorText });
+    const exposeErrors = exposed.has(`${toolName} ${toolCallId}`);
+    return sdkChunks({ ...part, error: shownErrorText(error, { exposeErrors }) });
   }
   const { approvalId } = decision;
   return [
@@ -160,26 +178,4 @@ function sdkChunks<Tools extends ToolSet>(part: TextStreamPart<Tools>): ai.UIMes
   const options = { sendStart: false, sendFinish: false, sendSources: true };
   const chunk = ai.toUIMessageChunk(part, options);
   return chunk === undefined ? [] : [chunk];
-}
-
-/** The chunks of a stream. If a page shows it, they include the rest of the output since the last answer. */
-async function chunksOf(
-  run: WorkflowContext,
-  id: string,
-  { calls: own, failures }: Reading,
-): Promise<unknown[]> {
-  const { calls, failed } = streamsOf(run);
-  const streamed = own.flatMap(({ chunks }) => chunks);
-  // An empty stream names no call, so it may belong to any that was not read.
-  const isShown = streamed.length === 0
-    ? calls.values().every((call) => call.isShown || call.reader !== undefined)
-    : own.some((call) => call.isShown);
-  if (!isShown || isInToolOf(run)) return streamed;
-  const control = controlOf(run);
-  const steps = control.stepsWithOutput();
-  const items = steps.every((step) => calls.has(step)) ? [] : await control.takeOutput(steps);
-  const chunks = [...failed.get(id) ?? [], ...weave(own, items, calls)];
-  if (failures.length > 0) failed.set(id, chunks);
-  else failed.delete(id);
-  return chunks;
 }

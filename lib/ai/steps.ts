@@ -40,11 +40,11 @@ export class Steps {
   }
 
   /** Emits chunks for workflow code, which can do that only in a step. */
-  async show(name: string, chunks: readonly UIMessageChunk[]): Promise<void> {
+  async show(name: string, chunks: readonly UIMessageChunk[], options: object = {}): Promise<void> {
     if (!this.isEmitting || this.run.signal.aborted) return;
     await this.take(name, async (_step, show) => {
       for (const chunk of chunks) await show(chunk);
-    });
+    }, options);
   }
 
   /** Marks the calls of the page's tools, which a chat holds back until the run waits for them. */

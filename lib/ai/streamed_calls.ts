@@ -1,9 +1,8 @@
 /**
- * Ties the stream that `readAnswer` reads to the output that a page reads.
+ * Tells `readAnswer` which step is behind each model call in its stream.
  *
- * An answer is the output, in which the chunks of each streamed model call are replaced by those that
- * have left the SDK's transforms. So a transform cannot be bypassed, even by a cancel: the SDK then
- * gets the text that the stopped call has shown.
+ * After a cancel, the SDK gets the text that the stopped call has shown. So that text passes the
+ * SDK's transforms too before it is saved.
  *
  * @module
  */
@@ -11,7 +10,13 @@
 import { type UIMessageChunk, wrapLanguageModel } from "ai";
 import { controlOf, type EmittedItem, type StepWatcher } from "../workflow/run_control.ts";
 import type { WorkflowContext } from "../workflow/workflow_types.ts";
-import { appendPart, type Model, type ModelPart, type ModelRequest } from "./model_parts.ts";
+import {
+  appendPart,
+  type Model,
+  type ModelPart,
+  type ModelRequest,
+  type Streamed,
+} from "./model_parts.ts";
 import type { Steps } from "./steps.ts";
 
 /** One model call of a `streamText`. */
@@ -20,17 +25,17 @@ export interface StreamedCall {
   /** Whose `readAnswer` has reached the call. */
   reader?: "agent" | "sub-agent";
   /** What the SDK has made of the call and of the results of its tools. */
-  readonly chunks: UIMessageChunk[];
+  chunks: UIMessageChunk[];
 }
 
 /** What `durable` and `readAnswer` share in one execution. The journal bounds its size. */
 export interface RunStreams {
   /** The calls by the ids of their steps. */
   readonly calls: Map<string, StreamedCall>;
-  /** What the output shows for the errors that tools have thrown. */
-  readonly errorTexts: Map<unknown, string>;
+  /** The failed tool calls whose errors a page may show, as `"NAME ID"`. */
+  readonly exposed: Set<string>;
   /** The chunks of failed answers by their ids. A page keeps them in front of a fallback. */
-  readonly failed: Map<string, unknown[]>;
+  readonly failed: Map<string, UIMessageChunk[]>;
   /** How many calls of `readAnswer` are reading. */
   readers: number;
 }
@@ -43,7 +48,7 @@ export const watchers: WeakMap<ModelRequest, StepWatcher> = new WeakMap();
 /** Returns what is known of the streams of a run. */
 export function streamsOf(run: WorkflowContext): RunStreams {
   const streams = streamsByRun.get(run) ??
-    { calls: new Map(), errorTexts: new Map(), failed: new Map(), readers: 0 };
+    { calls: new Map(), exposed: new Set(), failed: new Map(), readers: 0 };
   streamsByRun.set(run, streams);
   return streams;
 }
@@ -69,13 +74,18 @@ export function trackStreams(model: Model, { run, isEmitting }: Steps): Model {
         });
         const answer = Promise.resolve(doStream());
         const first = await Promise.race([answer, stopped.promise]);
-        const result = Array.isArray(first)
+        const result: Streamed = Array.isArray(first)
           ? { stream: stoppedStream(first, answer, call) }
           : first;
-        return { ...result, request: { ...Object(result).request, pulsingStep } };
+        return { ...result, request: { ...result.request, pulsingStep } };
       },
     },
   });
+}
+
+/** The step that the `request` of a part names. A transform may have removed either. */
+export function stepOf(request: object | undefined): string {
+  return request && "pulsingStep" in request ? String(request.pulsingStep) : "";
 }
 
 /** Streams what a call has shown, and then its cancel. */
@@ -97,58 +107,41 @@ function stoppedStream(
   });
 }
 
-/**
- * Turns the chunks of a stopped call back into parts, and ends open texts so that transforms release them.
- *
- * Calls of tools are left out, since they must not run. So is the metadata, which refers to a response
- * that the provider has not completed.
- */
+/** Turns the output of a stopped call back into parts. Open texts end, so that transforms release them. */
 function partsOf(items: readonly EmittedItem[]): ModelPart[] {
   const parts: ModelPart[] = [];
   const ends = new Map<string, ModelPart>();
   for (const { value } of items) {
-    const { providerMetadata: _, sourceId, ...part } = Object(value);
-    const [kind, phase] = part.type.split("-");
-    if (!["text", "reasoning", "source", "file"].includes(kind)) continue;
-    if (kind === "source") parts.push({ ...part, type: kind, sourceType: phase, id: sourceId });
-    else if (part.type.endsWith("file")) {
-      parts.push({ ...part, data: { type: "data", data: part.url.split(";base64,")[1] } });
-    } else appendPart(parts, part);
-    if (phase === "start") ends.set(`${kind} ${part.id}`, { ...part, type: `${kind}-end` });
-    if (phase === "end") ends.delete(`${kind} ${part.id}`);
+    const part = partOf(value as UIMessageChunk); // a model emits only chunks
+    if (part === undefined) continue;
+    // The metadata refers to a response that the provider has not completed.
+    if ("providerMetadata" in part) delete part.providerMetadata;
+    appendPart(parts, part);
+    if (part.type === "text-start" || part.type === "reasoning-start") {
+      const type = part.type === "text-start" ? "text-end" : "reasoning-end";
+      ends.set(`${type} ${part.id}`, { type, id: part.id });
+    } else if ("id" in part) ends.delete(`${part.type} ${part.id}`);
   }
   return [...parts, ...ends.values()];
 }
 
-/** Puts the calls of one stream into the output, in place of what their steps have emitted. */
-export function weave(
-  own: readonly StreamedCall[],
-  items: readonly EmittedItem[],
-  calls: RunStreams["calls"],
-): unknown[] {
-  const woven: unknown[] = [];
-  /** The streamed calls of tools by their ids, with the results that the SDK has passed on. */
-  const results = new Map<unknown, UIMessageChunk | undefined>();
-  const add = (call: StreamedCall) => {
-    for (const chunk of call.chunks.splice(0)) {
-      woven.push(chunk);
-      if (chunk.type.startsWith("tool-output-")) results.set(Object(chunk).toolCallId, chunk);
-    }
-  };
-  const itemsByStep = Map.groupBy(items, ({ step }) => step);
-  for (const { step, value } of items) {
-    const call = calls.get(step);
-    const { type, toolCallId } = Object(value);
-    if (call !== undefined) {
-      if (type !== "start-step") continue;
-      for (const item of itemsByStep.get(step) ?? []) {
-        results.set(Object(item.value).toolCallId, undefined);
-      }
-      own.slice(0, own.indexOf(call) + 1).forEach(add);
-      if (call.reader === "sub-agent") add(call);
-    } else if (!/^tool-(?:in|out)put-/.test(type) || !results.has(toolCallId)) woven.push(value);
-    else woven.push(results.get(toolCallId)); // again, since an approval has changed the part's state
+function partOf(chunk: UIMessageChunk): ModelPart | undefined {
+  switch (chunk.type) {
+    case "text-start":
+    case "text-delta":
+    case "text-end":
+    case "reasoning-start":
+    case "reasoning-delta":
+    case "reasoning-end":
+      return chunk;
+    case "source-url":
+      return { ...chunk, type: "source", sourceType: "url", id: chunk.sourceId };
+    case "source-document":
+      return { ...chunk, type: "source", sourceType: "document", id: chunk.sourceId };
+    case "file":
+    case "reasoning-file":
+      return { ...chunk, data: { type: "data", data: chunk.url.split(";base64,")[1] ?? "" } };
+    default:
+      return undefined; // above all the calls of tools, which must not run
   }
-  own.forEach(add);
-  return woven;
 }

@@ -1,11 +1,10 @@
 /** A tool whose calls are steps, or workflow code. */
 
 import type { ProviderMetadata, Tool, ToolExecutionOptions, UIMessageChunk } from "ai";
-import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
-import { controlOf } from "../workflow/run_control.ts";
+import { PulsingRuntimeError } from "../errors.ts";
+import { controlOf, SAVES } from "../workflow/run_control.ts";
 import type { StepContext, StepOptions, WorkflowContext } from "../workflow/workflow_types.ts";
 import { AsyncScope } from "../world/async_scope.ts";
-import { NO_RESULT } from "./answer_message.ts";
 import type { Approvals, Approved } from "./approvals.ts";
 import { reportTool, reportToolAtOnce } from "./operation.ts";
 import { plainData } from "./plain_data.ts";
@@ -72,7 +71,7 @@ export function durableTool(tool: Tool, plan: ToolPlan): Tool {
     async execute(given: unknown, options: DurableToolOptions) {
       const { input, view } = await admit(given, options, plan);
       return await call((own) => execute.call(tool, input, own), options, { ...plan, view })
-        .catch((error) => showError(error, plan, view));
+        .catch((error) => showError(error, options, { ...plan, view }));
     },
   };
 }
@@ -95,16 +94,13 @@ async function admit(
   }
   const relay = relayOf(steps);
   const call = { name, input: given, options, stored, relay };
+  const viewOf = (relayedId?: string) => relay && relayedId ? relayedView(relay, relayedId) : view;
+  const onError = (error: unknown, relayedId?: string) =>
+    showError(error, options, { ...plan, view: viewOf(relayedId) });
   const { input, decision, relayedId }: Approved = verdicts.hasRule(name, stored)
-    ? await approvals.approve(call, (error) => showError(error, plan, view))
+    ? await approvals.approve(call, onError)
     : { input: given };
-  if (relay !== undefined && relayedId !== undefined) {
-    // The page learns that the call has ended. Its output is only for the sub-agent.
-    return {
-      input,
-      view: { ...view, steps: relay, fields: { toolCallId: relayedId, output: null } },
-    };
-  }
+  if (relayedId !== undefined) return { input, view: viewOf(relayedId) };
   const isShown = stored.isValid || decision !== undefined; // otherwise it has been repaired
   if (isShown) return { input, view };
   const before = approvals.correctionOf(call);
@@ -113,19 +109,31 @@ async function admit(
   return { input, view };
 }
 
+/** The page learns that a sub-agent's call has ended. Its output is only for the sub-agent. */
+function relayedView(relay: Steps, toolCallId: string): CallView {
+  return { steps: relay, fields: { toolCallId, output: null }, before: [] };
+}
+
 function relayOf({ run, isEmitting }: Steps): Steps | undefined {
   const outer = outerSteps.get();
   return !isEmitting && outer?.run === run && outer.isEmitting ? outer : undefined;
 }
 
 /** Shows an error and throws it. That takes another step, since a failed one takes its output back. */
-async function showError(error: unknown, plan: ToolPlan, view: CallView): Promise<never> {
+async function showError(
+  error: unknown,
+  { toolCallId }: DurableToolOptions,
+  { name, view, exposeErrors }: ToolPlan & { view: CallView },
+): Promise<never> {
   const { steps, before, fields: { output: _, ...fields } } = view;
-  const isStopped = steps.run.signal.aborted && isPulsingError(error, "cancelled");
-  const errorText = isStopped ? NO_RESULT : shownErrorText(error, plan);
-  streamsOf(steps.run).errorTexts.set(error, errorText);
+  const errorText = shownErrorText(error, { exposeErrors });
   const chunk = { type: "tool-output-error", ...fields, errorText } as const;
-  await steps.show(`${plan.name}:error`, [...before, chunk]);
+  // A retry that takes a timeout back has to take this step back too.
+  const options = controlOf(steps.run).isAbortReason(error) ? { [SAVES]: "draft" } : {};
+  await steps.show(`${name}:error`, [...before, chunk], options);
+  const { exposed } = streamsOf(steps.run);
+  if (exposeErrors) exposed.add(`${name} ${toolCallId}`);
+  else exposed.delete(`${name} ${toolCallId}`); // another agent may have used the id
   throw error;
 }
 

@@ -61,6 +61,8 @@ export interface RunControl {
   stepsWithOutput(): string[];
   /** Takes the items of some of those steps. Nothing else settles meanwhile, so replays agree. */
   takeOutput(steps: readonly string[]): Promise<EmittedItem[]>;
+  /** Whether a signal has ended a step or a wait with this error, now or in an earlier execution. */
+  isAbortReason(error: unknown): boolean;
   warn(message: string, fields?: LogFields): void;
   /** Calls back when the steps of this node next emit what they hold. It outlives the execution. */
   onNextTick(callback: () => void): Timer;
@@ -81,6 +83,7 @@ const WITHOUT_RUN: RunControl = {
   fail: (error) => Promise.reject(error),
   stepsWithOutput: () => [],
   takeOutput: () => Promise.resolve([]),
+  isAbortReason: () => false,
   warn: () => {},
   onNextTick: (callback) => systemClock.setTimer(callback, 0),
   clock: systemClock,

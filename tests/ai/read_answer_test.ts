@@ -40,10 +40,11 @@ function toolOf(execute: (step: Required<DurableToolOptions>) => unknown, more =
 function agentOf(turns: Line[][], options: Partial<DurableOptions<ai.ToolSet>> = {}) {
   const { model, requests } = scripted((turn) => turns[turn] ?? ["Done."]);
   const saved: ai.UIMessage[] = [];
-  const answer = (run: pul.WorkflowContext, sdk: object = {}) => {
+  const keep = (message: ai.UIMessage): unknown => saved.push(message);
+  const answer = (run: pul.WorkflowContext, sdk: object = {}, save = keep) => {
     const call = { prompt: "Hi", stopWhen: ai.isStepCount(9), ...sdk };
     const result = ai.streamText({ ...durable(run, { model, ...options }), ...call });
-    return readAnswer(run, result, { save: (message) => saved.push(message) });
+    return readAnswer(run, result, { save });
   };
   return { answer, saved, requests };
 }
@@ -61,6 +62,13 @@ async function assertAccepted(message: ai.UIMessage | undefined): Promise<void> 
   const valid = await ai.validateUIMessages({ messages: [question, json(message), question] });
   const messages = await ai.convertToModelMessages(valid);
   await ai.generateText({ model: scripted(() => ["Yes"]).model, messages });
+}
+
+async function assertReplayable(rig: Rig): Promise<void> {
+  const bytes = new Response(rig.runs.export({ system: rig.cluster.at(0).system })).bytes();
+  await rig.cluster.advance(1_000);
+  await using workflow = pul.workflow("w", rig.body);
+  assert.deepEqual(await checkReplay(workflow, await bytes), { checked: 1, mismatches: [] });
 }
 
 async function assertAsShown(message: unknown, run: pul.WorkflowRun): Promise<void> {
@@ -194,13 +202,14 @@ test("durable: without readAnswer, a cancel does not resolve the text with its f
   assert.deepEqual([texts, other.saved.map(outline)], [[], [[]]]);
 });
 
-test("readAnswer: a call of a tool without execute is closed, and other output is skipped", async () => {
+test("readAnswer: a call of a tool without execute is closed only for save, and other output is skipped", async () => {
   const stray = ["10 %", null, { type: "text-delta", id: "none", delta: "x" }, { type: "error" }];
   const look = toolOf(({ emit }) => Promise.all(stray.map(emit)));
   const tools = { look, locate: toolOf(never, { execute: undefined }) };
   const { answer, saved } = agentOf([[["look"], ["locate"]]], { tools });
   await using rig = await Rig.start(answer);
-  await (await rig.started()).result();
+  const returned = await (await rig.started()).result() as ai.UIMessage;
+  assert.deepEqual(outline(returned), ["look output-available", "locate input-available"]);
   assert.deepEqual(saved.map(outline), [["look output-available", "locate output-error"]]);
   await assertAccepted(saved[0]);
 });
@@ -228,10 +237,7 @@ test("readAnswer: each answer of a run has its own output, and the same in each 
   const run = await rig.started();
   const { waitingFor } = await rig.until("waiting");
   assert.deepEqual(waitingFor, ["data-1 undefined,Done.; Title; data-2 undefined,Done."]);
-  const bytes = new Response(rig.runs.export({ system: rig.cluster.at(0).system })).bytes();
-  await rig.cluster.advance(1_000);
-  await using workflow = pul.workflow("w", body);
-  assert.deepEqual(await checkReplay(workflow, await bytes), { checked: 1, mismatches: [] });
+  await assertReplayable(rig);
   await rig.crash();
   await run.send(waitingFor[0]!);
   await rig.until("done");
@@ -343,4 +349,115 @@ test("readAnswer: the page has the repaired input and the metadata of a call, as
   await using rig = await Rig.start((run) => answer(run, { repairToolCall }));
   const run = await rig.started();
   await assertAsShown(await run.result(), run);
+});
+
+const HANGS: Record<string, Line[]> = {
+  "the model": ["Half", never],
+  "a tool": ["Wait.", ["hang"], ["look"]],
+  "an approval": ["Wait.", ["ask"]],
+};
+
+/** An agent that hangs in its second round until it is mended. With `"crash"`, its first save hangs too. */
+function hangingAgent(lines: Line[], sdk: object, fault: string) {
+  const turns: Line[][] = [[["look"]], lines];
+  const tools = {
+    look: toolOf(({ emit }) => emit({ type: "data-note", data: 1 })),
+    hang: toolOf(() => turns.length > 1 && never()),
+    ask: toolOf(() => 1, { needsApproval: true }),
+  };
+  const { answer, saved } = agentOf(turns, { tools });
+  function save(message: ai.UIMessage) {
+    saved.push(json(message));
+    return fault === "crash" && saved.length === 1 ? never() : undefined;
+  }
+  return {
+    answer: (run: pul.WorkflowContext) => answer(run, sdk, save),
+    saved,
+    mend: () => turns.pop(),
+  };
+}
+
+for (const [place, lines] of Object.entries(HANGS)) {
+  const timeout = { stepMs: 500 };
+
+  for (const [cause, sdk] of Object.entries({ cancel: {}, timeout: { timeout } })) {
+    test(`readAnswer: a replay has the message and the error of a ${cause} during ${place}`, async () => {
+      const messages: ai.UIMessage[] = [];
+      const errors: string[] = [];
+      for (const fault of ["none", "crash"]) {
+        const { answer, saved } = hangingAgent(lines, sdk, fault);
+        await using rig = await Rig.start(async (run) => {
+          await answer(run).catch((error) => errors.push(String(error)));
+          await run.waitFor("end");
+        }, { version: 1 });
+        const run = await rig.started();
+        await rig.cluster.advance(1_000);
+        if (cause === "cancel") await run.cancel();
+        await rig.cluster.advance(1_000);
+        await assertReplayable(rig);
+        await rig.crash();
+        await run.send("end");
+        await rig.until(cause === "cancel" ? "cancelled" : "done");
+        assert.deepEqual(rig.warnings, []);
+        messages.push(...saved);
+      }
+      assert.deepEqual(messages, Array(3).fill(messages[0]));
+      assert.deepEqual(errors, Array(4).fill(errors[0]));
+      assert.match(errors[0]!, cause === "cancel" ? /cancelled/ : /^AbortError/);
+    });
+  }
+
+  test(`readAnswer: a retry saves the complete answer after a timeout during ${place}`, async () => {
+    for (const fault of ["none", "crash"]) {
+      const { answer, saved, mend } = hangingAgent(lines, { timeout }, fault);
+      await using rig = await Rig.start(answer, { version: 1 });
+      const run = await rig.started();
+      await rig.cluster.advance(1_000);
+      if (fault === "crash") await rig.crash();
+      await rig.until("failed");
+      mend();
+      await run.retry();
+      for (const approval of (await run.status()).waitingFor) await run.send(approval, true);
+      await run.result();
+      assert.equal(outline(saved.at(-1)!).at(-1), "Done.");
+      assert.deepEqual(errorsOf(saved.at(-1)), []);
+      await assertAsShown(saved.at(-1), run);
+    }
+  });
+}
+
+test("readAnswer: a transform can redact the exposed error of a tool", async () => {
+  const experimental_transform = () =>
+    new TransformStream({
+      transform(part, controller) {
+        if (part.error && part.toolCallId === "0.0") part.error.message = "***";
+        controller.enqueue(
+          part.error && part.toolCallId === "0.1" ? { ...part, error: "***" } : part,
+        );
+      },
+    });
+  const tools = { fail: toolOf(() => Promise.reject(new Error("secret"))) };
+  const { answer, saved } = agentOf([[["fail"], ["fail"]]], { tools, exposeErrors: true });
+  await using rig = await Rig.start((run) => answer(run, { experimental_transform }));
+  await (await rig.started()).result();
+  assert.deepEqual(errorsOf(saved[0]), ["Error: ***", "***"]);
+});
+
+test("readAnswer: a value that only has the type of a chunk is not saved", async () => {
+  const look = toolOf(({ emit }) => emit({ type: "file", path: "report.pdf" }));
+  const { answer, saved } = agentOf([[["look"]]], { tools: { look } });
+  await using rig = await Rig.start(answer);
+  await (await rig.started()).result();
+  assert.deepEqual(saved.map(outline), [["look output-available", "Done."]]);
+});
+
+test("readAnswer: the page shows that the approval of a sub-agent has timed out", async () => {
+  const inner = agentOf([[["pay"]]], { tools: { pay: toolOf(never, { needsApproval: true }) } });
+  await using rig = await Rig.start((run) => {
+    const ask = toolOf(() => inner.answer(run, { timeout: { toolMs: 500 } }));
+    return agentOf([[["ask"]]], { tools: { ask }, inWorkflow: ["ask"] }).answer(run);
+  });
+  const run = await rig.started();
+  await assertAsShown(await run.result(), run);
+  assert.deepEqual(await pageOf(run), ["ask output-available", "pay output-error", "Done."]);
 });

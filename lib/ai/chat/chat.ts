@@ -20,6 +20,7 @@ import {
 } from "../../options.ts";
 import { workflow, WORKFLOW_OPTIONS } from "../../workflow/workflow.ts";
 import type { WorkflowContext } from "../../workflow/workflow_types.ts";
+import { fitForModel } from "../answer_message.ts";
 import { attachPage } from "../page_tools.ts";
 import { readAnswer } from "../read_answer.ts";
 import { ChatList } from "./chat_list.ts";
@@ -146,13 +147,14 @@ async function answerIn<Tools extends ToolSet>(
         "return streamText({ ...durable(run, { model, tools }), messages })",
     );
   }
-  return await readAnswer(run, result, {
+  const shown = await readAnswer(run, result, {
     async save(message, { signal }) {
       const stored = await withModelOutputs(message, page.tools ?? {});
       const conversation = parts.conversations.at([user, chatId]);
       await persistently(servicesOf(undefined), () => conversation.save(stored), signal);
     },
   });
+  return fitForModel(shown);
 }
 
 /** Gives a class the default backend of workflows. */

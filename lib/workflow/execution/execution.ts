@@ -80,6 +80,7 @@ export class Execution {
   #postponed: Step[] = [];
   /** The entry behind each error that the workflow has got. */
   readonly #origins = new WeakMap<object, string>();
+  readonly #abortReasons = new WeakSet<object>();
   /** The step that has failed, if the workflow has asked for nothing since. */
   #lastFailure: string | undefined = undefined;
   /** The index of the first abort that the workflow has made since its last result. */
@@ -236,6 +237,7 @@ export class Execution {
       },
       stepsWithOutput: () => [...this.#output.steps],
       takeOutput: (steps) => this.#takeOutput(steps),
+      isAbortReason: (error) => this.#abortReasons.has(Object(error)),
       warn: (message, fields) => this.#home.env.entity.warn(message, fields),
       onNextTick: (callback) => this.#home.env.services.service(OutputTicks).onNext(callback),
       clock: this.#home.env.services.clock,
@@ -266,6 +268,7 @@ export class Execution {
     const entry = this.#entry(this.#replay.nextId(name));
     if (entry?.error === undefined || !isBinding(entry, this.#journal.history)) return { record };
     const reason = this.#home.env.values.decodeError(entry.error);
+    this.#origins.set(Object(reason), entry.step);
     return { record, recorded: { reason, fired: ask(reason) } };
   }
 
@@ -548,7 +551,8 @@ export class Execution {
     const entry = this.#entry(id) as Entry; // its end has made it ready
     this.#pending.delete(id);
     this.#settled++;
-    if (entry.end?.kind !== "aborted") this.#abortIndex = undefined;
+    const isAborted = entry.end?.kind === "aborted";
+    if (!isAborted && entry.saves !== "draft") this.#abortIndex = undefined;
     if (step !== undefined) this.#pendingSteps--;
     this.#journal.firstUnseen = Math.max(this.#journal.firstUnseen, (entry.end?.index ?? 0) + 1);
     this.#gate.onSettled(entry);
@@ -557,7 +561,10 @@ export class Execution {
     this.#output.onEnded(entry);
     this.#cancellation.onSettled(entry);
     try {
-      if (entry.end?.kind === "aborted" && signal?.aborted) return reject(signal.reason);
+      if (isAborted && signal?.aborted) {
+        this.#abortReasons.add(Object(signal.reason));
+        return reject(signal.reason);
+      }
       if (entry.error === undefined) {
         this.#bytesInARow += entry.value?.length ?? 0;
         resolve(values.decode(entry.value));
@@ -565,6 +572,7 @@ export class Execution {
         return;
       }
       const error = values.decodeError(entry.error);
+      if (isAborted) this.#abortReasons.add(Object(error));
       // An abort that this execution has not made is a failure, which a retry can take back.
       if (entry.end?.kind !== "cancelled") this.#origins.set(Object(error), id);
       if (entry.end?.kind === "failed" && hasEffects(entry)) this.#lastFailure = id;

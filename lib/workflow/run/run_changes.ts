@@ -95,7 +95,9 @@ export function retryRun(run: LoadedRun, mode: ForceMode): Change {
     const canForget = !entity.hasOlderHosts;
     const first = later.find((step) => !canForget || entries.get(step)?.saves === undefined);
     if (first) throw mayBeUndone(label, `step "${first}" has begun after "${culprit}" failed`);
-    if (canForget) { for (const step of lastDrafts) journal.add({ kind: "forgotten", step }); }
+    const drafts = canForget ? lastDrafts : [];
+    if (drafts.length > 0) entity.useLatestVersion();
+    for (const step of drafts) journal.add({ kind: "forgotten", step });
     journal.add({ kind: "retry", ...aborts });
   }
   return RESUME;

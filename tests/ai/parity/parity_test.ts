@@ -65,10 +65,10 @@ for (const [name, conversation] of Object.entries(UNSHOWN)) {
   });
 }
 
-test("unlike the plain SDK: the call of a tool without execute is saved as failed", async () => {
+test("as in the plain SDK: the call of a tool without execute stays open", async () => {
   const [plain, durable] = await both(withTool({ execute: undefined }));
-  assert.equal(Object(durable.result).at(-1).state, "output-error");
-  assert.deepEqual({ ...durable, result: plain.result }, plain);
+  assert.equal(Object(durable.result).at(-1).state, "input-available");
+  assert.deepEqual(durable, plain);
 });
 
 test("unlike the plain SDK: a stream that exceeds chunkMs is retried", async () => {
