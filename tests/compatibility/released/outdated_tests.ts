@@ -146,6 +146,10 @@ const V0_3_0: readonly OutdatedTests[] = [
     reason: "a retry continues the children that the parent's failure has cancelled",
     tests: ["a retry continues the failed child, restarts the cancelled ones"],
   },
+  {
+    reason: "a stopped answer keeps the text that the page has shown",
+    tests: ["readAnswer: after a cancel it saves what had ended, with a denied call as denied"],
+  },
 ];
 
 /** Any other failure means that a released program may break. */
