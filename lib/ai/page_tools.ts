@@ -40,12 +40,17 @@ function waitingTool(run: WorkflowContext, tool: Tool): Tool {
   async function execute(_: unknown, { toolCallId, abortSignal }: ToolExecutionOptions<unknown>) {
     const reply = await run.waitFor(outputEvent(toolCallId), withSignal({}, abortSignal));
     const { output, errorText } = Object(reply);
-    if (errorText !== undefined) throw new PulsingBusinessError("page-tool", errorText);
+    if (errorText !== undefined) throw pageError(errorText);
     const checked = tool.outputSchema && await asSchema(tool.outputSchema).validate?.(output);
     if (checked === undefined) return output;
     if (checked.success) return checked.value;
     const message = "Cannot use the output of the page: it does not fit the tool's outputSchema";
-    throw new PulsingBusinessError("page-tool", message);
+    throw pageError(message);
   }
   return { ...tool, execute };
+}
+
+/** A business error, which the page may see. It reads as the page has written it, without a prefix. */
+function pageError(text: string): Error {
+  return Object.assign(new PulsingBusinessError("page-tool", text), { toString: () => text });
 }

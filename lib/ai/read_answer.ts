@@ -132,6 +132,7 @@ async function readStream<Tools extends ToolSet>(
       }
       const { chunks } = call;
       if (part.type === "error") failures.push(part.error);
+      else if (part.type === "finish") streams.finishReason = part.finishReason;
       else if (part.type === "abort") failures.push(new DOMException(part.reason, "AbortError"));
       else if (part.type !== "tool-error" || part.providerExecuted) chunks.push(...sdkChunks(part));
       else {

@@ -7,7 +7,7 @@
  * @module
  */
 
-import { type UIMessageChunk, wrapLanguageModel } from "ai";
+import { type FinishReason, type UIMessageChunk, wrapLanguageModel } from "ai";
 import { controlOf, type EmittedItem, type StepWatcher } from "../workflow/run_control.ts";
 import type { WorkflowContext } from "../workflow/workflow_types.ts";
 import {
@@ -38,6 +38,8 @@ export interface RunStreams {
   readonly failed: Map<string, UIMessageChunk[]>;
   /** How many calls of `readAnswer` are reading. */
   readers: number;
+  /** Why the last stream that was read has ended. */
+  finishReason?: FinishReason;
 }
 
 const streamsByRun = new WeakMap<WorkflowContext, RunStreams>();

@@ -17,6 +17,7 @@ interface Props {
 }
 
 export function Conversation({ id, stored, onChange, onError }: Props) {
+  const [overtakenAt, setOvertakenAt] = useState(0);
   const chat = useChat({
     id,
     messages: stored,
@@ -29,6 +30,10 @@ export function Conversation({ id, stored, onChange, onError }: Props) {
       if (tool !== "localTime") return;
       chat.addToolOutput({ tool, toolCallId, output: new Date().toString() });
     },
+    // A stream has one answer. Another tab may have sent a message that is answered next.
+    onFinish({ message, messages }) {
+      if (messages.slice(0, -1).some(({ id }) => id === message.id)) setOvertakenAt(Date.now());
+    },
   });
   const { messages, status, error } = chat;
   const [earlier, setEarlier] = useState<ai.UIMessage[]>([]);
@@ -39,17 +44,18 @@ export function Conversation({ id, stored, onChange, onError }: Props) {
 
   // `useChat` does not reconnect by itself. The answer may have ended while no node was in reach.
   useEffect(() => {
-    if (!isCutOff) return;
+    if (!isCutOff && overtakenAt === 0) return;
     let isOpen = true;
     api.loadMessages(id).then((newest) => {
       if (!isOpen) return;
       chat.setMessages((shown) => withSaved(shown, newest));
       chat.resumeStream();
+      setOvertakenAt(0);
     }, onError);
     return () => {
       isOpen = false;
     };
-  }, [error]);
+  }, [error, overtakenAt]);
 
   // The server sends a long chat in pages. Only the next page tells whether there is one.
   const oldestId = messages[0]?.id;

@@ -23,6 +23,7 @@ import type { WorkflowContext } from "../../workflow/workflow_types.ts";
 import { fitForModel } from "../answer_message.ts";
 import { attachPage } from "../page_tools.ts";
 import { readAnswer } from "../read_answer.ts";
+import { streamsOf } from "../streamed_calls.ts";
 import { ChatList } from "./chat_list.ts";
 import type { Chat, ChatAnswer, ChatInput, ChatOptions } from "./chat_types.ts";
 import { type ChatParts, Conversation } from "./conversation.ts";
@@ -33,7 +34,7 @@ import { refusal, serve } from "./routes.ts";
 import { UserChat } from "./user_chat.ts";
 
 /** @internal `deno doc` would otherwise ask for the type of the SDK to be exported. */
-type ToolSet = ai.ToolSet;
+type UIMessage = ai.UIMessage;
 
 /** The page learns of an answer's end from its run, on another replica a second late. */
 const SHORTEST_KEEP_MS = 5_000;
@@ -54,6 +55,7 @@ const OPTIONS = {
  * It stores the messages of each user, checks what clients send, and answers each message in a run of
  * a workflow. `docs/chat.md` has the details.
  *
+ * @typeParam Message The type of the messages, as for `useChat`. It is not checked.
  * @param name The name of the workflow: up to 55 of `A-Z a-z 0-9 _ -`.
  * @param answer Calls the SDK with the settings of `durable`. It runs again in each replay.
  * @param options Those of a workflow, the path, and the limits.
@@ -77,11 +79,12 @@ const OPTIONS = {
  * assert.deepEqual(await response.json(), []);
  * ```
  */
-export function chat<Tools extends ToolSet>(
+export function chat<Message extends UIMessage = UIMessage>(
   name: string,
-  answer: ChatAnswer<Tools>,
+  answer: ChatAnswer<Message>,
   options?: ChatOptions,
-): Chat {
+): Chat<Message>;
+export function chat(name: string, answer: ChatAnswer, options?: ChatOptions): Chat {
   checkArgument("answer", answer, callback);
   const read = readOptionBag(`chat "${name}"`, options, OPTIONS);
   const { path, maxHistory, maxBodyBytes, ...workflowOptions } = read;
@@ -131,10 +134,10 @@ export function chat<Tools extends ToolSet>(
 }
 
 /** The body of a chat's workflow. */
-async function answerIn<Tools extends ToolSet>(
+async function answerIn(
   run: WorkflowContext,
   { uiMessages: history, body }: ChatInput,
-  { answer, parts }: { readonly answer: ChatAnswer<Tools>; readonly parts: ChatParts },
+  { answer, parts }: { readonly answer: ChatAnswer; readonly parts: ChatParts },
 ): Promise<ai.UIMessage> {
   const [user = "", chatId = ""] = run.id;
   const page = attachPage(run);
@@ -147,8 +150,12 @@ async function answerIn<Tools extends ToolSet>(
         "return streamText({ ...durable(run, { model, tools }), messages })",
     );
   }
-  const shown = await readAnswer(run, result, {
-    async save(message, { signal }) {
+  const stream = result.stream as ReadableStream<ai.TextStreamPart<ai.ToolSet>>; // of any tools
+  const shown = await readAnswer(run, { stream }, {
+    async save(message, { signal, emit }) {
+      const { finishReason = "stop" } = streamsOf(run);
+      const isUsual = finishReason === "stop" || finishReason === "error"; // the run's state tells
+      if (!isUsual) await emit({ type: "finish", finishReason });
       const stored = await withModelOutputs(message, page.tools ?? {});
       const conversation = parts.conversations.at([user, chatId]);
       await persistently(servicesOf(undefined), () => conversation.save(stored), signal);

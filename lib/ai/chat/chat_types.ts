@@ -10,22 +10,20 @@ type UIMessage = ai.UIMessage;
 /** @internal */
 type ModelMessage = ai.ModelMessage;
 /** @internal */
-type ToolSet = ai.ToolSet;
-/** @internal */
-type StreamResult<Tools extends ToolSet> = {
-  readonly stream: ReadableStream<ai.TextStreamPart<Tools>>;
+type StreamResult = {
+  readonly stream: ReadableStream<Pick<ai.TextStreamPart<ai.ToolSet>, "type">>;
 };
 
 /** The argument of a chat's run, whose id is `[user, chatId, answerId]`. */
-export interface ChatInput {
+export interface ChatInput<Message extends UIMessage = UIMessage> {
   /** The recent history as the page shows it, ending with the new message. */
-  readonly uiMessages: UIMessage[];
+  readonly uiMessages: Message[];
   /** The request's fields besides those of the SDK. They come from the client, unchecked. */
   readonly body: Readonly<Record<string, unknown>>;
 }
 
 /** What a chat has to answer. */
-export interface ChatQuestion extends ChatInput {
+export interface ChatQuestion<Message extends UIMessage = UIMessage> extends ChatInput<Message> {
   /** The recent history for the model, ending with the new message. */
   readonly messages: ModelMessage[];
   /** The user who owns the chat. */
@@ -34,15 +32,11 @@ export interface ChatQuestion extends ChatInput {
   readonly chatId: string;
 }
 
-/**
- * Workflow code that answers a message. It returns the result of `streamText` or `agent.stream`.
- *
- * @typeParam Tools The tools by their names.
- */
-export type ChatAnswer<Tools extends ToolSet = ToolSet> = (
+/** Workflow code that answers a message. It returns the result of `streamText` or `agent.stream`. */
+export type ChatAnswer<Message extends UIMessage = UIMessage> = (
   run: WorkflowContext,
-  question: ChatQuestion,
-) => StreamResult<Tools> | PromiseLike<StreamResult<Tools>>;
+  question: ChatQuestion<Message>,
+) => StreamResult | PromiseLike<StreamResult>;
 
 /** The options of `chat`. Its messages are kept in the storage of its workflow. */
 export interface ChatOptions extends WorkflowOptions<[ChatInput]> {
@@ -79,16 +73,16 @@ export interface ChatFetchOptions extends EntityAtOptions {
 }
 
 /** One chat of one user, for programs that do not use HTTP. */
-export interface ChatHandle {
+export interface ChatHandle<Message extends UIMessage = UIMessage> {
   /**
    * Adds a message, and resolves with its answer. It keeps waiting while that waits for a page.
    *
    * @param options The `signal` ends the wait, but not the answer.
    * @throws The error of an answer that has failed, or the kind `"cancelled"` if it was stopped.
    */
-  send(text: string, options?: { readonly signal?: AbortSignal }): Promise<UIMessage>;
+  send(text: string, options?: { readonly signal?: AbortSignal }): Promise<Message>;
   /** Returns the newest messages, or those before the one with the id `before`: at most 100. */
-  messages(options?: { readonly before?: string | undefined }): Promise<UIMessage[]>;
+  messages(options?: { readonly before?: string | undefined }): Promise<Message[]>;
   /** Stops the running answer and those behind it, and waits up to 5 s until its text is stored. */
   stop(): Promise<void>;
   /** Deletes the messages and their runs. Runs that are left after 5 s go in the background. */
@@ -96,9 +90,9 @@ export interface ChatHandle {
 }
 
 /** The chats of all users with one agent. Disposing it hands them to other nodes. */
-export interface Chat extends AsyncDisposable {
+export interface Chat<Message extends UIMessage = UIMessage> extends AsyncDisposable {
   /** The workflow, which has one run for each answer that has begun. */
-  readonly workflow: Workflow<[ChatInput], UIMessage>;
+  readonly workflow: Workflow<[ChatInput], Message>;
   /** Answers a request of `useChat`. `docs/chat.md` lists the routes. */
   fetch(request: Request, options: ChatFetchOptions): Promise<Response>;
   /**
@@ -106,5 +100,5 @@ export interface Chat extends AsyncDisposable {
    *
    * @throws {TypeError} The user or the id is empty or too long, or has control characters.
    */
-  at(user: string, chatId: string, options?: EntityAtOptions): ChatHandle;
+  at(user: string, chatId: string, options?: EntityAtOptions): ChatHandle<Message>;
 }

@@ -2,7 +2,8 @@
 
 import { whileSilent } from "../../client/chat/answer_stream.ts";
 import { type Chunk, ShownChunks } from "../../client/chat/shown_chunks.ts";
-import type { RunStatus } from "../../workflow/workflow_types.ts";
+import { PulsingRuntimeError } from "../../errors.ts";
+import type { OutputEvent, RunStatus } from "../../workflow/workflow_types.ts";
 import { NO_RESULT } from "../answer_message.ts";
 import { type AnswerRun, failureText, hasEnded, isGivenUp, SEARCHED_STEPS } from "./answer_run.ts";
 import { persistently } from "./node_calls.ts";
@@ -10,9 +11,12 @@ import { PageCalls } from "./page_calls.ts";
 import type { Continuation } from "./posted_message.ts";
 import type { UserChat } from "./user_chat.ts";
 
-const FINISH: Chunk = { type: "finish" };
+const FINISH_FOR_NOW: Chunk = { type: "finish", finishReason: "tool-calls" };
 /** Keeps `sendAutomaticallyWhen` from posting an answer that cannot go on. */
 export const FINISH_FOR_GOOD: Chunk = { type: "finish", finishReason: "interrupted" };
+
+const BROKEN_OFF =
+  "Cannot go on streaming the answer: this node shuts down, and the page can resume";
 
 /** One response to a page. */
 export class PageStream {
@@ -22,6 +26,7 @@ export class PageStream {
   readonly #reading = new AbortController();
   readonly #shown = new ShownChunks();
   readonly #calls = new PageCalls();
+  #finish: Chunk = { type: "finish", finishReason: "stop" };
   /** For a page that has the start of the answer: how much, and what the run has taken from it. */
   #continued: { status: RunStatus; stepCount: number; taken: Chunk[] } | undefined;
 
@@ -81,17 +86,25 @@ export class PageStream {
     while (stored.length < storedCount) {
       const { done, value: event } = await output.next();
       if (done) break;
-      stored.push(this.#shown.read(event));
+      stored.push(this.#chunksOf(event));
     }
     yield this.#calls.pass(this.#lackedOf(stored.flat()));
     for (let count = stored.length;; count++) {
       const next = output.next();
       const awaited = this.#calls.mayWait ? await this.#handOver(count, next) : undefined;
-      if (awaited !== undefined) return yield [...awaited, FINISH];
+      if (awaited !== undefined) return yield [...awaited, FINISH_FOR_NOW];
       const { done, value: event } = await next;
       if (done) return yield await this.#ending();
-      yield this.#calls.pass(this.#shown.read(event));
+      yield this.#calls.pass(this.#chunksOf(event));
     }
+  }
+
+  /** Skips what is no chunk, as the saved answer does, and keeps a `finish` for the end. */
+  #chunksOf(event: OutputEvent): Chunk[] {
+    if (event.kind !== "item") return this.#shown.read(event);
+    const chunk = Object(event.value);
+    if (chunk.type === "finish") this.#finish = { ...this.#finish, ...chunk };
+    return typeof chunk.type !== "string" || chunk.type === "finish" ? [] : this.#shown.read(event);
   }
 
   /** A page that continues keeps all but its last step, which is written anew. */
@@ -128,7 +141,7 @@ export class PageStream {
       type.startsWith("tool-output-") && !providerExecuted
     );
     const wasOver = this.#continued !== undefined && hasEnded(this.#continued.status);
-    return [...closing, endsWithCall || wasOver ? FINISH_FOR_GOOD : FINISH];
+    return [...closing, endsWithCall || wasOver ? FINISH_FOR_GOOD : this.#finish];
   }
 
   #stopped(): Chunk[] {
@@ -154,7 +167,7 @@ export class PageStream {
     if (status?.state === "not-started") return this.#stopped();
     const { logger, draining } = this.#chat.services;
     // A page reconnects after a broken stream, as after a crash.
-    if (draining.aborted) throw error;
+    if (draining.aborted) throw new PulsingRuntimeError(BROKEN_OFF, { kind: "shutdown" });
     logger.warn("the stream of an answer has failed", { error });
     return [{ type: "error", errorText: "Cannot read the rest of the answer: reload the page" }];
   }

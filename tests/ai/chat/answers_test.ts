@@ -2,7 +2,9 @@
 
 import assert from "node:assert/strict";
 import * as ai from "ai";
+import { convertArrayToReadableStream, MockLanguageModelV4 } from "ai/test";
 import * as pul from "../../../mod.ts";
+import { durable } from "../../../lib/ai/mod.ts";
 import { test } from "../../harness.ts";
 import { never, pause } from "../../workflow/rig.ts";
 import { agent, inputSchema, linesOf, promptOf, question, Site } from "./site.ts";
@@ -234,4 +236,34 @@ test("the signal of send ends the wait but not the answer", async () => {
   await assert.rejects(sent, /enough/);
   await site.cluster.advance(30_000);
   assert.deepEqual(await site.lines(), ["slow", "one|two"]);
+});
+
+test("a stream ends with one finish, which has the model's reason", async () => {
+  const none = { total: 1, noCache: 1, cacheRead: 0, cacheWrite: 0, text: 1, reasoning: 0 };
+  for (const unified of ["stop", "length"] as const) {
+    const usage = { inputTokens: none, outputTokens: none };
+    const finish = { type: "finish", usage, finishReason: { unified, raw: unified } } as const;
+    const model = new MockLanguageModelV4({
+      doStream: { stream: convertArrayToReadableStream([finish]) },
+    });
+    await using site = await Site.start((run, { messages }) =>
+      ai.streamText({ ...durable(run, { model }), messages })
+    );
+    const text = await (await site.post(question("a"))).text();
+    assert.deepEqual(text.match(/"finish".*/g), [`"finish","finishReason":"${unified}"}`]);
+  }
+});
+
+test("the chunks that a step emits reach the page and the message, and other values neither", async () => {
+  await using site = await Site.start(async (run, given) => {
+    await run.step("note", async ({ emit }) => {
+      await emit("only for readers of the run");
+      await emit({ type: "message-metadata", messageMetadata: { plan: "free" } });
+    });
+    return agent()(run, given);
+  });
+  const page = await site.open();
+  await page.sendMessage({ text: "a" });
+  assert.deepEqual(page.lastMessage!.metadata, { plan: "free" });
+  assert.deepEqual(JSON.parse(JSON.stringify(page.messages)), await site.get("/1"));
 });

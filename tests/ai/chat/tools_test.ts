@@ -112,7 +112,8 @@ test("the model reads the error of a page's tool, and no output against its sche
     state: "output-error",
     errorText: "no clock",
   });
-  await until(site, page, "no clock");
+  await until(site, page, "|no clock");
+  assert.equal(Object(page.lastMessage!.parts[1]).errorText, "no clock");
   const wrong = await site.open({ zone: 7 });
   await wrong.sendMessage({ text: "go" });
   await until(site, wrong, "outputSchema");
