@@ -92,7 +92,7 @@ function watcher(
   const start = (span: Span, hook: Hook) => (event: object) =>
     of(event)?.report.start(span, hook, event);
   const end = (span: Span, hook: Hook) => (event: unknown) => {
-    if (span === "operation") of(event)?.timeouts.stopWatching();
+    if (span === "operation") of(event)?.timeouts.onEnd();
     of(event)?.report.end(span, hook, Object(event));
   };
   // The SDK copies an event for each hook, so these are left out while nobody listens.

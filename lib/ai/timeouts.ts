@@ -19,6 +19,7 @@ export class Timeouts {
   readonly #isStream: boolean;
   #recorded: RecordedTimeout | undefined = undefined;
   #hasFired = false;
+  #onLoopEnd: (() => void) | undefined = undefined;
   #unwatch: (() => void) | undefined = undefined;
 
   constructor(control: RunControl, start: { timeout?: unknown; operationId?: string }) {
@@ -34,11 +35,12 @@ export class Timeouts {
 
   /** Takes the step of a model, which records its own timeout, and watches the time after it. */
   async runModel<T>(signal: AbortSignal | undefined, step: () => Promise<T>): Promise<T> {
-    this.stopWatching();
+    this.#unwatch?.();
     if (this.#recorded !== undefined) await this.#recorded.fired;
     const answer = await step();
-    const { recorded, record } = this.#control.timeoutAfterResult();
+    const { recorded, record, onLoopEnd } = this.#control.timeoutAfterResult();
     this.#recorded = recorded;
+    this.#onLoopEnd = onLoopEnd;
     recorded?.fired.catch(() => {
       this.#hasFired = true;
     });
@@ -59,7 +61,8 @@ export class Timeouts {
       : execute());
   }
 
-  stopWatching(): void {
+  onEnd(): void {
+    this.#onLoopEnd?.();
     this.#unwatch?.();
   }
 

@@ -46,6 +46,14 @@ export interface RecordedTimeout {
   readonly fired: Promise<never>;
 }
 
+/** Where the journal records a timeout that ends a loop of the SDK. */
+export interface TimeoutPlace {
+  readonly recorded?: RecordedTimeout;
+  record(reason: unknown): void;
+  /** Says that later steps are not those of the loop. */
+  onLoopEnd(): void;
+}
+
 /** Stops a run in ways that its code cannot catch, and paces its output. Each execution has one. */
 export interface RunControl {
   /**
@@ -74,7 +82,7 @@ export interface RunControl {
   /** Calls back when the workflow's function is abandoned or has ended. */
   onStop(callback: () => void): void;
   /** The journal's entry for a timeout that follows the step that has just settled. */
-  timeoutAfterResult(): { recorded?: RecordedTimeout; record(reason: unknown): void };
+  timeoutAfterResult(): TimeoutPlace;
 }
 
 /** The control of a context that a test has written by hand. It has no run to stop. */
@@ -90,7 +98,7 @@ const WITHOUT_RUN: RunControl = {
   currentCall: () => undefined,
   isReplaying: () => false,
   onStop: () => {},
-  timeoutAfterResult: () => ({ record: () => {} }),
+  timeoutAfterResult: () => ({ record: () => {}, onLoopEnd: () => {} }),
 };
 
 /** Returns the control behind the first argument of a workflow. */

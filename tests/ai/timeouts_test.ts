@@ -6,7 +6,7 @@ import { z } from "zod";
 import type * as pul from "../../mod.ts";
 import { durable, type DurableOptions, readAnswer } from "../../lib/ai/mod.ts";
 import { test } from "../harness.ts";
-import { never, pause, Rig } from "../workflow/rig.ts";
+import { fail, never, pause, Rig } from "../workflow/rig.ts";
 import { type Line, pageOf, scripted } from "./script.ts";
 
 const inputSchema = z.object({});
@@ -78,7 +78,13 @@ const LOOPS = {
     ai.generateText(options),
   streamText: (run: pul.WorkflowContext, options: Parameters<typeof ai.streamText>[0]) =>
     readAnswer(run, ai.streamText(options)),
+  "streamText with save": (
+    run: pul.WorkflowContext,
+    options: Parameters<typeof ai.streamText>[0],
+  ) => readAnswer(run, ai.streamText(options), { save: () => {} }),
 };
+
+const THROWN = { "the error": undefined, "its own error": fail("late") };
 
 for (const [name, loop] of Object.entries(LOOPS)) {
   for (const [place, placeIn] of Object.entries(PLACES)) {
@@ -114,26 +120,89 @@ for (const [name, loop] of Object.entries(LOOPS)) {
     });
   }
 
-  test(`${name}: a retry continues a run that a timeout during a tool has failed`, async () => {
+  for (const [thrown, onTimeout] of Object.entries(THROWN)) {
+    test(`${name}: a retry continues a run that has thrown ${thrown} at a timeout during a tool`, async () => {
+      const { model } = scripted((turn) => turn === 0 ? [["slow"]] : ["Done."]);
+      let execute: () => unknown = never;
+      await using rig = await Rig.start(async (run) => {
+        const settings = durable<ai.ToolSet>(run, {
+          model,
+          tools: { slow: { inputSchema, execute } },
+        });
+        await loop(run, {
+          ...settings,
+          prompt: "Hi",
+          timeout: { stepMs: 500 },
+          stopWhen: ai.isStepCount(3),
+        }).catch(onTimeout);
+      }, { version: 1 });
+      const run = await rig.started();
+      await rig.until("failed");
+      execute = () => "quick";
+      await run.retry();
+      await run.result();
+      assert.equal((await pageOf(run)).at(-1), "Done.");
+    });
+  }
+
+  test(`${name}: a retry continues a loop whose tool in inWorkflow has outlasted a timeout`, async () => {
     const { model } = scripted((turn) => turn === 0 ? [["slow"]] : ["Done."]);
-    let execute: () => unknown = never;
+    let work = wait(2_000);
     await using rig = await Rig.start(async (run) => {
-      const settings = durable<ai.ToolSet>(run, {
-        model,
-        tools: { slow: { inputSchema, execute } },
-      });
-      await loop(run, {
-        ...settings,
-        prompt: "Hi",
-        timeout: { stepMs: 500 },
-        stopWhen: ai.isStepCount(3),
-      });
+      const tools = { slow: { inputSchema, execute: () => run.step("work", work) } };
+      const settings = durable<ai.ToolSet>(run, { model, tools, inWorkflow: ["slow"] });
+      const call = { prompt: "Hi", timeout: { stepMs: 500 }, stopWhen: ai.isStepCount(3) };
+      await loop(run, { ...settings, ...call }).catch(fail("late"));
     }, { version: 1 });
     const run = await rig.started();
     await rig.until("failed");
-    execute = () => "quick";
+    await rig.cluster.advance(3_000);
+    work = wait(0);
     await run.retry();
     await run.result();
-    assert.equal((await pageOf(run)).at(-1), "Done.");
+  });
+
+  /** An agent whose tool is too slow in each round. */
+  const slowAgent = () => {
+    const { model, requests } = scripted(() => [["slow"]]);
+    const tools = { slow: { inputSchema, execute: never } };
+    const call = { prompt: "Hi", timeout: { stepMs: 500 }, stopWhen: ai.isStepCount(9) };
+    const ask = (run: pul.WorkflowContext) =>
+      loop(run, { ...durable<ai.ToolSet>(run, { model, tools }), ...call });
+    return { ask, requests };
+  };
+
+  test(`${name}: a retry of a later step keeps a timeout that the workflow has caught`, async () => {
+    const { ask, requests } = slowAgent();
+    let notify: () => unknown = fail("down");
+    await using rig = await Rig.start(async (run) => {
+      await ask(run).catch(() => run.step("fallback", () => {}));
+      await run.step("notify", notify, { attempts: 1 });
+    }, { version: 1 });
+    const run = await rig.started();
+    await rig.until("failed");
+    notify = () => {};
+    await run.retry();
+    await run.result();
+    assert.equal(requests.length, 1);
+  });
+
+  test(`${name}: a replay repeats a timeout that has fired again after a retry`, async () => {
+    const { ask, requests } = slowAgent();
+    let isCaught = false;
+    await using rig = await Rig.start(async (run) => {
+      await ask(run).catch((error) => isCaught || Promise.reject(error));
+      await run.waitFor("end");
+    }, { version: 1 });
+    const run = await rig.started();
+    await rig.until("failed");
+    isCaught = true;
+    await run.retry();
+    await rig.cluster.advance(3_000);
+    const { length } = requests;
+    await rig.deploy(rig.body);
+    await run.send("end");
+    await rig.until("done");
+    assert.equal(requests.length, length);
   });
 }

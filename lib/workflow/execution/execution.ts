@@ -17,7 +17,6 @@ import { currentEnvelope, outsideCalls, runAcrossTurns } from "../../actor/curre
 import { afterTicks } from "../../world/after_ticks.ts";
 import { inMicrotask } from "../../world/microtask.ts";
 import { Attempt } from "../attempt/attempt.ts";
-import { OutputTicks } from "../attempt/output_ticks.ts";
 import {
   hostsTooOld,
   insideStep,
@@ -26,15 +25,16 @@ import {
   timedOut,
   tooManySteps,
 } from "../errors.ts";
-import { causeChain } from "../journal/error_fields.ts";
-import { type Entry, hasEffects, nameOf } from "../journal/history.ts";
+import { type Entry, nameOf } from "../journal/history.ts";
 import type { Journal } from "../journal/journal.ts";
 import type { Mismatch } from "../mismatches.ts";
-import type { EmittedItem, RunControl } from "../run_control.ts";
+import type { EmittedItem } from "../run_control.ts";
 import type { ExecutionHome } from "../run_home.ts";
 import { type CheckedWaitOptions, checkName } from "../step_options.ts";
 import { WARNINGS } from "../warnings.ts";
+import { Blame } from "./blame.ts";
 import { Cancellation } from "./cancellation.ts";
+import { ExecutionControl } from "./execution_control.ts";
 import { Mistakes } from "./mistakes.ts";
 import { OpenWaits } from "./open_waits.ts";
 import { OwnOutput } from "./own_output.ts";
@@ -43,7 +43,6 @@ import { PriorityQueue } from "./priority_queue.ts";
 import { Replay } from "./replay.ts";
 import type { ReplayCrashGuard } from "./replay_crash_guard.ts";
 import { ReplayGate } from "./replay_gate.ts";
-import { isBinding } from "./replay_rules.ts";
 import { type Ask, type ChildPlan, type Plan, runContext } from "./run_context.ts";
 import type { Ending, Outcome } from "./run_end.ts";
 import { Step } from "./step.ts";
@@ -70,6 +69,8 @@ export class Execution {
   readonly #gate: ReplayGate;
   readonly #cancellation: Cancellation;
   readonly #output: OwnOutput;
+  readonly #blame = new Blame();
+  readonly #control: ExecutionControl;
   /** The reads of the output that the workflow has asked for. Each takes a whole turn. */
   readonly #reads: (() => Promise<void>)[] = [];
   /** The steps to advance in the next turn that has no entry to settle. */
@@ -78,13 +79,6 @@ export class Execution {
   readonly #active = new Set<Step>();
   /** The steps that would have begun, and wait for `ExecutionHome.mayBegin`. */
   #postponed: Step[] = [];
-  /** The entry behind each error that the workflow has got. */
-  readonly #origins = new WeakMap<object, string>();
-  readonly #abortReasons = new WeakSet<object>();
-  /** The step that has failed, if the workflow has asked for nothing since. */
-  #lastFailure: string | undefined = undefined;
-  /** The index of the first abort that the workflow has made since its last result. */
-  #abortIndex: number | undefined = undefined;
   /** How many entries have been settled. */
   #settled = 0;
   /** How many of the pending entries are steps. */
@@ -99,9 +93,6 @@ export class Execution {
   #turnsInARow = 0;
   #bytesInARow = 0;
   #isStopped = false;
-  readonly #onStop: (() => void)[] = [];
-  /** The index of the first record that is new to the run's code. */
-  readonly #firstUnseen: number;
   #onLateCode: (() => void) | undefined = undefined;
 
   /** Calls the workflow in a microtask. `guard` is `undefined` unless this is a replay. */
@@ -120,7 +111,7 @@ export class Execution {
       reject: (pending, kind, error) => this.#reject(pending, kind, error),
     });
     this.#guard = guard;
-    this.#firstUnseen = home.journal.firstUnseen;
+    this.#control = this.#createControl();
     // Any caller may wake a run, so the workflow sees the async values of none.
     outsideCalls(() => inMicrotask(() => this.#run()));
   }
@@ -166,7 +157,7 @@ export class Execution {
   /** Abandons the workflow's function where it is. Running attempts go on. */
   stop(): void {
     this.#isStopped = true;
-    for (const callback of this.#onStop.splice(0)) callback();
+    this.#control.onStopped();
     for (const step of this.#active) step.release();
     for (const { signal, onAbort } of this.#pending.values()) {
       if (onAbort !== undefined) signal?.removeEventListener("abort", onAbort);
@@ -208,7 +199,7 @@ export class Execution {
     try {
       const args = values.decode(this.#journal.history.start?.args) as unknown[]; // `start` has checked them
       const { signal } = this.#cancellation;
-      const context = runContext(this.#home, { signal, ask: this.#ask, control: this.#control() });
+      const context = runContext(this.#home, { signal, ask: this.#ask, control: this.#control });
       const value = await runAcrossTurns(this.#envelope, body, context, ...args);
       if (!this.#passGate({ value })) return;
       if (!this.#isScheduled) entity.warn(WARNINGS.awaitOutside);
@@ -218,14 +209,20 @@ export class Execution {
       this.#onReturn({ outcome: { value } });
     } catch (error) {
       if (!this.#passGate({ error })) return;
-      const origins = causeChain(error).map((one) => this.#origins.get(one));
-      const culprit = origins.find(Boolean) ?? this.#lastFailure;
-      this.#onReturn({ outcome: { error }, culprit, abortIndex: this.#abortIndex });
+      const ending = this.#blame.endingFor(error);
+      this.#control.onThrown(error, ending.culprit);
+      this.#onReturn(ending);
     }
   }
 
-  #control(): RunControl {
-    return {
+  #createControl(): ExecutionControl {
+    return new ExecutionControl(this.#home, {
+      blame: this.#blame,
+      gate: this.#gate,
+      output: this.#output,
+      replay: this.#replay,
+      ask: this.#ask,
+      wake: () => this.wake(),
       refuseResult: (why, advice) => {
         const mismatch = this.#isStopped ? undefined : this.#gate.refuseResult({ why, advice });
         if (mismatch !== undefined) this.#pause(mismatch);
@@ -235,41 +232,8 @@ export class Execution {
         if (this.#passGate({ error })) this.#abandon(error);
         return never();
       },
-      stepsWithOutput: () => [...this.#output.steps],
       takeOutput: (steps) => this.#takeOutput(steps),
-      isAbortReason: (error) => this.#abortReasons.has(Object(error)),
-      warn: (message, fields) => this.#home.env.entity.warn(message, fields),
-      onNextTick: (callback) => this.#home.env.services.service(OutputTicks).onNext(callback),
-      clock: this.#home.env.services.clock,
-      currentCall: currentEnvelope,
-      isReplaying: () => {
-        const end = this.#gate.lastSettled?.end;
-        return end ? end.index < this.#firstUnseen : this.#journal.history.entries.size > 0;
-      },
-      onStop: (callback) => this.#isStopped ? callback() : this.#onStop.push(callback),
-      timeoutAfterResult: () => this.#timeoutAfterResult(),
-    };
-  }
-
-  /** A timeout is recorded as a sleep that was aborted at once. A retry takes it back. */
-  #timeoutAfterResult(): ReturnType<RunControl["timeoutAfterResult"]> {
-    const name = `${this.#gate.lastSettled?.step.replace("#", ":")}:timeout`;
-    const ask = (reason: unknown) =>
-      this.#ask<never>(
-        "sleep",
-        name,
-        () => ({ dueAt: Infinity, signal: AbortSignal.abort(reason) }),
-      );
-    const record = (reason: unknown) => {
-      if (this.#isStopped) return;
-      this.wake();
-      ask(reason).catch(() => {}); // the caller has the reason
-    };
-    const entry = this.#entry(this.#replay.nextId(name));
-    if (entry?.error === undefined || !isBinding(entry, this.#journal.history)) return { record };
-    const reason = this.#home.env.values.decodeError(entry.error);
-    this.#origins.set(Object(reason), entry.step);
-    return { record, recorded: { reason, fired: ask(reason) } };
+    });
   }
 
   /** Returns whether the execution may change the run, and pauses the run if the gate refuses that. */
@@ -325,8 +289,7 @@ export class Execution {
       const pending = { id, turn: this.#settled, promise, resolve, reject };
       const planned = plan(pending.id);
       this.#replay.count(name);
-      const savesDraft = planned instanceof Step && planned.code.options.saves === "draft";
-      if (!savesDraft) this.#lastFailure = undefined;
+      this.#blame.onAsked(planned);
       // Between two turns, only a timer, I/O or other foreign code can have resumed the workflow.
       if (!this.#isScheduled) {
         this.#home.env.entity.warn(WARNINGS.awaitOutside, { step: pending.id });
@@ -534,7 +497,7 @@ export class Execution {
     const { values } = this.#home.env;
     if (entry?.end !== undefined) return;
     if (entry !== undefined) this.#waits.delete(entry);
-    if (kind === "aborted") this.#abortIndex ??= journal.history.length;
+    if (kind === "aborted") this.#blame.onAborted(journal.history.length);
     this.#ready.add(journal.history.length, pending);
     journal.add({ kind, step: pending.id, error: values.encodeError(error) });
     this.wake();
@@ -551,8 +514,7 @@ export class Execution {
     const entry = this.#entry(id) as Entry; // its end has made it ready
     this.#pending.delete(id);
     this.#settled++;
-    const isAborted = entry.end?.kind === "aborted";
-    if (!isAborted && entry.saves !== "draft") this.#abortIndex = undefined;
+    this.#blame.onSettled(entry);
     if (step !== undefined) this.#pendingSteps--;
     this.#journal.firstUnseen = Math.max(this.#journal.firstUnseen, (entry.end?.index ?? 0) + 1);
     this.#gate.onSettled(entry);
@@ -561,8 +523,8 @@ export class Execution {
     this.#output.onEnded(entry);
     this.#cancellation.onSettled(entry);
     try {
-      if (isAborted && signal?.aborted) {
-        this.#abortReasons.add(Object(signal.reason));
+      if (entry.end?.kind === "aborted" && signal?.aborted) {
+        this.#blame.abortReasons.add(Object(signal.reason));
         return reject(signal.reason);
       }
       if (entry.error === undefined) {
@@ -572,10 +534,7 @@ export class Execution {
         return;
       }
       const error = values.decodeError(entry.error);
-      if (isAborted) this.#abortReasons.add(Object(error));
-      // An abort that this execution has not made is a failure, which a retry can take back.
-      if (entry.end?.kind !== "cancelled") this.#origins.set(Object(error), id);
-      if (entry.end?.kind === "failed" && hasEffects(entry)) this.#lastFailure = id;
+      this.#blame.onStoredError(entry, error);
       reject(error);
     } catch (error) {
       this.#abandon(error);

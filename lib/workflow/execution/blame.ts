@@ -1,0 +1,50 @@
+/**
+ * Finds the entry that has made a workflow throw, so that a retry knows where to continue.
+ *
+ * @module
+ */
+
+import { causeChain } from "../journal/error_fields.ts";
+import { type Entry, hasEffects } from "../journal/history.ts";
+import type { Plan } from "./run_context.ts";
+import type { Ending } from "./run_end.ts";
+import { Step } from "./step.ts";
+
+/** Follows the errors and aborts of one execution. The saving of a draft changes nothing here. */
+export class Blame {
+  /** The errors with which a signal has ended an entry. */
+  readonly abortReasons: WeakSet<object> = new WeakSet();
+  /** The entry behind each error that the workflow has got. */
+  readonly #origins = new WeakMap<object, string>();
+  /** The step that has failed, if the workflow has asked for nothing since. */
+  #lastFailure: string | undefined = undefined;
+  /** The index of the first abort that the workflow has made since its last result. */
+  #abortIndex: number | undefined = undefined;
+
+  onAsked(planned: Plan): void {
+    const savesDraft = planned instanceof Step && planned.code.options.saves === "draft";
+    if (!savesDraft) this.#lastFailure = undefined;
+  }
+
+  onAborted(index: number): void {
+    this.#abortIndex ??= index;
+  }
+
+  onSettled({ end, saves }: Entry): void {
+    if (end?.kind !== "aborted" && saves !== "draft") this.#abortIndex = undefined;
+  }
+
+  /** Notes an error that the workflow gets from the journal. */
+  onStoredError(entry: Entry, error: unknown): void {
+    if (entry.end?.kind === "aborted") this.abortReasons.add(Object(error));
+    // An abort that this execution has not made is a failure, which a retry can take back.
+    if (entry.end?.kind !== "cancelled") this.#origins.set(Object(error), entry.step);
+    if (entry.end?.kind === "failed" && hasEffects(entry)) this.#lastFailure = entry.step;
+  }
+
+  endingFor(error: unknown): Ending {
+    const origins = causeChain(error).map((one) => this.#origins.get(one));
+    const culprit = origins.find(Boolean) ?? this.#lastFailure;
+    return { outcome: { error }, culprit, abortIndex: this.#abortIndex };
+  }
+}
