@@ -14,7 +14,6 @@ import {
   readOptionBag,
   required,
 } from "../options.ts";
-import { controlOf } from "../workflow/run_control.ts";
 import type { StepOptions, WorkflowContext } from "../workflow/workflow_types.ts";
 import { type ApprovalContext, Approvals } from "./approvals.ts";
 import { durableModel } from "./model_step.ts";
@@ -189,7 +188,7 @@ export function durable<Tools extends ToolSet = Record<never, never>>(
     toolApproval: (call) => approvals.takeContexts(call),
     maxRetries: 0,
     onError: () => {},
-    ...watchOperations(controlOf(run), given.telemetry),
+    ...watchOperations(run, given.telemetry),
   };
 }
 

@@ -8,7 +8,8 @@
  */
 
 import type { Telemetry, TelemetryOptions } from "ai";
-import type { RunControl } from "../workflow/run_control.ts";
+import { controlOf, type RunControl } from "../workflow/run_control.ts";
+import type { WorkflowContext } from "../workflow/workflow_types.ts";
 import { AsyncScope } from "../world/async_scope.ts";
 import { denialOf } from "./approvals.ts";
 import { registered, wrapRegistered } from "./registered_telemetry.ts";
@@ -70,22 +71,23 @@ export function reportToolAtOnce<T>(execute: () => Promise<T>): PromiseLike<T> {
  * Without that option there are none, since they would replace one that stands before them.
  */
 export function watchOperations(
-  control: RunControl,
+  run: WorkflowContext,
   given: TelemetryOptions | undefined,
 ): { experimental_telemetry?: TelemetryOptions } {
-  wrapRegistered(control, (integrations) => watcher(control, integrations, "registry"));
+  wrapRegistered(controlOf(run), (integrations) => watcher(run, integrations, "registry"));
   if (given === undefined) return {};
   const off = { recordInputs: false, recordOutputs: false, integrations: [] };
   const options = given.isEnabled === false ? off : given;
-  const integrations = watcher(control, [options.integrations ?? registered()].flat(), "option");
+  const integrations = watcher(run, [options.integrations ?? registered()].flat(), "option");
   return { experimental_telemetry: { ...options, integrations } };
 }
 
 function watcher(
-  control: RunControl,
+  run: WorkflowContext,
   integrations: readonly Telemetry[],
   source: ModelCall["source"],
 ): Telemetry {
+  const control = controlOf(run);
   // Events may follow the end of an operation, so it stays. The journal bounds their number.
   const operations = new Map<string, { report: Report; timeouts: Timeouts }>();
   const of = (event: unknown) => operations.get(Object(event).callId);
@@ -110,7 +112,7 @@ function watcher(
     ...(integrations.length > 0 && innerHooks),
     onStart(event) {
       const { callId } = event;
-      const report = new Report(control, integrations);
+      const report = new Report(run, integrations);
       operations.set(callId, { report, timeouts: new Timeouts(control, event) });
       if (integrations.length === 0) return;
       report.start("operation", "onStart", event);

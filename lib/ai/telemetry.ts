@@ -11,7 +11,8 @@
  */
 
 import type { Telemetry } from "ai";
-import type { RunControl } from "../workflow/run_control.ts";
+import { controlOf } from "../workflow/run_control.ts";
+import type { WorkflowContext } from "../workflow/workflow_types.ts";
 
 /** What has a start and an end: a call of the SDK, a round of its loop, or a call within that. */
 export type Span = "operation" | "step" | "model" | `tool ${string}`;
@@ -26,14 +27,14 @@ interface Start {
 
 /** The events of one call of the SDK, in one execution of the workflow. */
 export class Report {
-  readonly #control: RunControl;
+  readonly #run: WorkflowContext;
   readonly #starts = new Map<Span, Start>();
   /** The last event of each integration that is still busy. The next step waits for them all. */
   readonly #busy = new Map<Telemetry, Promise<unknown>>();
   #integrations: readonly Telemetry[];
 
-  constructor(control: RunControl, integrations: readonly Telemetry[]) {
-    this.#control = control;
+  constructor(run: WorkflowContext, integrations: readonly Telemetry[]) {
+    this.#run = run;
     this.#integrations = integrations;
   }
 
@@ -47,9 +48,19 @@ export class Report {
     if (start !== undefined) start.isOmitted = true;
   }
 
+  /** The SDK takes a cancelled model call for a failure. Only `onAbort` closes all of its spans. */
   end(span: Span, hook: Hook, event: object): void {
+    const { aborted, reason } = this.#run.signal;
+    const isCancelled = aborted && span !== "model" && this.#starts.has("model");
+    if (!isCancelled) return this.#end(span, hook, event);
+    if (span !== "operation" || !this.#starts.has(span)) return;
+    const { callId, functionId, steps = [] } = Object(event);
+    this.#end(span, "onAbort", { callId, functionId, steps, reason });
+  }
+
+  #end(span: Span, hook: Hook, event: object): void {
     const { isSent, isOmitted } = this.#starts.get(span) ?? {};
-    if (isSent || !(isOmitted || this.#control.isReplaying())) {
+    if (isSent || !(isOmitted || controlOf(this.#run).isReplaying())) {
       this.open(span);
       this.#send(hook, event);
       if (hook === "onStepEnd") this.#send("onStepFinish", event);

@@ -7,7 +7,7 @@ import { z } from "zod";
 import type * as pul from "../../mod.ts";
 import { durable, type DurableOptions, readAnswer } from "../../lib/ai/mod.ts";
 import { test } from "../harness.ts";
-import { fail, pause, Rig } from "../workflow/rig.ts";
+import { fail, never, pause, Rig } from "../workflow/rig.ts";
 import { type Line, scripted } from "./script.ts";
 
 const inputSchema = z.object({});
@@ -274,3 +274,30 @@ test("telemetry: a tool that is cancelled while it waits for an integration does
   await rig.cluster.advance(3_000);
   assert.equal(calls, 0);
 });
+
+const STOPS: Record<string, { lines: Line[]; ends: string[] }> = {
+  "before the first text": { lines: [never], ends: [] },
+  "within a text": { lines: ["Half.", never], ends: [] },
+  "at an approval": { lines: [["pay"]], ends: ["onLanguageModelCallEnd", "onStepEnd"] },
+};
+
+for (const [when, { lines, ends }] of Object.entries(STOPS)) {
+  test(`telemetry: a cancel ${when} is an abort, and no error`, async () => {
+    const heard: string[] = [];
+    const hooks = [
+      "onLanguageModelCallEnd",
+      "onStepEnd",
+      "onStepError",
+      "onEnd",
+      "onError",
+      "onAbort",
+    ];
+    const integrations = hooks.map((hook) => ({ [hook]: () => void heard.push(hook) }));
+    await using rig = await Rig.start(agent([lines], { telemetry: { integrations } }), UNLOADING);
+    const run = await rig.started();
+    await rig.cluster.advance(50);
+    await run.cancel();
+    await rig.until("cancelled");
+    assert.deepEqual(heard, [...ends, "onAbort"]);
+  });
+}
