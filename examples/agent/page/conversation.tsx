@@ -17,7 +17,6 @@ interface Props {
 }
 
 export function Conversation({ id, stored, onChange, onError }: Props) {
-  const [overtakenAt, setOvertakenAt] = useState(0);
   const chat = useChat({
     id,
     messages: stored,
@@ -30,38 +29,38 @@ export function Conversation({ id, stored, onChange, onError }: Props) {
       if (tool !== "localTime") return;
       chat.addToolOutput({ tool, toolCallId, output: new Date().toString() });
     },
-    // A stream has one answer. Another tab may have sent a message that is answered next.
+    onError(error) {
+      if (isLostConnection(error)) catchUp();
+    },
+    // A stream has one answer. Others may be queued behind it, or have ended just before it.
     onFinish({ message, messages }) {
-      if (messages.slice(0, -1).some(({ id }) => id === message.id)) setOvertakenAt(Date.now());
+      const older = messages.slice(0, -1);
+      if (older.some(({ id }) => id === message.id)) catchUp();
+      else if (older.some(({ parts }) => parts.length === 0)) showSaved().catch(onError);
     },
   });
   const { messages, status, error } = chat;
   const [earlier, setEarlier] = useState<ai.UIMessage[]>([]);
-  const isCutOff = error instanceof TypeError; // as `fetch` reports a lost connection
+  const isCutOff = isLostConnection(error);
   const isBusy = status === "submitted" || status === "streaming" || isCutOff;
 
   useEffect(() => onChange(messages), [status]);
-
-  // `useChat` does not reconnect by itself. The answer may have ended while no node was in reach.
-  useEffect(() => {
-    if (!isCutOff && overtakenAt === 0) return;
-    let isOpen = true;
-    api.loadMessages(id).then((newest) => {
-      if (!isOpen) return;
-      chat.setMessages((shown) => withSaved(shown, newest));
-      chat.resumeStream();
-      setOvertakenAt(0);
-    }, onError);
-    return () => {
-      isOpen = false;
-    };
-  }, [error, overtakenAt]);
 
   // The server sends a long chat in pages. Only the next page tells whether there is one.
   const oldestId = messages[0]?.id;
   useEffect(() => {
     if (stored.length > 0) api.loadMessages(id, oldestId).then(setEarlier, onError);
   }, [oldestId]);
+
+  /** `useChat` does not reconnect by itself. An answer may have ended while no node was in reach. */
+  function catchUp() {
+    showSaved().then(() => chat.resumeStream(), onError);
+  }
+
+  async function showSaved() {
+    const saved = await api.loadMessages(id);
+    chat.setMessages((shown) => withSaved(shown, saved));
+  }
 
   function showEarlier() {
     chat.setMessages((shown) => [...earlier, ...shown]);
@@ -115,10 +114,17 @@ export function Conversation({ id, stored, onChange, onError }: Props) {
   );
 }
 
+function isLostConnection(error: Error | undefined): boolean {
+  return error instanceof TypeError; // as `fetch` reports it
+}
+
 /** Replaces messages with their saved form. An answer that is still running has no parts there. */
 function withSaved(shown: ai.UIMessage[], saved: ai.UIMessage[]) {
-  const all = [...shown, ...saved.filter(({ parts }) => parts.length > 0)];
-  return [...new Map(all.map((message) => [message.id, message])).values()];
+  const all = new Map(shown.map((message) => [message.id, message]));
+  for (const message of saved) {
+    if (message.parts.length > 0 || !all.has(message.id)) all.set(message.id, message);
+  }
+  return [...all.values()];
 }
 
 function Welcome({ onPick }: { onPick(text: string): void }) {

@@ -1,8 +1,8 @@
 /**
  * The agent example in Chromium and on PostgreSQL, while its nodes are killed. Also needs python3.
  *
- * The long form adds Bun and SQLite. `PULSING_TEST_SCREENSHOTS` names a folder that gets a
- * picture of the page after each step.
+ * The long form adds Bun, SQLite, a shutdown and a long chat. `PULSING_TEST_SCREENSHOTS` names a
+ * folder that gets a picture of the page after each step.
  *
  * @module
  */
@@ -89,10 +89,10 @@ async function openChat(
   const device = { viewport: { width: 1100, height: 800 }, timezoneId: "Asia/Kathmandu" };
   const context = stack.use(await browser.newContext(device));
   await context.addInitScript(COUNT_COPIES);
+  context.setDefaultTimeout(60_000);
   const page = await context.newPage();
-  page.setDefaultTimeout(60_000);
   const errors: Error[] = [];
-  page.on("pageerror", (error) => errors.push(error));
+  context.on("weberror", (event) => errors.push(event.error()));
   return { stage, page, errors };
 }
 

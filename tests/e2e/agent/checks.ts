@@ -91,6 +91,25 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     assert.deepEqual(emails(stage, "eve"), []);
   },
 
+  async "a reload with a queued message shows all answers in order"(stage, page) {
+    await using tab = await page.context().newPage();
+    await tab.goto(`${stage.url}/?user=gus#queue`);
+    await beginCount(stage.model, tab);
+    const queue = async (text: string) => {
+      const response = await post(stage, "gus", "queue", text);
+      await response.body!.cancel();
+    };
+    await queue("count 2");
+    await tab.reload();
+    await tab.getByText(" 8 9 10").waitFor();
+    await queue("count 3"); // the tab learns of these two only when it catches up
+    await queue("count 4");
+    stage.model.release();
+    await tab.locator(".assistant p").nth(3).getByText(/ 1 2 3 4$/).waitFor();
+    const texts = await tab.locator("article").allTextContents();
+    assert.equal(texts.map((text) => text.split(" ").at(-1)).join(), "20,20,2,2,3,3,4,4");
+  },
+
   async "a refusal of the model is final, and its reason does not reach the user"(stage) {
     const { length } = stage.model.calls;
     await assert.rejects(ask(stage, "cy", "forbidden"), /refused the request with status 401\.\n$/);
@@ -214,9 +233,7 @@ export const LONG_CHECKS: Readonly<Record<string, Check>> = {
   ) {
     const text = `hello ${"語".repeat(7_000)}`; // 21 KB
     for (let n = 0; n < 51; n++) {
-      const messages = [{ id: `q${n}`, role: "user", parts: [{ type: "text", text }] }];
-      const body = { id: "long", trigger: "submit-message", messages };
-      const response = await request(stage, "fay", "POST", "", body);
+      const response = await post(stage, "fay", "long", text);
       assert.match(await response.text(), /scripted[^]*"type":"finish"/);
     }
     await using tab = await page.context().newPage();
@@ -241,6 +258,11 @@ function ask(stage: Stage, user: string, question: string) {
 function request(stage: Stage, user: string, method: string, path: string, body?: object) {
   const headers = { authorization: `Bearer ${user}`, "content-type": "application/json" };
   return fetch(`${stage.url}/api/chat${path}`, { method, headers, body: JSON.stringify(body) });
+}
+
+function post(stage: Stage, user: string, chatId: string, text: string) {
+  const messages = [{ id: crypto.randomUUID(), role: "user", parts: [{ type: "text", text }] }];
+  return request(stage, user, "POST", "", { id: chatId, trigger: "submit-message", messages });
 }
 
 function chatIdOf(page: Page): string {
