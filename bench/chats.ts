@@ -22,7 +22,7 @@ Fills a chat with 100 messages, one with N, and one with 100 whose user has N ch
 turn, and prints the median times of an answer. "bun bench/chats.ts" runs it on Bun.
 
   --backend  only this backend; both when absent
-  --size     10000 when absent, which takes a few minutes to fill`;
+  --size     10000 when absent, which takes about ten minutes to fill on each backend`;
 
 const FEW = 100;
 const ROUNDS = 51;
