@@ -4,6 +4,7 @@ import { ActorRef } from "../actor/actor_ref.ts";
 import { refOfProxy } from "../actor/classes/proxy.ts";
 import { asError, isPulsingError, PulsingBusinessError, PulsingRuntimeError } from "../errors.ts";
 import { toJson } from "../gateway/plain/json.ts";
+import { bytes } from "./number_formats.ts";
 
 /** Shared objects are small on the wire, but JSON repeats them each time. */
 const MAX_OBJECTS = 5_000_000;
@@ -45,6 +46,20 @@ export function plainValue(
   return convert(root);
 }
 
+/** A value as one line of JSON, which is cut at `maxLength`. Bytes are shown by their size. */
+export function preview(value: unknown, maxLength: number): string {
+  return shortened(JSON.stringify(plainValue(value, sizeOf)), maxLength);
+}
+
+/** A value as indented JSON, for people. A string stays as it is, with its line breaks. */
+export function wholeText(value: unknown): string {
+  return typeof value === "string" ? value : JSON.stringify(plainValue(value, sizeOf), null, 2);
+}
+
+export function shortened(text: string, maxLength: number): string {
+  return text.length > maxLength ? `${text.slice(0, maxLength - 1).toWellFormed()}…` : text;
+}
+
 /** What is shown of an error. */
 export function errorOf(thrown: unknown): PlainError {
   const { message } = asError(thrown);
@@ -70,6 +85,10 @@ function plainObject(value: object, convert: (part: unknown) => unknown): unknow
   if (Symbol.iterator in value) return Array.from(value as Iterable<unknown>, convert); // just checked
   const fields = Object.entries(value).filter(([, part]) => part !== undefined);
   return Object.fromEntries(fields.map(([name, part]) => [name, convert(part)]));
+}
+
+function sizeOf({ byteLength }: { byteLength: number }): string {
+  return `[${bytes(byteLength)}]`;
 }
 
 function tooLarge(): PulsingRuntimeError {

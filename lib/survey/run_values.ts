@@ -6,8 +6,6 @@
 
 import { isPulsingError } from "../errors.ts";
 import type { RunStatus, WorkflowRun } from "../workflow/workflow_types.ts";
-import { bytes } from "./number_formats.ts";
-import { plainValue } from "./plain_value.ts";
 
 /** A status with its values, and with the result of a run that is done. */
 export interface InspectedRun extends RunStatus {
@@ -32,11 +30,4 @@ export function valuesOf({ args, user, result }: InspectedRun): [title: string, 
     ["Result", result],
   ];
   return all.filter(([, value]) => value !== undefined);
-}
-
-/** A value as one line of JSON, which is cut at `maxLength`. Bytes are shown by their size. */
-export function preview(value: unknown, maxLength: number): string {
-  const describe = ({ byteLength }: { byteLength: number }) => `[${bytes(byteLength)}]`;
-  const text = JSON.stringify(plainValue(value, describe));
-  return text.length > maxLength ? `${text.slice(0, maxLength - 1).toWellFormed()}…` : text;
 }

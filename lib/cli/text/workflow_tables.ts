@@ -2,8 +2,9 @@
 
 import { shownKey } from "../../survey/entity_queries.ts";
 import { age, counted } from "../../survey/number_formats.ts";
+import { preview } from "../../survey/plain_value.ts";
 import { RUN_STATES } from "../../survey/run_lists.ts";
-import { type InspectedRun, preview, valuesOf } from "../../survey/run_values.ts";
+import { type InspectedRun, valuesOf } from "../../survey/run_values.ts";
 import {
   failuresOf,
   outlookOf,

@@ -1,5 +1,7 @@
 /** HTML in which users' text stays text. */
 
+import { escapeInLines } from "../../world/text_escaping.ts";
+
 /** Markup that {@link markup} has made. It is a class, so no value of a node can pass for one. */
 export class Html {
   readonly text: string;
@@ -14,6 +16,7 @@ export type Part = Html | string | number | false | undefined | readonly Part[];
 
 /**
  * Escapes all parts that are not {@link Html}. Values of attributes have to be in quotes.
+ * Controls such as U+202E are written as in the terminal, so they cannot reorder what is shown.
  *
  * Line breaks next to a tag are dropped, with their indentation.
  */
@@ -32,5 +35,6 @@ function textOf(part: Part): string {
   if (part instanceof Html) return part.text;
   if (Array.isArray(part)) return part.map(textOf).join("");
   if (part === false || part === undefined) return "";
-  return String(part).replace(/[&<>"']/g, (character) => `&#${character.charCodeAt(0)};`);
+  const text = escapeInLines(String(part));
+  return text.replace(/[&<>"']/g, (character) => `&#${character.charCodeAt(0)};`);
 }

@@ -125,9 +125,12 @@ details { border-top: 1px solid var(--line); }
 .job.titles { color: var(--muted); font-size: 12px; font-weight: 500; }
 .job b { font-weight: 550; }
 summary { cursor: pointer; }
-summary time::before { content: ""; display: inline-block; width: 6px; height: 6px; margin: 0 10px 1px 0;
+summary time::before, .fold > summary::before { content: ""; display: inline-block; width: 6px; height: 6px; margin: 0 10px 1px 0;
   border: solid; border-width: 1.5px 1.5px 0 0; rotate: 45deg; }
-[open] > summary time::before { rotate: 135deg; }
+[open] > summary time::before, .fold[open] > summary::before { rotate: 135deg; }
+.fold { min-width: 0; border: 0; }
+.fold > summary { display: block; overflow: hidden; padding-left: 2px; text-overflow: ellipsis; white-space: nowrap; }
+.fold .state { margin: 4px 0; }
 summary .bad { display: -webkit-box; overflow: hidden; -webkit-box-orient: vertical; -webkit-line-clamp: 2; }
 .buttons { display: flex; align-items: start; justify-content: end; gap: 6px; white-space: nowrap; }
 .pair { display: grid; grid-template-columns: minmax(0, 1fr) minmax(0, 2fr); gap: 8px 16px; padding: 0 var(--pad) var(--pad); }

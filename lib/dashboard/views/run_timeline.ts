@@ -8,7 +8,7 @@ import {
   timeTaken,
 } from "../../survey/workflow_queries.ts";
 import { counted } from "../../survey/number_formats.ts";
-import { preview } from "../../survey/run_values.ts";
+import { preview } from "../../survey/plain_value.ts";
 import type { RunStatus, StepStatus } from "../../workflow/workflow_types.ts";
 import { type Html, markup, type Part } from "../page/html.ts";
 import { toned } from "../page/parts.ts";

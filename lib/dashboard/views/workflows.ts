@@ -2,8 +2,9 @@
 
 import { parseKey } from "../../survey/entity_queries.ts";
 import { counted } from "../../survey/number_formats.ts";
+import { preview } from "../../survey/plain_value.ts";
 import { readTree } from "../../survey/run_tree.ts";
-import { inspectRun, preview, valuesOf } from "../../survey/run_values.ts";
+import { inspectRun, valuesOf } from "../../survey/run_values.ts";
 import {
   findWorkflow,
   isOpenWait,
