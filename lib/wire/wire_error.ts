@@ -123,7 +123,7 @@ export function toErrorRecord(
     const fields = error as unknown as Fields; // only fields of these classes are read
     for (const name of PULSING_FIELDS) if (fields[name] !== undefined) record[name] = fields[name];
   }
-  if (hooks?.sendsStacks === true) {
+  if (hooks?.sendsStacks === true && hasOwnStack(error)) {
     const frames = framesOf(error);
     if (frames !== undefined) record.stack = frames;
   }
@@ -131,17 +131,18 @@ export function toErrorRecord(
 }
 
 /**
- * Returns the frames of an error's stack, if the error points to a bug in the user's code.
+ * Whether an error has a stack of its own that may point to a bug in the user's code.
  *
  * On Deno, the first read of a stack takes up to 0.2 ms. So refusals, which are not bugs and can be
  * numerous, are sent without a stack.
  */
-function framesOf(error: Error): string | undefined {
+export function hasOwnStack(error: Error): boolean {
   const type = errorClassName(error);
-  if (isWrapper(error) || type === "PulsingRuntimeError" || type === "PulsingBusinessError") {
-    return undefined;
-  }
-  const { stack } = error;
+  return !isWrapper(error) && type !== "PulsingRuntimeError" && type !== "PulsingBusinessError";
+}
+
+/** Returns the frames of an error's stack, from the line break before the first one. */
+export function framesOf({ stack }: Error): string | undefined {
   const start = typeof stack === "string" ? stack.indexOf("\n    at ") : -1;
   return start < 0 ? undefined : stack?.slice(start, start + MAX_STACK);
 }

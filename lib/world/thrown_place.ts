@@ -8,11 +8,16 @@ const FRAME = /^ +at (.*[^\s(]:\d+(?::\d+)?\)?)$/gm;
 /** Frames of the runtimes themselves. */
 const RUNTIME_FRAME = /(?:^|\()(?:ext|node|native|bun|deno|internal):/;
 
+/** Frames of libraries: in `node_modules`, in the caches of Deno and Bun, or imported by URL. */
+const LIBRARY_FRAME = /[/\\](?:node_modules|deno[/\\]npm|\.bun)[/\\]|https:\/\//;
+
 /** The URL of this module among the sources, or in a bundle of the npm package. */
 const OWN_URL = /^\w+:\/\/[^/]*(\/.*)(?:lib\/world\/|dist\/pulsing_)\w+\.[jt]s$/;
 
 /** The folders of this package; none when it is part of a user's bundle. */
 const OWN_FOLDERS: readonly string[] = ownFolders(import.meta.url);
+
+type StackText = Pick<Error, "message" | "stack">;
 
 /**
  * Returns the place where the user's code threw an error, as a stack shows it.
@@ -26,11 +31,23 @@ export function placeOf(error: Error, own: readonly string[] = OWN_FOLDERS): str
     : error;
   const family = errorClassName(thrown);
   if (family === "PulsingRuntimeError") return undefined;
-  const frames = [...`${thrown.stack}`.matchAll(FRAME)].map(([, frame = ""]) => frame)
-    .filter((frame) => !RUNTIME_FRAME.test(frame));
-  const place = frames.find((frame) => !own.some((folder) => frame.includes(folder)));
+  const [place] = usefulFrames(thrown, own);
   // An error that the runtime created, such as a timeout, has no useful first frame.
-  return place ?? (family === undefined ? frames[0] : undefined);
+  return place ?? (family === undefined ? framesIn(thrown)[0] : undefined);
+}
+
+/** Returns the user's frames of a stack, then those of libraries other than this package. */
+export function usefulFrames(error: StackText, own: readonly string[] = OWN_FOLDERS): string[] {
+  const frames = framesIn(error).filter((frame) => !own.some((folder) => frame.includes(folder)));
+  const ofUser = frames.filter((frame) => !LIBRARY_FRAME.test(frame));
+  const ofLibraries = frames.filter((frame) => LIBRARY_FRAME.test(frame));
+  return [...ofUser, ...ofLibraries];
+}
+
+function framesIn({ stack, message }: StackText): string[] {
+  const text = `${stack}`.replace(`: ${message}\n`, "\n"); // a message may quote another stack
+  return [...text.matchAll(FRAME)].map(([, frame = ""]) => frame)
+    .filter((frame) => !RUNTIME_FRAME.test(frame));
 }
 
 /** The folders of the package with this module, as stacks spell them: as URLs or as paths. */

@@ -13,6 +13,7 @@
 import type { Saved } from "../run_control.ts";
 import type { ChildState } from "../workflow_types.ts";
 import type { ErrorFields } from "./error_fields.ts";
+import type { ErrorStacks } from "./error_stacks.ts";
 
 const NO_BYTES = new Uint8Array();
 
@@ -21,6 +22,7 @@ export interface StoredError {
   readonly bytes: Uint8Array;
   readonly message: string;
   readonly fields?: ErrorFields;
+  readonly stacks?: ErrorStacks;
 }
 
 /** A record of the journal. `at` is the wall time, and `step` is such as `"add#3"`. */

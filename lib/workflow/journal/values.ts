@@ -11,6 +11,7 @@ import type { ValueCodec } from "../../entity/workflow_support.ts";
 import { asError, isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import { fromErrorValue, toErrorRecord } from "../../wire/wire_error.ts";
 import { fieldsOf, withFields } from "./error_fields.ts";
+import { stacksOf, withStacks } from "./error_stacks.ts";
 import type { StoredError } from "./journal_records.ts";
 
 /** How many characters of an error's message `status` shows. */
@@ -72,17 +73,19 @@ export class Values {
     const error = asError(thrown);
     const message = error.message.slice(0, MAX_MESSAGE);
     const fields = fieldsOf(error);
+    const stacks = stacksOf(error);
+    const facts = { message, ...(fields && { fields }), ...(stacks && { stacks }) };
     try {
-      return { bytes: this.encode(error, "the error"), message, ...(fields && { fields }) };
+      return { bytes: this.encode(error, "the error"), ...facts };
     } catch {
       const without = { cause: undefined, details: undefined, errors: undefined };
       const plain = fromErrorValue({ ...toErrorRecord(error), ...without, message });
-      return { bytes: this.#codec.encode(plain), message, ...(fields && { fields }) };
+      return { bytes: this.#codec.encode(plain), ...facts };
     }
   }
 
-  decodeError({ bytes, fields }: StoredError): unknown {
-    return withFields(this.decode(bytes), fields);
+  decodeError({ bytes, fields, stacks }: StoredError): unknown {
+    return withStacks(withFields(this.decode(bytes), fields), stacks);
   }
 }
 

@@ -8,6 +8,7 @@ import type { Envelope } from "../../actor/calls/envelope.ts";
 import { currentEnvelope } from "../../actor/current_call.ts";
 import { childKey } from "../children/child_commands.ts";
 import type { Outcome } from "../execution/run_end.ts";
+import { withStacks } from "../journal/error_stacks.ts";
 import { type Entry, History } from "../journal/history.ts";
 import {
   type JournalRecord,
@@ -89,7 +90,9 @@ export class RunReader {
       const last = this.#end?.length === journal.length ? this.#end.record : await journal.at(-1);
       if (last?.kind !== "end") continue; // `retry` has come between
       if (last.error === undefined) return { value: this.env.values.decode(last.value) };
-      return { error: this.env.values.decode(last.error.bytes), fields: last.error.fields };
+      const { bytes, fields, stacks } = last.error;
+      // The frames are part of the error, so a link sends them only under `sendStacks`.
+      return { error: withStacks(this.env.values.decode(bytes), stacks), fields };
     }
   }
 

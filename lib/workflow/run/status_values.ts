@@ -1,10 +1,11 @@
 /**
- * Adds the arguments of a run and the values of its steps to a status.
+ * Adds the arguments of a run, the values of its steps and the stacks of its errors to a status.
  *
  * @module
  */
 
 import type { History } from "../journal/history.ts";
+import type { StoredError } from "../journal/journal_records.ts";
 import type { Values } from "../journal/values.ts";
 import type { RunStatus } from "../workflow_types.ts";
 import type { RunFields } from "./run_fields.ts";
@@ -23,6 +24,8 @@ export async function withValues(
   { fields: { journal }, values }: { readonly fields: RunFields; readonly values: Values },
 ): Promise<RunStatus> {
   const indexes = status.steps.map(({ step }) => history.entries.get(step)?.valueIndex);
+  const steps = status.steps.map((step) => withStack(step, history.entries.get(step.step)?.error));
+  const run = withStack(status, history.end?.error);
   const start = await journal.at(0);
   if (start?.kind !== "start") return status;
   const valueAt = async (index: number | undefined) => {
@@ -34,11 +37,15 @@ export async function withValues(
     found.push(...await Promise.all(indexes.slice(from, from + BATCH).map(valueAt)));
   }
   return {
-    ...status,
+    ...run,
     args: values.decode(start.args) as unknown[], // `start` has checked that
     ...(start.user !== undefined && { user: JSON.parse(start.user) }),
-    steps: status.steps.map((step, at) =>
+    steps: steps.map((step, at) =>
       step.state === "done" && found[at] !== undefined ? { ...step, value: found[at] } : step
     ),
   };
+}
+
+function withStack<Status>(status: Status, error: StoredError | undefined): Status {
+  return error?.stacks ? { ...status, stack: error.stacks.join("\nCaused by: ") } : status;
 }

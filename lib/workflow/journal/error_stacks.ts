@@ -1,0 +1,43 @@
+/**
+ * Keeps where an error and its causes were thrown, which the codec drops.
+ *
+ * @module
+ */
+
+import { hasOwnStack } from "../../wire/wire_error.ts";
+import { usefulFrames } from "../../world/thrown_place.ts";
+import { causeChain } from "./error_fields.ts";
+
+/** The most characters in the stacks of an error and its causes together. */
+const MAX_LENGTH = 4_000;
+const MAX_HEADING = 200;
+
+/** The stack of an error, then that of its cause, and so on. Each has a heading of one line. */
+export type ErrorStacks = readonly string[];
+
+/** Returns the stacks to store for an error; `undefined` if they have no frame. Never throws. */
+export function stacksOf(error: Error): ErrorStacks | undefined {
+  try {
+    const chain = causeChain(error);
+    const stacks = chain.map((one) => shortStack(one, MAX_LENGTH / chain.length));
+    return stacks.some((stack) => stack.includes("\n")) ? stacks : undefined;
+  } catch {
+    return undefined; // a getter of the error has thrown
+  }
+}
+
+/** Gives a decoded error and its causes their frames back, and returns it. */
+export function withStacks(error: unknown, stacks: ErrorStacks = []): unknown {
+  for (const [depth, one] of causeChain(error).entries()) {
+    const frames = stacks[depth]?.match(/\n.*/s)?.[0];
+    if (frames !== undefined) one.stack = `${one.name}: ${one.message}${frames}`;
+  }
+  return error;
+}
+
+function shortStack(error: Error, maxLength: number): string {
+  const heading = `${error.name}: ${error.message}`.slice(0, MAX_HEADING).replace(/\s+/g, " ");
+  const frames = hasOwnStack(error) ? usefulFrames(error) : [];
+  const stack = [heading, ...frames].join("\n    at ").toWellFormed();
+  return stack.length <= maxLength ? stack : stack.slice(0, stack.lastIndexOf("\n", maxLength));
+}
