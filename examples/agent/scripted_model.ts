@@ -18,7 +18,8 @@ export async function scriptedModel(request: Request, wordMs: number = WORD_MS):
       yield event({ delta: { content } });
     }
     if (call) yield event({ delta: { tool_calls: [call] } });
-    yield event({ delta: {}, finish_reason: call ? "tool_calls" : "stop" });
+    const usage = { prompt_tokens: wordsIn(messages), completion_tokens: wordsIn(text) };
+    yield event({ delta: {}, finish_reason: call ? "tool_calls" : "stop" }, usage);
   }
   const iterator = events();
   const body = new ReadableStream({
@@ -60,8 +61,12 @@ function calling(name: string, input: object) {
   return { text: `My script says to call ${name}.`, call };
 }
 
-function event(choice: object): Uint8Array {
-  return new TextEncoder().encode(`data: ${JSON.stringify({ choices: [choice] })}\n\n`);
+function wordsIn(value: unknown): number {
+  return JSON.stringify(value).split(" ").length;
+}
+
+function event(choice: object, usage?: object): Uint8Array {
+  return new TextEncoder().encode(`data: ${JSON.stringify({ choices: [choice], usage })}\n\n`);
 }
 
 /** Counts the words of a text by their hashes, so texts with the same words are close. */

@@ -47,10 +47,11 @@ if (flags.help) {
 const scripted = createOpenAICompatible({
   name: "scripted",
   baseURL: "http://scripted.invalid",
+  includeUsage: true,
   fetch: (url, init) => scriptedModel(new Request(url, init)),
 });
 const [baseURL, apiKey] = [flags["model-url"], process.env.MODEL_API_KEY];
-const provider = baseURL ? createOpenAICompatible({ name: "server", baseURL, apiKey }) : scripted;
+const provider = baseURL ? createOpenAICompatible({ name: "server", baseURL, apiKey, includeUsage: true }) : scripted;
 
 export const chatModel = provider.chatModel(flags.model);
 export const embeddingModel = flags["embedding-model"]

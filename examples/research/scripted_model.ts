@@ -15,7 +15,12 @@ export async function scriptedModel(request: Request): Promise<Response> {
   await sleep(ANSWER_MS * (1 + Math.random()), undefined, { signal: request.signal });
   const message = { role: "assistant", ...replyTo(messages.at(-1), tools) };
   const finish_reason = "tool_calls" in message ? "tool_calls" : "stop";
-  return Response.json({ choices: [{ message, finish_reason }] });
+  const usage = { prompt_tokens: wordsIn(messages), completion_tokens: wordsIn(message) };
+  return Response.json({ choices: [{ message, finish_reason }], usage });
+}
+
+function wordsIn(value: unknown): number {
+  return JSON.stringify(value).split(" ").length;
 }
 
 function replyTo({ role, content }: Message, tools: unknown[] | undefined): object {

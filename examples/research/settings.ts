@@ -51,6 +51,7 @@ const provider = createOpenAICompatible({
   name: "model",
   baseURL: flags["model-url"] ?? "http://scripted.invalid",
   apiKey: process.env.MODEL_API_KEY,
+  includeUsage: true,
   supportsStructuredOutputs: true,
   fetch: flags["model-url"] ? fetch : (url, init) => scriptedModel(new Request(url, init)),
 });

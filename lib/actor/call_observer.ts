@@ -41,8 +41,8 @@ export interface CallObserver {
   ): Promise<R>;
   /** Begins work that is not the call of an actor. The caller must end it. */
   begin(work: MessagingWork | RequestWork | StepWork): ObservedWork;
-  /** Counts a run of a workflow that has started, or has ended after some time. */
-  countRun(run: RunChange): void;
+  /** Counts a run of a workflow that has started or ended, or the tokens that it has used. */
+  countRun(run: RunChange | TokenUsage): void;
   /** Counts a request to a router that has ended. */
   countModelRequest(request: ModelRequest): void;
   /** Counts a call that was not sent, because no node had an actor for it. */
@@ -101,6 +101,14 @@ export interface RunChange {
   readonly state: "started" | "done" | "failed" | "cancelled";
   /** The time since its start. */
   readonly durationMs: number;
+}
+
+/** The tokens of one answer of a model in a workflow. `input` includes `cached`. */
+export interface TokenUsage extends Readonly<Record<"input" | "cached" | "output", number>> {
+  readonly kind: "tokens";
+  readonly workflow: string;
+  readonly model: string;
+  readonly provider: string;
 }
 
 /** A request for a model that has ended. It has no times if the router did not admit it. */

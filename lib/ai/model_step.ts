@@ -16,7 +16,7 @@ import {
   toUIMessageStream,
   wrapLanguageModel,
 } from "ai";
-import { controlOf, WATCHER } from "../workflow/run_control.ts";
+import { type Callee, CALLS, controlOf, WATCHER } from "../workflow/run_control.ts";
 import type { StepOptions } from "../workflow/workflow_types.ts";
 import { DeltaShortcut } from "./delta_shortcut.ts";
 import { mergeDeltas, type MergePlan, ReadFailure } from "./merged_deltas.ts";
@@ -50,6 +50,8 @@ export interface ModelPlan {
   readonly hasTelemetry: boolean;
 }
 
+type StepPlan = ModelPlan & { readonly callee: Callee };
+
 /** An answer in the form in which it was asked for. After a deploy, the SDK may want the other. */
 type Answer = Generated | Omit<Streamed, "stream"> & { readonly parts: ModelPart[] };
 
@@ -69,7 +71,10 @@ interface Output {
 }
 
 /** Wraps a model so that each of its calls is a step. */
-export function durableModel(given: Exclude<LanguageModel, string>, plan: ModelPlan): Model {
+export function durableModel(given: Exclude<LanguageModel, string>, settings: ModelPlan): Model {
+  const { modelId, provider } = given;
+  const callee: Callee = { kind: "model", model: modelId, provider, usageOf };
+  const plan = { ...settings, callee };
   const control = controlOf(plan.steps.run);
   return wrapLanguageModel({
     model: given,
@@ -114,7 +119,7 @@ export function durableModel(given: Exclude<LanguageModel, string>, plan: ModelP
 }
 
 /** Returns the answer of the next step, or pauses the run if today's code cannot use it. */
-async function answerTo(request: ModelRequest, plan: ModelPlan, ask: Ask): Promise<Answer> {
+async function answerTo(request: ModelRequest, plan: StepPlan, ask: Ask): Promise<Answer> {
   const { steps, verdicts } = plan;
   const control = controlOf(steps.run);
   const stored = await takeStep(request, plan, ask);
@@ -135,9 +140,13 @@ async function answerTo(request: ModelRequest, plan: ModelPlan, ask: Ask): Promi
 }
 
 /** The result is unknown, since other code may have stored a step of this name. */
-async function takeStep(request: ModelRequest, plan: ModelPlan, ask: Ask): Promise<unknown> {
-  const { name, steps, verdicts, options } = plan;
-  const watched = { ...modelStepOptions(options), [WATCHER]: watchers.get(request) };
+async function takeStep(request: ModelRequest, plan: StepPlan, ask: Ask): Promise<unknown> {
+  const { name, steps, verdicts, options, callee } = plan;
+  const watched = {
+    ...modelStepOptions(options),
+    [WATCHER]: watchers.get(request),
+    [CALLS]: callee,
+  };
   try {
     return await steps.take<StoredAnswer>(name, async ({ signal: abortSignal }, show) => {
       const active = activeTools(request);
@@ -166,6 +175,12 @@ function isStoredAnswer(value: unknown): value is StoredAnswer {
 
 function contentOf(answer: Answer): ModelPart[] | Generated["content"] {
   return "parts" in answer ? answer.parts : answer.content;
+}
+
+function usageOf(answer: Answer): unknown {
+  return "parts" in answer
+    ? answer.parts.findLast((part) => part.type === "finish")?.usage
+    : answer.usage;
 }
 
 /** The names of the tools that a request offers. The SDK refuses the calls of all others. */

@@ -39,11 +39,16 @@ export class Steps {
     return await this.run.step(name, (step) => body(step, this.#showIn(step)), options);
   }
 
-  /** Emits chunks for workflow code, which can do that only in a step. */
+  /**
+   * Emits chunks for workflow code, which can do that only in a step.
+   *
+   * If they end with the output of a tool, that is the step's result, so the live page shows it.
+   */
   async show(name: string, chunks: readonly UIMessageChunk[], options: object = {}): Promise<void> {
     if (!this.isEmitting || this.run.signal.aborted) return;
     await this.take(name, async (_step, show) => {
       for (const chunk of chunks) await show(chunk);
+      return Object(chunks.at(-1)).output ?? undefined;
     }, options);
   }
 

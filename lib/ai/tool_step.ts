@@ -2,12 +2,12 @@
 
 import type { ProviderMetadata, Tool, ToolExecutionOptions, UIMessageChunk } from "ai";
 import { PulsingRuntimeError } from "../errors.ts";
-import { controlOf, SAVES } from "../workflow/run_control.ts";
+import { type Callee, CALLS, controlOf, SAVES } from "../workflow/run_control.ts";
 import type { StepContext, StepOptions, WorkflowContext } from "../workflow/workflow_types.ts";
 import { AsyncScope } from "../world/async_scope.ts";
 import type { Approvals, Approved } from "./approvals.ts";
 import { reportTool, reportToolAtOnce } from "./operation.ts";
-import { plainData } from "./plain_data.ts";
+import { plainData, plainInput } from "./plain_data.ts";
 import { type Show, type Steps, withSignal } from "./steps.ts";
 import { streamsOf } from "./streamed_calls.ts";
 import { fromStepError, shownErrorText, toStepError } from "./tool_errors.ts";
@@ -70,7 +70,7 @@ export function durableTool(tool: Tool, plan: ToolPlan): Tool {
     inputSchema,
     async execute(given: unknown, options: DurableToolOptions) {
       const { input, view } = await admit(given, options, plan);
-      return await call((own) => execute.call(tool, input, own), options, { ...plan, view })
+      return await call((own) => execute.call(tool, input, own), options, { ...plan, view, input })
         .catch((error) => showError(error, options, { ...plan, view }));
     },
   };
@@ -157,7 +157,7 @@ async function onUnstoredCall({ name, steps: { run }, approvals }: ToolPlan): Pr
 function callInStep(
   execute: Execute,
   options: DurableToolOptions,
-  { name, view, options: given = {} }: ToolPlan & { view: CallView },
+  { name, view, options: given = {}, input }: ToolPlan & { view: CallView; input: unknown },
 ): Promise<unknown> {
   const isRetried = (given.attempts ?? given.retryForMs ?? given.retryAfter) !== undefined;
   // Unlike `attempts: 1`, this still repeats an attempt that has died with its process.
@@ -172,10 +172,12 @@ function callInStep(
     await show(outputChunk(view, output));
     return output;
   };
+  const callee: Callee = { kind: "tool", readInput: () => plainInput(input) };
+  const stepOptions = { ...given, retryAfter, [CALLS]: callee };
   return view.steps.take(
     name,
     (step, show) => attempt(step, show).catch((thrown) => Promise.reject(toStepError(thrown))),
-    withSignal({ ...given, retryAfter }, options.abortSignal),
+    withSignal(stepOptions, options.abortSignal),
   ).catch((error) => Promise.reject(fromStepError(error)));
 }
 

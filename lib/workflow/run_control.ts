@@ -39,6 +39,20 @@ export interface EmittedItem {
 /** An option of steps: with `true`, the run keeps its slot in short pauses, as with `retryForMs`. */
 export const KEEPS_SLOT: unique symbol = Symbol.for("pulsing.keepsSlot");
 
+/** An option of steps: the {@link Callee}, which the journal records for the live page. */
+export const CALLS: unique symbol = Symbol.for("pulsing.calls");
+
+/** The model or the tool that a step calls. */
+export type Callee =
+  | {
+    readonly kind: "model";
+    readonly model: string;
+    readonly provider: string;
+    /** Finds the SDK's `usage` in the result of the step. */
+    usageOf(result: unknown): unknown;
+  }
+  | { readonly kind: "tool"; readInput(): unknown };
+
 /** A timeout that has fired in an earlier execution. */
 export interface RecordedTimeout {
   readonly reason: unknown;

@@ -27,7 +27,15 @@ import {
   retryDelay,
 } from "../service/retry_policy.ts";
 import { finalErrors } from "./errors.ts";
-import { KEEPS_SLOT, type Saved, SAVES, type StepWatcher, WATCHER } from "./run_control.ts";
+import {
+  type Callee,
+  CALLS,
+  KEEPS_SLOT,
+  type Saved,
+  SAVES,
+  type StepWatcher,
+  WATCHER,
+} from "./run_control.ts";
 import type { SleepOptions, StepContext, StepOptions, WaitForOptions } from "./workflow_types.ts";
 
 /** The longest pause in which a run may keep its slot, and the longest backoff under `retryForMs`. */
@@ -68,6 +76,7 @@ export interface CheckedStepOptions
   readonly keepsSlot: boolean;
   readonly saves: Saved | undefined;
   readonly watcher: StepWatcher | undefined;
+  readonly callee: Callee | undefined;
 }
 
 /** An attempt that has thrown. */
@@ -124,6 +133,7 @@ export function checkStepOptions(
     keepsSlot,
     saves: Object(options)[SAVES],
     watcher: Object(options)[WATCHER],
+    callee: Object(options)[CALLS],
     ...backoff,
   };
 }

@@ -5,6 +5,7 @@ import type {
   ModelRequest,
   RunChange,
   StepWork,
+  TokenUsage,
 } from "../../actor/call_observer.ts";
 import type { ActorId } from "../../address.ts";
 import { asError, isPulsingError, PulsingActorError } from "../../errors.ts";
@@ -68,6 +69,7 @@ export type Measurement =
   | FinishedWork
   | FinishedStep
   | RunChange
+  | TokenUsage
   | ModelRequest;
 
 /** Whether an `error.type` says that a call has found no way to its node, or has lost it. */

@@ -20,7 +20,7 @@ export interface Metric {
   /**
    * The unit. A unit in braces only says what is counted, and is not part of the Prometheus name.
    */
-  readonly unit?: "s" | "By" | "{message}";
+  readonly unit?: "s" | "By" | "{message}" | "{token}";
   /** Set for a gauge that OpenTelemetry's conventions define as an up-down counter. */
   readonly isAdditive?: boolean;
   /** The upper bounds of the buckets of a histogram. */

@@ -2,7 +2,7 @@
 
 import type { Metric, Reading, Series } from "./metric.ts";
 
-const UNITS = { s: "_seconds", By: "_bytes", "{message}": "" } as const;
+const UNITS = { s: "_seconds", By: "_bytes", "{message}": "", "{token}": "" } as const;
 
 /** Writes the metrics that have at least one series. */
 export function prometheusText(readings: readonly Reading[]): string {

@@ -18,6 +18,7 @@ import type {
   RunChange,
   SentCall,
   StepWork,
+  TokenUsage,
 } from "../../actor/call_observer.ts";
 import {
   formatTraceContext,
@@ -122,7 +123,7 @@ export class ThreadObserver implements CallObserver {
     }
   }
 
-  countRun(run: RunChange): void {
+  countRun(run: RunChange | TokenUsage): void {
     this.#sink.record(run, this.#clock.now());
   }
 

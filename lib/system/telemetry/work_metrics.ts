@@ -1,6 +1,6 @@
 /** The metrics that are recorded when work ends. */
 
-import type { ModelRequest, RunChange } from "../../actor/call_observer.ts";
+import type { ModelRequest, RunChange, TokenUsage } from "../../actor/call_observer.ts";
 import {
   type AnsweredCall,
   type FinishedStep,
@@ -33,6 +33,15 @@ const LONG = [0.01, 0.1, 0.5, 1, 5, 15, 60, 300, 3_600, 86_400, 604_800, 2_592_0
 /** Buckets for the waits of a request for a model, which may take ten minutes by default. */
 const PATIENT = [0.01, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 120, 300, 600];
 
+/** OpenTelemetry's metric for tokens, with the buckets that it advises. */
+const TOKEN_USAGE: Metric = {
+  name: "gen_ai.client.token.usage",
+  help: "Tokens of each prompt and each answer in workflows.",
+  type: "histogram",
+  unit: "{token}",
+  bounds: Array.from({ length: 14 }, (_, power) => 4 ** power),
+};
+
 /** The labels of `pulsing.errors`. The list is closed, so that each series can begin at zero. */
 const SOURCES = ["server", "client", "unreached", "send", "process", "step", "run"] as const;
 const RUN_ENDS = ["done", "failed", "cancelled"] as const;
@@ -53,7 +62,7 @@ export class WorkMetrics {
   readonly loopDelay: Family;
   readonly #rpc: Readonly<Record<"served" | "answered" | "waited" | "handled", Family>>;
   readonly #messaging: Readonly<Record<"sending" | "processing" | "sent" | "consumed", Family>>;
-  readonly #workflow: Readonly<Record<"started" | "runs" | "steps", Family>>;
+  readonly #workflow: Readonly<Record<"started" | "runs" | "steps" | "tokens" | "cached", Family>>;
   readonly #model: Readonly<Record<"requests" | "tokens" | "queued" | "firstToken", Family>>;
   readonly #errors: Family;
   readonly #methods = new SeriesCache();
@@ -89,6 +98,8 @@ export class WorkMetrics {
       started: count("pulsing.workflow.starts", "Runs of workflows that have started."),
       runs: time("pulsing.workflow.run.duration", "Time from the start of a run to its end.", LONG),
       steps: time("pulsing.workflow.step.duration", "Time of each attempt of a step.", LONG),
+      tokens: add(TOKEN_USAGE),
+      cached: count("pulsing.workflow.cached_tokens", "Input tokens that providers had cached."),
     };
     this.#model = {
       requests: count("pulsing.model.requests", "Requests to this router that have ended."),
@@ -106,6 +117,7 @@ export class WorkMetrics {
     else if (measurement.kind === "answered") this.#answered(measurement);
     else if (measurement.kind === "step") this.#step(measurement);
     else if (measurement.kind === "run") this.#run(measurement);
+    else if (measurement.kind === "tokens") this.#tokens(measurement);
     else if (measurement.kind === "model-request") this.#modelRequest(measurement);
     else if (measurement.kind !== "unreached") this.#finished(measurement);
     const source = sourceOfError(measurement);
@@ -122,6 +134,18 @@ export class WorkMetrics {
     for (const state of RUN_ENDS) runs.series({ workflow, state }); // so that they begin at zero
     if (state === "started") started.series({ workflow }).add(1);
     else runs.series({ workflow, state }).add(durationMs / 1_000);
+  }
+
+  #tokens({ workflow, model, provider, input, cached, output }: TokenUsage): void {
+    const labels = {
+      workflow,
+      [MODEL]: model,
+      "gen_ai.provider.name": provider,
+      "gen_ai.operation.name": "chat",
+    };
+    this.#workflow.tokens.series({ ...labels, "gen_ai.token.type": "input" }).add(input);
+    this.#workflow.tokens.series({ ...labels, "gen_ai.token.type": "output" }).add(output);
+    this.#workflow.cached.series(labels).add(cached);
   }
 
   #modelRequest(request: ModelRequest): void {
@@ -176,6 +200,7 @@ export class WorkMetrics {
 function sourceOfError(work: Measurement): typeof SOURCES[number] | undefined {
   if (work.kind === "unreached") return work.kind;
   if (work.kind === "model-request") return undefined; // the request's calls are counted
+  if (work.kind === "tokens") return undefined;
   if (work.kind === "run") return work.state === "failed" ? work.kind : undefined;
   if (work.error === undefined || work.kind === "receive") return undefined;
   if (work.kind !== "handled" && work.kind !== "answered") return work.kind;

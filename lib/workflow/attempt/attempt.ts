@@ -15,6 +15,7 @@ import type { Timer } from "../../world/clock.ts";
 import { randomFraction } from "../../world/random.ts";
 import { givenUp, lateEmit, quietRejection } from "../errors.ts";
 import { nameOf } from "../journal/history.ts";
+import { type Tokens, tokensOf } from "../journal/tokens.ts";
 import type { RunEnvironment } from "../run_environment.ts";
 import { type CheckedStepOptions, delayAfter } from "../step_options.ts";
 import { WARNINGS } from "../warnings.ts";
@@ -173,13 +174,27 @@ export class Attempt {
     } finally {
       if (!loop.isResting) loop.resumed(envelope);
     }
+    const tokens = this.#countTokens(result);
     if (this.#outcome !== undefined) return;
     try {
-      this.#finish({ kind: "done", value: values.encode(result, `the result of step "${step}"`) });
+      const value = values.encode(result, `the result of step "${step}"`);
+      this.#finish({ kind: "done", value, ...(tokens && { tokens }) });
     } catch (error) {
       return this.refuse(error);
     }
     work?.end();
+  }
+
+  /** Adds the tokens of a model's answer to the metrics, and returns them. */
+  #countTokens(result: unknown): Tokens | undefined {
+    const { callee } = this.#plan.code.options;
+    if (callee?.kind !== "model") return undefined;
+    const { workflow, services } = this.env;
+    const { model, provider } = callee;
+    const tokens = tokensOf(callee.usageOf(result));
+    if (tokens === undefined) return undefined;
+    services.observer()?.countRun({ kind: "tokens", workflow, model, provider, ...tokens });
+    return tokens;
   }
 
   #fail(error: unknown): void {

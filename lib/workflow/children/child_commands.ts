@@ -13,6 +13,7 @@
 import type { EntityKey } from "../../actor/entity_context.ts";
 import { type DesiredState, isCancel } from "../journal/child_table.ts";
 import type { StoredError } from "../journal/journal_records.ts";
+import type { Tokens } from "../journal/tokens.ts";
 import type { RunAddress, RunState } from "../workflow_types.ts";
 
 /** How long a new parent waits for the cancelled child of an earlier one to finish its clean-up. */
@@ -48,6 +49,7 @@ export interface ChildEnd extends ChildId {
   readonly state: "done" | "failed" | "cancelled";
   readonly value?: Uint8Array | undefined;
   readonly error?: StoredError | undefined;
+  readonly tokens?: Tokens | undefined;
 }
 
 /** What a child stores about the command that it follows. */

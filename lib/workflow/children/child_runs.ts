@@ -148,10 +148,10 @@ export class ChildRuns {
     }
   }
 
-  #recordEnd({ step, state, value, error }: ChildEnd): void {
+  #recordEnd({ step, state, value, error, tokens }: ChildEnd): void {
     const { journal } = this.#home;
     const entry = journal.history.entries.get(step);
-    journal.add({ kind: "childState", step, state });
+    journal.add({ kind: "childState", step, state, ...(tokens && { tokens }) });
     if (entry?.kind !== "child" || entry.end !== undefined) return; // forgotten, aborted or cancelled
     if (error !== undefined) journal.add({ kind: "failed", step, error });
     else journal.add({ kind: "done", step, ...(value && { value }) });

@@ -5,6 +5,7 @@
  */
 
 import { isPulsingError } from "../../errors.ts";
+import { sumOfTokens } from "../journal/tokens.ts";
 import type { Outbox } from "../messages/outbox.ts";
 import { callInBatch } from "../messages/run_calls.ts";
 import type { RunHome } from "../run_home.ts";
@@ -39,9 +40,11 @@ export class ParentReport {
   /** Puts the end of the run into the outbox, unless the parent has it. */
   sendChanges(): void {
     const { link } = this;
-    const { end } = this.#home.journal.history;
+    const { end, entries } = this.#home.journal.history;
     if (end === undefined || link.isReported || link === this.#sent) return;
-    const report = { ...childIdOf(link), state: end.state, value: end.value, error: end.error };
+    const { state, value, error } = end;
+    const tokens = sumOfTokens(entries.values());
+    const report = { ...childIdOf(link), state, value, error, tokens };
     this.#sent = link;
     this.#outbox.put(TOPIC, async () => {
       await this.#send(report).catch((error) => this.#sendFailure(report, error));
@@ -59,6 +62,6 @@ export class ParentReport {
   #sendFailure(end: ChildEnd, error: unknown): Promise<void> {
     if (!isPulsingError(error, "limit-exceeded") || error.retryable) throw error;
     const stored = this.#home.env.values.encodeError(error);
-    return this.#send({ ...childIdOf(end), state: "failed", error: stored });
+    return this.#send({ ...childIdOf(end), state: "failed", error: stored, tokens: end.tokens });
   }
 }

@@ -8,6 +8,7 @@ import type { Saved } from "../run_control.ts";
 import type { AttemptStatus, StepStatus } from "../workflow_types.ts";
 import { ChildTable } from "./child_table.ts";
 import type { ChildRecord, JournalRecord, StepRecord, StoredError } from "./journal_records.ts";
+import type { Tokens } from "./tokens.ts";
 
 /** How many attempts of one step `status` shows. */
 const SHOWN_ATTEMPTS = 20;
@@ -46,6 +47,10 @@ export interface Entry {
   value: Uint8Array | undefined;
   /** The index of the record with the entry's value. For a wait, that is the event. */
   valueIndex: number | undefined;
+  /** The index of the record with the input of a tool, or the arguments of a child. */
+  inputIndex: number | undefined;
+  model: string | undefined;
+  tokens: Tokens | undefined;
   end: { readonly kind: EndKind; readonly at: number; readonly index: number } | undefined;
 }
 
@@ -181,6 +186,9 @@ export class History {
       error: undefined,
       value: undefined,
       valueIndex: undefined,
+      inputIndex: undefined,
+      model: undefined,
+      tokens: undefined,
       end: undefined,
     };
     this.entries.set(step, entry);
@@ -206,6 +214,7 @@ export class History {
       case "child": {
         const { workflow, args } = record;
         entry.dueAt = Infinity;
+        entry.inputIndex = this.length;
         this.children ??= new ChildTable();
         this.children.add({ step: entry.step, workflow, args, birth: this.length });
         return;
@@ -217,6 +226,8 @@ export class History {
         entry.token = record.token;
         entry.group = record.group;
         entry.saves = record.saves;
+        entry.model = record.model;
+        if (record.input !== undefined) entry.inputIndex = this.length;
         this.retry = undefined;
         entry.hasOutput = false;
         entry.dueAt = undefined;
@@ -254,6 +265,7 @@ export class History {
           ? this.inbox.get(nameOf(entry.step))?.[0]?.index
           : this.length;
         entry.value = entry.kind === "wait" ? this.#take(nameOf(entry.step)) : record.value;
+        entry.tokens ??= record.tokens;
         entry.error = undefined;
         this.children?.update(entry.step, { args: undefined });
         entry.end = { kind: "done", at, index: this.length };
@@ -276,7 +288,9 @@ export class History {
     }
   }
 
-  #onChildState({ step, state }: ChildRecord): void {
+  #onChildState({ step, state, tokens }: ChildRecord): void {
+    const entry = this.entries.get(step);
+    if (entry !== undefined && tokens !== undefined) entry.tokens = tokens;
     const { birth, round } = this.children?.get(step) ?? {};
     if (birth === round) this.retry = undefined; // something new has begun, as with an attempt
     this.children?.update(step, { phase: state === "started" ? state : "ended" });

@@ -14,6 +14,7 @@ import type { Saved } from "../run_control.ts";
 import type { ChildState } from "../workflow_types.ts";
 import type { ErrorFields } from "./error_fields.ts";
 import type { ErrorStacks } from "./error_stacks.ts";
+import type { Tokens } from "./tokens.ts";
 
 const NO_BYTES = new Uint8Array();
 
@@ -79,6 +80,8 @@ export interface ChildRecord {
   readonly kind: "childState";
   readonly step: string;
   readonly state: ChildState;
+  /** What a child that has ended has used, with its own children and its earlier rounds. */
+  readonly tokens?: Tokens;
 }
 
 /** What happens to one step, sleep, wait or child. */
@@ -97,6 +100,10 @@ export type StepRecord =
     readonly group?: number;
     /** What the step saves, if that is all it does. Version 0.3.0 takes it for any other step. */
     readonly saves?: Saved;
+    /** The name of the model that the step calls. */
+    readonly model?: string;
+    /** The input of the tool that the step calls. Attempts after a failed one do not repeat it. */
+    readonly input?: Uint8Array;
   }
   /** A suspect waits for its turn. */
   | { readonly kind: "held" }
@@ -113,7 +120,7 @@ export type StepRecord =
   /** A retry has dropped the step. Only in a run of version 2. */
   | { readonly kind: "forgotten" }
   /** The entry has succeeded. A wait has no `value`: it takes the oldest event of its name. */
-  | { readonly kind: "done"; readonly value?: Uint8Array }
+  | { readonly kind: "done"; readonly value?: Uint8Array; readonly tokens?: Tokens }
   /** The entry has failed. With `isVoided`, the output has an event that takes its items back. */
   | { readonly kind: "failed"; readonly error: StoredError; readonly isVoided?: true }
   | {

@@ -16,6 +16,7 @@ import type { AttemptId, AttemptOutcome, Receipt, Report } from "../attempt/repo
 import { ended } from "../errors.ts";
 import type { Entry } from "../journal/history.ts";
 import type { StepRecord } from "../journal/journal_records.ts";
+import type { Callee } from "../run_control.ts";
 import type { RunHome } from "../run_home.ts";
 import { isInCluster, SHORTEST_LEASE_MS } from "./lease.ts";
 
@@ -100,9 +101,9 @@ export class OpenAttempts {
     const { entries, start, generations } = journal.history;
     const attempts = services.service(NodeAttempts);
     const id = { step, nodeId: services.nodeId, token: attempts.nextToken() };
-    const { saves } = code.options;
+    const { saves, callee } = code.options;
     const marks = { ...(group !== undefined && { group }), ...(saves && { saves }) };
-    journal.add({ kind: "attempt", ...id, ...marks });
+    journal.add({ kind: "attempt", ...id, ...marks, ...this.#calleeFields(step, callee) });
     const entry = entries.get(step) as Entry; // the record has made the entry
     const generation = generations.get(step);
     const open = this.#add(id);
@@ -214,6 +215,19 @@ export class OpenAttempts {
     for (const open of this.#open.values()) {
       open.local = undefined;
       open.watchers?.forEach((end) => end());
+    }
+  }
+
+  /** What the record of an attempt says about the model or the tool that it calls. */
+  #calleeFields(step: string, callee: Callee | undefined): { model?: string; input?: Uint8Array } {
+    if (callee === undefined) return {};
+    if (callee.kind === "model") return { model: callee.model };
+    const { journal, env } = this.#home;
+    if (journal.history.entries.get(step)?.attempts) return {};
+    try {
+      return { input: env.values.encode(callee.readInput(), "the input") };
+    } catch {
+      return {}; // the input is stored only to be shown, so the tool still runs
     }
   }
 
