@@ -32,7 +32,9 @@ export interface Place {
   readonly prefix: string;
   /** The state of the listed runs, or `"all"` for a list that is not folded. */
   readonly state: string;
-  /** The last failed job or run of the page before. */
+  /** The step of a run whose values are shown whole. */
+  readonly step: string;
+  /** Where the page before has ended, such as its last failed job or run. */
   readonly after: string;
   /** The id of a node. */
   readonly node: string;
@@ -48,6 +50,7 @@ export function placeOf(query: URLSearchParams): Place {
     key: text("key"),
     prefix: text("prefix"),
     state: text("state"),
+    step: text("step"),
     after: text("after"),
     node: text("node"),
     sort: ACTOR_SORTS.find((sort) => sort === text("sort")),
@@ -58,6 +61,11 @@ export function placeOf(query: URLSearchParams): Place {
 export function placeOfRun(label: string): Partial<Place> | undefined {
   const [, name, id] = RUN_LABEL.exec(label) ?? [];
   return name && id ? { view: "workflows", name, key: shownKey(parseKey(id)) } : undefined;
+}
+
+/** The whole values of a step of the run that a place shows. */
+export function placeOfStep({ view, name, key }: Place, step: string): Partial<Place> {
+  return { view, name, key, step };
 }
 
 /** The relative URL of a place. */

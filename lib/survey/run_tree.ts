@@ -7,14 +7,19 @@
 import type { CallOptions } from "../actor/calls/call_options.ts";
 import type { EntityKey } from "../actor/entity_context.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
+import { sumOfTokens, type Tokens } from "../workflow/journal/tokens.ts";
+import type { Outline, OutlinedStep } from "../workflow/run/inspection.ts";
 import { workflow } from "../workflow/workflow.ts";
-import type { RunAddress, RunStatus, StepStatus } from "../workflow/workflow_types.ts";
-import { counted } from "./number_formats.ts";
+import type { RunAddress } from "../workflow/workflow_types.ts";
+import { counted, sum } from "./number_formats.ts";
+import { readOutline } from "./run_values.ts";
 import type { Span, Stateful } from "./workflow_queries.ts";
 
-/** The children that are shown of one run, and the runs that are read for one tree. */
+/** The children that are read of one run, and how many with its unfinished ones. */
 const MAX_CHILDREN = 20;
-const MAX_RUNS = 100;
+const MAX_UNFINISHED = 100;
+/** The runs that are read for one tree. */
+const MAX_RUNS = 200;
 /** How long one of them may take. The tree then shows what its parent knows. */
 const READ_MS = 2_000;
 
@@ -24,6 +29,7 @@ export interface Branch extends RunAddress, Span, Stateful {
   readonly step: string;
   /** The step or child whose failure has ended it. */
   readonly failedStep: string | undefined;
+  readonly tokens: Tokens | undefined;
   readonly below: RunTree;
 }
 
@@ -32,6 +38,11 @@ export interface RunTree {
   readonly branches: readonly Branch[];
   /** The children that are left out of `branches`. Failed and open children are shown first. */
   readonly omitted: readonly RunAddress[];
+  /** All steps of the run. A child that was read has the tokens that it has used so far. */
+  readonly steps: readonly OutlinedStep[];
+  readonly tokens: Tokens | undefined;
+  /** How many unfinished runs were not read, so that `tokens` lacks them. */
+  readonly uncounted: number;
 }
 
 /** Stands for the children of one workflow that are left out, and tells where they are listed. */
@@ -45,46 +56,46 @@ export interface MoreRuns {
 /** A line of a drawn tree: a run, or some that are left out. */
 export type TreeLine = { readonly indent: string } & ({ readonly branch: Branch } | MoreRuns);
 
-type ChildEntry = StepStatus & RunAddress;
+type ChildEntry = OutlinedStep & RunAddress;
 
-/**
- * Reads the tree below a run. The children that have caused its failure are always in it.
- *
- * @param root Its status is read again if that lists only the last steps.
- */
+/** Reads the tree below a run. The children that have caused its failure are always in it. */
 export async function readTree(
   system: ActorSystem,
-  root: RunAddress & { readonly status: RunStatus },
+  root: Outline,
   options: CallOptions,
 ): Promise<RunTree> {
-  const statusOf = ({ workflow: name, id }: RunAddress, call: CallOptions) =>
-    workflow(name).at(id, { system }).$with(call).status();
+  const read = ({ workflow: name, id }: RunAddress) =>
+    readOutline(workflow(name).at(id, { system }).$with({ ...options, timeoutMs: READ_MS }));
   let left = MAX_RUNS;
-  const treeOf = async ({ steps, failedStep }: RunStatus): Promise<RunTree> => {
+  const treeOf = async ({ steps, failedStep }: Outline): Promise<RunTree> => {
     const children = steps.filter(isChild);
-    const shown = chosen(children, failedStep, Math.min(MAX_CHILDREN, left));
+    const shown = chosen(children, failedStep, left);
     left -= shown.size;
     const branches = await Promise.all(children.filter((one) => shown.has(one)).map(branchOf));
-    return { branches, omitted: children.filter((one) => !shown.has(one)) };
+    return treeFrom(steps, branches);
   };
   const branchOf = async (entry: ChildEntry): Promise<Branch> => {
-    const own = await statusOf(entry, { ...options, timeoutMs: READ_MS }).catch(() => undefined);
+    const own = await read(entry).catch(() => undefined);
     const status = own?.parent === undefined ? undefined : own; // the child may have been deleted
     const { state, startedAt, endedAt } = status ?? entry;
-    const below = status === undefined ? { branches: [], omitted: [] } : await treeOf(status);
+    const below = status === undefined
+      ? { ...treeFrom([], []), uncounted: Number(own === undefined && isUnfinished(entry)) }
+      : await treeOf(status);
     const { workflow, id, step } = entry;
     const { failedStep, paused } = status ?? {};
-    return { workflow, id, step, state, paused, startedAt, endedAt, failedStep, below };
+    const tokens = below.tokens ?? entry.tokens;
+    return { workflow, id, step, state, paused, startedAt, endedAt, failedStep, tokens, below };
   };
-  const { status } = root;
-  return await treeOf(
-    status.steps.length < status.stepCount ? await statusOf(root, options) : status,
-  );
+  return await treeOf(root);
+}
+
+export function branchAt({ branches }: RunTree, step: string | undefined): Branch | undefined {
+  return branches.find((branch) => branch.step === step);
 }
 
 /** The deepest child whose failure has ended the root of a tree; `undefined` if none has. */
-export function causeIn({ branches }: RunTree, failedStep: string | undefined): Branch | undefined {
-  const child = branches.find(({ step }) => step === failedStep);
+export function causeIn(tree: RunTree, failedStep: string | undefined): Branch | undefined {
+  const child = branchAt(tree, failedStep);
   return child && (causeIn(child.below, child.failedStep) ?? child);
 }
 
@@ -104,17 +115,32 @@ export function linesOf({ branches, omitted }: RunTree, outer = ""): TreeLine[] 
   return lines;
 }
 
+function treeFrom(stored: readonly OutlinedStep[], branches: readonly Branch[]): RunTree {
+  const read = new Map(branches.map(({ step, tokens }) => [step, tokens]));
+  const steps = stored.map((one) => ({ ...one, tokens: read.get(one.step) ?? one.tokens }));
+  const omitted = stored.filter(isChild).filter(({ step }) => !read.has(step));
+  const uncounted = omitted.filter(isUnfinished).length +
+    sum(branches, ({ below }) => below.uncounted);
+  return { branches, omitted, steps, tokens: sumOfTokens(steps), uncounted };
+}
+
+/** Whether the parent may lack tokens of a child. It may have ended before a cancelled one has. */
+function isUnfinished({ state, tokens }: ChildEntry): boolean {
+  return state === "waiting" || (state === "cancelled" && tokens === undefined);
+}
+
 function chosen(
   children: readonly ChildEntry[],
   failedStep: string | undefined,
-  limit: number,
+  left: number,
 ): Set<ChildEntry> {
   const failed = children.filter(({ state }) => state === "failed");
-  const open = children.filter(({ state }) => state === "waiting");
+  const open = children.filter(isUnfinished);
+  const limit = Math.min(left, MAX_UNFINISHED, MAX_CHILDREN + open.length);
   const first = [...new Set([...failed, ...open, ...children])].slice(0, Math.max(0, limit));
   return new Set([...first, ...children.filter(({ step }) => step === failedStep)]);
 }
 
-function isChild(step: StepStatus): step is ChildEntry {
+export function isChild(step: OutlinedStep): step is ChildEntry {
   return step.kind === "child";
 }

@@ -11,6 +11,7 @@ import type {
   RunStatus,
   StepStatus,
 } from "../workflow/workflow_types.ts";
+import { approvalStepOf } from "./agent_steps.ts";
 import { entityClasses, findClass } from "./entity_queries.ts";
 import type { ActorSearch } from "./node_lookup.ts";
 import { age, ago, duration } from "./number_formats.ts";
@@ -101,9 +102,9 @@ export function timeTaken({ startedAt, endedAt }: Span, now: number): string {
   return ms < 1 ? "<1 ms" : ms < 120_000 ? duration(ms) : age(ms);
 }
 
-/** A step's name, with its count from the second one on. */
-export function stepLabel({ name, step }: StepStatus): string {
-  return step === `${name}#1` ? name : step;
+/** A step's name, with its count from the second one on. The wait for an approval names its tool. */
+export function stepLabel(step: StepStatus): string {
+  return (approvalStepOf(step) ?? step.step).replace(/#1$/, "");
 }
 
 /** Whether a step is a wait that an event of its name would end now. */
@@ -118,6 +119,7 @@ export function outlookOf(status: RunStatus, step: StepStatus, now: number): str
   if (isHeldBack) return "held back: it takes turns with other steps that died with their process";
   const hasEvent = status.untaken?.includes(step.name) && !isOpenWait(status, step);
   if (kind === "wait" && hasEvent) return "its event has been sent";
+  if (approvalStepOf(step) !== undefined) return "waits for an approval";
   if (dueAt === undefined) return kind === "wait" ? "waits for this event" : undefined;
   const verb = {
     step: "next attempt",

@@ -296,8 +296,8 @@ function runClass(definition: WorkflowDefinition) {
     wake() {
       return this.#keeper.wake();
     }
-    status(lastSteps: number | undefined, detail?: "values") {
-      return this.#keeper.reader.status(lastSteps, detail);
+    status(...args: Parameters<RunKeeper["reader"]["status"]>) {
+      return this.#keeper.reader.status(...args);
     }
     async *output(from: number) {
       yield* this.#keeper.reader.output(from);
@@ -350,7 +350,10 @@ function workflowsOf(
   };
 }
 
-function handleOf(access: RunAccess): WorkflowRun {
+/** The key under which a handle has the `status` of its entity, for `run/inspection.ts`. */
+export const RAW_STATUS: unique symbol = Symbol.for("pulsing.rawStatus");
+
+function handleOf(access: RunAccess): WorkflowRun & { readonly [RAW_STATUS]: unknown } {
   const { proxy } = access;
   // The simulator must see this as one wait, including the pauses between two tries.
   const perform = async <R>(
@@ -380,7 +383,9 @@ function handleOf(access: RunAccess): WorkflowRun {
     if (isForced) await (code.loaded ?? await code.load()).force(run, verb);
     else await run[verb]();
   };
+  const rawStatus = (...args: unknown[]) => callRepeatedly("status", (run) => run.status(...args));
   return {
+    [RAW_STATUS]: rawStatus,
     start: (...args) => proxy.start(args),
     async send(name, value, options) {
       const { id } = readOptionBag("send", options, { id: nonEmptyText });

@@ -362,8 +362,6 @@ export interface RunStatus {
   readonly failedStep?: string;
   /** The message of the error with which the run has ended. */
   readonly error?: string;
-  /** The stack of that error and its causes, if any. Present only with the option `values`. */
-  readonly stack?: string;
   /** The arguments of `start`. Present only with the option `values`. */
   readonly args?: readonly unknown[];
   /** The user who has started the run, if any. Present only with the option `values`. */
@@ -407,8 +405,6 @@ export interface StepStatus {
   readonly attempts: number;
   /** The message of the entry's last error, unless the entry is done. */
   readonly error?: string;
-  /** The stack of that error and its causes, if any. Present only with the option `values`. */
-  readonly stack?: string;
   /** Present while the step waits for its turn, because it has died with its process more than once. */
   readonly isHeldBack?: true;
   /** When the entry first began. */
@@ -472,8 +468,8 @@ export interface WorkflowRun<Args extends unknown[] = unknown[], Result = unknow
    *
    * If the run is deleted or its node dies meanwhile, the call is repeated.
    *
-   * @param options `lastSteps` lists only so many steps. `values` adds `args`, `user`, the `value`
-   * of each listed step and the `stack` of each error; a gateway refuses it.
+   * @param options `lastSteps` lists only so many steps. `values` adds `args`, `user` and the `value`
+   * of each listed step; a gateway refuses it.
    */
   status(options?: { readonly lastSteps?: number; readonly values?: boolean }): Promise<RunStatus>;
   /**

@@ -3,14 +3,24 @@
 import { readUIMessageStream, type UIMessage, type UIMessageChunk } from "ai";
 import { MockLanguageModelV4 } from "ai/test";
 import type * as pul from "../../mod.ts";
-import type { ModelPart, ModelRequest } from "../../lib/ai/model_parts.ts";
+import type { Generated, ModelPart, ModelRequest } from "../../lib/ai/model_parts.ts";
 import { ShownChunks } from "../../lib/client/chat/shown_chunks.ts";
 
 /** A text, the call of a tool, a raw part, or something to do between two parts. */
-export type Line = string | [name: string, input?: object] | ModelPart | (() => unknown);
+export type Line =
+  | string
+  | [name: string, input?: object]
+  | ModelPart
+  | UsageLine
+  | (() => unknown);
+
+interface UsageLine {
+  readonly type: "usage";
+  readonly usage: Generated["usage"];
+}
 
 const NONE = { total: 1, noCache: 1, cacheRead: 0, cacheWrite: 0, text: 1, reasoning: 0 };
-const USAGE = { inputTokens: NONE, outputTokens: NONE };
+const USAGE: UsageLine["usage"] = { inputTokens: NONE, outputTokens: NONE };
 
 interface Scripted {
   readonly model: MockLanguageModelV4;
@@ -18,13 +28,17 @@ interface Scripted {
 }
 
 /** `script` gets the number of earlier answers in the prompt, so a repeated call gets the same. */
-export function scripted(script: (turn: number, request: ModelRequest) => Line[]): Scripted {
+export function scripted(
+  script: (turn: number, request: ModelRequest) => Line[],
+  modelId?: string,
+): Scripted {
   const requests: ModelRequest[] = [];
 
   async function* parts(request: ModelRequest): AsyncGenerator<ModelPart> {
     requests.push(request);
     const turn = request.prompt.filter(({ role }) => role === "assistant").length;
     const lines = script(turn, request);
+    let usage = USAGE;
     for (const [index, line] of lines.entries()) {
       const id = `${turn}.${index}`;
       if (typeof line === "function") await line();
@@ -35,13 +49,15 @@ export function scripted(script: (turn: number, request: ModelRequest) => Line[]
         yield { type: "text-start", id };
         for (const delta of line.split(/(?<= )/)) yield { type: "text-delta", id, delta };
         yield { type: "text-end", id };
-      } else yield line;
+      } else if (line.type === "usage") usage = line.usage;
+      else yield line;
     }
     const unified = lines.some(Array.isArray) ? "tool-calls" : "stop";
-    yield { type: "finish", usage: USAGE, finishReason: { unified, raw: unified } };
+    yield { type: "finish", usage, finishReason: { unified, raw: unified } };
   }
 
   const model = new MockLanguageModelV4({
+    modelId,
     doStream(request) {
       const source = parts(request);
       const stream = new ReadableStream({
@@ -63,6 +79,20 @@ export function scripted(script: (turn: number, request: ModelRequest) => Line[]
     },
   });
   return { model, requests };
+}
+
+/** The tokens that an answer reports at its finish. */
+export function finish(tokens: { input: number; cached?: number; output: number }): Line {
+  const inputTokens = { ...NONE, total: tokens.input, cacheRead: tokens.cached };
+  return { type: "usage", usage: { inputTokens, outputTokens: { ...NONE, total: tokens.output } } };
+}
+
+export function reasoning(delta: string): Line[] {
+  const id = "reasoning";
+  return [{ type: "reasoning-start", id }, { type: "reasoning-delta", id, delta }, {
+    type: "reasoning-end",
+    id,
+  }];
 }
 
 /** What the model has last heard from its tools. */

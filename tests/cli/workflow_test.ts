@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import { textOf } from "../../lib/cli/text/style.ts";
-import { runReport } from "../../lib/cli/text/workflow_tables.ts";
+import { runReport } from "../../lib/cli/text/run_report.ts";
 import { NO_RUNS } from "../../lib/workflow/workflow.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
@@ -65,7 +65,10 @@ test("pulsing workflow lists, shows, sends, retries, cancels and deletes", async
   }]);
   const text = run("a --text");
   await text.code;
-  assert.match(text.stdout, /^Arguments: \[7\]\nResult: {"by":"ann"}\n[^]*^ {2}{"by":"ann"}$/m);
+  assert.match(
+    text.stdout,
+    /^Arguments: \[7\]\nResult: {"by":"ann"}\n[^]*^ {2}Event: {"by":"ann"}$/m,
+  );
   assert.equal((await run("a --retry").error(1)).kind, "wrong-state");
   assert.deepEqual(await run('["acme","b"] --cancel').values(), [{ cancelled: ["acme", "b"] }]);
   await assert.rejects(refunds.at(["acme", "b"]).result(), { kind: "cancelled" });
@@ -152,7 +155,9 @@ test("the report of a run has each error whole and once, and says what the run w
     { ...open, name: "ok\x1b", step: "ok\x1b#1", kind: "wait", attempts: 0, history: [] },
   ];
   const status = { ...open, steps, stepCount: 9, waitingFor: [], outputLength: 0 };
-  const lines = runReport(status, 1_000, 40).map((line) => line.map(textOf).join(""));
+  const tree = { steps, branches: [], omitted: [], tokens: undefined, uncounted: 0 };
+  const options = { tree, now: 1_000, width: 40, isFull: false };
+  const lines = runReport(status, options).map((line) => line.map(textOf).join(""));
   assert.equal(lines[0], "waiting, started 1 s ago; 9 steps, the last 2 are shown");
   assert.match(lines[3]!, /^pay#2 +waiting +1 s +3$/);
   assert.deepEqual(lines.filter((line) => line.startsWith("  ")).map((line) => line.trim()), [
@@ -184,10 +189,16 @@ test("pulsing workflow shows the tree of a run, and leads to the child that has 
     return report.stdout;
   };
   const text = await textOfRun("r");
-  assert.match(text, /^├─ ask#25 team failed .*\n│ {2}└─ ask#1 team failed .*\n└─ 5 more runs/m);
-  assert.match(text, / more runs: pulsing workflow team --prefix '\["r"\]'$/m);
+  assert.match(text, /^ask#25 team +child +failed .*\n(?: {2}.*\n)* {2}└─ ask#1 team failed /m);
+  assert.equal(text.match(/ask#25 team/g)?.length, 1);
   assert.match(text, /^Caused by: pulsing workflow team '\["r","ask#25","ask#1"\]'$/m);
   assert.match(await textOfRun('["r","ask#1"]'), /^Child of: pulsing workflow team 'r'$/m);
+  await runs.at("top").start(3);
+  await runs.at("top").result();
+  assert.match(
+    await textOfRun("top"),
+    /└─ 5 more runs: pulsing workflow team --prefix '\["top","ask#1"\]'$/m,
+  );
 });
 
 test("pulsing status and pulsing workflow show paused runs, with the reason escaped", async () => {
@@ -201,7 +212,7 @@ test("pulsing status and pulsing workflow show paused runs, with the reason esca
     "workflow": /RUNS +PAUSED.*\norder +memory +1 +4 +2 /,
     "workflow order": /^b +waiting .*\na +paused .*\n {2}Paused .*secret/m,
     "workflow order a": /^paused, started .*\nPaused .*secret/,
-    "workflow order parent": /^└─ part#1 order paused .*secret/m,
+    "workflow order parent": /^part#1 order +child +paused .*\n.*secret/m,
   };
   for (const [words, expected] of Object.entries(texts)) {
     const command = pulsing(`${words} --text`);

@@ -263,7 +263,7 @@ test("dashboard shows the children of a run, its parent, and the child that has 
   const look = viewerOf(cluster);
   assert.match(
     await look("view=workflows&name=lead&key=r"),
-    /Caused by agent \/ .*ask#1.* in &#60;b&#62;#1 .* Children .*ask#1 agent failed/,
+    /Caused by agent \/ .*ask#1.* in &#60;b&#62;#1 .*ask#1 agent failed/,
   );
   const key = encodeURIComponent('["r","ask#1"]');
   assert.match(await look(`view=workflows&name=agent&key=${key}`), /Child of lead \/ r/);

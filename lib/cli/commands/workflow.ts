@@ -4,7 +4,7 @@ import { parseKey } from "../../survey/entity_queries.ts";
 import { countPaused, RUN_STATES, runCounts, runRows } from "../../survey/run_lists.ts";
 import { CANCEL_IS_KEPT, cancelRun, retryRun, type SteeredRun } from "../../survey/run_steering.ts";
 import { readTree } from "../../survey/run_tree.ts";
-import { inspectRun } from "../../survey/run_values.ts";
+import { inspectRun, readOutline } from "../../survey/run_values.ts";
 import { Survey } from "../../survey/survey.ts";
 import { findWorkflow, withPausedCounts, workflowRows } from "../../survey/workflow_queries.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
@@ -14,8 +14,9 @@ import { type Action, chooseAction } from "../action.ts";
 import type { Command, Invocation } from "../command.ts";
 import { CommandError } from "../exit_codes.ts";
 import { wholeValuesOf } from "../input_values.ts";
-import { familyReport, sendCommands } from "../text/run_family.ts";
-import { countTable, runReport, runTable, workflowTable } from "../text/workflow_tables.ts";
+import { familyCommands, sendCommands } from "../text/run_family.ts";
+import { runReport } from "../text/run_report.ts";
+import { countTable, runTable, workflowTable } from "../text/workflow_tables.ts";
 import { bulkRequest, filterOf, FILTERS, runBulk } from "./workflow_bulk.ts";
 
 /** Rows of a table without `--limit`. JSON has no such bound, since it is not kept in memory. */
@@ -34,7 +35,7 @@ const ACTIONS = {
   retry: { run: retry, words: 2, flags: ["retry", "force", "yes"] },
   delete: { run: remove, words: 2, flags: ["delete", "yes"] },
   counts: { run: count, words: 1, flags: ["counts", "prefix"] },
-  show: { run: show, words: 2, flags: ["limit"] },
+  show: { run: show, words: 2, flags: ["limit", "full"] },
   list: { run: list, words: 1, flags: [...FILTERS, "limit"] },
 } satisfies Record<string, Action<Found>>;
 
@@ -46,7 +47,7 @@ export const workflow: Command = {
   usage: "[name] [id]",
   summary: "List, show, answer, retry, cancel or delete the runs of a workflow",
   details:
-    "Without a name, lists the workflows. With one, lists its runs, the newest first; with an id, shows that run with its arguments, steps, results and errors. An id is a word, or a JSON list of strings. Without an id, --retry, --cancel and --delete work on all runs that match --state, --prefix, --paused and --older-than. They need at least one of these filters, print the count, and ask before they begin.",
+    "Without a name, lists the workflows. With one, lists its runs, the newest first; with an id, shows that run with its arguments, steps, results and errors, and for an agent what its model has said, and its tokens. An id is a word, or a JSON list of strings. Without an id, --retry, --cancel and --delete work on all runs that match --state, --prefix, --paused and --older-than. They need at least one of these filters, print the count, and ask before they begin.",
   flags: {
     state: { value: "a,b", help: `Only the runs in these states: ${RUN_STATES.join(", ")}` },
     paused: { help: "Only the runs that do not fit their code; a list has the reasons" },
@@ -60,6 +61,7 @@ export const workflow: Command = {
       value: "n",
       help: "Show the newest n runs, or the last n steps; default 100 in a table",
     },
+    full: { help: "With an id: show all values and texts whole, as JSON always does" },
     send: { value: "event", help: "Send the run an event, for a waitFor of that name" },
     value: {
       value: "json",
@@ -156,18 +158,21 @@ async function count({ args, system, name, output, terminal: { signal } }: Found
 }
 
 async function show(found: Found): Promise<void> {
-  const { output, terminal: { clock } } = found;
-  const status = started(found, await inspectRun(runOf(found), limitOf(found)));
-  await output.result(status, (width) => runReport(status, clock.wallTime(), width));
-  if (!output.isJson) await showRelated(found, status);
-}
-
-async function showRelated(found: Found, status: RunStatus): Promise<void> {
-  const { system, name, id, output, timeoutMs, terminal: { clock, signal } } = found;
-  const root = { workflow: name, id: parseKey(id), status };
-  const tree = await readTree(system, root, { timeoutMs, signal });
-  const lines = [...familyReport(status, tree, clock.wallTime()), ...sendCommands(root, status)];
-  if (lines.length > 0) await output.lines(lines);
+  const { system, name, id, args, output, timeoutMs, terminal: { clock, signal } } = found;
+  const run = runOf(found);
+  const stored = started(found, await readOutline(run));
+  const tree = await readTree(system, stored, { timeoutMs, signal });
+  const isFull = output.isJson || args.has("full");
+  const status = await inspectRun(run, {
+    outline: { ...stored, steps: tree.steps },
+    steps: stored.steps.slice(Math.max(0, stored.stepCount - limitOf(found))),
+    whole: isFull ? ["run", "steps"] : [],
+  });
+  await output.result(status, (width) => [
+    ...runReport(status, { tree, now: clock.wallTime(), width, isFull }),
+    ...familyCommands(status, tree),
+    ...sendCommands({ workflow: name, id: parseKey(id) }, status),
+  ]);
 }
 
 async function send(found: Found): Promise<void> {

@@ -1,40 +1,44 @@
 /** The parent and the children of a run as text, and the commands that lead on from it. */
 
 import { shownKey } from "../../survey/entity_queries.ts";
-import { causeIn, linesOf, type RunTree } from "../../survey/run_tree.ts";
+import { tokensText, topSpenders } from "../../survey/run_tokens.ts";
+import { type Branch, causeIn, isChild, linesOf, type RunTree } from "../../survey/run_tree.ts";
 import { isOpenWait, timeTaken } from "../../survey/workflow_queries.ts";
 import type { RunAddress, RunStatus } from "../../workflow/workflow_types.ts";
 import { type Line, toned } from "./style.ts";
 import { tonedState } from "./workflow_tables.ts";
 
-/** The tree below a run, and the commands that show its parent and the cause of its failure. */
-export function familyReport(
-  { parent, failedStep }: RunStatus,
-  tree: RunTree,
-  now: number,
-): Line[] {
-  const cause = causeIn(tree, failedStep);
-  const branches = linesOf(tree).map((line): Line => {
+/** The reason why a child is paused, and the tree below it. */
+export function descendantLines(child: Branch, now: number): Line[] {
+  const branches = linesOf(child.below).map((line): Line => {
     if ("text" in line) {
       const prefix = quoted(shownKey(line.prefix));
       const command = `pulsing workflow ${line.workflow} --prefix ${prefix}`;
       return [toned("dim", `${line.indent}${line.text}: ${command}`)];
     }
-    const { step, workflow, paused } = line.branch;
+    const { step, workflow, paused, tokens } = line.branch;
     const time = ` ${timeTaken(line.branch, now)}`;
     return [
       toned("dim", line.indent),
       `${step} ${workflow} `,
       tonedState(line.branch),
       time,
+      tokens ? `, ${tokensText(tokens)}` : "",
       ...paused ? [toned("bad", `: ${paused.error}`)] : [],
     ];
   });
-  const lines: Line[] = branches.length > 0 ? [[], ["Children"], ...branches] : [];
-  if (parent !== undefined || cause !== undefined) lines.push([]);
+  return child.paused ? [[toned("bad", child.paused.error)], ...branches] : branches;
+}
+
+/** The commands that show a run's parent, the cause of its failure, and its costliest child. */
+export function familyCommands({ parent, failedStep }: RunStatus, tree: RunTree): Line[] {
+  const cause = causeIn(tree, failedStep);
+  const costliest = topSpenders(tree).find(isChild);
+  const lines: Line[] = [];
   if (parent !== undefined) lines.push([`Child of: ${commandFor(parent)}`]);
   if (cause !== undefined) lines.push([toned("bad", "Caused by: "), commandFor(cause)]);
-  return lines;
+  if (costliest !== undefined) lines.push([`Costliest child: ${commandFor(costliest)}`]);
+  return lines.length > 0 ? [[], ...lines] : [];
 }
 
 /** The command that sends its event, for each open wait among the steps that are shown. */

@@ -85,6 +85,9 @@ function show(answer) {
   }
   const chosen = content.querySelector("select")?.selectedOptions[0];
   const select = chosen?.parentNode;
+  for (const fold of template.content.querySelectorAll("details")) {
+    fold.open = document.getElementById(fold.id)?.open ?? fold.open;
+  }
   morph(content, template.content);
   if (select?.isConnected) keepChoice(select, chosen);
   version = answer.version;
@@ -100,7 +103,7 @@ function keepChoice(select, { value, text }) {
 
 /**
  * An element with an id is reused only for the same id, wherever it has moved. An output belongs to
- * this script, and what is unfolded to the viewer.
+ * this script.
  */
 function morph(parent, wanted) {
   const children = [...wanted.childNodes];
@@ -110,7 +113,6 @@ function morph(parent, wanted) {
       const same = [...parent.childNodes].slice(at).find(({ id }) => id === next.id);
       old = parent.insertBefore(same ?? next, old);
     }
-    if (old?.nodeName === "DETAILS" && old.id === next.id) next.open = old.open;
     if (!old) parent.append(next);
     else if (old.nodeName !== next.nodeName || old.id !== next.id) old.replaceWith(next);
     else if (old.nodeName === "OUTPUT" || old.isEqualNode(next)) continue;
@@ -231,7 +233,7 @@ addEventListener("click", (event) => {
   if (!href || event.ctrlKey || event.metaKey || event.shiftKey) return;
   event.preventDefault();
   const [from, to] = [location.search, href].map((query) => new URLSearchParams(query))
-    .map((place) => place.get("view") + place.get("after"));
+    .map((place) => ["view", "after", "step", place.get("view") === "workflows" && "key"].map((name) => place.get(name)).join());
   history.pushState(null, "", href);
   if (from !== to) scrollTo(0, 0);
   arrive();

@@ -141,18 +141,26 @@ h3 { padding: 4px 0; color: var(--muted); font-size: 12px; font-weight: 500; }
   align-items: center; gap: 0 14px; padding: 2px 0; }
 .step > span { overflow: hidden; text-overflow: ellipsis; white-space: pre; }
 .step svg, .stage svg { width: 100%; height: 10px; border-radius: 3px; background: var(--ground); fill: currentColor; }
-.stage { display: grid; grid-template-columns: minmax(0, 2fr) 92px minmax(0, 5fr) 60px; align-items: center;
-  gap: 4px 14px; padding: 10px var(--pad); border-top: 1px solid var(--line); font-size: 13px; }
+.stage { display: grid; grid-template-columns: minmax(0, 5fr) 92px minmax(0, 2fr) 60px; align-items: center;
+  gap: 0 14px; padding: 8px var(--pad); border-top: 1px solid var(--line); font-size: 13px; }
 .stage .name { font-weight: 550; overflow-wrap: anywhere; }
-.stage p { grid-column: 3 / -1; max-height: 9em; overflow: auto; overflow-wrap: anywhere; }
-.send { grid-column: 3 / -1; display: flex; gap: 8px; margin-top: 6px; }
+.stage p { margin-top: 4px; max-height: 9em; overflow: auto; overflow-wrap: anywhere; }
+.tokens { grid-column: 3 / -1; align-self: start; margin-top: 4px; font-size: 12px; }
+.passages:not(:empty) { padding: 0 var(--pad) 14px; font-size: 13px; }
+.passage { display: flex; align-items: baseline; gap: 12px; margin-top: 4px; overflow-wrap: anywhere; }
+.passage > b { flex: none; min-width: 100px; max-width: 35%; color: var(--muted); font-weight: 450; }
+.passage > div { flex: 1; min-width: 0; }
+.passage .state { margin: 4px 0; }
+.passage .whole { max-height: none; }
+.speech { max-height: 20em; overflow: auto; font: inherit; font-size: 14px; }
+.frame { white-space: normal; }
+.spender { margin-right: 18px; }
+.send { display: flex; gap: 8px; margin-top: 6px; }
 .send input { flex: 0 1 320px; min-width: 0; }
 .stage .pause { opacity: .35; }
 .relative { margin: 0 var(--pad) 14px; font-size: 13px; overflow-wrap: anywhere; }
-.branches { padding: 8px 0 12px; }
-.branch { display: grid; grid-template-columns: minmax(0, 1fr) 92px 60px; align-items: center; gap: 14px;
-  padding: 3px var(--pad); font-size: 13px; }
-.branch p { grid-column: 1 / -1; margin: -10px 0 4px 24px; overflow-wrap: anywhere; }
+.branch { display: flex; flex-wrap: wrap; align-items: center; gap: 0 12px; margin-top: 4px; }
+.branch p { flex: 100%; margin-left: 24px; }
 .branch .indent { font-family: monospace; white-space: pre; }
 .legend { padding: 0 var(--pad) 12px; font-size: 12px; text-align: right; }
 .card .alert { margin: 0 var(--pad) 14px; }
@@ -165,8 +173,6 @@ output { flex-basis: 100%; }
 .state, .keys { margin: 0 var(--pad) var(--pad); }
 .keys { display: flex; flex-wrap: wrap; gap: 6px; max-height: 132px; overflow: auto; }
 .pages { margin-top: var(--pad); }
-.value { display: grid; grid-template-columns: minmax(6.5em, max-content) minmax(0, 1fr); align-items: baseline; margin: 0 var(--pad) 8px;
-  max-height: 9em; overflow: auto; overflow-wrap: anywhere; }
 .keys a { padding: 2px 10px; border-radius: 6px; background: var(--tint); font-size: 13px; overflow-wrap: anywhere; }
 .keys [aria-current=true] { box-shadow: inset 0 0 0 1px currentColor; }
 
@@ -202,6 +208,7 @@ output { flex-basis: 100%; }
   .pair { grid-template-columns: minmax(0, 1fr); }
   .step { grid-template-columns: minmax(0, 1fr) 20% 54px; gap: 8px; }
   .stage { grid-template-columns: minmax(0, 1fr) auto 54px; gap: 6px 8px; }
-  .stage svg, .stage p, .send { grid-column: 1 / -1; order: 1; }
+  .stage svg, .said, .tokens { grid-column: 1 / -1; order: 1; }
+  .passage { display: block; }
 }
 `;

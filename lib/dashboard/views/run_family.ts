@@ -1,11 +1,12 @@
-/** The parent and the children of a run, each as a link. */
+/** The parent of a run and the runs below its children, each as a link. */
 
 import { shownKey } from "../../survey/entity_queries.ts";
+import { tokensText } from "../../survey/run_tokens.ts";
 import { type Branch, causeIn, linesOf, type RunTree } from "../../survey/run_tree.ts";
 import { timeTaken } from "../../survey/workflow_queries.ts";
 import type { RunAddress, RunStatus } from "../../workflow/workflow_types.ts";
 import { type Html, markup } from "../page/html.ts";
-import { card, link, toned } from "../page/parts.ts";
+import { link, toned } from "../page/parts.ts";
 import { statePill } from "./run_list.ts";
 
 /** The lines that lead up to the parent, and down to the child that has failed the run. */
@@ -17,30 +18,32 @@ export function relatives({ parent, failedStep }: RunStatus, tree: RunTree): Htm
   }`;
 }
 
-export function treeCard(tree: RunTree, now: number): Html | false {
-  const rows = linesOf(tree).map((line) => {
+/** The reason why a child is paused, and the tree below it. */
+export function descendants({ paused, below }: Branch, now: number): Html {
+  const rows = linesOf(below).map((line) => {
     const indent = markup`<span class="indent dim">${line.indent}</span>`;
     if ("branch" in line) return row(indent, line.branch, now);
     const list = { view: "workflows", name: line.workflow, prefix: shownKey(line.prefix) } as const;
     return markup`<div class="branch"><span>${indent}${link(list, line.text)}</span></div>`;
   });
-  return rows.length > 0 && card("Children", markup`<div class="branches">${rows}</div>`);
+  return markup`${paused && markup`<p class="bad">${paused.error}</p>`}${rows}`;
+}
+
+export function linkToRun({ workflow, id }: RunAddress, text: string): Html {
+  return link({ view: "workflows", name: workflow, key: shownKey(id) }, text);
 }
 
 function row(indent: Html, branch: Branch, now: number): Html {
-  const { step, workflow, paused } = branch;
+  const { step, workflow, paused, tokens } = branch;
   return markup`<div class="branch">
     <span>${indent}${linkToRun(branch, step)}${toned("badge dim", workflow)}</span>
-    <span>${statePill(branch)}</span>
+    ${statePill(branch)}
     <span class="number">${timeTaken(branch, now)}</span>
+    ${tokens && toned("dim", tokensText(tokens))}
     ${paused && markup`<p class="bad">${paused.error}</p>`}
   </div>`;
 }
 
 function addressLink(run: RunAddress): Html {
   return linkToRun(run, `${run.workflow} / ${shownKey(run.id)}`);
-}
-
-function linkToRun({ workflow, id }: RunAddress, text: string): Html {
-  return link({ view: "workflows", name: workflow, key: shownKey(id) }, text);
 }

@@ -1,4 +1,4 @@
-/** The steps of a run on one axis of time, with a bar for each attempt. */
+/** The steps of a run as a conversation, beside one axis of time with a bar for each attempt. */
 
 import {
   failuresOf,
@@ -8,17 +8,24 @@ import {
   timeTaken,
 } from "../../survey/workflow_queries.ts";
 import { counted } from "../../survey/number_formats.ts";
-import { preview } from "../../survey/plain_value.ts";
-import type { RunStatus, StepStatus } from "../../workflow/workflow_types.ts";
+import { passagesOfSteps } from "../../survey/run_passages.ts";
+import { tokensText } from "../../survey/run_tokens.ts";
+import { branchAt, isChild, type RunTree } from "../../survey/run_tree.ts";
+import type { InspectedRun, InspectedStep } from "../../survey/run_values.ts";
+import type { StepStatus } from "../../workflow/workflow_types.ts";
 import { type Html, markup, type Part } from "../page/html.ts";
 import { toned } from "../page/parts.ts";
+import { placeOfStep } from "../place.ts";
+import type { Scene } from "../view.ts";
+import { stepAction } from "./run_buttons.ts";
+import { descendants, linkToRun } from "./run_family.ts";
+import { statePill } from "./run_list.ts";
+import { foldedPassages } from "./run_passages.ts";
 
 /** The most that one pause takes of the axis, relative to all the time in which steps ran. */
 const PAUSE_SHARE = 0.3;
 /** Percent of the axis that a bar has at least. */
 const MIN_BAR = 0.8;
-/** The characters that are shown of the value of a step. */
-const MAX_VALUE_LENGTH = 300;
 
 /** The position on the axis, from 0 to 1, of each start and end time. */
 export interface Axis {
@@ -26,18 +33,32 @@ export interface Axis {
   readonly isShortened: boolean;
 }
 
-/** @param actionFor What the viewer can do with a step. It is shown below that step. */
 export function timeline(
-  status: RunStatus,
-  now: number,
-  actionFor: (step: StepStatus) => Part,
+  status: InspectedRun,
+  { scene, tree, now }: { readonly scene: Scene; readonly tree: RunTree; readonly now: number },
 ): Html {
-  const { steps } = status;
-  const axis = axisOf(steps, now);
-  const rows = steps.map((step) =>
-    row(step, axis, { now, outlook: outlookOf(status, step, now), action: actionFor(step) })
-  );
-  return markup`<div class="timeline">${rows}${
+  const axis = axisOf(status.steps, now);
+  const passages = passagesOfSteps(status);
+  const rows = status.steps.map((step, at) => {
+    const branch = branchAt(tree, step.step);
+    const outlook = outlookOf(status, step, now);
+    const content = [
+      foldedPassages(passages[at] ?? [], placeOfStep(scene.place, step.step)),
+      failuresOf(step).map((text) => markup`<p class="bad">${text}</p>`),
+      branch && descendants(branch, now),
+      outlook && markup`<p class="warn">${outlook}</p>`,
+      stepAction(scene, status, step),
+    ];
+    return markup`<div class="stage" id="stage ${step.step}">
+      <span class="name">${heading(step)}</span>
+      <span>${statePill(branch ?? step)}</span>
+      <svg role="img" aria-label="${stepLabel(step)} on the timeline">${bars(step, axis, now)}</svg>
+      <span class="number">${timeTaken(step, now)}</span>
+      <div class="said">${content}</div>
+      ${step.tokens && toned("tokens dim", `Tokens: ${tokensText(step.tokens)}`)}
+    </div>`;
+  });
+  return markup`<div class="timeline" id="timeline">${rows}${
     axis.isShortened && markup`<p class="legend dim">Long waits are drawn shorter.</p>`
   }</div>`;
 }
@@ -69,12 +90,19 @@ export function axisOf(steps: readonly StepStatus[], now: number): Axis {
   };
 }
 
-function row(
-  step: StepStatus,
-  { places }: Axis,
-  { now, outlook, action }: { now: number; outlook: string | undefined; action: Part },
-): Html {
-  const { kind, state, attempts, history } = step;
+function heading(step: InspectedStep): Part {
+  if (isChild(step)) return [linkToRun(step, step.step), toned("badge dim", step.workflow)];
+  const { kind, attempts, model } = step;
+  const remark = kind !== "step" ? kind : attempts > 1 && counted(attempts, "attempt");
+  return [
+    stepLabel(step),
+    model && toned("badge accent", model),
+    remark && toned("badge dim", remark),
+  ];
+}
+
+function bars(step: StepStatus, { places }: Axis, now: number): Part {
+  const { kind, state, history } = step;
   const bar = (tone: string, span: Pick<StepStatus, "startedAt" | "endedAt">, label: string) => {
     const [from = 0, to = 0] = [span.startedAt, span.endedAt ?? now].map((at) => places.get(at));
     const [x, width] = [from, Math.max(0, to - from)].map((share) => share * (100 - MIN_BAR));
@@ -82,22 +110,8 @@ function row(
       width="${((width ?? 0) + MIN_BAR).toFixed(1)}%">
       <title>${label}, ${timeTaken(span, now)}</title></rect>`;
   };
-  const bars = [
+  return [
     bar(`pause ${state === "waiting" ? "warn" : "dim"}`, step, kind),
     history.map((one) => bar(RUN_TONES[one.state], one, `attempt ${one.state}`)),
   ];
-  const remark = kind !== "step" ? kind : attempts > 1 && counted(attempts, "attempt");
-  return markup`<div class="stage">
-    <span class="name">${stepLabel(step)}${remark && toned("badge dim", remark)}</span>
-    <span>${toned(`pill ${RUN_TONES[state]}`, state)}</span>
-    <svg role="img" aria-label="${stepLabel(step)} on the timeline">${bars}</svg>
-    <span class="number">${timeTaken(step, now)}</span>
-    ${failuresOf(step).map((text) => markup`<p class="bad">${text}</p>`)}
-    ${
-    "value" in step &&
-    markup`<p class="dim"><code>${preview(step.value, MAX_VALUE_LENGTH)}</code></p>`
-  }
-    ${outlook && markup`<p class="warn">${outlook}</p>`}
-    ${action}
-  </div>`;
 }

@@ -17,6 +17,7 @@ import {
 } from "../journal/journal_records.ts";
 import type { RunEnvironment } from "../run_environment.ts";
 import type { OutputEvent, RunStatus, StepStatus } from "../workflow_types.ts";
+import { type DetailQuery, detailsOf, outlineOf, type RunDetails, sizeOf } from "./inspection.ts";
 import { checkStarted, hasEnded, pauseOf, type RunFields } from "./run_fields.ts";
 import { withValues } from "./status_values.ts";
 
@@ -36,20 +37,31 @@ export class RunReader {
   #end: { readonly record: JournalRecord; readonly length: number } | undefined = undefined;
   /** The history that `status` has read so far, without values. */
   #stored: History | undefined = undefined;
+  /** The size of the value in each record of that history. */
+  readonly #sizes: number[] = [];
 
   constructor(env: RunEnvironment, fields: RunFields) {
     this.env = env;
     this.#fields = fields;
   }
 
-  async status(lastSteps: number | undefined, detail?: "values"): Promise<RunStatus> {
+  async status(
+    lastSteps: number | undefined,
+    detail?: "values" | "outline",
+    query?: DetailQuery,
+  ): Promise<RunStatus | RunDetails> {
     this.#stored ??= new History();
     const history = this.#stored;
     // The summary and the lengths are read before any await, so they belong to one write.
     const { state, startedAt, endedAt, parent } = this.#fields.state;
     const paused = pauseOf(this.#fields.state);
     const outputLength = this.#fields.emitted.length;
-    await this.catchUp(history, withoutValues);
+    await this.catchUp(history, (record) => {
+      this.#sizes.push(sizeOf(record));
+      return withoutValues(record);
+    });
+    const source = { journal: this.#fields.journal, values: this.env.values };
+    if (query !== undefined) return await detailsOf(query, history, source);
     const entries = [...history.entries.values()];
     const shown = entries.slice(Math.max(0, entries.length - (lastSteps ?? Infinity)));
     const status: RunStatus = {
@@ -67,8 +79,8 @@ export class RunReader {
       ...(history.end?.culprit !== undefined && { failedStep: history.end.culprit }),
       ...(history.end?.error && { error: history.end.error.message }),
     };
-    if (detail !== "values") return status;
-    return await withValues(status, history, { fields: this.#fields, values: this.env.values });
+    if (detail === "outline") return outlineOf(status, history, this.#sizes);
+    return detail === "values" ? await withValues(status, history, source) : status;
   }
 
   async *output(from: number): AsyncGenerator<OutputEvent> {

@@ -1,17 +1,23 @@
 /**
- * Adds the arguments of a run, the values of its steps and the stacks of its errors to a status.
+ * Adds the arguments of a run and the values of its steps to a status.
  *
  * @module
  */
 
 import type { History } from "../journal/history.ts";
-import type { StoredError } from "../journal/journal_records.ts";
+import type { JournalRecord } from "../journal/journal_records.ts";
 import type { Values } from "../journal/values.ts";
 import type { RunStatus } from "../workflow_types.ts";
 import type { RunFields } from "./run_fields.ts";
 
 /** How many records are read at a time. */
 const BATCH = 16;
+
+/** Where the values of a run are stored. */
+export interface ValueSource {
+  readonly journal: RunFields["journal"];
+  readonly values: Values;
+}
 
 /**
  * Returns a status with its values. It reads their records, since the history of `status` has none.
@@ -20,32 +26,41 @@ const BATCH = 16;
  */
 export async function withValues(
   status: RunStatus,
-  history: History,
-  { fields: { journal }, values }: { readonly fields: RunFields; readonly values: Values },
+  { start, entries }: History,
+  source: ValueSource,
 ): Promise<RunStatus> {
-  const indexes = status.steps.map(({ step }) => history.entries.get(step)?.valueIndex);
-  const steps = status.steps.map((step) => withStack(step, history.entries.get(step.step)?.error));
-  const run = withStack(status, history.end?.error);
-  const start = await journal.at(0);
-  if (start?.kind !== "start") return status;
-  const valueAt = async (index: number | undefined) => {
-    const record = index === undefined ? undefined : await journal.at(index);
-    return record && "value" in record ? values.decode(record.value) : undefined;
-  };
-  const found: unknown[] = [];
-  for (let from = 0; from < indexes.length; from += BATCH) {
-    found.push(...await Promise.all(indexes.slice(from, from + BATCH).map(valueAt)));
-  }
+  if (start === undefined) return status;
+  const indexes = status.steps.map(({ step }) => entries.get(step)?.valueIndex);
+  const [args, ...found] = await readValues([0, ...indexes], source);
   return {
-    ...run,
-    args: values.decode(start.args) as unknown[], // `start` has checked that
+    ...status,
+    args: args as unknown[], // `start` has checked that
     ...(start.user !== undefined && { user: JSON.parse(start.user) }),
-    steps: steps.map((step, at) =>
+    steps: status.steps.map((step, at) =>
       step.state === "done" && found[at] !== undefined ? { ...step, value: found[at] } : step
     ),
   };
 }
 
-function withStack<Status>(status: Status, error: StoredError | undefined): Status {
-  return error?.stacks ? { ...status, stack: error.stacks.join("\nCaused by: ") } : status;
+/** Reads and decodes the payloads of some records. */
+export async function readValues(
+  indexes: readonly (number | undefined)[],
+  { journal, values }: ValueSource,
+): Promise<unknown[]> {
+  const valueAt = async (index: number | undefined) => {
+    const record = index === undefined ? undefined : await journal.at(index);
+    return record && values.decode(payloadOf(record));
+  };
+  const found: unknown[] = [];
+  for (let from = 0; from < indexes.length; from += BATCH) {
+    found.push(...await Promise.all(indexes.slice(from, from + BATCH).map(valueAt)));
+  }
+  return found;
+}
+
+/** The arguments, input, event or result in a record. None has more than one of them. */
+export function payloadOf(record: JournalRecord): Uint8Array | undefined {
+  if ("args" in record) return record.args;
+  if ("input" in record) return record.input;
+  return "value" in record ? record.value : undefined;
 }

@@ -15,6 +15,7 @@ import type { Runtime } from "../../../lib/testing/processes/child_process.ts";
 import * as pul from "../../../mod.ts";
 import { Desk } from "../../cli/desk.ts";
 import { asProcess, type RunningCommand } from "../../cli/running_command.ts";
+import { declareSupport } from "../../dashboard/support_agent.ts";
 import { eventually } from "../../harness.ts";
 
 export const PATIENCE_MS = 90_000;
@@ -199,6 +200,17 @@ export const DASHBOARD_CHECKS: Readonly<Record<string, (shop: Shop) => Promise<s
     await shows(page, ".stage", /pay.*3 attempts.*done.*The bank does not answer \(2 times\)/s);
     assert.equal(await page.locator(".stage rect.bad").count(), 2);
     assert.equal(await page.locator("img").count(), 0);
+  },
+
+  async "a value stays unfolded while its run goes on, and a button approves a tool"(
+    { page, url, system },
+  ) {
+    await declareSupport(system).at("r").start("Where is my parcel?");
+    await page.goto(`${url}?view=workflows&name=support&key=r`);
+    await page.locator("summary", { hasText: "shipped" }).click();
+    await page.getByRole("button", { name: "Approve" }).click();
+    await shows(page, ".speech", "The mail is on its way.");
+    await shows(page, "details[open]", /"state": "shipped"/);
   },
 
   async "every view fits a phone, and the chosen theme stays"({ page, url }) {

@@ -1,0 +1,110 @@
+/** One run as text: its state, its tokens, and its steps with what they have said. */
+
+import { bytes, count, counted } from "../../survey/number_formats.ts";
+import { preview, shortened, wholeText } from "../../survey/plain_value.ts";
+import { type Passage, passagesOfRun, passagesOfSteps } from "../../survey/run_passages.ts";
+import { spentBy, tokensText, topSpenders, totalText } from "../../survey/run_tokens.ts";
+import { branchAt, type RunTree } from "../../survey/run_tree.ts";
+import type { InspectedRun, InspectedStep } from "../../survey/run_values.ts";
+import {
+  failuresOf,
+  outlookOf,
+  pauseText,
+  pendingCancelOf,
+  type Stateful,
+  stepLabel,
+  timeTaken,
+  untakenIn,
+} from "../../survey/workflow_queries.ts";
+import { figure } from "./cluster_tables.ts";
+import { descendantLines } from "./run_family.ts";
+import { type Line, toned } from "./style.ts";
+import { type Column, table } from "./table.ts";
+import { spanColumns, tonedState } from "./workflow_tables.ts";
+
+/** The characters that are shown of a value, however wide the terminal is, and of a text. */
+const MAX_VALUE_LENGTH = 200;
+const MAX_TEXT_LENGTH = 2_000;
+
+const INDENT = "  ";
+
+/** How a run is shown. */
+export interface ReportOptions {
+  readonly tree: RunTree;
+  readonly now: number;
+  readonly width: number;
+  /** Whether no value or text is cut. */
+  readonly isFull: boolean;
+}
+
+/** Errors and the inputs of open approvals are never cut. */
+export function runReport(status: InspectedRun, options: ReportOptions): Line[] {
+  const { paused, steps, stepCount, error, endedAt } = status;
+  const { tree, now } = options;
+  const remarks = [pendingCancelOf(status, now), untakenIn(status)];
+  const shown = steps.length < stepCount ? `, the last ${steps.length} are shown` : "";
+  const taken = timeTaken(status, now);
+  const time = endedAt === undefined ? `, started ${taken} ago` : ` after ${taken}`;
+  const total = totalText(tree);
+  const spenders = topSpenders(tree).map((one) => `${one.step} ${count(spentBy(one))}`);
+  return [
+    [tonedState(status), `${time}; ${counted(stepCount, "step")}${shown}`],
+    ...error === undefined ? [] : [[toned("bad", error)]],
+    ...paused === undefined ? [] : [[toned("bad", pauseText(paused, now))]],
+    ...remarks.flatMap((remark) => remark ? [[toned("warn", remark)]] : []),
+    ...passagesOfRun(status).flatMap((passage) => passageLines(passage, options)),
+    ...total === undefined ? [] : [[`Tokens: ${total}`]],
+    ...spenders.length === 0 ? [] : [[`Most tokens: ${spenders.join(", ")}`]],
+    ...steps.length === 0 ? [] : [[], ...stepLines(status, options)],
+  ];
+}
+
+function stepLines(status: InspectedRun, options: ReportOptions): Line[] {
+  const { tree, now, width } = options;
+  const columns: Column<Omit<InspectedStep, "state"> & Stateful & { label: string }>[] = [
+    { title: "STEP", rank: 0, cell: ({ label }) => label },
+    { title: "KIND", rank: 4, cell: ({ kind }) => toned("dim", kind) },
+    ...spanColumns(now),
+    figure("ATTEMPTS", 1, ({ kind, attempts }) => kind === "step" ? attempts : undefined),
+  ];
+  const cells = status.steps.map((step) => {
+    const { state, paused }: Stateful = branchAt(tree, step.step) ?? step;
+    const label = step.workflow ? `${step.step} ${step.workflow}` : stepLabel(step);
+    return { ...step, state, paused, label };
+  });
+  const [titles = [], ...rows] = table(columns, cells, width);
+  const isNew = ({ kind, value }: Passage) => kind !== "stack" || value !== status.stack;
+  const passages = passagesOfSteps(status).map((all) => all.filter(isNew));
+  const lines = status.steps.flatMap((step, at): Line[] => {
+    const branch = branchAt(tree, step.step);
+    const outlook = outlookOf(status, step, now);
+    const below: Line[] = [
+      ...step.model ? [[`Model: ${step.model}`]] : [],
+      ...step.tokens ? [[`Tokens: ${tokensText(step.tokens)}`]] : [],
+      ...failuresOf(step).map((text) => [toned("bad", text)]),
+      ...passages[at]?.flatMap((passage) => passageLines(passage, options)) ?? [],
+      ...branch ? descendantLines(branch, now) : [],
+      ...outlook ? [[toned("warn", outlook)]] : [],
+    ];
+    return [rows[at] ?? [], ...below.map((line) => [INDENT, ...line])];
+  });
+  return [titles, ...lines];
+}
+
+/** A bar marks the further lines of a text, so that none can pass for a line of the report. */
+function passageLines(passage: Passage, options: ReportOptions): Line[] {
+  const tone = passage.kind === "data" || passage.kind === "reasoning" ? "dim" : undefined;
+  const lines = textOf(passage, options).replaceAll("\t", INDENT).split(/\r?\n/);
+  return lines.map((
+    line,
+    at,
+  ) => [at === 0 ? `${passage.title}: ` : toned("dim", "│ "), toned(tone, line)]);
+}
+
+function textOf({ kind, title, value, unreadBytes }: Passage, options: ReportOptions): string {
+  if (unreadBytes) return `${bytes(unreadBytes)}, which --full shows`;
+  if (options.isFull || kind === "request" || kind === "stack") return wholeText(value);
+  if (kind !== "data") return shortened(wholeText(value).trim(), MAX_TEXT_LENGTH);
+  const room = options.width - `${INDENT}${title}: `.length;
+  return preview(value, Math.max(1, Math.min(MAX_VALUE_LENGTH, room)));
+}

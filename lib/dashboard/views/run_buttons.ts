@@ -1,0 +1,53 @@
+/** The buttons of a run, and those that answer its waits. */
+
+import type { InspectedStep } from "../../survey/run_values.ts";
+import { isOpenWait } from "../../survey/workflow_queries.ts";
+import type { RunStatus } from "../../workflow/workflow_types.ts";
+import { type Html, markup, type Part } from "../page/html.ts";
+import { button } from "../page/parts.ts";
+import type { SteeringCommand } from "../steering.ts";
+import type { Scene } from "../view.ts";
+
+export function retryButtons({ place }: Scene, { state, paused }: RunStatus): Html[] {
+  if (state !== "failed" && !paused) return [];
+  const run = { workflow: place.name, id: place.key };
+  const question = paused
+    ? "Continue without the recorded steps that the code does not ask for? A renamed step runs again, and code that throws fails the run."
+    : "Retry, and forget the steps that ran after the failure? They may run again.";
+  return [
+    button("Retry", { kind: "retryRun", ...run, force: false }),
+    button("Force retry", { kind: "retryRun", ...run, force: true }, question),
+  ];
+}
+
+/** A forced cancel is offered only when the usual one has not ended the run. */
+export function cancelButtons({ place }: Scene, { cancelledAt, endedAt }: RunStatus): Html[] {
+  const run = { workflow: place.name, id: place.key };
+  if (endedAt !== undefined) return [];
+  if (cancelledAt === undefined) {
+    return [button("Cancel", { kind: "cancelRun", ...run, force: false }, "Cancel this run?")];
+  }
+  const question = "End this run at once, without the rest of its clean-up?";
+  return [button("Force cancel", { kind: "cancelRun", ...run, force: true }, question)];
+}
+
+/** What answers an open wait. An approval has its buttons only where its whole input is shown. */
+export function stepAction(scene: Scene, status: RunStatus, step: InspectedStep): Part {
+  const { place, canSteer } = scene;
+  if (!canSteer || !isOpenWait(status, step) || step.request?.unread?.value) return false;
+  const command = { kind: "send", workflow: place.name, id: place.key, event: step.name } as const;
+  const id = `send ${place.name} ${place.key} ${step.step}`;
+  if (step.request === undefined) return eventForm(id, command);
+  return markup`<div class="send" id="${id}">
+    ${button("Approve", { ...command, value: true })}${button("Deny", { ...command, value: false })}
+  </div>`;
+}
+
+/** The value has no default, since it may decide about an approval. */
+function eventForm(id: string, command: SteeringCommand & { kind: "send" }): Html {
+  return markup`<form class="send" id="${id}"
+    data-order="${JSON.stringify(command)}" autocapitalize="off" spellcheck="false">
+    <input name="value" aria-label="Value of ${command.event}" placeholder="Value as JSON: true" required>
+    <button class="primary">Send</button>
+  </form>`;
+}

@@ -1,0 +1,121 @@
+/** One run: its values, its tokens and a page of its timeline. */
+
+import { parseKey } from "../../survey/entity_queries.ts";
+import { count } from "../../survey/number_formats.ts";
+import { passagesOfRun, passagesOfSteps } from "../../survey/run_passages.ts";
+import { spentBy, topSpenders, totalText } from "../../survey/run_tokens.ts";
+import { isChild, readTree, type RunTree } from "../../survey/run_tree.ts";
+import { inspectRun, type Outline, readOutline } from "../../survey/run_values.ts";
+import {
+  findWorkflow,
+  pauseText,
+  pendingCancelOf,
+  timeTaken,
+  untakenIn,
+} from "../../survey/workflow_queries.ts";
+import { hostOf } from "../../system/services/service_host.ts";
+import { workflow } from "../../workflow/workflow.ts";
+import type { WorkflowRun } from "../../workflow/workflow_types.ts";
+import { type Html, markup, type Part } from "../page/html.ts";
+import { card, empty, link, note, time, toned } from "../page/parts.ts";
+import { type Place, placeOfStep } from "../place.ts";
+import type { Scene } from "../view.ts";
+import { cancelButtons, retryButtons, stepAction } from "./run_buttons.ts";
+import { linkToRun, relatives } from "./run_family.ts";
+import { statePill } from "./run_list.ts";
+import { foldedPassages, titled, wholePassages } from "./run_passages.ts";
+import { timeline } from "./run_timeline.ts";
+
+const PAGE_STEPS = 200;
+
+/** The `step` of the place that has the run's own values. The id of a real step has a `#`. */
+const OWN_VALUES = "values";
+
+export async function runCard(scene: Scene): Promise<Html> {
+  const { system, place, timeoutMs, canSteer } = scene;
+  const { view, name, key, step } = place;
+  const slash = toned("dim", " / ");
+  const title = [
+    link({ view, name }, name),
+    slash,
+    step ? [link({ view, name, key }, key), slash, step] : key,
+  ];
+  await findWorkflow(system, name, { timeoutMs, signal: hostOf(system).ended });
+  const run = workflow(name).at(parseKey(key), { system }).$with({ timeoutMs });
+  const outline = await readOutline(run);
+  if (outline.state === "not-started") return card(title, empty("There is no run with this id."));
+  if (step) return card(title, await wholeStep(scene, run, outline));
+  const aside = [
+    canSteer && [retryButtons(scene, outline), cancelButtons(scene, outline)],
+    time(outline.startedAt ?? NaN),
+    markup`<span>${timeTaken(outline, hostOf(system).clock.wallTime())}</span>`,
+    statePill(outline),
+  ];
+  return card(title, await overview(scene, run, outline), aside);
+}
+
+/** Shows the last steps, unless `place.after` says how many steps come before the page. */
+async function overview(scene: Scene, run: WorkflowRun, outline: Outline): Promise<Part> {
+  const { system, place, timeoutMs } = scene;
+  const { error, paused, stepCount } = outline;
+  const chosen = Number.parseInt(place.after);
+  const from = Math.max(0, chosen < stepCount ? chosen : stepCount - PAGE_STEPS);
+  const tree = await readTree(system, outline, { timeoutMs });
+  const steps = outline.steps.slice(from, from + PAGE_STEPS);
+  const status = await inspectRun(run, { outline: { ...outline, steps: tree.steps }, steps });
+  const now = hostOf(system).clock.wallTime();
+  const own = foldedPassages(passagesOfRun(status), placeOfStep(place, OWN_VALUES));
+  const pages = stepCount > PAGE_STEPS && pageLinks(place, from, stepCount);
+  return [
+    markup`<div>${[
+      error !== undefined && markup`<p class="alert bad">${error}</p>`,
+      paused && markup`<p class="alert bad">${pauseText(paused, now)}</p>`,
+      relatives(status, tree),
+    ]}</div>`,
+    markup`<div class="passages">${own}${tokenLines(place, tree)}</div>`,
+    pages,
+    stepCount > 0 ? timeline(status, { scene, tree, now }) : empty("No step has begun."),
+    pages,
+    note(pendingCancelOf(status, now)),
+    note(untakenIn(status)),
+  ];
+}
+
+async function wholeStep(scene: Scene, run: WorkflowRun, outline: Outline): Promise<Part> {
+  const { place } = scene;
+  if (place.step === OWN_VALUES) {
+    const status = await inspectRun(run, { outline, steps: [], whole: ["run"] });
+    return wholePassages(passagesOfRun(status), place);
+  }
+  const steps = outline.steps.filter(({ step }) => step === place.step);
+  if (steps.length === 0) return empty("The run has no such step.");
+  const status = await inspectRun(run, { outline, steps, whole: ["steps"] });
+  return [
+    wholePassages(passagesOfSteps(status).flat(), place),
+    status.steps.map((step) => note(stepAction(scene, status, step))),
+  ];
+}
+
+function tokenLines(place: Place, tree: RunTree): Part {
+  const total = totalText(tree);
+  const spenders = topSpenders(tree).map((one) => {
+    const name = isChild(one)
+      ? linkToRun(one, one.step)
+      : link(placeOfStep(place, one.step), one.step);
+    return markup`<span class="spender">${name} ${count(spentBy(one))}</span>`;
+  });
+  return [
+    total && titled({ title: "Tokens" }, total),
+    spenders.length > 0 && titled({ title: "Most tokens" }, spenders),
+  ];
+}
+
+function pageLinks(place: Place, from: number, stepCount: number): Part {
+  const to = Math.min(from + PAGE_STEPS, stepCount);
+  const pageAt = (at: number | "", label: string) => link({ ...place, after: String(at) }, label);
+  return note([
+    markup`<span>Steps ${from + 1} to ${to} of ${stepCount}</span>`,
+    from > 0 && [pageAt(0, "First"), pageAt(Math.max(0, from - PAGE_STEPS), "Earlier")],
+    to < stepCount && [pageAt(to, "Later"), pageAt("", "Last")],
+  ]);
+}

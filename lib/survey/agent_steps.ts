@@ -1,0 +1,73 @@
+/**
+ * Reads the steps of `durable`. Their form is a stored format, so this needs no AI SDK.
+ *
+ * @module
+ */
+
+import { type Tokens, tokensOf } from "../workflow/journal/tokens.ts";
+import type { StepStatus } from "../workflow/workflow_types.ts";
+
+/** The event of an approval is named after the `stepId` of the step that has asked for it. */
+const APPROVAL_EVENT = /^approval:[^/]+\/(.+:approval#\d+)$/s;
+
+/** The parts of a stream that only frame or repeat its content. */
+const FRAMING = /-(start|end)$|^(tool-input-delta|response-metadata|finish)$/;
+
+/** A part of an answer in the SDK's form, such as a text or the call of a tool. */
+export type AnswerPart = Record<string, unknown>;
+
+/** What a model's step has stored. */
+export interface ModelAnswer {
+  readonly content: readonly AnswerPart[];
+  readonly finishReason: string;
+  readonly model: string | undefined;
+  readonly tokens: Tokens | undefined;
+}
+
+/** `undefined` if the value is not the result of a model's step. */
+export function modelAnswerIn(value: unknown): ModelAnswer | undefined {
+  const stored = Object(value);
+  const given = stored.parts ?? stored.content;
+  if (!Array.isArray(stored.calls) || !Array.isArray(given)) return undefined;
+  const parts = given.map(Object);
+  const { finishReason, usage } = parts.findLast(({ type }) => type === "finish") ?? stored;
+  if (typeof finishReason?.unified !== "string") return undefined;
+  const response = parts.findLast(({ type }) => type === "response-metadata") ?? stored.response;
+  return {
+    content: joinDeltas(parts),
+    finishReason: finishReason.unified,
+    model: response?.modelId,
+    tokens: tokensOf(usage),
+  };
+}
+
+/** The id of the step that has asked for an approval, if this entry is the wait for it. */
+export function approvalStepOf({ kind, name }: StepStatus): string | undefined {
+  return kind === "wait" ? APPROVAL_EVENT.exec(name)?.[1] : undefined;
+}
+
+/** The text of the message that a run of `chat` answers. */
+export function questionIn(args: readonly unknown[] | undefined): string | undefined {
+  const { uiMessages } = Object(args?.[0]);
+  if (!Array.isArray(uiMessages)) return undefined;
+  const parts = uiMessages.findLast((message) => message?.role === "user")?.parts;
+  if (!Array.isArray(parts)) return undefined;
+  return parts.filter((part) => part?.type === "text").map(({ text }) => text).join("\n");
+}
+
+function joinDeltas(parts: readonly AnswerPart[]): AnswerPart[] {
+  const content: AnswerPart[] = [];
+  const texts = new Map<string, { text: string }>();
+  for (const part of parts) {
+    const [, type, phase] = /^(text|reasoning)-(start|delta)$/.exec(String(part.type)) ?? [];
+    const key = `${type} ${part.id}`;
+    const open = texts.get(key);
+    if (phase === "start") {
+      const text = { type, text: "" };
+      texts.set(key, text);
+      content.push(text);
+    } else if (open !== undefined) open.text += part.delta;
+    else if (!FRAMING.test(String(part.type))) content.push(part);
+  }
+  return content;
+}

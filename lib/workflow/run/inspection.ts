@@ -1,0 +1,95 @@
+/**
+ * What the command and the live page read of a run: first its outline, and then some of its values.
+ *
+ * Both travel as arguments of `status`, so that a host of 0.3.0 answers with what it knows.
+ *
+ * @module
+ */
+
+import type { Entry, History } from "../journal/history.ts";
+import type { JournalRecord, StoredError } from "../journal/journal_records.ts";
+import type { Tokens } from "../journal/tokens.ts";
+import type { RunStatus, StepStatus } from "../workflow_types.ts";
+import { payloadOf, readValues, type ValueSource } from "./status_values.ts";
+
+/** The stored sizes of what a step or a run was given, and of what it has returned. */
+export type Sizes = Readonly<Record<"input" | "value", number>>;
+
+/** A step without its values. */
+export interface OutlinedStep extends StepStatus {
+  readonly model?: string | undefined;
+  /** A child has them once it has reported its end. */
+  readonly tokens?: Tokens | undefined;
+  readonly sizes?: Sizes | undefined;
+}
+
+/** A run with all of its steps, and without values. */
+export interface Outline extends RunStatus {
+  readonly steps: readonly OutlinedStep[];
+  readonly sizes?: Sizes | undefined;
+}
+
+/** Chooses the values to read. */
+export interface DetailQuery {
+  readonly args: boolean;
+  readonly steps: readonly { step: string; input: boolean; value: boolean }[];
+}
+
+/** The chosen values of one step. */
+export interface StepDetails {
+  readonly step: string;
+  /** The input of a tool, or the arguments of a child. */
+  readonly input?: unknown;
+  readonly value?: unknown;
+  readonly stack?: string | undefined;
+}
+
+/** The answer to a {@link DetailQuery}. */
+export interface RunDetails extends Pick<RunStatus, "args" | "user"> {
+  readonly steps: readonly StepDetails[];
+  readonly stack?: string | undefined;
+}
+
+export function sizeOf(record: JournalRecord): number {
+  return payloadOf(record)?.length ?? 0;
+}
+
+/** @param sizes The result of {@link sizeOf} for each record of the history. */
+export function outlineOf(status: RunStatus, history: History, sizes: readonly number[]): Outline {
+  const sizesAt = (input = -1, value = -1) => ({
+    input: sizes[input] ?? 0,
+    value: sizes[value] ?? 0,
+  });
+  const steps = status.steps.map((step) => {
+    const entry = history.entries.get(step.step) as Entry; // the status is made from this history
+    const { model, tokens, inputIndex, valueIndex } = entry;
+    return { ...step, model, tokens, sizes: sizesAt(inputIndex, valueIndex) };
+  });
+  return { ...status, steps, sizes: sizesAt(0, history.end && history.length - 1) };
+}
+
+export async function detailsOf(
+  query: DetailQuery,
+  history: History,
+  source: ValueSource,
+): Promise<RunDetails> {
+  const chosen = query.steps.map((one) => ({ ...one, entry: history.entries.get(one.step) }));
+  const [[args], inputs, values] = await Promise.all([
+    readValues(query.args ? [0] : [], source),
+    readValues(chosen.map(({ input, entry }) => input ? entry?.inputIndex : undefined), source),
+    readValues(chosen.map(({ value, entry }) => value ? entry?.valueIndex : undefined), source),
+  ]);
+  const { start, end } = history;
+  return {
+    ...(Array.isArray(args) && { args }),
+    ...(start?.user !== undefined && { user: JSON.parse(start.user) }),
+    stack: stackOf(end?.error),
+    steps: chosen.map(({ step, entry }, at) => (
+      { step, input: inputs[at], value: values[at], stack: stackOf(entry?.error) }
+    )),
+  };
+}
+
+function stackOf(error: StoredError | undefined): string | undefined {
+  return error?.stacks?.join("\nCaused by: ");
+}
