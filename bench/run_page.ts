@@ -24,6 +24,12 @@ navigation until Chromium has drawn the page. "bun bench/run_page.ts" runs it on
 
 const ROUNDS = 5;
 
+const UNTIL_DRAWN = `new Promise((resolve, reject) => {
+  const look = () => document.querySelector(".passage") ? setTimeout(resolve) : requestAnimationFrame(look);
+  requestAnimationFrame(look);
+  setTimeout(() => reject(document.body.innerText), 30000);
+})`;
+
 const PLACES = {
   "500 steps, a result of 10 MB": "name=long&key=r",
   "that result on its own page": "name=long&key=r&step=values",
@@ -52,8 +58,7 @@ await runTool(async (args) => {
       await using server = await serveDashboard({ system, port: 0 }); // has nothing cached
       const began = performance.now();
       await page.goto(`${server.url}?view=workflows&${query}`);
-      await page.waitForFunction('!!document.querySelector(".passage")');
-      await page.evaluate("new Promise((done) => requestAnimationFrame(() => setTimeout(done)))");
+      await page.evaluate(UNTIL_DRAWN);
       times.push(Math.round(performance.now() - began));
       await page.goto("about:blank");
     }
