@@ -12,15 +12,17 @@ interface LastWarning {
   suppressed: number;
 }
 
-/** Logs one warning a minute of each kind. Others are counted, and logged at the level `debug`. */
+/** Logs one warning a minute of each kind. Others are counted, and logged at a lower level. */
 export class RateLimitedWarnings {
   readonly #clock: Clock;
   readonly #logger: Logger;
+  readonly #lowerLevel: "debug" | "info";
   readonly #last = new Map<string, LastWarning>();
 
-  constructor(clock: Clock, logger: Logger) {
+  constructor(clock: Clock, logger: Logger, lowerLevel: "debug" | "info" = "debug") {
     this.#clock = clock;
     this.#logger = logger;
+    this.#lowerLevel = lowerLevel;
   }
 
   /**
@@ -34,7 +36,7 @@ export class RateLimitedWarnings {
     const last = this.#last.get(kind);
     if (last !== undefined && now < last.quietUntil) {
       last.suppressed++;
-      return this.#logger.debug(message, fields);
+      return this.#logger[this.#lowerLevel](message, fields);
     }
     this.#last.set(kind, { quietUntil: now + WARN_EVERY_MS, suppressed: 0 });
     const unsaid = last?.suppressed ?? 0;

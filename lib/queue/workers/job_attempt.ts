@@ -6,6 +6,8 @@ import { retryDelay } from "../../service/retry_policy.ts";
 import type { ObservedWork, ServiceHost } from "../../system/services/service_host.ts";
 import type { Timer } from "../../world/clock.ts";
 import { randomFraction } from "../../world/random.ts";
+import type { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
+import { usefulFrames } from "../../world/thrown_place.ts";
 import type { JobOutcome } from "../job_messages.ts";
 import type { WorkTerms } from "../job_options.ts";
 import type { HeldJob } from "./held_leases.ts";
@@ -22,6 +24,8 @@ export interface AttemptOptions<T> {
   readonly terms: WorkTerms;
   /** The timers of running attempts. The worker cancels them when it ends. */
   readonly timeouts: Set<Timer>;
+  /** Keeps an outage, in which every attempt fails, from flooding the log. */
+  readonly warnings: RateLimitedWarnings;
 }
 
 /** Calls the handler before it returns. Never rejects. */
@@ -59,7 +63,7 @@ export async function attempt<T>(
 
 /** Logs an attempt that has failed, once the bucket has answered. */
 export function logOutcome<T>(
-  { host: { logger }, queue, terms: { group, attempts } }: AttemptOptions<T>,
+  { host: { logger }, queue, terms: { group, attempts }, warnings }: AttemptOptions<T>,
   { jobId, leased: { attempt } }: HeldJob,
   outcome: JobOutcome,
   isAccepted: boolean,
@@ -68,10 +72,12 @@ export function logOutcome<T>(
   if (!isAccepted) return logger.warn("a job has lost its lease, and may run again", fields);
   if (!("error" in outcome)) return;
   const error = `${outcome.error.name}: ${outcome.error.message}`;
+  const [at] = usefulFrames(outcome.error);
+  const failure = { ...fields, error, ...(at !== undefined && { at }) };
   if (outcome.kind === "retry" && attempt < attempts) {
-    logger.info("a job has failed, and will be retried", { ...fields, error });
+    warnings.warn("retry", "a job has failed, and will be retried", failure);
   } else {
-    logger.warn("a job has failed its last attempt, and is a dead letter", { ...fields, error });
+    logger.warn("a job has failed its last attempt, and is a dead letter", failure);
   }
 }
 

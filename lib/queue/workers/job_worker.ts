@@ -7,6 +7,7 @@ import type { ObservedWork, ServiceHost } from "../../system/services/service_ho
 import { untilAborted, WAIT_OPTIONS, within } from "../../system/services/waiting.ts";
 import { isWithinWork, runWithinWork } from "../../service/within_work.ts";
 import { abortAfter } from "../../world/clock.ts";
+import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
 import { SHUTDOWN_SHARE } from "../../service/retry_policy.ts";
 import { Notifier } from "../notifier.ts";
 import { checkOptions } from "../../options.ts";
@@ -21,7 +22,7 @@ import { type Permit, StartPermits } from "./start_permits.ts";
 const NEXT_SOLO_MS = 1_000;
 
 /** What a worker needs. It closes the source. */
-export interface JobWorkerOptions<T> extends Omit<AttemptOptions<T>, "timeouts"> {
+export interface JobWorkerOptions<T> extends Omit<AttemptOptions<T>, "timeouts" | "warnings"> {
   readonly source: JobSource;
 }
 
@@ -44,7 +45,8 @@ export class JobWorker<T> implements QueueWorker {
 
   constructor(options: JobWorkerOptions<T>) {
     this.queue = options.queue;
-    this.#options = { ...options, timeouts: new Set() };
+    const warnings = new RateLimitedWarnings(options.host.clock, options.host.logger, "info");
+    this.#options = { ...options, timeouts: new Set(), warnings };
     this.#host = options.host;
     const { limits, draining } = options.host;
     const work = options.host.onShutdown(
