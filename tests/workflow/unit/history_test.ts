@@ -105,6 +105,10 @@ testCases<History>((history) => history, {
     eventIds: new Set(["e"]),
   }],
   "an open wait is listed": [[WAIT], { waitingFor: ["a"] }],
+  "a wait whose event was sent is not listed": [[WAIT, EVENT], { waitingFor: [] }],
+  "two waits with one event are listed": [[WAIT, { ...WAIT, step: "a#2" }, EVENT], {
+    waitingFor: ["a"],
+  }],
   "a skipped wait is not listed": [[WAIT, { kind: "skipped", step }], { waitingFor: [] }],
   "a run that has ended waits for nothing": [[WAIT, END], { waitingFor: [] }],
   "the first cancel counts": [[{ kind: "cancel" }, { kind: "cancel" }], {
