@@ -274,3 +274,25 @@ test("gateway: a client lists paused runs, and learns the reason only with expos
     );
   }
 });
+
+for (const exposeErrors of [false, true]) {
+  test(`gateway: only the result under exposeErrors has a run's stack (${exposeErrors})`, async () => {
+    await using site = await startSite({ workflows: { w: ALL }, exposeErrors });
+    function charge(): never {
+      throw new Error("declined");
+    }
+    const options = { backend: "memory", system: site.system } as const;
+    pul.workflow("w", (run) => run.step("pay", charge, { attempts: 1 }), options);
+    await using client = await connect(site.url);
+    const run = client.workflow("w").at("r");
+    await run.start();
+    const error = Object(await run.result().catch((error) => error));
+    assert.equal(/charge/.test(error.stack), exposeErrors);
+    assert.doesNotMatch(JSON.stringify(await run.status()), /charge/);
+    await assert.rejects(run.status({ values: true }), /shows no values/);
+    for (const method of ["result", "status", "output"]) {
+      const text = await (await site.post(`/workflows/w/r/${method}`)).text();
+      assert.equal(/charge/.test(text), exposeErrors && method === "result", text);
+    }
+  });
+}

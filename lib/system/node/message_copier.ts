@@ -24,6 +24,7 @@ export class MessageCopier {
     const hooks: CodecHooks = {
       zeroCopy: { ...LOCAL_RULES, mode: zeroCopy },
       hasValueForms: true,
+      sendsStacks: true, // the copy stays within the process
       detach: (value) => {
         const detached = refs.detach(value);
         if (detached !== undefined || !isStream(value)) return detached;

@@ -5,6 +5,7 @@
  */
 
 import { isPulsingError } from "../../errors.ts";
+import { maxBytesOf } from "../journal/error_stacks.ts";
 import { sumOfTokens } from "../journal/tokens.ts";
 import type { Outbox } from "../messages/outbox.ts";
 import { callInBatch } from "../messages/run_calls.ts";
@@ -55,7 +56,8 @@ export class ParentReport {
 
   #send(end: ChildEnd): Promise<void> {
     const call = { to: this.#parent, method: "takeChildEnds", argument: end };
-    return callInBatch(this.#home.env.services, call, (end.value ?? end.error?.bytes)?.length);
+    const bytes = (end.value ?? end.error?.bytes)?.length ?? 0;
+    return callInBatch(this.#home.env.services, call, bytes + maxBytesOf(end.error?.stacks));
   }
 
   /** Sends the parent an error in place of a result that is too large for a message. */

@@ -35,6 +35,11 @@ export function withStacks(error: unknown, stacks: ErrorStacks = []): unknown {
   return error;
 }
 
+/** The most bytes that the text of stacks takes in UTF-8. */
+export function maxBytesOf(stacks: ErrorStacks = []): number {
+  return 3 * stacks.join("").length;
+}
+
 function shortStack(error: Error, maxLength: number): string {
   const heading = `${error.name}: ${error.message}`.slice(0, MAX_HEADING).replace(/\s+/g, " ");
   const frames = hasOwnStack(error) ? usefulFrames(error) : [];

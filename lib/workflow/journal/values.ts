@@ -11,7 +11,7 @@ import type { ValueCodec } from "../../entity/workflow_support.ts";
 import { asError, isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import { fromErrorValue, toErrorRecord } from "../../wire/wire_error.ts";
 import { fieldsOf, withFields } from "./error_fields.ts";
-import { stacksOf, withStacks } from "./error_stacks.ts";
+import { maxBytesOf, stacksOf, withStacks } from "./error_stacks.ts";
 import type { StoredError } from "./journal_records.ts";
 
 /** How many characters of an error's message `status` shows. */
@@ -74,13 +74,15 @@ export class Values {
     const message = error.message.slice(0, MAX_MESSAGE);
     const fields = fieldsOf(error);
     const stacks = stacksOf(error);
-    const facts = { message, ...(fields && { fields }), ...(stacks && { stacks }) };
+    const facts = { message, ...(fields && { fields }) };
     try {
-      return { bytes: this.encode(error, "the error"), ...facts };
+      const bytes = this.encode(error, "the error");
+      const hasRoom = bytes.length + maxBytesOf(stacks) <= this.#maxBytes;
+      return { bytes, ...facts, ...(stacks && hasRoom && { stacks }) };
     } catch {
       const without = { cause: undefined, details: undefined, errors: undefined };
       const plain = fromErrorValue({ ...toErrorRecord(error), ...without, message });
-      return { bytes: this.#codec.encode(plain), ...facts };
+      return { bytes: this.#codec.encode(plain), ...facts, ...(stacks && { stacks }) };
     }
   }
 

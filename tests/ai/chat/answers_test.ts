@@ -5,6 +5,7 @@ import * as ai from "ai";
 import { convertArrayToReadableStream, MockLanguageModelV4 } from "ai/test";
 import * as pul from "../../../mod.ts";
 import { durable } from "../../../lib/ai/mod.ts";
+import { inspectRun } from "../../../lib/survey/run_values.ts";
 import { test } from "../../harness.ts";
 import { never, pause } from "../../workflow/rig.ts";
 import { agent, inputSchema, linesOf, promptOf, question, Site } from "./site.ts";
@@ -266,4 +267,25 @@ test("the chunks that a step emits reach the page and the message, and other val
   await page.sendMessage({ text: "a" });
   assert.deepEqual(page.lastMessage!.metadata, { plan: "free" });
   assert.deepEqual(JSON.parse(JSON.stringify(page.messages)), await site.get("/1"));
+});
+
+test("the stacks of tools and models are stored, and reach neither page nor model", async () => {
+  function throwHere(): string {
+    throw Object.assign(new Error("broken"), { isRetryable: false });
+  }
+  const tools = { look: ai.tool({ inputSchema, execute: throwHere }) };
+  const answer = agent({ tool: [["look"]], model: [throwHere] }, tools, { onError() {} });
+  await using site = await Site.start(answer);
+  for (const culprit of ["tool", "model"]) {
+    const stream = await (await site.post(question(culprit))).text();
+    const [row] = await Array.fromAsync(site.chat.workflow.list());
+    const { steps, stack } = await inspectRun(site.chat.workflow.at(row!.id));
+    assert.match(`${steps.find(({ error }) => error)?.stack}`, /^Error: broken\n +at .*throwHere/);
+    assert.equal(/throwHere/.test(`${stack}`), culprit === "model");
+    assert.doesNotMatch(
+      JSON.stringify([stream, await site.get("/1"), answer.requests]),
+      /throwHere/,
+    );
+    await site.cluster.advance(1_000);
+  }
 });

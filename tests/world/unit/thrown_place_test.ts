@@ -59,3 +59,24 @@ test("placeOf skips the frames of this package in a folder with a space", () => 
     assert.equal(placeOf(error, ownFolders(`${root}lib/world/a.ts`)), "/app/main.ts:3:4", file);
   }
 });
+
+test("placeOf prefers the user's frame to those of libraries, wherever they are installed", () => {
+  const files = [
+    "file:///app/node_modules/sdk/a.js",
+    "C:\\app\\node_modules\\sdk\\a.js",
+    "file:///home/ann/.cache/deno/npm/example.com/sdk/1.0.0/a.js",
+    "/home/ann/.bun/install/cache/sdk@1.0.0/a.js",
+    "https://example.com/sdk/a.ts",
+  ];
+  for (const file of files) {
+    const error = new Error("bad");
+    error.stack = `Error: bad\n    at ${file}:1:2`;
+    assert.equal(placeOf(error), `${file}:1:2`);
+    error.stack += "\n    at /app/main.ts:3:4";
+    assert.equal(placeOf(error), "/app/main.ts:3:4", file);
+  }
+});
+
+test("placeOf ignores a stack that the message quotes", () => {
+  assert.match(`${placeOf(new Error("the server said:\n    at /server/main.js:1:2"))}`, HERE);
+});
