@@ -16,7 +16,7 @@ import {
   ITS_READER,
   type RunningReport,
 } from "../system/diagnostic_reports.ts";
-import type { PauseFigures } from "../system/services/service_host.ts";
+import type { RunFigures } from "../system/services/service_host.ts";
 import { type ActorRow, compareText, sortActors } from "./actor_rows.ts";
 import { sum } from "./number_formats.ts";
 import type { Findings, NodePoller } from "./node_poller.ts";
@@ -166,9 +166,9 @@ export function groupRows(queues: readonly QueueFigures[]): readonly GroupRow[] 
   );
 }
 
-/** The workflows that have paused runs, those with the most first. */
-export function pausedRunsIn({ nodes }: Snapshot): PauseFigures[] {
-  return byName(located(nodes, ({ pausedRuns }) => pausedRuns))
+/** The workflows that have paused runs, or failed ones, those with the most first. */
+export function runsIn({ nodes }: Snapshot, list: "pausedRuns" | "failedRuns"): RunFigures[] {
+  return byName(located(nodes, (findings) => findings[list]))
     .map(([name, parts]) => ({
       name,
       runs: sum(parts, ({ runs }) => runs),

@@ -8,7 +8,7 @@ import { actorName, type ActorRow, labelOf } from "./actor_rows.ts";
 import { blockCause, delayTone, recentBlocks, runnerName } from "./causes.ts";
 import { age, ago, count, counted, duration, percent, sum } from "./number_formats.ts";
 import { omittedIn } from "./queue_queries.ts";
-import { groupRows, type Located, pausedRunsIn, type Snapshot } from "./snapshot.ts";
+import { groupRows, type Located, runsIn, type Snapshot } from "./snapshot.ts";
 
 /** What the nodes have to be asked for {@link troublesIn}. */
 export const TROUBLE_QUERY: ReportQuery = { actors: 30, running: 200, folded: true };
@@ -40,7 +40,7 @@ export interface Trouble {
   readonly lead:
     | { readonly kind: "log" }
     | { readonly kind: "actor" | "running" | "step"; readonly actor: string }
-    | { readonly kind: "paused"; readonly workflow: string }
+    | { readonly kind: "paused" | "failed"; readonly workflow: string }
     | { readonly kind: "jobs"; readonly queue: string; readonly group: string };
 }
 
@@ -59,6 +59,7 @@ export function troublesIn(snapshot: Snapshot, now: number): Trouble[] {
     ),
     ...snapshot.actors.flatMap(failingActor),
     ...failedJobs(snapshot),
+    ...failedRuns(snapshot),
     ...pausedRuns(snapshot),
     ...longRunning(snapshot),
   ];
@@ -180,8 +181,8 @@ function failedJobs({ queues, warnings }: Snapshot): Trouble[] {
       group?.failed ? [[queue.name, group.name, group.failed] as const] : []
     );
   return rows.sort((one, other) => other[2] - one[2]).map(([queue, group, failed]) => {
-    const error = warnings.find(({ fields }) =>
-      fields["queue"] === queue && fields["group"] === group && fields["error"]
+    const error = warnings.find(({ message, fields }) =>
+      fields["queue"] === queue && fields["group"] === group && message.endsWith("dead letter")
     )?.fields["error"];
     const text = `${counted(failed, "job")} of the group ${group}${error ? `. ${error}` : ""}`;
     const lead = { kind: "jobs", queue, group } as const;
@@ -189,8 +190,18 @@ function failedJobs({ queues, warnings }: Snapshot): Trouble[] {
   });
 }
 
+function failedRuns(snapshot: Snapshot): Trouble[] {
+  return runsIn(snapshot, "failedRuns").map(({ name, runs, error }) => ({
+    title: "Failed runs",
+    tone: "bad",
+    subject: `workflow ${name}`,
+    text: `${counted(runs, "run")} within a day. ${runs > 1 ? "One of them: " : ""}${error}`,
+    lead: { kind: "failed", workflow: name },
+  }));
+}
+
 function pausedRuns(snapshot: Snapshot): Trouble[] {
-  return pausedRunsIn(snapshot).map(({ name, runs, error }) => ({
+  return runsIn(snapshot, "pausedRuns").map(({ name, runs, error }) => ({
     title: "Paused runs",
     tone: "bad",
     subject: `workflow ${name}`,

@@ -15,7 +15,7 @@ import { approvalStepOf } from "./agent_steps.ts";
 import { entityClasses, findClass } from "./entity_queries.ts";
 import type { ActorSearch } from "./node_lookup.ts";
 import { age, ago, duration } from "./number_formats.ts";
-import { pausedRunsIn, type Snapshot } from "./snapshot.ts";
+import { runsIn, type Snapshot } from "./snapshot.ts";
 
 /** The tone of each state of a run, a step or an attempt. */
 export const RUN_TONES = {
@@ -67,7 +67,7 @@ export async function workflowRows(
 
 /** Adds to each workflow the number of its paused runs. No storage is read for that. */
 export function withPausedCounts(rows: readonly WorkflowRow[], snapshot: Snapshot): WorkflowRow[] {
-  const counts = new Map(pausedRunsIn(snapshot).map(({ name, runs }) => [name, runs]));
+  const counts = new Map(runsIn(snapshot, "pausedRuns").map(({ name, runs }) => [name, runs]));
   return rows.map((row) => ({ ...row, paused: counts.get(row.name) ?? 0 }));
 }
 

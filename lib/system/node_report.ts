@@ -431,6 +431,8 @@ export interface NodeReport extends ServiceFigures {
     /** Why one of them is paused. */
     readonly error: string;
   }[];
+  /** The same for the runs that have failed on the node within a day, except by a business error. */
+  readonly failedRuns?: NodeReport["pausedRuns"];
   /** Empty unless the query asks for them. */
   readonly links: readonly LinkReport[];
   /** The longest-running work that matches the query, the oldest first. */

@@ -62,7 +62,7 @@ export type ShutdownTask = (timeoutMs: number) => Promise<unknown> | undefined;
 /** Reads figures from memory, for each report and each scrape. */
 export type ReadFigures = () =>
   & Partial<ServiceFigures>
-  & Pick<NodeReport, "models" | "downServers" | "pausedRuns">
+  & Pick<NodeReport, "models" | "downServers" | "pausedRuns" | "failedRuns">
   & {
     readonly workflows?: readonly SlotFigures[];
   };
@@ -76,8 +76,8 @@ export interface SlotFigures {
   readonly oldestMs: number;
 }
 
-/** The paused runs of one workflow. */
-export type PauseFigures = NonNullable<NodeReport["pausedRuns"]>[number];
+/** The paused or the failed runs of one workflow. */
+export type RunFigures = NonNullable<NodeReport["pausedRuns"]>[number];
 
 /** A job or a step at one moment, for the list of what is running. */
 export interface RunningWork {

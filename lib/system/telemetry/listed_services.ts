@@ -13,7 +13,7 @@ const DEFAULT_NAMES = 200;
 /** An upper bound for the bytes that the figures of one name take in a message. */
 const FIGURE_BYTES = 96;
 
-type OptionalFigures = Pick<NodeReport, "models" | "downServers" | "pausedRuns">;
+type OptionalFigures = Pick<NodeReport, "models" | "downServers" | "pausedRuns" | "failedRuns">;
 
 interface Named {
   readonly name: string;
@@ -59,12 +59,14 @@ export function listServices(
   const models = fitting(busiestFirst(matching(all.models ?? [])), maxBytes);
   const down = (all.downServers ?? []).filter((one) => one.models.includes(service));
   const paused = matching(all.pausedRuns ?? []).filter(({ runs }) => runs > 0);
+  const failed = matching(all.failedRuns ?? []).filter(({ runs }) => runs > 0);
   return {
     ...listed,
     omitted,
     ...models.length > 0 && { models },
     ...down.length > 0 && { downServers: fitting(down, maxBytes) },
     ...paused.length > 0 && { pausedRuns: fitting(paused, maxBytes) },
+    ...failed.length > 0 && { failedRuns: fitting(failed, maxBytes) },
   };
 }
 

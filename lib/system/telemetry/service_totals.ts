@@ -1,7 +1,7 @@
 /** Adds up what the buckets, brokers and entity hosts of a node report. */
 
 import type { DownServer, ModelFigures, ServiceFigures } from "../node_report.ts";
-import type { PauseFigures, ReadFigures, SlotFigures } from "../services/service_host.ts";
+import type { ReadFigures, RunFigures, SlotFigures } from "../services/service_host.ts";
 
 interface Named {
   readonly name: string;
@@ -12,7 +12,8 @@ export interface AllFigures extends ServiceFigures {
   readonly models: readonly ModelFigures[];
   readonly downServers: readonly DownServer[];
   readonly workflows: readonly SlotFigures[];
-  readonly pausedRuns: readonly PauseFigures[];
+  readonly pausedRuns: readonly RunFigures[];
+  readonly failedRuns: readonly RunFigures[];
 }
 
 /** Reads all sources. The result has one entry for each name, in the order of first appearance. */
@@ -30,6 +31,7 @@ export function readFigures(sources: Iterable<ReadFigures>): AllFigures {
     entities: byName(all.flatMap(({ entities = [] }) => entities)).map(sum),
     workflows: byName(all.flatMap(({ workflows = [] }) => workflows)).map(sum),
     pausedRuns: all.flatMap(({ pausedRuns = [] }) => pausedRuns),
+    failedRuns: all.flatMap(({ failedRuns = [] }) => failedRuns),
     models: byName(all.flatMap(({ models = [] }) => models)).map((parts) => ({
       ...sum(parts),
       servers: parts.flatMap(({ servers }) => servers),

@@ -5,12 +5,17 @@
  */
 
 import { isPulsingError } from "../../errors.ts";
+import { shortText } from "../../system/node_log.ts";
 import { cancelled } from "../errors.ts";
 import type { ErrorFields } from "../journal/error_fields.ts";
 import type { Journal } from "../journal/journal.ts";
 import type { RunRecord } from "../journal/journal_records.ts";
 import type { RunEnvironment } from "../run_environment.ts";
+import { TroubledRuns } from "../troubled_runs.ts";
 import { WARNINGS } from "../warnings.ts";
+
+/** How long a failed run needs attention: a day, as `pulsing status` says. */
+const FAILURE_SHOWN_MS = 86_400_000;
 
 /** What a workflow has returned or thrown. `fields` go with an error that is sent to a reader. */
 export type Outcome =
@@ -54,6 +59,7 @@ function lastRecord(
   }
   if ("error" in outcome) {
     const error = values.encodeError(outcome.error);
+    if (!isExpected(outcome.error)) countFailure(env, outcome.error);
     return { kind: "end", state: "failed", error, culprit, ...(abortIndex && { abortIndex }) };
   }
   try {
@@ -62,6 +68,11 @@ function lastRecord(
   } catch (error) {
     return lastRecord(env, journal, { outcome: { error } });
   }
+}
+
+function countFailure(env: RunEnvironment, error: unknown): void {
+  const expiresAt = env.services.clock.wallTime() + FAILURE_SHOWN_MS;
+  env.services.service(TroubledRuns).add("failed", env, { error: shortText(error), expiresAt });
 }
 
 function isExpected(error: unknown): boolean {

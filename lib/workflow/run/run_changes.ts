@@ -18,6 +18,7 @@ import {
   wrongState,
 } from "../errors.ts";
 import type { RunTicket } from "../limits/tickets.ts";
+import { TroubledRuns } from "../troubled_runs.ts";
 import type { LoadedRun } from "./loaded_run.ts";
 
 /** Whether `cancel` or `retry` was called with `force`. */
@@ -100,6 +101,7 @@ export function retryRun(run: LoadedRun, mode: ForceMode): Change {
     for (const step of drafts) journal.add({ kind: "forgotten", step });
     journal.add({ kind: "retry", ...aborts });
   }
+  run.env.services.service(TroubledRuns).delete("failed", run.env);
   return RESUME;
 }
 

@@ -1,0 +1,45 @@
+/** Failed runs in the overview and in `pulsing status`. */
+
+import assert from "node:assert/strict";
+import * as pul from "../../mod.ts";
+import { inThisProcess } from "../cli/running_command.ts";
+import { test } from "../harness.ts";
+import { DAY, fail, Rig } from "../workflow/rig.ts";
+import { viewerOf } from "./viewer.ts";
+
+test("the overview counts a failed run until it is retried, deleted or a day old", async () => {
+  let isBroken = true;
+  await using rig = await Rig.start((run) => {
+    if (run.id === "refused") throw new pul.PulsingBusinessError("no", "Refused");
+    if (isBroken) throw new Error("a <b>bug");
+  }, { hosts: 2 });
+  const viewer = viewerOf(rig.cluster);
+  const overviewAfter = async (ms: number) => {
+    await rig.cluster.advance(ms);
+    return await viewer.text("view=overview");
+  };
+  for (const id of ["a", "b", "c", "refused"]) await rig.at(id).start();
+  assert.match(await overviewAfter(5_000), /Failed runs workflow w 3 runs within a day.*<b>bug/);
+  const html = await viewer.html("view=overview");
+  assert.match(html, /class="trouble" href="[^"]*state=failed/);
+  assert.doesNotMatch(html, /<b>bug/);
+  await rig.at("a").retry();
+  assert.match(await overviewAfter(5_000), /Failed runs workflow w 3 runs/);
+  isBroken = false;
+  await rig.at("a").retry();
+  await rig.at("b").$delete();
+  assert.match(await overviewAfter(5_000), /Failed runs workflow w 1 run /);
+  await rig.cluster.skip(DAY);
+  assert.doesNotMatch(await overviewAfter(5_000), /Failed runs/);
+});
+
+test("pulsing status names failed runs, and still exits with 0", async () => {
+  await using system = await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
+  const run = pul.workflow("w", fail("a bug\x1b[2J"), { backend: "memory", system }).at("r");
+  await run.start();
+  await assert.rejects(run.result());
+  const command = inThisProcess({ PULSING_SEEDS: system.addr! })("status --text");
+  assert.equal(await command.code, 0);
+  assert.match(command.stdout, /^Failed runs: workflow w\n {2}1 run within a day. Error: a bug/m);
+  assert.ok(!command.stdout.includes("\x1b"));
+});
