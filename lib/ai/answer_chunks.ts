@@ -84,7 +84,8 @@ async function weave(
   return woven;
 }
 
-async function isChunk(value: unknown): Promise<boolean> {
+/** Whether the SDK takes a value for a chunk of a UI message. */
+export async function isChunk(value: unknown): Promise<boolean> {
   const verdict = await asSchema(uiMessageChunkSchema).validate?.(value);
   return verdict?.success === true;
 }

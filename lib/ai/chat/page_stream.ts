@@ -4,6 +4,7 @@ import { whileSilent } from "../../client/chat/answer_stream.ts";
 import { type Chunk, ShownChunks } from "../../client/chat/shown_chunks.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { OutputEvent, RunStatus } from "../../workflow/workflow_types.ts";
+import { isChunk } from "../answer_chunks.ts";
 import { NO_RESULT } from "../answer_message.ts";
 import { type AnswerRun, failureText, hasEnded, isGivenUp, SEARCHED_STEPS } from "./answer_run.ts";
 import { persistently } from "./node_calls.ts";
@@ -86,7 +87,7 @@ export class PageStream {
     while (stored.length < storedCount) {
       const { done, value: event } = await output.next();
       if (done) break;
-      stored.push(this.#chunksOf(event));
+      stored.push(await this.#chunksOf(event));
     }
     yield this.#calls.pass(this.#lackedOf(stored.flat()));
     for (let count = stored.length;; count++) {
@@ -95,16 +96,17 @@ export class PageStream {
       if (awaited !== undefined) return yield [...awaited, FINISH_FOR_NOW];
       const { done, value: event } = await next;
       if (done) return yield await this.#ending();
-      yield this.#calls.pass(this.#chunksOf(event));
+      yield this.#calls.pass(await this.#chunksOf(event));
     }
   }
 
   /** Skips what is no chunk, as the saved answer does, and keeps a `finish` for the end. */
-  #chunksOf(event: OutputEvent): Chunk[] {
+  async #chunksOf(event: OutputEvent): Promise<Chunk[]> {
     if (event.kind !== "item") return this.#shown.read(event);
+    if (!await isChunk(event.value)) return [];
     const chunk = Object(event.value);
     if (chunk.type === "finish") this.#finish = { ...this.#finish, ...chunk };
-    return typeof chunk.type !== "string" || chunk.type === "finish" ? [] : this.#shown.read(event);
+    return chunk.type === "finish" ? [] : this.#shown.read(event);
   }
 
   /** A page that continues keeps all but its last step, which is written anew. */

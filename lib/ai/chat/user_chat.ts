@@ -5,6 +5,7 @@ import type { EntityProxy } from "../../entity/entity_types.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import { abortSignal, check, checkArgument, isText, readOptionBag } from "../../options.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
+import { Backoff } from "../../world/backoff.ts";
 import { sleep } from "../../world/clock.ts";
 import { randomId } from "../../world/random.ts";
 import { type AnswerRun, hasEnded, isGivenUp } from "./answer_run.ts";
@@ -140,9 +141,8 @@ export class UserChat implements ChatHandle {
 
   #pollWhile(isPending: () => Promise<boolean>, signal?: AbortSignal): Promise<void> {
     return asOneWait(this.services, async () => {
-      for (let ms = FIRST_PAUSE_MS; await isPending(); ms = Math.min(2 * ms, LONGEST_PAUSE_MS)) {
-        await sleep(this.services.clock, ms, signal);
-      }
+      const backoff = new Backoff(FIRST_PAUSE_MS, LONGEST_PAUSE_MS);
+      while (await isPending()) await sleep(this.services.clock, backoff.next(), signal);
     });
   }
 

@@ -259,6 +259,7 @@ test("the chunks that a step emits reach the page and the message, and other val
   await using site = await Site.start(async (run, given) => {
     await run.step("note", async ({ emit }) => {
       await emit("only for readers of the run");
+      await emit({ type: "progress", done: 3 });
       await emit({ type: "message-metadata", messageMetadata: { plan: "free" } });
     });
     return agent()(run, given);
