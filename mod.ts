@@ -44,6 +44,7 @@
 import { loadOutsideCalls } from "./lib/world/async_scope.ts";
 import { setWorkerLauncher } from "./lib/system/workers/default_launcher.ts";
 import { setNamedTransports } from "./lib/system/options/named_transports.ts";
+import { setDashboardLoader } from "./lib/system/dashboard_variable.ts";
 import { setPythonLoader } from "./lib/system/remote.ts";
 import { setDiscoveryLoader } from "./lib/system/options/discovery_options.ts";
 import { setServiceLoaders } from "./lib/system/services/lazy_services.ts";
@@ -63,6 +64,10 @@ setDiscoveryLoader(async (discovery, cluster) => {
 setWorkerLauncher(async () =>
   (await loadOutsideCalls(() => import("./transports/threads/worker_launch.ts"))).workerLauncher()
 );
+setDashboardLoader(async (port) => {
+  const code = await loadOutsideCalls(() => import("./lib/dashboard/own_port.ts"));
+  return (system) => code.serveInBackground(system, port);
+});
 setPythonLoader(async () =>
   (await loadOutsideCalls(() => import("./lib/python/python_actor.ts"))).spawnPython
 );

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { isSame } from "../world/secret_comparison.ts";
 import { readSecret } from "./cluster_options.ts";
 import type { Invocation } from "./command.ts";
 import { CommandError } from "./exit_codes.ts";
@@ -29,11 +30,4 @@ export function userOf({ headers }: Request, keys: readonly string[]): string | 
   const anthropic = headers.get("x-api-key") ?? "";
   const index = keys.map((key) => isSame(key, bearer) || isSame(key, anthropic)).indexOf(true);
   return index < 0 ? undefined : `key-${index + 1}`;
-}
-
-/** Takes the same time wherever the texts differ. */
-export function isSame(key: string, given: string): boolean {
-  let difference = key.length ^ given.length;
-  for (let at = 0; at < key.length; at++) difference |= key.charCodeAt(at) ^ given.charCodeAt(at);
-  return difference === 0;
 }

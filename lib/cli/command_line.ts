@@ -6,7 +6,12 @@ import { checkRuntime } from "../world/runtime.ts";
 import { Arguments, tokensOf } from "./arguments.ts";
 import type { Command } from "./command.ts";
 import { COMMANDS } from "./commands/all_commands.ts";
-import { COMMON_FLAGS, DEFAULT_TIMEOUT_MS, visitorOptions } from "./cluster_options.ts";
+import {
+  COMMON_FLAGS,
+  DEFAULT_ADDRESS,
+  DEFAULT_TIMEOUT_MS,
+  visitorOptions,
+} from "./cluster_options.ts";
 import { CommandError, EXIT, type Outcome, outcomeOf, OUTPUT_CLOSED } from "./exit_codes.ts";
 import { helpOf, overview } from "./help.ts";
 import { Output } from "./output.ts";
@@ -15,6 +20,10 @@ import { VERSION } from "./version.ts";
 import { dialFailures, visit } from "../system/visitor.ts";
 
 const MAX_HELP_WIDTH = 100;
+
+const NO_NODE =
+  "Name a running node with --seed or PULSING_SEEDS. If your program has no address, " +
+  `start it with PULSING_ADDR=${DEFAULT_ADDRESS}, or with PULSING_DASHBOARD=7790 for the live page.`;
 
 /** Runs a command line and returns its exit code. Failures are printed, not thrown. */
 export async function runCommandLine(
@@ -44,7 +53,8 @@ export async function runCommandLine(
   } catch (error) {
     const { aborted, reason } = terminal.signal;
     if (aborted) return reason === OUTPUT_CLOSED ? EXIT.ok : EXIT.interrupted;
-    output.error(error, hintFor(error, command));
+    const hint = hintFor(error, command);
+    output.error(error, hint, hint === NO_NODE ? { hint } : {});
     return EXIT[outcomeOf(error)];
   }
 }
@@ -88,7 +98,5 @@ function hintFor(error: unknown, command: Command | undefined): string | undefin
   if (outcome === "refused") {
     return "Check --seed, --cluster, and --passphrase-file or PULSING_PASSPHRASE.";
   }
-  return dialFailures(error).length > 0
-    ? "Name a running node with --seed or PULSING_SEEDS."
-    : undefined;
+  return dialFailures(error).length > 0 ? NO_NODE : undefined;
 }

@@ -29,7 +29,7 @@ const OPTIONS = { identify: callback, allow: callback, system: APP_OPTIONS.syste
 const HEADERS = { "cache-control": "no-store", "x-content-type-options": "nosniff" };
 
 const NO_TOKEN =
-  'Cannot change anything without the token: open the URL that "pulsing dashboard" has printed';
+  "Cannot change anything without the token: open the URL that the program has printed at its last start";
 
 /** @internal */
 type HonoApp = Hono;
@@ -65,17 +65,17 @@ export function dashboard<User>(options: DashboardOptions<User>): Dashboard {
   return pageApp(options as DashboardOptions); // `allow` only gets users of `identify`
 }
 
-/** What only the page of the command has. */
-export interface CommandPage {
+/** What only a page on its own port has. */
+export interface OwnPortPage {
   /** Why the system, which is a visitor, has no contact with the cluster. */
-  readonly failure?: () => Error | undefined;
+  readonly failure?: (() => Error | undefined) | undefined;
   /** Switches the buttons on. They and calls then need a token for which this is `true`. */
   readonly isToken?: (given: string) => boolean;
 }
 
 export function pageApp(
   options: Partial<DashboardOptions>,
-  { failure, isToken }: CommandPage = {},
+  { failure, isToken }: OwnPortPage = {},
 ): Hono {
   const { allow } = readOptions("the dashboard", options, OPTIONS);
   const app = new HttpApp(options, errorJson);

@@ -2,10 +2,15 @@
 
 import { listenOnSharedPort } from "../../transports/port/listener.ts";
 import { parseHostPort } from "../address.ts";
-import { checkOption, integer } from "../options.ts";
+import { asError } from "../errors.ts";
+import { boolean, checkOption, integer } from "../options.ts";
+import type { ActorSystem } from "../system/actor_system.ts";
 import { getSystem } from "../system/global.ts";
 import { hostOf } from "../system/services/service_host.ts";
-import { type CommandPage, pageApp } from "./dashboard.ts";
+import { consoleLogger } from "../world/logger.ts";
+import { randomId, systemRandom } from "../world/random.ts";
+import { isSame } from "../world/secret_comparison.ts";
+import { type OwnPortPage, pageApp } from "./dashboard.ts";
 import type { ServeDashboardOptions } from "./dashboard_options.ts";
 
 /** The default of {@link ServeDashboardOptions.port}. */
@@ -13,7 +18,7 @@ export const DEFAULT_PORT = 7790;
 
 /** A page that is being served. It closes with its system. */
 export interface DashboardServer extends AsyncDisposable {
-  /** Where to open it, for example `http://127.0.0.1:7790/`. */
+  /** Where to open it, for example `http://127.0.0.1:7790/`. With `allowCalls` it has the token. */
   readonly url: string;
   /** Closes the port and its connections. */
   close(): Promise<void>;
@@ -44,14 +49,34 @@ export function serveDashboard<User = undefined>(
   return servePage(options as ServeDashboardOptions); // `allow` only gets users of `identify`
 }
 
+/**
+ * Serves the page for `PULSING_DASHBOARD`. A failure is only printed, because child processes inherit
+ * the variable and find its port taken.
+ */
+export async function serveInBackground(system: ActorSystem, port: number): Promise<void> {
+  const terminal = consoleLogger("info"); // the system's log may be exported, and must not get the token
+  try {
+    const { url } = await servePage({ system, port, allowCalls: true }, { isBackground: true });
+    terminal.info(`the live page is at ${url}`);
+  } catch (error) {
+    terminal.warn(`PULSING_DASHBOARD is ignored: ${asError(error).message}`);
+  }
+}
+
 export async function servePage(
-  { port = DEFAULT_PORT, system = getSystem(), ...options }: ServeDashboardOptions,
-  command?: CommandPage,
+  { port = DEFAULT_PORT, system = getSystem(), allowCalls, ...options }: ServeDashboardOptions,
+  { failure, isBackground = false }: Pick<OwnPortPage, "failure"> & { isBackground?: boolean } = {},
 ): Promise<DashboardServer> {
-  const app = pageApp({ ...options, system }, command);
+  const token = checkOption("", "allowCalls", allowCalls ?? false, boolean) &&
+    randomId(systemRandom);
+  const app = pageApp(
+    { ...options, system, ...token && { allow: options.allow ?? (() => true) } },
+    { failure, ...token && { isToken: (given) => isSame(token, given) } },
+  );
   const { limits, logger, ended } = hostOf(system);
   const listener = await listenOnSharedPort({
     address: `127.0.0.1:${checkOption("", "port", port, integer(0, 65_535))}`,
+    isBackground,
     accept: (connection) => connection.abort(),
     handshakeTimeoutMs: limits.handshakeTimeoutMs,
     maxPending: limits.maxHandshakes,
@@ -71,7 +96,8 @@ export async function servePage(
   };
   ended.addEventListener("abort", close);
   if (ended.aborted) await close().then(() => ended.throwIfAborted());
-  return { url: `http://${listener.address}/`, close, [Symbol.asyncDispose]: close };
+  const url = `http://${listener.address}/${token ? `?token=${token}` : ""}`;
+  return { url, close, [Symbol.asyncDispose]: close };
 }
 
 function refusalOf({ headers }: Request, hosts: readonly string[]): Response | undefined {

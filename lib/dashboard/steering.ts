@@ -1,7 +1,7 @@
 /**
  * What the buttons of the page do.
  *
- * Only the command's page has buttons. The `allow` of a program was written to decide about calls
+ * The buttons need `allowCalls`. The `allow` of a program was written to decide about calls
  * of actors, so it must not come to permit anything else.
  *
  * @module

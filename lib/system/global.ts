@@ -10,6 +10,7 @@ import { PulsingRuntimeError } from "../errors.ts";
 import { loadSimulatedModules } from "../world/late_module.ts";
 import { isBunHot, RELOAD_ADVICE } from "../world/package_copies.ts";
 import { type ActorContext, ActorSystem } from "./actor_system.ts";
+import { loadDashboard } from "./dashboard_variable.ts";
 import {
   COPY_ADVICE,
   endEarlierCopies,
@@ -87,7 +88,7 @@ export function setWorkerSystem(system: ActorSystem): void {
  * Environment variables can set some options that the program leaves out: `PULSING_ADDR`,
  * `PULSING_ADVERTISE`, `PULSING_SEEDS` (separated by commas, or a JSON list), `PULSING_DISCOVERY`,
  * `PULSING_PASSPHRASE`, `PULSING_STORAGE`, `PULSING_JOIN_TIMEOUT_MS` and
- * `PULSING_SHUTDOWN_ON_SIGNAL`.
+ * `PULSING_SHUTDOWN_ON_SIGNAL`. `PULSING_DASHBOARD=7790` serves the live page on that port.
  *
  * @param options How to start it. Absent: any global system that runs already will do.
  * @returns Resolves when the system has started, and has joined the cluster if the options name
@@ -427,6 +428,8 @@ async function startFilled(
   signal: AbortSignal,
 ): Promise<ActorSystem> {
   const filled = withVariables(options);
+  const loading = loadDashboard(filled.environment);
+  const serveDashboard = loading && await loading;
   const isSecond = hasCopy("separate");
   // After the next save, an import would give this system the modules of another copy.
   if (isBunHot()) await Promise.all([loadSimulatedModules(), loadServices()]);
@@ -437,6 +440,7 @@ async function startFilled(
       `another copy of the package runs a global system too, so there are two nodes: ${COPY_ADVICE}`,
     );
   }
+  if (serveDashboard !== undefined) await serveDashboard(system);
   return system;
 }
 

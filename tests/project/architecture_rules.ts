@@ -306,7 +306,7 @@ const WORLD_READERS =
  * queue in memory no database. Most programs use neither queues nor topics.
  */
 const LOADED_LATE: Readonly<Record<string, RegExp>> = {
-  "mod.ts": /^lib\/(?:(?:queue|topic)\/system_\w+|python\/\w+)\.ts$/,
+  "mod.ts": /^lib\/(?:(?:queue|topic)\/system_\w+|(?:python|dashboard)\/\w+)\.ts$/,
   "lib/entity":
     /^lib\/(?:(?:entity\/storage\/)?(?:sqlite|nats|postgres)\/\w+|entity\/(?:node_entities|workflow_support))\.ts$/,
   "lib/workflow": /^lib\/workflow\/(?!workflow(?:_types)?\.ts$)/,

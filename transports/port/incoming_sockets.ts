@@ -60,6 +60,7 @@ export class IncomingSockets {
     const { socket } = unknown;
     this.#unidentified.add(socket);
     const timer = setTimeout(() => socket.destroy(), this.#options.handshakeTimeoutMs);
+    timer.unref(); // the socket decides whether the process stays alive
     const onIdentified = () => {
       clearTimeout(timer);
       this.#unidentified.delete(socket);

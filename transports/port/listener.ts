@@ -25,20 +25,27 @@ import { HttpSockets } from "./http_sockets.ts";
 import { IncomingSockets } from "./incoming_sockets.ts";
 import { lookupAddresses } from "../sockets/lookup.ts";
 
+interface PortOptions extends ListenOptions {
+  /** Whether the process may exit while the port and its connections are open. */
+  readonly isBackground?: boolean;
+}
+
 /** Listens for nodes and HTTP on one port; see {@link Transport.listen}. */
-export async function listenOnSharedPort(options: ListenOptions): Promise<Listener> {
+export async function listenOnSharedPort(options: PortOptions): Promise<Listener> {
   if (options.credentials !== undefined) checkHandOver("node:tls");
   if (options.application !== undefined) checkHandOver("node:http");
   const pending = new PendingConnections(options.maxPending ?? Infinity);
   const httpSockets = new HttpSockets(options);
   const incomingSockets = new IncomingSockets(options, httpSockets);
   const server = createServer({ pauseOnConnect: false }, (socket) => {
+    if (options.isBackground) socket.unref();
     const remoteAddress = `${socket.remoteAddress}:${socket.remotePort}`;
     const remove = pending.add(remoteAddress, () => socket.destroy());
     socket.once("close", remove);
     incomingSockets.take(socket, remoteAddress, remove);
   });
   await bind(server, options.address);
+  if (options.isBackground) server.unref();
   server.on("error", (cause) => {
     options.onUnserved?.(new Error(`Cannot accept a connection: ${reasonOf(cause)}`, { cause }));
   });

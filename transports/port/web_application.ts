@@ -61,6 +61,7 @@ export class WebApplication {
         return;
       }
       connection.idleTimer = setTimeout(() => socket.destroy(), this.#application.idleTimeoutMs);
+      connection.idleTimer.unref(); // the socket decides whether the process stays alive
     });
     void exchange(this.#application, incoming, outgoing, connection.remoteAddress);
   }

@@ -2,8 +2,6 @@
 
 import { loadOutsideCalls } from "../../world/async_scope.ts";
 import { sleep } from "../../world/clock.ts";
-import { randomId, systemRandom } from "../../world/random.ts";
-import { isSame } from "../api_keys.ts";
 import type { Command } from "../command.ts";
 import { toned } from "../text/style.ts";
 
@@ -12,7 +10,7 @@ export const dashboard: Command = {
   usage: "",
   summary: "Serve the live page on 127.0.0.1",
   details:
-    "Every user of this machine can open the page; other machines cannot. The buttons need the token in the printed URL.",
+    "Every user of this machine can open the page; other machines cannot. The buttons need the token in the printed URL. A program that is started with PULSING_DASHBOARD=7790 serves the page itself, and needs no address.",
   flags: {
     port: {
       value: "port",
@@ -34,12 +32,11 @@ export const dashboard: Command = {
     );
     const port = args.integer("port", DEFAULT_PORT, 0, 65_535);
     await using visitor = await visit();
-    const token = args.has("allow-calls") && randomId(systemRandom);
     await using server = await servePage(
-      { system: visitor.system, port, ...token && { allow: () => true } },
-      { failure: visitor.failure, ...token && { isToken: (given) => isSame(token, given) } },
+      { system: visitor.system, port, allowCalls: args.has("allow-calls") },
+      { failure: visitor.failure },
     );
-    const url = token ? `${server.url}?token=${token}` : server.url;
+    const { url } = server;
     await output.result(
       { url },
       () => [["The live page is at ", toned("accent", url)], [toned("dim", "Ctrl+C stops.")]],
