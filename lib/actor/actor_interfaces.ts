@@ -102,7 +102,7 @@ export interface CallMessage {
   readonly __async__: boolean;
   /** Positional arguments. */
   readonly args: readonly unknown[];
-  /** Named arguments; empty in calls of a proxy. An actor of a class refuses a call with any. */
+  /** Named arguments; empty in calls of a proxy. A TypeScript class refuses a call with any. */
   readonly kwargs: Readonly<Record<string, unknown>>;
 }
 

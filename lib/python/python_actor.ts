@@ -125,7 +125,7 @@ class Instance {
   }
 
   async #makeObject(cell: ActorCell, child: PythonProcess): Promise<PythonObject> {
-    const { system, declaration: { options: { batch } }, options } = this.#actor;
+    const { system, declaration: { options: { batch, convert = false } }, options } = this.#actor;
     const connection = await child.connect((how) => this.#onEnd(cell, how));
     const link = linkPython({
       system,
@@ -136,7 +136,8 @@ class Instance {
     });
     this.#link = link;
     const args = withoutLastUndefined(options.args ?? []);
-    const answer = await askProcess(link, "start", cell.label, args).catch(async (error) => {
+    const started = askProcess(link, "start", cell.label, args, { convert });
+    const answer = await started.catch(async (error) => {
       throw link.isUp ? error : child.endedEarly(await this.#ended.promise);
     });
     const forms = answer as PythonObject["forms"]; // of `_Control.start`

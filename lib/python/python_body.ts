@@ -1,6 +1,6 @@
 /** The body of an actor whose object is in a Python process. */
 
-import type { ActorHooks } from "../actor/actor_interfaces.ts";
+import { type ActorHooks, isCallMessage } from "../actor/actor_interfaces.ts";
 import type { Envelope } from "../actor/calls/envelope.ts";
 import { LocalAsk } from "../actor/calls/local_ask.ts";
 import { Refusal } from "../actor/calls/refusal.ts";
@@ -10,6 +10,7 @@ import type { Method, MethodForm } from "../actor/classes/methods.ts";
 import { runAcrossTurns } from "../actor/current_call.ts";
 import { isPulsingError } from "../errors.ts";
 import type { Link } from "../link/link.ts";
+import { isObject } from "../options.ts";
 
 /** Where an object is, and what it has. */
 export interface PythonObject {
@@ -71,6 +72,7 @@ export class PythonBody implements ActorBody {
   }
 
   lookup(envelope: Envelope): Method {
+    if (envelope.method === undefined) envelope.payload = withNamedLast(envelope.payload);
     return this.#names.lookup(envelope);
   }
 
@@ -90,11 +92,11 @@ export class PythonBody implements ActorBody {
   /** The message to send. Most are sent as they are. */
   #relayed(envelope: Envelope): Envelope {
     const args = envelope.payload as unknown[]; // a method call has an array of arguments
-    const hasDefaults = args.length > 0 && args.at(-1) === undefined;
-    if (envelope.wantsReply && !this.isSequential && !hasDefaults) return envelope;
+    const payload = payloadOf(args);
+    if (envelope.wantsReply && !this.isSequential && payload === args) return envelope;
     // An ask, so that the end and the error of a tell are known too. It comes from the message, so
     // that a sequential actor is among those that wait, which reveals call cycles.
-    const ask = new LocalAsk(envelope.method, withoutLastUndefined(args));
+    const ask = new LocalAsk(envelope.method, payload);
     ask.sentDuring(envelope);
     ask.headers = envelope.headers;
     ask.deadline = envelope.deadline;
@@ -122,6 +124,35 @@ export class PythonBody implements ActorBody {
       cell.wake();
     });
   }
+}
+
+/** The `kwargs` of a flat call. They pass interceptors and batches as its last argument. */
+class NamedArguments {
+  readonly kwargs: Readonly<Record<string, unknown>>;
+
+  constructor(kwargs: Readonly<Record<string, unknown>>) {
+    this.kwargs = kwargs;
+  }
+}
+
+/** Moves the `kwargs` of a flat call to the end of its `args`. */
+function withNamedLast(message: unknown): unknown {
+  if (!isCallMessage(message)) return message;
+  const { __call__, args, kwargs } = message;
+  if (!isObject(kwargs) || Array.isArray(kwargs)) return message;
+  const entries = kwargs instanceof Map ? [...kwargs] : Object.entries(kwargs);
+  if (entries.length === 0) return message;
+  const given = Object.fromEntries(entries.filter(([, value]) => value !== undefined));
+  return { __call__, args: [...Array.isArray(args) ? args : [], new NamedArguments(given)] };
+}
+
+/** The arguments as `ServedObject.invoke` in `_calls.py` takes them. */
+function payloadOf(args: unknown[]): unknown {
+  const last = args.at(-1);
+  if (last instanceof NamedArguments) {
+    return { args: withoutLastUndefined(args.slice(0, -1)), kwargs: last.kwargs };
+  }
+  return args.length > 0 && last === undefined ? withoutLastUndefined(args) : args;
 }
 
 /** Leaves out the last arguments that are `undefined`, so that Python uses its defaults. */

@@ -17,6 +17,13 @@ export interface PythonOptions extends Omit<ClassOptions, "module"> {
    * above it, and `python3`
    */
   readonly python?: string | readonly string[] | undefined;
+  /**
+   * Whether a parameter that is annotated with an `Enum`, `UUID`, dataclass or pydantic model gets
+   * an instance of that class. A value that does not fit fails its call with `"not-decodable"`.
+   *
+   * @default false
+   */
+  readonly convert?: boolean | undefined;
 }
 
 /**

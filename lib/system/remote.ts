@@ -6,7 +6,7 @@ import { type ActorClass, type ActorProxy, standInProxy } from "../actor/classes
 import { CLASS_OPTIONS, type ClassOptions, defineClass } from "../actor/classes/remote_class.ts";
 import type { ClassSpawnOptions, SpawnArguments } from "../actor/spawn_options.ts";
 import { resolveSupervision } from "../actor/supervision.ts";
-import { check, checkArgument, checkOptions, isText, nonEmptyText } from "../options.ts";
+import { boolean, check, checkArgument, checkOptions, isText, nonEmptyText } from "../options.ts";
 import type { ActorSystem } from "./actor_system.ts";
 import { getSystem } from "./global.ts";
 import type {
@@ -237,7 +237,11 @@ export function python<
   checkArgument("className", className, nonEmptyText);
   const { module: _, ...table } = CLASS_OPTIONS;
   const interpreter = check("a path, or a command as a list of texts", isCommand);
-  checkOptions(`Python class "${className}"`, options, { ...table, python: interpreter });
+  checkOptions(`Python class "${className}"`, options, {
+    ...table,
+    python: interpreter,
+    convert: boolean,
+  });
   resolveSupervision(options);
   const declaration = { file, className, options };
   // A stand-in has every method.

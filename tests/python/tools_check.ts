@@ -119,7 +119,13 @@ function findInterpreters(): Interpreter[] {
 }
 
 async function testOn({ path, version }: Interpreter): Promise<string> {
-  const names = ["calls", "values", "programs", ...isLong ? ["process", "distances"] : []];
+  const names = [
+    "arguments",
+    "calls",
+    "values",
+    "programs",
+    ...isLong ? ["process", "distances"] : [],
+  ];
   const files = names.map((name) => `tests/python/${name}_test.ts`);
   // The tests that need packages have an interpreter of their own, and are skipped here.
   const variables = { PULSING_PYTHON: path, PULSING_TEST_PYTHON: "false", PULSING_TEST_LONG: "" };

@@ -25,6 +25,7 @@ from ._calls import Process, ServedObject
 from ._child_node import make_output_blocking
 from ._errors import PulsingError
 from ._link import Link
+from ._parameters import Parameters
 from ._wire import Limits
 
 
@@ -94,15 +95,21 @@ class _Control(Process):
         self._class_name = class_name
         self._instance: object = None
 
-    def start(self, label: str, args: list[Any]) -> Awaitable[dict[str, str]]:
+    def start(
+        self, label: str, args: list[Any], options: dict[str, bool]
+    ) -> Awaitable[dict[str, str]]:
         """Makes the object, and answers with how each of its methods is declared."""
         cls = _load_class(self._file, self._class_name)
+        try:
+            args, _ = Parameters(cls, convert=options["convert"]).convert(args, {})
+        except PulsingError as error:
+            raise _spawn_failed(self._class_name, error.message) from error
         with _naming_interpreter(self._class_name):
             self._instance = cls(*args)
             started = self._call_hook("on_start")
         # Methods keep what was set so far, such as the precision of `decimal`.
         self._link.variables = contextvars.copy_context()
-        return self._serve_after(started, label)
+        return self._serve_after(started, label, options)
 
     def stop(self) -> Awaitable[None]:
         """Runs `on_stop`. The node asks for `exit` next."""
@@ -112,10 +119,12 @@ class _Control(Process):
         self.is_stopped = True
         self._link.closed.set()
 
-    async def _serve_after(self, started: object, label: str) -> dict[str, str]:
+    async def _serve_after(
+        self, started: object, label: str, options: dict[str, bool]
+    ) -> dict[str, str]:
         with _naming_interpreter(self._class_name):
             await _finish(started)
-        served = ServedObject(self._instance, label)
+        served = ServedObject(self._instance, label, convert=options["convert"])
         self._link.objects["actor"] = served
         return served.forms
 

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from ._encoder import encode, encode_stream
 from ._errors import PulsingError, failure_record
+from ._parameters import Parameters
 from ._streams import Producer
 from ._wire import Kind, varint
 
@@ -77,20 +78,48 @@ class Process:
 class ServedObject:
     """An object whose public methods can be called."""
 
-    def __init__(self, instance: object, label: str | None = None) -> None:
+    def __init__(
+        self, instance: object, label: str | None = None, *, convert: bool = False
+    ) -> None:
         self.instance = instance
+        self._convert = convert
+        self._parameters: dict[str, Parameters] = {}
         # The path or id of the actor, for errors.
         self.label = label
         # How each method is declared: "plain", "async" or "stream".
         self.forms: dict[str, str] = {}
         for name in dir(type(instance)):
-            if name.startswith("_") or name in _HOOKS:
+            if (name.startswith("_") and name != "__call__") or name in _HOOKS:
                 continue
             member = inspect.getattr_static(type(instance), name, None)  # runs no property
             if isinstance(member, (staticmethod, classmethod)):
                 member = member.__func__
             if callable(member) and not isinstance(member, type):
                 self.forms[name] = _form_of(member)
+        self._call_attribute = "call" if "call" in self.forms else "__call__"
+        if "__call__" in self.forms:
+            self.forms.setdefault("call", self.forms.pop("__call__"))
+
+    def invoke(self, method: str, args: Any) -> Any:
+        """Calls a method. `args` is a list, or a dict with "args" and "kwargs"."""
+        function = getattr(self.instance, self._call_attribute if method == "call" else method)
+        parameters = self._parameters.get(method)
+        if parameters is None:
+            parameters = Parameters(function, convert=self._convert)
+            self._parameters[method] = parameters
+        named = {}
+        if type(args) is dict:
+            named = args["kwargs"]
+            args = args["args"]
+        # The router cannot see the parameters of an actor, so it always sends its options.
+        if method == "embed" and parameters.takes_one and _has_router_options(args):
+            args = args[:1]
+        args, named = parameters.convert(args, named)
+        return function(*args, **named)
+
+
+def _has_router_options(args: list[Any]) -> bool:
+    return len(args) == 2 and type(args[1]) is dict and "model" in args[1]
 
 
 def _form_of(function: Callable[..., Any]) -> str:
@@ -118,15 +147,15 @@ class IncomingCall:
         self._label: str | None = None
         self._task: asyncio.Task[Any] | None = None
 
-    def start(self, served: ServedObject, method: str, args: list[Any]) -> None:
+    def start(self, served: ServedObject, method: str, args: Any) -> None:
         """Both kinds of methods start through the one queue of the loop, and so in their order."""
         self._label = served.label
         variables = self.link.variables.copy()
         if served.forms[method] == "plain":
-            run = functools.partial(variables.run, self._run, served.instance, method, args)
+            run = functools.partial(variables.run, self._run, served, method, args)
             self.link.loop.call_soon(self.link.run_def, run)
         else:
-            variables.run(self._start_task, self._run_async(served.instance, method, args))
+            variables.run(self._start_task, self._run_async(served, method, args))
 
     def cancel(self) -> None:
         self.is_cancelled = True
@@ -138,13 +167,13 @@ class IncomingCall:
         self._finish()
         self._send_error(Kind.FAILURE, varint(self.id), error)
 
-    def _run(self, instance: object, method: str, args: list[Any]) -> None:
+    def _run(self, served: ServedObject, method: str, args: Any) -> None:
         self.link.connection.poll()
         if self.is_cancelled:
             return
         current_call.set(self)
         try:
-            result = getattr(instance, method)(*args)
+            result = served.invoke(method, args)
             if _is_plain(result):
                 self._reply(encode(result, self.link.limits))
             else:
@@ -152,13 +181,13 @@ class IncomingCall:
         except BaseException as error:
             self.fail(error)
 
-    async def _run_async(self, instance: object, method: str, args: list[Any]) -> None:
+    async def _run_async(self, served: ServedObject, method: str, args: Any) -> None:
         self.link.connection.poll()
         if self.is_cancelled:
             return
         current_call.set(self)
         try:
-            result = getattr(instance, method)(*args)
+            result = served.invoke(method, args)
         except BaseException as error:
             self.fail(error)
         else:

@@ -1,0 +1,101 @@
+/** How arguments reach the parameters of a Python method. */
+
+import assert from "node:assert/strict";
+import { openai } from "../../lib/openai/mod.ts";
+import * as pul from "../../mod.ts";
+import { BARE_PYTHON, plainPythonTest as test } from "./interpreter.ts";
+
+const ID = "12345678-1234-5678-1234-567812345678";
+
+function declare(name: string, options: pul.PythonOptions = {}) {
+  const file = new URL("annotated.py", import.meta.url);
+  return pul.python<Record<string, pul.AnyProxy[string]>>(file, name, {
+    python: BARE_PYTHON,
+    ...options,
+  });
+}
+
+test("a float parameter gets a float, and other parameters get what has arrived", async () => {
+  await using system = await pul.actorSystem();
+  const model = await declare("Model").spawn({ system, args: [2, "red"] });
+  assert.equal(await model.given(), "[2.0, 'red']");
+  const nested = await model.nested([[1, 0.5]], { a: 1 }, { b: [2] });
+  assert.equal(nested, "[[[1.0, 0.5]], {'a': 1.0}, {'b': [2.0]}]");
+  assert.equal(await model.nested("1", [1], null), "['1', [1], None]");
+  assert.equal(await model.optional(1, 2), "[1.0, 2.0]");
+  assert.equal(await model.optional(null, true), "[None, True]");
+  assert.equal(await model.others(1, 2, 3, 4, 5, 6), "[1, 2, 3, 4, 5.0, 6.0]");
+  assert.deepEqual(await Array.fromAsync(model.stream(1)), ["1.0"]);
+  assert.equal(await model.largest(1, 2), 2);
+  const classes = await model.classes("red", [ID], { height: 1 });
+  assert.equal(classes, `['red', ['${ID}'], {'height': 1}]`);
+});
+
+test("convert makes instances, and a value that does not fit restarts nothing", async () => {
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  const Model = declare("Model", { convert: true, restartPolicy: "on-failure" });
+  const model = await Model.spawn({ system, args: [1, null] });
+  const pid = await model.pid();
+  const tree = { height: 2, age: 1, children: [{ height: 1, color: "red" }] };
+  assert.equal(
+    await model.classes("red", [ID], tree),
+    `[<Color.RED: 'red'>, [UUID('${ID}')], Tree(height=2.0, color=None, ` +
+      "children=[Tree(height=1.0, color=<Color.RED: 'red'>, children=[])])]",
+  );
+  const wrong: readonly (readonly [unknown[], RegExp])[] = [
+    [["blue"], /"color" does not fit its annotation: 'blue' is not a valid Color/],
+    [[null], /"color"/],
+    [["red", [7]], /"ids".*UUID/],
+    [["red", [], "oak"], /"tree".*Tree needs an object, not str/],
+    [["red", [], {}], /"tree".*height/],
+    [["red", [], { height: 1, width: 1 }], /"tree".*width/],
+    [["red", [], { height: 1, color: "blue" }], /"tree".*"color"/],
+  ];
+  for (const [args, message] of wrong) {
+    await assert.rejects(model.classes(...args), { kind: "not-decodable", message });
+  }
+  assert.equal(await model.pid(), pid);
+  const spawned = Model.spawn({ system, args: [1, "blue"] });
+  await assert.rejects(spawned, { kind: "spawn-failed", message: /"color"/ });
+  assert.throws(() => declare("Model", { convert: "yes" as never }), TypeError);
+});
+
+test("the kwargs of a flat call reach a Python method, also one that runs in batches", async () => {
+  for (const options of [{}, { batch: { named: { maxItems: 8 } } }]) {
+    await using system = await pul.actorSystem({ logger: pul.silentLogger });
+    await declare("Model", options).spawn({ system, name: "model" });
+    const ref = await system.resolve("model");
+    const ask = (kwargs: unknown) => ref.ask({ __call__: "named", args: [[0]], kwargs });
+    const all = [{}, { a: undefined, b: 2, c: 3 }, new Map([["a", 2]]), undefined];
+    assert.deepEqual((await Promise.all(all.map(ask))).flat(), [
+      "[0, 1, 0.5, {}]",
+      "[0, 1, 2.0, {'c': 3.0}]",
+      "[0, 2, 0.5, {}]",
+      "[0, 1, 0.5, {}]",
+    ]);
+    assert.equal(await ref.ask({ __call__: "optional", kwargs: { b: 1, a: 2 } }), "[2.0, 1.0]");
+    for (const wrong of ["a", [1]]) await assert.rejects(ask(wrong), { kind: "invalid-message" });
+  }
+});
+
+test("__call__ is the method call, unless the class has one of that name", async () => {
+  await using system = await pul.actorSystem();
+  assert.equal(await (await declare("Model").spawn({ system })).call(1), "1.0");
+  assert.equal(await (await declare("Other").spawn({ system })).call(), "call");
+});
+
+test("a Python embed gets the router's options only if it has a parameter for them", async () => {
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  const without = await declare("Model").spawn({ system, name: "without" });
+  await declare("Other").spawn({ system, name: "with" });
+  const app = openai({ system, models: { without: "without", with: "with" } });
+  for (const [model, embedding] of Object.entries({ without: [1], with: [4] })) {
+    const response = await app.request("/v1/embeddings", {
+      method: "POST",
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify({ model, input: "a" }),
+    });
+    assert.deepEqual((await response.json()).data[0].embedding, embedding);
+  }
+  await assert.rejects(without.embed(["a"], true), { errorName: "TypeError" });
+});
