@@ -136,7 +136,8 @@ class Instance {
     });
     this.#link = link;
     const args = withoutLastUndefined(options.args ?? []);
-    const started = askProcess(link, "start", cell.label, args, { convert });
+    const { isSequential } = this.#python;
+    const started = askProcess(link, "start", cell.label, args, { convert, isSequential });
     const answer = await started.catch(async (error) => {
       throw link.isUp ? error : child.endedEarly(await this.#ended.promise);
     });

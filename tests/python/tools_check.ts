@@ -122,6 +122,7 @@ async function testOn({ path, version }: Interpreter): Promise<string> {
   const names = [
     "arguments",
     "calls",
+    "sequential",
     "values",
     "programs",
     ...isLong ? ["process", "distances"] : [],
@@ -153,7 +154,7 @@ async function checkManual(sources: Sources): Promise<void> {
   await runIn(withVenv, program);
   const command = JSON.stringify([uv, "run", "--with-requirements", "stats.py", "python"]);
   const withUv = sources.empty().with({ UV_NATIVE_TLS: "1", UV_PYTHON_DOWNLOADS: "never" });
-  await runIn(withUv, program.replace('"Stats")', `"Stats", { python: ${command} })`));
+  await runIn(withUv, program.replace('"Stats", {', `"Stats", { python: ${command},`));
 }
 
 async function checkPip(sources: Sources): Promise<void> {

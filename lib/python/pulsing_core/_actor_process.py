@@ -126,6 +126,7 @@ class _Control(Process):
             await _finish(started)
         served = ServedObject(self._instance, label, convert=options["convert"])
         self._link.objects["actor"] = served
+        self._link.is_sequential = options["isSequential"]
         return served.forms
 
     def _call_hook(self, name: str) -> object:

@@ -149,6 +149,9 @@ class IncomingCall:
 
     def start(self, served: ServedObject, method: str, args: Any) -> None:
         """Both kinds of methods start through the one queue of the loop, and so in their order."""
+        if self.link.is_sequential and self.link.tasks:
+            self._task = self.link.loop.create_task(self._start_later(served, method, args))
+            return
         self._label = served.label
         variables = self.link.variables.copy()
         if served.forms[method] == "plain":
@@ -166,6 +169,12 @@ class IncomingCall:
     def fail(self, error: BaseException) -> None:
         self._finish()
         self._send_error(Kind.FAILURE, varint(self.id), error)
+
+    async def _start_later(self, served: ServedObject, method: str, args: Any) -> None:
+        """The node sends the next call as soon as a caller has left, before `finally` has run."""
+        while self.link.tasks:
+            await asyncio.wait(self.link.tasks)
+        self.start(served, method, args)
 
     def _run(self, served: ServedObject, method: str, args: Any) -> None:
         self.link.connection.poll()

@@ -46,6 +46,8 @@ class Link:
         self.run_def: Callable[[Callable[[], None]], None] = lambda function: function()
         # Each call starts with a copy of these context variables.
         self.variables = contextvars.copy_context()
+        # Whether a call waits until the calls that were given up have cleaned up.
+        self.is_sequential = False
         self.objects: dict[str, ServedObject] = {}
         self.calls: dict[int, IncomingCall] = {}
         self.tasks: set[asyncio.Task[Any]] = set()
