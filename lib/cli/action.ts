@@ -8,6 +8,8 @@ export interface Action<Found> {
   readonly run: (found: Found) => Promise<void>;
   readonly words: number;
   readonly flags: readonly string[];
+  /** Completes "when you …", if the name of the action does not. */
+  readonly verb?: string;
 }
 
 /**
@@ -27,7 +29,8 @@ export function chooseAction<Found>(
   const given = Object.values(actions).flatMap(({ flags }) => flags).filter((one) => args.has(one));
   const stray = given.find((flag) => !action.flags.includes(flag));
   if (stray !== undefined) {
-    throw new CommandError("usage", `Cannot use --${stray}: it does not apply when you ${name}`);
+    const { verb = name } = action;
+    throw new CommandError("usage", `Cannot use --${stray}: it does not apply when you ${verb}`);
   }
   if (given.length === 0 || words.length === action.words) return action;
   const needed = `${first} and ${action.words === 2 ? "a" : "no"} ${second}`;

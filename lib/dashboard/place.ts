@@ -34,6 +34,8 @@ export interface Place {
   readonly state: string;
   /** The step of a run whose values are shown whole. */
   readonly step: string;
+  /** The stored list or map whose items are paged. */
+  readonly items: string;
   /** Where the page before has ended, such as its last failed job or run. */
   readonly after: string;
   /** The id of a node. */
@@ -51,6 +53,7 @@ export function placeOf(query: URLSearchParams): Place {
     prefix: text("prefix"),
     state: text("state"),
     step: text("step"),
+    items: text("items"),
     after: text("after"),
     node: text("node"),
     sort: ACTOR_SORTS.find((sort) => sort === text("sort")),

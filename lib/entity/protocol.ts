@@ -93,3 +93,23 @@ export interface InspectedEntity {
   /** Absent if it has none. */
   readonly collections?: readonly Omit<CollectionHead, "id">[];
 }
+
+/** What `items` asks for. Hosts before 0.4.0 lack this method. */
+export interface ItemRequest {
+  /** The field of the list or map. */
+  readonly name: string;
+  /** The `next` of the page before. */
+  readonly after: string | undefined;
+  readonly limit: number;
+}
+
+/** The answer to `items`. A list begins with its newest item, and a map with its lowest key. */
+export interface ItemPage {
+  readonly items: readonly { readonly key: number | string; readonly value: unknown }[];
+  /** The last key of the page, if more items follow. */
+  readonly next?: string | undefined;
+  /** The size of the whole collection. A map is counted only for its first page. */
+  readonly size?: number | undefined;
+  /** Replaces `size` for a map that is too large to count. */
+  readonly sizeAbove?: number;
+}

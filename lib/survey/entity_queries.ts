@@ -15,7 +15,7 @@ import { sum } from "./number_formats.ts";
 import { type ActorSearch, findActor } from "./node_lookup.ts";
 import { hostOf } from "../system/services/service_host.ts";
 
-const HOSTS = "system/entities/";
+export const HOSTS = "system/entities/";
 const MAX_KEYS = 30;
 
 /** The entities of one class, on all nodes that answer. */

@@ -5,6 +5,7 @@ import { inspect } from "node:util";
 import { type LogEntry, loggerOf } from "../../lib/world/logger.ts";
 import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
+import { expectPages } from "../cli/shelves.ts";
 import { startSystem } from "../compatibility/released/package.ts";
 import { eventually } from "../harness.ts";
 import { NatsProcess, whyNoNats } from "../nats/nats_server.ts";
@@ -83,3 +84,9 @@ test("a queue stays on its server when a node with another storage takes it over
   await one.shutdown();
   assert.equal((await writer.stats()).records, 1);
 }, WHY_NOT);
+
+test(
+  "pulsing entity pages through lists and maps on PostgreSQL",
+  ({ server }) => expectPages(server.url),
+  whyNoPostgres,
+);

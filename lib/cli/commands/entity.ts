@@ -22,6 +22,8 @@ import {
   storedEntity,
 } from "../../survey/entity_queries.ts";
 import { bytes, counted } from "../../survey/number_formats.ts";
+import { preview } from "../../survey/plain_value.ts";
+import { collectionsOf, collectionSummary, PAGE_ITEMS } from "../../survey/stored_items.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { type Action, chooseAction } from "../action.ts";
 import type { Command, Invocation } from "../command.ts";
@@ -30,6 +32,8 @@ import { openInput, writeWhole } from "../machine/files.ts";
 import { Progress } from "../progress.ts";
 import { figure } from "../text/cluster_tables.ts";
 import { type Column, table } from "../text/table.ts";
+
+const PREVIEW_LENGTH = 200;
 
 const COLUMNS: readonly Column<EntityClass>[] = [
   { title: "CLASS", rank: 0, cell: ({ name }) => name },
@@ -51,6 +55,7 @@ const ACTIONS = {
   delete: { run: remove, words: 2, flags: ["delete"] },
   export: { run: exportTo, words: 1, flags: ["export", "prefix"] },
   import: { run: importFrom, words: 1, flags: ["import", "replace", "from"] },
+  items: { run: showItems, words: 2, flags: ["items", "after", "limit"], verb: "read items" },
   show: { run: show, words: 2, flags: [] },
   list: { run: list, words: 1, flags: ["prefix", "limit"] },
 } satisfies Record<string, Action<Found>>;
@@ -60,10 +65,12 @@ export const entity: Command = {
   usage: "[class] [key]",
   summary: "List, show, delete, export and import entities",
   details:
-    "Without a class, lists the classes. With one, lists its stored keys; with a key, shows what is stored for it. A key is a word, or a JSON list of strings.",
+    "Without a class, lists the classes. With one, lists its stored keys; with a key, shows what is stored for it, with a page of each list and map. A key is a word, or a JSON list of strings.",
   flags: {
     prefix: { value: "key", help: "List or export only the keys with this prefix" },
-    limit: { value: "n", help: "List only the first n keys" },
+    limit: { value: "n", help: "List only the first n keys, or up to 1000 items instead of 20" },
+    items: { value: "field", help: "Print a page of a stored list or map, with whole values" },
+    after: { value: "key", help: "With --items: continue after this index or key" },
     delete: { help: "Delete the state, collections and timers of the key" },
     export: {
       value: "file",
@@ -79,6 +86,7 @@ export const entity: Command = {
   examples: {
     "List the keys of one tenant": "entity Chat --prefix acme",
     "Look at a state": "entity Chat ann",
+    "Read the newest items of a stored list": "entity Chat ann --items messages",
     "Delete an entity": "entity Chat ann --delete",
     "Make a backup": "entity Chat --export chat.backup",
     "Restore it": "entity Chat --import chat.backup --replace",
@@ -140,7 +148,35 @@ async function show(
 ): Promise<void> {
   const stored = await storedEntity(system, name, key, { timeoutMs, signal });
   if (stored === undefined) throw notStored(name, key);
-  await output.value(stored);
+  if (stored.collections === undefined) return await output.value(stored);
+  const collections = await collectionsOf(system, name, stored, { timeoutMs, signal });
+  if (output.isJson) return await output.value({ ...stored, collections });
+  await output.value({ ...stored, collections: undefined });
+  for (const one of collections) {
+    const rows = one.items.map(({ key, value }) => [`  ${key}  ${preview(value, PREVIEW_LENGTH)}`]);
+    await output.lines([[], [`${one.name}: ${collectionSummary(one)}`], ...rows]);
+    output.note(one.error ?? nextPageHint(one.name, one.next));
+  }
+}
+
+async function showItems(
+  { args, system, name, key, output, timeoutMs, terminal: { signal } }: Found,
+): Promise<void> {
+  const field = args.text("items") ?? "";
+  const page = { name: field, after: args.text("after"), limit: args.integer("limit", PAGE_ITEMS) };
+  const stored = await storedEntity(system, name, key, { timeoutMs, signal });
+  if (stored === undefined) throw notStored(name, key);
+  const [found] = await collectionsOf(system, name, stored, { ...page, timeoutMs, signal });
+  if (found === undefined) throw notStored(key, field);
+  if (found.kind === "list") args.integer("after", 0, 0, Number.MAX_SAFE_INTEGER); // a usage error
+  if (found.error !== undefined) throw new CommandError("failed", found.error);
+  for (const item of found.items) await output.value(item);
+  output.note(nextPageHint(field, found.next));
+}
+
+function nextPageHint(field: string, next: string | undefined): string | undefined {
+  if (next === undefined) return undefined;
+  return `For more, use --items ${field} --after='${next.replaceAll("'", "'\\''")}'`;
 }
 
 async function remove(

@@ -101,7 +101,10 @@ td small { overflow: hidden; text-overflow: ellipsis; }
 tbody tr:hover, summary:hover, .trouble:hover { background: color-mix(in srgb, var(--accent) 5%, transparent); }
 .number { text-align: right; }
 th.number { width: 7.5%; } /* so that columns stay in place when their figures change */
-td.prose { white-space: normal; overflow-wrap: anywhere; }
+td.item-key { vertical-align: top; }
+.item-key span { display: block; width: max-content; max-width: 30vw; }
+td.item { width: 100%; max-width: 0; }
+td.prose, td.item, td.item-key { white-space: normal; overflow-wrap: anywhere; }
 
 .map { display: block; width: 100%; max-height: 290px; }
 .map path { fill: none; stroke: var(--accent); stroke-width: 1.3; opacity: .35; }

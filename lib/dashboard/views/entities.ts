@@ -1,4 +1,4 @@
-/** Entities by class, and the state of one. */
+/** Entities by class, and what is stored for one. */
 
 import type { InspectedEntity } from "../../entity/protocol.ts";
 import { asError } from "../../errors.ts";
@@ -10,6 +10,12 @@ import {
 } from "../../survey/entity_queries.ts";
 import { bytes, count } from "../../survey/number_formats.ts";
 import { plainValue } from "../../survey/plain_value.ts";
+import {
+  collectionsOf,
+  collectionSummary,
+  type ShownCollection,
+} from "../../survey/stored_items.ts";
+import { foldedValue } from "../page/folds.ts";
 import { type Html, markup } from "../page/html.ts";
 import {
   card,
@@ -24,9 +30,12 @@ import {
   toned,
   verbatim,
 } from "../page/parts.ts";
+import type { Place } from "../place.ts";
 import type { Scene, View } from "../view.ts";
 
 const MAX_STATE_LENGTH = 50_000;
+
+type Item = ShownCollection["items"][number];
 
 const CLASS_COLUMNS: readonly Column<EntityClass>[] = [
   { title: "Class", cell: ({ name }) => link({ view: "entities", name }, name) },
@@ -48,6 +57,7 @@ export const entities: View = {
   survey: () => ({ minIntervalMs: 10_000 }), // each node counts the keys in its storage
   async render(scene) {
     const { system, place, timeoutMs } = scene;
+    if (place.items) return await storedCards(scene, place.name);
     const classes = await entityClasses(system, { timeoutMs });
     const list = card("Entities", table(CLASS_COLUMNS, classes, "No node hosts entities."));
     const chosen = place.name ? classes.find((one) => one.name === place.name) : classes[0];
@@ -55,7 +65,7 @@ export const entities: View = {
     const details = await Promise.all([
       keyCard(scene, chosen),
       place.key &&
-      stateCard(scene, chosen.name).catch((error) =>
+      storedCards(scene, chosen.name).catch((error) =>
         card(place.key, empty(asError(error).message))
       ),
     ]);
@@ -76,19 +86,47 @@ async function keyCard(
   return card(`Awake in ${name}`, [body, note(rest)], search(place, "key", "Look up any key"));
 }
 
-async function stateCard(
-  { system, place: { key }, snapshot, timeoutMs }: Scene,
+async function storedCards(
+  { system, place, snapshot, timeoutMs }: Scene,
   name: string,
 ): Promise<Html> {
+  const { key, items, after } = place;
   const entity = await storedEntity(system, name, key, { timeoutMs });
   if (entity === undefined) return card(key, empty("Nothing is stored for this key."));
+  const paged = items && { name: items, after: after || undefined };
+  const collections = await collectionsOf(system, name, entity, { ...paged, timeoutMs });
+  collections.sort((one, other) => one.name.localeCompare(other.name)); // each write reorders them
+  const cards = collections.map((one) => collectionCard({ ...place, name }, one));
   const json = JSON.stringify(plainValue(entity.state), null, 2);
   const body = [
-    verbatim(json, MAX_STATE_LENGTH),
+    (entity.state !== undefined || cards.length === 0) && verbatim(json, MAX_STATE_LENGTH),
     entity.timers.length > 0 && table(TIMER_COLUMNS, entity.timers, ""),
   ];
-  return card(key, body, [
+  const state = card(paged ? link({ view: "entities", name, key }, key) : key, !paged && body, [
     snapshot.nodes.find(({ nodeId }) => nodeId === entity.nodeId)?.addr,
     entity.isAwake ? toned("pill good", "awake") : toned("pill dim", "asleep"),
   ]);
+  return markup`${state}${cards}`;
+}
+
+function collectionCard(place: Place, collection: ShownCollection): Html {
+  const { name, kind, items, next, error } = collection;
+  const isList = kind === "list";
+  const idOf = ({ key }: Item) => encodeURIComponent(JSON.stringify([name, key]));
+  const columns: Column<Item>[] = [
+    {
+      title: isList ? "Index" : "Key",
+      kind: "item-key",
+      cell: ({ key }) => markup`<span>${key}</span>`,
+    },
+    { title: "Value", kind: "item", cell: (item) => foldedValue(`item-${idOf(item)}`, item.value) },
+  ];
+  const pages = [
+    place.after && link({ ...place, after: "" }, isList ? "Newest" : "First"),
+    next && link({ ...place, items: name, after: next }, isList ? "Older" : "Next"),
+  ];
+  return card(name, [
+    collection.size !== 0 && table(columns, items, error ?? "No more items.", idOf),
+    pages.some(Boolean) && markup`<p class="keys pages">${pages}</p>`,
+  ], collectionSummary(collection));
 }

@@ -21,6 +21,8 @@ import type {
   HostCounters,
   HostStats,
   InspectedEntity,
+  ItemPage,
+  ItemRequest,
   MovedItem,
   MovedRecord,
   Shipment,
@@ -33,6 +35,7 @@ import type { Imported, KeysRequest, Step } from "../backup/transfer.ts";
 import { load } from "./activation.ts";
 import { Cursors } from "../backup/cursors.ts";
 import type { EntityHost } from "./entity_host.ts";
+import { itemPage } from "./item_pages.ts";
 
 const managing = new LateModule(() => import("../backup/backup_work.ts"), "in simulations too");
 
@@ -160,6 +163,11 @@ class HostActor {
         collections: content.collections.map(({ id: _, ...head }) => head),
       },
     } satisfies InspectedEntity;
+  }
+
+  /** Returns a page of a stored list or map. Ask the node that `inspect` has named. */
+  async items(key: EntityKey, request: ItemRequest): Promise<ItemPage> {
+    return await itemPage(this.#host, keyText(key), request);
   }
 
   async watch(key: string, seen: number): Promise<Watched> {

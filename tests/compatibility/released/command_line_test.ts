@@ -6,6 +6,7 @@ import { inThisProcess } from "../../cli/running_command.ts";
 import { temporaryFolder } from "../../tools/temporary_folder.ts";
 import { isLong } from "../../tools/test_length.ts";
 import type { start } from "./bulk_host.ts";
+import type { start as startLists } from "./list_host.ts";
 import { startNode } from "./node_process.ts";
 import { startWithRelease, test } from "./release.ts";
 
@@ -52,4 +53,14 @@ test("bulk commands keep to their filters on a host of 0.3.0, which knows only s
   );
   assert.equal((await bulk("--retry --state failed")).retried, 1);
   assert.deepEqual((await pulsing("workflow w").values()).map(({ id }) => id), ["c", "a"]);
+});
+
+test("an entity on a host of 0.3.0 shows its state and the size of its list, but no items", async () => {
+  const program = new URL("./list_host.ts", import.meta.url);
+  await using old = await startNode<typeof startLists>("0.3.0", program);
+  const pulsing = inThisProcess({ PULSING_SEEDS: old.addr });
+  const [{ state, collections: [list] }] = await pulsing("entity Chat ann").values();
+  assert.deepEqual([state, list.size, list.items], [{ title: "parcel" }, 1, []]);
+  assert.match(list.error, /before 0.4.0/);
+  assert.equal((await pulsing("entity Chat ann --items messages").error(1)).message, list.error);
 });
