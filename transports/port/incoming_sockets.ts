@@ -7,6 +7,7 @@
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
+import { backgroundClock } from "../../lib/world/clock.ts";
 import { isTrusted, type Trust, type TrustFault } from "../../lib/contracts/tls_credentials.ts";
 import { asError } from "../../lib/errors.ts";
 import type { ListenOptions } from "../../lib/contracts/transport.ts";
@@ -59,10 +60,13 @@ export class IncomingSockets {
   #identify(unknown: Omit<IncomingSocket, "onIdentified">): void {
     const { socket } = unknown;
     this.#unidentified.add(socket);
-    const timer = setTimeout(() => socket.destroy(), this.#options.handshakeTimeoutMs);
-    timer.unref(); // the socket decides whether the process stays alive
+    // The socket alone decides whether the process stays alive.
+    const timer = backgroundClock.setTimer(
+      () => socket.destroy(),
+      this.#options.handshakeTimeoutMs,
+    );
     const onIdentified = () => {
-      clearTimeout(timer);
+      timer.cancel();
       this.#unidentified.delete(socket);
     };
     socket.once("close", onIdentified);

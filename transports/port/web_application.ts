@@ -11,6 +11,7 @@ import type {
   HttpApplication,
   SocketEvents,
 } from "../../lib/contracts/http_handler.ts";
+import { backgroundClock, type Timer } from "../../lib/world/clock.ts";
 import { PendingConnections } from "../../lib/world/pending_connections.ts";
 import { endsWithin, systemClock } from "../../lib/world/clock.ts";
 import { makeUpgradeServer, type UpgradeServer, type WebSocketLike } from "../websockets/ws.ts";
@@ -28,7 +29,7 @@ interface OpenConnection {
   readonly remoteAddress: string;
   /** Requests that are being answered. A WebSocket is one that never ends. */
   requests: number;
-  idleTimer: ReturnType<typeof setTimeout> | undefined;
+  idleTimer: Timer | undefined;
 }
 
 /** Serves an application. Its connections have their own bound, so they cannot crowd out nodes. */
@@ -60,8 +61,11 @@ export class WebApplication {
         socket.end();
         return;
       }
-      connection.idleTimer = setTimeout(() => socket.destroy(), this.#application.idleTimeoutMs);
-      connection.idleTimer.unref(); // the socket decides whether the process stays alive
+      // The socket alone decides whether the process stays alive.
+      connection.idleTimer = backgroundClock.setTimer(
+        () => socket.destroy(),
+        this.#application.idleTimeoutMs,
+      );
     });
     void exchange(this.#application, incoming, outgoing, connection.remoteAddress);
   }
@@ -103,7 +107,7 @@ export class WebApplication {
   #begin({ socket }: IncomingMessage): OpenConnection {
     const connection = this.#connections.get(socket) ??
       this.#add(socket, `${socket.remoteAddress}:${socket.remotePort}`);
-    clearTimeout(connection.idleTimer);
+    connection.idleTimer?.cancel();
     connection.requests++;
     return connection;
   }
@@ -115,7 +119,7 @@ export class WebApplication {
     socket.setMaxListeners(0); // each pipelined request listens
     socket.once("close", () => {
       remove();
-      clearTimeout(connection.idleTimer);
+      connection.idleTimer?.cancel();
       this.#connections.delete(socket);
     });
     return connection;
