@@ -52,7 +52,8 @@ export function questionIn(args: readonly unknown[] | undefined): string | undef
   if (!Array.isArray(uiMessages)) return undefined;
   const parts = uiMessages.findLast((message) => message?.role === "user")?.parts;
   if (!Array.isArray(parts)) return undefined;
-  return parts.filter((part) => part?.type === "text").map(({ text }) => text).join("\n");
+  const texts = parts.filter((part) => part?.type === "text" && typeof part.text === "string");
+  return texts.map(({ text }) => text).join("\n");
 }
 
 function joinDeltas(parts: readonly AnswerPart[]): AnswerPart[] {

@@ -8,6 +8,8 @@ import { bytes } from "./number_formats.ts";
 
 /** Shared objects are small on the wire, but JSON repeats them each time. */
 const MAX_OBJECTS = 5_000_000;
+/** No `maxDepth` bounds the JSON that a model has written. */
+const MAX_DEPTH = 1_000;
 
 /** An error in the form that the gateway uses too. */
 export interface PlainError {
@@ -36,6 +38,7 @@ export function plainValue(
     const isBytes = ArrayBuffer.isView(value) || value instanceof ArrayBuffer;
     if (isBytes) return describeBytes?.(value) ?? JSON.parse(toJson(value));
     if (ancestors.has(value)) return "[cycle]";
+    if (ancestors.size > MAX_DEPTH) return "[too deep]";
     objects++;
     if (objects > MAX_OBJECTS) throw tooLarge();
     ancestors.add(value);

@@ -38,6 +38,12 @@ export function passagesOfSteps({ steps }: InspectedRun): Passage[][] {
   return steps.map((step) => shownAtWaits.has(step.step) ? [] : present(passagesOf(step)));
 }
 
+/** What a wait asks to approve, if that was read. A forced retry may have replaced the request. */
+export function requestOf({ name, request }: InspectedStep): Record<string, unknown> | undefined {
+  const stored = Object(request?.value);
+  return name === `approval:${stored.approvalId}` ? stored : undefined;
+}
+
 function passagesOf(step: InspectedStep): Passage[] {
   const { kind, input, value, stack, unread, request } = step;
   if (request !== undefined) return approvalPassages(step, request);
@@ -57,7 +63,7 @@ function passagesOf(step: InspectedStep): Passage[] {
 }
 
 function approvalPassages(wait: InspectedStep, request: InspectedStep): Passage[] {
-  const { input, reason } = Object(request.value);
+  const { input, reason } = requestOf(wait) ?? {};
   const kind = wait.state === "waiting" ? "request" : "data";
   return [
     { ...data("Input", input, request.unread?.value), kind },

@@ -10,10 +10,10 @@ import type { ActorSystem } from "../system/actor_system.ts";
 import { sumOfTokens, type Tokens } from "../workflow/journal/tokens.ts";
 import type { Outline, OutlinedStep } from "../workflow/run/inspection.ts";
 import { workflow } from "../workflow/workflow.ts";
-import type { RunAddress } from "../workflow/workflow_types.ts";
+import type { RunAddress, RunStatus } from "../workflow/workflow_types.ts";
 import { counted, sum } from "./number_formats.ts";
 import { readOutline } from "./run_values.ts";
-import type { Span, Stateful } from "./workflow_queries.ts";
+import { isOpenWait, type Span, type Stateful } from "./workflow_queries.ts";
 
 /** The children that are read of one run, and how many with its unfinished ones. */
 const MAX_CHILDREN = 20;
@@ -22,6 +22,7 @@ const MAX_UNFINISHED = 100;
 const MAX_RUNS = 200;
 /** How long one of them may take. The tree then shows what its parent knows. */
 const READ_MS = 2_000;
+const MAX_BLOCKED = 10;
 
 /** A run in a tree. */
 export interface Branch extends RunAddress, Span, Stateful {
@@ -93,6 +94,16 @@ export function branchAt({ branches }: RunTree, step: string | undefined): Branc
   return branches.find((branch) => branch.step === step);
 }
 
+/** The first open waits, and children with a paused run, that are not among the steps of a status. */
+export function blockedElsewhere(status: RunStatus, tree: RunTree): OutlinedStep[] {
+  const hasPause = ({ paused, below }: Branch): boolean =>
+    !!paused || below.branches.some(hasPause);
+  const paused = new Set(tree.branches.filter(hasPause).map(({ step }) => step));
+  const shown = new Set(status.steps.map(({ step }) => step));
+  const blocked = tree.steps.filter((one) => paused.has(one.step) || isOpenWait(status, one));
+  return blocked.filter(({ step }) => !shown.has(step)).slice(0, MAX_BLOCKED);
+}
+
 /** The deepest child whose failure has ended the root of a tree; `undefined` if none has. */
 export function causeIn(tree: RunTree, failedStep: string | undefined): Branch | undefined {
   const child = branchAt(tree, failedStep);
@@ -137,7 +148,8 @@ function chosen(
   const failed = children.filter(({ state }) => state === "failed");
   const open = children.filter(isUnfinished);
   const limit = Math.min(left, MAX_UNFINISHED, MAX_CHILDREN + open.length);
-  const first = [...new Set([...failed, ...open, ...children])].slice(0, Math.max(0, limit));
+  const ranked = new Set([...failed.slice(0, MAX_CHILDREN), ...open, ...children]);
+  const first = [...ranked].slice(0, Math.max(0, limit));
   return new Set([...first, ...children.filter(({ step }) => step === failedStep)]);
 }
 

@@ -2,11 +2,13 @@ import assert from "node:assert/strict";
 import { generateText, tool } from "ai";
 import { z } from "zod";
 import { durable } from "../../lib/ai/mod.ts";
+import { pageApp } from "../../lib/dashboard/dashboard.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { finish, type Line, scripted } from "../ai/script.ts";
 import { inThisProcess } from "../cli/running_command.ts";
 import { eventually, test } from "../harness.ts";
+import { declareOrders } from "../workflow/paused_orders.ts";
 import { declareSupport } from "./support_agent.ts";
 import { viewerOf } from "./viewer.ts";
 
@@ -224,4 +226,82 @@ test("a model's step of 0.3.0 shows its model, text and tokens, and why it was c
   const text = await viewer.text(RUN);
   assert.match(text, /model large done .* Text Bees Finish reason "length" Tokens: 7 in, 1 out/);
   assert.match(text, /Result {"calls":\[\],"parts":\[null\]}/);
+});
+
+test("a run that is done counts the tokens of the children that its end has cancelled", async () => {
+  await using cluster = await TestCluster.start(2);
+  const Leaf = declare(cluster, "leaf", async (run, afterMs: number) => {
+    await spend(run, afterMs);
+    await run.sleep("think", { afterMs });
+    return "x".repeat(300_000);
+  });
+  const viewer = await viewRun(
+    cluster,
+    (run) => Promise.race([1_000, 8_000].map((ms) => run.child("ask", Leaf, { args: [ms] }))),
+  );
+  assert.match(await viewer.text(RUN), /Result Show all 300 kB Tokens 9000 in, 2 out Most/);
+});
+
+test("failed children do not keep an open one from being counted", async () => {
+  await using cluster = await TestCluster.start(2);
+  const Broken = declare(cluster, "broken", () => assert.fail());
+  const Leaf = declare(cluster, "leaf", (run) => spend(run, 7).then(() => run.waitFor("go")));
+  const viewer = await viewRun(cluster, async (run) => {
+    await Promise.allSettled(Array.from({ length: 21 }, () => run.child("try", Broken)));
+    await run.child("ask", Leaf);
+  });
+  assert.match(await viewer.text(RUN), /Tokens 7 in, 1 out try#1/);
+});
+
+test("a question that is no text, or a deeply nested call, does not break the view", async () => {
+  await using cluster = await TestCluster.start(2);
+  const uiMessages = [{ role: "user", parts: [{ type: "text", text: { toString: 1 } }] }];
+  const input = "[".repeat(20_000) + "]".repeat(20_000);
+  const call = { type: "tool-call", toolCallId: "1", toolName: "nest", input } as const;
+  const { model } = scripted(() => [call]);
+  const viewer = await viewRun(cluster, async (run) => {
+    await generateText({ ...durable(run, { model, emit: false }), prompt: "?" });
+  }, { uiMessages });
+  assert.match(await viewer.text(RUN), /Arguments .* Calls nest \[\[/);
+});
+
+test("an approval never shows the input of a request that has replaced its own", async () => {
+  await using cluster = await TestCluster.start(2);
+  const send = tool({ inputSchema: z.any(), needsApproval: true, execute: () => "sent" });
+  let to = "ann";
+  const run = declare(cluster, "main", async (run) => {
+    try {
+      await run.step("pay", () => assert.equal(to, "bob"), { attempts: 1 });
+    } finally {
+      await answer(run, [["send", { to }]], { send });
+    }
+  }).at("r");
+  const viewer = viewerOf(cluster);
+  await cluster.run(run.start());
+  await cluster.advance(10_000);
+  await viewer.press(RUN, "Approve");
+  await assert.rejects(cluster.run(run.result()));
+  to = "bob";
+  await cluster.run(run.retry({ force: true }));
+  await cluster.advance(10_000);
+  const text = await viewer.text(RUN);
+  assert.doesNotMatch(text, /bob"} Answer true/);
+  assert.match(text, /Answer true .* "to": "bob" } waits for an approval Approve/);
+});
+
+test("open waits and paused children are named although their rows are not shown", async () => {
+  await using system = await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
+  const orders = declareOrders(system);
+  const main = pul.workflow("main", async (run) => {
+    await Promise.all([run.waitFor("go"), run.child("part", orders.runs), run.waitFor("stop")]);
+  }, { system, backend: "memory" });
+  await main.at("r").start();
+  const child = ["r", "part#1"];
+  await eventually(async () => (await orders.runs.at(child).status()).state === "waiting");
+  await orders.pause(child);
+  const report = inThisProcess({ PULSING_SEEDS: system.addr! })("workflow main r --text --limit 1");
+  await report.code;
+  assert.match(report.stdout, /^Waiting or paused.*: go, part$/m);
+  const page = await pageApp({ system }, { isToken: () => true }).request(`/?known&${RUN}&after=2`);
+  assert.match((await page.json()).html, /other pages:.*after=0">go<.*after=1">part</);
 });

@@ -4,7 +4,7 @@ import { bytes, count, counted } from "../../survey/number_formats.ts";
 import { preview, shortened, wholeText } from "../../survey/plain_value.ts";
 import { type Passage, passagesOfRun, passagesOfSteps } from "../../survey/run_passages.ts";
 import { spentBy, tokensText, topSpenders, totalText } from "../../survey/run_tokens.ts";
-import { branchAt, type RunTree } from "../../survey/run_tree.ts";
+import { blockedElsewhere, branchAt, type RunTree } from "../../survey/run_tree.ts";
 import type { InspectedRun, InspectedStep } from "../../survey/run_values.ts";
 import {
   failuresOf,
@@ -41,7 +41,9 @@ export interface ReportOptions {
 export function runReport(status: InspectedRun, options: ReportOptions): Line[] {
   const { paused, steps, stepCount, error, endedAt } = status;
   const { tree, now } = options;
-  const remarks = [pendingCancelOf(status, now), untakenIn(status)];
+  const blocked = blockedElsewhere(status, tree).map(stepLabel).join(", ");
+  const earlier = blocked && `Waiting or paused, shown with a higher --limit: ${blocked}`;
+  const remarks = [pendingCancelOf(status, now), untakenIn(status), earlier];
   const shown = steps.length < stepCount ? `, the last ${steps.length} are shown` : "";
   const taken = timeTaken(status, now);
   const time = endedAt === undefined ? `, started ${taken} ago` : ` after ${taken}`;

@@ -1,5 +1,6 @@
 /** The buttons of a run, and those that answer its waits. */
 
+import { requestOf } from "../../survey/run_passages.ts";
 import type { InspectedStep } from "../../survey/run_values.ts";
 import { isOpenWait } from "../../survey/workflow_queries.ts";
 import type { RunStatus } from "../../workflow/workflow_types.ts";
@@ -34,10 +35,11 @@ export function cancelButtons({ place }: Scene, { cancelledAt, endedAt }: RunSta
 /** What answers an open wait. An approval has its buttons only where its whole input is shown. */
 export function stepAction(scene: Scene, status: RunStatus, step: InspectedStep): Part {
   const { place, canSteer } = scene;
-  if (!canSteer || !isOpenWait(status, step) || step.request?.unread?.value) return false;
+  if (!canSteer || !isOpenWait(status, step)) return false;
   const command = { kind: "send", workflow: place.name, id: place.key, event: step.name } as const;
   const id = `send ${place.name} ${place.key} ${step.step}`;
   if (step.request === undefined) return eventForm(id, command);
+  if (requestOf(step) === undefined) return false;
   return markup`<div class="send" id="${id}">
     ${button("Approve", { ...command, value: true })}${button("Deny", { ...command, value: false })}
   </div>`;

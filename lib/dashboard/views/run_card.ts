@@ -4,12 +4,13 @@ import { parseKey } from "../../survey/entity_queries.ts";
 import { count } from "../../survey/number_formats.ts";
 import { passagesOfRun, passagesOfSteps } from "../../survey/run_passages.ts";
 import { spentBy, topSpenders, totalText } from "../../survey/run_tokens.ts";
-import { isChild, readTree, type RunTree } from "../../survey/run_tree.ts";
+import { blockedElsewhere, isChild, readTree, type RunTree } from "../../survey/run_tree.ts";
 import { inspectRun, type Outline, readOutline } from "../../survey/run_values.ts";
 import {
   findWorkflow,
   pauseText,
   pendingCancelOf,
+  stepLabel,
   timeTaken,
   untakenIn,
 } from "../../survey/workflow_queries.ts";
@@ -65,6 +66,9 @@ async function overview(scene: Scene, run: WorkflowRun, outline: Outline): Promi
   const status = await inspectRun(run, { outline: { ...outline, steps: tree.steps }, steps });
   const now = hostOf(system).clock.wallTime();
   const own = foldedPassages(passagesOfRun(status), placeOfStep(place, OWN_VALUES));
+  const blocked = blockedElsewhere(status, tree).map((one) =>
+    link({ ...place, after: String(tree.steps.indexOf(one)) }, stepLabel(one))
+  );
   const pages = stepCount > PAGE_STEPS && pageLinks(place, from, stepCount);
   return [
     markup`<div>${[
@@ -73,6 +77,7 @@ async function overview(scene: Scene, run: WorkflowRun, outline: Outline): Promi
       relatives(status, tree),
     ]}</div>`,
     markup`<div class="passages">${own}${tokenLines(place, tree)}</div>`,
+    note(blocked.length > 0 && ["Waiting or paused on other pages:", blocked]),
     pages,
     stepCount > 0 ? timeline(status, { scene, tree, now }) : empty("No step has begun."),
     pages,
@@ -90,10 +95,9 @@ async function wholeStep(scene: Scene, run: WorkflowRun, outline: Outline): Prom
   const steps = outline.steps.filter(({ step }) => step === place.step);
   if (steps.length === 0) return empty("The run has no such step.");
   const status = await inspectRun(run, { outline, steps, whole: ["steps"] });
-  return [
-    wholePassages(passagesOfSteps(status).flat(), place),
-    status.steps.map((step) => note(stepAction(scene, status, step))),
-  ];
+  const passages = wholePassages(passagesOfSteps(status).flat(), place);
+  const actions = status.steps.map((step) => stepAction(scene, status, step));
+  return markup`${passages}<div class="passages">${actions}</div>`;
 }
 
 function tokenLines(place: Place, tree: RunTree): Part {

@@ -37,6 +37,19 @@ for (const [kind, options] of Object.entries(CLUSTERS)) {
   });
 }
 
+for (const release of isLong ? ["0.2.0", "0.3.0"] as const : ["0.3.0"] as const) {
+  test(`pulsing workflow shows a run on a host of ${release}, which has no outline`, async () => {
+    await using folder = await temporaryFolder();
+    const program = new URL("./bulk_host.ts", import.meta.url);
+    await using old = await startNode<typeof start>(release, program, folder.path);
+    await old.host.fail("a");
+    const pulsing = inThisProcess({ PULSING_SEEDS: old.addr });
+    const [{ error, steps }] = await pulsing("workflow w a").values();
+    assert.equal(error, "broken");
+    assert.equal(steps[0].value, release === "0.2.0" ? undefined : "broken");
+  });
+}
+
 test("bulk commands keep to their filters on a host of 0.3.0, which knows only some", async () => {
   await using folder = await temporaryFolder();
   const program = new URL("./bulk_host.ts", import.meta.url);
