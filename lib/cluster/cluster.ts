@@ -17,7 +17,6 @@
  * @module
  */
 
-import type { ActorCell } from "../actor/cell/actor_cell.ts";
 import type { Metadata } from "../actor/metadata.ts";
 import type { NodeBasics } from "../actor/cell/cell_node.ts";
 import type { ActorPath, NodeId } from "../address.ts";
@@ -43,7 +42,7 @@ import { Joining } from "./joining/joining.ts";
 import { isReachable, MAX_INCARNATION, memberOf, type MemberRecord } from "./membership/member.ts";
 import { judgePeer } from "./membership/peer_admission.ts";
 import { membersAt } from "./membership/shared_addresses.ts";
-import { NameLookup } from "./name_lookup.ts";
+import { type NamedCell, NameLookup } from "./name_lookup.ts";
 import type { ClusterSettings } from "./settings.ts";
 import type { ClusterView } from "./views/cluster_view.ts";
 import { FollowerView } from "./views/follower_view.ts";
@@ -235,7 +234,7 @@ export class Cluster {
   }
 
   /** Adds a named actor of this node. */
-  register(cell: ActorCell, metadata: Metadata): void {
+  register(cell: NamedCell, metadata: Metadata): void {
     if (cell.path === undefined) return;
     const { path, actorId, className } = cell;
     const registration = {
@@ -248,7 +247,7 @@ export class Cluster {
   }
 
   /** Marks a named actor of this node as stopped. */
-  unregister(cell: ActorCell): void {
+  unregister(cell: NamedCell): void {
     const { path, actorId } = cell;
     if (path !== undefined) this.#driver.handle((view) => view.unregister(path, actorId));
   }

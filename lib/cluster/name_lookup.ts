@@ -7,6 +7,7 @@ import type { RemoteActor } from "../link/calls/remote_target.ts";
 import type { ChangeNotifier } from "./change_notifier.ts";
 import type { RegistryEntry } from "./gossip/owned_names.ts";
 import { Policies } from "./policies/policies.ts";
+import { isRestartMark, restartMarkOf } from "./restart_mark.ts";
 import type { ClusterView } from "./views/cluster_view.ts";
 
 /** What is read of a view. */
@@ -29,6 +30,9 @@ export interface NamedInstance {
   readonly className?: string;
   readonly metadata: Readonly<Record<string, string>>;
 }
+
+/** What the registry needs to know of an actor of this node. */
+export type NamedCell = Pick<RemoteActor, "path" | "actorId" | "nodeId" | "className">;
 
 /** A name with its instances. */
 export interface NamedActors {
@@ -102,6 +106,18 @@ export class NameLookup {
     return view.instances(path).map((entry) => located(entry, view));
   }
 
+  /** Whether a named actor is restarting, as far as this node has heard. */
+  isRestarting(actorId: ActorId): boolean {
+    return this.#options.view().instances(restartMarkOf(actorId)).length > 0;
+  }
+
+  /** Leaves out the actors that are restarting, unless all of them are. */
+  preferRunning<A extends { readonly actorId: ActorId }>(actors: readonly A[]): readonly A[] {
+    if (actors.length < 2) return actors;
+    const running = actors.filter(({ actorId }) => !this.isRestarting(actorId));
+    return running.length > 0 ? running : actors;
+  }
+
   /** Finds a named actor of another node or thread by its id. */
   withId(actorId: ActorId): RemoteActor | undefined {
     const view = this.#options.view();
@@ -119,7 +135,7 @@ export class NameLookup {
     const view = this.#options.view();
     const instances = view.instances(path)
       .filter((entry) => nodeId === undefined || entry.nodeId === nodeId);
-    const chosen = this.#policies.choose(path, instances);
+    const chosen = this.#policies.choose(path, this.preferRunning(instances));
     return chosen === undefined ? undefined : located(chosen, view);
   }
 }
@@ -129,6 +145,7 @@ const NO_METADATA: Metadata = Object.freeze({});
 function namesIn(view: KnownNames): readonly NamedActors[] {
   const byPath = new Map<ActorPath, NamedInstance[]>();
   for (const { path, nodeId, actorId, className, metadata = {} } of view.entries()) {
+    if (isRestartMark(path)) continue;
     const instances = byPath.get(path) ?? [];
     instances.push({ nodeId, actorId, metadata, ...(className !== undefined && { className }) });
     byPath.set(path, instances);

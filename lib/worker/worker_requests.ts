@@ -86,6 +86,8 @@ export interface NodeRequests {
   kill(name: string): void;
   /** Says that an actor restarts within its worker. */
   restarted(actorId: ActorId): void;
+  /** Says that such an actor runs again. */
+  recovered(actorId: ActorId): void;
   /** Writes to the log of the node. */
   log(entry: LogEntry): void;
   /** Hands over the measurements of finished calls. */

@@ -95,7 +95,9 @@ export class ActorRestarts {
         failure = asActorError(thrown, cell.label);
         continue;
       }
-      if (cell.state === "restarting") cell.run();
+      if (cell.state !== "restarting") return;
+      cell.run();
+      cell.node.onRecovery?.(cell);
       return;
     }
   }

@@ -77,6 +77,8 @@ export interface CellNode {
   readonly clone?: Clone;
   /** Called when an actor begins a restart. */
   readonly onRestart?: ((cell: ActorCell) => void) | undefined;
+  /** Called when the new object of a restart has started. */
+  readonly onRecovery?: ((cell: ActorCell) => void) | undefined;
   /** Removes an actor that has ended, which frees its name. */
   release(cell: ActorCell): void;
   /** Remembers how an actor ended, for watchers that come later. */

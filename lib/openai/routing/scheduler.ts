@@ -97,6 +97,7 @@ export class Scheduler {
     const now = clock.now();
     const candidates = this.instancesFor(request).map((instance) => ({
       instance,
+      actorId: instance.ref.actorId,
       hasRoom: hasRoom(instance, model),
       fill: instance.fill,
       isLastResort: instance.server.isSetAside(now) || !cluster.isAlive(instance.ref.nodeId),
@@ -104,7 +105,8 @@ export class Scheduler {
       lastTurn: instance.server.lastTurn,
     }));
     if (candidates.length === 0) return undefined;
-    return availableOf(candidates, { canWait: model.limits.queueTimeoutMs > 0 });
+    const preferred = cluster.names.preferRunning(candidates);
+    return availableOf(preferred, { canWait: model.limits.queueTimeoutMs > 0 });
   }
 
   #occupy(options: readonly Option[], request: SlotRequest): ServerSlot {

@@ -1,13 +1,12 @@
 /** The cluster view of a system without an address: only the node itself and its own names. */
 
-import type { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { CellNode } from "../../actor/cell/cell_node.ts";
 import type { Metadata } from "../../actor/metadata.ts";
 import type { ActorPath, NodeId } from "../../address.ts";
 import { type ChangeListener, ChangeNotifier } from "../../cluster/change_notifier.ts";
 import type { RegistryEntry } from "../../cluster/gossip/owned_names.ts";
 import { memberOf, type MemberRecord } from "../../cluster/membership/member.ts";
-import { NameLookup } from "../../cluster/name_lookup.ts";
+import { type NamedCell, NameLookup } from "../../cluster/name_lookup.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import { firstRecord, type NodeRecord } from "../../link/handshake/node_record.ts";
 import type { Link } from "../../link/link.ts";
@@ -96,7 +95,7 @@ export class LoneCluster implements NodeCluster {
     return this.instances(path);
   }
 
-  register({ path, actorId, nodeId, className }: ActorCell, metadata: Metadata): void {
+  register({ path, actorId, nodeId, className }: NamedCell, metadata: Metadata): void {
     if (path === undefined) return;
     this.#entries.set(path, {
       path,
@@ -110,7 +109,7 @@ export class LoneCluster implements NodeCluster {
     this.changedLocally(path);
   }
 
-  unregister({ path, actorId }: ActorCell): void {
+  unregister({ path, actorId }: NamedCell): void {
     if (path === undefined || this.#entries.get(path)?.actorId !== actorId) return;
     this.#entries.delete(path);
     this.changedLocally(path);

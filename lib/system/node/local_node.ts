@@ -113,6 +113,7 @@ export class LocalNode implements CellNode {
   interceptors: Interceptors | undefined = undefined;
   observer: CallObserver | undefined = undefined;
   onRestart: CellNode["onRestart"] = undefined;
+  onRecovery: CellNode["onRecovery"] = undefined;
   readonly #options: LocalNodeOptions;
   readonly #actors: ActorTable;
   #stopTime: StopTime;
@@ -205,6 +206,12 @@ export class LocalNode implements CellNode {
   privateCellAt(path: ActorPath): ActorCell | undefined {
     const cell = this.#actors.privateAt(path);
     return cell !== undefined && isServed(cell) ? cell : undefined;
+  }
+
+  /** Whether an actor holds a name that is for other nodes too. */
+  isPublic(cell: ActorCell): boolean {
+    const hasName = cell.path !== undefined && this.#actors.at(cell.path) === cell;
+    return hasName && !this.#actors.isPrivate(cell);
   }
 
   /** Adds an interceptor; disposing the result removes it. */

@@ -63,9 +63,11 @@ export class Resolver implements Resolving {
     );
   }
 
-  /** The actors of a name on reachable nodes, in the form from which a policy chooses. */
-  choices(path: ActorPath, steps: ResolveSteps): readonly Choice[] {
-    return this.candidates(path, steps).map(({ actorId, nodeId, path, address, className }) => {
+  /** The actors of a name from which a policy chooses. One that is restarting is a last resort. */
+  choices(path: ActorPath, steps: ResolveSteps, tried?: ReadonlySet<ActorId>): readonly Choice[] {
+    const untried = this.candidates(path, steps).filter(({ actorId }) => !tried?.has(actorId));
+    const preferred = this.#cluster.names.preferRunning(untried);
+    return preferred.map(({ actorId, nodeId, path, address, className }) => {
       return {
         actorId,
         nodeId,

@@ -70,6 +70,7 @@ export class ParentNode implements OtherThreads {
     this.#openParts = parts;
     parts.node.address = this.#settings.address;
     parts.node.onRestart = ({ actorId }) => this.#tell("restarted", [actorId]);
+    parts.node.onRecovery = ({ actorId }) => this.#tell("recovered", [actorId]);
     parts.node.dispatcher.onTurn = (one) =>
       one instanceof ActorCell
         ? this.#current.set(one.actorId)

@@ -46,6 +46,7 @@ export class WorkerRequestHandler {
       stop: (name) => system.stop(name),
       kill: (name) => system.kill(name),
       restarted: (actorId) => this.#restarted(actorId),
+      recovered: (actorId) => workers.unmarkRestart(actorId),
       log: (entry) =>
         writeEntry(logger, { ...entry, fields: { ...entry.fields, worker: worker.id } }),
       measured: (batch: readonly Measurement[]) => batch.forEach((one) => workers.record?.(one)),
@@ -94,7 +95,9 @@ export class WorkerRequestHandler {
     const { node } = this.#parts;
     const cell = node.cellWithId(actorId);
     node.counters.restarts++;
-    if (cell !== undefined) cell.lifecycle.restartsInWorker++;
+    if (cell === undefined) return;
+    cell.lifecycle.restartsInWorker++;
+    this.#workers.markRestart(cell);
   }
 
   async #spawnInWorker(

@@ -12,6 +12,8 @@ import { StoppedTarget } from "../../actor/cell/stopped_target.ts";
 import { type ActorId, isId, type NodeId } from "../../address.ts";
 import { endsWithin, systemClock, type Timer } from "../../world/clock.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
+import type { NamedCell } from "../../cluster/name_lookup.ts";
+import { restartMarkOf } from "../../cluster/restart_mark.ts";
 import type { Link } from "../../link/link.ts";
 import type { Addressee } from "../../link/link_host.ts";
 import {
@@ -58,6 +60,8 @@ export class Workers implements OtherThreads {
   }
 
   open(parts: ThreadParts): void {
+    parts.node.onRestart = (cell) => this.markRestart(cell);
+    parts.node.onRecovery = ({ actorId }) => this.unmarkRestart(actorId);
     this.#openParts = parts;
   }
 
@@ -68,12 +72,34 @@ export class Workers implements OtherThreads {
 
   onUnused(): void {}
 
-  onNamed(cell: ActorCell, metadata: Metadata): void {
+  onNamed(cell: NamedCell, metadata: Metadata): void {
     this.#parts.cluster.register(cell, metadata);
     this.#nodePool?.feed.changed(cell.path);
   }
 
   onReleased(cell: ActorCell): void {
+    this.#unregister(cell);
+    if (cell.totalRestarts > 0) this.unmarkRestart(cell.actorId);
+  }
+
+  /** Tells all threads and nodes that an actor is restarting, if they can find it by name. */
+  markRestart(cell: ActorCell): void {
+    const { node, cluster } = this.#parts;
+    if (!node.isPublic(cell) || cluster.names.isRestarting(cell.actorId)) return;
+    this.onNamed(this.#markOf(cell.actorId), {});
+  }
+
+  /** Tells them that the restart is over. */
+  unmarkRestart(actorId: ActorId): void {
+    if (this.#parts.cluster.names.isRestarting(actorId)) this.#unregister(this.#markOf(actorId));
+  }
+
+  #markOf(actorId: ActorId): NamedCell {
+    const { nodeId } = this.#parts.node;
+    return { path: restartMarkOf(actorId), actorId: nodeId, nodeId, className: undefined };
+  }
+
+  #unregister(cell: NamedCell): void {
     this.#parts.cluster.unregister(cell);
     this.#nodePool?.feed.changed(cell.path);
   }

@@ -2,7 +2,9 @@
 
 import assert from "node:assert/strict";
 import OpenAI from "openai";
+import { hostOf } from "../../../lib/system/services/service_host.ts";
 import { eventually, runtime } from "../../harness.ts";
+import { Gate, Replica } from "../../system/replica.ts";
 import { isLong } from "../../tools/test_length.ts";
 import { startNode } from "./node_process.ts";
 import { test } from "./release.ts";
@@ -23,6 +25,28 @@ for (const release of ["0.2.0", "0.3.0"] as const) {
     });
   }
 }
+
+test("a restart on a node of today is avoided by today's router, and awaited by that of 0.3.0", async () => {
+  await using old = await startNode<typeof start>("0.3.0", PROGRAM, []);
+  await using system = (await start([old.addr])).system;
+  const embedAt = async (addr: string | undefined) => {
+    const client = new OpenAI({ baseURL: `http://${addr}/v1`, apiKey: "unused", maxRetries: 0 });
+    return (await client.embeddings.create({ model: "parrot", input: "a" })).data[0]?.embedding;
+  };
+  const name = "services/parrot";
+  const gate = await system.spawnClass(Gate);
+  const replica = await system.spawnClass(Replica, { name, args: [7, gate] });
+  await eventually(() => embedAt(old.addr));
+  await gate.close();
+  await assert.rejects(replica.fail());
+  const waiting = embedAt(old.addr);
+  await eventually(() => hostOf(system).node.cellAt(name)?.mailboxLength === 1);
+  await old.host.serve();
+  await eventually(async () => (await system.resolving().list(name)).length === 2);
+  for (let n = 0; n < 4; n++) assert.deepEqual(await embedAt(system.addr), [1, 0.5]);
+  await gate.open();
+  assert.deepEqual(await waiting, [7]);
+});
 
 async function useModel(client: OpenAI): Promise<void> {
   const model = "parrot";
