@@ -215,8 +215,10 @@ export type { BatchOptions, ClassOptions, Concurrency } from "./lib/actor/classe
 export type { ClassSpawnOptions, SpawnArguments, SpawnOptions } from "./lib/actor/spawn_options.ts";
 export type { RestartPolicy, SupervisionOptions } from "./lib/actor/supervision.ts";
 export type { MailboxOverflow } from "./lib/actor/mailbox.ts";
-export type { ResolveOptions } from "./lib/system/resolving/resolve_arguments.ts";
-export type { TypedResolveOptions } from "./lib/system/global.ts";
+export type {
+  ResolveOptions,
+  TypedResolveOptions,
+} from "./lib/system/resolving/resolve_arguments.ts";
 export { mount, refer, unmount } from "./lib/system/global.ts";
 export type { MountOptions } from "./lib/system/mounted_actors.ts";
 

@@ -10,9 +10,8 @@ import {
   type ActorProxy,
   type AnyProxy,
   anyProxy,
-  typedProxy,
+  proxyOfClass,
 } from "./classes/proxy.ts";
-import { methodsOf } from "./classes/methods.ts";
 
 /**
  * What can be done with an actor, wherever it runs.
@@ -182,8 +181,15 @@ export class ActorRef {
    *
    * @param cls The class of the actor.
    */
-  asType<C extends ActorClass>(cls: C): ActorProxy<InstanceType<C>> {
-    return typedProxy(this, cls, methodsOf(cls));
+  asType<C extends ActorClass>(cls: C): ActorProxy<InstanceType<C>>;
+  /**
+   * Returns a proxy with the methods of a Python class.
+   *
+   * @param cls What `python` has returned.
+   */
+  asType<P>(cls: { resolve(name: string): Promise<P> }): P;
+  asType(cls: object): unknown {
+    return proxyOfClass(this, cls);
   }
 
   /**

@@ -149,6 +149,7 @@ function checkFlag(name: string, value: string | undefined, flags: Flags): void 
   if (flag.value !== undefined && isMissing) throw misused(name, `expected <${flag.value}>`);
 }
 
-function misused(name: string, why: string): CommandError {
+/** The error for a flag that cannot be used as it was given. */
+export function misused(name: string, why: string): CommandError {
   return new CommandError("usage", `Cannot use ${name.length > 1 ? "--" : "-"}${name}: ${why}`);
 }

@@ -1,9 +1,10 @@
 /** Which actors `run` spawns of the classes that its modules export. */
 
-import type { ActorClass } from "../actor/classes/proxy.ts";
+import { type ActorClass, DECLARATION } from "../actor/classes/proxy.ts";
 import { definitionNamed, definitionOf } from "../actor/classes/remote_class.ts";
 import { SYSTEM_NAMESPACE } from "../address.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
+import type { PythonDeclaration } from "../system/python_class.ts";
 import { parseValue } from "./arguments.ts";
 import { CommandError } from "./exit_codes.ts";
 
@@ -14,6 +15,9 @@ export interface Spawn {
   readonly exported: string;
   readonly args: unknown[];
 }
+
+/** A class of `remote`, or one of `python`. */
+type HostedClass = ActorClass | PythonDeclaration;
 
 /** Reads `name=Class` or `name=Class[arguments]`. */
 export function parseSpawn(text: string): Spawn {
@@ -30,12 +34,14 @@ export function parseSpawn(text: string): Spawn {
  * Spawns the wanted actors, one after another.
  *
  * @param wanted By default one of each class that needs no arguments and has no named actor here.
+ * @param spawnPython Starts the actors of a Python class.
  */
 export async function spawnExports(
   system: ActorSystem,
   exports: readonly (readonly [string, unknown])[],
   wanted: readonly Spawn[] | undefined,
   note: (text: string) => void,
+  spawnPython?: (spawn: Spawn, declaration: PythonDeclaration) => Promise<void>,
 ): Promise<void> {
   const classes = classesIn(exports);
   for (const { name, exported, args } of wanted ?? usualSpawns(system, classes, note)) {
@@ -47,8 +53,14 @@ export async function spawnExports(
         `Cannot spawn "${exported}": the exported classes are ${known}`,
       );
     }
-    await system.spawnClass(cls, { name, args });
+    if (typeof cls === "function") await system.spawnClass(cls, { name, args });
+    else await spawnPython?.({ name, exported, args }, cls);
   }
+}
+
+/** Says how to spawn a class that takes arguments. */
+export function needsArguments({ name, exported }: Spawn): string {
+  return `it takes arguments: use --spawn '${name}=${exported}[…]'`;
 }
 
 /** The public names of the user's actors on this node. */
@@ -66,26 +78,42 @@ function hosted(system: ActorSystem): readonly { path: string; className?: strin
 
 function* usualSpawns(
   system: ActorSystem,
-  classes: ReadonlyMap<string, ActorClass>,
+  classes: ReadonlyMap<string, HostedClass>,
   note: (text: string) => void,
 ): Generator<Spawn> {
   for (const [exported, cls] of classes) {
+    if (typeof cls !== "function") continue;
     if (hosted(system).some(({ className }) => className === definitionOf(cls).name)) continue;
-    const name = exported.replace(/^[A-Z]+(?![a-z])|^[A-Z]/, (start) => start.toLowerCase());
-    if (cls.length === 0) {
-      yield { name, exported, args: [] };
-    } else {
-      const flag = `--spawn '${name}=${exported}[…]'`;
-      note(`${exported} is not spawned, since it takes arguments: use ${flag}.`);
-    }
+    const spawn = usualSpawn(exported);
+    if (cls.length === 0) yield spawn;
+    else note(`${exported} is not spawned, since ${needsArguments(spawn)}.`);
   }
+  // Python classes come last, because the actors above may have spawned them.
+  const running = hosted(system);
+  const seen = new Set<HostedClass>();
+  for (const [exported, cls] of classes) {
+    if (typeof cls === "function" || seen.has(cls)) continue;
+    seen.add(cls);
+    if (!running.some(({ className }) => className === nameOf(cls))) yield usualSpawn(exported);
+  }
+}
+
+function usualSpawn(exported: string): Spawn {
+  const name = exported.replace(/^[A-Z]+(?![a-z])|^[A-Z]/, (start) => start.toLowerCase());
+  return { name, exported, args: [] };
+}
+
+function nameOf({ className, options }: PythonDeclaration): string {
+  return options.name ?? className;
 }
 
 function classesIn(
   exports: readonly (readonly [string, unknown])[],
-): ReadonlyMap<string, ActorClass> {
-  const classes = new Map<string, ActorClass>();
+): ReadonlyMap<string, HostedClass> {
+  const classes = new Map<string, HostedClass>();
   for (const [key, value] of exports) {
+    const python = declarationOf(value);
+    if (python !== undefined) classes.set(key === "default" ? nameOf(python) : key, python);
     if (!isRemoteClass(value)) continue;
     const { name } = definitionOf(value);
     if (definitionNamed(name)?.cls !== value) {
@@ -102,4 +130,9 @@ function classesIn(
 function isRemoteClass(value: unknown): value is ActorClass {
   return typeof value === "function" && Object.hasOwn(value, "spawn") &&
     Object.hasOwn(value, "resolve");
+}
+
+/** What `python` was called with; `undefined` if the value is not one of its classes. */
+function declarationOf(value: unknown): PythonDeclaration | undefined {
+  return Object.getOwnPropertyDescriptor(Object(value), DECLARATION)?.value;
 }

@@ -4,14 +4,15 @@
  * @module
  */
 
-import { isLoopbackHost, parseHostPort } from "../address.ts";
+import { formatHostPort, isLoopbackHost, parseHostPort, withListenHost } from "../address.ts";
 import { looksLikeUrl } from "../wire/node_url.ts";
 import { ActorSystem } from "../system/actor_system.ts";
+import { withVariables } from "../system/options/environment_options.ts";
 import type { InitOptions } from "../system/options/init_options.ts";
 import { defaultTransport } from "../system/options/named_transports.ts";
 import { hostOf } from "../system/services/service_host.ts";
 import { sleep } from "../world/clock.ts";
-import type { Flags } from "./arguments.ts";
+import { type Flags, misused } from "./arguments.ts";
 import type { Invocation } from "./command.ts";
 
 const DEFAULT_DRAIN_MS = 60_000;
@@ -36,6 +37,32 @@ export function addressOptions(
 export function isLocal(address: string): boolean {
   const host = looksLikeUrl(address) ? new URL(address).hostname : parseHostPort(address).host;
   return isLoopbackHost(host === "[::1]" ? "::1" : host);
+}
+
+/** A free port that the seeds or the head can reach: on all interfaces unless they are local. */
+export function freeAddress({ seeds = [], headAddr }: InitOptions): string {
+  return seeds.concat(headAddr ?? []).every(isLocal) ? "127.0.0.1:0" : "0.0.0.0:0";
+}
+
+/**
+ * The options of one more node in the process of `first`. A node has a name only once, so each
+ * replica needs its own.
+ *
+ * @param offset What is added to fixed ports.
+ */
+export function siblingOptions(given: InitOptions, first: string, offset: number): InitOptions {
+  const { addr = first, advertise, ...options } = withVariables(given);
+  const shifted = (address: string) => {
+    if (looksLikeUrl(address)) throw misused("replicas", `"${address}" leads to only one node`);
+    const { host, port } = parseHostPort(withListenHost(address));
+    return formatHostPort({ host, port: port === 0 ? 0 : port + offset });
+  };
+  return {
+    ...options,
+    addr: shifted(addr),
+    ...advertise !== undefined && { advertise: shifted(advertise) },
+    ...options.headAddr === undefined && { seeds: [...options.seeds ?? [], first] },
+  };
 }
 
 /** Runs a node until Ctrl+C, and then lets its answers finish. */

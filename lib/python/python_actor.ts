@@ -35,22 +35,37 @@ const VARIABLES = check(
   (env) => env === undefined || isObject(env) && Object.values(env).every(isText),
 );
 
+/** What Python tells of a class before it makes an object. */
+export interface ClassFacts {
+  readonly needsArguments: boolean;
+  readonly hasPlainGenerator: boolean;
+}
+
+/** Says whether a class needs sequential calls, or throws to refuse it. */
+export type ClassReview = (facts: ClassFacts) => { readonly isSequential: boolean };
+
 /** What the objects of one actor have in common. */
 interface Actor {
   readonly system: ActorSystem;
   readonly declaration: PythonDeclaration;
   readonly options: PythonSpawnOptions<readonly unknown[]>;
+  readonly review: ClassReview | undefined;
   /** The latest process. */
   process: PythonProcess | undefined;
   /** Why the first start has failed, if no restart can help. */
-  spawnFailure: Error | undefined;
+  spawnFailure: unknown;
 }
 
-/** Implements `PythonClass.spawn`. */
+/**
+ * Implements `PythonClass.spawn`.
+ *
+ * @param review For the command line. With it, no restart follows a first start that has failed.
+ */
 export async function spawnPython(
   system: ActorSystem,
   declaration: PythonDeclaration,
   options: PythonSpawnOptions<readonly unknown[]>,
+  review?: ClassReview,
 ): Promise<ActorRef> {
   const { env, system: _, ...common } = options;
   checkOption("spawn", "env", env, VARIABLES);
@@ -65,6 +80,7 @@ export async function spawnPython(
     system,
     declaration,
     options,
+    review,
     process: undefined,
     spawnFailure: undefined,
   };
@@ -116,7 +132,8 @@ class Instance {
       this.#python.attach(await this.#makeObject(cell, child));
     } catch (error) {
       actor.process?.kill();
-      if (cell.state === "starting" && isPulsingError(error, "spawn-failed")) {
+      const isFinal = actor.review !== undefined || isPulsingError(error, "spawn-failed");
+      if (cell.state === "starting" && isFinal) {
         actor.spawnFailure = error;
         cell.kill(); // also with a restart policy
       }
@@ -135,12 +152,17 @@ class Instance {
       onDown: () => child.kill(), // one side has broken the protocol, or it has ended already
     });
     this.#link = link;
+    const ask = (method: string, ...args: unknown[]) =>
+      askProcess(link, method, ...args).catch(async (error) => {
+        throw link.isUp ? error : child.endedEarly(await this.#ended.promise);
+      });
+    if (this.#actor.review !== undefined) {
+      const facts = await ask("describe") as ClassFacts; // of `_Control.describe`
+      if (this.#actor.review(facts).isSequential) this.#python.isSequential = true;
+    }
     const args = withoutLastUndefined(options.args ?? []);
     const { isSequential } = this.#python;
-    const started = askProcess(link, "start", cell.label, args, { convert, isSequential });
-    const answer = await started.catch(async (error) => {
-      throw link.isUp ? error : child.endedEarly(await this.#ended.promise);
-    });
+    const answer = await ask("start", cell.label, args, { convert, isSequential });
     const forms = answer as PythonObject["forms"]; // of `_Control.start`
     const formsByName = new Map(Object.entries(forms));
     const mistake = mistakeInBatch(batch, (name) => formsByName.get(name));

@@ -32,7 +32,8 @@ export interface PythonObject {
  */
 export class PythonBody implements ActorBody {
   readonly hooks: ActorHooks;
-  readonly isSequential: boolean;
+  /** It changes only before the first message. */
+  isSequential: boolean;
   #object: PythonObject | undefined = undefined;
   /** Finds methods, and refuses other names, as for a class in TypeScript. */
   #names = new ClassBody({}, new Map(), false);

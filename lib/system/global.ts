@@ -4,7 +4,12 @@ import type { Receiver } from "../actor/actor_interfaces.ts";
 import type { ActorRef } from "../actor/actor_ref.ts";
 import { currentContext } from "../actor/context.ts";
 import { currentEnvelope } from "../actor/current_call.ts";
-import type { ActorClass, ActorProxy, AnyProxy } from "../actor/classes/proxy.ts";
+import {
+  type ActorClass,
+  type ActorProxy,
+  type AnyProxy,
+  proxyOfClass,
+} from "../actor/classes/proxy.ts";
 import type { ActorId } from "../address.ts";
 import { PulsingRuntimeError } from "../errors.ts";
 import { loadSimulatedModules } from "../world/late_module.ts";
@@ -23,20 +28,10 @@ import { defaultTransport } from "./options/named_transports.ts";
 import type { InitOptions } from "./options/init_options.ts";
 import { isSameOptions } from "./options/init_option_checks.ts";
 import type { SpawnOptions } from "../actor/spawn_options.ts";
-import type { ResolveOptions } from "./resolving/resolve_arguments.ts";
+import type { ResolveOptions, TypedResolveOptions } from "./resolving/resolve_arguments.ts";
 import { loadServices } from "./services/lazy_services.ts";
 import { hostOf } from "./services/service_host.ts";
 import { withVariables } from "./options/environment_options.ts";
-
-/**
- * Options of {@link resolve}.
- *
- * @category Names
- */
-export interface TypedResolveOptions<C extends ActorClass> extends ResolveOptions {
-  /** The class of the actor. The proxy gets its methods. */
-  readonly cls: C;
-}
 
 interface GlobalSystem {
   readonly options: InitOptions;
@@ -332,6 +327,11 @@ export function resolve<C extends ActorClass>(
   name: string,
   options: TypedResolveOptions<C>,
 ): Promise<ActorProxy<InstanceType<C>>>;
+/** Finds an actor by name, and returns a proxy with the methods of a class of `python`. */
+export function resolve<P>(
+  name: string,
+  options: ResolveOptions & { readonly cls: { resolve(name: string): Promise<P> } },
+): Promise<P>;
 /**
  * Finds an actor without naming its class: the proxy accepts any method name.
  *
@@ -342,10 +342,10 @@ export function resolve<C extends ActorClass>(
 export function resolve(name: string, options?: ResolveOptions): Promise<AnyProxy>;
 export async function resolve(
   name: string,
-  options: ResolveOptions & { readonly cls?: ActorClass } = {},
+  options: ResolveOptions & { readonly cls?: object } = {},
 ): Promise<unknown> {
   const ref = await getSystem().resolve(name, options);
-  return options.cls === undefined ? ref.asAny() : ref.asType(options.cls);
+  return options.cls === undefined ? ref.asAny() : proxyOfClass(ref, options.cls);
 }
 
 /**

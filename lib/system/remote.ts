@@ -2,7 +2,12 @@
 
 import type { ActorRef } from "../actor/actor_ref.ts";
 import { observeWait } from "../actor/calls/await_detection.ts";
-import { type ActorClass, type ActorProxy, standInProxy } from "../actor/classes/proxy.ts";
+import {
+  type ActorClass,
+  type ActorProxy,
+  DECLARATION,
+  standInProxy,
+} from "../actor/classes/proxy.ts";
 import { CLASS_OPTIONS, type ClassOptions, defineClass } from "../actor/classes/remote_class.ts";
 import type { ClassSpawnOptions, SpawnArguments } from "../actor/spawn_options.ts";
 import { resolveSupervision } from "../actor/supervision.ts";
@@ -246,7 +251,7 @@ export function python<
   const declaration = { file, className, options };
   // A stand-in has every method.
   const proxyOf = (ref: ActorRef) => standInProxy(ref) as ActorProxy<T>;
-  return {
+  const cls: PythonClass<T, A> = {
     spawn: (spawnOptions: PythonSpawnOptions<A> = {}) =>
       observeWait(async () => {
         const system = spawnOptions.system ?? getSystem();
@@ -256,6 +261,7 @@ export function python<
     resolve: async (name, { system, ...wait } = {}) =>
       proxyOf(await (system ?? getSystem()).resolve(name, wait)),
   };
+  return Object.defineProperty(cls, DECLARATION, { value: declaration });
 }
 
 function isCommand(value: unknown): boolean {

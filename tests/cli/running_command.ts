@@ -112,7 +112,14 @@ export async function commandOn(runtime: Runtime): Promise<readonly [string, ...
 }
 
 export async function asProcess(runtime: Runtime, variables: Variables = {}): Promise<Pulsing> {
-  const [program, ...first] = await commandOn(runtime);
+  return asProgram(await commandOn(runtime), variables);
+}
+
+/** Runs commands through a program that stands for `pulsing`. */
+export function asProgram(
+  [program, ...first]: readonly [string, ...string[]],
+  variables: Variables,
+): Pulsing {
   return (args, { env, input = "" } = {}) => {
     const running = new RunningCommand();
     const child = spawn(program, [...first, ...wordsOf(args)], {

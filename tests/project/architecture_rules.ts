@@ -116,6 +116,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "transports/port/listener.ts",
   ],
   "lib/cli": [
+    "lib/python/python_actor.ts",
     ...["lib/postgres", "lib/entity/storage/postgres/tables.ts", "lib/queue/postgres/tables.ts"],
     "lib/entity/storage/postgres/run_tables.ts",
     "lib/bootstrap/discovery.ts",

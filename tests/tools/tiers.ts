@@ -39,6 +39,7 @@ export const SLOW: readonly string[] = [
   "tests/nats/restore_test.ts",
   "tests/nats/runs_test.ts",
   "tests/openai/official_client_test.ts",
+  "tests/python/command_test.ts",
   "tests/python/distances_test.ts",
   "tests/python/programs_test.ts",
   "tests/queue/check/queue_check_test.ts",

@@ -31,6 +31,9 @@ import { TEXT_METHODS, TextCall } from "./to_string_call.ts";
 // deno-lint-ignore no-explicit-any -- only `any` lets constructors of all parameter lists in
 export type ActorClass = abstract new (...args: any[]) => object;
 
+/** The key under which a class without code in JavaScript, as of `python`, has its declaration. */
+export const DECLARATION: unique symbol = Symbol.for("pulsing.declaration");
+
 /**
  * The names of the methods that a proxy of `T` has: the public ones without hooks.
  *
@@ -83,6 +86,8 @@ export interface ProxyOperations<Self> {
    * checked.
    */
   $as<C extends ActorClass>(cls: C): ActorProxy<InstanceType<C>>;
+  /** Returns a proxy of the same actor with the methods of a class of `python`. */
+  $as<P>(cls: { resolve(name: string): Promise<P> }): P;
   /** Returns a proxy of the same actor that accepts any method name. */
   $any(): AnyProxy;
 }
@@ -181,8 +186,8 @@ class ProxyBase {
     return new Same(this.$ref, mergedOptions(this, options));
   }
 
-  $as(cls: ActorClass): unknown {
-    return typedProxy(this.$ref, cls, methodsOf(cls), this[OPTIONS]);
+  $as(cls: object): unknown {
+    return proxyOfClass(this.$ref, cls, this[OPTIONS]);
   }
 
   $any(): AnyProxy {
@@ -217,6 +222,15 @@ class AnyProxyBase extends ProxyBase {
 class StandInProxyBase extends AnyProxyBase {}
 
 showAs(AnyProxyBase.prototype, "ActorProxy");
+
+/** Makes the proxy for a class, or for what `python` returns. */
+export function proxyOfClass(ref: ActorRef, given: object, options?: CallOptions): unknown {
+  if (Object.hasOwn(given, DECLARATION)) {
+    return answeringAllNames(new StandInProxyBase(ref, options));
+  }
+  const cls = given as ActorClass; // the callers accept only these two kinds
+  return typedProxy(ref, cls, methodsOf(cls), options);
+}
 
 /**
  * Makes a typed proxy.

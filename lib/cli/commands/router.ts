@@ -9,7 +9,7 @@ import { looksLikeUrl } from "../../wire/node_url.ts";
 import type { OpenaiOptions } from "../../openai/mod.ts";
 import { loadOutsideCalls } from "../../world/async_scope.ts";
 import { apiKeys, userOf } from "../api_keys.ts";
-import type { Arguments } from "../arguments.ts";
+import { type Arguments, misused } from "../arguments.ts";
 import { clusterOptions, DEFAULT_ADDRESS } from "../cluster_options.ts";
 import type { Command } from "../command.ts";
 import { addressOptions, isLocal, serveUntilSignal, SERVING_FLAGS } from "../member_node.ts";
@@ -30,12 +30,16 @@ export const router: Command = {
   usage: "",
   summary: "Serve the cluster's models behind the OpenAI API",
   details:
-    'It balances requests over the servers that "pulsing model" adds. Clients and other nodes ' +
-    "use the same port. Without seeds it starts a new cluster. Ctrl+C and SIGTERM let running answers finish.",
+    'It balances requests over the servers that "pulsing model" adds, and over the actors of --model. ' +
+    "Clients and other nodes use the same port. Without seeds it starts a new cluster. Ctrl+C and SIGTERM let running answers finish.",
   flags: {
     addr: {
       value: "address",
       help: `Where to listen; default PULSING_ADDR, else ${DEFAULT_ADDRESS}`,
+    },
+    model: {
+      value: "name=actor",
+      help: "Serve the actors of a name as a model, such as those of run; can be repeated",
     },
     "api-key-file": {
       value: "path",
@@ -72,6 +76,7 @@ export const router: Command = {
   },
   examples: {
     "Serve this machine only": "router",
+    "Serve the actors of run model.py:Embedder": "router --model minilm=embedder",
     "Serve the network": "router --addr 0.0.0.0:7700 --api-key-file keys --passphrase-file secret",
     "Add a second router":
       "router --addr 0.0.0.0:7700 --seed 10.0.0.1:7700 --api-key-file keys --passphrase-file secret",
@@ -123,11 +128,18 @@ function appOptions(args: Arguments, keys: readonly string[]): OpenaiOptions<str
     .map(([limit, flag]) => [limit, args.durationMs(flag, Infinity)]);
   const perInstance = args.integer("max-requests-per-instance", Infinity);
   const origins = args.all("cors");
+  const balancing = {
+    prefixAffinity: args.has("prefix-affinity"),
+    ...perInstance !== Infinity && { maxRequestsPerInstance: perInstance },
+  };
+  const models = args.all("model").map((text) => {
+    const [, name, actor = name] = /^([^=]+)(?:=([^=]+))?$/.exec(text) ?? [];
+    if (name === undefined) throw misused("model", `expected name=actor, not "${text}"`);
+    return [name, { actor, ...balancing }];
+  });
   return {
-    discover: {
-      prefixAffinity: args.has("prefix-affinity"),
-      ...perInstance !== Infinity && { maxRequestsPerInstance: perInstance },
-    },
+    discover: balancing,
+    ...models.length > 0 && { models: Object.fromEntries(models) },
     limits: {
       maxRequestsPerUser: args.integer("max-requests-per-user", Infinity),
       ...Object.fromEntries(times),

@@ -1,16 +1,30 @@
 /** `pulsing run` */
 
 import { actorName } from "../../survey/actor_rows.ts";
-import { init, shutdown } from "../../system/global.ts";
+import type { ActorSystem } from "../../system/actor_system.ts";
+import { actorSystem, init, shutdown } from "../../system/global.ts";
 import type { InitOptions } from "../../system/options/init_options.ts";
+import type { PythonDeclaration, PythonOptions } from "../../system/python_class.ts";
+import { python } from "../../system/remote.ts";
 import { untilAborted } from "../../system/services/waiting.ts";
+import { loadOutsideCalls } from "../../world/async_scope.ts";
 import { sleep } from "../../world/clock.ts";
+import { misused } from "../arguments.ts";
 import type { Command, Invocation } from "../command.ts";
 import { clusterOptions, DEFAULT_ADDRESS } from "../cluster_options.ts";
-import { hostedPaths, parseSpawn, spawnExports } from "../hosted_actors.ts";
-import { addressOptions, untilEnd } from "../member_node.ts";
+import { CommandError } from "../exit_codes.ts";
+import { hostedPaths, parseSpawn, type Spawn, spawnExports } from "../hosted_actors.ts";
+import type { Replica } from "../hosted_python.ts";
+import { addressOptions, freeAddress, siblingOptions, untilEnd } from "../member_node.ts";
 import { checkModule, importModule } from "../machine/user_module.ts";
 import { isWatched, startWatched, watchSources } from "../machine/watched_process.ts";
+import {
+  parseSource,
+  PYTHON_FLAGS,
+  pythonOptions,
+  replicaVariables,
+  type Source,
+} from "../python_flags.ts";
 
 /** An editor saves a file in several steps. */
 const SETTLE_MS = 100;
@@ -19,16 +33,17 @@ const MAX_SHOWN_NAMES = 20;
 export const run: Command = {
   name: "run",
   usage: "<module…>",
-  summary: "Start a node with the actors of your modules",
+  summary: "Start a node with the actors of your modules or Python classes",
   details:
-    "Each exported remote() class gets one actor: that of the class Counter is named counter. A module can also " +
-    "spawn actors itself, and must not call init() with options. The node is a " +
+    "Each exported remote() or python() class gets one actor: that of the class Counter is named counter. A module can also " +
+    "spawn actors itself, and must not call init() with options. In place of a module, " +
+    "file.py:Class serves a Python class, and restarts it if its process dies. The node is a " +
     "member of the cluster. Without seeds it starts a new cluster. Ctrl+C and SIGTERM drain the node.",
   flags: {
     addr: {
       value: "address",
       help:
-        `Where to listen; default PULSING_ADDR, else ${DEFAULT_ADDRESS}, or a free local port with seeds`,
+        `Where to listen; default PULSING_ADDR, else ${DEFAULT_ADDRESS}, or a free port with seeds`,
     },
     advertise: { value: "address", help: "The address at which other nodes reach this one" },
     spawn: {
@@ -37,6 +52,7 @@ export const run: Command = {
     },
     "no-spawn": { help: "Only register the classes, for other nodes to place actors here" },
     "no-stacks": { help: "Send errors to callers without their stacks" },
+    ...PYTHON_FLAGS,
     watch: {
       short: "w",
       help: "Restart when a source file changes in a module's folder or its subfolders",
@@ -46,31 +62,77 @@ export const run: Command = {
     "Develop an actor": "run counter.ts --watch",
     "Choose names and arguments":
       "run counter.ts --spawn visits=Counter --spawn 'stock=Counter[100]'",
+    "Serve a Python class on two GPUs": "run model.py:Embedder --batch embed=32 --gpus 0,1",
     "Add a node to a cluster":
       "run model.ts --addr 0.0.0.0:7700 --seed 10.0.0.1:7700 --passphrase-file secret",
   },
   async run(invocation) {
     const { args, words, terminal } = invocation;
-    words.forEach(checkModule);
+    const sources = words.map(parseSource);
+    checkSources(invocation, sources);
     try {
-      await (args.has("watch") && !isWatched() ? watch : host)(invocation);
+      await (args.has("watch") && !isWatched() ? watch : host)(invocation, sources);
     } catch (error) {
       if (!terminal.signal.aborted) throw error;
     }
   },
 };
 
-async function host(invocation: Invocation): Promise<void> {
-  const { args, words, output, terminal: { signal } } = invocation;
-  const wanted = args.all("spawn").map(parseSpawn);
-  await using _node = { [Symbol.asyncDispose]: shutdown };
-  const system = await untilAborted(init(await nodeOptions(invocation)), signal);
-  const exports: [string, unknown][] = [];
-  for (const path of words) {
-    exports.push(...Object.entries(await untilAborted(importModule(path), signal)));
+function checkSources({ args }: Invocation, sources: readonly Source[]): void {
+  for (const { file } of sources) checkModule(file);
+  const names = sources.flatMap(({ className }) => className ?? []);
+  const flag = Object.keys(PYTHON_FLAGS).find((name) => args.has(name));
+  if (flag && names.length === 0) throw misused(flag, "it needs a class such as model.py:Embedder");
+  const twice = names.find((name, index) => names.indexOf(name) < index);
+  if (twice) {
+    throw new CommandError("usage", `Cannot host "${twice}": another class has the same name`);
   }
+}
+
+async function host(invocation: Invocation, sources: readonly Source[]): Promise<void> {
+  const { args, output, terminal: { signal } } = invocation;
+  const wanted = args.all("spawn").map(parseSpawn);
+  const classOptions = pythonOptions(args);
+  const [env = {}, ...others] = replicaVariables(args);
+  const options = await nodeOptions(invocation, sources);
+  const siblings: Replica[] = [];
+  const drain = async () => {
+    await Promise.all([shutdown(), ...siblings.map(({ system }) => system.shutdown())]);
+  };
+  await using _nodes = { [Symbol.asyncDispose]: drain };
+  const system = await untilAborted(init(options), signal);
+  for (const env of others) {
+    const starting = actorSystem(siblingOptions(options, system.addr ?? "", siblings.length + 1));
+    siblings.push({ system: await untilAborted(starting, signal), env });
+  }
+  const exports = await untilAborted(exportsOf(sources, classOptions), signal);
   const spawns = args.has("spawn") || args.has("no-spawn") ? wanted : undefined;
-  await untilAborted(spawnExports(system, exports, spawns, (text) => output.note(text)), signal);
+  const spawnPython = async (spawn: Spawn, declaration: PythonDeclaration) => {
+    const { hostPython } = await loadOutsideCalls(() => import("../hosted_python.ts"));
+    const isNamed = declaration.options === classOptions;
+    const replicas = isNamed ? [{ system, env }, ...siblings] : [{ system, env: {} }];
+    await hostPython(invocation, { ...spawn, declaration, isNamed, replicas });
+  };
+  const note = (text: string) => output.note(text);
+  await untilAborted(spawnExports(system, exports, spawns, note, spawnPython), signal);
+  await report(invocation, system);
+  await untilEnd(invocation, system);
+}
+
+/** A class that the command line names counts as an export. */
+async function exportsOf(
+  sources: readonly Source[],
+  options: PythonOptions,
+): Promise<[string, unknown][]> {
+  const exports: [string, unknown][] = [];
+  for (const { file, className } of sources) {
+    if (className === undefined) exports.push(...Object.entries(await importModule(file)));
+    else exports.push([className, python(file, className, options)]);
+  }
+  return exports;
+}
+
+async function report({ output }: Invocation, system: ActorSystem): Promise<void> {
   const { nodeId, addr = "" } = system;
   const actors = hostedPaths(system);
   const names = actors.length > MAX_SHOWN_NAMES
@@ -80,15 +142,16 @@ async function host(invocation: Invocation): Promise<void> {
     ["Listening on ", { text: addr, tone: "accent" }],
     [`Actors: ${names || "none; export a class made with remote() to get one"}`],
   ]);
-  await untilEnd(invocation, system);
 }
 
-async function nodeOptions(invocation: Invocation): Promise<InitOptions> {
+async function nodeOptions(
+  invocation: Invocation,
+  sources: readonly Source[],
+): Promise<InitOptions> {
   const { args, terminal } = invocation;
   const options = await clusterOptions(args, terminal);
-  const usual = options.seeds || options.discovery || options.headAddr
-    ? "127.0.0.1:0"
-    : DEFAULT_ADDRESS;
+  const free = sources.every(({ className }) => className) ? freeAddress(options) : "127.0.0.1:0";
+  const usual = options.seeds || options.discovery || options.headAddr ? free : DEFAULT_ADDRESS;
   return {
     ...options,
     ...addressOptions(invocation, usual),
@@ -97,13 +160,16 @@ async function nodeOptions(invocation: Invocation): Promise<InitOptions> {
   };
 }
 
-async function watch({ words, output, terminal: { clock, signal } }: Invocation): Promise<void> {
+async function watch(
+  { output, terminal: { clock, signal } }: Invocation,
+  sources: readonly Source[],
+): Promise<void> {
   const onExit = () => {
     if (!signal.aborted) output.note("The node has ended. It starts again at the next change.");
   };
   while (!signal.aborted) {
     const change = Promise.withResolvers<string>();
-    using _sources = watchSources(words, change.resolve);
+    using _sources = watchSources(sources.map(({ file }) => file), change.resolve);
     await using _node = startWatched(onExit);
     output.note(`Restarting: ${await untilAborted(change.promise, signal)} has changed.`);
     await sleep(clock, SETTLE_MS, signal);

@@ -11,6 +11,11 @@ export function checkModule(path: string): void {
   if (!existsSync(path)) throw new CommandError("usage", `Cannot run "${path}": no such file`);
 }
 
+/** Whether a path or a URL leads to a file of this machine. */
+export function isOnThisMachine(file: string | URL): boolean {
+  return existsSync(String(file).startsWith("file://") ? new URL(file) : String(file));
+}
+
 /** Returns the exports of a file. */
 export async function importModule(path: string): Promise<Readonly<Record<string, unknown>>> {
   try {

@@ -16,7 +16,10 @@ import { systemEnvironment } from "../../world/environment.ts";
 
 /** The variable with the watcher's pid. By the pid, the node's own children know to ignore it. */
 const WATCHER = "PULSING_WATCHER";
-const SOURCE = /^[^.].*\.[cm]?[jt]sx?$/;
+/** The variable with Deno's arguments as JSON, which `python -m pulsing_core` sets. */
+const RUNTIME_ARGS = "PULSING_RUNTIME_ARGS";
+const SOURCE = /^[^.].*\.(?:[cm]?[jt]sx?|py)$/;
+const SKIPPED_FOLDER = /^(?:\..*|node_modules|site-packages|__pycache__)$/;
 /** Further folders are not watched. The nearest ones come first. */
 const MAX_FOLDERS = 1_000;
 /** A node that has not drained after this time is killed. */
@@ -35,9 +38,10 @@ export function onWatcherRequest(stop: () => void): void {
 /** Starts this command once more. `onExit` is called only if it ends before it is disposed. */
 export function startWatched(onExit: () => void): AsyncDisposable {
   const { Deno: deno } = globalThis as { readonly Deno?: { readonly mainModule: string } }; // if any
+  const denoArgs: string[] = JSON.parse(systemEnvironment.get(RUNTIME_ARGS) ?? '["run", "-A"]');
   const args = deno === undefined
     ? [...process.execArgv, ...process.argv.slice(1)]
-    : ["run", "-A", deno.mainModule, ...process.argv.slice(2)];
+    : [...denoArgs, deno.mainModule, ...process.argv.slice(2)];
   const env = { ...process.env, [WATCHER]: String(process.pid) };
   const child = spawn(process.execPath, args, { env, stdio: ["pipe", "inherit", "inherit"] });
   const ended = new Promise((resolve) => child.once("exit", resolve).once("error", resolve));
@@ -64,7 +68,7 @@ export function watchSources(
     if (watchers.length === MAX_FOLDERS) break;
     try {
       for (const entry of readdirSync(folder, { withFileTypes: true })) {
-        const isSkipped = entry.name.startsWith(".") || entry.name === "node_modules";
+        const isSkipped = SKIPPED_FOLDER.test(entry.name);
         if (entry.isDirectory() && !isSkipped) folders.add(join(folder, entry.name));
       }
       watchers.push(watch(folder, onEvent).on("error", () => {})); // the folder was removed

@@ -21,7 +21,7 @@ from types import ModuleType
 from typing import Any
 
 from . import _node
-from ._calls import Process, ServedObject
+from ._calls import Process, ServedObject, public_methods
 from ._child_node import make_output_blocking
 from ._errors import PulsingError
 from ._link import Link
@@ -93,13 +93,25 @@ class _Control(Process):
         self._link = link
         self._file = file
         self._class_name = class_name
+        self._class: type | None = None
         self._instance: object = None
+
+    def describe(self) -> dict[str, bool]:
+        """Imports the class, and answers with `ClassFacts` of `python_actor.ts`."""
+        self._class = _load_class(self._file, self._class_name)
+        self._link.variables = contextvars.copy_context()  # `start` keeps what the import has set
+        methods = public_methods(self._class).values()
+        layers = [*methods, *map(inspect.unwrap, methods)]
+        return {
+            "needsArguments": _needs_arguments(self._class),
+            "hasPlainGenerator": any(map(inspect.isgeneratorfunction, layers)),
+        }
 
     def start(
         self, label: str, args: list[Any], options: dict[str, bool]
     ) -> Awaitable[dict[str, str]]:
         """Makes the object, and answers with how each of its methods is declared."""
-        cls = _load_class(self._file, self._class_name)
+        cls = self._class or _load_class(self._file, self._class_name)
         try:
             args, _ = Parameters(cls, convert=options["convert"]).convert(args, {})
         except PulsingError as error:
@@ -137,6 +149,16 @@ class _Control(Process):
 async def _finish(hook_result: object) -> None:
     if inspect.isawaitable(hook_result):
         await hook_result
+
+
+def _needs_arguments(cls: type) -> bool:
+    try:
+        inspect.signature(cls).bind()
+    except TypeError:
+        return True
+    except ValueError:  # a class that is written in C may have no signature
+        pass
+    return False
 
 
 def _load_class(file: Path, class_name: str) -> type:

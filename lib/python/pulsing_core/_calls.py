@@ -87,15 +87,7 @@ class ServedObject:
         # The path or id of the actor, for errors.
         self.label = label
         # How each method is declared: "plain", "async" or "stream".
-        self.forms: dict[str, str] = {}
-        for name in dir(type(instance)):
-            if (name.startswith("_") and name != "__call__") or name in _HOOKS:
-                continue
-            member = inspect.getattr_static(type(instance), name, None)  # runs no property
-            if isinstance(member, (staticmethod, classmethod)):
-                member = member.__func__
-            if callable(member) and not isinstance(member, type):
-                self.forms[name] = _form_of(member)
+        self.forms = {name: _form_of(one) for name, one in public_methods(type(instance)).items()}
         self._call_attribute = "call" if "call" in self.forms else "__call__"
         if "__call__" in self.forms:
             self.forms.setdefault("call", self.forms.pop("__call__"))
@@ -116,6 +108,20 @@ class ServedObject:
             args = args[:1]
         args, named = parameters.convert(args, named)
         return function(*args, **named)
+
+
+def public_methods(cls: type) -> dict[str, Callable[..., Any]]:
+    """The functions of a class that callers can reach, by their names in Python."""
+    methods = {}
+    for name in dir(cls):
+        if (name.startswith("_") and name != "__call__") or name in _HOOKS:
+            continue
+        member = inspect.getattr_static(cls, name, None)  # runs no property
+        if isinstance(member, (staticmethod, classmethod)):
+            member = member.__func__
+        if callable(member) and not isinstance(member, type):
+            methods[name] = member
+    return methods
 
 
 def _has_router_options(args: list[Any]) -> bool:

@@ -8,9 +8,10 @@ import select
 import shlex
 import socket
 import subprocess
+import sys
 import tempfile
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, NoReturn
 
 from ._errors import PulsingError
 from ._wire import Limits
@@ -39,7 +40,8 @@ def start_node(request: dict[str, Any], variables: dict[str, str]) -> ChildNode:
         path = os.path.join(folder, "link")
         listener.bind(path)
         listener.listen()
-        command = _command(path)
+        runtime, options, lib = _runtime()
+        command = [*runtime, *options, str(lib / "python" / "child_node.ts"), path]
         try:
             process = subprocess.Popen(
                 command,
@@ -48,13 +50,27 @@ def start_node(request: dict[str, Any], variables: dict[str, str]) -> ChildNode:
                 start_new_session=True,  # Ctrl-C is for the program, which may still need its node
             )
         except OSError as error:
-            raise _failed(f'"{command[0]}" cannot be run: {error.strerror}; {_ADVICE}') from error
+            raise _cannot_run(command[0], error) from error
         try:
             return _connect(process, listener, request)
         except BaseException:
             process.kill()
             process.wait()
             raise
+
+
+def become_command(args: list[str]) -> NoReturn:
+    """Replaces this process with the command `pulsing`, which so gets its signals."""
+    runtime, options, lib = _runtime()
+    command = [*runtime, *options, str(lib / "cli" / "mod.ts"), *args]
+    variables = {
+        "PULSING_PYTHON": os.environ.get("PULSING_PYTHON") or sys.executable,
+        "PULSING_RUNTIME_ARGS": json.dumps(options),  # `--watch` starts the runtime again
+    }
+    try:
+        os.execvpe(command[0], command, os.environ | variables)
+    except OSError as error:
+        raise _cannot_run(command[0], error) from error
 
 
 def _connect(
@@ -91,7 +107,8 @@ def make_output_blocking() -> None:
             os.set_blocking(descriptor, True)
 
 
-def _command(socket_path: str) -> list[str]:
+def _runtime() -> tuple[list[str], list[str], Path]:
+    """The command of the runtime, its options, and the folder with the code of a node."""
     package = Path(__file__).parent
     is_installed = (package / "node").is_dir()
     root = package / "node" if is_installed else package.parents[2]  # a checkout
@@ -107,7 +124,11 @@ def _command(socket_path: str) -> list[str]:
         # The npm packages go into Deno's cache, since the folder of this package may be read-only.
         options = ["run", "-A", "-q", "--no-lock", "--node-modules-dir=none"]
         options += ["--config", str(root / "deno.json")]
-    return [*runtime, *options, str(root / "lib" / "python" / "child_node.ts"), socket_path]
+    return runtime, options, root / "lib"
+
+
+def _cannot_run(program: str, error: OSError) -> PulsingError:
+    return _failed(f'"{program}" cannot be run: {error.strerror}; {_ADVICE}')
 
 
 def _failed(why: str) -> PulsingError:

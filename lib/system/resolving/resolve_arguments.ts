@@ -1,5 +1,6 @@
 /** Reads the arguments of `resolve`: a name, a path or an `actor://` address, and the options. */
 
+import type { ActorClass } from "../../actor/classes/proxy.ts";
 import {
   type ActorId,
   type ActorPath,
@@ -27,6 +28,16 @@ export interface ResolveOptions {
   readonly timeoutMs?: number | undefined;
   /** Ends the wait, which then rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined;
+}
+
+/**
+ * Options of `resolve`.
+ *
+ * @category Names
+ */
+export interface TypedResolveOptions<C extends ActorClass> extends ResolveOptions {
+  /** The class of the actor. The proxy gets its methods. */
+  readonly cls: C;
 }
 
 const OPTIONS = { nodeId: anything, timeoutMs: duration, signal: anything, cls: anything };

@@ -1,0 +1,89 @@
+/** Starts the Python actors of `run`, and reports on their first start. */
+
+import { isPulsingError } from "../errors.ts";
+import { type ClassFacts, spawnPython } from "../python/python_actor.ts";
+import type { ActorSystem } from "../system/actor_system.ts";
+import type { PythonDeclaration } from "../system/python_class.ts";
+import { endsWithin } from "../world/clock.ts";
+import type { Invocation } from "./command.ts";
+import { CommandError } from "./exit_codes.ts";
+import { needsArguments, type Spawn } from "./hosted_actors.ts";
+import { isOnThisMachine } from "./machine/user_module.ts";
+import type { Variables } from "./python_flags.ts";
+
+/** The time between two notes. A bar would overwrite what Python prints meanwhile. */
+const NOTE_MS = 10_000;
+
+/** Where one process of a class runs. */
+export interface Replica {
+  readonly system: ActorSystem;
+  readonly env: Variables;
+}
+
+/** The actors to start of one class. */
+export interface PythonSpawn extends Spawn {
+  readonly declaration: PythonDeclaration;
+  /** Whether the command line names the class, rather than a module that exports it. */
+  readonly isNamed: boolean;
+  readonly replicas: readonly Replica[];
+}
+
+/**
+ * Starts all replicas at once. An export that nobody has asked for is skipped with a note if its
+ * file is missing or it takes arguments.
+ *
+ * @throws {CommandError} A start has failed, even with a restart policy. The others are given up.
+ */
+export async function hostPython(invocation: Invocation, spawn: PythonSpawn): Promise<void> {
+  const { output, terminal } = invocation;
+  const { name, exported, args, declaration, isNamed } = spawn;
+  const isOptional = !isNamed && !invocation.args.has("spawn");
+  if (isOptional && !isOnThisMachine(declaration.file)) {
+    return output.note(`${exported} is not spawned, since there is no file "${declaration.file}".`);
+  }
+  const lacksArguments = new CommandError(
+    "usage",
+    `Cannot spawn "${exported}": ${needsArguments(spawn)}`,
+  );
+  const failed = new AbortController();
+  const signal = AbortSignal.any([terminal.signal, failed.signal]);
+  const review = (facts: ClassFacts) => {
+    if (facts.needsArguments && args.length === 0) throw lacksArguments;
+    return { isSequential: isNamed && facts.hasPlainGenerator };
+  };
+  const starts = spawn.replicas.map(({ system, env }) =>
+    spawnPython(system, declaration, { name, args, env, signal }, review)
+  );
+  try {
+    await withNotes(invocation, exported, Promise.all(starts));
+  } catch (error) {
+    failed.abort();
+    await Promise.allSettled(starts);
+    if (error !== lacksArguments || !isOptional) throw withTraceback(error, declaration);
+    output.note(`${exported} is not spawned, since ${needsArguments(spawn)}.`);
+  }
+}
+
+async function withNotes(
+  { output, terminal: { clock } }: Invocation,
+  className: string,
+  loading: Promise<unknown>,
+): Promise<void> {
+  const ended = Promise.allSettled([loading]);
+  output.note(`Loading ${className}.`);
+  for (let ms = NOTE_MS; !await endsWithin(clock, ended, NOTE_MS); ms += NOTE_MS) {
+    output.note(`Still loading ${className} after ${ms / 1_000} s.`);
+  }
+  await loading;
+}
+
+/** Python's exceptions are the causes of the error, with their tracebacks as stacks. */
+function withTraceback(error: unknown, { className }: PythonDeclaration): unknown {
+  if (!isPulsingError(error)) return error;
+  const prefix = error.kind === "spawn-failed" ? "" : `Cannot start Python class "${className}": `;
+  const lines = [prefix + error.message];
+  for (let { cause } = error; cause instanceof Error; cause = cause.cause) {
+    lines.push(`Caused by ${cause.stack}`);
+  }
+  return new CommandError("failed", lines.join("\n"));
+}

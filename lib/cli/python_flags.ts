@@ -1,0 +1,68 @@
+/** What the arguments of `run` say about Python classes. */
+
+import type { BatchOptions } from "../actor/classes/remote_class.ts";
+import type { PythonOptions } from "../system/python_class.ts";
+import { type Arguments, type Flags, misused } from "./arguments.ts";
+import { CommandError } from "./exit_codes.ts";
+
+/** Each replica has a node and a process. */
+const MAX_REPLICAS = 64;
+
+/** The flags that need a word such as `model.py:Embedder`. */
+export const PYTHON_FLAGS: Flags = {
+  batch: {
+    value: "method=n",
+    help: "Join waiting calls of a Python method, up to n items; can be repeated",
+  },
+  replicas: {
+    value: "n",
+    help: "How many processes serve a Python class; default 1, or one for each GPU",
+  },
+  gpus: { value: "list", help: "The CUDA_VISIBLE_DEVICES of the replicas in turn, such as 0,1" },
+};
+
+/** A module, or a class in a Python file. */
+export interface Source {
+  readonly file: string;
+  readonly className?: string;
+}
+
+/** The environment variables of one replica. */
+export type Variables = Readonly<Record<string, string>>;
+
+/** Reads `counter.ts` or `model.py:Embedder`. */
+export function parseSource(word: string): Source {
+  const [, file, className] = /^(.+\.py)(?::([^:/]*))?$/.exec(word) ?? [];
+  if (file === undefined) return { file: word };
+  if (className) return { file, className };
+  throw new CommandError("usage", `Cannot run "${word}": name its class, as in ${file}:Model`);
+}
+
+/** The options of a class that the command line names. */
+export function pythonOptions(args: Arguments): PythonOptions {
+  return {
+    convert: true,
+    restartPolicy: "on-failure",
+    restartOn: () => false,
+    maxRestarts: Infinity, // or the command would run on without its actor
+    ...args.has("batch") && { batch: Object.fromEntries(args.all("batch").map(parseBatch)) },
+  };
+}
+
+/** The variables of each replica. */
+export function replicaVariables(args: Arguments): readonly Variables[] {
+  const gpus = args.all("gpus").flatMap((list) => list.split(",")).map((gpu) => gpu.trim());
+  if (gpus.includes("")) throw misused("gpus", "expected a list such as 0,1");
+  const length = args.integer("replicas", gpus.length || 1, 1, MAX_REPLICAS);
+  if (length < gpus.length) throw misused("gpus", "there are more GPUs than replicas");
+  return Array.from({ length }, (_, index): Variables => {
+    const gpu = gpus[index % gpus.length];
+    return gpu === undefined ? {} : { CUDA_VISIBLE_DEVICES: gpu };
+  });
+}
+
+function parseBatch(text: string): [string, BatchOptions] {
+  const [, method, count] = /^([^=]+)=([1-9]\d*)$/.exec(text) ?? [];
+  if (method !== undefined) return [method, { maxItems: Number(count) }];
+  throw misused("batch", `expected a method and a number, such as embed=32, not "${text}"`);
+}
