@@ -1,5 +1,6 @@
 /** Turns a model's vectors into the answer of `/v1/embeddings`. */
 
+import { asRows } from "../world/matrix_rows.ts";
 import { invalidAnswer, invalidField } from "./api_error.ts";
 import { isUsage } from "./delta_checks.ts";
 import type { EmbeddingRequest } from "./requests.ts";
@@ -17,9 +18,11 @@ export interface EmbeddingList extends Fields {
  * of another length.
  */
 export function embeddingList(answer: unknown, request: EmbeddingRequest): EmbeddingList {
-  const { vectors, usage = {} } = isFields(answer) ? answer : { vectors: answer };
+  const count = request.texts.length;
+  const given = asRows(answer, count);
+  const { vectors, usage = {} } = isFields(given) ? given : { vectors: given };
   if (!isUsage(usage)) throw invalidAnswer('"usage" is malformed');
-  const data = checkedVectors(vectors, request).map((vector, index) => {
+  const data = checkedVectors(asRows(vectors, count), request).map((vector, index) => {
     const embedding = request.encoding === "base64" ? base64Of(vector) : [...vector];
     return { object: "embedding", index, embedding };
   });

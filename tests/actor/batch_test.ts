@@ -144,9 +144,13 @@ test("batch: a result of another length fails the calls, and restarts nothing", 
   assert.equal(await rig.actor.self(), rig.model);
 });
 
-test("batch: for a matrix, the error asks for its rows", async () => {
+test("batch: each caller gets its rows of a matrix, in buffers of their own", async () => {
   await using rig = await start();
-  await assert.rejects(rig.actor.matrix(["a"]), /list\(matrix\)/);
+  const { matrix } = rig.actor.$any();
+  const [one, two] = await Promise.all([matrix(["a"]), matrix(["b", "c"])]);
+  const row = new Float32Array(2);
+  assert.deepEqual([one, two], [[row], [row, row]]);
+  assert.equal(one[0].buffer.byteLength, row.byteLength);
 });
 
 test("batch: a first argument that is no array fails only its own call", async () => {

@@ -45,6 +45,7 @@ const INSTALLERS: Readonly<Record<PythonPackage, (version: string) => void>> = {
     pip(...run(PYTHON, ["-c", LIBRARIES]).output.trim().split("\n"));
   },
   numpy: (version) => void pip(`numpy==${version}`, "pydantic"),
+  pandas: (version) => void pip(`pandas==${version}`, "pydantic"),
   "sentence-transformers": (version) => {
     // Without its own list of dependencies, which would bring all of those of torch.
     if (!pip("transformers==5.27.1", "scikit-learn", "sympy", "networkx", "jinja2")) return;

@@ -21,6 +21,7 @@ export type PythonPackage =
   | "ray"
   | "torch"
   | "numpy"
+  | "pandas"
   | "sentence-transformers"
   | "fastapi"
   | "uv"
@@ -32,6 +33,7 @@ export const PYTHON_VERSIONS: Readonly<Record<PythonPackage, string>> = {
   ray: "2.58.0",
   torch: "2.13.0",
   numpy: "2.4.6",
+  pandas: "3.1.2",
   "sentence-transformers": "6.3.0",
   fastapi: "0.168.5",
   uv: "0.13.15",
@@ -44,6 +46,7 @@ const USED_MODULES: Readonly<Record<PythonPackage, string>> = {
   ray: "ray, ray._private.log_monitor, ray.autoscaler._private.monitor",
   torch: "torch.distributed.run",
   numpy: "numpy, pydantic",
+  pandas: "pandas, pydantic",
   "sentence-transformers": "sentence_transformers",
   fastapi: "fastapi, uvicorn, uvloop, httptools",
   uv: "uv",

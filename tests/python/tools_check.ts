@@ -79,6 +79,14 @@ check("a model runs from JSR on Deno", async (sources) => {
 }, whyNoModel);
 
 if (isLong) {
+  check("numpy, pandas and pydantic work on the oldest version", async (sources) => {
+    const project = sources.empty();
+    await project.run(oldest!.path, "-m", "venv", "venv");
+    const python = join(project.path, "venv/bin/python");
+    await project.run(python, "-m", "pip", "install", "numpy", "pandas", "pydantic");
+    await checkout.with({ PULSING_TEST_PYTHON: python })
+      .run(DENO, "run", "-A", "tests/run.ts", "deno", "tests/python/libraries_test.ts");
+  }, whyNoInterpreter(oldest));
   check("a model runs from npm pack on Node", async (sources) => {
     await checkModel(await sources.installed("npm", "tarball"), [NODE]);
   }, whyNoModel);

@@ -116,6 +116,27 @@ plainPythonTest("values that Python makes arrive as the table says", async () =>
 });
 
 plainPythonTest(
+  "everyday values of Python's standard library arrive as strings or as their value",
+  async () => {
+    await using rig = await start(BARE_PYTHON);
+    const arrives: Readonly<Record<string, unknown>> = {
+      'module("datetime").date(2024, 6, 15)': "2024-06-15",
+      'module("datetime").time(8, 30)': "08:30:00",
+      'module("uuid").UUID(int=1)': "00000000-0000-0000-0000-000000000001",
+      'module("decimal").Decimal("0.10")': "0.10",
+      'module("pathlib").Path("a") / "b"': "a/b",
+      'module("enum").Enum("E", {"A": "a"}).A': "a",
+      'module("enum").Enum("E", {"A": (1, 2)}).A': [1, 2],
+      '{module("datetime").date(2024, 6, 15): 1}': new Map([["2024-06-15", 1]]),
+    };
+    for (const [code, value] of Object.entries(arrives)) {
+      // The second half refers back to objects of the first.
+      assert.deepEqual(await rig.values.evaluate(`[${code}, [7]] * 2`), [value, [7], value, [7]]);
+    }
+  },
+);
+
+plainPythonTest(
   "values arrive in Python as the table says, and arrays also without numpy",
   async () => {
     await using rig = await start(BARE_PYTHON);
@@ -198,7 +219,10 @@ pythonTest(
     for (const [code, value] of Object.entries(arrives)) {
       assert.deepEqual(await values.evaluate(`module("numpy").${code}`), value, code);
     }
-    await assert.rejects(values.evaluate('module("numpy").array(["a"])'), /send its tolist/);
+    await assert.rejects(
+      values.evaluate('module("numpy").array([1], "timedelta64[s]")'),
+      /send its tolist/,
+    );
     const model = 'module("pydantic").create_model("M", n=(int, 1))()';
     assert.deepEqual(await values.evaluate(model), { n: 1 });
     const items = await Array.fromAsync<Float32Array>(values.reused(3));

@@ -12,6 +12,7 @@
 
 import { PulsingRuntimeError } from "../../errors.ts";
 import { isObject } from "../../options.ts";
+import { asRows } from "../../world/matrix_rows.ts";
 import { type ActorHooks, isCallMessage } from "../actor_interfaces.ts";
 import type { Envelope } from "../calls/envelope.ts";
 import { LocalAsk } from "../calls/local_ask.ts";
@@ -190,13 +191,14 @@ export class BatchBody implements ActorBody {
 }
 
 /** Gives each caller its part of the result; returns the error if the result does not fit. */
-function share(method: Method, parts: readonly Part[], result: unknown): Error | undefined {
+function share(method: Method, parts: readonly Part[], value: unknown): Error | undefined {
   const count = parts.reduce((sum, { items }) => sum + items.length, 0);
+  const result = asRows(value, count);
   if (!isList(result) || result.length !== count) {
     const returned = isList(result) ? `a list of ${result.length}` : "no list";
     return new TypeError(
       `Cannot batch method "${method.name}": it got a list of ${count} and returned ${returned}, ` +
-        "return a list with one result for each item, in Python such as list(matrix)",
+        "return a list with one result for each item, or a matrix with one row for each",
     );
   }
   let start = 0;

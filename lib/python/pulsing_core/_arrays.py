@@ -41,6 +41,8 @@ _FORMAT_DTYPES: Final = {code: dtype for dtype, code in _FORMATS.items()} | {
 }
 _NUMPY_DTYPES: Final = {*_FORMATS, "complex64", "complex128"}
 _TORCH_ONLY_DTYPES: Final = ("bfloat16", "float8_e4m3fn", "float8_e5m2")
+# Arrays of strings, bytes and objects are sent as lists.
+_LISTED_KINDS: Final = "UTSO"
 _MAX_DIMENSIONS: Final = 64
 
 
@@ -65,7 +67,7 @@ def array_of(value: Any) -> Array | None:
     """Describes an array or a tensor, without a copy if it is contiguous and on the CPU."""
     numpy = sys.modules.get("numpy")
     if numpy is not None and isinstance(value, numpy.ndarray):
-        return _of_numpy(value, numpy)
+        return None if value.dtype.kind in _LISTED_KINDS else _of_numpy(value, numpy)
     torch = sys.modules.get("torch")
     if torch is not None and isinstance(value, torch.Tensor):
         return _of_torch(value, torch)

@@ -1,10 +1,11 @@
 """Encodes values as MessagePack with the extensions of the protocol."""
 
 import dataclasses
+import enum
 import struct
 import sys
 from collections.abc import Callable, Collection, Mapping
-from datetime import datetime, timedelta, timezone
+from datetime import date, datetime, time, timedelta, timezone
 from typing import Any, Final
 
 from ._arrays import UINT8_VIEW, Array, array_of
@@ -17,6 +18,13 @@ EPOCH: Final = datetime(1970, 1, 1, tzinfo=timezone.utc)
 _MAX_BUFFERS_BESIDE: Final = 4_096
 # Stands for `undefined` in the lists of extensions, where `null` is not allowed.
 _UNDEFINED: Final = object()
+# The classes whose instances are sent as their `str`, by module. None is imported for that.
+_TEXT_CLASSES: Final = {
+    "uuid": "UUID",
+    "decimal": "Decimal",
+    "pathlib": "PurePath",
+    "pydantic": "AnyUrl",
+}
 _BYTE: Final = struct.Struct("B").pack
 _TAGGED_INT: Final = struct.Struct(">Bi").pack
 _TAGGED_LENGTH: Final = struct.Struct(">BI").pack
@@ -113,8 +121,9 @@ class _Encoder:
             self._mapping(value, depth)
         elif isinstance(value, (set, frozenset)):
             self._list_ext(Ext.SET, value, depth)
-        elif isinstance(value, datetime):
-            since = value.astimezone(timezone.utc) - EPOCH
+        elif isinstance(value, datetime) and not _is_missing(value):
+            # Not `value.astimezone`, which pandas refuses for a timestamp without a time zone.
+            since = datetime.combine(value, value.timetz()).astimezone(timezone.utc) - EPOCH
             self._out += _FLOAT_EXT(0xD7, Ext.DATE, since // timedelta(milliseconds=1))
         elif isinstance(value, Reference):
             fields = [_UNDEFINED if field is None else field for field in value._fields]
@@ -123,12 +132,22 @@ class _Encoder:
             self._list_ext(Ext.ERROR, [dict(error_record(value))], depth)
         elif isinstance(value, _Buffer):
             self._buffer(value.view, value.data)
-        elif (record := _record_of(value)) is not None:
-            self._mapping(record, depth)
+        elif dataclasses.is_dataclass(value) and not isinstance(value, type):
+            names = [field.name for field in dataclasses.fields(value)]
+            self._mapping({name: getattr(value, name) for name in names}, depth)
         elif (array := array_of(value)) is not None:
             self._array(array, depth)
         else:
-            raise _UnknownType(value)
+            self._replace(value, _equivalent_of(value), depth)
+
+    def _replace(self, value: Any, equivalent: Any, depth: int) -> None:
+        """Writes another value in place of the one that has just got a number."""
+        if type(equivalent) is dict:
+            self._mapping(equivalent, depth)
+            return
+        self._count -= 1
+        self._seen.pop(id(value), None)
+        self.value(equivalent, depth)
 
     def _number(self, value: Any) -> None:
         if self._count >= self._limits.max_message_objects:
@@ -244,11 +263,27 @@ class _Buffer:
     data: memoryview
 
 
-def _record_of(value: Any) -> dict[str, Any] | None:
-    """The fields of a dataclass or of a pydantic model."""
-    if dataclasses.is_dataclass(value) and not isinstance(value, type):
-        return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
-    pydantic = sys.modules.get("pydantic")
-    if pydantic is not None and isinstance(value, pydantic.BaseModel):
-        return dict(value.model_dump())
-    return None
+def _equivalent_of(value: Any) -> Any:
+    """What is sent for a value whose type the protocol does not have."""
+    if _is_instance(value, "pydantic", "BaseModel"):
+        return value.model_dump()  # of a `RootModel`, it may be any value
+    if _is_instance(value, "numpy", "ndarray"):
+        return value.tolist()
+    if _is_missing(value):
+        return None
+    if isinstance(value, enum.Enum):
+        return value.value
+    if isinstance(value, (date, time)):
+        return value.isoformat()
+    if any(_is_instance(value, module, name) for module, name in _TEXT_CLASSES.items()):
+        return str(value)
+    raise _UnknownType(value)
+
+
+def _is_instance(value: Any, module: str, class_name: str) -> bool:
+    return isinstance(value, getattr(sys.modules.get(module), class_name, ()))
+
+
+def _is_missing(value: Any) -> bool:
+    pandas = sys.modules.get("pandas")
+    return value is getattr(pandas, "NaT", None) or value is getattr(pandas, "NA", None)

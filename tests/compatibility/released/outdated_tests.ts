@@ -143,6 +143,14 @@ const V0_2_0: readonly OutdatedTests[] = [
 const V0_3_0: readonly OutdatedTests[] = [
   STORAGE_PATH,
   {
+    reason: "a batched method may return a matrix",
+    tests: ["batch: for a matrix, the error asks for its rows"],
+  },
+  {
+    reason: "a numpy array of strings arrives as an array, and no longer fails its call",
+    tests: ["typed arrays are numpy arrays, and other arrays are descriptors"],
+  },
+  {
     reason: "a retry continues the children that the parent's failure has cancelled",
     tests: ["a retry continues the failed child, restarts the cancelled ones"],
   },

@@ -1,0 +1,44 @@
+/** Splits the matrix that a model returns into one result for each input. */
+
+import { isObject } from "../options.ts";
+
+/** A `ZeroCopyDescriptor`. It is known by its members, since actors do not import the wire. */
+interface Descriptor {
+  readonly constructor: new (options: object) => unknown;
+  readonly buffers: readonly unknown[];
+  readonly dtype?: string;
+  readonly shape?: readonly number[];
+  readonly strides?: readonly number[];
+}
+
+interface TypedArray extends ArrayLike<unknown> {
+  slice(start: number, end: number): unknown;
+}
+
+/**
+ * Copies the rows of a descriptor into the form in which Python's `list(matrix)` arrives. Any value
+ * but a descriptor with `count` rows in one typed array is returned as it is.
+ */
+export function asRows(value: unknown, count: number): unknown {
+  if (!isDescriptor(value)) return value;
+  const { buffers, dtype, strides, shape: [length, ...shape] = [] } = value;
+  const [elements] = buffers;
+  if (length !== count || strides !== undefined || buffers.length > 1) return value;
+  if (!isTypedArray(elements)) return value;
+  if (shape.length === 0) return dtype === "bool" ? Array.from(elements, Boolean) : value;
+  // A dtype without a typed array, such as bfloat16, comes as bytes.
+  const isVector = shape.length === 1 && (dtype === "uint8" || !(elements instanceof Uint8Array));
+  const width = elements.length / count;
+  return Array.from({ length }, (_, index) => {
+    const row = elements.slice(index * width, (index + 1) * width);
+    return isVector ? row : new value.constructor({ buffers: [row], dtype, shape });
+  });
+}
+
+function isDescriptor(value: unknown): value is Descriptor {
+  return isObject(value) && typeof value["withBuffers"] === "function";
+}
+
+function isTypedArray(value: unknown): value is TypedArray {
+  return ArrayBuffer.isView(value) && !(value instanceof DataView);
+}

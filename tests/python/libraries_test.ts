@@ -1,0 +1,89 @@
+/** The values of the real numpy, pandas and pydantic. */
+
+import assert from "node:assert/strict";
+import { openai } from "../../lib/openai/mod.ts";
+import * as pul from "../../mod.ts";
+import { pythonTest } from "../bootstrap/python.ts";
+
+const SLOW = { tier: "slow" } as const;
+
+function spawn(system: pul.ActorSystem, options: pul.PythonOptions) {
+  const file = new URL("tables.py", import.meta.url);
+  const Tables = pul.python<Record<string, pul.AnyProxy[string]>>(file, "Tables", options);
+  return Tables.spawn({ system, name: "tables", env: { TZ: "EAST-2" } });
+}
+
+pythonTest(
+  "pandas",
+  "values of pandas, numpy and pydantic cross as the tables say",
+  async (python) => {
+    await using system = await pul.actorSystem({ logger: pul.silentLogger });
+    const tables = await spawn(system, { python, convert: true, restartPolicy: "on-failure" });
+    const arrives: Readonly<Record<string, unknown>> = {
+      'pd.DataFrame({"day": pd.to_datetime(["2024-06-15", None]), "n": [3, 4]}).to_dict("records")':
+        [
+          { day: new Date("2024-06-14T22:00Z"), n: 3 },
+          { day: null, n: 4 },
+        ],
+      'pd.Timestamp("2024-06-15T01:02:03.456789012-01:00")': new Date("2024-06-15T02:02:03.456Z"),
+      'pd.Series([1, None], dtype="Int64").tolist()': [1, null],
+      'pd.Series(["a", "b"]).to_numpy()': ["a", "b"],
+      'np.array([["a"], ["bc"]])': [["a"], ["bc"]],
+      'np.array(["a"], np.dtypes.StringDType())': ["a"],
+      'np.array([b"A"])': [Uint8Array.of(65)],
+      'np.datetime64("2024-06-15")': "2024-06-15",
+      'pydantic.RootModel(["ab", "cd"])': ["ab", "cd"],
+      'pydantic.RootModel({"a": 1})': { a: 1 },
+      "pydantic.RootModel(None)": null,
+      'pydantic.AnyUrl("s3://bucket/key")': "s3://bucket/key",
+      '[pd.NaT, pydantic.RootModel([1]), np.array(["a"]), [2]] * 2': [
+        ...[null, [1], ["a"], [2]],
+        ...[null, [1], ["a"], [2]],
+      ],
+    };
+    for (const [code, value] of Object.entries(arrives)) {
+      assert.deepEqual(await tables.evaluate(code), value, code);
+    }
+    const pid = await tables.pid();
+    for (const code of ["np.array([object()])", "pd.DataFrame()"]) {
+      await assert.rejects(tables.evaluate(code), { kind: "not-encodable" });
+    }
+    const order = { price: 1, link: "https://example.com/a" };
+    assert.deepEqual(await tables.cheapest([{ ...order, price: 2 }, order]), order);
+    const refusal = { kind: "not-decodable", message: /"orders".*price.*greater than 0/s };
+    await assert.rejects(tables.cheapest([{ ...order, price: 0 }]), refusal);
+    assert.equal(await tables.pid(), pid);
+  },
+  SLOW,
+);
+
+pythonTest(
+  "pandas",
+  "a batch and the router take a matrix as the list of its rows",
+  async (python) => {
+    await using system = await pul.actorSystem({ logger: pul.silentLogger });
+    const tables = await spawn(system, { python, batch: { matrix: { maxItems: 8 } } });
+    const rows = [[1, 0], [3, 4], [0, 6]];
+    const cases: readonly (readonly [unknown[], string])[] = [
+      ...["float32", "int64", "uint8", "bool", "str"].map((dtype) => [rows, dtype] as const),
+      [rows.map((row) => [row, row]), "float64"],
+      [[[], [], []], "float32"],
+      [[1, 0, 1], "bool"],
+    ];
+    for (const [items, dtype] of cases) {
+      const parts = [items.slice(0, 1), items.slice(1)];
+      assert.deepEqual(
+        await Promise.all(parts.map((part) => tables.matrix(part, dtype))),
+        await Promise.all(parts.map((part) => tables.listed(part, dtype))),
+      );
+    }
+    const response = await openai({ system, models: { m: "tables" } }).request("/v1/embeddings", {
+      method: "POST",
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify({ model: "m", input: ["a", "bc"] }),
+    });
+    const { data: [one, other] } = await response.json();
+    assert.deepEqual([one.embedding, other.embedding], [[1, 0.5], [2, 0.5]]);
+  },
+  SLOW,
+);
