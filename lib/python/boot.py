@@ -13,6 +13,8 @@ import os
 
 # The descriptor of the socket to the node.
 LINK = 3
+# The exit code that `python_process.ts` explains.
+NO_WRITABLE_FOLDER = 73
 
 version = sys.version.split()[0]
 os.write(LINK, (" ".join([str(os.getpid()), version, sys.executable]) + "\n").encode("utf-8"))
@@ -60,9 +62,12 @@ cache = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")
 try:
     install(os.path.join(cache, "pulsing", "python-" + digest), setup["files"])
 except OSError:  # many containers have no home that can be written
-    temporary = tempfile.mkdtemp(prefix="pulsing-")
-    atexit.register(shutil.rmtree, temporary, True)
-    install(temporary, setup["files"])
+    try:
+        temporary = tempfile.mkdtemp(prefix="pulsing-")
+        atexit.register(shutil.rmtree, temporary, True)
+        install(temporary, setup["files"])
+    except OSError:
+        sys.exit(NO_WRITABLE_FOLDER)
 
 from pulsing_core._actor_process import main
 

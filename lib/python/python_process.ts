@@ -39,6 +39,9 @@ const RUN_BOOT = "import os; exec(os.environ.pop('PULSING_BOOT'))";
 /** How long the exit of the process and the end of its socket may be apart, in milliseconds. */
 const EXIT_GRACE_MS = 1_000;
 
+/** How `boot.py` ends if it cannot store the package. */
+const NO_WRITABLE_FOLDER = "exited with code 73";
+
 const OTHER_INTERPRETER = 'choose another with the option "python" or PULSING_PYTHON';
 
 /** What a process is started with. */
@@ -166,6 +169,10 @@ export class PythonProcess {
 
   /** The error for a process that has ended during its start. */
   endedEarly(how: string): PulsingRuntimeError {
+    if (how === NO_WRITABLE_FOLDER) {
+      const advice = "set XDG_CACHE_HOME or TMPDIR to one";
+      return this.failure(`there is no writable folder for the module "pulsing_core", ${advice}`);
+    }
     const { command, origin } = this.#interpreter;
     return this.failure(`"${command.join(" ")}" (${origin}) ${how}, see its output`);
   }

@@ -9,6 +9,7 @@ import subprocess
 import sys
 import threading
 import time
+import warnings
 from pathlib import Path
 
 import pulsing_core as pul
@@ -122,6 +123,15 @@ class Worker:
         while not pul.context().cancelled:
             pass
         self._log.append("saw the cancel")
+
+    async def forget(self, witness):
+        with warnings.catch_warnings(record=True) as caught:
+            witness.fail()
+            await witness.whoAmI()
+            await asyncio.create_task(witness.whoAmI())
+            async for _ in witness.count():
+                break
+        return [f"{Path(one.filename).name}: {one.message}" for one in caught]
 
     def wait_for_file(self, path):
         self._note("waiting")

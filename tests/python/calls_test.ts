@@ -241,3 +241,9 @@ test(
   },
   { needs: ["/proc"], tier: "timed" },
 );
+
+test("a call from Python that is never awaited warns as a coroutine does", async () => {
+  await using rig = await start();
+  const warnings = await rig.worker.forget(rig.witness);
+  assert.deepEqual(warnings, ["actors.py: coroutine 'fail' was never awaited"]);
+});

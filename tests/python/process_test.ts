@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
@@ -185,6 +185,49 @@ class A:
   const Model = pul.python(join(rig.folder, "shop/models/model.py"), "A", { python: BARE_PYTHON });
   const actor = await Model.spawn({ system: rig.system });
   assert.deepEqual(await actor.get!(), ["shop.models.model", 1, 1, 2]);
+});
+
+plainPythonTest(
+  "a file imports from its project's root and the working directory, which hide no module",
+  async () => {
+    await using rig = await start();
+    const model = `
+import colorsys, local
+from app.settings import SIZE
+class A:
+    def get(self): return [SIZE, local.SIZE]`;
+    const files = {
+      "shop/pyproject.toml": "",
+      "shop/colorsys.py": "raise ImportError",
+      "shop/app/settings.py": "SIZE = 3",
+      "shop/app/alone/model.py": model,
+      "shop/app/package/__init__.py": "",
+      "shop/app/package/model.py": model,
+      "work/colorsys.py": "raise ImportError",
+      "work/local.py": "SIZE = 4",
+    };
+    for (const [name, text] of Object.entries(files)) {
+      mkdirSync(dirname(join(rig.folder, name)), { recursive: true });
+      writeFileSync(join(rig.folder, name), text);
+    }
+    const python = ["sh", "-c", 'cd "$0" && exec "$@"', join(rig.folder, "work"), ...BARE_PYTHON];
+    for (const folder of ["alone", "package"]) {
+      const Model = pul.python(join(rig.folder, "shop/app", folder, "model.py"), "A", { python });
+      const actor = await Model.spawn({ system: rig.system });
+      assert.deepEqual(await actor.get!(), [3, 4]);
+    }
+  },
+);
+
+plainPythonTest("without any writable folder, the error of the spawn says so", async () => {
+  await using rig = await start();
+  // Unlike permissions, a limit on the size of files also holds for root.
+  const python = ["sh", "-c", 'ulimit -f 0 && exec "$@"', "sh", ...BARE_PYTHON, "-B"];
+  const how = { system: rig.system, env: { XDG_CACHE_HOME: rig.folder }, ...RESTARTED };
+  await assert.rejects(actorClass("Worker", { python }).spawn(how), {
+    kind: "spawn-failed",
+    message: /no writable folder .* set XDG_CACHE_HOME or TMPDIR/,
+  });
 });
 
 plainPythonTest("prints go to the output of the node, and leave the link whole", async () => {

@@ -182,6 +182,7 @@ def _load_class(file: Path, class_name: str) -> type:
 
 def _import_alone(file: Path) -> ModuleType:
     sys.path.insert(0, str(file.parent))  # as for a script, its neighbours can be imported
+    _append_project_roots(file)
     name = f"{file.stem}_actor" if file.stem in sys.modules else file.stem
     loader = importlib.machinery.SourceFileLoader(name, str(file))
     spec = importlib.util.spec_from_file_location(name, file, loader=loader)
@@ -196,9 +197,18 @@ def _import_from_package(file: Path) -> ModuleType:
     """Imports a file by its full name, so that it can import the rest of its package."""
     root = next(folder for folder in file.parents if not _is_package(folder))
     sys.path.insert(0, str(root))
-    sys.path.append(str(file.parent))  # last, since a package may reuse names such as `types`
+    sys.path.append(str(file.parent))  # late, since a package may reuse names such as `types`
+    _append_project_roots(file)
     name = ".".join(file.relative_to(root).with_suffix("").parts)
     return importlib.import_module(name.removesuffix(".__init__"))
+
+
+def _append_project_roots(file: Path) -> None:
+    """They come last, so that their files hide no installed module."""
+    roots = [str(folder) for folder in file.parents if (folder / "pyproject.toml").is_file()]
+    sys.path.extend(roots[:1])
+    with contextlib.suppress(OSError):  # the working directory was deleted
+        sys.path.append(os.getcwd())
 
 
 def _is_package(folder: Path) -> bool:

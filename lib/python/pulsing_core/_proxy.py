@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Coroutine, Generator
-from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from ._errors import PulsingError
@@ -46,14 +45,10 @@ class Call(Coroutine[Any, Any, Any]):
     """
 
     def __init__(self, proxy: Proxy, method: str, args: tuple[Any, ...]) -> None:
-        self._proxy = proxy
         self._method = method
-        self._args = args
-
-    @cached_property
-    def _coroutine(self) -> Coroutine[Any, Any, Any]:
-        proxy = self._proxy
-        return proxy._link.ask("call", [proxy, proxy._name, self._method, self._args])
+        coroutine: Any = proxy._link.ask("call", [proxy, proxy._name, method, args])
+        coroutine.__qualname__ = method  # for Python's warning that it was never awaited
+        self._coroutine: Coroutine[Any, Any, Any] = coroutine
 
     def __await__(self) -> Generator[Any, None, Any]:
         return self._coroutine.__await__()
