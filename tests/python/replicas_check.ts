@@ -77,7 +77,7 @@ async function checkReplicas(project: Project, runtime: string): Promise<string>
   assert.notEqual(node.stdout, "", node.stderr);
 
   const client = new OpenAI({ baseURL: url, apiKey: "unused", maxRetries: 0, timeout: 20_000 });
-  await eventually(async () => await countAnsweringNodes(client) === 2, LOADING);
+  await eventually(async () => await countAnsweringNodes(client) === 2, { timeoutMs: 30_000 });
   const [pid] = await pulsing(`call embedder pid --seed ${addr}`).values();
   project.write({ hold: "yes" });
   process.kill(pid, "SIGKILL");
