@@ -11,6 +11,7 @@ import { asError, isPulsingError } from "../errors.ts";
 import { badRequest, HttpError } from "../http/http_error.ts";
 import { checkShape } from "../http/shape_check.ts";
 import { isText } from "../options.ts";
+import { approvalStepOf } from "../survey/agent_steps.ts";
 import { cancelRunning } from "../survey/causes.ts";
 import { parseKey } from "../survey/entity_queries.ts";
 import { counted } from "../survey/number_formats.ts";
@@ -115,6 +116,9 @@ async function sendEvent(system: ActorSystem, command: EventCommand): Promise<st
     throw new Error(`Cannot send "${event}" to run "${id}": it no longer waits for this event`);
   }
   await run.send(event, value);
+  if (approvalStepOf({ kind: "wait", name: event }) && typeof value === "boolean") {
+    return value ? "Approved the call." : "Denied the call.";
+  }
   return `Sent "${event}" to run "${id}".`;
 }
 

@@ -42,7 +42,9 @@ export function modelAnswerIn(value: unknown): ModelAnswer | undefined {
 }
 
 /** The id of the step that has asked for an approval, if this entry is the wait for it. */
-export function approvalStepOf({ kind, name }: StepStatus): string | undefined {
+export function approvalStepOf(
+  { kind, name }: Pick<StepStatus, "kind" | "name">,
+): string | undefined {
   return kind === "wait" ? APPROVAL_EVENT.exec(name)?.[1] : undefined;
 }
 

@@ -63,7 +63,8 @@ test("an agent's run reads as a conversation, and its approval has buttons", asy
   assert.match(text, /findOrder done .* Input {"id":1042} Result .*"state": "shipped"/);
   assert.match(text, /ask:output done .* Result "The carrier has lost it."/);
   assert.match(text, /sendMail:approval wait waiting .* Input { "to": "ann@.*Friday." } waits/);
-  await viewer.press(place, "Approve");
+  assert.doesNotMatch(text, /approval done/);
+  assert.equal(await viewer.press(place, "Approve"), "Approved the call.");
   await cluster.run(run.result());
   assert.match(await viewer.text(place), /Answer true .* Result "sent"/);
 });
@@ -113,6 +114,16 @@ test("a tool's step shows the input that it ran with, and the line that threw", 
     await viewer.text(RUN),
     /Calls weather {"city":"rome"} .* failed .* {"city":"ROME"} Stack at .*agent_runs_test.ts:\d+.* {"city":"OSLO"} Result "rain"/,
   );
+});
+
+test("an error without frames says how to get them", async () => {
+  await using cluster = await TestCluster.start(2);
+  const error = Object.assign(new Error("invalid"), { name: "ZodError", stack: "ZodError" });
+  const viewer = await viewRun(
+    cluster,
+    (run) => run.step("parse", () => Promise.reject(error), { attempts: 1 }),
+  );
+  assert.match(await viewer.text(RUN), /parse failed .* Stack .* no frames. Start Bun/);
 });
 
 test("a tool runs although its input cannot be stored", async () => {

@@ -51,7 +51,7 @@ export function runReport(status: InspectedRun, options: ReportOptions): Line[] 
   const spenders = topSpenders(tree).map((one) => `${one.step} ${count(spentBy(one))}`);
   return [
     [tonedState(status), `${time}; ${counted(stepCount, "step")}${shown}`],
-    ...error === undefined ? [] : [[toned("bad", error)]],
+    ...error === undefined ? [] : [errorLine(error)],
     ...paused === undefined ? [] : [[toned("bad", pauseText(paused, now))]],
     ...remarks.flatMap((remark) => remark ? [[toned("warn", remark)]] : []),
     ...passagesOfRun(status).flatMap((passage) => passageLines(passage, options)),
@@ -83,7 +83,7 @@ function stepLines(status: InspectedRun, options: ReportOptions): Line[] {
     const below: Line[] = [
       ...step.model ? [[`Model: ${step.model}`]] : [],
       ...step.tokens ? [[`Tokens: ${tokensText(step.tokens)}`]] : [],
-      ...failuresOf(step).map((text) => [toned("bad", text)]),
+      ...failuresOf(step).map(errorLine),
       ...passages[at]?.flatMap((passage) => passageLines(passage, options)) ?? [],
       ...branch ? descendantLines(branch, now) : [],
       ...outlook ? [[toned("warn", outlook)]] : [],
@@ -91,6 +91,10 @@ function stepLines(status: InspectedRun, options: ReportOptions): Line[] {
     return [rows[at] ?? [], ...below.map((line) => [INDENT, ...line])];
   });
   return [titles, ...lines];
+}
+
+function errorLine(message: string): Line {
+  return [toned("bad", message.replace(/\s+/g, " "))];
 }
 
 /** A bar marks the further lines of a text, so that none can pass for a line of the report. */

@@ -60,6 +60,7 @@ function folded({ kind, value, unreadBytes }: Passage, id: string, own: Partial<
   if (kind === "request") return markup`<pre class="state whole">${text}</pre>`;
   if (kind === "speech") return block(text.trim(), "speech");
   const firstFrame = kind === "stack" ? /^ +at .*/m.exec(text)?.[0].trim() : undefined;
+  if (kind === "stack" && !firstFrame) return markup`<span class="dim">${text}</span>`;
   return fold(
     id,
     firstFrame ? markup`<code class="frame">${firstFrame}</code>` : shortened(text, SUMMARY_LENGTH),

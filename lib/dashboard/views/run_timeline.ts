@@ -39,7 +39,9 @@ export function timeline(
 ): Html {
   const axis = axisOf(status.steps, now);
   const passages = passagesOfSteps(status);
+  const requests = new Set(status.steps.map(({ request }) => request?.step));
   const rows = status.steps.map((step, at) => {
+    if (requests.has(step.step) && step.state === "done") return false; // it would look approved
     const branch = branchAt(tree, step.step);
     const outlook = outlookOf(status, step, now);
     const content = [

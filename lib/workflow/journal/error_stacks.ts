@@ -15,12 +15,13 @@ const MAX_HEADING = 200;
 /** The stack of an error, then that of its cause, and so on. Each has a heading of one line. */
 export type ErrorStacks = readonly string[];
 
-/** Returns the stacks to store for an error; `undefined` if they have no frame. Never throws. */
+/** Returns the stacks to store for an error; `undefined` if they say nothing. Never throws. */
 export function stacksOf(error: Error): ErrorStacks | undefined {
   try {
     const chain = causeChain(error);
     const stacks = chain.map((one) => shortStack(one, MAX_LENGTH / chain.length));
-    return stacks.some((stack) => stack.includes("\n")) ? stacks : undefined;
+    const hasFrames = stacks.some((stack) => stack.includes("\n"));
+    return hasFrames || chain.some(hasLostFrames) ? stacks : undefined;
   } catch {
     return undefined; // a getter of the error has thrown
   }
@@ -38,6 +39,11 @@ export function withStacks(error: unknown, stacks: ErrorStacks = []): unknown {
 /** The most bytes that the text of stacks takes in UTF-8. */
 export function maxBytesOf(stacks: ErrorStacks = []): number {
   return 3 * stacks.join("").length;
+}
+
+/** A tail call on Bun leaves a Zod error like this. The live page then says how to keep its frames. */
+function hasLostFrames({ name, stack }: Error): boolean {
+  return stack === name;
 }
 
 function shortStack(error: Error, maxLength: number): string {

@@ -12,6 +12,9 @@ import type { Tokens } from "../journal/tokens.ts";
 import type { RunStatus, StepStatus } from "../workflow_types.ts";
 import { payloadOf, readValues, type ValueSource } from "./status_values.ts";
 
+const NO_FRAMES =
+  "The runtime has recorded no frames. Start Bun with BUN_JSC_useTailCalls=0 to keep them.";
+
 /** The stored sizes of what a step or a run was given, and of what it has returned. */
 export type Sizes = Readonly<Record<"input" | "value", number>>;
 
@@ -91,5 +94,7 @@ export async function detailsOf(
 }
 
 function stackOf(error: StoredError | undefined): string | undefined {
-  return error?.stacks?.join("\nCaused by: ");
+  const stacks = error?.stacks;
+  if (stacks?.every((stack) => !stack.includes("\n"))) return NO_FRAMES;
+  return stacks?.join("\nCaused by: ");
 }
