@@ -140,7 +140,7 @@ test("one job at a time uses a high rate limit, on the owner and on another node
   }
 }, { tier: "slow" });
 
-test("a worker warns of its first failure with the place, and then once a minute", async () => {
+test("a worker warns of its first retry and dead letter with the place, then once a minute", async () => {
   await using at = await jobCluster("memory");
   await at.run(at.writer.put(numbered(50)));
   const worker = await at.run(at.queue.work("q", function sendMail() {
@@ -150,7 +150,7 @@ test("a worker warns of its first failure with the place, and then once a minute
   const retries = at.warnings.map(([, fields]) => [fields?.attempt, fields?.unsaid]);
   assert.deepEqual(retries, [[1, undefined], [3, 99]]);
   await at.cluster.advance(30_000);
-  assert.equal(at.warnings.filter(([message]) => message.endsWith("dead letter")).length, 50);
+  assert.equal(at.warnings.filter(([message]) => message.endsWith("dead letter")).length, 1);
   for (const [, fields] of at.warnings) assert.match(`${fields?.at}`, /sendMail.*_test\.ts:\d+/);
   await at.run(worker.close());
 });

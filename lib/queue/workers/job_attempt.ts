@@ -77,7 +77,7 @@ export function logOutcome<T>(
   if (outcome.kind === "retry" && attempt < attempts) {
     warnings.warn("retry", "a job has failed, and will be retried", failure);
   } else {
-    logger.warn("a job has failed its last attempt, and is a dead letter", failure);
+    warnings.warn("dead", "a job has failed its last attempt, and is a dead letter", failure);
   }
 }
 
