@@ -86,3 +86,19 @@ test("nats: a value that only the storage of a parent or of its child takes fail
   await giving.start();
   await assert.rejects(giving.result(), { kind: "limit-exceeded", message: /arguments of run/ });
 });
+
+test("nats: a child's error loses its stack if only the child's storage has room for it", async (server) => {
+  await using system = await startNode();
+  const Kid = pul.workflow("kid", (_run, length: number) => {
+    const stack = `Error${"\n    at pay (/app/main.ts:3:4)".repeat(100)}`;
+    throw Object.assign(new Error("x".repeat(length)), { stack });
+  }, { backend: "memory", system });
+  const parent = pul.workflow("parent", async (run) => {
+    const errorOf = (length: number) => run.child("ask", Kid, { args: [length] }).catch(Object);
+    const limit = Number(/exceed (\d+)/.exec((await errorOf(2_000_000)).message)?.[1]);
+    const errors = [await errorOf(1), await errorOf(limit - 100)];
+    return errors.map(({ stack }) => /^Error: x+(\n {4}at pay)?/.exec(stack)![1] !== undefined);
+  }, { ...storageAt(server), system }).at("r");
+  await parent.start();
+  assert.deepEqual(await parent.result(), [true, false]);
+});

@@ -88,7 +88,7 @@ export class ChildRuns {
     const { values } = this.#home.env;
     try {
       values.checkSize(end.value ?? end.error?.bytes, `the result of child "${end.step}"`);
-      return end;
+      return end.error ? { ...end, error: values.fit(end.error) } : end;
     } catch (error) {
       return { ...end, value: undefined, error: values.encodeError(error) };
     }

@@ -74,16 +74,20 @@ export class Values {
     const message = error.message.slice(0, MAX_MESSAGE);
     const fields = fieldsOf(error);
     const stacks = stacksOf(error);
-    const facts = { message, ...(fields && { fields }) };
+    const facts = { message, ...(fields && { fields }), ...(stacks && { stacks }) };
     try {
-      const bytes = this.encode(error, "the error");
-      const hasRoom = bytes.length + maxBytesOf(stacks) <= this.#maxBytes;
-      return { bytes, ...facts, ...(stacks && hasRoom && { stacks }) };
+      return this.fit({ bytes: this.encode(error, "the error"), ...facts });
     } catch {
       const without = { cause: undefined, details: undefined, errors: undefined };
       const plain = fromErrorValue({ ...toErrorRecord(error), ...without, message });
-      return { bytes: this.#codec.encode(plain), ...facts, ...(stacks && { stacks }) };
+      return { bytes: this.#codec.encode(plain), ...facts };
     }
+  }
+
+  /** Leaves out the stacks of an error if the storage has no room for them. */
+  fit({ stacks, ...error }: StoredError): StoredError {
+    const hasRoom = error.bytes.length + maxBytesOf(stacks) <= this.#maxBytes;
+    return stacks && hasRoom ? { ...error, stacks } : error;
   }
 
   decodeError({ bytes, fields, stacks }: StoredError): unknown {
