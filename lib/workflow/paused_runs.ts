@@ -33,11 +33,6 @@ export class PausedRuns {
     this.#warn(env, mismatch);
   }
 
-  /** Notes that a paused run has continued or ended. */
-  delete(env: RunEnvironment): void {
-    env.services.service(TroubledRuns).delete("paused", env);
-  }
-
   #warn(env: RunEnvironment, mismatch: Mismatch): void {
     const { definition, services, workflow } = env;
     const warned = this.#warned.get(definition) ?? new Set();

@@ -10,6 +10,7 @@
 import type { Mismatch } from "../mismatches.ts";
 import { PausedRuns } from "../paused_runs.ts";
 import type { RunEnvironment } from "../run_environment.ts";
+import { TroubledRuns } from "../troubled_runs.ts";
 import { pauseOf, type RunSummary, type StoredPause } from "./run_fields.ts";
 
 /** The shortest and the longest time between two tries. */
@@ -52,7 +53,7 @@ export class Pause {
     if (this.stored === undefined) return;
     this.stored = undefined;
     this.#hasContinued = reason === "matched" || undefined;
-    this.#env.services.service(PausedRuns).delete(this.#env);
+    this.#env.services.service(TroubledRuns).delete("paused", this.#env);
   }
 
   /** Updates a summary whose `state` is up to date. */
