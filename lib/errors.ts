@@ -536,18 +536,21 @@ export function useStackOfCause(wrapper: Error): void {
 const STACK_OF_CAUSE: PropertyDescriptor = {
   configurable: true,
   get(this: Error): string {
-    return `${this.name}: ${this.message}${framesOfCause(this)}`;
+    return `${this.name}: ${this.message}${framesOf(this.cause)}`;
   },
   set(this: Error, value: unknown): void {
     Object.defineProperty(this, "stack", { value, configurable: true, writable: true });
   },
 };
 
-function framesOfCause(wrapper: Error): string {
+/** Returns the frames of a thrown value, from the line break before the first one. Never throws. */
+export function framesOf(thrown: unknown): string {
   try {
-    return /\n {4}at .*/s.exec(Object(wrapper.cause).stack)?.[0] ?? "";
+    const { stack = "", message } = Object(thrown);
+    const text = stack.replace(`: ${message}`, ": "); // a message may quote another stack
+    return /\n {4}at .*/s.exec(text)?.[0] ?? "";
   } catch {
-    return ""; // the stack of the cause is a getter that throws, or is no text
+    return ""; // the stack is a getter that throws, or is no text
   }
 }
 

@@ -3,7 +3,7 @@
 import type { ActorRef } from "../actor/actor_ref.ts";
 import type { CallOptions } from "../actor/calls/call_options.ts";
 import { LIST_METHODS } from "../actor/classes/methods.ts";
-import { isPulsingError, PulsingActorError } from "../errors.ts";
+import { framesOf, isPulsingError, PulsingActorError } from "../errors.ts";
 import { actorName } from "../survey/actor_rows.ts";
 import { ownerOf } from "../survey/entity_queries.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
@@ -33,7 +33,7 @@ export async function factsOf(error: unknown, call: FailedCall): Promise<CallFac
     return { node: await addressOf(call), methods: await listMethods(call) };
   }
   if (!(error instanceof PulsingActorError)) return {};
-  return { node: await addressOf(call), actor: error.actor, stack: framesOf(error) };
+  return { node: await addressOf(call), actor: error.actor, stack: stackOf(error) };
 }
 
 /** The facts as lines for people. */
@@ -64,8 +64,8 @@ async function listMethods(
   return Array.isArray(names) && !names.includes(method) ? names : undefined;
 }
 
-function framesOf(error: PulsingActorError): readonly string[] | undefined {
+function stackOf(error: PulsingActorError): readonly string[] | undefined {
   if (error.kind === "timeout") return undefined; // a timeout's stack may be that of the command
-  const { stack } = error.cause instanceof Error ? error.cause : error;
-  return stack?.match(/(?<=^ {4}at ).*/gm) ?? undefined;
+  const thrown = error.cause instanceof Error ? error.cause : error;
+  return framesOf(thrown).match(/(?<=^ {4}at ).*/gm) ?? undefined;
 }

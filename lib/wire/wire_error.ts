@@ -13,6 +13,7 @@ import {
   type ErrorClassName,
   errorClassName,
   type ErrorKind,
+  framesOf,
   PulsingActorError,
   PulsingBusinessError,
   PulsingError,
@@ -125,7 +126,7 @@ export function toErrorRecord(
   }
   if (hooks?.sendsStacks === true && hasOwnStack(error)) {
     const frames = framesOf(error);
-    if (frames !== undefined) record.stack = frames;
+    if (frames !== "") record.stack = frames.slice(0, MAX_STACK);
   }
   return record as ErrorRecord; // only fields of the interface were set
 }
@@ -139,12 +140,6 @@ export function toErrorRecord(
 export function hasOwnStack(error: Error): boolean {
   const type = errorClassName(error);
   return !isWrapper(error) && type !== "PulsingRuntimeError" && type !== "PulsingBusinessError";
-}
-
-/** Returns the frames of an error's stack, from the line break before the first one. */
-export function framesOf({ stack }: Error): string | undefined {
-  const start = typeof stack === "string" ? stack.indexOf("\n    at ") : -1;
-  return start < 0 ? undefined : stack?.slice(start, start + MAX_STACK);
 }
 
 /** Whether an error only wraps the one that an actor has thrown. */

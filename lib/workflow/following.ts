@@ -8,8 +8,7 @@ import type { CallOptions } from "../actor/calls/call_options.ts";
 import type { AnyProxy } from "../actor/classes/proxy.ts";
 import { captureSender, type Sender } from "../actor/current_call.ts";
 import { searchPauses } from "../entity/workflow_support.ts";
-import { asActorError, isPulsingError, PulsingTimeoutError } from "../errors.ts";
-import { framesOf } from "../wire/wire_error.ts";
+import { asActorError, framesOf, isPulsingError, PulsingTimeoutError } from "../errors.ts";
 import { causeOfFailedCall, effectOfFailedCall } from "../failed_calls.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import { sleep } from "../world/clock.ts";
@@ -120,9 +119,8 @@ export async function awaitResult(access: RunAccess): Promise<unknown> {
     for await (const outcome of follow<Outcome>(access, (run) => run.result(), late.signal)) {
       if ("value" in outcome) return outcome.value;
       const error = asActorError(withFields(outcome.error, outcome.fields));
-      const storedFrames = framesOf(error) ?? "";
-      const callerFrames = framesOf(new Error()) ?? "";
-      error.stack = `${error.name}: ${error.message}${storedFrames}${callerFrames}`;
+      const callerFrames = framesOf(new Error());
+      error.stack = `${error.name}: ${error.message}${framesOf(error)}${callerFrames}`;
       finalErrors.add(error);
       throw error;
     }

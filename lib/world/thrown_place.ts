@@ -1,6 +1,6 @@
 /** Finds where the user's code threw an error, in the text of its stack. */
 
-import { errorClassName, isPulsingError } from "../errors.ts";
+import { errorClassName, framesOf, isPulsingError } from "../errors.ts";
 
 /** A frame of a stack that names a file and a line. */
 const FRAME = /^ +at (.*[^\s(]:\d+(?::\d+)?\)?)$/gm;
@@ -8,16 +8,15 @@ const FRAME = /^ +at (.*[^\s(]:\d+(?::\d+)?\)?)$/gm;
 /** Frames of the runtimes themselves. */
 const RUNTIME_FRAME = /(?:^|\()(?:ext|node|native|bun|deno|internal):/;
 
-/** Frames of libraries: in `node_modules`, in the caches of Deno and Bun, or imported by URL. */
-const LIBRARY_FRAME = /[/\\](?:node_modules|deno[/\\]npm|\.bun)[/\\]|https:\/\//;
+/** Frames of libraries: in the folders of npm, Deno, Bun and Python, or imported by URL. */
+const LIBRARY_FRAME =
+  /[/\\](?:node_modules|deno[/\\]npm|\.bun|lib(?:64)?\/python3[.\dt]*)[/\\]|https:\/\//;
 
 /** The URL of this module among the sources, or in a bundle of the npm package. */
 const OWN_URL = /^\w+:\/\/[^/]*(\/.*)(?:lib\/world\/|dist\/pulsing_)\w+\.[jt]s$/;
 
 /** The folders of this package; none when it is part of a user's bundle. */
 const OWN_FOLDERS: readonly string[] = ownFolders(import.meta.url);
-
-type StackText = Pick<Error, "message" | "stack">;
 
 /**
  * Returns the place where the user's code threw an error, as a stack shows it.
@@ -37,16 +36,14 @@ export function placeOf(error: Error, own: readonly string[] = OWN_FOLDERS): str
 }
 
 /** Returns the user's frames of a stack, then those of libraries other than this package. */
-export function usefulFrames(error: StackText, own: readonly string[] = OWN_FOLDERS): string[] {
+export function usefulFrames(error: unknown, own: readonly string[] = OWN_FOLDERS): string[] {
   const frames = framesIn(error).filter((frame) => !own.some((folder) => frame.includes(folder)));
-  const ofUser = frames.filter((frame) => !LIBRARY_FRAME.test(frame));
-  const ofLibraries = frames.filter((frame) => LIBRARY_FRAME.test(frame));
-  return [...ofUser, ...ofLibraries];
+  const rankOf = (frame: string) => LIBRARY_FRAME.test(frame) ? 1 : 0;
+  return frames.sort((one, other) => rankOf(one) - rankOf(other));
 }
 
-function framesIn({ stack, message }: StackText): string[] {
-  const text = `${stack}`.replace(`: ${message}\n`, "\n"); // a message may quote another stack
-  return [...text.matchAll(FRAME)].map(([, frame = ""]) => frame)
+function framesIn(error: unknown): string[] {
+  return [...framesOf(error).matchAll(FRAME)].map(([, frame = ""]) => frame)
     .filter((frame) => !RUNTIME_FRAME.test(frame));
 }
 

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
+import { failureOf } from "../../lib/queue/workers/job_conversion.ts";
 import { inspectRun } from "../../lib/survey/run_values.ts";
 import { Values } from "../../lib/workflow/journal/values.ts";
 import * as pul from "../../mod.ts";
@@ -106,6 +107,16 @@ test("a deep stack with a long message is cut between frames, and keeps the user
   const stack = `${await storedStack(error)}`;
   assert.equal(stack.split("\n")[1], "    at pay (/app/main.ts:3:4)");
   assert.ok(stack.length <= 4_000 && stack.endsWith(library));
+});
+
+test("a stack that the message quotes neither repeats nor displaces the error's own", async () => {
+  const message = `the command failed:\n    at other (/srv/a.js:1:2)\n${"x".repeat(12_000)}`;
+  const thrown = new Error(message);
+  const members = { w: { body: () => Promise.reject(thrown), on: 1 } };
+  await using team = await Team.start(members, { hosts: 1, sendStacks: true });
+  const { stack = "" } = await errorOf(await team.started("w"));
+  assert.match(stack.replace(message, ""), /^\w+: \n.*stacks_test\.ts/);
+  assert.match(`${failureOf(thrown).stack}`, /^Error: the command failed:\n.*stacks_test\.ts/);
 });
 
 test("business errors and errors without a readable stack are stored without one", async () => {

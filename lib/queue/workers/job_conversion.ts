@@ -1,6 +1,7 @@
 /** Converts between what users see of a job and what its bucket stores. */
 
 import type { Job, JobFailure } from "../../contracts/jobs.ts";
+import { framesOf } from "../../errors.ts";
 import { checkArgument } from "../../options.ts";
 import { readRecords } from "../../service/encoded_records.ts";
 import type { JobOutcome, JobRecord } from "../job_messages.ts";
@@ -78,9 +79,11 @@ function summaryOf(thrown: unknown, maxLength: number): JobFailure {
 function stackOf(thrown: unknown, maxLength: number): string | undefined {
   const stack = fieldOf(thrown, "stack");
   if (typeof stack !== "string") return undefined;
-  const frames = stack.length <= maxLength ? 0 : Math.max(0, stack.indexOf("\n    at "));
-  const heading = stack.slice(0, Math.min(frames, maxLength / 4));
-  return (heading + stack.slice(frames)).slice(0, maxLength).toWellFormed();
+  const frames = stack.length <= maxLength ? "" : framesOf(thrown);
+  const heading = frames
+    ? stack.slice(0, Math.min(stack.indexOf("\n    at "), maxLength / 4))
+    : stack;
+  return (heading + frames).slice(0, maxLength).toWellFormed();
 }
 
 function causeOf(thrown: unknown): unknown {

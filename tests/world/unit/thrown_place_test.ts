@@ -67,6 +67,9 @@ test("placeOf prefers the user's frame to those of libraries, wherever they are 
     "file:///home/ann/.cache/deno/npm/example.com/sdk/1.0.0/a.js",
     "/home/ann/.bun/install/cache/sdk@1.0.0/a.js",
     "https://example.com/sdk/a.ts",
+    "/usr/lib64/python3.11/json/decoder.py",
+    "/usr/lib/python3/dist-packages/sdk/a.py",
+    "/app/.venv/lib/python3.13t/site-packages/sdk/a.py",
   ];
   for (const file of files) {
     const error = new Error("bad");
