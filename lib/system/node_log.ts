@@ -222,10 +222,12 @@ export class NodeLog {
   }
 
   /** Records an entry as text only, since an error could keep any amount of memory alive. */
-  #remember({ level, message, fields = {} }: LogEntry): void {
+  #remember({ level, message, fields }: LogEntry): void {
     if (level !== "warn" && level !== "error") return;
     this.counts[level]++;
-    const texts = Object.entries(fields).map(([name, value]) => [name, shortText(value)]);
+    const texts = Object.entries(withPlace(fields) ?? {}).map((
+      [name, value],
+    ) => [name, shortText(value)]);
     const at = this.#clock.wallTime();
     this.warnings.add({ at, level, message, fields: Object.fromEntries(texts) });
   }

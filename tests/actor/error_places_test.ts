@@ -72,6 +72,10 @@ for (const placement of ["local", "worker"] as const) {
       "a tell failed": "faulty_actor.ts:11",
       "actor's onStop failed": "faulty_actor.ts:14",
     });
+    const core = await system.resolve("system/core", { nodeId: system.nodeId });
+    const { warnings } = await core.asType(pul.SystemActor).report();
+    const reported = warnings.find(({ message }) => message === "a tell failed");
+    assert.match(`${reported?.fields["at"]}`, /faulty_actor\.ts:11/);
   });
 }
 
