@@ -9,6 +9,7 @@ import { getSystem } from "../system/global.ts";
 import { hostOf } from "../system/services/service_host.ts";
 import { consoleLogger } from "../world/logger.ts";
 import { randomId, systemRandom } from "../world/random.ts";
+import { printUnlogged } from "../world/runtime.ts";
 import { isSame } from "../world/secret_comparison.ts";
 import { type OwnPortPage, pageApp } from "./dashboard.ts";
 import type { ServeDashboardOptions } from "./dashboard_options.ts";
@@ -54,12 +55,11 @@ export function serveDashboard<User = undefined>(
  * the variable and find its port taken.
  */
 export async function serveInBackground(system: ActorSystem, port: number): Promise<void> {
-  const terminal = consoleLogger("info"); // the system's log may be exported, and must not get the token
   try {
     const { url } = await servePage({ system, port, allowCalls: true }, { isBackground: true });
-    terminal.info(`the live page is at ${url}`);
+    printUnlogged(`pulsing info: the live page is at ${url}`); // the URL has the token
   } catch (error) {
-    terminal.warn(`PULSING_DASHBOARD is ignored: ${asError(error).message}`);
+    consoleLogger("warn").warn(`PULSING_DASHBOARD is ignored: ${asError(error).message}`);
   }
 }
 

@@ -131,6 +131,11 @@ export function isErrorStreamTerminal(): boolean {
   return (globals.Deno?.stderr?.isTerminal?.() ?? globals.process?.stderr?.isTTY) === true;
 }
 
+/** Writes a line past `console`, whose output Deno's telemetry and other tools export. */
+export function printUnlogged(line: string): void {
+  globalThis.process.stderr.write(`${line}\n`);
+}
+
 /** The CPU time of all threads of the process so far. It needs no permission. */
 export function cpuTimeMs(): number {
   const globals = Object(globalThis);

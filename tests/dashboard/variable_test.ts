@@ -68,7 +68,10 @@ test(
       0,
       `
     const limits = { handshakeTimeoutMs: 1e7, httpIdleTimeoutMs: 1e7 };
+    const { error } = console;
+    console.error = console.log; // telemetry exports the console, so the link must bypass it
     await pul.init({ logger: pul.silentLogger, limits });
+    console.error = error;
     const work = setInterval(() => {}, 1000);
     pul.mount({ finish: () => void setTimeout(() => clearInterval(work), 50) }, { name: "desk" });
     console.error("ready");`,
