@@ -62,7 +62,7 @@ export function troublesIn(snapshot: Snapshot, now: number): Trouble[] {
     ...failedRuns(snapshot),
     ...pausedRuns(snapshot),
     ...longRunning(snapshot),
-  ];
+  ].map((one) => ({ ...one, text: one.text.replace(/\s+/g, " ") })); // errors may have many lines
 }
 
 /** Says where {@link troublesIn} may have missed something, because a list was cut. */
