@@ -10,6 +10,7 @@ import { WORKFLOW_PREFIX } from "../entity/key.ts";
 import type { HostStats, InspectedEntity } from "../entity/protocol.ts";
 import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
+import { timeLimit } from "./timeout_signal.ts";
 import { loadOutsideCalls } from "../world/async_scope.ts";
 import { sum } from "./number_formats.ts";
 import { type ActorSearch, findActor } from "./node_lookup.ts";
@@ -71,6 +72,22 @@ export async function awakeKeys(
     hosts.map((host) => host.asAny().$with(options)["awakeKeys"](limit)),
   );
   return keys.flat().map(shownKey).sort();
+}
+
+/** The first stored keys, as {@link parseKey} reads them. */
+export async function firstKeys(
+  system: ActorSystem,
+  name: string,
+  timeoutMs: number,
+): Promise<string[]> {
+  const { clock, ended } = hostOf(system);
+  using limit = timeLimit(clock, "list the keys", { timeoutMs, signal: ended });
+  const keys: string[] = [];
+  for await (const key of entity(name).keys({ system, signal: limit.signal })) {
+    keys.push(shownKey(key));
+    if (keys.length === MAX_KEYS) break;
+  }
+  return keys;
 }
 
 /** Returns `undefined` if nothing is stored for the key. */

@@ -13,6 +13,8 @@ const OLD_HOST = "Cannot read the items: the node of this key runs a version bef
 export interface ShownCollection extends ItemPage {
   readonly name: string;
   readonly kind: "list" | "map";
+  /** The index of a list's oldest item. */
+  readonly first: number;
   readonly error?: string;
 }
 

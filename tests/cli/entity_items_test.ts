@@ -32,6 +32,7 @@ test("pulsing entity prints items as escaped text, and refuses a wrong field or 
   for (const { items } of (await pulsing("entity Shelf huge").values())[0].collections) {
     assert.equal(items.length, 1);
   }
+  assert.match((await pulsing("entity Shelf a --items x").error(4)).message, /has "list", "map"$/);
   for (const words of ["a --items other", "b --items list"]) {
     await pulsing(`entity Shelf ${words}`).error(4);
   }

@@ -17,6 +17,7 @@ test("the page shows the items of a sleeping entity on any node as text, and doe
   await cluster.advance(2_000);
   for (const key of "abcdef") await cluster.run(shelves!.at(key).add(2, `<b>${key}\u202e`));
   await cluster.advance(5_000);
+  assert.match(await viewerOf(cluster).text(SHELF), /Stored in Shelf a b c d e f /);
   for (const key of "abcdefa") {
     const text = await viewerOf(cluster).text(SHELF + key);
     assert.ok(
@@ -54,6 +55,7 @@ test("a page of a long list or map reads a bounded number of items, and links to
   assert.match(await follow("Older"), /Value 4979 4979 .* 4960 Newest Older/);
   assert.match(await follow("Next"), /Value -1000020 20 .* 39 First Next/);
   assert.equal(readCount, 20 + 21);
+  assert.match(await follow("Oldest"), /Shelf a .*Value 19 19 .* 0 0 Newest/);
   assert.match(await viewer.text(`${SHELF}a&items=list&after=x`), /as "after".* Newest/);
   await cluster.run(shelves.at("broken").add(1, "kept"));
   assert.match(await viewer.text(`${SHELF}broken`), /"kept".*the disk is gone/);

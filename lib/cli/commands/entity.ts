@@ -167,7 +167,13 @@ async function showItems(
   const stored = await storedEntity(system, name, key, { timeoutMs, signal });
   if (stored === undefined) throw notStored(name, key);
   const [found] = await collectionsOf(system, name, stored, { ...page, timeoutMs, signal });
-  if (found === undefined) throw notStored(key, field);
+  if (found === undefined) {
+    const known = stored.collections?.map((one) => `"${one.name}"`).sort().join(", ") || "none";
+    throw new CommandError(
+      "not-found",
+      `Cannot find the list or map "${field}": the entity has ${known}`,
+    );
+  }
   if (found.kind === "list") args.integer("after", 0, 0, Number.MAX_SAFE_INTEGER); // a usage error
   if (found.error !== undefined) throw new CommandError("failed", found.error);
   for (const item of found.items) await output.value(item);

@@ -6,6 +6,7 @@ import {
   awakeKeys,
   type EntityClass,
   entityClasses,
+  firstKeys,
   storedEntity,
 } from "../../survey/entity_queries.ts";
 import { bytes, count } from "../../survey/number_formats.ts";
@@ -13,6 +14,7 @@ import { plainValue } from "../../survey/plain_value.ts";
 import {
   collectionsOf,
   collectionSummary,
+  PAGE_ITEMS,
   type ShownCollection,
 } from "../../survey/stored_items.ts";
 import { foldedValue } from "../page/folds.ts";
@@ -64,6 +66,7 @@ export const entities: View = {
     if (chosen === undefined) return list;
     const details = await Promise.all([
       keyCard(scene, chosen),
+      !place.key && chosen.asleep > 0 && storedKeyCard(scene, chosen),
       place.key &&
       storedCards(scene, chosen.name).catch((error) =>
         card(place.key, empty(asError(error).message))
@@ -77,13 +80,30 @@ async function keyCard(
   { system, place, timeoutMs }: Scene,
   { name, awake }: EntityClass,
 ): Promise<Html> {
-  const keys = (await awakeKeys(system, name, { timeoutMs })).map((key) =>
-    link({ view: "entities", name, key }, key)
-  );
-  const body = keys.length > 0 ? markup`<p class="keys">${keys}</p>` : empty("All are asleep.");
+  const keys = await awakeKeys(system, name, { timeoutMs });
+  const body = keys.length > 0 ? keyLinks(name, keys) : empty("All are asleep.");
   const rest = awake > keys.length &&
     `${keys.length} of ${count(awake)} are shown. The tab Actors searches all that are awake.`;
   return card(`Awake in ${name}`, [body, note(rest)], search(place, "key", "Look up any key"));
+}
+
+async function storedKeyCard(
+  { system, timeoutMs }: Scene,
+  { name, awake, asleep }: EntityClass,
+): Promise<Html> {
+  const title = `Stored in ${name}`;
+  try {
+    const keys = await firstKeys(system, name, timeoutMs);
+    const rest = awake + asleep > keys.length && `"pulsing entity ${name}" lists all keys.`;
+    return card(title, [keyLinks(name, keys), note(rest)]);
+  } catch (error) {
+    return card(title, empty(asError(error).message));
+  }
+}
+
+function keyLinks(name: string, keys: readonly string[]): Html {
+  const links = keys.map((key) => link({ view: "entities", name, key }, key));
+  return markup`<p class="keys">${links}</p>`;
 }
 
 async function storedCards(
@@ -102,7 +122,8 @@ async function storedCards(
     (entity.state !== undefined || cards.length === 0) && verbatim(json, MAX_STATE_LENGTH),
     entity.timers.length > 0 && table(TIMER_COLUMNS, entity.timers, ""),
   ];
-  const state = card(paged ? link({ view: "entities", name, key }, key) : key, !paged && body, [
+  const title = paged ? link({ view: "entities", name, key }, `${name} ${key}`) : key;
+  const state = card(title, !paged && body, [
     snapshot.nodes.find(({ nodeId }) => nodeId === entity.nodeId)?.addr,
     entity.isAwake ? toned("pill good", "awake") : toned("pill dim", "asleep"),
   ]);
@@ -110,7 +131,7 @@ async function storedCards(
 }
 
 function collectionCard(place: Place, collection: ShownCollection): Html {
-  const { name, kind, items, next, error } = collection;
+  const { name, kind, first, items, next, error } = collection;
   const isList = kind === "list";
   const idOf = ({ key }: Item) => encodeURIComponent(JSON.stringify([name, key]));
   const columns: Column<Item>[] = [
@@ -124,6 +145,7 @@ function collectionCard(place: Place, collection: ShownCollection): Html {
   const pages = [
     place.after && link({ ...place, after: "" }, isList ? "Newest" : "First"),
     next && link({ ...place, items: name, after: next }, isList ? "Older" : "Next"),
+    next && isList && link({ ...place, items: name, after: `${first + PAGE_ITEMS}` }, "Oldest"),
   ];
   return card(name, [
     collection.size !== 0 && table(columns, items, error ?? "No more items.", idOf),
