@@ -75,7 +75,7 @@ setPythonLoader(async () =>
 // The first six functions to know.
 export { remote } from "./lib/system/remote.ts";
 export { init, shutdown } from "./lib/system/global.ts";
-export { resolve, spawn } from "./lib/system/global.ts";
+export { resolve, spawn } from "./lib/system/global_actors.ts";
 export { context } from "./lib/system/global.ts";
 
 // Queues, and publish and subscribe.
@@ -219,7 +219,7 @@ export type {
   ResolveOptions,
   TypedResolveOptions,
 } from "./lib/system/resolving/resolve_arguments.ts";
-export { mount, refer, unmount } from "./lib/system/global.ts";
+export { mount, refer, unmount } from "./lib/system/global_actors.ts";
 export type { MountOptions } from "./lib/system/mounted_actors.ts";
 
 // Calls and streams.

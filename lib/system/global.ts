@@ -1,16 +1,7 @@
-/** The global system of a process, and the functions that use it. */
+/** Starts, finds and ends the global system of a process. */
 
-import type { Receiver } from "../actor/actor_interfaces.ts";
-import type { ActorRef } from "../actor/actor_ref.ts";
 import { currentContext } from "../actor/context.ts";
 import { currentEnvelope } from "../actor/current_call.ts";
-import {
-  type ActorClass,
-  type ActorProxy,
-  type AnyProxy,
-  proxyOfClass,
-} from "../actor/classes/proxy.ts";
-import type { ActorId } from "../address.ts";
 import { PulsingRuntimeError } from "../errors.ts";
 import { loadSimulatedModules } from "../world/late_module.ts";
 import { isBunHot, RELOAD_ADVICE } from "../world/package_copies.ts";
@@ -23,12 +14,9 @@ import {
   hideFromCopies,
   showToCopies,
 } from "./other_copies.ts";
-import type { MountOptions } from "./mounted_actors.ts";
 import { defaultTransport } from "./options/named_transports.ts";
 import type { InitOptions } from "./options/init_options.ts";
 import { isSameOptions } from "./options/init_option_checks.ts";
-import type { SpawnOptions } from "../actor/spawn_options.ts";
-import type { ResolveOptions, TypedResolveOptions } from "./resolving/resolve_arguments.ts";
 import { loadServices } from "./services/lazy_services.ts";
 import { hostOf } from "./services/service_host.ts";
 import { withVariables } from "./options/environment_options.ts";
@@ -227,148 +215,6 @@ export async function actorSystem(options: InitOptions = {}): Promise<ActorSyste
 }
 
 /**
- * Starts an actor that handles all messages in one `receive` method, in the global system.
- *
- * To start an actor of a class, call `Class.spawn` of a class declared with {@link remote}.
- *
- * @param actor An object with `receive`. To have the actor restarted after failures, pass a
- * function that makes the object.
- * @param options Name, mailbox and restart policy.
- * @returns A reference to the actor; see {@link ActorSystem.spawn}.
- * @category Getting started
- *
- * @example An actor from one function
- * ```ts
- * import * as pul from "@pulsing/core";
- * import assert from "node:assert/strict";
- *
- * await using _system = await pul.init();
- * const doubler = await pul.spawn({ receive: (n: unknown) => Number(n) * 2 });
- * assert.equal(await doubler.ask(21), 42);
- * ```
- */
-export async function spawn(
-  actor: Receiver | (() => Receiver),
-  options?: SpawnOptions,
-): Promise<ActorRef> {
-  return await getSystem().spawn(actor, options);
-}
-
-/**
- * Makes an existing object an actor of the global system; see {@link ActorSystem.mount}.
- *
- * @param instance The object. Callers use its public methods, or its `receive`.
- * @param options The name, and whether other nodes find it.
- * @category Actors
- *
- * @example Offer an object that exists already
- * ```ts
- * import * as pul from "@pulsing/core";
- * import assert from "node:assert/strict";
- *
- * await using _system = await pul.init();
- * pul.mount({ price: () => 3 }, { name: "shop" });
- * assert.equal(await (await pul.resolve("shop")).price(), 3);
- * ```
- */
-export function mount(instance: object, options: MountOptions): void {
-  getSystem().mount(instance, options);
-}
-
-/**
- * Stops an actor that was mounted in the global system; see {@link ActorSystem.unmount}.
- *
- * Does nothing without a global system.
- *
- * @param name The name that `mount` got.
- * @category Actors
- *
- * @example Take the offer back
- * ```ts
- * import * as pul from "@pulsing/core";
- * import assert from "node:assert/strict";
- *
- * await using _system = await pul.init();
- * pul.mount({ price: () => 3 }, { name: "shop" });
- * pul.unmount("shop");
- * await assert.rejects(pul.resolve("shop"), { kind: "actor-not-found" });
- * ```
- */
-export function unmount(name: string): void {
-  currentSystem()?.unmount(name);
-}
-
-/**
- * Finds an actor by name, on any node of the cluster; see {@link ActorSystem.resolve}.
- *
- * @param name A name or path; without `/` it means `actors/<name>`. Also the `actor://` address that
- * `String(ref)` returns.
- * @param options The class of the actor, the node to look on, and how long to wait for the name.
- * @returns A proxy with the methods of the class.
- * @category Getting started
- *
- * @example Find an actor that another node may still be starting
- * ```ts
- * import * as pul from "@pulsing/core";
- * import assert from "node:assert/strict";
- *
- * const Shop = pul.remote(class Shop {
- *   price() {
- *     return 3;
- *   }
- * });
- * await using _system = await pul.init();
- * await Shop.spawn({ name: "shop" });
- * const shop = await pul.resolve("shop", { cls: Shop, timeoutMs: 5_000 });
- * assert.equal(await shop.price(), 3);
- * ```
- */
-export function resolve<C extends ActorClass>(
-  name: string,
-  options: TypedResolveOptions<C>,
-): Promise<ActorProxy<InstanceType<C>>>;
-/** Finds an actor by name, and returns a proxy with the methods of a class of `python`. */
-export function resolve<P>(
-  name: string,
-  options: ResolveOptions & { readonly cls: { resolve(name: string): Promise<P> } },
-): Promise<P>;
-/**
- * Finds an actor without naming its class: the proxy accepts any method name.
- *
- * @param name A name or path; without `/` it means `actors/<name>`. Also the `actor://` address that
- * `String(ref)` returns.
- * @param options The node to look on, and how long to wait for the name.
- */
-export function resolve(name: string, options?: ResolveOptions): Promise<AnyProxy>;
-export async function resolve(
-  name: string,
-  options: ResolveOptions & { readonly cls?: object } = {},
-): Promise<unknown> {
-  const ref = await getSystem().resolve(name, options);
-  return options.cls === undefined ? ref.asAny() : proxyOfClass(ref, options.cls);
-}
-
-/**
- * Makes a reference from an actor id; see {@link ActorSystem.refer}.
- *
- * @param actorId 32 hex digits.
- * @category Actors
- *
- * @example From a stored id back to the actor
- * ```ts
- * import * as pul from "@pulsing/core";
- * import assert from "node:assert/strict";
- *
- * await using _system = await pul.init();
- * const { actorId } = await pul.spawn({ receive: () => "here" });
- * assert.equal(await (await pul.refer(actorId)).ask("where"), "here");
- * ```
- */
-export async function refer(actorId: ActorId): Promise<ActorRef> {
-  return await getSystem().refer(actorId);
-}
-
-/**
  * Returns the context of the running actor method.
  *
  * It has the reference of the actor itself, the caller, a signal that aborts when the caller gives
@@ -495,7 +341,7 @@ function isRunning(
     (candidate?.ending === undefined || !hostOf(system).ended.aborted);
 }
 
-function currentSystem(): ActorSystem | undefined {
+export function currentSystem(): ActorSystem | undefined {
   return isRunning(global) ? isolatedSystem() ?? global.system : simulatedCode?.()?.system();
 }
 
