@@ -6,7 +6,8 @@ import type { CallOptions } from "../actor/calls/call_options.ts";
 import { GATEWAY_HEADER } from "../actor/calls/call_user.ts";
 import { Envelope } from "../actor/calls/envelope.ts";
 import { runAcrossTurns } from "../actor/current_call.ts";
-import { notHandled } from "./http_error.ts";
+import { isPulsingError } from "../errors.ts";
+import { HttpError, notHandled } from "./http_error.ts";
 
 const HEADERS = Object.freeze({ [GATEWAY_HEADER]: "1" });
 
@@ -26,7 +27,8 @@ export class ClientCall extends Envelope {
   /**
    * Calls a method. A stream is answered as a `ReplyStream`.
    *
-   * @throws {HttpError} 429 or 503: no actor has handled the call. Other errors are not wrapped.
+   * @throws {HttpError} 400: the arguments do not fit the method. 429 or 503: no actor has handled
+   * the call. Other errors are not wrapped.
    */
   ask(
     actor: ActorRef,
@@ -36,7 +38,14 @@ export class ClientCall extends Envelope {
   ): Promise<unknown> {
     if (this.isCancelled) return Promise.reject(this.reason);
     const all = { ...options, headers: HEADERS };
-    return runAcrossTurns(this, () => actor.target.ask(method, args, all, onRefused));
+    const answer = runAcrossTurns(this, () => actor.target.ask(method, args, all, onRefused));
+    return answer.catch((error) => {
+      const isMisfit = isPulsingError(error, "not-decodable") ||
+        isPulsingError(error, "invalid-message");
+      // The error of a call that the actor has made itself may quote values that are private.
+      if (!isMisfit || error.actor !== actor.path || error.method !== method) throw error;
+      throw new HttpError(400, error.kind, error.message);
+    });
   }
 }
 

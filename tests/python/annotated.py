@@ -10,6 +10,8 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Annotated, Optional
 from uuid import UUID
 
+from pulsing_core._calls import ServedObject
+
 if TYPE_CHECKING:
     from torch import Tensor
 
@@ -69,6 +71,9 @@ class Model:
     def classes(self, color: Color, ids: Sequence[UUID] = (), tree: Tree | None = None):
         return repr([color, ids, tree])
 
+    def chat(self, request: Tree):
+        yield repr(request)
+
     @decorated
     def embed(self, texts):
         return [[1] for _ in texts]
@@ -83,3 +88,10 @@ class Other:
 
     def embed(self, texts, options=None):
         return [[len(options["model"])] for _ in texts]
+
+    def takes_options(self, parameters):
+        """Whether an `embed` with these further parameters gets the router's options."""
+        names = dict(globals())
+        exec(f"class Embedder:\n def embed(self, texts, {parameters}): return locals()", names)
+        got = ServedObject(names["Embedder"]()).invoke("embed", [[], {"model": "small"}])
+        return "small" in repr(got)

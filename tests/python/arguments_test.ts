@@ -1,6 +1,7 @@
 /** How arguments reach the parameters of a Python method. */
 
 import assert from "node:assert/strict";
+import { gateway } from "../../lib/gateway/mod.ts";
 import { openai } from "../../lib/openai/mod.ts";
 import * as pul from "../../mod.ts";
 import { BARE_PYTHON, plainPythonTest as test } from "./interpreter.ts";
@@ -98,4 +99,51 @@ test("a Python embed gets the router's options only if it has a parameter for th
     assert.deepEqual((await response.json()).data[0].embedding, embedding);
   }
   await assert.rejects(without.embed(["a"], true), { errorName: "TypeError" });
+});
+
+test("the router's options do not replace a setting of a Python embed", async () => {
+  await using system = await pul.actorSystem();
+  const other = await declare("Other").spawn({ system });
+  const settings = ["normalize=True", "batch_size=32", "prompt: str | None = None", "*, a=None"];
+  const options = ["options", "_", "opts=None", "opts={}", "o: dict | None = None", "*rest"];
+  for (const one of settings) assert.equal(await other.takes_options(one), false, one);
+  for (const one of [...options, "options=()", "o: Tensor", "o: dict[str, str]"]) {
+    assert.equal(await other.takes_options(one), true, one);
+  }
+});
+
+test("the gateway and the router answer 400 if the client's own argument does not fit", async () => {
+  const quiet = { addr: "127.0.0.1:0", logger: pul.silentLogger };
+  await using host = await pul.actorSystem(quiet);
+  await using other = await pul.actorSystem({ ...quiet, seeds: [host.addr!] });
+  const Model = declare("Model", { convert: true, batch: { named: { maxItems: 8 } } });
+  const model = await Model.spawn({ system: host, name: "model" });
+  class Wrapper {
+    classes() {
+      return model.classes("secret");
+    }
+  }
+  await host.spawnClass(Wrapper, { name: "wrapper" });
+  await other.resolve("wrapper", { timeoutMs: 10_000 });
+  await other.resolve("model", { timeoutMs: 10_000 });
+  for (const system of [host, other]) {
+    const actors = { model: ["classes", "named"], wrapper: ["classes"] };
+    const app = gateway({ system, actors, identify: () => "ann" });
+    const post = async (path: string) => {
+      const init = { method: "POST", body: '["blue"]' };
+      const response = await app.fetch(new Request(`http://localhost/actors/${path}`, init));
+      return `${response.status} ${(await response.json()).error.message}`;
+    };
+    assert.match(await post("model/classes"), /^400 .*"color".*not a valid Color/);
+    assert.match(await post("model/named"), /^400 .*pass an array/);
+    assert.match(await post("wrapper/classes"), /^500 .*failed on the server$/);
+    const router = openai({ system, models: { m: "model" } });
+    const response = await router.request("/v1/chat/completions", {
+      method: "POST",
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify({ model: "m", messages: [{ role: "user", content: "hi" }] }),
+    });
+    assert.equal(response.status, 400);
+    assert.match((await response.json()).error.message, /"request" does not fit/);
+  }
 });

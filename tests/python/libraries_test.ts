@@ -48,8 +48,11 @@ pythonTest(
     for (const code of ["np.array([object()])", "pd.DataFrame()"]) {
       await assert.rejects(tables.evaluate(code), { kind: "not-encodable" });
     }
+    await assert.rejects(tables.evaluate("pd.DataFrame()"), /with to_dict\("records"\)/);
+    await assert.rejects(tables.evaluate("pd.Timedelta(1)"), /with total_seconds\(\)/);
     const order = { price: 1, link: "https://example.com/a" };
     assert.deepEqual(await tables.cheapest([{ ...order, price: 2 }, order]), order);
+    assert.deepEqual(await tables.cheapest([{ price: 1, href: order.link }]), order);
     const refusal = { kind: "not-decodable", message: /"orders".*price.*greater than 0/s };
     await assert.rejects(tables.cheapest([{ ...order, price: 0 }]), refusal);
     assert.equal(await tables.pid(), pid);

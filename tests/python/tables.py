@@ -9,7 +9,7 @@ import pydantic
 
 class Order(pydantic.BaseModel):
     price: float = pydantic.Field(gt=0)
-    link: pydantic.HttpUrl
+    link: pydantic.HttpUrl = pydantic.Field(alias="href")
 
 
 class Tables:

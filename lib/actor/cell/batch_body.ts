@@ -214,12 +214,13 @@ function isList(value: unknown): value is List {
 }
 
 /** @throws {PulsingRuntimeError} Kind `"invalid-message"`: the first argument is no array. */
-function itemsOf({ name }: Method, { payload }: Envelope): readonly unknown[] {
+function itemsOf({ name }: Method, { payload, cell }: Envelope): readonly unknown[] {
   const [items] = payload as unknown[]; // a method call has an array of arguments
   if (Array.isArray(items)) return items;
+  const { label } = cell as ActorCell; // only cells handle messages
   throw new PulsingRuntimeError(
     `Cannot call method "${name}": it runs in batches, pass an array as its first argument`,
-    { kind: "invalid-message", method: name },
+    { kind: "invalid-message", actor: label, method: name },
   );
 }
 

@@ -25,7 +25,7 @@ from ._calls import Process, ServedObject, public_methods
 from ._child_node import make_output_blocking
 from ._errors import PulsingError
 from ._link import Link
-from ._parameters import Parameters
+from ._parameters import Parameters, signature_of
 from ._wire import Limits
 
 
@@ -153,11 +153,9 @@ async def _finish(hook_result: object) -> None:
 
 def _needs_arguments(cls: type) -> bool:
     try:
-        inspect.signature(cls).bind()
+        signature_of(cls).bind()
     except TypeError:
         return True
-    except ValueError:  # a class that is written in C may have no signature
-        pass
     return False
 
 
@@ -204,7 +202,7 @@ def _import_from_package(file: Path) -> ModuleType:
 
 
 def _append_project_roots(file: Path) -> None:
-    """They come last, so that their files hide no installed module."""
+    """They come last, so that their files hide no module in `site-packages`."""
     roots = [str(folder) for folder in file.parents if (folder / "pyproject.toml").is_file()]
     sys.path.extend(roots[:1])
     with contextlib.suppress(OSError):  # the working directory was deleted

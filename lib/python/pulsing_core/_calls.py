@@ -104,9 +104,13 @@ class ServedObject:
             named = args["kwargs"]
             args = args["args"]
         # The router cannot see the parameters of an actor, so it always sends its options.
-        if method == "embed" and parameters.takes_one and _has_router_options(args):
+        if method == "embed" and not parameters.takes_options and _has_router_options(args):
             args = args[:1]
-        args, named = parameters.convert(args, named)
+        try:
+            args, named = parameters.convert(args, named)
+        except PulsingError as error:
+            error._record.update(actor=self.label, method=method)  # so that a gateway answers 400
+            raise
         return function(*args, **named)
 
 

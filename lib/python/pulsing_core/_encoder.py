@@ -25,6 +25,7 @@ _TEXT_CLASSES: Final = {
     "pathlib": "PurePath",
     "pydantic": "AnyUrl",
 }
+_CONVERSIONS: Final = {"dataframe": 'to_dict("records")', "timedelta": "total_seconds()"}
 _BYTE: Final = struct.Struct("B").pack
 _TAGGED_INT: Final = struct.Struct(">Bi").pack
 _TAGGED_LENGTH: Final = struct.Struct(">BI").pack
@@ -48,7 +49,8 @@ def encode(value: Any, limits: Limits) -> list[Any]:
         encoder.value(value, 0)
     except _UnknownType as unknown:
         where = "".join(f"[{key!r}]" for key in reversed(unknown.keys))
-        advice = "convert it first, for example with str() or list()"
+        how = _CONVERSIONS.get(str(unknown).lower(), "str() or list()")
+        advice = f"convert it first, for example with {how}"
         raise not_encodable(f'value{where} has the type "{unknown}"; {advice}') from None
     except PulsingError:
         raise

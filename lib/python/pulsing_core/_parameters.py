@@ -28,7 +28,8 @@ class Parameters:
         self._rest = ""
         self._rest_named = ""
         self._converters: dict[str, Converter | None] = {}
-        for name, parameter in _signature_of(function).parameters.items():
+        parameters = signature_of(function).parameters
+        for name, parameter in parameters.items():
             converter = _converter(_resolve(parameter.annotation, function), convert=convert)
             self._converters[name] = _or_none(converter) if parameter.default is None else converter
             if parameter.kind is parameter.VAR_POSITIONAL:
@@ -38,7 +39,10 @@ class Parameters:
             elif parameter.kind is not parameter.KEYWORD_ONLY:
                 self._positional.append(name)
         self._has_converters = any(self._converters.values())
-        self.takes_one = len(self._positional) == 1 and not self._rest
+        # Whether the second argument may be the options that the router passes to `embed`.
+        self.takes_options = bool(self._rest) or not parameters
+        if len(self._positional) > 1:
+            self.takes_options = _is_for_options(parameters[self._positional[1]], function)
 
     def convert(self, args: list[Any], named: dict[str, Any]) -> tuple[list[Any], dict[str, Any]]:
         """Raises a `PulsingError` of the kind "not-decodable" if a value does not fit its class."""
@@ -58,7 +62,17 @@ class Parameters:
             raise not_decodable(f'"{name}" does not fit its annotation: {error}') from error
 
 
-def _signature_of(function: Any) -> inspect.Signature:
+def _is_for_options(parameter: inspect.Parameter, function: Any) -> bool:
+    """A setting such as `batch_size=32` or `prompt: str | None = None` keeps its default."""
+    if parameter.name == "options" or parameter.default is parameter.empty:
+        return True
+    if parameter.default is not None:
+        return isinstance(parameter.default, Mapping)
+    hint = _resolve(parameter.annotation, function)
+    return not any(hint in (scalar, scalar | None) for scalar in (bool, int, float, str))
+
+
+def signature_of(function: Any) -> inspect.Signature:
     try:
         if sys.version_info >= (3, 14):  # by default, it raises for a name that is not defined
             from annotationlib import Format
@@ -105,11 +119,12 @@ def _converter(hint: Any, *, convert: bool) -> Converter | None:
 
 def _class_converter(cls: Any) -> Converter | None:
     uuid = sys.modules.get("uuid")
-    pydantic = sys.modules.get("pydantic")
     if uuid is not None and issubclass(cls, uuid.UUID):
         return lambda value: cls(str(value))
-    if pydantic is not None and issubclass(cls, pydantic.BaseModel):
-        return lambda value: cls.model_validate(value)
+    if hasattr(cls, "model_validate"):  # a model of pydantic 2
+        # A result has the names of the fields, not their aliases, and may be passed back.
+        has_by_name = "by_name" in signature_of(cls.model_validate).parameters  # since 2.11
+        return functools.partial(cls.model_validate, **{"by_name": True} if has_by_name else {})
     if issubclass(cls, enum.Enum):
         return lambda value: cls(value)
     return functools.partial(_make_dataclass, cls) if dataclasses.is_dataclass(cls) else None
