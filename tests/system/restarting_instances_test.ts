@@ -3,6 +3,7 @@ import { gateway } from "../../lib/gateway/mod.ts";
 import { openai } from "../../lib/openai/mod.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";
 import * as pul from "../../mod.ts";
+import { inThisProcess } from "../cli/running_command.ts";
 import { eventually, test } from "../harness.ts";
 import { Gate, Replica } from "./replica.ts";
 
@@ -30,14 +31,16 @@ async function twoReplicas(placement: "local" | "worker" = "local") {
   return Object.assign(stack, { near, far, gate, beginRestart, untilUnmarked });
 }
 
+function post(path: string, body: object): Request {
+  return new Request(`http://localhost${path}`, {
+    method: "POST",
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify(body),
+  });
+}
+
 /** Each way to call "model" that chooses among its instances. */
 function callersOn(system: pul.ActorSystem): (() => Promise<number>)[] {
-  const post = (path: string, body: object) =>
-    new Request(`http://localhost${path}`, {
-      method: "POST",
-      headers: { "content-type": "application/json" },
-      body: JSON.stringify(body),
-    });
   const lazy = system.resolving().lazy("model").asType(Replica);
   const withPolicy = system.resolving().policy(new pul.RoundRobinPolicy());
   const app = gateway({ actors: { model: ["number"] } });
@@ -106,4 +109,49 @@ test("callers avoid an instance that restarts in a worker, also from a worker", 
   await nodes.gate.open();
   await nodes.untilUnmarked();
   assert.deepEqual((await caller.askOthers()).sort(), [1, 1, 2, 2]);
+}, { tier: "slow" });
+
+test("a restart moves no key of a consistent hash or of a custom policy", async () => {
+  await using nodes = await twoReplicas();
+  const keyOf = ({ payload }: pul.PolicyCall = {}) => String(payload);
+  const sharding: pul.Policy = { choose: (all, call) => all[Number(keyOf(call)) % all.length] };
+  const models = [new pul.ConsistentHashPolicy({ keyOf }), sharding]
+    .map((policy) => nodes.far.resolving().policy(policy).lazy("model").asType(Replica));
+  const keys = Array.from({ length: 20 }, (_, key) => String(key));
+  const owners = () => Promise.all(models.flatMap((one) => keys.map((key) => one.embed([key]))));
+  const before = await owners();
+  await nodes.beginRestart();
+  const during = owners();
+  await nodes.gate.open();
+  assert.deepEqual(await during, before);
+});
+
+test("the router sends a request to an instance that restarts rather than refuse it", async () => {
+  await using nodes = await twoReplicas();
+  const router = openai({ models: { model: { actor: "model", maxRequestsPerInstance: 1 } } });
+  await nodes.beginRestart();
+  const responses = [1, 2].map(() =>
+    router.fetch(post("/v1/embeddings", { model: "model", input: "a" }), { system: nodes.near })
+  );
+  await Promise.race(responses);
+  await nodes.gate.open();
+  assert.deepEqual((await Promise.all(responses)).map(({ status }) => status), [200, 200]);
+});
+
+test("the command's router queues requests while the instances of --model are full", async () => {
+  await using router = inThisProcess()("router --addr 127.0.0.1:0 --model model");
+  const { addr, url } = await router.value();
+  await using system = await pul.actorSystem({ ...OPTIONS, seeds: [addr] });
+  const gate = await system.spawnClass(Gate);
+  const replica = await system.spawnClass(Replica, { name: "model", args: [1, gate] });
+  await gate.close();
+  await assert.rejects(replica.fail());
+  const answers = Array.from({ length: 70 }, async () => {
+    const body = JSON.stringify({ model: "model", input: "a" });
+    const headers = { "content-type": "application/json" };
+    return (await fetch(`${url}/embeddings`, { method: "POST", headers, body })).json();
+  });
+  await eventually(() => hostOf(system).node.cellAt("actors/model")?.mailboxLength === 64);
+  await gate.open();
+  assert.deepEqual((await Promise.all(answers)).filter(({ error }) => error), []);
 }, { tier: "slow" });

@@ -18,7 +18,7 @@ import { toned } from "../text/style.ts";
 const ONE_USER = "Warning: without keys, --max-requests-per-user bounds all clients together. " +
   "Set --api-key-file, with one key for each user.";
 
-/** The limits that flags set. Their defaults depend on the other options, so the app has them. */
+/** The limits that flags set. Each is 10 minutes, unless the requests per instance are limited. */
 const TIME_FLAGS = {
   queueTimeoutMs: "queue-timeout",
   firstTokenTimeoutMs: "first-token-timeout",
@@ -124,9 +124,10 @@ export function warningsFor(
 }
 
 function appOptions(args: Arguments, keys: readonly string[]): OpenaiOptions<string> {
-  const times = Object.entries(TIME_FLAGS).filter(([, flag]) => args.has(flag))
-    .map(([limit, flag]) => [limit, args.durationMs(flag, Infinity)]);
   const perInstance = args.integer("max-requests-per-instance", Infinity);
+  const times = Object.entries(TIME_FLAGS)
+    .filter(([, flag]) => args.has(flag) || perInstance === Infinity)
+    .map(([limit, flag]) => [limit, args.durationMs(flag, 600_000)]);
   const origins = args.all("cors");
   const balancing = {
     prefixAffinity: args.has("prefix-affinity"),

@@ -13,7 +13,7 @@ export interface Candidate {
   readonly hasRoom: boolean;
   /** The share of its server's slots that are in use. */
   readonly fill: number;
-  /** Whether its server keeps failing, or its node is suspect. */
+  /** Whether its server keeps failing, its actor is restarting, or its node is suspect. */
   readonly isLastResort: boolean;
   /** `undefined` if it has not been measured lately. It then counts as fast. */
   readonly msPerToken: number | undefined;

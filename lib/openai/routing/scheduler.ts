@@ -97,16 +97,15 @@ export class Scheduler {
     const now = clock.now();
     const candidates = this.instancesFor(request).map((instance) => ({
       instance,
-      actorId: instance.ref.actorId,
       hasRoom: hasRoom(instance, model),
       fill: instance.fill,
-      isLastResort: instance.server.isSetAside(now) || !cluster.isAlive(instance.ref.nodeId),
+      isLastResort: instance.server.isSetAside(now) || !cluster.isAlive(instance.ref.nodeId) ||
+        cluster.names.isRestarting(instance.ref.actorId),
       msPerToken: instance.msPerToken(now),
       lastTurn: instance.server.lastTurn,
     }));
     if (candidates.length === 0) return undefined;
-    const preferred = cluster.names.preferRunning(candidates);
-    return availableOf(preferred, { canWait: model.limits.queueTimeoutMs > 0 });
+    return availableOf(candidates, { canWait: model.limits.queueTimeoutMs > 0 });
   }
 
   #occupy(options: readonly Option[], request: SlotRequest): ServerSlot {

@@ -4,7 +4,13 @@ import { ActorRef, type ActorTarget } from "../../actor/actor_ref.ts";
 import type { CallOptions } from "../../actor/calls/call_options.ts";
 import { type ActorId, type ActorPath, type NodeId, SYSTEM_ACTOR_PATH } from "../../address.ts";
 import type { LocatedActor, ResolveRequest } from "../../cluster/name_lookup.ts";
-import { type Candidate, RandomPolicy, RoundRobinPolicy } from "../../cluster/policies/policies.ts";
+import { CacheAwarePolicy } from "../../cluster/policies/cache_aware.ts";
+import {
+  type Candidate,
+  PowerOfTwoPolicy,
+  RandomPolicy,
+  RoundRobinPolicy,
+} from "../../cluster/policies/policies.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { RemoteActor } from "../../link/calls/remote_target.ts";
 import { hasEmptiedIterator } from "../../wire/drained_iterators.ts";
@@ -19,6 +25,9 @@ import { namedPlaceOf, placeOf } from "./resolve_arguments.ts";
 import { WaitingCalls } from "./waiting_calls.ts";
 import type { NodeCluster } from "../network.ts";
 import type { CallObserver } from "../../actor/call_observer.ts";
+
+/** These avoid an actor that restarts. Other policies may tie keys, and so state, to an actor. */
+const BALANCING = [RoundRobinPolicy, RandomPolicy, PowerOfTwoPolicy, CacheAwarePolicy];
 
 /** An actor of a name, with the fields that policies use. */
 export type Choice = RemoteActor & Candidate;
@@ -63,19 +72,14 @@ export class Resolver implements Resolving {
     );
   }
 
-  /** The actors of a name from which a policy chooses. One that is restarting is a last resort. */
+  /** The actors of a name from which a policy chooses. */
   choices(path: ActorPath, steps: ResolveSteps, tried?: ReadonlySet<ActorId>): readonly Choice[] {
     const untried = this.candidates(path, steps).filter(({ actorId }) => !tried?.has(actorId));
-    const preferred = this.#cluster.names.preferRunning(untried);
+    const isBalanced = !steps.policy || BALANCING.some((cls) => steps.policy instanceof cls);
+    const preferred = isBalanced ? this.#cluster.names.preferRunning(untried) : untried;
     return preferred.map(({ actorId, nodeId, path, address, className }) => {
-      return {
-        actorId,
-        nodeId,
-        path,
-        address,
-        className,
-        inFlight: this.inFlight?.to(actorId) ?? 0,
-      };
+      const inFlight = this.inFlight?.to(actorId) ?? 0;
+      return { actorId, nodeId, path, address, className, inFlight };
     });
   }
 

@@ -91,7 +91,7 @@ export class Workers implements OtherThreads {
 
   /** Tells them that the restart is over. */
   unmarkRestart(actorId: ActorId): void {
-    if (this.#parts.cluster.names.isRestarting(actorId)) this.#unregister(this.#markOf(actorId));
+    this.#unregister(this.#markOf(actorId));
   }
 
   #markOf(actorId: ActorId): NamedCell {
