@@ -5,6 +5,7 @@ import { definitionNamed, definitionOf } from "../actor/classes/remote_class.ts"
 import { SYSTEM_NAMESPACE } from "../address.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import type { PythonDeclaration } from "../system/python_class.ts";
+import { hostOf } from "../system/services/service_host.ts";
 import { parseValue } from "./arguments.ts";
 import { CommandError } from "./exit_codes.ts";
 
@@ -89,12 +90,12 @@ function* usualSpawns(
     else note(`${exported} is not spawned, since ${needsArguments(spawn)}.`);
   }
   // Python classes come last, because the actors above may have spawned them.
-  const running = hosted(system);
+  const running = new Set([...hostOf(system).node.cells()].map(({ className }) => className));
   const seen = new Set<HostedClass>();
   for (const [exported, cls] of classes) {
     if (typeof cls === "function" || seen.has(cls)) continue;
     seen.add(cls);
-    if (!running.some(({ className }) => className === nameOf(cls))) yield usualSpawn(exported);
+    if (!running.has(nameOf(cls))) yield usualSpawn(exported);
   }
 }
 
@@ -113,7 +114,8 @@ function classesIn(
   const classes = new Map<string, HostedClass>();
   for (const [key, value] of exports) {
     const python = declarationOf(value);
-    if (python !== undefined) classes.set(key === "default" ? nameOf(python) : key, python);
+    const exported = python && key === "default" ? nameOf(python) : key;
+    if (python && !classes.has(exported)) classes.set(exported, python);
     if (!isRemoteClass(value)) continue;
     const { name } = definitionOf(value);
     if (definitionNamed(name)?.cls !== value) {

@@ -9,7 +9,6 @@ import type { Invocation } from "./command.ts";
 import { CommandError } from "./exit_codes.ts";
 import { needsArguments, type Spawn } from "./hosted_actors.ts";
 import { isOnThisMachine } from "./machine/user_module.ts";
-import type { Variables } from "./python_flags.ts";
 
 /** The time between two notes. A bar would overwrite what Python prints meanwhile. */
 const NOTE_MS = 10_000;
@@ -17,7 +16,7 @@ const NOTE_MS = 10_000;
 /** Where one process of a class runs. */
 export interface Replica {
   readonly system: ActorSystem;
-  readonly env: Variables;
+  readonly env: Readonly<Record<string, string>>;
 }
 
 /** The actors to start of one class. */
@@ -30,21 +29,18 @@ export interface PythonSpawn extends Spawn {
 
 /**
  * Starts all replicas at once. An export that nobody has asked for is skipped with a note if its
- * file is missing or it takes arguments.
+ * file is missing, it takes arguments, or its name is taken.
  *
  * @throws {CommandError} A start has failed, even with a restart policy. The others are given up.
  */
 export async function hostPython(invocation: Invocation, spawn: PythonSpawn): Promise<void> {
   const { output, terminal } = invocation;
-  const { name, exported, args, declaration, isNamed } = spawn;
+  const { name, exported, args, declaration, declaration: { file }, isNamed } = spawn;
   const isOptional = !isNamed && !invocation.args.has("spawn");
-  if (isOptional && !isOnThisMachine(declaration.file)) {
-    return output.note(`${exported} is not spawned, since there is no file "${declaration.file}".`);
-  }
-  const lacksArguments = new CommandError(
-    "usage",
-    `Cannot spawn "${exported}": ${needsArguments(spawn)}`,
-  );
+  const skip = (why: string) => output.note(`${exported} is not spawned, since ${why}.`);
+  if (isOptional && !isOnThisMachine(file)) return skip(`there is no file "${file}"`);
+  const advice = needsArguments(spawn);
+  const lacksArguments = new CommandError("usage", `Cannot spawn "${exported}": ${advice}`);
   const failed = new AbortController();
   const signal = AbortSignal.any([terminal.signal, failed.signal]);
   const review = (facts: ClassFacts) => {
@@ -54,27 +50,21 @@ export async function hostPython(invocation: Invocation, spawn: PythonSpawn): Pr
   const starts = spawn.replicas.map(({ system, env }) =>
     spawnPython(system, declaration, { name, args, env, signal }, review)
   );
+  const loading = Promise.all(starts);
+  const ended = Promise.allSettled([loading]);
+  output.note(`Loading ${exported}.`);
+  for (let ms = NOTE_MS; !await endsWithin(terminal.clock, ended, NOTE_MS); ms += NOTE_MS) {
+    output.note(`Still loading ${exported} after ${ms / 1_000} s.`);
+  }
   try {
-    await withNotes(invocation, exported, Promise.all(starts));
+    await loading;
   } catch (error) {
     failed.abort();
     await Promise.allSettled(starts);
-    if (error !== lacksArguments || !isOptional) throw withTraceback(error, declaration);
-    output.note(`${exported} is not spawned, since ${needsArguments(spawn)}.`);
+    if (isOptional && error === lacksArguments) return skip(advice);
+    if (isOptional && isPulsingError(error, "actor-exists")) return skip(`"${name}" is taken`);
+    throw withTraceback(error, declaration);
   }
-}
-
-async function withNotes(
-  { output, terminal: { clock } }: Invocation,
-  className: string,
-  loading: Promise<unknown>,
-): Promise<void> {
-  const ended = Promise.allSettled([loading]);
-  output.note(`Loading ${className}.`);
-  for (let ms = NOTE_MS; !await endsWithin(clock, ended, NOTE_MS); ms += NOTE_MS) {
-    output.note(`Still loading ${className} after ${ms / 1_000} s.`);
-  }
-  await loading;
 }
 
 /** Python's exceptions are the causes of the error, with their tracebacks as stacks. */

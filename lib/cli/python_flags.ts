@@ -27,9 +27,6 @@ export interface Source {
   readonly className?: string;
 }
 
-/** The environment variables of one replica. */
-export type Variables = Readonly<Record<string, string>>;
-
 /** Reads `counter.ts` or `model.py:Embedder`. */
 export function parseSource(word: string): Source {
   const [, file, className] = /^(.+\.py)(?::([^:/]*))?$/.exec(word) ?? [];
@@ -49,13 +46,13 @@ export function pythonOptions(args: Arguments): PythonOptions {
   };
 }
 
-/** The variables of each replica. */
-export function replicaVariables(args: Arguments): readonly Variables[] {
+/** The environment variables of each replica. */
+export function replicaVariables(args: Arguments): readonly Record<string, string>[] {
   const gpus = args.all("gpus").flatMap((list) => list.split(",")).map((gpu) => gpu.trim());
   if (gpus.includes("")) throw misused("gpus", "expected a list such as 0,1");
   const length = args.integer("replicas", gpus.length || 1, 1, MAX_REPLICAS);
   if (length < gpus.length) throw misused("gpus", "there are more GPUs than replicas");
-  return Array.from({ length }, (_, index): Variables => {
+  return Array.from({ length }, (_, index): Record<string, string> => {
     const gpu = gpus[index % gpus.length];
     return gpu === undefined ? {} : { CUDA_VISIBLE_DEVICES: gpu };
   });

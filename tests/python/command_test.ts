@@ -5,6 +5,7 @@ import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
+import { hostedPaths, parseSpawn, spawnExports } from "../../lib/cli/hosted_actors.ts";
 import { freeAddress, siblingOptions } from "../../lib/cli/member_node.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";
 import { ownRuntime } from "../../lib/testing/processes/child_process.ts";
@@ -12,6 +13,7 @@ import { ManualClock } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { asProcess, asProgram, inThisProcess } from "../cli/running_command.ts";
 import { eventually, test } from "../harness.ts";
+import { Replica } from "../system/replica.ts";
 import { shellLine } from "../tools/shell_line.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { isAlive, plainPythonTest, PYTHON } from "./interpreter.ts";
@@ -130,8 +132,19 @@ plainPythonTest(
     assert.deepEqual((await node.value()).actors, ["actors/own", "actors/model"]);
     await node.noted("Elsewhere is not spawned, since there is no file");
     await node.noted("Needy is not spawned, since it takes arguments");
+    await node.noted("Own is not spawned");
   },
 );
+
+test("a Python class never replaces a module's class of the same name", async () => {
+  const module = pathOf("../system/replica.ts");
+  const refused = inThisProcess({ PULSING_ADDR: LOCAL })(["run", module, `${FILE}:Replica`]);
+  assert.match((await refused.error(2)).message, /another class has the same name/);
+  await using system = await pul.actorSystem();
+  const exports = [["Replica", Replica], ["Replica", Model]] as const;
+  await spawnExports(system, exports, [parseSpawn("one=Replica[1]")], assert.fail);
+  assert.deepEqual(hostedPaths(system), ["actors/one"]);
+});
 
 plainPythonTest("python -m pulsing_core runs a class, and --watch follows its file", async () => {
   await using folder = await temporaryFolder();

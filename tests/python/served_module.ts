@@ -11,3 +11,6 @@ export const Needy: AnyClass = pul.python(file, "Needy", { restartPolicy: "on-fa
 export const Elsewhere: AnyClass = pul.python(new URL("absent.py", file), "Elsewhere");
 export const Spawned: AnyClass = pul.python(file, "Overlapping");
 await Spawned.spawn({ name: "own" });
+export const Unnamed: AnyClass = pul.python(file, "Generating");
+await Unnamed.spawn();
+export const Own: AnyClass = pul.python(file, "Loading");

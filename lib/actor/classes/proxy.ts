@@ -225,9 +225,7 @@ showAs(AnyProxyBase.prototype, "ActorProxy");
 
 /** Makes the proxy for a class, or for what `python` returns. */
 export function proxyOfClass(ref: ActorRef, given: object, options?: CallOptions): unknown {
-  if (Object.hasOwn(given, DECLARATION)) {
-    return answeringAllNames(new StandInProxyBase(ref, options));
-  }
+  if (Object.hasOwn(given, DECLARATION)) return standInProxy(ref, options);
   const cls = given as ActorClass; // the callers accept only these two kinds
   return typedProxy(ref, cls, methodsOf(cls), options);
 }
@@ -266,8 +264,8 @@ export function anyProxy(ref: ActorRef, options?: CallOptions): AnyProxy {
 }
 
 /** Makes an untyped proxy that can stand for a typed one: each call has the methods of a stream. */
-export function standInProxy(ref: ActorRef): AnyProxy {
-  return answeringAllNames(new StandInProxyBase(ref));
+export function standInProxy(ref: ActorRef, options?: CallOptions): AnyProxy {
+  return answeringAllNames(new StandInProxyBase(ref, options));
 }
 
 function answeringAllNames(base: AnyProxyBase): AnyProxy {

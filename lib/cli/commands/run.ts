@@ -69,7 +69,10 @@ export const run: Command = {
   async run(invocation) {
     const { args, words, terminal } = invocation;
     const sources = words.map(parseSource);
-    checkSources(invocation, sources);
+    for (const { file } of sources) checkModule(file);
+    const hasClass = sources.some(({ className }) => className);
+    const flag = Object.keys(PYTHON_FLAGS).find((name) => args.has(name));
+    if (flag && !hasClass) throw misused(flag, "it needs a class such as model.py:Embedder");
     try {
       await (args.has("watch") && !isWatched() ? watch : host)(invocation, sources);
     } catch (error) {
@@ -77,17 +80,6 @@ export const run: Command = {
     }
   },
 };
-
-function checkSources({ args }: Invocation, sources: readonly Source[]): void {
-  for (const { file } of sources) checkModule(file);
-  const names = sources.flatMap(({ className }) => className ?? []);
-  const flag = Object.keys(PYTHON_FLAGS).find((name) => args.has(name));
-  if (flag && names.length === 0) throw misused(flag, "it needs a class such as model.py:Embedder");
-  const twice = names.find((name, index) => names.indexOf(name) < index);
-  if (twice) {
-    throw new CommandError("usage", `Cannot host "${twice}": another class has the same name`);
-  }
-}
 
 async function host(invocation: Invocation, sources: readonly Source[]): Promise<void> {
   const { args, output, terminal: { signal } } = invocation;
@@ -128,6 +120,10 @@ async function exportsOf(
   for (const { file, className } of sources) {
     if (className === undefined) exports.push(...Object.entries(await importModule(file)));
     else exports.push([className, python(file, className, options)]);
+  }
+  for (const { className } of sources) {
+    if (exports.filter(([key]) => key === className).length < 2) continue;
+    throw new CommandError("usage", `Cannot host "${className}": another class has the same name`);
   }
   return exports;
 }
