@@ -22,7 +22,7 @@ type HostedClass = ActorClass | PythonDeclaration;
 
 /** Reads `name=Class` or `name=Class[arguments]`. */
 export function parseSpawn(text: string): Spawn {
-  const [, name, exported, list = "[]"] = /^([^=]+)=([^[]+)(\[.*)?$/s.exec(text) ?? [];
+  const [, name, exported, list = "[]"] = /^([^=]+)=([^[{(]+)(\[.*)?$/s.exec(text) ?? [];
   const args = parseValue(list);
   if (name && exported && Array.isArray(args)) return { name, exported, args };
   throw new CommandError(

@@ -10,15 +10,10 @@ const MAX_REPLICAS = 64;
 
 /** The flags that need a word such as `model.py:Embedder`. */
 export const PYTHON_FLAGS: Flags = {
-  batch: {
-    value: "method=n",
-    help: "Join waiting calls of a Python method, up to n items; can be repeated",
-  },
-  replicas: {
-    value: "n",
-    help: "How many processes serve a Python class; default 1, or one for each GPU",
-  },
+  batch: { value: "method=n", help: "Batch up to n items for a Python method; can be repeated" },
+  replicas: { value: "n", help: "Processes for each Python class; default 1, or one for each GPU" },
   gpus: { value: "list", help: "The CUDA_VISIBLE_DEVICES of the replicas in turn, such as 0,1" },
+  sequential: { help: "Run one Python call or stream at a time; default with a plain generator" },
 };
 
 /** A module, or a class in a Python file. */
@@ -29,10 +24,10 @@ export interface Source {
 
 /** Reads `counter.ts` or `model.py:Embedder`. */
 export function parseSource(word: string): Source {
-  const [, file, className] = /^(.+\.py)(?::([^:/]*))?$/.exec(word) ?? [];
-  if (file === undefined) return { file: word };
-  if (className) return { file, className };
-  throw new CommandError("usage", `Cannot run "${word}": name its class, as in ${file}:Model`);
+  const [, file, className] = /^(.+\.py):([^:/]+)$/.exec(word) ?? [];
+  if (file && className) return { file, className };
+  if (!/\.py:*$|:\w+$/.test(word)) return { file: word };
+  throw new CommandError("usage", `Cannot run "${word}": name its class, as in file.py:Model`);
 }
 
 /** The options of a class that the command line names. */
@@ -42,6 +37,7 @@ export function pythonOptions(args: Arguments): PythonOptions {
     restartPolicy: "on-failure",
     restartOn: () => false,
     maxRestarts: Infinity, // or the command would run on without its actor
+    ...args.has("sequential") && { concurrency: "sequential" },
     ...args.has("batch") && { batch: Object.fromEntries(args.all("batch").map(parseBatch)) },
   };
 }

@@ -1,7 +1,7 @@
 /** `pulsing run` with Python classes. */
 
 import assert from "node:assert/strict";
-import { rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
@@ -104,6 +104,13 @@ plainPythonTest("run makes calls sequential only for a class with a plain genera
   assert.equal(await overlaps("generating"), false);
 });
 
+plainPythonTest("run --sequential makes the calls of any class sequential", async () => {
+  await using node = await run(`${FILE}:Overlapping`, "--sequential");
+  await using system = await joining((await node.value()).addr);
+  const actor = await Model.resolve("overlapping", { system, timeoutMs: 30_000 });
+  assert.deepEqual(await Promise.all([actor.work(), actor.work()]), [0, 0]);
+});
+
 plainPythonTest("run exits with the traceback if the first start of a replica fails", async () => {
   await using node = await run(`${FILE}:Loading`, "--gpus=0,1");
   const { message } = await node.error(1);
@@ -146,21 +153,28 @@ test("a Python class never replaces a module's class of the same name", async ()
   assert.deepEqual(hostedPaths(system), ["actors/one"]);
 });
 
-plainPythonTest("python -m pulsing_core runs a class, and --watch follows its file", async () => {
-  await using folder = await temporaryFolder();
-  const file = join(folder.path, "model.py");
-  writeFileSync(file, "size = 1 / 0\n");
-  const pulsing = asProgram([PYTHON, "-B", "-m", "pulsing_core"], {
-    PYTHONPATH: pathOf("../../lib/python"),
-    PULSING_COMMAND: shellLine([process.execPath]),
-  });
-  await using node = pulsing(["run", `${file}:LLMModel`, "--watch", "--addr", LOCAL]);
-  await node.noted(`${file}:1`);
-  writeFileSync(file, "class LLMModel: pass\n");
-  assert.deepEqual((await node.value()).actors, ["actors/llmModel"]);
-  node.signal("SIGTERM");
-  assert.equal(await node.code, 0);
-});
+plainPythonTest(
+  "python -m pulsing_core runs a class, and --watch follows its project",
+  async () => {
+    await using folder = await temporaryFolder();
+    mkdirSync(join(folder.path, "api"));
+    const file = join(folder.path, "api/model.py");
+    writeFileSync(file, "size = 1 / 0\n");
+    const inFolder = ["sh", "-c", 'cd "$0" && exec "$@"', folder.path] as const;
+    const pulsing = asProgram([...inFolder, PYTHON, "-B", "-m", "pulsing_core"], {
+      PYTHONPATH: pathOf("../../lib/python"),
+      PULSING_COMMAND: shellLine([process.execPath]),
+    });
+    await using node = pulsing(["run", `${file}:LLMModel`, "--watch", "--addr", LOCAL]);
+    await node.noted(`${file}:1`);
+    writeFileSync(file, "class LLMModel: pass\n");
+    assert.deepEqual((await node.value()).actors, ["actors/llmModel"]);
+    writeFileSync(join(folder.path, "settings.py"), "");
+    await node.noted("settings.py has changed");
+    node.signal("SIGTERM");
+    assert.equal(await node.code, 0);
+  },
+);
 
 plainPythonTest("a Python class gives its type to asType, $as and resolve", async () => {
   await using _system = await pul.init({ logger: pul.silentLogger });
@@ -179,6 +193,9 @@ test("run and router refuse malformed classes, batches, GPUs and models", async 
   const cls = `${FILE}:GPUModel`;
   const cases: [string[], RegExp][] = [
     [["run", FILE], /name its class/],
+    [["run", "served:Model"], /as in file.py:Model/],
+    [["run", `${FILE}::Model`], /as in file.py:Model/],
+    [["run", cls, '--spawn=a=GPUModel{"hold":""}'], /name=Class\[arguments\]/],
     [["run", "absent.py:Model"], /"absent.py": no such file/],
     [["run", cls, cls], /another class has the same name/],
     [["run", cls, "--batch=embed=0"], /such as embed=32/],

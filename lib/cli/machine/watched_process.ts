@@ -62,6 +62,7 @@ export function watchSources(
 ): Disposable {
   const roots = modules.map((module) => dirname(resolve(module)));
   const folders = new Set(roots);
+  if (modules.some((file) => file.endsWith(".py"))) folders.add(process.cwd()); // in `sys.path`
   const watchers: FSWatcher[] = [];
   const onEvent = (_: string, file: string | null) => file && SOURCE.test(file) && onChange(file);
   for (const folder of folders) {
