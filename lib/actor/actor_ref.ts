@@ -177,17 +177,17 @@ export class ActorRef {
   }
 
   /**
+   * Returns a proxy with the methods of a Python class.
+   *
+   * @param cls What `python` has returned.
+   */
+  asType<P>(cls: { resolve(name: string): Promise<P>; prototype?: never }): P;
+  /**
    * Returns a proxy with the methods of a class. Whether the actor has them is not checked.
    *
    * @param cls The class of the actor.
    */
   asType<C extends ActorClass>(cls: C): ActorProxy<InstanceType<C>>;
-  /**
-   * Returns a proxy with the methods of a Python class.
-   *
-   * @param cls What `python` has returned.
-   */
-  asType<P>(cls: { resolve(name: string): Promise<P> }): P;
   asType(cls: object): unknown {
     return proxyOfClass(this, cls);
   }

@@ -10,6 +10,7 @@ import {
 } from "../actor/classes/proxy.ts";
 import type { ActorId } from "../address.ts";
 import type { SpawnOptions } from "../actor/spawn_options.ts";
+import type { PythonClass } from "./python_class.ts";
 import type { ResolveOptions, TypedResolveOptions } from "./resolving/resolve_arguments.ts";
 import type { MountOptions } from "./mounted_actors.ts";
 import { currentSystem, getSystem } from "./global.ts";
@@ -116,10 +117,10 @@ export function resolve<C extends ActorClass>(
   options: TypedResolveOptions<C>,
 ): Promise<ActorProxy<InstanceType<C>>>;
 /** Finds an actor by name, and returns a proxy with the methods of a class of `python`. */
-export function resolve<P>(
+export function resolve<T extends object, A extends readonly unknown[]>(
   name: string,
-  options: ResolveOptions & { readonly cls: { resolve(name: string): Promise<P> } },
-): Promise<P>;
+  options: ResolveOptions & { readonly cls: PythonClass<T, A> },
+): Promise<ActorProxy<T>>;
 /**
  * Finds an actor without naming its class: the proxy accepts any method name.
  *

@@ -189,6 +189,18 @@ plainPythonTest("a Python class gives its type to asType, $as and resolve", asyn
   await assert.rejects($ref.asAny().$with({ signal }).$as(Model).work(), /kept/);
 });
 
+test("types that are derived from asType, $as and resolve are those for a class", async () => {
+  await using system = await pul.init({ logger: pul.silentLogger });
+  const spawned = await system.spawnClass(Replica, { name: "one", args: [1] });
+  const { $ref } = spawned;
+  const proxies: [
+    ReturnType<typeof $ref.asType<typeof Replica>>,
+    ReturnType<typeof spawned.$as<typeof Replica>>,
+    Awaited<ReturnType<typeof pul.resolve<typeof Replica>>>,
+  ] = [$ref.asType(Replica), spawned.$as(Replica), await pul.resolve("one", { cls: Replica })];
+  for (const proxy of proxies) assert.equal(await proxy.number(), 1);
+});
+
 test("run and router refuse malformed classes, batches, GPUs and models", async () => {
   const cls = `${FILE}:GPUModel`;
   const cases: [string[], RegExp][] = [

@@ -81,13 +81,13 @@ export interface ProxyOperations<Self> {
   readonly $ref: ActorRef;
   /** Returns the same proxy with options for its calls, such as a deadline or a signal. */
   $with(options: CallOptions): Self;
+  /** Returns a proxy of the same actor with the methods of a class of `python`. */
+  $as<P>(cls: { resolve(name: string): Promise<P>; prototype?: never }): P;
   /**
    * Returns a proxy of the same actor with the methods of a class. Whether it has them is not
    * checked.
    */
   $as<C extends ActorClass>(cls: C): ActorProxy<InstanceType<C>>;
-  /** Returns a proxy of the same actor with the methods of a class of `python`. */
-  $as<P>(cls: { resolve(name: string): Promise<P> }): P;
   /** Returns a proxy of the same actor that accepts any method name. */
   $any(): AnyProxy;
 }
