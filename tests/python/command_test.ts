@@ -94,7 +94,7 @@ plainPythonTest(
 );
 
 plainPythonTest("run makes calls sequential only for a class with a plain generator", async () => {
-  await using node = await run(`${FILE}:Overlapping`, `${FILE}:Generating`);
+  await using node = await run(`${FILE}:Overlapping`, `${FILE}:Generating`, `${FILE}:Wrapping`);
   await using system = await joining((await node.value()).addr);
   const overlaps = async (name: string) => {
     const actor = await Model.resolve(name, { system, timeoutMs: 30_000 });
@@ -102,6 +102,7 @@ plainPythonTest("run makes calls sequential only for a class with a plain genera
   };
   await eventually(() => overlaps("overlapping"));
   assert.equal(await overlaps("generating"), false);
+  assert.equal(await overlaps("wrapping"), false);
 });
 
 plainPythonTest("run --sequential makes the calls of any class sequential", async () => {

@@ -49,6 +49,14 @@ class Generating(Overlapping):
         yield "a"
 
 
+class Wrapping(Overlapping):
+    def words(self):
+        return self._words()
+
+    def _words(self):
+        yield "a"
+
+
 class Needy:
     def __init__(self, size):
         pass

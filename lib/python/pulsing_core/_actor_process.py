@@ -102,6 +102,9 @@ class _Control(Process):
         self._link.variables = contextvars.copy_context()  # `start` keeps what the import has set
         methods = public_methods(self._class).values()
         layers = [*methods, *map(inspect.unwrap, methods)]
+        # A method may return a private generator. Unwrapping would add private context managers.
+        names = [name for name in dir(self._class) if not name.endswith("__")]
+        layers += [inspect.getattr_static(self._class, name, None) for name in names]
         return {
             "needsArguments": _needs_arguments(self._class),
             "hasPlainGenerator": any(map(inspect.isgeneratorfunction, layers)),
