@@ -18,8 +18,9 @@ export interface PythonOptions extends Omit<ClassOptions, "module"> {
    */
   readonly python?: string | readonly string[] | undefined;
   /**
-   * Whether a parameter that is annotated with an `Enum`, `UUID`, dataclass or pydantic model gets
-   * an instance of that class. A value that does not fit fails its call with `"not-decodable"`.
+   * Whether a parameter that is annotated with an `Enum`, `UUID`, date, time, dataclass or
+   * pydantic model gets an instance of that class. A value that does not fit fails its call with
+   * `"not-decodable"`.
    *
    * @default false
    */

@@ -7,9 +7,11 @@ import functools
 import os
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from datetime import date, datetime, time
 from typing import TYPE_CHECKING, Annotated, Optional
 from uuid import UUID
 
+from pulsing_core import PulsingError
 from pulsing_core._calls import ServedObject
 
 if TYPE_CHECKING:
@@ -70,6 +72,15 @@ class Model:
 
     def classes(self, color: Color, ids: Sequence[UUID] = (), tree: Tree | None = None):
         return repr([color, ids, tree])
+
+    def dates(self, day: date, moment: datetime, hour: time):
+        return [one.isoformat() for one in (day, moment, hour)]
+
+    async def error_name(self, other):
+        try:
+            await other.largest([])
+        except PulsingError as error:
+            return error.error_name
 
     def chat(self, request: Tree):
         yield repr(request)

@@ -147,3 +147,19 @@ test("the gateway and the router answer 400 if the client's own argument does no
     assert.match((await response.json()).error.message, /"request" does not fit/);
   }
 });
+
+test("convert reads dates and times from ISO strings and from a Date", async () => {
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  const model = await declare("Model", { convert: true }).spawn({ system });
+  const now = new Date("2024-06-15T01:02:03Z");
+  const expected = ["2024-06-15", "2024-06-15T01:02:03+00:00", "09:30:00"];
+  assert.deepEqual(await model.dates("2024-06-15", now.toISOString(), "09:30"), expected);
+  assert.deepEqual(await model.dates(now, now, "09:30"), expected);
+  await assert.rejects(model.dates("June", now, "09:30"), { kind: "not-decodable" });
+});
+
+test("a Python caller learns the class of the exception that an actor has raised", async () => {
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  const model = await declare("Model").spawn({ system });
+  assert.equal(await model.error_name(model), "ValueError");
+});

@@ -34,6 +34,7 @@ pythonTest(
       'np.datetime64("2024-06-15")': "2024-06-15",
       'pydantic.RootModel(["ab", "cd"])': ["ab", "cd"],
       'pydantic.RootModel({"a": 1})': { a: 1 },
+      "pd.Timedelta(milliseconds=1500)": 1.5,
       "pydantic.RootModel(None)": null,
       'pydantic.AnyUrl("s3://bucket/key")': "s3://bucket/key",
       '[pd.NaT, pydantic.RootModel([1]), np.array(["a"]), [2]] * 2': [
@@ -49,7 +50,6 @@ pythonTest(
       await assert.rejects(tables.evaluate(code), { kind: "not-encodable" });
     }
     await assert.rejects(tables.evaluate("pd.DataFrame()"), /with to_dict\("records"\)/);
-    await assert.rejects(tables.evaluate("pd.Timedelta(1)"), /with total_seconds\(\)/);
     const order = { price: 1, link: "https://example.com/a" };
     assert.deepEqual(await tables.cheapest([{ ...order, price: 2 }, order]), order);
     assert.deepEqual(await tables.cheapest([{ price: 1, href: order.link }]), order);

@@ -25,7 +25,6 @@ _TEXT_CLASSES: Final = {
     "pathlib": "PurePath",
     "pydantic": "AnyUrl",
 }
-_CONVERSIONS: Final = {"dataframe": 'to_dict("records")', "timedelta": "total_seconds()"}
 _BYTE: Final = struct.Struct("B").pack
 _TAGGED_INT: Final = struct.Struct(">Bi").pack
 _TAGGED_LENGTH: Final = struct.Struct(">BI").pack
@@ -49,7 +48,7 @@ def encode(value: Any, limits: Limits) -> list[Any]:
         encoder.value(value, 0)
     except _UnknownType as unknown:
         where = "".join(f"[{key!r}]" for key in reversed(unknown.keys))
-        how = _CONVERSIONS.get(str(unknown).lower(), "str() or list()")
+        how = 'to_dict("records")' if str(unknown) == "DataFrame" else "str() or list()"
         advice = f"convert it first, for example with {how}"
         raise not_encodable(f'value{where} has the type "{unknown}"; {advice}') from None
     except PulsingError:
@@ -277,6 +276,8 @@ def _equivalent_of(value: Any) -> Any:
         return value.value
     if isinstance(value, (date, time)):
         return value.isoformat()
+    if isinstance(value, timedelta):
+        return value.total_seconds()
     if any(_is_instance(value, module, name) for module, name in _TEXT_CLASSES.items()):
         return str(value)
     raise _UnknownType(value)

@@ -24,6 +24,11 @@ class PulsingError(Exception):
         # What arrived, so that the error keeps its class and fields when it is passed on.
         self._record: dict[str, Any] = {"type": "PulsingRuntimeError"}
 
+    @property
+    def error_name(self) -> str | None:
+        """The class of the exception that the actor has raised, such as "KeyError"."""
+        return self._record.get("errorName")
+
 
 class PulsingBusinessError(PulsingError):
     """An actor refuses a call. The caller gets the code and the details, and nothing restarts."""

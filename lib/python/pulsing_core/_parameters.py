@@ -8,6 +8,7 @@ import sys
 import types
 import typing
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from datetime import date, datetime, time
 from typing import Any
 
 from ._errors import PulsingBusinessError, not_decodable
@@ -125,9 +126,17 @@ def _class_converter(cls: Any) -> Converter | None:
         # A result has the names of the fields, not their aliases, and may be passed back.
         has_by_name = "by_name" in signature_of(cls.model_validate).parameters  # since 2.11
         return functools.partial(cls.model_validate, **{"by_name": True} if has_by_name else {})
+    if cls in (date, datetime, time):
+        return functools.partial(_parse_iso, cls)
     if issubclass(cls, enum.Enum):
         return lambda value: cls(value)
     return functools.partial(_make_dataclass, cls) if dataclasses.is_dataclass(cls) else None
+
+
+def _parse_iso(cls: Any, value: Any) -> Any:
+    if type(value) is datetime and cls is not time:  # a `Date`
+        return value if cls is datetime else value.date()
+    return cls.fromisoformat(str(value).replace("Z", "+00:00"))  # Python 3.10 refuses the "Z"
 
 
 def _make_dataclass(cls: Any, value: Any) -> Any:
