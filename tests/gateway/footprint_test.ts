@@ -31,12 +31,15 @@ mixedTest("the client has no dependencies, and at most 21.2 kB minified and gzip
 });
 
 mixedTest(
-  "the main entry point imports neither Hono nor the gateway, not even late or for types",
+  "the main entry point reaches Hono and the gateway only through the live page, which it loads late",
   () => {
+    const page = "lib/dashboard/own_port.ts"; // for PULSING_DASHBOARD
+    assert.ok(!reached("mod.ts", staticImports).includes(page));
     const all = reached(
       "mod.ts",
       ({ path, imports }) =>
-        imports.map((name) => name.startsWith(".") ? posix.join(posix.dirname(path), name) : name),
+        imports.map((name) => name.startsWith(".") ? posix.join(posix.dirname(path), name) : name)
+          .filter((next) => next !== page),
     );
     assert.ok(all.includes("ws"));
     assert.deepEqual(
