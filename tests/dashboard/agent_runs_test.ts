@@ -192,8 +192,8 @@ test("the costliest child is named although its row is on another page", async (
     for (let n = 1; n <= 25; n++) await run.child("ask", Leaf, { args: [n === 23 ? 740 : 10] });
     for (let n = 1; n <= 200; n++) await run.step("note", () => n);
   });
-  assert.match(await viewer.text(RUN), /Most tokens ask#23 741 .* Steps 26 to 225 of 225 First/);
-  assert.match(await viewer.text(`${RUN}&after=0`), /Steps 1 to 200 .* Tokens: 740 in/);
+  assert.match(await viewer.text(RUN), /Most tokens ask#23 741 .* Steps 126 to 225 of 225 First/);
+  assert.match(await viewer.text(`${RUN}&after=0`), /Steps 1 to 100 .* Tokens: 740 in/);
 });
 
 test("a total says how many unfinished children it lacks", async () => {

@@ -146,6 +146,7 @@ h3 { padding: 4px 0; color: var(--muted); font-size: 12px; font-weight: 500; }
 .step svg, .stage svg { width: 100%; height: 10px; border-radius: 3px; background: var(--ground); fill: currentColor; }
 .stage { display: grid; grid-template-columns: minmax(0, 5fr) 92px minmax(0, 2fr) 60px; align-items: center;
   gap: 0 14px; padding: 8px var(--pad); border-top: 1px solid var(--line); font-size: 13px; }
+.stage { content-visibility: auto; contain-intrinsic-height: auto 70px; } /* a page has hundreds */
 .stage .name { font-weight: 550; overflow-wrap: anywhere; }
 .stage p { margin-top: 4px; max-height: 9em; overflow: auto; overflow-wrap: anywhere; }
 .tokens { grid-column: 3 / -1; align-self: start; margin-top: 4px; font-size: 12px; }

@@ -27,7 +27,7 @@ import { statePill } from "./run_list.ts";
 import { foldedPassages, titled, wholePassages } from "./run_passages.ts";
 import { timeline } from "./run_timeline.ts";
 
-const PAGE_STEPS = 200;
+const PAGE_STEPS = 100;
 
 /** The `step` of the place that has the run's own values. The id of a real step has a `#`. */
 const OWN_VALUES = "values";
