@@ -224,9 +224,13 @@ export function completeLogger(logger: Logger): Logger {
 
 /** Adds the field `at`, the place where the error in the fields was thrown, if that is known. */
 export function withPlace(fields: LogFields | undefined): LogFields | undefined {
-  const { error } = fields ?? {};
-  const at = error instanceof Error ? placeOf(error) : undefined;
-  return at === undefined ? fields : { ...fields, at };
+  try {
+    const { error } = fields ?? {};
+    const at = error instanceof Error ? placeOf(error) : undefined;
+    return at === undefined ? fields : { ...fields, at };
+  } catch {
+    return fields; // the error throws when it is read
+  }
 }
 
 function completeFields(fields: LogFields): LogFields {
