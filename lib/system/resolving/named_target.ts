@@ -304,7 +304,10 @@ export class NamedTarget extends GatedTarget implements ActorTarget {
 
   #choose(call: PolicyCall | undefined, tried: ReadonlySet<ActorId>): ActorTarget | undefined {
     const { path, steps, policy } = this.#query;
-    const choices = this.#resolver.choices(path, steps, tried);
+    const untried = this.#resolver.choices(path, steps).filter(({ actorId }) =>
+      !tried.has(actorId)
+    );
+    const choices = this.#resolver.preferred(untried, steps);
     const chosen = chooseBy(
       policy,
       choices,

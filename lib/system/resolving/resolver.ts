@@ -73,14 +73,17 @@ export class Resolver implements Resolving {
   }
 
   /** The actors of a name from which a policy chooses. */
-  choices(path: ActorPath, steps: ResolveSteps, tried?: ReadonlySet<ActorId>): readonly Choice[] {
-    const untried = this.candidates(path, steps).filter(({ actorId }) => !tried?.has(actorId));
-    const isBalanced = !steps.policy || BALANCING.some((cls) => steps.policy instanceof cls);
-    const preferred = isBalanced ? this.#cluster.names.preferRunning(untried) : untried;
-    return preferred.map(({ actorId, nodeId, path, address, className }) => {
+  choices(path: ActorPath, steps: ResolveSteps): readonly Choice[] {
+    return this.candidates(path, steps).map(({ actorId, nodeId, path, address, className }) => {
       const inFlight = this.inFlight?.to(actorId) ?? 0;
       return { actorId, nodeId, path, address, className, inFlight };
     });
+  }
+
+  /** Leaves out the actors that are restarting, if the policy balances calls and another runs. */
+  preferred(choices: readonly Choice[], { policy }: ResolveSteps): readonly Choice[] {
+    const isBalanced = !policy || BALANCING.some((cls) => policy instanceof cls);
+    return isBalanced ? this.#cluster.names.preferRunning(choices) : choices;
   }
 
   /** Changes whenever the actors of any name may have changed. */
@@ -211,7 +214,8 @@ export class Resolver implements Resolving {
       return this.refByName(path, steps, found);
     }
     const policy = steps.policy ?? new RoundRobinPolicy();
-    const chosen = chooseBy(policy, this.choices(path, steps), undefined);
+    const choices = this.preferred(this.choices(path, steps), steps);
+    const chosen = chooseBy(policy, choices, undefined);
     if (chosen === undefined) throw noInstance(path, steps);
     return this.refByName(path, steps, chosen);
   }

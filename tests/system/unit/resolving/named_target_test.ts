@@ -73,6 +73,10 @@ class Names {
     return this.#actors;
   }
 
+  preferred<T>(choices: T): T {
+    return choices;
+  }
+
   targetOf(actor: RemoteActor): ActorTarget {
     return actor as Actor;
   }
