@@ -31,6 +31,7 @@ import { CommandError } from "../exit_codes.ts";
 import { openInput, writeWhole } from "../machine/files.ts";
 import { Progress } from "../progress.ts";
 import { figure } from "../text/cluster_tables.ts";
+import { quoted } from "../text/style.ts";
 import { type Column, table } from "../text/table.ts";
 
 const PREVIEW_LENGTH = 200;
@@ -182,7 +183,7 @@ async function showItems(
 
 function nextPageHint(field: string, next: string | undefined): string | undefined {
   if (next === undefined) return undefined;
-  return `For more, use --items ${field} --after='${next.replaceAll("'", "'\\''")}'`;
+  return `For more, use --items ${field} --after=${quoted(next)}`;
 }
 
 async function remove(

@@ -5,7 +5,7 @@ import { tokensText, topSpenders } from "../../survey/run_tokens.ts";
 import { type Branch, causeIn, isChild, linesOf, type RunTree } from "../../survey/run_tree.ts";
 import { isOpenWait, timeTaken } from "../../survey/workflow_queries.ts";
 import type { RunAddress, RunStatus } from "../../workflow/workflow_types.ts";
-import { type Line, toned } from "./style.ts";
+import { type Line, quoted, toned } from "./style.ts";
 import { tonedState } from "./workflow_tables.ts";
 
 /** The reason why a child is paused, and the tree below it. */
@@ -52,9 +52,4 @@ export function sendCommands(run: RunAddress, status: RunStatus): Line[] {
 
 function commandFor({ workflow, id }: RunAddress): string {
   return `pulsing workflow ${workflow} ${quoted(shownKey(id))}`;
-}
-
-/** A text as one word for a POSIX shell. */
-function quoted(text: string): string {
-  return `'${text.replaceAll("'", "'\\''")}'`;
 }

@@ -71,3 +71,8 @@ function fitsInto(columns: number): (character: string) => boolean {
 export function wrap(text: string, columns: number): readonly string[] {
   return text.match(new RegExp(`\\S.{0,${Math.max(0, columns - 1)}}(?= |$)|\\S+`, "g")) ?? [];
 }
+
+/** A text as one word for a POSIX shell. */
+export function quoted(text: string): string {
+  return `'${text.replaceAll("'", "'\\''")}'`;
+}
