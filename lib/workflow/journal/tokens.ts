@@ -12,11 +12,9 @@ export interface Tokens {
 /** Reads the `usage` of a model's answer; `undefined` if the provider has reported none. */
 export function tokensOf(usage: unknown): Tokens | undefined {
   const { inputTokens, outputTokens } = Object(usage);
-  const [input = 0, cached = 0, output = 0] = [
-    inputTokens?.total,
-    inputTokens?.cacheRead,
-    outputTokens?.total,
-  ].map((tokens) => Number.isSafeInteger(tokens) && tokens > 0 ? tokens : 0);
+  const input = countOf(inputTokens?.total);
+  const cached = countOf(inputTokens?.cacheRead);
+  const output = countOf(outputTokens?.total);
   return input + output > 0 ? { input, cached, output } : undefined;
 }
 
@@ -31,4 +29,8 @@ export function sumOfTokens(
     total.output += tokens?.output ?? 0;
   }
   return total.input + total.output > 0 ? total : undefined;
+}
+
+function countOf(reported: number): number {
+  return Number.isSafeInteger(reported) && reported > 0 ? reported : 0;
 }
