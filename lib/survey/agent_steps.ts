@@ -14,7 +14,16 @@ const APPROVAL_EVENT = /^approval:[^/]+\/(.+:approval#\d+)$/s;
 const FRAMING = /-(start|end)$|^(tool-input-delta|response-metadata|finish)$/;
 
 /** A part of an answer in the SDK's form, such as a text or the call of a tool. */
-export type AnswerPart = Record<string, unknown>;
+export interface AnswerPart {
+  readonly type?: unknown;
+  readonly id?: unknown;
+  readonly text?: unknown;
+  readonly delta?: unknown;
+  readonly toolName?: unknown;
+  readonly input?: unknown;
+  readonly result?: unknown;
+  readonly providerMetadata?: unknown;
+}
 
 /** What a model's step has stored. */
 export interface ModelAnswer {
