@@ -10,14 +10,12 @@
  * @module
  */
 
-import { globSync, readdirSync } from "node:fs";
+import { globSync } from "node:fs";
 import config from "../deno.json" with { type: "json" };
 import { runTool } from "./tools/command_line.ts";
 import { type NamedCommand, type NamedCommands, runNamed, script } from "./tools/named_commands.ts";
 
-const PAGES = readdirSync(new URL("../docs/", import.meta.url))
-  .filter((name) => name.endsWith(".md"))
-  .map((name) => `docs/${name}`);
+const PAGES = globSync("docs/**/*.md");
 
 const POSTGRES_FAULTS = [
   "entities --pgbouncer --short",

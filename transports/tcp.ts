@@ -1,7 +1,7 @@
 /**
  * The TCP transport, with TLS when the nodes have a passphrase.
  *
- * It uses `node:net` on all runtimes; "Sockets" in docs/architecture.md says why.
+ * It uses `node:net` on all runtimes; "Sockets" in docs/internals/architecture.md says why.
  *
  * @module
  */

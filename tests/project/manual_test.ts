@@ -1,7 +1,7 @@
 /** The pages are complete, name files that are there, and promise what tests hold. */
 
 import assert from "node:assert/strict";
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, globSync, readFileSync } from "node:fs";
 import { posix } from "node:path";
 import { DEFAULT_LIMITS } from "../../lib/limits.ts";
 import { Ext } from "../../lib/wire/codec_hooks.ts";
@@ -19,17 +19,18 @@ test("every promise of the manual names tests that are there", () => {
   assert.deepEqual(faultsOf(pages, tests, findTests()).map(({ text }) => text), []);
 });
 
-test("docs/errors.md explains every kind of error, in the order of errors.ts", () => {
+test("docs/reference/errors.md explains every kind of error, in the order of errors.ts", () => {
   const source = readFileSync(`${ROOT}lib/errors.ts`, "utf8");
   const [, union = ""] = /type ErrorKind =([^;]*);/.exec(source) ?? [];
-  const [, section = ""] = /^## Error kinds$(.*?)^Kinds that/ms.exec(pages.get("errors.md")!) ?? [];
+  const [, section = ""] =
+    /^## Error kinds$(.*?)^Kinds that/ms.exec(pages.get("reference/errors.md")!) ?? [];
   const kinds = [...union.matchAll(/"([a-z-]+)"/g)].map(([, kind]) => kind);
   assert.ok(kinds.length > 30, `${kinds.length} kinds were found`);
   const rows = [...section.matchAll(/^\| `"([a-z-]+)"`/gm)].map(([, kind]) => kind);
   assert.deepEqual(rows, kinds);
 });
 
-test("docs/limits.md has every limit with its default", () => {
+test("docs/reference/limits.md has every limit with its default", () => {
   const units: Readonly<Record<string, number>> = {
     "": 1,
     ms: 1,
@@ -38,15 +39,17 @@ test("docs/limits.md has every limit with its default", () => {
     MiB: 1_024 ** 2,
     GiB: 1_024 ** 3,
   };
-  const rows = pages.get("limits.md")!.matchAll(/^\| `(\w+)` +\| ([\d ]+?) ?([A-Za-z]*) *\|/gm);
+  const rows = pages.get("reference/limits.md")!.matchAll(
+    /^\| `(\w+)` +\| ([\d ]+?) ?([A-Za-z]*) *\|/gm,
+  );
   const limits = [...rows].map(([, name, digits = "", unit = ""]) =>
     [name, Number(digits.replaceAll(" ", "")) * (units[unit] ?? NaN)] as const
   );
   assert.deepEqual(Object.fromEntries(limits), { ...DEFAULT_LIMITS });
 });
 
-test("docs/protocol.md has every kind of frame and every extension, with their numbers", () => {
-  const protocol = pages.get("protocol.md")!;
+test("docs/internals/protocol.md has every kind of frame and every extension, with their numbers", () => {
+  const protocol = pages.get("internals/protocol.md")!;
   const frames = [...protocol.matchAll(/^\| `([0-9a-f]{2})` \| (\w+)/gm)]
     .map(([, number = "", name]) => [name, parseInt(number, 16)]);
   assert.deepEqual(Object.fromEntries(frames), { ...FrameKind });
@@ -70,6 +73,21 @@ test("all pages name files, folders and headings that are there", () => {
     return targets.filter((target) => !isThere(target)).map((target) => `${path}: ${target}`);
   });
   assert.deepEqual(missing, []);
+});
+
+test("error messages and comments name pages and headings that are there", () => {
+  const patterns = [
+    "{lib,transports,bench,tests}/**/*.{ts,py}",
+    "examples/*.ts",
+    "examples/*/*.ts",
+    "mod.ts",
+  ];
+  const links = globSync(patterns, { cwd: ROOT }).flatMap((path) => {
+    const targets = readFileSync(ROOT + path, "utf8").matchAll(/\bdocs\/[\w/]+\.md(#[\w-]+)?/g);
+    return [...targets].map(([target]) => ({ path, target }));
+  });
+  assert.ok(links.length > 20, `${links.length} links were found`);
+  assert.deepEqual(links.filter(({ target }) => !isThere(target)), []);
 });
 
 test("docs/README.md leads to every page", () => {

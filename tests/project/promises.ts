@@ -16,7 +16,7 @@
 
 // deno-lint-ignore-file no-console -- a command-line tool
 
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { globSync, readFileSync, writeFileSync } from "node:fs";
 import { ROOT, sourceFiles } from "../tools/source_file.ts";
 
 /** The command that runs this check. */
@@ -25,7 +25,7 @@ export const COMMAND = "deno run -A tests/project/promises.ts";
 /** The names of tests by page and promise. */
 export type TestsOfPromises = Record<string, Record<string, string[]>>;
 
-/** The texts of pages by the names of their files. */
+/** The texts of pages by their paths below docs/. */
 export type Pages = ReadonlyMap<string, string>;
 
 /** Where each test is, by its name; `…` stands for what is computed. */
@@ -46,11 +46,16 @@ const MIN_LIKENESS = 0.6;
 const MIN_LEAD = 0.1;
 
 /** Pages that explain the project rather than promise something to its users. */
-const OTHERS: ReadonlySet<string> = new Set(["architecture.md", "measurements.md", "protocol.md"]);
+const OTHERS: ReadonlySet<string> = new Set([
+  "internals/architecture.md",
+  "reference/measurements.md",
+  "internals/protocol.md",
+]);
 
-/** The texts of all pages in docs/, by the names of their files. */
+/** The texts of all pages, by their paths below docs/. */
 export function readPages(): Pages {
-  const names = readdirSync(`${ROOT}docs`).filter((name) => name.endsWith(".md"));
+  const names = globSync("**/*.md", { cwd: `${ROOT}docs` })
+    .map((name) => name.replaceAll("\\", "/"));
   return new Map(names.map((name) => [name, readFileSync(`${ROOT}docs/${name}`, "utf8")]));
 }
 

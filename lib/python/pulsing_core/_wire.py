@@ -1,4 +1,4 @@
-"""The numbers and limits of the protocol; `docs/protocol.md` explains them."""
+"""The numbers and limits of the protocol; `docs/internals/protocol.md` explains them."""
 
 import struct
 from typing import Any, Final, NamedTuple

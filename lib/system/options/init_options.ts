@@ -206,7 +206,7 @@ export interface InitOptions {
    * `storagePath`: `"memory"`, `"sqlite:./folder"`, `"postgresql://…"`, `"nats://…"`, or an object.
    *
    * A wrong value fails the start. A server that is down does not, since each storage opens later.
-   * No data is moved. `docs/entity_storage.md` has the details.
+   * No data is moved. `docs/storage.md` has the details.
    *
    * @default for `init`, the variable `PULSING_STORAGE`; else SQLite for workflows, and memory for
    * entities and queues

@@ -1,4 +1,4 @@
-/** The matrix in docs/measurements.md is that of the suite. */
+/** The matrix in docs/reference/measurements.md is that of the suite. */
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -6,9 +6,9 @@ import { test } from "../../harness.ts";
 import { CASES } from "./behaviour.ts";
 import { completeCells, isComplete, matrixTable } from "./matrix_table.ts";
 
-const PAGE = new URL("../../../docs/measurements.md", import.meta.url);
+const PAGE = new URL("../../../docs/reference/measurements.md", import.meta.url);
 
-test("docs/measurements.md shows the matrix that a complete run prints", () => {
+test("docs/reference/measurements.md shows the matrix that a complete run prints", () => {
   const table = matrixTable(completeCells());
   assert.ok(
     readFileSync(PAGE, "utf8").includes(table),

@@ -110,7 +110,7 @@ function side(overrides: Partial<Limits> = {}, connection = new RecordingConnect
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** Reads frames by the grammar of docs/protocol.md. */
+/** Reads frames by the grammar of docs/internals/protocol.md. */
 class Reader {
   readonly #limits = resolveLimits();
   readonly #names = new ReceivedNames(this.#limits);

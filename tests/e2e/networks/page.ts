@@ -1,8 +1,8 @@
-/** The examples of docs/networks.md, so that they are run as they stand. */
+/** The examples of docs/reference/networks.md, so that they are run as they stand. */
 
 import { readFileSync } from "node:fs";
 
-const PAGE = readFileSync(new URL("../../../docs/networks.md", import.meta.url), "utf8");
+const PAGE = readFileSync(new URL("../../../docs/reference/networks.md", import.meta.url), "utf8");
 
 /** The code block below a heading. */
 export function example(heading: string): string {
