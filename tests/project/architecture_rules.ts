@@ -156,24 +156,26 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
  * may import each other.
  */
 const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
-  "lib/actor/calls": [],
-  "lib/actor/classes": ["lib/actor/calls"],
-  "lib/actor/cell": ["lib/actor/calls", "lib/actor/classes"],
+  "lib/actor/calls": [], // messages and their options
+  "lib/actor/classes": ["lib/actor/calls"], // proxies and methods
+  "lib/actor/cell": ["lib/actor/calls", "lib/actor/classes"], // what runs the messages
   "lib/link/frames": [],
-  "lib/link/bulk": ["lib/link/frames"],
+  "lib/link/bulk": ["lib/link/frames"], // large messages
   "lib/link/streams": ["lib/link/frames", "lib/link/bulk"],
   "lib/link/calls": ["lib/link/frames", "lib/link/bulk", "lib/link/streams"],
   "lib/link/handshake": ["lib/link/streams"],
   "lib/link/dialling": ["lib/link/handshake"],
-  "lib/cluster/membership": [],
-  "lib/cluster/gossip": ["lib/cluster/membership"],
-  "lib/cluster/views": ["lib/cluster/membership", "lib/cluster/gossip"],
+  "lib/cluster/membership": [], // who is alive
+  "lib/cluster/gossip": ["lib/cluster/membership"], // how updates spread
+  "lib/cluster/views": ["lib/cluster/membership", "lib/cluster/gossip"], // what a node believes
   "lib/cluster/joining": [],
-  "lib/cluster/policies": [],
+  "lib/cluster/policies": [], // which of several actors gets a call
   "lib/system/options": [],
   "lib/system/builders": ["lib/system/options"],
-  "lib/system/node": ["lib/system/options"],
+  "lib/system/node": ["lib/system/options"], // the actors of one node
+  // references that follow names
   "lib/system/resolving": ["lib/system/builders", "lib/system/node"],
+  // links and gossip, loaded on demand
   "lib/system/network": ["lib/system/options", "lib/system/node"],
   "lib/system/workers": [
     "lib/system/options",
@@ -182,19 +184,23 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/system/services",
     "lib/system/telemetry",
   ],
+  // the `ServiceHost`
   "lib/system/services": ["lib/system/options/system_options.ts", "lib/system/node"],
   "lib/system/telemetry": ["lib/system/node", "lib/system/services"],
-  "lib/openai/responses": [],
+  "lib/openai/responses": [], // the Responses API
   "lib/queue/sqlite": [],
   "lib/queue/nats": [],
   "lib/queue/postgres": [],
   "lib/queue/groups": [],
-  "lib/queue/state": [],
-  "lib/queue/upkeep": [],
-  "lib/queue/jobs": ["lib/queue/state"],
+  "lib/queue/state": [], // the tables of a bucket
+  "lib/queue/upkeep": [], // retention
+  "lib/queue/jobs": ["lib/queue/state"], // leases
+  // the owner's side of a bucket
   "lib/queue/bucket": ["lib/queue/groups", "lib/queue/state", "lib/queue/upkeep", "lib/queue/jobs"],
+  // writers and readers
   "lib/queue/clients": ["lib/queue/groups", "lib/queue/upkeep", "lib/queue/bucket"],
   "lib/queue/workers": ["lib/queue/bucket", "lib/queue/clients"],
+  // the contract, the format of records, and the backends
   "lib/entity/storage": [
     "lib/entity/storage/sqlite",
     "lib/entity/storage/nats",
@@ -203,13 +209,16 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/entity/storage/sqlite": ["lib/entity/storage"],
   "lib/entity/storage/nats": ["lib/entity/storage"],
   "lib/entity/storage/postgres": ["lib/entity/storage"],
-  "lib/entity/ownership": ["lib/entity/storage"],
-  "lib/entity/calls": ["lib/entity/storage", "lib/entity/ownership"],
+  "lib/entity/ownership": ["lib/entity/storage"], // who owns a key, and which storage a class uses
+  "lib/entity/calls": ["lib/entity/storage", "lib/entity/ownership"], // the sender's side
+  // `keys`, `export` and `import`
   "lib/entity/backup": [
     "lib/entity/storage",
     "lib/entity/ownership",
   ],
+  // `list` and `counts` of a workflow's runs
   "lib/entity/runs": ["lib/entity/storage", "lib/entity/ownership", "lib/entity/backup"],
+  // one awake entity: its state, transactions and timers
   "lib/entity/instance": [
     "lib/entity/storage",
     "lib/entity/ownership",
@@ -217,6 +226,7 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/entity/instance/collections",
   ],
   "lib/entity/instance/collections": ["lib/entity/storage", "lib/entity/instance"],
+  // the owner's side: key slots, waking, alarms and handovers
   "lib/entity/host": [
     "lib/entity/storage",
     "lib/entity/ownership",
@@ -225,47 +235,51 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/entity/instance",
     "lib/entity/instance/collections",
   ],
-  "lib/workflow/journal": [],
-  "lib/workflow/attempt": ["lib/workflow/journal"],
-  "lib/workflow/messages": [],
+  "lib/workflow/journal": [], // the records of a run
+  "lib/workflow/attempt": ["lib/workflow/journal"], // a running step on its node
+  "lib/workflow/messages": [], // messages between runs
   "lib/workflow/children": [
     "lib/workflow/journal",
     "lib/workflow/attempt",
     "lib/workflow/messages",
   ],
   "lib/workflow/limits": ["lib/workflow/journal", "lib/workflow/attempt", "lib/workflow/messages"],
+  // one call of the workflow
   "lib/workflow/execution": [
     "lib/workflow/journal",
     "lib/workflow/attempt",
     "lib/workflow/children",
   ],
+  // one run on its owner
   "lib/workflow/run": [
     ...["lib/workflow/journal", "lib/workflow/attempt", "lib/workflow/messages"],
     ...["lib/workflow/children", "lib/workflow/limits", "lib/workflow/execution"],
   ],
   "lib/topic/broker": [],
-  "lib/topic/session": ["lib/topic/broker"],
-  "lib/bootstrap/election": [],
+  "lib/topic/session": ["lib/topic/broker"], // a node's connection to the broker
+  "lib/bootstrap/election": [], // who is the first node
   "lib/bootstrap/ray": ["lib/bootstrap/election"],
   "lib/bootstrap/torchrun": ["lib/bootstrap/election"],
-  "lib/openai/routing": [],
-  "lib/openai/upstream": [],
-  "lib/cli/machine": [],
-  "lib/cli/text": [],
+  "lib/openai/routing": [], // server slots and the queue
+  "lib/openai/upstream": [], // model servers, and how routers find them
+  "lib/cli/machine": [], // process and files
+  "lib/cli/text": [], // tables and colours
   "lib/cli/commands": ["lib/cli/machine", "lib/cli/text"],
-  "lib/dashboard/page": [],
-  "lib/dashboard/views": ["lib/dashboard/page"],
-  "lib/client/protocol": [],
-  "lib/ai/chat": [],
-  "lib/client/chat": [],
-  "lib/gateway/calls": [],
-  "lib/gateway/plain": ["lib/gateway/calls"],
-  "lib/gateway/connections": ["lib/gateway/calls"],
+  "lib/dashboard/page": [], // shell, script and building blocks
+  "lib/dashboard/views": ["lib/dashboard/page"], // one file for each screen
+  "lib/client/protocol": [], // frames and credit, shared with the gateway
+  "lib/ai/chat": [], // conversations, and the routes of `useChat`
+  "lib/client/chat": [], // the transport for the AI SDK
+  "lib/gateway/calls": [], // checks, limits and resuming
+  "lib/gateway/plain": ["lib/gateway/calls"], // JSON requests
+  "lib/gateway/connections": ["lib/gateway/calls"], // the connections of the client
   "lib/testing/trace": [],
   "lib/testing/history": ["lib/testing/trace"],
   "lib/testing/disk": ["lib/testing/time", "lib/testing/trace"],
+  // the globals and calls of a simulated node
   "lib/testing/machine": ["lib/testing/time", "lib/testing/trace", "lib/testing/disk"],
   "lib/testing/report": ["lib/testing/trace", "lib/testing/history"],
+  // chaos and shrinking
   "lib/testing/series": [
     ...["lib/testing/time", "lib/testing/network", "lib/testing/trace", "lib/testing/history"],
     ...["lib/testing/machine", "lib/testing/report"],
@@ -273,10 +287,10 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/testing/time": [],
   "lib/testing/network": ["lib/testing/time"],
   "lib/testing/processes": ["lib/testing/time"],
-  "transports/sockets": [],
+  "transports/sockets": [], // TCP and TLS
   "transports/threads": [],
   "transports/websockets": ["transports/sockets"],
-  "transports/port": ["transports/sockets", "transports/websockets"],
+  "transports/port": ["transports/sockets", "transports/websockets"], // one port for everything
 };
 
 /** The npm packages of the published code, and the folders that hide each. */
