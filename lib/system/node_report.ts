@@ -132,6 +132,7 @@ export interface ReportQuery {
   /**
    * The path or id of an actor. For 20 seconds the node records up to 10 of its calls a second, and
    * the calls that these lead to. Send the query to all nodes, and repeat it to keep following.
+   * A node follows up to 16 actors at a time, and chains up to 32 calls deep.
    */
   readonly follow?: string;
 }
