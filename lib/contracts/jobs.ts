@@ -161,6 +161,8 @@ export interface QueueWorkOptions extends QueueWriteOptions, LeaseOptions {
    *
    * Give all workers of the group the same limit: the starts of a worker without one are not
    * counted. With the backend `"memory"`, each side of a partition has a limit of its own.
+   * On that backend, jobs may also pause for one window after a node has died. Waiting for the
+   * limit costs no attempt.
    *
    * @default no limit
    */
@@ -181,7 +183,7 @@ export interface QueueWorker extends AsyncDisposable {
    * Takes no more jobs, and waits for the running ones. Does not wait if one of them calls it.
    *
    * @param options When to stop waiting; by default never. Jobs that still run then have their
-   * signal aborted and are given back, and this method resolves.
+   * signal aborted and are given back, which costs an attempt, and this method resolves.
    */
   close(options?: QueueWaitOptions): Promise<void>;
 }
@@ -192,7 +194,12 @@ export interface QueueWorker extends AsyncDisposable {
  * @category Jobs
  */
 export interface JobFailure {
-  /** The name of the error. */
+  /**
+   * The name of the error.
+   *
+   * It is `"LeaseLost"` if the attempt lost its worker, `"Unfinished"` if its worker or reader was
+   * closed or rewound, and `"Retried"` if the attempt called `retry`.
+   */
   readonly name: string;
   /** The error's message, cut off after 2 000 characters. */
   readonly message: string;
@@ -210,7 +217,7 @@ export interface JobFailure {
 }
 
 /**
- * A job that a group has given up.
+ * A job that a group has given up. It has its own copy of the record.
  *
  * @typeParam T The type of the record.
  * @category Jobs
@@ -289,7 +296,11 @@ export interface QueueDeadLetters<T extends object = QueueRecord>
   list(options?: DeadJobListOptions): Promise<DeadJob<T>[]>;
   /** Sends a job back to its group, to begin with attempt 1; `false` if it is not a dead letter. */
   retry(jobId: string): Promise<boolean>;
-  /** Deletes a dead letter and frees its id; `false` if there is none with this id. */
+  /**
+   * Deletes a dead letter and frees its id; `false` if there is none with this id.
+   *
+   * You can then put a corrected job with that id. Every group gets it.
+   */
   remove(jobId: string): Promise<boolean>;
   /** Sends all dead letters back, and returns their number. */
   retryAll(): Promise<number>;

@@ -38,7 +38,8 @@ export interface QueueStorageOptions {
   readonly storagePath?: string;
   /**
    * When a record survives a power loss: `"flush"` once `flush` has resolved, `"always"` once its
-   * `put` has. The backend `"memory"` refuses `"always"`.
+   * `put` has. The backend `"memory"` refuses `"always"`, but ignores it if the queue is in memory
+   * because the system has `storage: "memory"`.
    *
    * @default "flush"
    */
@@ -62,6 +63,8 @@ export interface QueueStorageOptions {
 
 /**
  * When records, groups and the queue itself are deleted. Each rule is off unless it is set.
+ *
+ * Rules apply while a node has the bucket open, delete whole batches, and can be a minute late.
  *
  * @category Queues
  */

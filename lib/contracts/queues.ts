@@ -29,6 +29,7 @@ import type {
 
 /**
  * One record: an object with values that can be encoded. References to actors cannot be stored.
+ * The result of `text.match()` keeps only its strings.
  *
  * Writers and readers take a type of your own instead, also an interface.
  *
@@ -70,11 +71,11 @@ export interface RecordPlace {
 export interface GroupStats {
   /** Records that it has not finished or committed: the sum of the next three fields. */
   readonly lag: number;
-  /** Records that could begin now. */
+  /** Records that could begin now. A large backlog may include delayed jobs. */
   readonly waiting: number;
   /** Jobs that wait for their time, or for their next attempt. */
   readonly delayed: number;
-  /** Jobs with a lease. */
+  /** Jobs with a lease, including prefetched ones. */
   readonly running: number;
   /** Dead letters. */
   readonly dead: number;

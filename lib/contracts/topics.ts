@@ -197,7 +197,7 @@ export type MessageCallback<T> = (message: T) => unknown;
  *
  * A reader is evicted when it fails three messages in a row: it had no room for them, or its
  * callbacks threw while the publishers waited. Its `onEvicted` callbacks are then called, and it
- * can be started again.
+ * can be started again. Missing a publisher's deadline does not count as a failure.
  *
  * All readers of one node get the same object: do not change it.
  *
@@ -241,7 +241,7 @@ export interface TopicReader<T = unknown> extends AsyncDisposable, AsyncIterable
    * Yields the messages one at a time. The next one comes only after the loop's body is done.
    *
    * Starts the reader if necessary. Leaving the loop stops it, unless it has callbacks or other
-   * loops.
+   * loops. A message counts as handled when the loop requests the next one or exits.
    *
    * @throws {PulsingRuntimeError} Kind `"reader-evicted"`, after the messages that it still has.
    */

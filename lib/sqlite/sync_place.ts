@@ -4,6 +4,7 @@
  * The way to a thread adds a third to a quick sync, at thrice the CPU time. On a busy machine, any
  * sync may seem slow, and one on a thread mostly does. So a few slow syncs change nothing. Syncs leave
  * the loop when the disk is steadily slow, or when its stalls add up.
+ * SQLite itself still syncs on the loop when it creates a file, opens a bucket or checkpoints.
  *
  * @module
  */

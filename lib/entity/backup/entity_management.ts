@@ -78,6 +78,9 @@ export interface ImportResult {
 /**
  * Lists, backs up and restores the entities of a class, from any node. No entity wakes.
  *
+ * The methods survive changes of hosts, and also work through `entity("Name")`. Neither an export
+ * nor an import holds a whole entity in memory.
+ *
  * @category Entities
  */
 export interface EntityManagement {

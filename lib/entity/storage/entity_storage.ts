@@ -132,6 +132,14 @@ export interface StoragePlace {
  * a bounded time, because the entity waits for it. An error reaches the entity's caller: a
  * `PulsingError` as it is, any other as the cause of a `"storage-failed"`.
  *
+ * State and timers need only the required methods. A feature whose method is missing fails with
+ * `"unsupported"`:
+ *
+ * - Stored lists and maps need `commit` and `readItems`. Importing them needs `stageItems`,
+ *   `stagedCollections`, `stagedKeys` and `endStaging`.
+ * - `$delete` needs `delete`.
+ * - `keys`, `export`, `list` and `counts` need `keys`.
+ *
  * @category Storage backends
  */
 export interface EntityStorage {

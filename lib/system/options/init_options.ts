@@ -208,6 +208,10 @@ export interface InitOptions {
    * A wrong value fails the start. A server that is down does not, since each storage opens later.
    * No data is moved. `docs/storage.md` has the details.
    *
+   * `init`, `bootstrap` and `pulsing run` read `PULSING_STORAGE`, but `actorSystem` and
+   * `TestCluster` do not. An empty variable counts as not set, and so does one that Deno hides
+   * without `--allow-env`.
+   *
    * @default for `init`, the variable `PULSING_STORAGE`; else SQLite for workflows, and memory for
    * entities and queues
    */
