@@ -21,7 +21,7 @@ import { ROOT } from "../../tools/source_file.ts";
 import { temporaryFolder } from "../../tools/temporary_folder.ts";
 import { isLong } from "../../tools/test_length.ts";
 import { freePort } from "../../transports/loopback.ts";
-import { LeadModel } from "./lead_model.ts";
+import { SupportModel } from "./support_model.ts";
 import { isShown, type Step, stepsOf } from "./steps.ts";
 
 const PAGE = readFileSync(`${ROOT}docs/tutorial.md`, "utf8");
@@ -59,19 +59,19 @@ test("the program of docs/workers.md prints what its comment says", async () => 
 });
 
 // Nor this one, which would leave its storage in the checkout.
-test("the README's agent asks its experts, and the next process asks no model", async () => {
+test("the README's agent calls its tool, and the next process continues the chat", async () => {
   const page = readFileSync(`${ROOT}README.md`, "utf8");
   const [, code = ""] = /^```ts ignore\s+([^]*?)^```/m.exec(page) ?? [];
-  await using model = await LeadModel.start();
+  await using model = await SupportModel.start();
   await using folder = await temporaryFolder();
   link(folder.path, ["ai", "@ai-sdk/openai-compatible", "zod"]);
   await using reader = new Reader(folder.path);
   const text = code.replace("127.0.0.1:11434", model.address);
   await reader.follow({ kind: "save", name: "main.ts", text });
-  for (let start = 0; start < 2; start++) {
-    const shown = "3 experts have answered";
+  for (const questions of [1, 2]) {
+    const shown = `Answer ${questions}: Order 17 has shipped`;
     await reader.follow({ kind: "run", deno: "deno run -A main.ts", bun: "bun main.ts", shown });
-    assert.equal(model.requests, 5);
+    assert.equal(model.requests, 2 * questions);
   }
   assert.ok(page.trimEnd().split("\n").length <= 150, "the README is short");
 }, { timeoutMs: 120_000 });
