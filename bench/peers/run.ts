@@ -1,6 +1,8 @@
 /**
  * Compares Pulsing with other libraries and with a bare control, on Deno and on Bun.
  *
+ * The first run installs the other libraries with npm.
+ *
  * @module
  */
 

@@ -94,11 +94,10 @@ function resultCell(row: PeerRow, results: Results, name: string): string {
   return PHASES.map((phase) => resultOf(row, results, name, phase)).join(" → ");
 }
 
-/** A ratio below 1 is bold. */
 function ratioCell(row: PeerRow, results: Results, name: string): string {
   if (!(name in results)) return "";
   return PHASES.map((phase) => median(ratios(row, results, name, phase)).toFixed(2))
-    .map((ratio) => Number(ratio) < 1 ? `**${ratio}**` : ratio).join(" → ");
+    .join(" → ");
 }
 
 function markdown(head: readonly string[], lines: readonly (readonly string[])[]): string {

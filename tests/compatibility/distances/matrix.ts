@@ -25,8 +25,7 @@ import type { Distance } from "./scene.ts";
 const HELP = `deno task check matrix [--help]
 
 Prints how many cases of the suite ended as they must, for each distance and pair of runtimes, as
-Markdown: the table of docs/reference/measurements.md when all is well. What is wrong goes to the standard error, and
-the exit code is 1 then.`;
+Markdown. What is wrong goes to the standard error, and the exit code is 1 then.`;
 
 const RUNTIMES: readonly Runtime[] = ["deno", "bun", "node"];
 

@@ -8,12 +8,8 @@ import { completeCells, isComplete, matrixTable } from "./matrix_table.ts";
 
 const PAGE = new URL("../../../docs/reference/measurements.md", import.meta.url);
 
-test("docs/reference/measurements.md shows the matrix that a complete run prints", () => {
-  const table = matrixTable(completeCells());
-  assert.ok(
-    readFileSync(PAGE, "utf8").includes(table),
-    `"deno task check matrix" prints\n${table}`,
-  );
+test("the measurements name the number of cases in the suite", () => {
+  assert.ok(readFileSync(PAGE, "utf8").includes(`runs ${CASES.length} cases`), `${CASES.length}`);
 });
 
 test("matrixTable shows what is missing", () => {
