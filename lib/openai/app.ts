@@ -50,6 +50,13 @@ type HonoApp = Hono;
  * instance is lost before its first token, another one takes over. If it is lost later, the client
  * gets an error, never a shortened answer. A shutdown of the system waits for running answers.
  *
+ * `identify` and `allow` may throw a `PulsingBusinessError` with the code 401, 403 or 429 to answer
+ * with that status. The app appears in metrics and on the live page after its first request.
+ *
+ * On Bun, `Bun.serve` needs less CPU time for each token than the node's port. On Deno, prefer the
+ * node's port: in Deno 2.9, `Deno.serve` often does not report a client that leaves before the
+ * response has begun. The model then runs until its first token, or to its end without a stream.
+ *
  * @typeParam User What `identify` returns.
  * @param options The models, who may use them, and limits.
  * @returns The app. Pass its `fetch` to `init({ http })`, `Deno.serve` or `Bun.serve`.

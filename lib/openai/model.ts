@@ -34,6 +34,18 @@ export interface EmbeddingModel {
 /**
  * The client's JSON body. The types of the listed fields are checked, and those that the client set
  * to `null` are absent. It is up to the model to obey them.
+ *
+ * A request to `/v1/responses` is translated as follows, and keeps its unknown fields:
+ *
+ * - `instructions` and `developer` messages become `system` messages. The leading ones are joined.
+ * - `input_text`, `input_image` and `input_file` with `file_data` become a string, or parts of the
+ *   types `text`, `image_url` and `file`.
+ * - Function `tools` and `tool_choice` take the form of chat completions. A function in a namespace
+ *   is named `namespace__name`, and the client gets its calls with both names.
+ * - `function_call` and `reasoning` become `tool_calls` and `reasoning_content` of an `assistant`
+ *   message. `function_call_output` becomes a `tool` message.
+ * - `text.format`, `reasoning.effort` and `max_output_tokens` become `response_format`,
+ *   `reasoning_effort` and `max_completion_tokens`.
  */
 export interface ChatRequest {
   /** The public name of the model. */
@@ -86,7 +98,12 @@ export interface ChatTool {
   readonly function?: { readonly name: string; readonly [field: string]: unknown };
 }
 
-/** One piece of an answer. */
+/**
+ * One piece of an answer.
+ *
+ * Yield deltas, not whole chunks. An object with `choices`, or with `text` but no `content`, is
+ * refused as malformed.
+ */
 export interface ChatDelta {
   /** The next piece of the text. */
   readonly content?: string | null;
@@ -109,10 +126,18 @@ export interface ChatDelta {
   readonly [field: string]: unknown;
 }
 
-/** A tool call, or a piece of one. */
+/**
+ * A tool call, or a piece of one.
+ *
+ * The router fills in `index`, `id` and `type`. A call without arguments gets `{}`, unless the
+ * answer was cut off during that call.
+ */
 export interface ToolCallDelta {
   /**
    * Which call of the answer this piece belongs to, counted from 0.
+   *
+   * A piece with a name can reuse an index, as older versions of Ollama do. It starts a new call if
+   * its `id` differs, or if the earlier call's arguments are complete.
    *
    * @default a new call if the piece has a name, otherwise the latest call
    */

@@ -31,6 +31,8 @@ export interface OpenaiOptions<User = unknown> extends AppOptions<User> {
    * Whether the models that nodes offer with `serveUpstream` are served too, under their ids. An
    * object says how their requests are balanced. Without it, `models` is required.
    *
+   * An entry of `models` hides a discovered model of the same name. `allow` applies to both kinds.
+   *
    * @default false
    */
   readonly discover?: boolean | BalancingOptions;
@@ -94,12 +96,18 @@ export interface ModelOptions {
    * Open requests that this app sends to one instance. If all instances have that many, the answer
    * is 429, unless `limits.queueTimeoutMs` is set.
    *
+   * A request is open until its stream ends. For a limit across routers, let the model throw `new
+   * PulsingBusinessError(429, "busy")`.
+   *
    * @default 64; for discovered models, the slots of their servers and a queue
    */
   readonly maxRequestsPerInstance?: number;
   /**
    * Whether a chat prefers the instance that has seen its longest prefix. Use it for models with a
    * prefix cache.
+   *
+   * The prefix must be a substantial part of the prompt, and the instance not much busier than the
+   * others. The router keeps the last million characters of prompts for each instance in memory.
    *
    * With discovered models, a conversation stays on its server without this option. The option also
    * keeps other chats together that begin alike, apart from their system messages.

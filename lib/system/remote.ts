@@ -207,6 +207,10 @@ export function setPythonLoader(load: typeof loadPython): void {
  * `on_stop`. If the process dies, running calls fail with `"node-lost"`, and the restart policy
  * applies.
  *
+ * If the file's folder has an `__init__.py`, the file is imported as part of that package.
+ * `sys.path` ends with the nearest folder above the file that has a `pyproject.toml`, and then the
+ * node's working directory.
+ *
  * @typeParam T The methods of the class. They are not checked against the file.
  * @typeParam A The arguments of `__init__`.
  * @param file Its URL, or its path.

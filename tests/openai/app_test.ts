@@ -87,8 +87,8 @@ test("openai: wrong options throw at once and are named", () => {
   for (const [options, error] of cases) assert.throws(() => openai(options as never), error);
 });
 
-test("docs/models.md lists each limit with its default", () => {
-  const page = readFileSync(new URL("../../docs/models.md", import.meta.url), "utf8");
+test("docs/reference/models.md lists each limit with its default", () => {
+  const page = readFileSync(new URL("../../docs/reference/models.md", import.meta.url), "utf8");
   for (const [name, value] of Object.entries(OPENAI_LIMITS)) {
     assert.ok(page.replaceAll(" ", "").includes(`|\`${name}\`|${value}|`), name);
   }

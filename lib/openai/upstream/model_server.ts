@@ -33,7 +33,11 @@ const MAX_ERROR_CHARS = 65_536;
 
 const NOT_CONNECTED = /ECONNREFUSED|UNREACH|ENOTFOUND|EAI_AGAIN/;
 
-/** The reason of a server that refuses a request only because it asks for a stream. */
+/**
+ * The reason of a server that refuses a request only because it asks for a stream.
+ *
+ * llama.cpp refuses `logprobs` with tools in a stream.
+ */
 const NO_STREAM = /\bstream(ing)?\b/i;
 
 /** What a server lists. */

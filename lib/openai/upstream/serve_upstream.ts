@@ -14,6 +14,9 @@ import { type Upstream, type UpstreamOptions, upstreamSettingsOf } from "./upstr
  * withdrawn; when it answers again, they are offered again. Requests pass through with all their
  * fields, and a client that leaves ends its request at the server.
  *
+ * The server cannot be the cluster's own router, since requests would loop. One event of its stream
+ * is limited to 16 777 216 characters, and an answer without a stream to 268 435 456.
+ *
  * @param options The server's URL and key.
  * @returns Resolves after the first check of the server, also if the server is not ready: see
  * `problem`. The caller stops the result. A shutdown of the system ends it too.

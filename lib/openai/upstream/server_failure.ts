@@ -14,7 +14,12 @@ const CODE = "upstream-failure";
 export const KEY_ADVICE =
   'pass its key as "apiKey", or to "pulsing model" with --api-key-file or PULSING_UPSTREAM_KEY';
 
-/** Mistakes of a request that llama.cpp or Ollama answer with 500. */
+/**
+ * Mistakes of a request that llama.cpp or Ollama answer with 500.
+ *
+ * llama.cpp does so for an image or audio that its model cannot read, a text that is too long to
+ * embed, and messages or tools that it cannot parse. Ollama does so for a JSON schema or an image.
+ */
 const WRONG_REQUEST = [
   /^\w+ input is not supported/,
   /^input .*is too large to process/,
