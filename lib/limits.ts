@@ -63,6 +63,8 @@ export interface Limits {
    * node has a higher limit, its further watches are refused, with a warning in both logs. It sends
    * them again when another of its watches ends.
    *
+   * While its watch is refused, a watcher is notified only if this node is lost.
+   *
    * @default 65_536
    */
   readonly watches: number;
@@ -93,6 +95,9 @@ export interface Limits {
    * Messages that all actors of a node handle before the event loop turns to I/O and timers.
    *
    * A higher value makes local calls faster, and lets sockets and timers wait longer.
+   *
+   * A turn also ends after 10 ms. The runtime also yields during local streams, job backlogs,
+   * workflow steps and the shutdown of many actors.
    *
    * @default 2_048
    */
@@ -224,6 +229,9 @@ export interface Limits {
    * `maxHeldBytes`. Unless it has calls of its own on the link, this node also stops reading from
    * the other side, which does not read either; earlier calls are still answered.
    *
+   * Small calls to other actors can overtake large calls that wait. If the link is lost, a waiting
+   * call fails with `"node-unreachable"`, or goes to another actor if its reference follows a name.
+   *
    * @default 67_108_864 (64 MiB)
    */
   readonly outboxCapacityBytes: number;
@@ -334,6 +342,9 @@ export interface Limits {
    * may take minutes. The worker is abandoned, with all its actors, only if it is running the code
    * of a killed actor.
    *
+   * If the code is stuck after an `await`, the node does not know whose code it is, and abandons
+   * the worker only if all its actors were killed.
+   *
    * @default 10
    */
   readonly workerSilentProbes: number;
@@ -342,6 +353,8 @@ export interface Limits {
    *
    * Each busy one occupies a CPU core; on Deno until its loop or the process ends. When this many
    * have been replaced and no other worker is left, spawning an actor in a worker fails, retryable.
+   *
+   * An actor whose spawn was cancelled counts as killed here.
    *
    * @default 8
    */

@@ -13,6 +13,8 @@ import type { Terminated, TerminationReason } from "./termination_notice.ts";
 /**
  * Optional hooks of an actor; each may be sync or async.
  *
+ * A field that holds no function is never a hook.
+ *
  * @category Actors
  */
 export interface ActorHooks {

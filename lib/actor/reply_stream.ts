@@ -45,6 +45,18 @@ export interface StreamSource<T> {
  *
  * It can also be read as a web stream, with `getReader`, `pipeTo`, `pipeThrough` and `tee`.
  *
+ * These methods lock it and follow the web standard: `tee` reads at the pace of its faster branch,
+ * and an error discards the items queued further down the pipe. Unlike a `ReadableStream`, it can
+ * be cancelled and disposed of while it is locked.
+ *
+ * Over a link, the producer also waits while the link is congested. Items are sent in batches, so a
+ * producer that blocks its event loop can delay its last few items.
+ *
+ * A nested `ReadableStream` keeps its type and its `"byob"` readers. A nested `Readable` becomes a
+ * `ReplyStream` only where the runtime has no such class. If its sender gives up or is lost, a
+ * `Readable` is destroyed with the error. That does not crash the process, even without an
+ * `"error"` listener, so use `pipeline` or `for await` to get the error.
+ *
  * @typeParam T The type of an item.
  * @category Streams
  *

@@ -396,6 +396,9 @@ export class ActorSystem implements AsyncDisposable {
    * Running calls may finish, queued ones fail, then `onStop` runs and the name becomes free. Does
    * nothing if this node has no such actor.
    *
+   * When the promise resolves, all queued messages have been refused, in their order. A stop does
+   * not wait for the backoff of a restart.
+   *
    * @param name A name, a path, or the id of an anonymous actor.
    * @returns Resolves when the actor has ended.
    * @throws {PulsingRuntimeError} Kind `"call-cycle"`: the actor cannot end before the caller's own

@@ -221,6 +221,9 @@ export async function actorSystem(options: InitOptions = {}): Promise<ActorSyste
  * up, and methods to start children, watch other actors, delay calls and stop. It can also be
  * called after an `await`.
  *
+ * The `finally` of a cancelled stream has the context too. On Deno, return a generator directly: if
+ * you wrap it in another iterator, its `finally` can lose the context.
+ *
  * @throws {PulsingRuntimeError} Kind `"unsupported"`: no actor method is running.
  * @category Getting started
  *

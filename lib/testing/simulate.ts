@@ -31,6 +31,15 @@ let hasWarnedOfBun = false;
  * also shrunk to the fewest faults and steps that still fail. So a scenario must not keep state
  * from one run to the next.
  *
+ * If the two runs differ, the report shows where. Shrinking ends when no single fault or step can
+ * be removed, so a smaller failing schedule may still exist. Steps are not shrunk if the scenario
+ * also fails without any.
+ *
+ * A recording keeps the last 200 000 events, and the first 100 entries of a map or object. Changes
+ * of fields are noticed when a call waits for a timer, a call, a stream, a queue or the disk. If a
+ * call is woken by a promise that another call of its actor resolves, its next change may be
+ * attributed to the other call.
+ *
  * @param options The seeds, the time budget, and how the report describes the scenario.
  * @param body The scenario. It fails by throwing, by a broken invariant, or by hanging.
  * @throws {Error} A run has failed. The message is the report: what happened, all failed seeds, the

@@ -51,7 +51,8 @@ const transferred = new WeakSet<ArrayBufferLike>();
  * - An actor in a worker gets the memory itself.
  * - For an actor on another node, the bytes go to the socket without a copy.
  *
- * Buffers shorter than `limits.chunkThresholdBytes` are copied anyway.
+ * Buffers shorter than `limits.chunkThresholdBytes` are copied anyway. On the way to a worker, so
+ * is a view of only a part of a buffer.
  *
  * @typeParam T The type of the value.
  * @param value Contains the buffers, or typed arrays or `DataView`s of them, at any depth of plain

@@ -19,6 +19,10 @@ export type NextCall = (changes?: CallChanges) => Promise<unknown>;
  * message waits until `next` is called, and the messages behind it in the mailbox wait, too.
  * Outgoing calls may overtake one whose interceptor waits before `next`.
  *
+ * Time in an interceptor counts towards the deadline, and the mailbox waits no longer than that. If
+ * a call is resent to another actor, outgoing interceptors see each attempt. The answer of an
+ * interceptor may be a stream.
+ *
  * Queues, topics and the system itself consist of actors, whose calls pass the interceptors as
  * well. An interceptor that denies calls should therefore list the classes or methods that it
  * protects, not those that it allows.

@@ -51,6 +51,8 @@ export type MethodName<T> = {
  * The type in which the caller gets a result: generators, async iterables and web streams arrive as
  * streams. `ReadableStream` is named because its type has no async iterator in some projects.
  *
+ * Declare a synchronous generator as `Generator<T>`, not `Iterable<T>`, to get the right type.
+ *
  * @category Calls
  */
 export type Arrived<V> = V extends
@@ -129,6 +131,15 @@ export type ProxyMethod<F> = F extends (...args: infer A) => infer R
  *
  * A call is sent at once. Only the call of a generator method waits until it is iterated or
  * awaited. Other names are `undefined`, so that tools can look at a proxy.
+ *
+ * A call reaches the same function as `this.method()` would, even if that is a wrapper set by the
+ * constructor or a mock on the prototype.
+ *
+ * You can copy a proxy or a reference, put it into JSON, and hand it to libraries such as Jest,
+ * lodash and Vue without calling the actor. A method named `toString`, `toLocaleString`, `toJSON`
+ * or `valueOf` is called only if you await it. For `assert.deepEqual` and Jest, two proxies are
+ * equal if they were made for the same actor with the same options. For lodash's `isEqual` they
+ * also need the same `$ref`. `structuredClone` throws a `DataCloneError`.
  *
  * @category Calls
  */

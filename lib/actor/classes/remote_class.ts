@@ -57,6 +57,14 @@ export interface ClassOptions extends SupervisionOptions {
    * If a batch throws, each of its calls runs again alone, so the method must be safe to repeat.
    * Its context has no caller, user or headers.
    *
+   * The restart policy ignores the error of a batch, and applies only to the single calls.
+   * Interceptors and spans see each call. Calls that were cancelled or have timed out are left out,
+   * and a running batch is cancelled when all its calls are.
+   *
+   * Among the further arguments, arrays and plain objects are compared by content, and other
+   * objects by identity. The result may also be a typed array, or a matrix, of which each caller
+   * gets an array of rows. If it has the wrong length, all calls of the batch fail.
+   *
    * @default none
    */
   readonly batch?: Readonly<Record<string, BatchOptions>>;
@@ -83,6 +91,9 @@ export interface ClassOptions extends SupervisionOptions {
    *
    * A worker imports this module to create actors of the class, which runs its top level again. Put
    * code that starts the program behind `if (import.meta.main)`.
+   *
+   * `spawn` fails with `"spawn-failed"` if the import fails, and with `"class-not-registered"` if
+   * it does not declare the class. An import that hangs is logged, and `spawn` keeps waiting.
    *
    * @default none: `placement: "worker"` is refused
    */

@@ -41,6 +41,9 @@ export interface PolicyCall {
  * A policy may have a state, so use a separate object for each name. It runs with every call, so it
  * must be fast, cannot wait, and should limit the memory it uses.
  *
+ * `ConsistentHashPolicy` and custom policies also get actors that are restarting, so a restart
+ * moves no keys. The other policies avoid them once their node has learnt of the restart.
+ *
  * @category Load balancing
  *
  * @example A custom policy: the first candidate that is not busy

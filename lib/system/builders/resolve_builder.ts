@@ -122,6 +122,10 @@ export class ResolveBuilder {
    *
    * If there is none, a call with `timeoutMs` waits for one, and others fail with `"no-instance"`.
    *
+   * As with any reference that follows a name, an inherited deadline does not make a call wait, so
+   * the calling actor has time to react. No call waits if the actor's node is unreachable, or if
+   * the reference is bound to a node that is gone.
+   *
    * @param name A name, a path or an `actor://` address with one. No actor needs to have it yet.
    * @throws {TypeError} The name is malformed.
    */

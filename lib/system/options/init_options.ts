@@ -163,6 +163,8 @@ export interface InitOptions {
    * until the stream opens. If an actor makes a call while handling a message with a deadline, the
    * call gets the remaining time. `$with({ timeoutMs: Infinity })` makes a call without a deadline.
    *
+   * It does not apply to waiting readers of queues and topics.
+   *
    * @default Infinity: calls wait as long as the actor and the link to its node last
    */
   readonly callTimeoutMs?: number;

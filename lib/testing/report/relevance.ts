@@ -6,6 +6,9 @@ import { type CallIndex, isOfTest, methodOf } from "./call_index.ts";
 /**
  * Follows the flow of data back from what the test has looked at last.
  *
+ * It starts from the actors that the test has called since the last step, fault or passed check,
+ * and adds the actors, topics and queues from which data reaches them.
+ *
  * If the test has called no actor just before it failed, all actors count.
  */
 export class Relevance {

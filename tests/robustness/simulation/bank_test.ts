@@ -26,8 +26,8 @@ function wordsOf(report: string): string {
   return report.replaceAll(/-?\d+|ann|bob/g, "_").replaceAll(/\s+/g, " ").trim();
 }
 
-function sampleOfManual(): string {
-  return /Worth a look:[^]*?is broken/.exec(readFileSync(`${ROOT}docs/simulation.md`, "utf8"))![0];
+function sampleIn(page: string): string {
+  return /Worth a look:[^]*?(is broken|(?=```))/.exec(readFileSync(ROOT + page, "utf8"))![0];
 }
 
 for (const mistake of isLong ? MISTAKES : [IN_MANUAL]) {
@@ -39,7 +39,9 @@ for (const mistake of isLong ? MISTAKES : [IN_MANUAL]) {
       assert.match(report, /Smallest failing schedule \([12] of \d+ faults/);
       assert.match(cluesIn(report)[0]!, CAUSES[mistake]);
       if (mistake === IN_MANUAL) {
-        assert.ok(wordsOf(report).includes(wordsOf(sampleOfManual())), report);
+        for (const page of ["docs/simulation.md", "examples/bank/README.md"]) {
+          assert.ok(wordsOf(report).includes(wordsOf(sampleIn(page))), report);
+        }
       }
     },
     { tier: "slow" },
