@@ -79,7 +79,8 @@ export interface EntityContext {
    *
    * It replaces the timer of the same name. A repeating timer that is set again with the same
    * schedule keeps its next run, and `onStart` does not postpone a timer that is due. A run has the
-   * `user` of the call that set the timer. One that fails is repeated with backoff.
+   * `user` of the call that set the timer. One that fails is repeated with backoff, and then
+   * returns to its schedule. Timers follow the wall clock of the entity's node.
    *
    * @param name Identifies the timer within this entity.
    * @param when The time of the first run, and the period.
@@ -104,6 +105,7 @@ export interface EntityContext {
    * Deletes the entity, with its state, collections and timers, when the running call has succeeded.
    *
    * The instance then ends with its streams, and the next call starts with the initial state.
+   * A timer or `onIdle` may call it too.
    *
    * @throws {PulsingRuntimeError} Kind `"unsupported"`: in `onStart`, or the backend or a host is too old.
    */

@@ -78,7 +78,7 @@ export interface EntityOptions<State = unknown, Method extends string = any> {
   readonly maxAwake?: number;
   /**
    * The most bytes that the encoded states of this class's awake entities take on one node. Above
-   * it, the least recently used entities sleep.
+   * it, the least recently used entities sleep. In memory, states take several times as much.
    *
    * @default 67_108_864
    */
@@ -106,7 +106,8 @@ export interface EntityOptions<State = unknown, Method extends string = any> {
   /**
    * The methods and streams that wait neither for the running call nor for queued calls.
    *
-   * They see the stored state, and throw if they change it.
+   * They see the stored state, and throw if they change it. Other calls may store changes between
+   * two of their reads. They delay no other call, and never cause a `"call-cycle"`.
    *
    * @default none
    */
@@ -114,10 +115,17 @@ export interface EntityOptions<State = unknown, Method extends string = any> {
   /**
    * The version of the state's shape. Only the nodes with the highest version get keys.
    *
+   * While only older nodes run, calls to a migrated entity fail with a retryable `"not-decodable"`,
+   * and open `$changes` streams wait.
+   *
    * @default 1
    */
   readonly version?: number;
-  /** Converts a state that was stored with a lower `version`, when its entity wakes. */
+  /**
+   * Converts a state that was stored with a lower `version`, when its entity wakes.
+   *
+   * It needs `version`, and also runs for `$changes`. Its result is stored, with new fields added.
+   */
   // deno-lint-ignore no-explicit-any -- the old shape has no type in the current code
   readonly migrate?: (old: any, version: number) => State | Promise<State>;
   /**
@@ -145,6 +153,9 @@ export interface EntityAtOptions {
 /**
  * The public methods of an entity. The proxy stays valid while the entity sleeps and moves.
  *
+ * It can be sent in a message or kept in a state. Arguments, results and messages are copied even
+ * within one node. A stored subclass of `Array`, `Map` or `Set` comes back as its base class.
+ *
  * @category Entities
  */
 export type EntityProxy<T> =
@@ -170,7 +181,10 @@ export type EntityProxy<T> =
      * Deletes the state, the collections and the timers, after the calls that were sent earlier.
      *
      * The next call starts with the initial state. A sleeping entity is deleted without running a
-     * hook, even if its record is damaged.
+     * hook, even if its record is damaged or its `migrate` fails.
+     *
+     * Open streams and running read-only calls fail with `"actor-stopped"`, and `onStop` cannot
+     * save changes. Readers of `$changes` get the initial state and stay subscribed.
      */
     $delete(): Promise<void>;
   };

@@ -12,6 +12,10 @@ import { currentEnvelope } from "../actor/current_call.ts";
  * A read shows the list as it is at that moment, including the changes of the running call. In a
  * stream or a read-only method it shows the stored list. Items are copied on the way in and out.
  *
+ * A loop may see changes that are made while it runs. The entity's next write waits for a running
+ * read, so prefer a loop to a very long `slice`. Assigning to the field of a list or map throws:
+ * empty a list with `deleteBefore(list.length)`.
+ *
  * @category Entities
  */
 export interface StoredList<T> extends AsyncIterable<T> {
@@ -39,8 +43,11 @@ export interface StoredList<T> extends AsyncIterable<T> {
    * Use it in streams and read-only methods. It fails with a retryable `"not-owner"` as soon as the
    * key moves. A reader that counts the items can then resume where it stopped.
    *
+   * A reader that was disconnected during a delete may resume in the new list without an error. To
+   * detect that, keep an id in `state` and compare it.
+   *
    * @throws {PulsingRuntimeError} Kind `"wrong-state"`: the key is deleted or imported meanwhile,
-   * or the index is above `length`. Start again at 0.
+   * the storage has lost writes, or the index is above `length`. Start again at 0.
    */
   follow(from?: number): AsyncIterableIterator<T>;
 }

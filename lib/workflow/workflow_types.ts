@@ -60,18 +60,23 @@ export interface WorkflowOptions<Args extends unknown[] = unknown[]> extends
  * Within a key, runs that have begun go first, and then the oldest. Runs that were started while the
  * workflow had no limits need no slot.
  *
+ * A deploy may change or remove the limits, also for queued runs. A run that is cancelled before
+ * its first slot ends without running any code.
+ *
  * @typeParam Args The arguments of the workflow after its first one.
  * @category Workflows
  */
 export interface ConcurrencyOptions<Args extends unknown[] = unknown[]> {
   /**
    * Returns the key of a run, such as its tenant. It is called once, and `start` throws its error.
+   * A key has at most 512 bytes as JSON.
    *
    * @default one key for all runs
    */
   key?(id: EntityKey, ...args: Args): string;
   /**
-   * The slots of each key. A function is asked often, and may return 0 to hold a key back.
+   * The slots of each key. A function is asked every 5 s, and may return 0 to hold a key back.
+   * If it throws or returns an invalid value, the key gets one slot and a warning is logged.
    *
    * @default Infinity
    */
@@ -86,6 +91,8 @@ export interface ConcurrencyOptions<Args extends unknown[] = unknown[]> {
 
 /**
  * The first argument of a workflow. What goes through it is recorded, and is not repeated in a replay.
+ *
+ * Between steps, the code may await promises, `process.nextTick` and streams of data in memory.
  *
  * @category Workflows
  */
@@ -105,6 +112,10 @@ export interface WorkflowContext {
   /**
    * Runs a function at least once, and stores its result. After that it never runs again.
    *
+   * The function sees the caller's `AsyncLocalStorage` values. It is not retried if it awaits the
+   * `result` of a failed or cancelled run. The copy of an error keeps its class name, `message`,
+   * `cause`, and own properties that are numbers, booleans or strings of up to 256 characters.
+   *
    * @param name Identifies the step, together with how often this name has occurred in the run.
    * @returns A copy of the result, which must be plain data. Rejects with a copy of the last error.
    */
@@ -114,6 +125,8 @@ export interface WorkflowContext {
   /**
    * Takes the oldest event of this name that `send` has stored, or waits for one.
    *
+   * It returns the event's value, if any. If it loses a race, abort it or await it again.
+   *
    * @throws {PulsingTimeoutError} No event has come within `timeoutMs`.
    */
   waitFor<T = unknown>(name: string, options?: WaitForOptions): Promise<T>;
@@ -122,6 +135,13 @@ export interface WorkflowContext {
    *
    * The child's id is this run's, as an array, and the name with its count: `["r1", "ask#3"]`. It has
    * this run's user and trace, and is cancelled when this run is cancelled, ends or is deleted.
+   *
+   * The child has the `version` of its own workflow. Its arguments and result must fit the limits
+   * of both backends. If somebody else cancels or deletes it, the call rejects with `"cancelled"`.
+   *
+   * A parent that is deleted and started again replaces its finished children. The call fails with
+   * `"wrong-state"` if the id belongs to a run that is not a child, or to another parent's
+   * unfinished child. If that child has been cancelled, it first gets 10 s to clean up.
    *
    * @param workflow The child's workflow, which any node may host. The child waits while none does.
    * @returns A copy of the child's result. Rejects with a copy of its error.
@@ -147,6 +167,9 @@ export interface ChildOptions<Args extends unknown[] = unknown[]> {
   /**
    * Milliseconds after which the child is cancelled, including the time in which it is queued. The
    * time is fixed when the run first gets here, and begins anew at a `retry`.
+   *
+   * It runs until the parent has the result, so a child can finish and still time out while the
+   * parent's hosts are down.
    *
    * @default Infinity
    */
@@ -207,7 +230,7 @@ export interface StepOptions {
   readonly attempts?: number;
   /**
    * For how many milliseconds after the first failure the step is tried again, to outlast an outage.
-   * The last pause is cut short to end at that time.
+   * The last pause is cut short to end at that time, even one that `retryAfter` has set.
    *
    * `attempts` then counts only attempts that die with their process. The run keeps its slot during
    * pauses of up to a minute, so queued runs do not meet the outage.
@@ -300,6 +323,9 @@ export interface WaitForOptions {
  * The state of a run: `"queued"` while it needs a slot, and `"waiting"` while it has only sleeps,
  * waits and children open, or is paused.
  *
+ * A run is `"running"` between the attempts of a step. To find the runs that wait for a person,
+ * list the waiting ones and check `status().waitingFor`.
+ *
  * @category Workflows
  */
 export type RunState =
@@ -315,6 +341,9 @@ export type RunState =
  * An event of a run's output. `"retry"` says that the items of that step so far are void.
  *
  * `index` counts all events of the run from 0, and `step` is such as `"add#3"`.
+ *
+ * `"retry"` appears when a step is retried, fails for good or is aborted by its `signal`, but not
+ * when the run is cancelled. `chatTransport` skips the events about children.
  *
  * @category Workflows
  */
@@ -459,9 +488,19 @@ export interface WorkflowRun<Args extends unknown[] = unknown[], Result = unknow
    * it has 1 024 events that nobody has taken.
    */
   send(name: string, value?: unknown, options?: { readonly id?: string }): Promise<void>;
-  /** Streams the output from an index on, through crashes and moves, and ends with the run. */
+  /**
+   * Streams the output from an index on, through crashes and moves, and ends with the run.
+   *
+   * It fails with `"wrong-state"` if the index is beyond the output of an active run, or if the
+   * storage has lost output that was already read.
+   */
   output<T = unknown>(options?: { readonly from?: number }): ReplyStream<OutputEvent<T>>;
-  /** Waits for the end of the run, through crashes and moves. Rejects with the run's error. */
+  /**
+   * Waits for the end of the run, through crashes and moves. Rejects with the run's error.
+   *
+   * An open `result` or `output` suspends `idleMs`, but not `limits.idleRunBytes`. Both fail with
+   * `"call-cycle"` in an entity that a step of the run calls, since each would wait for the other.
+   */
   result(): Promise<Result>;
   /**
    * Returns what is stored about the run, and runs no code of the workflow.
@@ -489,6 +528,10 @@ export interface WorkflowRun<Args extends unknown[] = unknown[], Result = unknow
    * A paused run is tried again, and `status` shows a moment later whether it has continued. The call
    * does nothing if the run has continued from a pause already, and has not failed since.
    *
+   * The failed step is the one whose error ended the run, directly or as a `cause`. Otherwise it is
+   * the last step that failed, if no step, sleep or wait was called afterwards. Without one, the
+   * run is just replayed. Whatever the failure has aborted gets fresh attempts too.
+   *
    * @param options With `force`, such steps and those that began after the failure are forgotten.
    * A paused run continues without the stored steps that its code leaves out.
    * @throws {PulsingRuntimeError} Kind `"wrong-state"`: the run has not failed, or has begun other
@@ -498,6 +541,9 @@ export interface WorkflowRun<Args extends unknown[] = unknown[], Result = unknow
   /**
    * Deletes the run in any state. Its steps are aborted, its children cancelled, and no `finally`
    * runs.
+   *
+   * It first ends the run, then waits until its children and parent are notified. If no node hosts
+   * their workflows for 60 s, it rejects and the run is not deleted.
    */
   $delete(): Promise<void>;
   /** Returns the same run with options for its calls. `timeoutMs` covers all tries of a call. */
@@ -560,7 +606,7 @@ export interface RunFilter {
   readonly state?: ListedState | readonly ListedState[] | undefined;
   /** Selects only the runs that are paused, or only the others. `limit` counts those that match. */
   readonly paused?: boolean | undefined;
-  /** The last row of the page before. That run need not exist any more. */
+  /** The last row of the page before. That run may be gone, and new runs do not shift the page. */
   readonly after?: Pick<RunRow, "id" | "startedAt"> | undefined;
   /** The most rows to list. By default there is no limit. */
   readonly limit?: number | undefined;

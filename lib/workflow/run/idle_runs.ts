@@ -68,6 +68,8 @@ export class IdleRuns {
   /**
    * Wakes an evicted run whose code has gone on. That run only seemed idle: it awaited a timer or I/O
    * beside an open wait, so nothing that is stored would bring it back.
+   *
+   * The run then stays loaded as if there were no `idleRunBytes`.
    */
   recall({ workflow, entity, label }: RunEnvironment): void {
     const call = { to: { workflow, id: entity.key }, method: TIMER, argument: undefined };
