@@ -53,9 +53,28 @@ export interface DurableOptions<Tools extends ToolSet> {
   readonly name?: string;
   /** The tools, as the SDK takes them. */
   readonly tools?: Tools;
-  /** Which calls of tools need an approval, as in the SDK. `needsApproval` works too. */
+  /**
+   * Which calls of tools need an approval, as in the SDK. `needsApproval` works too.
+   *
+   * A waiting call keeps its place in `toolCallConcurrency`, and the page shows the calls behind it
+   * only after the decision. If a default, a transform or a repair changes an approved input in a
+   * replay, only the model and `readAnswer` see the change. If the inputs differ in a class
+   * instance, which is not stored, the run pauses.
+   */
   readonly toolApproval?: ToolApproval<NoInfer<Tools>>;
-  /** The SDK's option of this name. Give it here if it has `integrations` or `isEnabled: false`. */
+  /**
+   * The SDK's option of this name. Give it here if it has `integrations` or `isEnabled: false`.
+   *
+   * Otherwise the SDK hides the call, and the run logs a warning: those integrations hear every
+   * replay, `firstChunkMs` and `chunkMs` have no effect, and a replay can miss a timeout.
+   *
+   * A cancel or an unload ends the operation with `onAbort`, and a stopped call reports no tokens.
+   * After an unload, the run continues under a new `callId`. The attempts of a step count as one
+   * call, with the tokens of the last. The time to the first output is that of the whole answer.
+   * Events are not stored, so a pause can lose one, and a run does not wait for an async
+   * integration. The channel `ai:telemetry` still sees replays, and with `isEnabled: false` it gets
+   * events without inputs and outputs.
+   */
   readonly telemetry?: TelemetryOptions<NoInfer<Tools>>;
   /**
    * The options of each tool's step, and under `model` those of the model's, whatever its `name`.
@@ -74,6 +93,10 @@ export interface DurableOptions<Tools extends ToolSet> {
   /**
    * Whether the output and the saved answer have the text of every error of a tool. Otherwise they have
    * only that of a `PulsingBusinessError`. The model always gets the text.
+   *
+   * The model reads a thrown object as JSON, and in later answers it reads the saved text. Set this
+   * for models that bind their reasoning to the history, since the SDK warns that they reject such
+   * a change.
    *
    * @default false
    */
@@ -123,6 +146,9 @@ const OPTIONS = {
  *
  * Wrap a model that `prepareStep` returns as `durable(run, { model, tools }).model`. Otherwise it is not
  * durable, and its call of a tool with a rule of approval ends the run. The SDK's downloads are not durable.
+ *
+ * Any tool call that no stored model step has made logs a warning, even if it is approved in
+ * `messages`. With a rule of approval, or after a cancel, it ends the run instead.
  *
  * @param run The first argument of the workflow.
  * @param options The model and the tools.

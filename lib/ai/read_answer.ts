@@ -39,6 +39,11 @@ export interface ReadAnswerOptions<Message extends UIMessage = UIMessage> {
    *
    * After a failure or a cancel, it gets what the output has shown so far. If a retry continues
    * the answer, it is called again with the same id.
+   *
+   * That retry needs no `force`, and the step gets a new `stepId`. A stopped model call keeps its
+   * text, reasoning, files and sources, but no tool calls or provider metadata. The message omits
+   * empty texts, model calls with only reasoning or white space, and open calls of a provider's
+   * tools.
    */
   readonly save?: (message: Message, step: StepContext) => unknown;
 }
@@ -53,6 +58,13 @@ const OPTIONS: OptionTable<ReadAnswerOptions> = { id: text, save: callback };
  *
  * The SDK reports a failure only as a part of its stream, so a workflow that awaits `result.text`
  * could end as if it had succeeded. This function throws instead.
+ *
+ * Each of a run's answers has the output since the one before. With `emit: false` or inside a tool,
+ * it has only its own stream. The text of a `streamText` that is not read is in no message. After a
+ * cancel, the SDK's `onEnd` gets the partial text with the `finishReason` `"error"`.
+ *
+ * The SDK's timeout throws an `AbortError`, also in a replay. It is not recorded before the first
+ * model call, so take slow steps before `streamText`, not in `onStart` or the first `prepareStep`.
  *
  * @param run The first argument of the workflow.
  * @param result What the SDK has returned for the settings of `durable`.

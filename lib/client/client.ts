@@ -90,7 +90,7 @@ export interface Client extends AsyncDisposable {
  * When the connection is lost, calls that were sent fail with `"node-lost"`, since they may have run.
  * Other calls wait for a new connection, and resumable streams continue on it.
  *
- * @param addresses The URL at which the gateway is mounted, or several to try in order.
+ * @param addresses The URL at which the gateway is mounted, or several to try in order, once each.
  * @param options The token, the transport and timeouts.
  * @throws {PulsingRuntimeError} Kind `"node-unreachable"`: no address has answered. Kind
  * `"unauthenticated"`: the gateway has refused the token.

@@ -30,7 +30,8 @@ export interface ConnectOptions {
   readonly token?: string | (() => string | undefined | Promise<string | undefined>);
   /**
    * `"auto"` tries a WebSocket first, and plain HTTP requests if that fails or is not open after a
-   * second. When it first falls back, it says why on the console.
+   * second. When it first falls back, it says why on the console. Over HTTP, the client receives
+   * through one long-lived response and sends by `POST`.
    *
    * @default "auto"
    */
@@ -52,6 +53,11 @@ export interface ConnectOptions {
    *
    * Then the waiting calls fail with `"node-unreachable"`. The next call tries again. With
    * `Infinity`, only a gateway that refuses the user ends the attempts.
+   *
+   * `$changes` and topics with `onGap` continue on any gateway, and fail after this time too.
+   * Attempts have random pauses of up to 3 s. A connection that ends within a second, without an
+   * answer, is a failed attempt. Meanwhile, only an `onState` or a waiting call keeps the process
+   * alive.
    *
    * @default 30_000
    */
@@ -88,7 +94,7 @@ export interface ClientReadOptions extends ClientCallOptions {
    * Makes the stream subscribe again when it is interrupted, and is called once it has.
    *
    * Messages may be missing at this place of the stream. The next one waits for the promise that the
-   * function returns. If it throws, the stream fails.
+   * function returns. If it throws, the stream fails. It also replaces the error `"reader-evicted"`.
    */
   readonly onGap?: () => unknown;
 }

@@ -42,6 +42,9 @@ const LIST_PATH = /^([^/]+)\/list$/;
  *
  * It needs no closing: its calls and connections finish when the system shuts down.
  *
+ * In your own Hono app, a middleware may read the body through `c.req`, a compressed one only with
+ * `arrayBuffer()`. With `hono/mount`, Deno and Bun cannot upgrade to a WebSocket.
+ *
  * @typeParam User What `identify` returns.
  * @param options What is exposed, to whom, and within which limits.
  * @throws {TypeError} An option is unknown, or names something that cannot be exposed.

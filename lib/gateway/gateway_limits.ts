@@ -19,6 +19,9 @@ export interface GatewayLimits extends BodyLimits {
   /**
    * Unanswered calls of one client. One more gets 429.
    *
+   * A cancelled call stops counting at once, even if its method keeps running. Cancelled calls that
+   * are still in a schema or `allow` have a separate limit of this size.
+   *
    * @default 256
    */
   readonly maxCalls: number;
@@ -49,6 +52,10 @@ export interface GatewayLimits extends BodyLimits {
   /**
    * Milliseconds after which a connection needs a fresh token. Without a valid one it is closed.
    *
+   * Its streams then fail with `"node-lost"`, whose `cause` is `"unauthenticated"`. For a plain
+   * HTTP stream, `identify` gets the original request again. A refusal of `allow` ends only that
+   * stream.
+   *
    * @default 60_000
    */
   readonly reidentifyMs: number;
@@ -61,7 +68,8 @@ export interface GatewayLimits extends BodyLimits {
    */
   readonly resumeBytes: number;
   /**
-   * Resumable streams of all clients. One more replaces a complete one, or gets 429.
+   * Resumable streams of all clients. One more replaces a complete one, the same user's first, or
+   * gets 429.
    *
    * @default 1_024
    */

@@ -1,4 +1,4 @@
-/** Runs the recipes of docs/agent_recipes.md from the text of that page. */
+/** Runs the recipes of docs/agent_recipes.md and of the pages that it links, from their text. */
 
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -13,7 +13,7 @@ import { MockLanguageModelV4 } from "ai/test";
 import OpenAI from "openai";
 import { z } from "zod";
 import * as pul from "../../mod.ts";
-import { durable, readAnswer } from "../../lib/ai/mod.ts";
+import { chat, durable, readAnswer } from "../../lib/ai/mod.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { eventually, test } from "../harness.ts";
 import { ROOT } from "../tools/source_file.ts";
@@ -21,7 +21,8 @@ import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { DAY, never } from "../workflow/rig.ts";
 import { scripted } from "./script.ts";
 
-const PAGE = readFileSync(`${ROOT}docs/agent_recipes.md`, "utf8").replaceAll("\r\n", "\n");
+const PAGES = ["docs/agent_recipes.md", "docs/chat.md", "docs/jobs.md"]
+  .map((path) => readFileSync(ROOT + path, "utf8")).join("\n").replaceAll("\r\n", "\n");
 
 agents.setTracingDisabled(true);
 
@@ -30,7 +31,7 @@ agents.setTracingDisabled(true);
  * free names from `scope`.
  */
 async function recipe<Export = void>(words: string, scope: object) {
-  const blocks = [...PAGE.matchAll(/^```ts.*\n([^]*?)^```$/gm)].map(([, code]) => code!);
+  const blocks = [...PAGES.matchAll(/^```ts.*\n([^]*?)^```$/gm)].map(([, code]) => code!);
   const code = blocks.find((block) => block.includes(words))!;
   assert.ok(code.trimEnd().split("\n").length <= 20);
   const [, exported] = /^export (?:const|async function\*?) (\w+)/m.exec(code) ?? [];
@@ -185,23 +186,18 @@ test("the recipe for child runs finds each open approval of a tree, with its inp
 });
 
 test("the recipe for a mock model passes for a right tool, and fails for a wrong one", async () => {
-  let forecast = "Rain";
-  const weather = ai.tool({
-    inputSchema: z.object({ city: z.string() }),
-    execute: ({ city }) => `${forecast} in ${city}`,
-  });
-  const declareAnswer = (model: MockLanguageModelV4, options: object) =>
-    pul.workflow("answer", async (run, prompt: string) => {
-      const agent = new ai.ToolLoopAgent(durable(run, { model, tools: { weather } }));
-      return (await agent.generate({ prompt })).text;
-    }, options);
-  const bodies: (() => Promise<void>)[] = [];
-  const test = (_name: string, body: () => Promise<void>) => bodies.push(body);
-  const load = await recipe("ai/test", { assert, test, MockLanguageModelV4, declareAnswer });
-  await load();
-  await bodies[0]!();
-  forecast = "Sun";
-  await assert.rejects(bodies[0]!, /Sun in Oslo/);
+  const { isStepCount, streamText, simulateStreamingMiddleware, wrapLanguageModel } = ai;
+  const loadMock = await recipe("// mock.ts", { MockLanguageModelV4 });
+  async function runWith(tool: (given: ai.Tool) => object) {
+    const load = await recipe("// support.ts", { chat, durable, isStepCount, streamText, tool, z });
+    const modules = { declareSupport: await load(), mock: await loadMock() };
+    const scope = { ...modules, assert, simulateStreamingMiddleware, wrapLanguageModel };
+    const run = await recipe("doGenerateCalls", scope);
+    await run();
+  }
+
+  await runWith((given) => given);
+  await assert.rejects(runWith((given) => ({ ...given, execute: () => "Refused" })), /Refused/);
 });
 
 test("the recipe for @openai/agents goes on after a crash, and stops at a cancel", async () => {

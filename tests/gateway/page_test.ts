@@ -1,4 +1,4 @@
-/** The commands and the limits in docs/gateway.md and the README are true. */
+/** The commands and the limits in docs/gateway.md and docs/reference/gateway.md are true. */
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
@@ -10,8 +10,9 @@ import { eventually, skip, test } from "../harness.ts";
 import { startScript } from "../tools/other_runtime.ts";
 import { ROOT } from "../tools/source_file.ts";
 
-const page = readFileSync(`${ROOT}docs/gateway.md`, "utf8");
-const TITLE = "each curl command of docs/gateway.md prints what the page shows";
+const page = ["docs/gateway.md", "docs/reference/gateway.md"]
+  .map((path) => readFileSync(ROOT + path, "utf8")).join("\n");
+const TITLE = "each curl command of the gateway's pages prints what the page shows";
 
 /** Runs a command line. The verbose output of its curl tells when the response has begun. */
 function start(line: string) {
@@ -59,7 +60,7 @@ async function runCommands(): Promise<void> {
 if (await printedBy("curl", ["--version"]) === undefined) skip(TITLE, "curl is not installed");
 else test(TITLE, runCommands, { needs: ["sh"] });
 
-test("docs/gateway.md has every limit with its default", () => {
+test("docs/reference/gateway.md has every limit with its default", () => {
   const units: Record<string, number> = { "": 1, s: 1_000, MiB: 2 ** 20, GiB: 2 ** 30 };
   const rows = [...page.matchAll(/^\| `(\w+)` +\| ([\d ]+?) ?([A-Za-z]*) *\|/gm)]
     .map((

@@ -1,4 +1,4 @@
-/** The gateway behind real proxies, with the settings that docs/gateway.md shows. */
+/** The gateway behind real proxies, with the settings that docs/reference/gateway.md shows. */
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -47,13 +47,13 @@ const PROXIES: readonly Proxy[] = [{
     `{\nadmin off\ndefault_bind 127.0.0.1\n}\n${block.replace("example.com", `http://:${port}`)}`,
 }];
 
-const page = readFileSync(`${ROOT}docs/gateway.md`, "utf8");
+const page = readFileSync(`${ROOT}docs/reference/gateway.md`, "utf8");
 
 for (const proxy of PROXIES) {
   const isInstalled = await printedBy(proxy.program, proxy.versionArgs) !== undefined;
   for (const server of SERVERS) {
     const title =
-      `gateway in ${server}: works behind ${proxy.program} as docs/gateway.md sets it up`;
+      `gateway in ${server}: works behind ${proxy.program} as docs/reference/gateway.md sets it up`;
     if (!isInstalled) {
       skip(title, `${proxy.program} is not installed`);
       continue;

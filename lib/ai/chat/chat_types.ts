@@ -49,11 +49,16 @@ export interface ChatOptions extends WorkflowOptions<[ChatInput]> {
   /**
    * The most messages that an answer gets before the new one.
    *
+   * The history begins with a user's message. If it exceeds 200 000 characters, each message above
+   * 80 000 loses its largest tool results, and if need be the end of its text. Then the oldest
+   * messages are left out. Only the newest message with files keeps them, for two more questions,
+   * unless its answer has failed. The model reads a short note in place of any other file.
+   *
    * @default 50
    */
   readonly maxHistory?: number;
   /**
-   * The most bytes of a request's body. A larger one gets 413.
+   * The most bytes of a request's body. A larger one gets 413. Base64 adds a third to a file.
    *
    * @default 8_388_608 (8 MiB)
    */
@@ -91,9 +96,16 @@ export interface ChatHandle<Message extends UIMessage = UIMessage> {
 
 /** The chats of all users with one agent. Disposing it hands them to other nodes. */
 export interface Chat<Message extends UIMessage = UIMessage> extends AsyncDisposable {
-  /** The workflow, which has one run for each answer that has begun. */
+  /**
+   * The workflow, which has one run for each answer that has begun.
+   *
+   * A run starts when the chat's earlier answers have ended. A paused one holds up its chat, and
+   * any `send`, until its code fits or the user stops it. A stopped one does so until its clean-up
+   * and children have ended, or you cancel it with `force`. `retry()` of a failed run replaces its
+   * message, and does not wait for other answers.
+   */
   readonly workflow: Workflow<[ChatInput], Message>;
-  /** Answers a request of `useChat`. `docs/chat.md` lists the routes. */
+  /** Answers a request of `useChat`. `docs/reference/agents.md#routes` lists the routes. */
   fetch(request: Request, options: ChatFetchOptions): Promise<Response>;
   /**
    * Returns a chat of a user. Nothing is stored before its first message.

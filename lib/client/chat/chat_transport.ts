@@ -49,6 +49,8 @@ export interface ChatTransportOptions {
   /**
    * What `stop` does to the run. `useChat` also stops when its component is unmounted.
    *
+   * To avoid that, create a `new Chat(…)` outside of the component, and pass it as `chat`.
+   *
    * @default "cancel"
    */
   readonly onStop?: "cancel" | "keep-running";
@@ -79,6 +81,15 @@ const OPTIONS: OptionTable<ChatTransportOptions> = {
  * text of a step that runs again is taken back. A decision about a tool is sent as the event
  * `approval:<approvalId>` with `{ approved, reason }`. The gateway must expose `start`, `send`,
  * `output`, `status`, `result` and `cancel`.
+ *
+ * Give `useChat` the transport, the same `messages`, `resume: true` and `sendAutomaticallyWhen:
+ * lastAssistantMessageIsCompleteWithApprovalResponses`. For `resume`, let the run's first step
+ * store an empty assistant message with its `messageId`, and its last step replace it.
+ *
+ * A new message or a regeneration starts a run, and cancels one that waits for an approval. The
+ * page gets the message of a failure only for a `PulsingBusinessError`. `addToolOutput` is not
+ * supported. Each model call begins with a `start-step` chunk, and the SDK cannot take back what
+ * came before it. So a step must not emit that chunk while another emitting step runs.
  *
  * @param runs What `cluster.workflow(name)` returns.
  * @param options The messages to resume, and the input of a run.
