@@ -16,7 +16,6 @@ export type Step =
 export function stepsOf(page: string): Step[] {
   const blocks = page.replaceAll("\r\n", "\n").matchAll(/([^]*?)^```(\w+).*\n([^]*?)^```$/gm);
   return [...blocks].flatMap(([, prose = "", language, text = ""]): Step[] => {
-    if (language === "sh" && text.includes("deno add")) return []; // tests/e2e/install covers it
     if (language === "console") return text.split(/^(?=\$ |\^C)/m).map(terminalStep);
     const [, name] = /^\/\/ (\w+\.ts)\n/.exec(text) ?? [];
     if (name !== undefined) return [{ kind: "save", name, text }];
