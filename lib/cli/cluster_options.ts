@@ -24,7 +24,8 @@ export const COMMON_FLAGS: Flags = {
   seed: {
     value: "address",
     short: "s",
-    help: `A node of the cluster; default PULSING_SEEDS, else ${DEFAULT_ADDRESS}`,
+    help:
+      `A node of the cluster; default PULSING_SEEDS, else PULSING_ADDR, else ${DEFAULT_ADDRESS}`,
   },
   discovery: {
     value: "url",

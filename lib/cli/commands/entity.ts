@@ -91,6 +91,7 @@ export const entity: Command = {
     "Delete an entity": "entity Chat ann --delete",
     "Make a backup": "entity Chat --export chat.backup",
     "Restore it": "entity Chat --import chat.backup --replace",
+    "Back up the runs of the workflow order": "entity workflow-order --export order.backup",
   },
   async run(invocation) {
     const { words: [name, key = ""], output, terminal: { signal }, timeoutMs, visit } = invocation;

@@ -70,7 +70,7 @@ export const router: Command = {
       help: "An origin whose web pages may use the API, or *; can be repeated",
     },
     "prefix-affinity": {
-      help: "Prefer the same server for chats that begin alike, such as with one system prompt",
+      help: "Prefer the same server for chats that begin alike",
     },
     ...SERVING_FLAGS,
   },

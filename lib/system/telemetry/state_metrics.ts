@@ -62,7 +62,7 @@ export const STATE_METRICS: readonly StateMetric[] = [
     ofLinks((one) => +one.isCongested),
   ),
   gauge("links.pending", "Open calls and streams on links.", ofLinks((one) => one.pending)),
-  { ...counter("sent", "Messages sent to other nodes and threads.", sentBytes), unit: "By" },
+  { ...counter("sent", "Bytes sent to other nodes and threads.", sentBytes), unit: "By" },
   gauge("queue.buckets", "Buckets that this node owns.", byQueue("buckets")),
   gauge("queue.records", "Records in the buckets of this node.", byQueue("records")),
   gauge("queue.lag", "Records that a group has not finished.", byGroup("lag")),
@@ -78,7 +78,7 @@ export const STATE_METRICS: readonly StateMetric[] = [
   {
     ...gauge(
       "workflow.queued.age",
-      "How long the oldest of them has waited.",
+      "How long the oldest queued run has waited.",
       byWorkflow((one) => one.oldestMs / 1_000),
     ),
     unit: "s",
@@ -89,7 +89,7 @@ export const STATE_METRICS: readonly StateMetric[] = [
   {
     ...counter(
       "model.first_token",
-      "The sum of their times to the first token.",
+      "The sum of the answers' times to their first token.",
       byInstance((one) => one.firstTokenTotalMs / 1_000),
     ),
     unit: "s",
