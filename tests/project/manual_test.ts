@@ -59,7 +59,9 @@ test("docs/internals/protocol.md has every kind of frame and every extension, wi
 
 test("all pages name files, folders and headings that are there", () => {
   const paths = [...pages.keys()].map((name) => `docs/${name}`);
-  const tours = ["agent", "chat", "research"].map((name) => `examples/${name}/README.md`);
+  const tours = globSync("examples/*/README.md", { cwd: ROOT }).map((path) =>
+    path.replaceAll("\\", "/")
+  );
   const missing = ["README.md", ".github/CONTRIBUTING.md", ...tours, ...paths].flatMap((path) => {
     const text = readFileSync(ROOT + path, "utf8");
     const quoted = text.matchAll(/`((?:lib|tests|transports|examples|bench)\/[\w./-]*)`/g);
