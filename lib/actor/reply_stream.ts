@@ -52,10 +52,10 @@ export interface StreamSource<T> {
  * Over a link, the producer also waits while the link is congested. Items are sent in batches, so a
  * producer that blocks its event loop can delay its last few items.
  *
- * A nested `ReadableStream` keeps its type and its `"byob"` readers. A nested `Readable` becomes a
- * `ReplyStream` only where the runtime has no such class. If its sender gives up or is lost, a
- * `Readable` is destroyed with the error. That does not crash the process, even without an
- * `"error"` listener, so use `pipeline` or `for await` to get the error.
+ * A `ReadableStream` in an argument or inside an object keeps its type and its `"byob"` readers. A
+ * Node `Readable` there becomes a `ReplyStream` only where the runtime has no such class. If its
+ * sender gives up or is lost, a `Readable` is destroyed with the error. That does not crash the
+ * process, even without an `"error"` listener, so use `pipeline` or `for await` to get the error.
  *
  * @typeParam T The type of an item.
  * @category Streams

@@ -96,8 +96,8 @@ export interface ModelOptions {
    * Open requests that this app sends to one instance. If all instances have that many, the answer
    * is 429, unless `limits.queueTimeoutMs` is set.
    *
-   * A request is open until its stream ends. For a limit across routers, let the model throw `new
-   * PulsingBusinessError(429, "busy")`.
+   * A request is open until its stream ends. For a limit across routers, let the model throw
+   * `new PulsingBusinessError(429, "busy")`.
    *
    * @default 64; for discovered models, the slots of their servers and a queue
    */

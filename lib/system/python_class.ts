@@ -33,8 +33,8 @@ export interface PythonOptions extends Omit<ClassOptions, "module"> {
    * - for a pydantic 2 model, what its `model_validate` accepts. From pydantic 2.11 on, the names
    *   of fields work as well as their aliases.
    *
-   * These annotations, and `float`, also work inside `list`, `Sequence`, `dict`, `Mapping` and `X |
-   * None`. Any other annotation is ignored, such as a tuple, another union, or a name that the
+   * These annotations, and `float`, also work inside `list`, `Sequence`, `dict`, `Mapping` and
+   * `X | None`. Any other annotation is ignored, such as a tuple, another union, or a name that the
    * module does not define at run time. A decorator must use `functools.wraps`, and keep the
    * positions of the arguments.
    *

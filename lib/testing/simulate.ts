@@ -31,9 +31,9 @@ let hasWarnedOfBun = false;
  * also shrunk to the fewest faults and steps that still fail. So a scenario must not keep state
  * from one run to the next.
  *
- * If the two runs differ, the report shows where. Shrinking ends when no single fault or step can
- * be removed, so a smaller failing schedule may still exist. Steps are not shrunk if the scenario
- * also fails without any.
+ * If the second run of a seed differs from the first, the report shows where. Shrinking ends when
+ * no single fault or step can be removed, so a smaller failing schedule may still exist. Steps are
+ * not shrunk if the scenario also fails without any.
  *
  * A recording keeps the last 200 000 events, and the first 100 entries of a map or object. Changes
  * of fields are noticed when a call waits for a timer, a call, a stream, a queue or the disk. If a

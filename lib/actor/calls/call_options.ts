@@ -29,9 +29,9 @@ export interface CallOptions {
    * actor aborts.
    *
    * The error's `actor` and `nodeId` say who did not answer. A large message that is still being
-   * sent is dropped. 0 gives up at the next turn of the event loop. The deadline travels as a
-   * duration, so clocks are never compared, and the actor's node enforces it even after losing
-   * contact with the caller.
+   * sent is dropped. With a timeout of 0, the call gives up at the next turn of the event loop. The
+   * deadline travels as a duration, so clocks are never compared, and the actor's node enforces it
+   * even after losing contact with the caller.
    *
    * @default the option `callTimeoutMs` of the system. Without that it is Infinity: the call waits
    * as long as the actor and the link to its node last

@@ -163,7 +163,7 @@ export interface InitOptions {
    * until the stream opens. If an actor makes a call while handling a message with a deadline, the
    * call gets the remaining time. `$with({ timeoutMs: Infinity })` makes a call without a deadline.
    *
-   * It does not apply to waiting readers of queues and topics.
+   * This option does not apply to waiting readers of queues and topics.
    *
    * @default Infinity: calls wait as long as the actor and the link to its node last
    */
