@@ -71,9 +71,10 @@ export interface DurableOptions<Tools extends ToolSet> {
    * A cancel or an unload ends the operation with `onAbort`, and a stopped call reports no tokens.
    * After an unload, the run continues under a new `callId`. The attempts of a step count as one
    * call, with the tokens of the last. The time to the first output is that of the whole answer.
-   * Events are not stored, so a pause can lose one, and a run does not wait for an async
-   * integration. The channel `ai:telemetry` still sees replays, and with `isEnabled: false` it gets
-   * events without inputs and outputs.
+   *
+   * Events are not stored, so a run that crashes or pauses just as a call ends can lose its event.
+   * The end of a run does not wait for an async integration. The diagnostics channel `ai:telemetry`
+   * still sees replays, and with `isEnabled: false` it gets events without inputs and outputs.
    */
   readonly telemetry?: TelemetryOptions<NoInfer<Tools>>;
   /**
@@ -94,9 +95,9 @@ export interface DurableOptions<Tools extends ToolSet> {
    * Whether the output and the saved answer have the text of every error of a tool. Otherwise they have
    * only that of a `PulsingBusinessError`. The model always gets the text.
    *
-   * The model reads a thrown object as JSON, and in later answers it reads the saved text. Set this
-   * for models that bind their reasoning to the history, since the SDK warns that they reject such
-   * a change.
+   * The model reads a thrown object as JSON. In later answers it reads the saved text, so hiding an
+   * error changes the history. The SDK warns that models which bind their reasoning to the history
+   * reject such a change, so set this option for them.
    *
    * @default false
    */

@@ -63,8 +63,9 @@ const OPTIONS: OptionTable<ReadAnswerOptions> = { id: text, save: callback };
  * it has only its own stream. The text of a `streamText` that is not read is in no message. After a
  * cancel, the SDK's `onEnd` gets the partial text with the `finishReason` `"error"`.
  *
- * The SDK's timeout throws an `AbortError`, also in a replay. It is not recorded before the first
- * model call, so take slow steps before `streamText`, not in `onStart` or the first `prepareStep`.
+ * The SDK's timeout throws an `AbortError`, also in a replay. A timeout before the first model call
+ * is recorded only once the SDK reaches that call. So take slow steps before `streamText`, not in
+ * `onStart` or the first `prepareStep`.
  *
  * @param run The first argument of the workflow.
  * @param result What the SDK has returned for the settings of `durable`.

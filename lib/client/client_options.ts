@@ -30,8 +30,8 @@ export interface ConnectOptions {
   readonly token?: string | (() => string | undefined | Promise<string | undefined>);
   /**
    * `"auto"` tries a WebSocket first, and plain HTTP requests if that fails or is not open after a
-   * second. When it first falls back, it says why on the console. Over HTTP, the client receives
-   * through one long-lived response and sends by `POST`.
+   * second. It takes whichever connects first. When it first falls back, it says why on the console.
+   * Over HTTP, the client receives through one long-lived response and sends by `POST`.
    *
    * @default "auto"
    */

@@ -92,7 +92,8 @@ export interface ConcurrencyOptions<Args extends unknown[] = unknown[]> {
 /**
  * The first argument of a workflow. What goes through it is recorded, and is not repeated in a replay.
  *
- * Between steps, the code may await promises, `process.nextTick` and streams of data in memory.
+ * Between steps, the code may await promises, `process.nextTick` and streams of data in memory,
+ * but not timers, I/O or work on other threads.
  *
  * @category Workflows
  */
@@ -125,7 +126,8 @@ export interface WorkflowContext {
   /**
    * Takes the oldest event of this name that `send` has stored, or waits for one.
    *
-   * It returns the event's value, if any. If it loses a race, abort it or await it again.
+   * It returns the event's value, if any. A wait that loses a `Promise.race` still takes the next
+   * event, so abort it or await the same promise again.
    *
    * @throws {PulsingTimeoutError} No event has come within `timeoutMs`.
    */
