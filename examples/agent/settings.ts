@@ -51,7 +51,9 @@ const scripted = createOpenAICompatible({
   fetch: (url, init) => scriptedModel(new Request(url, init)),
 });
 const [baseURL, apiKey] = [flags["model-url"], process.env.MODEL_API_KEY];
-const provider = baseURL ? createOpenAICompatible({ name: "server", baseURL, apiKey, includeUsage: true }) : scripted;
+const provider = baseURL
+  ? createOpenAICompatible({ name: "server", baseURL, apiKey, includeUsage: true })
+  : scripted;
 
 export const chatModel = provider.chatModel(flags.model);
 export const embeddingModel = flags["embedding-model"]
