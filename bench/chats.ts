@@ -1,6 +1,8 @@
 /**
  * Does an answer cost more in a long chat, or for a user with many chats?
  *
+ * A run takes about 20 minutes, nearly all of them to fill the chats.
+ *
  * @module
  */
 

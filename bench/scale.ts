@@ -5,6 +5,9 @@
  * them. A loop of the caller that starts the work counts for the cost, but not for the longest turn.
  * Each case runs in its own process, so that it does not collect the garbage of another one.
  *
+ * Deno counts CPU time in steps of 10 ms. The bench raises the limits of waiting senders, calls and
+ * watches, which are 65 536 by default.
+ *
  * @module
  */
 

@@ -1,6 +1,10 @@
 /**
  * What does a durable answer cost while it streams? With the plain AI SDK and DBOS beside.
  *
+ * A run takes five minutes.
+ *
+ * DBOS's limit on concurrent reads is turned off, since the writers would starve the readers.
+ *
  * @module
  */
 

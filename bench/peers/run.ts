@@ -3,6 +3,13 @@
  *
  * The first run installs the other libraries with npm.
  *
+ * A round takes about five minutes. NATS takes part only if `nats-server` is installed. The settled
+ * speed is measured in four alternating turns of 0.15 s for each library.
+ *
+ * A stream has 100 000 short texts. The spawn row starts 20 000 actors and then stops them all. A
+ * topic's messages have 200 bytes. In the row with 50 000 messages, the publisher waits for the
+ * broker after every 250 messages. In the row on latency, it sends 200 a second.
+ *
  * @module
  */
 

@@ -1,6 +1,9 @@
 /**
  * What do the steps, the output and the waiting of workflows cost? With Restate and DBOS beside.
  *
+ * The bench runs in a network namespace without internet access, since Restate's update check
+ * cannot be turned off.
+ *
  * @module
  */
 
