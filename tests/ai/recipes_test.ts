@@ -240,6 +240,7 @@ test("the recipe for a nightly run starts one run each night, also after a resta
   const nights: unknown[] = [];
   const enable = await recipe("class Nightly", { Report: pul.workflow("report") });
   await using cluster = await TestCluster.start(1, {
+    storage: "sqlite:./data",
     async onStart({ system }) {
       pul.workflow("report", (run) => run.step("write", () => nights.push(run.id)), { system });
       await enable(system);
