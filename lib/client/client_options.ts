@@ -30,8 +30,8 @@ export interface ConnectOptions {
   readonly token?: string | (() => string | undefined | Promise<string | undefined>);
   /**
    * `"auto"` tries a WebSocket first, and plain HTTP requests if that fails or is not open after a
-   * second. It takes whichever connects first. When it first falls back, it says why on the console.
-   * Over HTTP, the client receives through one long-lived response and sends by `POST`.
+   * second. It takes whichever connects first. When it first falls back, it says why on the
+   * console. Over HTTP, the client receives through one long-lived response and sends by `POST`.
    *
    * @default "auto"
    */
@@ -94,7 +94,8 @@ export interface ClientReadOptions extends ClientCallOptions {
    * Makes the stream subscribe again when it is interrupted, and is called once it has.
    *
    * Messages may be missing at this place of the stream. The next one waits for the promise that the
-   * function returns. If it throws, the stream fails. It also replaces the error `"reader-evicted"`.
+   * function returns. If it throws, the stream fails. It also replaces the error
+   * `"reader-evicted"`.
    */
   readonly onGap?: () => unknown;
 }

@@ -51,8 +51,8 @@ export interface QueueStorageOptions {
    * queue. The default is 256 MiB in memory and no bound in files and PostgreSQL.
    *
    * `"nats"` also knows `servers`, `user` and `pass` or `token`, `tls`, `prefix`, `replicas`,
-   * and the timeouts and client options that `docs/reference/nats.md` lists. `"postgres"` knows `url`,
-   * `schema`, and the others of `docs/reference/postgres.md`.
+   * and the timeouts and client options that `docs/reference/nats.md` lists. `"postgres"` knows
+   * `url`, `schema`, and the others of `docs/reference/postgres.md`.
    *
    * A node uses the options that it has passed itself, or else those that come with a bucket, which
    * lack functions. Options that lead to another schema, database or prefix than the cluster has for

@@ -19,8 +19,8 @@ import type { EntityKey } from "../actor/entity_context.ts";
  * What clients may do, by name: a list, or an object that has a schema or `true` for each entry.
  *
  * A `*` stands for one segment of a name. The most specific key that lists a method applies.
- * For a topic or queue, a segment has up to 1 024 characters, and no slash or control character. The
- * name of a queue may not end in `$state`.
+ * For a topic or queue, a segment has up to 1 024 characters, and no slash or control character.
+ * The name of a queue may not end in `$state`.
  */
 export type Exposed<Method extends string = string> = Readonly<
   Record<string, readonly Method[] | { readonly [M in Method]?: Schema | true }>

@@ -1,9 +1,9 @@
 /**
  * The names and settings of a queue's streams.
  *
- * A stream that an administrator has created may differ. Without `allow_direct`, all reads go to the
- * leader. Without `max_msgs_per_subject`, old commits pile up. With `discard: old`, a queue that has
- * `maxBytes` stays below `max_bytes` by itself.
+ * A stream that an administrator has created may differ. Without `allow_direct`, all reads go to
+ * the leader. Without `max_msgs_per_subject`, old commits pile up. With `discard: old`, a queue
+ * that has `maxBytes` stays below `max_bytes` by itself.
  *
  * @module
  */

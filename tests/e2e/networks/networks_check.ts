@@ -1,8 +1,8 @@
 /**
  * Nodes in network namespaces. Needs root, iproute2, nftables, nginx, caddy and openssl.
  *
- * The short form runs the examples of docs/reference/networks.md with both runtimes in one cluster. The long
- * form adds firewalls and cuts, and runs everything once on Deno and once on Bun.
+ * The short form runs the examples of docs/reference/networks.md with both runtimes in one cluster.
+ * The long form adds firewalls and cuts, and runs everything once on Deno and once on Bun.
  *
  * @module
  */
