@@ -1,5 +1,5 @@
 /**
- * A node that only counts in steps, on sqlite. It uses nothing that version 0.2.0 lacks.
+ * A node that only counts in steps, on sqlite. It uses nothing that version 0.3.0 lacks.
  *
  * @module
  */
