@@ -1,4 +1,4 @@
-/** Approvals under `toolCallConcurrency`, with the logic of `useChat`. */
+/** Approvals through `chatTransport`, with the logic of `useChat`. */
 
 import assert from "node:assert/strict";
 import * as ai from "ai";
@@ -105,4 +105,38 @@ test("durable: the page decides about the calls of nested sub-agents, whose ids 
   assert.deepEqual([refunds, outline(saved)], [1, [...calls, "Done."]]);
   assert.equal(JSON.stringify(saved.parts), JSON.stringify(page.lastMessage!.parts));
   assert.doesNotMatch(JSON.stringify(saved), /secret/);
+});
+
+test("chatTransport: a resumed answer that lacks a slot does not ask again", async () => {
+  const pay = ai.tool({ inputSchema: z.object({}), needsApproval: true, execute: () => "paid" });
+  const { model } = scripted(() => [["pay"]]);
+  await using site = await startSite({
+    workflows: { answer: ["start", "send", "output", "status", "result", "cancel"] },
+  });
+  const slotTaken = Promise.withResolvers<void>();
+  const slotFreed = Promise.withResolvers<void>();
+  function holdSlot() {
+    slotTaken.resolve();
+    return slotFreed.promise;
+  }
+  const Answer = pul.workflow("answer", async (run) => {
+    if (run.id === "other") return await run.step("hold", holdSlot);
+    const settings = durable(run, { model, tools: { pay } });
+    await readAnswer(run, ai.streamText({ ...settings, prompt: "Hi" }));
+  }, { backend: "memory", system: site.system, concurrency: { total: 1 } });
+  await using cluster = await connect(site.url);
+  const page = new Page(chatTransport(cluster.workflow("answer")));
+  await page.sendMessage({ text: "Hi" });
+  await Answer.at("other").start();
+  await slotTaken.promise;
+  const run = Answer.at([page.id, page.lastMessage!.id]);
+  await run.send((await run.status()).waitingFor[0]!, true);
+
+  page.lastMessage!.parts = [];
+  const resumed = page.resumeStream();
+  await eventually(() => outline(page.lastMessage!).join() === "pay input-available");
+  slotFreed.resolve();
+  await resumed;
+  assert.deepEqual(outline(page.lastMessage!), ["pay output-available"]);
+  assert.equal(Object(page.lastMessage!.parts.at(-1)).approval.approved, true);
 });

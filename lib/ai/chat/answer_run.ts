@@ -9,9 +9,6 @@ import type { ChatInput } from "./chat_types.ts";
 
 export type AnswerRun = WorkflowRun<[ChatInput], UIMessage>;
 
-/** How many of a run's newest steps are searched for waits that are not the user's. */
-export const SEARCHED_STEPS = 256;
-
 /** Whether a run has ended, or does not exist. */
 export function hasEnded({ state }: RunStatus): boolean {
   return state !== "queued" && state !== "running" && state !== "waiting";

@@ -10,6 +10,7 @@
  */
 
 import type { UIMessage } from "ai";
+import { SEARCHED_STEPS } from "../../client/chat/answer_stream.ts";
 import { entity, servicesOf } from "../../entity/entity.ts";
 import type { Entities, EntityProxy } from "../../entity/entity_types.ts";
 import { WORKFLOW_PREFIX } from "../../entity/key.ts";
@@ -19,13 +20,7 @@ import { context } from "../../system/global.ts";
 import type { Workflows } from "../../workflow/workflow_types.ts";
 import { Backoff } from "../../world/backoff.ts";
 import { isSameData } from "../plain_data.ts";
-import {
-  type AnswerRun,
-  failureText,
-  hasEnded,
-  SEARCHED_STEPS,
-  waitsForUser,
-} from "./answer_run.ts";
+import { type AnswerRun, failureText, hasEnded, waitsForUser } from "./answer_run.ts";
 import type { ChatList } from "./chat_list.ts";
 import type { ChatInput } from "./chat_types.ts";
 import type { Turn } from "./history.ts";

@@ -1,12 +1,17 @@
 /** The chunks that a page gets of one answer: up to its end, or until it waits for the user. */
 
-import { whileSilent } from "../../client/chat/answer_stream.ts";
+import {
+  SEARCHED_STEPS,
+  type Update,
+  whileSilent,
+  withdrawAnswered,
+} from "../../client/chat/answer_stream.ts";
 import { type Chunk, ShownChunks } from "../../client/chat/shown_chunks.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { OutputEvent, RunStatus } from "../../workflow/workflow_types.ts";
 import { isChunk } from "../answer_chunks.ts";
 import { NO_RESULT } from "../answer_message.ts";
-import { type AnswerRun, failureText, hasEnded, isGivenUp, SEARCHED_STEPS } from "./answer_run.ts";
+import { type AnswerRun, failureText, hasEnded, isGivenUp } from "./answer_run.ts";
 import { persistently } from "./node_calls.ts";
 import { PageCalls } from "./page_calls.ts";
 import type { Continuation } from "./posted_message.ts";
@@ -92,8 +97,12 @@ export class PageStream {
     yield this.#calls.pass(this.#lackedOf(stored.flat()));
     for (let count = stored.length;; count++) {
       const next = output.next();
-      const awaited = this.#calls.mayWait ? await this.#handOver(count, next) : undefined;
-      if (awaited !== undefined) return yield [...awaited, FINISH_FOR_NOW];
+      while (this.#calls.mayWait) {
+        const update = await this.#nextUpdate(count, next);
+        if (update === undefined) break;
+        yield update.chunks;
+        if (update.isLast) return;
+      }
       const { done, value: event } = await next;
       if (done) return yield await this.#ending();
       yield this.#calls.pass(await this.#chunksOf(event));
@@ -121,12 +130,15 @@ export class PageStream {
     return [{ type: "reset-step" }, ...stored.slice(from), ...replies];
   }
 
-  #handOver(count: number, next: Promise<unknown>): Promise<Chunk[] | undefined> {
+  #nextUpdate(count: number, next: Promise<unknown>): Promise<Update | undefined> {
     const wait = { clock: this.#chat.services.clock, signal: this.#reading.signal, next };
     return whileSilent(wait, async (signal) => {
       const status = await this.#run.$with({ signal }).status({ lastSteps: SEARCHED_STEPS });
       if (status.outputLength !== count) return undefined;
-      return this.#calls.handOver(status, this.#shown);
+      const withdrawal = withdrawAnswered(status, this.#shown);
+      if (withdrawal) return { ...withdrawal, chunks: this.#calls.pass(withdrawal.chunks) };
+      const awaited = this.#calls.handOver(status, this.#shown);
+      return awaited && { chunks: [...awaited, FINISH_FOR_NOW], isLast: true };
     });
   }
 

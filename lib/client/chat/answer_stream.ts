@@ -8,6 +8,7 @@
  */
 
 import { isPulsingError } from "../../errors.ts";
+import type { RunStatus } from "../../workflow/workflow_types.ts";
 import { type Clock, sleep } from "../../world/clock.ts";
 import { type Approval, type Chunk, ShownChunks } from "./shown_chunks.ts";
 import type { ClientRun } from "../client_run.ts";
@@ -15,6 +16,9 @@ import type { ClientRun } from "../client_run.ts";
 /** While an approval is open and no output arrives, the status is read after growing pauses. */
 const PAUSE_MS = 20;
 const LONGEST_PAUSE_MS = 1_000;
+
+/** How many of a run's newest steps are searched for its waits. */
+export const SEARCHED_STEPS = 256;
 
 /** Where an answer is read from. */
 export interface AnswerSource {
@@ -31,6 +35,25 @@ export function approvalEvent(id: string): string {
   return `approval:${id}`;
 }
 
+/** The chunks with which a silent stream goes on, or ends for now. */
+export interface Update {
+  readonly chunks: Chunk[];
+  readonly isLast: boolean;
+}
+
+/**
+ * Takes back the requests that somebody has answered, so that the page does not ask again.
+ *
+ * A run that is paused or lacks a slot stores a decision long before its output shows it.
+ */
+export function withdrawAnswered(status: RunStatus, shown: ShownChunks): Update | undefined {
+  if (status.state !== "queued" && status.paused === undefined) return undefined;
+  const taken = status.steps.filter(({ kind, state }) => kind === "wait" && state === "done");
+  const sent = [...taken.map(({ name }) => name), ...status.untaken ?? []];
+  const answered = shown.openApprovals.filter((id) => sent.includes(approvalEvent(id)));
+  return answered.length > 0 ? { chunks: shown.withdraw(answered), isLast: false } : undefined;
+}
+
 /** Yields the chunks that the page lacks. Throws the error of a run that has failed. */
 export async function* answerChunks(source: AnswerSource): AsyncGenerator<Chunk> {
   const { run, signal, decided } = source;
@@ -39,9 +62,11 @@ export async function* answerChunks(source: AnswerSource): AsyncGenerator<Chunk>
   let isBehindPage = decided.length > 0;
   for (let count = 0;; count++) {
     const next = output.next();
-    const open = shown.openApprovals;
-    if (open.length > 0 && !isBehindPage && await waitsFor(open, count, next, source)) {
-      return yield* shown.hideQueuedCalls();
+    while (shown.openApprovals.length > 0 && !isBehindPage) {
+      const update = await nextUpdate(shown, count, next, source);
+      if (update === undefined) break;
+      yield* update.chunks;
+      if (update.isLast) return;
     }
     const { done, value: event } = await next;
     if (done) return yield* ending(source);
@@ -55,17 +80,21 @@ export async function* answerChunks(source: AnswerSource): AsyncGenerator<Chunk>
   }
 }
 
-/** Whether the run, at `count` events, waits for one of the approvals before `next` resolves. */
-function waitsFor(
-  ids: readonly string[],
+/** What the status, at `count` events, says of the open approvals before `next` resolves. */
+function nextUpdate(
+  shown: ShownChunks,
   count: number,
   next: Promise<unknown>,
   { run, clock, signal }: AnswerSource,
-): Promise<true | undefined> {
+): Promise<Update | undefined> {
   return whileSilent({ clock, signal, next }, async (signal) => {
-    const status = await run.$with({ signal }).status({ lastSteps: 0 });
-    const isAsked = ids.some((id) => status.waitingFor.includes(approvalEvent(id)));
-    return (status.state === "waiting" && isAsked && status.outputLength === count) || undefined;
+    const status = await run.$with({ signal }).status({ lastSteps: SEARCHED_STEPS });
+    if (status.outputLength !== count) return undefined;
+    const withdrawal = withdrawAnswered(status, shown);
+    if (withdrawal !== undefined) return withdrawal;
+    const isAsked = shown.openApprovals.some((id) => status.waitingFor.includes(approvalEvent(id)));
+    if (status.state !== "waiting" || !isAsked) return undefined;
+    return { chunks: shown.hideQueuedCalls(), isLast: true };
   });
 }
 

@@ -40,8 +40,10 @@ export class ShownChunks {
   /** The ids of the approvals that were asked for, with their steps. */
   readonly #approvals = new Map<string, string>();
   readonly #decided = new Set<string | undefined>();
+  /** The requests that the page gets again with their decisions, by the ids of the approvals. */
+  readonly #withdrawn = new Map<string | undefined, Emitted>();
 
-  /** The ids of the approvals for which the page shows no decision. */
+  /** The ids of the approvals for which the page asks the user. */
   get openApprovals(): string[] {
     return [...this.#approvals.keys()].filter((id) => !this.#decided.has(id));
   }
@@ -69,20 +71,29 @@ export class ShownChunks {
       return [chunk];
     }
     if (chunk.type === "tool-approval-request") this.#approvals.set(`${chunk.approvalId}`, step);
-    if (chunk.type === "tool-approval-response") this.#decided.add(chunk.approvalId);
+    if (chunk.type === "tool-approval-response") return this.#respond({ step, chunk });
     this.#tail.push({ step, chunk });
     return chunk.type === "start-step" ? [] : [chunk];
   }
 
   /** Adds a decision of the user, which no step has to emit. The next {@link rewrite} keeps it. */
   decide({ id: approvalId, approved, reason }: Approval): void {
-    this.#decided.add(approvalId);
     this.keep({ type: "tool-approval-response", approvalId, approved, reason });
   }
 
   /** Adds a chunk that the page has although no step has emitted it. */
   keep(chunk: Chunk): void {
+    if (chunk.type === "tool-approval-response") this.#decided.add(chunk.approvalId);
     this.#tail.push({ step: "", chunk });
+  }
+
+  /** Returns the chunks that take back the requests for approvals, until their decisions arrive. */
+  withdraw(approvalIds: readonly string[]): Chunk[] {
+    const requests = this.#tail.filter(({ chunk }) => approvalIds.includes(`${chunk.approvalId}`));
+    for (const request of requests) this.#withdrawn.set(request.chunk.approvalId, request);
+    for (const id of approvalIds) this.#decided.add(id);
+    this.#tail = this.#tail.filter((emitted) => !requests.includes(emitted));
+    return this.rewrite();
   }
 
   /** Returns the chunks that replace the end of the message, whatever the page has there. */
@@ -106,6 +117,16 @@ export class ShownChunks {
       else queued.delete(toolCallId);
     }
     return queued.size === 0 ? [] : chunks.filter(({ toolCallId }) => !queued.has(toolCallId));
+  }
+
+  #respond(response: Emitted): Chunk[] {
+    const { approvalId } = response.chunk;
+    const request = this.#withdrawn.get(approvalId);
+    const added = request === undefined ? [response] : [request, response];
+    this.#withdrawn.delete(approvalId);
+    this.#decided.add(approvalId);
+    this.#tail.push(...added);
+    return added.map(({ chunk }) => chunk);
   }
 
   #retry(step: string): Chunk[] {

@@ -128,3 +128,40 @@ test("a message stops no answer whose child still works beside an approval", asy
   await site.chat.at("ann", "1").send("b");
   assert.equal((await site.lines())[1], "mail output-error|ask output-available");
 });
+
+const MAILING = { a: [["mail"] as [string]], slow: [() => pause(30_000), "late"] };
+const MAIL = { mail: ai.tool({ inputSchema, needsApproval: true, execute: () => "sent" }) };
+
+test("a reload does not ask again for the approval of an answer that is paused", async () => {
+  await using site = await Site.start(agent(MAILING, MAIL));
+  const first = await site.open();
+  await first.sendMessage({ text: "a" });
+  await site.restart(agent(MAILING));
+  await first.decide(true);
+  await site.cluster.advance(1_000);
+  const reloaded = await site.open();
+  void reloaded.resumeStream();
+  await site.cluster.advance(1_000);
+  assert.deepEqual(first.lines, ["a", "mail approval-responded"]);
+  assert.deepEqual(reloaded.lines, ["a", "mail input-available"]);
+});
+
+for (const isApproved of [true, false]) {
+  test(`a reload does not ask again while the answer lacks a slot (${isApproved})`, async () => {
+    await using site = await Site.start(agent(MAILING, MAIL), { concurrency: { total: 1 } });
+    const first = await site.open();
+    await first.sendMessage({ text: "a" });
+    await site.post(question("slow"), { user: "bob" });
+    await site.cluster.advance(5_000);
+    await first.decide(isApproved);
+    await site.cluster.advance(1_000);
+    const reloaded = await site.open();
+    void reloaded.resumeStream();
+    await site.cluster.advance(1_000);
+    assert.deepEqual(reloaded.lines, ["a", "mail input-available"]);
+    await site.cluster.advance(40_000);
+    assert.equal(reloaded.status, "ready");
+    assert.match(reloaded.lines[1]!, isApproved ? /^mail output-available/ : /^mail output-denied/);
+    assert.deepEqual(reloaded.lastMessage, first.lastMessage);
+  });
+}
