@@ -218,7 +218,9 @@ export function workflow(name: string, body?: unknown, options?: WorkflowOptions
 export function definitionOf(declared: object): WorkflowDefinition {
   const definition = definitions.get(declared);
   if (definition !== undefined) return definition;
-  throw new TypeError("Cannot replay the workflow: expected the result of workflow(name, body)");
+  throw new TypeError(
+    'Cannot replay the workflow: expected the result of workflow(name, body), or the "workflow" of a chat',
+  );
 }
 
 /**
