@@ -107,7 +107,20 @@ test("durable: the page decides about the calls of nested sub-agents, whose ids 
   assert.doesNotMatch(JSON.stringify(saved), /secret/);
 });
 
-test("chatTransport: a resumed answer that lacks a slot does not ask again", async () => {
+test("chatTransport: a resumed answer that lacks a slot does not ask again", () =>
+  showsStoredApproval((page) => {
+    page.lastMessage!.parts = [];
+    return page.resumeStream();
+  }));
+
+test("chatTransport: a denial that comes after an approval is not shown", () =>
+  showsStoredApproval((page) => {
+    const { id } = Object(page.lastMessage!.parts.at(-1)).approval;
+    return page.addToolApprovalResponse({ id, approved: false });
+  }));
+
+/** Lets a page act after somebody else has approved, while the answer lacks a slot. */
+async function showsStoredApproval(act: (page: Page) => unknown) {
   const pay = ai.tool({ inputSchema: z.object({}), needsApproval: true, execute: () => "paid" });
   const { model } = scripted(() => [["pay"]]);
   await using site = await startSite({
@@ -132,11 +145,11 @@ test("chatTransport: a resumed answer that lacks a slot does not ask again", asy
   const run = Answer.at([page.id, page.lastMessage!.id]);
   await run.send((await run.status()).waitingFor[0]!, true);
 
-  page.lastMessage!.parts = [];
-  const resumed = page.resumeStream();
+  const acting = act(page);
   await eventually(() => outline(page.lastMessage!).join() === "pay input-available");
   slotFreed.resolve();
-  await resumed;
+  await acting;
+  await eventually(() => page.status === "ready");
   assert.deepEqual(outline(page.lastMessage!), ["pay output-available"]);
   assert.equal(Object(page.lastMessage!.parts.at(-1)).approval.approved, true);
-});
+}

@@ -27,7 +27,12 @@ export interface AnswerSource {
   /** Ends the reading. */
   readonly signal: AbortSignal;
   /** The decisions that were just sent. The page has the message up to their requests. */
-  readonly decided: readonly Approval[];
+  readonly decided: readonly SentDecision[];
+}
+
+export interface SentDecision extends Approval {
+  /** Somebody else has decided first, so this decision does not count. */
+  readonly isLate: boolean;
 }
 
 /** The name of the event for which a run waits. */
@@ -41,16 +46,17 @@ export interface Update {
   readonly isLast: boolean;
 }
 
-/**
- * Takes back the requests that somebody has answered, so that the page does not ask again.
- *
- * A run that is paused or lacks a slot stores a decision long before its output shows it.
- */
+/** Whether a run has a decision that it cannot show yet, since it is paused or lacks a slot. */
+export function holdsDecision(status: RunStatus, approvalId: string): boolean {
+  if (status.state !== "queued" && status.paused === undefined) return false;
+  const event = approvalEvent(approvalId);
+  if (status.untaken?.includes(event)) return true;
+  return status.steps.some(({ name, state }) => name === event && state === "done");
+}
+
+/** Takes back the requests that somebody has answered, so that the page does not ask again. */
 export function withdrawAnswered(status: RunStatus, shown: ShownChunks): Update | undefined {
-  if (status.state !== "queued" && status.paused === undefined) return undefined;
-  const taken = status.steps.filter(({ kind, state }) => kind === "wait" && state === "done");
-  const sent = [...taken.map(({ name }) => name), ...status.untaken ?? []];
-  const answered = shown.openApprovals.filter((id) => sent.includes(approvalEvent(id)));
+  const answered = shown.openApprovals.filter((id) => holdsDecision(status, id));
   return answered.length > 0 ? { chunks: shown.withdraw(answered), isLast: false } : undefined;
 }
 
@@ -74,7 +80,7 @@ export async function* answerChunks(source: AnswerSource): AsyncGenerator<Chunk>
     if (!isBehindPage) yield* chunks;
     else if (decided.every(({ id }) => shown.hasAsked(id))) {
       isBehindPage = false;
-      for (const approval of decided) shown.decide(approval);
+      for (const approval of decided) if (!approval.isLate) shown.decide(approval);
       yield* shown.rewrite();
     }
   }

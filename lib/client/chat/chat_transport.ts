@@ -7,7 +7,14 @@ import { warnOnConsole } from "../../world/console_warning.ts";
 import { randomId, systemRandom } from "../../world/random.ts";
 import type { ClientEntities } from "../client_proxy.ts";
 import type { ClientRun } from "../client_run.ts";
-import { answerChunks, approvalEvent, repeated } from "./answer_stream.ts";
+import {
+  answerChunks,
+  approvalEvent,
+  holdsDecision,
+  repeated,
+  SEARCHED_STEPS,
+  type SentDecision,
+} from "./answer_stream.ts";
 import type { Approval } from "./shown_chunks.ts";
 
 /** What the transport reads of the SDK's `UIMessage`. */
@@ -185,6 +192,10 @@ class Answers {
       );
     }
     const answer = this.#open(request.chatId, message.id);
+    const before = await repeated(
+      systemClock,
+      () => answer.run.status({ lastSteps: SEARCHED_STEPS }),
+    );
     for (const { id, approved, reason } of decided) {
       const send = () => answer.run.send(approvalEvent(id), { approved, reason }, { id });
       // Another tab may have decided first, and the run may have ended. Its output shows how.
@@ -193,7 +204,8 @@ class Answers {
         if (state === "running" || state === "waiting" || state === "not-started") throw error;
       });
     }
-    return this.#stream(answer, decided, request.abortSignal);
+    const sent = decided.map((one) => ({ ...one, isLate: holdsDecision(before, one.id) }));
+    return this.#stream(answer, sent, request.abortSignal);
   }
 
   #open(chatId: string, id: string): Answer {
@@ -202,7 +214,7 @@ class Answers {
     return answer;
   }
 
-  #stream(answer: Answer, decided: Approval[], stopped?: AbortSignal): ReadableStream<never> {
+  #stream(answer: Answer, decided: SentDecision[], stopped?: AbortSignal): ReadableStream<never> {
     const reading = new AbortController();
     const { signal } = reading;
     const chunks = answerChunks({ run: answer.run, clock: systemClock, signal, decided });
