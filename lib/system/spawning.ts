@@ -16,6 +16,7 @@ import {
   type SpawnOptions,
 } from "../actor/spawn_options.ts";
 import { LateModule } from "../world/late_module.ts";
+import { keepArguments } from "./node/kept_arguments.ts";
 import type { LocalNode } from "./node/local_node.ts";
 import { isDeclaredRuntimeActor } from "./services/runtime_actor_marks.ts";
 import { MountedBody } from "./mounted_body.ts";
@@ -55,25 +56,47 @@ export class Spawning {
     return this.#paced(this.#node.spawn(() => new ReceiverBody(make()), withParent));
   }
 
-  /**
-   * Starts an actor of a class on this node.
-   *
-   * @param actorId The id, if another thread has registered the actor already.
-   */
+  /** Starts an actor of a class on this node. Its restarts get the same objects as arguments. */
   ofClass(
     definition: RemoteClassDefinition,
     options: AnyClassSpawnOptions,
+    parent?: ActorCell,
+  ): ActorCell | Promise<ActorCell> {
+    return this.#ofClass(definition, options, options.args ?? NO_ARGUMENTS, parent);
+  }
+
+  /**
+   * Starts an actor of a class for another node or thread. Its restarts get the arguments as they
+   * have arrived.
+   *
+   * @param actorId The id, if another thread has registered the actor already.
+   */
+  requested(
+    definition: RemoteClassDefinition,
+    options: AnyClassSpawnOptions,
+    actorId?: ActorId,
+  ): ActorCell | Promise<ActorCell> {
+    const { args = NO_ARGUMENTS, ...rest } = options;
+    const canRestart = cellOptionsOf(options, definition).supervision !== undefined;
+    const given = canRestart && args.length > 0 ? keepArguments(args, this.#node) : args;
+    return this.#ofClass(definition, rest, given, undefined, actorId);
+  }
+
+  /** @param args The arguments of all starts, or a function that makes those of each. */
+  #ofClass(
+    definition: RemoteClassDefinition,
+    options: AnyClassSpawnOptions,
+    args: readonly unknown[] | (() => readonly unknown[]),
     parent?: ActorCell,
     actorId?: ActorId,
   ): ActorCell | Promise<ActorCell> {
     const { batch } = definition.options;
     if (batch !== undefined && batchCode.loaded === undefined) {
-      return batchCode.load().then(() => this.ofClass(definition, options, parent, actorId));
+      return batchCode.load().then(() => this.#ofClass(definition, options, args, parent, actorId));
     }
-    const { args = NO_ARGUMENTS } = options;
     const concurrency = options.concurrency ?? definition.options.concurrency;
     const makeBody = () => {
-      const instance = construct(definition.cls, args);
+      const instance = construct(definition.cls, typeof args === "function" ? args() : args);
       const body = new ClassBody(instance, definition.methods, concurrency === "sequential");
       return batch && batchCode.loaded ? new batchCode.loaded.BatchBody(body, batch) : body;
     };

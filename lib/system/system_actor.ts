@@ -237,7 +237,7 @@ export function observe(
         throw new Refusal(shutsDown(className, nodeId)); // refused, so that another node is tried
       }
       if (options.placement === "worker") return await threads.spawnInWorker(definition, options);
-      return (await spawning.ofClass(definition, options)).ref;
+      return (await spawning.requested(definition, options)).ref;
     },
   };
 }

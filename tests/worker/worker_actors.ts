@@ -55,6 +55,30 @@ export const Counter: pul.RemoteClass<typeof CounterActor> = pul.remote(CounterA
   module: import.meta.url,
 });
 
+/** Keeps its argument. */
+class HolderActor {
+  readonly #held: { names: string[]; bytes: Uint8Array };
+  constructor(held: { names: string[]; bytes: Uint8Array }) {
+    this.#held = held;
+  }
+  held(): { names: string[]; bytes: Uint8Array } {
+    return this.#held;
+  }
+  crash(): Promise<never> {
+    return new Promise(() =>
+      setTimeout(() => {
+        throw new Error("thrown in a timer");
+      })
+    );
+  }
+}
+export const Holder: pul.RemoteClass<typeof HolderActor> = pul.remote(HolderActor, {
+  name: "WorkerHolder",
+  module: import.meta.url,
+  restartPolicy: "on-failure",
+  minBackoffMs: 1,
+});
+
 /** Looks at its calls, and calls others. */
 class RelayActor {
   aborted: unknown[] = [];

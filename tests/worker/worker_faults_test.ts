@@ -10,7 +10,7 @@ import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { repetitions } from "../tools/test_length.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
-import { Counter, Fragile, Herald, Relay } from "./worker_actors.ts";
+import { Counter, Fragile, Herald, Holder, Relay } from "./worker_actors.ts";
 
 const placement = "worker";
 
@@ -131,6 +131,18 @@ test("worker faults: what waits while the actor is made anew is handled then", a
   const answers = await Promise.all(Array.from({ length: 100 }, () => actor.incr()));
   assert.deepEqual(answers, Array.from({ length: 100 }, (_, index) => index + 1));
   assert.deepEqual(told, []);
+});
+
+test("worker faults: an actor is made anew with the arguments as they were at the spawn", async () => {
+  const { system } = await logged();
+  await using _ = system;
+  const bytes = new Uint8Array(pul.DEFAULT_LIMITS.chunkThresholdBytes).fill(7);
+  const given = pul.transfer({ names: ["ann"], bytes }, [bytes.buffer]);
+  const actor = await Holder.spawn({ system, placement, args: [given] });
+  given.names.push("bob");
+  await assert.rejects(actor.crash(), { kind: "node-lost" });
+  const held = await actor.held();
+  assert.deepEqual([held.names, held.bytes.at(-1)], [["ann"], 7]);
 });
 
 test("worker faults: without a policy the actor ends with its worker, as node-lost", async () => {

@@ -302,7 +302,7 @@ export class ParentNode implements OtherThreads {
   ): ActorCell | Promise<ActorCell> {
     this.#current.set(actorId);
     try {
-      return this.#parts.spawning.ofClass(definition, options, undefined, actorId);
+      return this.#parts.spawning.requested(definition, options, actorId);
     } finally {
       this.#current.clear(this.#parts.node.size);
     }

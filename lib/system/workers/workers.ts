@@ -27,6 +27,8 @@ import { newActorId, newNodePrefix, placedPrefix } from "../../worker/worker_id.
 import type { WorkerPool } from "../../worker/worker_pool.ts";
 import { LateModule } from "../../world/late_module.ts";
 import type { SpawnOrder } from "../../worker/worker_requests.ts";
+import { keepArguments } from "../node/kept_arguments.ts";
+import type { LocalNode } from "../node/local_node.ts";
 import type { ShutdownDeadline } from "../node/shutdown_deadline.ts";
 import type { AnyClassSpawnOptions } from "../spawning.ts";
 import type { OtherThreads, ThreadParts, WorkerCounts } from "./other_threads.ts";
@@ -131,9 +133,10 @@ export class Workers implements OtherThreads {
     // The cell in the worker handles restarts after errors. This cell handles the loss of the
     // worker.
     const onlyLoss = supervision && { ...supervision, restartOn: () => false };
-    const start = async (id: ActorId, actor: RelayedActor, signal: AbortSignal) =>
-      await (this.#nodePool ?? await this.#open()).start(id, actor, signal, order);
     const { node } = this.#parts;
+    const nextOrder = supervision === undefined ? () => order : keepOrder(order, node);
+    const start = async (id: ActorId, actor: RelayedActor, signal: AbortSignal) =>
+      await (this.#nodePool ?? await this.#open()).start(id, actor, signal, nextOrder());
     if (node.clock !== systemClock) throw hasOwnClock(node.nodeId);
     const spawned = node.spawn(
       () => new RelayBody({ ...this.relayHost, start }),
@@ -262,6 +265,13 @@ function orderOf(
     'Cannot spawn actor in a worker with "restartOn": a function does not travel, set it with ' +
       "remote()",
   );
+}
+
+/** Returns a function that gives the order with its arguments as they are now, for each start. */
+function keepOrder(order: SpawnOrder, node: LocalNode): () => SpawnOrder {
+  const { args = [], ...options } = order.options;
+  const copy = keepArguments(args, node);
+  return () => ({ ...order, options: { ...options, args: copy() } });
 }
 
 /**

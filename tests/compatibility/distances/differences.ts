@@ -86,6 +86,12 @@ export const DIFFERENCES: readonly Difference[] = [
     outcome: () => [1, 2, ["SubjectProxy", "AnyProxyBase"], false],
   },
   {
+    // A program may share objects with its local actors, such as a pool of connections.
+    name: "restart: the arguments are as they were at the spawn",
+    distances: IN_ONE_ISOLATE,
+    outcome: () => [["first,spoilt", 9, 1], ["first,spoilt,spoilt", 9, 2]],
+  },
+  {
     name: "large: nesting above the limit fails its own call",
     distances: BY_REFERENCE,
     outcome: () => ["undefined", 1],

@@ -8,7 +8,7 @@ import * as pul from "../../../mod.ts";
 import { repetitions } from "../../tools/test_length.ts";
 import { anId, type Case, failureOf, kindOf, type Scene, upTo, wrapped } from "./scene.ts";
 import { make } from "./strange.ts";
-import { Child, Gate, Parent, Sequential, Streams, Subject, Watching } from "./subjects.ts";
+import { Child, Diary, Gate, Parent, Sequential, Streams, Subject, Watching } from "./subjects.ts";
 
 const RESTARTED = { restartPolicy: "on-failure", minBackoffMs: 1, maxBackoffMs: 2 } as const;
 
@@ -181,6 +181,19 @@ export const LIFE_CASES: readonly Case[] = [
     get expected() {
       return [make("a fault"), [6, 7], true, "actors/phoenix"];
     },
+  },
+  {
+    name: "restart: the arguments are as they were at the spawn",
+    async act(scene) {
+      const bytes = new Uint8Array(pul.DEFAULT_LIMITS.chunkThresholdBytes);
+      const pages = { lines: ["first"], bytes, reader: await scene.near(Subject) };
+      const diary = await scene.far(Diary, { ...RESTARTED, args: [pages] });
+      await failureOf(diary.spoil());
+      const second = await diary.read();
+      await failureOf(diary.spoil());
+      return [second, await diary.read()];
+    },
+    expected: [["first", 0, 1], ["first", 0, 2]],
   },
   {
     name: "restart: a refusal restarts nothing, an actor without a policy lives on",

@@ -147,6 +147,23 @@ export class Sequential extends Subject {
   }
 }
 
+/** Changes what its constructor got. */
+export class Diary {
+  readonly #pages: { lines: string[]; bytes: Uint8Array; reader: pul.ActorProxy<Subject> };
+  constructor(pages: { lines: string[]; bytes: Uint8Array; reader: pul.ActorProxy<Subject> }) {
+    this.#pages = pages;
+  }
+  spoil(): void {
+    this.#pages.lines.push("spoilt");
+    this.#pages.bytes.fill(9);
+    throw make("a fault");
+  }
+  async read(): Promise<unknown[]> {
+    const { lines, bytes, reader } = this.#pages;
+    return [lines.join(), bytes[0], await reader.add()];
+  }
+}
+
 /** Starts in more than one step. */
 export class Starting {
   readonly #steps: string[] = ["constructor"];
@@ -451,6 +468,7 @@ pul.remote(Subject, HERE);
 pul.remote(Sequential, { ...HERE, concurrency: "sequential" });
 pul.remote(Child, { ...HERE, name: "DistanceChild" });
 pul.remote(Parent, { ...HERE, name: "DistanceParent", concurrency: "sequential" });
+pul.remote(Diary, HERE);
 pul.remote(Starting, HERE);
 pul.remote(Streams, HERE);
 pul.remote(Forms, HERE);

@@ -1,0 +1,49 @@
+/** Keeps the arguments of an actor in a worker or on another node, for its restarts. */
+
+import { isStream } from "../../actor/reply_stream.ts";
+import { ByteWriter } from "../../wire/byte_writer.ts";
+import { type CodecHooks, Decoder, Encoder } from "../../wire/codec.ts";
+import type { LocalNode } from "./local_node.ts";
+import { refRecordOf } from "./ref_table.ts";
+
+/**
+ * Encodes arguments as they are now.
+ *
+ * @returns Makes a new copy at each call. All copies share the references, proxies and streams.
+ * @throws {PulsingRuntimeError} Kind `"not-encodable"`: an argument cannot be sent.
+ */
+export function keepArguments(
+  args: readonly unknown[],
+  { limits, zeroCopy }: Pick<LocalNode, "limits" | "zeroCopy">,
+): () => readonly unknown[] {
+  const shared: object[] = [];
+  const share = (value: object) => shared.push(value) - 1;
+  const hooks: CodecHooks = {
+    // Only arguments on their way to a worker can still have a `[zerocopy]` method.
+    zeroCopy: { mode: zeroCopy, context: { distance: "worker" } },
+    hasValueForms: true,
+    sendsStacks: true,
+    detach(value) {
+      const isShared = refRecordOf(value) !== undefined || isStream(value);
+      return isShared ? { kind: "stream", id: share(value) } : undefined;
+    },
+    keepStreamMessage: share,
+    attachRef: () => undefined, // never called: references are shared as streams are
+    attachStream: (id) => shared[id],
+  };
+  const writer = new ByteWriter();
+  const large = new Encoder(limits, hooks).encode(args, writer, "outOfBand", "arguments");
+  return copierOf(new Decoder(limits, hooks), writer.take(), copies(large));
+}
+
+function copierOf(
+  decoder: Decoder,
+  body: Uint8Array,
+  buffers: readonly Uint8Array[],
+): () => readonly unknown[] {
+  return () => decoder.decode(body, 0, body.length, copies(buffers)) as unknown[]; // as encoded
+}
+
+function copies(buffers: readonly Uint8Array[]): Uint8Array[] {
+  return buffers.map((buffer) => new Uint8Array(buffer));
+}
