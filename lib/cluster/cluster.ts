@@ -31,6 +31,7 @@ import {
   type NodeRecord,
   type NodeRecordChanges,
   nodeRecordIn,
+  type NodeTraits,
 } from "../link/handshake/node_record.ts";
 import type { Links } from "../link/links.ts";
 import type { NodeStanding } from "../link/remote_watches.ts";
@@ -64,6 +65,8 @@ export interface ClusterOptions {
   readonly settings: ClusterSettings;
   /** The role of the node in a cluster with a head; absent if the node gossips. */
   readonly role?: NodeRole;
+  readonly traits: NodeTraits;
+  readonly isVisitor: boolean;
   /** Creates a view of another kind than the role says, for the workers of a node. */
   readonly view?: () => ClusterView;
   /** The number of actors on this node. */
@@ -79,12 +82,15 @@ export interface ClusterOptions {
 export class Cluster {
   /** The role of this node in a cluster with a head. */
   readonly role: NodeRole | undefined;
+  /** Whether this node uses the cluster without being a member. It is then not in `members()`. */
+  readonly isVisitor: boolean;
   /** The named actors of all nodes. */
   readonly names: NameLookup;
   readonly #node: NodeBasics;
   readonly #links: Links;
   readonly #settings: ClusterSettings;
   readonly #random: Random;
+  readonly #traits: NodeTraits;
   readonly #createView: (() => ClusterView) | undefined;
   readonly #changes: ChangeNotifier;
   readonly #initialSync: InitialSync;
@@ -96,10 +102,11 @@ export class Cluster {
   readonly #reach: ReachWarnings;
   #localChanges = 0;
 
-  constructor(
-    { node, links, random, settings, role, view, actors, inMemory, deaths, onGone }: ClusterOptions,
-  ) {
+  constructor(options: ClusterOptions) {
+    const { node, links, random, settings, role, view, actors, inMemory, deaths, onGone } = options;
     this.role = role;
+    this.isVisitor = options.isVisitor;
+    this.#traits = options.traits;
     this.#createView = view;
     this.#node = node;
     this.#links = links;
@@ -396,7 +403,7 @@ export class Cluster {
   #newView(): ClusterView {
     if (this.#createView !== undefined) return this.#createView();
     const { nodeId, limits, clock, address } = this.#node;
-    const self = memberOf(firstRecord(nodeId, address), "alive");
+    const self = memberOf(firstRecord(nodeId, address, this.#traits), "alive");
     const settings = this.#settings;
     const random = this.#random;
     const now = clock.now();

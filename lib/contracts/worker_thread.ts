@@ -31,6 +31,8 @@ export interface WorkerSettings {
   readonly nodeId: NodeId;
   /** `host:port` of the node; `undefined` when it does not listen. */
   readonly address: string | undefined;
+  /** Whether the node uses its cluster without being a member. */
+  readonly isVisitor: boolean;
   readonly limits: Limits;
   readonly isolate: "reference" | "clone";
   readonly zeroCopy: "auto" | "off" | "force";
@@ -71,8 +73,6 @@ export interface ThreadEnd {
 
 /** Starts threads, which do not keep the process alive. */
 export interface WorkerLauncher {
-  /** How many cores the machine has. */
-  readonly cores: number;
   /**
    * Whether {@link WorkerThread.terminate} ends a busy thread. On Deno the thread keeps running.
    */

@@ -37,7 +37,11 @@ export interface Visitor extends AsyncDisposable {
  */
 export async function visit(given: InitOptions, signal: AbortSignal): Promise<Visitor> {
   // The options of a member are checked in the same way, but a member needs an address.
-  const options = { ...resolveOptions({ ...given, addr: "127.0.0.1:0" }), addr: undefined };
+  const options = {
+    ...resolveOptions({ ...given, addr: "127.0.0.1:0" }),
+    addr: undefined,
+    isVisitor: true,
+  };
   const { transport: named = "tcp", passphrase } = options;
   const transport = typeof named === "string" ? namedTransport(named) : named;
   const authentication = passphrase === undefined

@@ -15,6 +15,7 @@ import type { RegistryEntry } from "../cluster/gossip/owned_names.ts";
  */
 export class MirroredView implements ClusterView {
   readonly #nodeId: NodeId;
+  readonly #isVisitor: boolean;
   readonly #members = new Map<NodeId, MemberRecord>();
   readonly #byPath = new Map<ActorPath, Map<NodeId, RegistryEntry>>();
   readonly #byId = new Map<ActorId, RegistryEntry>();
@@ -22,7 +23,8 @@ export class MirroredView implements ClusterView {
   #list: readonly MemberRecord[] | undefined = undefined;
   #revision = 0;
 
-  constructor(self: MemberRecord) {
+  constructor(self: MemberRecord, { isVisitor = false }: { readonly isVisitor?: boolean } = {}) {
+    this.#isVisitor = isVisitor;
     this.#nodeId = self.nodeId;
     this.#members.set(self.nodeId, self);
   }
@@ -32,7 +34,9 @@ export class MirroredView implements ClusterView {
   }
 
   get members(): readonly MemberRecord[] {
-    this.#list ??= [...this.#members.values()];
+    this.#list ??= [...this.#members.values()].filter((one) =>
+      !this.#isVisitor || one !== this.self
+    );
     return this.#list;
   }
 

@@ -38,8 +38,8 @@ export interface WorkerPoolHost {
   readonly logger: Logger;
   /** What the ids of all workers of the node begin with. */
   readonly nodePrefix: string;
-  /** The most workers; `undefined`: one less than the machine has cores. */
-  readonly max: number | undefined;
+  /** The most workers. */
+  readonly max: number;
   /** Loads the code that starts threads. */
   launcher(): Promise<WorkerLauncher>;
   /** The settings of a new worker. */
@@ -117,7 +117,7 @@ export class WorkerPool {
   async assign(actorId: ActorId, actor: RelayedActor, signal: AbortSignal): Promise<PoolWorker> {
     this.#launcher ??= this.#host.launcher();
     const launcher = await this.#launcher;
-    const { max = Math.max(1, launcher.cores - 1) } = this.#host;
+    const { max } = this.#host;
     for (;;) {
       signal.throwIfAborted();
       if (this.#isShuttingDown) throw shutDown();

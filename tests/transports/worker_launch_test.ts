@@ -18,6 +18,7 @@ test("a channel to a thread that has just ended closes its port", async () => {
       limits: DEFAULT_LIMITS,
       isolate: "reference",
       zeroCopy: "auto",
+      isVisitor: false,
       callTimeoutMs: undefined,
       storage: undefined,
     }, () => ends++);

@@ -32,7 +32,6 @@ export interface WorkerStart {
 /** The launcher for the current runtime. */
 export function workerLauncher(): WorkerLauncher {
   return {
-    cores: navigator.hardwareConcurrency,
     // On Deno 2.9, terminate() returns, but a busy thread keeps running and takes a core.
     endsBusyThreads: !("Deno" in globalThis),
     launch: (settings, onEnd) => new Thread(settings, onEnd),

@@ -34,6 +34,8 @@ export interface Member {
   readonly status: MemberStatus;
   /** Rises when the member refutes a suspicion, or changes what it tells about itself. */
   readonly incarnation: number;
+  /** The option `labels` of the node; absent if it has none. */
+  readonly labels?: Readonly<Record<string, string>>;
 }
 
 /** Everything that a node knows about a member; users see the part in {@link Member}. */

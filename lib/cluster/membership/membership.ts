@@ -111,7 +111,7 @@ export class Membership {
     const known = this.#members.get(update.nodeId);
     if (known === undefined) return this.#add(update, now);
     if (!supersedes(update, known)) {
-      this.#complete(known, update);
+      this.complete(update);
       return this.#confirmSuspicion(known, update);
     }
     const addr = updatedAddress(known.addr, update.addr);
@@ -129,6 +129,16 @@ export class Membership {
   mergeCompared(update: MemberUpdate, by: NodeId, now: number): MemberUpdate | undefined {
     const isDoubtful = update.status === "dead" && isReachable(this.#members.get(update.nodeId));
     return this.merge(isDoubtful ? { ...update, status: "suspect", by } : update, now);
+  }
+
+  /** Restores the fields of a known member that an older node dropped when it passed them on. */
+  complete(record: MemberRecord): void {
+    const known = this.#members.get(record.nodeId);
+    if (known === undefined || known === this.#self) return;
+    const complete = completeRecord(known, record);
+    if (complete === known) return;
+    this.#members.set(known.nodeId, complete);
+    this.#touch();
   }
 
   /** Suspects a member that neither this node nor its helpers could reach. */
@@ -211,7 +221,9 @@ export class Membership {
     told.delete(this.#self.nodeId);
     for (const member of told.values()) {
       const known = this.#members.get(member.nodeId);
-      if (!known || supersedes(member, known) || supersedes(known, member)) this.#set(member, now);
+      if (known === undefined) this.#set(member, now);
+      else if (!supersedes(member, known) && !supersedes(known, member)) this.complete(member);
+      else this.#set(completeRecord(member, known), now);
     }
     for (const member of before.filter(({ nodeId }) => !told.has(nodeId))) {
       this.#setStatus(member, "dead", now);
@@ -266,14 +278,6 @@ export class Membership {
     if (!isWrong || update.incarnation < this.#self.incarnation) return undefined;
     if (update.status === "dead") this.#revivals++;
     return this.#setSelf({ ...this.#self, incarnation: update.incarnation + 1 });
-  }
-
-  /** Restores fields that an older node dropped when it passed the record on. */
-  #complete(known: MemberRecord, update: MemberUpdate): void {
-    const complete = completeRecord(known, update);
-    if (complete === known) return;
-    this.#members.set(known.nodeId, complete);
-    this.#touch();
   }
 
   /**

@@ -14,7 +14,7 @@
  * 2. Add its check to {@link OPTIONAL_FIELDS}; without a check this file does not compile. The
  *    check must also limit the size of the value: the record is sent with every update about
  *    the node.
- * 3. A value that is known from the start is set in {@link firstRecord}. A value that changes later
+ * 3. A value that never changes belongs to {@link NodeTraits}. A value that changes later
  *    is set with `Cluster.updateRecord({ field: value })`, which tells all members.
  *
  * Other nodes then find the field in `link.peer` and in the members of their `ClusterView`. Nodes
@@ -26,9 +26,18 @@
 import { isIdText, type NodeId } from "../../address.ts";
 import { fromWireAddress } from "../../wire/node_url.ts";
 import { isCount } from "../../options.ts";
+import { isLabels, type Labels } from "./labels.ts";
+
+/** The part of a node's record that is known from its start, and never changes. */
+export interface NodeTraits {
+  /** Absent if the node has none. */
+  readonly labels?: Labels;
+  /** How many worker threads the node may have. Absent on nodes of 0.4.0 and before. */
+  readonly cores?: number;
+}
 
 /** What a node tells the others about itself. */
-export interface NodeRecord {
+export interface NodeRecord extends NodeTraits {
   /** Identity of the node. */
   readonly nodeId: NodeId;
   /** `host:port` or URL to dial it; empty when it does not listen. */
@@ -42,7 +51,9 @@ export interface NodeRecord {
 }
 
 /** The fields that a node can change while it runs; the incarnation rises by itself. */
-export type NodeRecordChanges = Partial<Omit<NodeRecord, "nodeId" | "incarnation">>;
+export type NodeRecordChanges = Partial<
+  Omit<NodeRecord, "nodeId" | "incarnation" | keyof NodeTraits>
+>;
 
 type OptionalField = Exclude<keyof NodeRecord, "nodeId" | "addr" | "incarnation">;
 type OptionalFields = Partial<Pick<NodeRecord, OptionalField>>;
@@ -57,13 +68,22 @@ export const OPTIONAL_FIELDS: {
   readonly [Name in OptionalField]-?: (value: unknown) => value is NonNullable<NodeRecord[Name]>;
 } = {
   isDraining: (value) => value === true,
+  labels: isLabels,
+  cores: (value): value is number => isCount(value) && value >= 1 && value <= MAX_CORES,
 };
+
+/** The most threads that a node announces. */
+export const MAX_CORES = 4_096;
 
 const MAX_ADDRESS = 256;
 
 /** The record of a node that has just started. */
-export function firstRecord(nodeId: NodeId, address: string | undefined): NodeRecord {
-  return { nodeId, addr: address ?? "", incarnation: 0 };
+export function firstRecord(
+  nodeId: NodeId,
+  address: string | undefined,
+  traits: NodeTraits = {},
+): NodeRecord {
+  return { nodeId, addr: address ?? "", incarnation: 0, ...traits };
 }
 
 /** Reads the record among the fields of a message; `undefined` when it is malformed. */
@@ -85,15 +105,17 @@ export function nodeRecordIn(carrier: NodeRecord): NodeRecord {
  * Adds the optional fields that only another copy of the same record has.
  *
  * A node of an older version drops fields that it does not know when it passes a record on.
+ * Of a record with another incarnation, only the {@link NodeTraits} are taken.
  *
- * @returns The record itself when nothing is missing, or when the other one has another
- * incarnation.
+ * @returns The record itself when nothing is missing.
  */
 export function completeRecord<Carrier extends NodeRecord>(
   record: Carrier,
   other: NodeRecord,
 ): Carrier {
-  const known = record.incarnation === other.incarnation ? optionalFieldsIn(other) : undefined;
+  const { labels, cores } = other;
+  const isSame = record.incarnation === other.incarnation;
+  const known = optionalFieldsIn(isSame ? other : { labels, cores });
   const isComplete = Object.keys(known ?? {}).every((name) => name in record);
   return isComplete ? record : { ...known, ...record };
 }

@@ -59,6 +59,8 @@ export class ClusterNetwork implements Network {
       links: this.links,
       random: options.random,
       settings: options.gossip,
+      traits: options.traits,
+      isVisitor: options.isVisitor,
       actors: () => node.size,
       inMemory: () => addInMemory([...node.inMemory].map((count) => count())),
       deaths: parts.log,

@@ -8,7 +8,7 @@ import type { RegistryEntry } from "../../cluster/gossip/owned_names.ts";
 import { memberOf, type MemberRecord } from "../../cluster/membership/member.ts";
 import { type NamedCell, NameLookup } from "../../cluster/name_lookup.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
-import { firstRecord, type NodeRecord } from "../../link/handshake/node_record.ts";
+import { firstRecord, type NodeRecord, type NodeTraits } from "../../link/handshake/node_record.ts";
 import type { Link } from "../../link/link.ts";
 import type { NodeStanding } from "../../link/remote_watches.ts";
 import type { NodeCluster } from "../network.ts";
@@ -16,6 +16,7 @@ import type { NodeCluster } from "../network.ts";
 /** A cluster of one node. The methods have the same meaning as those of `Cluster`. */
 export class LoneCluster implements NodeCluster {
   readonly role: undefined = undefined;
+  readonly isVisitor = false;
   readonly names: NameLookup;
   readonly ownRecord: NodeRecord;
   readonly linkDown: (link: Link) => void;
@@ -26,8 +27,8 @@ export class LoneCluster implements NodeCluster {
   #revision = 0;
 
   /** @param linkDown Called when a link that the node has dialled has ended. */
-  constructor({ nodeId, clock }: CellNode, linkDown: (link: Link) => void) {
-    this.ownRecord = firstRecord(nodeId, undefined);
+  constructor({ nodeId, clock }: CellNode, traits: NodeTraits, linkDown: (link: Link) => void) {
+    this.ownRecord = firstRecord(nodeId, undefined, traits);
     this.linkDown = linkDown;
     this.#members = [memberOf(this.ownRecord, "alive")];
     const changes = new ChangeNotifier(clock);

@@ -27,7 +27,11 @@ export class LoneNetwork implements Network {
     access: NetworkAccess,
     code: LateModule<typeof import("./cluster_network.ts")>,
   ) {
-    this.cluster = new LoneCluster(parts.node, (link) => this.links.down(link));
+    this.cluster = new LoneCluster(
+      parts.node,
+      parts.options.traits,
+      (link) => this.links.down(link),
+    );
     this.links = new LateLinks(
       parts,
       async () => (await code.load()).linksOf(parts, access, this.cluster),

@@ -1,6 +1,7 @@
 /** Options of the global system that environment variables can set. */
 
 import { hostPortOf, withListenHost } from "../../address.ts";
+import { labelsIn } from "../../link/handshake/labels.ts";
 import { faultOfNodeUrl, looksLikeUrl } from "../../wire/node_url.ts";
 import { type Environment, settingOf, systemEnvironment } from "../../world/environment.ts";
 import { isPostgresUrl } from "./discovery_options.ts";
@@ -9,7 +10,14 @@ import type { InitOptions } from "./init_options.ts";
 /** The options that variables can set. */
 export type VariableOptions = Pick<
   InitOptions,
-  "addr" | "advertise" | "seeds" | "discovery" | "passphrase" | "joinTimeoutMs" | "shutdownOnSignal"
+  | "addr"
+  | "advertise"
+  | "seeds"
+  | "discovery"
+  | "labels"
+  | "passphrase"
+  | "joinTimeoutMs"
+  | "shutdownOnSignal"
 >;
 
 /**
@@ -28,6 +36,7 @@ export function variableOptions(environment: Environment): VariableOptions {
   const seeds = seedsIn(text("PULSING_SEEDS"));
   const passphrase = environment.get("PULSING_PASSPHRASE") ?? "";
   const discovery = text("PULSING_DISCOVERY");
+  const labels = text("PULSING_LABELS");
   const joinTimeout = text("PULSING_JOIN_TIMEOUT_MS");
   const onSignal = text("PULSING_SHUTDOWN_ON_SIGNAL");
   if (discovery !== "" && !isPostgresUrl(discovery)) {
@@ -43,6 +52,7 @@ export function variableOptions(environment: Environment): VariableOptions {
     ...(advertise !== "" && { advertise }),
     ...(seeds.length > 0 && { seeds }),
     ...(discovery !== "" && { discovery }),
+    ...(labels !== "" && { labels: labelsIn(labels, "PULSING_LABELS") }),
     ...(passphrase !== "" && { passphrase }),
     ...(joinTimeout !== "" && { joinTimeoutMs: Number(joinTimeout) }),
     ...(onSignal !== "" && { shutdownOnSignal: /true|1/i.test(onSignal) }),

@@ -2,7 +2,7 @@
 
 import { withListenHost } from "../../address.ts";
 import { propertiesOf } from "../../properties.ts";
-import { systemClock } from "../../world/clock.ts";
+import { type Clock, machineOf, systemClock } from "../../world/clock.ts";
 import { resolveClusterSettings } from "../../cluster/settings.ts";
 import { systemEnvironment } from "../../world/environment.ts";
 import { type Limits, resolveLimits } from "../../limits.ts";
@@ -28,6 +28,8 @@ import {
 import { systemRandom } from "../../world/random.ts";
 import { checkRuntime } from "../../world/runtime.ts";
 import type { NodeRole } from "../../link/handshake/handshake_messages.ts";
+import { LABELS, type Labels } from "../../link/handshake/labels.ts";
+import { MAX_CORES, type NodeTraits } from "../../link/handshake/node_record.ts";
 import { checkAddresses, checkDiscovery, checkHead, checkMeetingPoint } from "./address_checks.ts";
 import { DISCOVERY } from "./discovery_options.ts";
 import { isTransportName } from "./named_transports.ts";
@@ -38,6 +40,9 @@ import { variableLogger } from "../node_log.ts";
 
 /** The maximum length of a cluster name, which is sent in every handshake. */
 const LONGEST_CLUSTER_NAME = 256;
+
+/** The default of `workers` in a simulation, whose runs must not depend on the machine. */
+const SIMULATED_WORKERS = 2;
 
 const INIT_OPTIONS = {
   addr: anything,
@@ -50,6 +55,7 @@ const INIT_OPTIONS = {
   isHeadNode: boolean,
   headAddr: anything,
   advertise: anything,
+  labels: LABELS,
   cluster: withDefault(
     check(
       `a text of 1 to ${LONGEST_CLUSTER_NAME} characters`,
@@ -91,7 +97,7 @@ const INIT_OPTIONS = {
  */
 export function resolveOptions(options: InitOptions): SystemOptions {
   checkRuntime();
-  const { isHeadNode: _, storage: _storage, mailboxCapacity, ...read } = readOptions(
+  const { isHeadNode: _, storage: _storage, mailboxCapacity, labels, ...read } = readOptions(
     "",
     options,
     INIT_OPTIONS,
@@ -114,11 +120,15 @@ export function resolveOptions(options: InitOptions): SystemOptions {
   const logger = completeLogger(read.logger ?? variableLogger(environment));
   const hasDenoTelemetry = /^(true|1)$/i.test(environment.get("OTEL_DENO") ?? "");
   const variables = zeroCopyVariables(environment, logger);
+  const workers = read.workers ?? defaultWorkers(read.clock);
   return {
     ...read,
     addr: addr && withListenHost(addr),
     seeds: read.seeds ?? [],
     role,
+    isVisitor: false,
+    traits: traitsOf(labels, workers),
+    workers,
     passphrase: passphrase || undefined,
     acceptedPassphrase: acceptedPassphrase || undefined,
     callTimeoutMs: callTimeoutMs === Infinity ? undefined : callTimeoutMs,
@@ -154,6 +164,17 @@ function isSameValue(one: unknown, other: unknown, depth = 3): boolean {
 function isPlain(value: unknown): value is Record<string, unknown> {
   if (typeof value !== "object" || value === null) return false;
   return Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype;
+}
+
+function defaultWorkers(clock: Clock): number {
+  if (machineOf(clock) !== undefined) return SIMULATED_WORKERS;
+  return Math.max(1, navigator.hardwareConcurrency - 1);
+}
+
+function traitsOf(labels: Labels | undefined, workers: number): NodeTraits {
+  const cores = Math.min(workers, MAX_CORES);
+  if (labels === undefined || Object.keys(labels).length === 0) return { cores };
+  return { labels: Object.freeze({ ...labels }), cores };
 }
 
 function checkToken(token: unknown): string | undefined {

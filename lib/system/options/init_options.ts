@@ -100,6 +100,16 @@ export interface InitOptions {
    */
   readonly advertise?: string;
   /**
+   * Short texts that describe this node, such as `{ gpu: "a100" }`. A `placement` chooses nodes by
+   * them, and `members()` shows them. They cannot change while the node runs.
+   *
+   * A name has letters, digits and `_ . / -`, and a value is ASCII without commas. Each has at most
+   * 63 characters, and all labels together at most 512.
+   *
+   * @default for `init`, the variable `PULSING_LABELS`, such as `gpu=a100,zone=eu`; else none
+   */
+  readonly labels?: Readonly<Record<string, string>>;
+  /**
    * Name of the cluster, 1 to 256 characters. Nodes with different names refuse each other.
    *
    * @default "pulsing"

@@ -6,6 +6,7 @@ import type { HttpConnection } from "../../contracts/http_handler.ts";
 import type { Transport } from "../../contracts/transport.ts";
 import type { Limits } from "../../limits.ts";
 import type { NodeRole } from "../../link/handshake/handshake_messages.ts";
+import type { NodeTraits } from "../../link/handshake/node_record.ts";
 import type { ZeroCopyMode } from "../../wire/zero_copy.ts";
 import type { Clock } from "../../world/clock.ts";
 import type { Environment } from "../../world/environment.ts";
@@ -23,6 +24,9 @@ export interface SystemOptions {
   readonly meetingPoint?: MeetingPoint | undefined;
   /** Whether it is the head or a follower; `undefined` in a cluster without a head. */
   readonly role: NodeRole | undefined;
+  /** Whether it uses a cluster without being a member. */
+  readonly isVisitor: boolean;
+  readonly traits: NodeTraits;
   readonly headAddr?: string | undefined;
   readonly advertise?: string | undefined;
   readonly cluster: string;
@@ -32,7 +36,7 @@ export interface SystemOptions {
   readonly callTimeoutMs: number | undefined;
   readonly shutdownOnSignal: boolean;
   readonly transport?: Transport | TransportName | undefined;
-  readonly workers?: number | undefined;
+  readonly workers: number;
   readonly storage?: StorageOptions | undefined;
   readonly isolate: "reference" | "clone";
   readonly logger: Logger;

@@ -43,9 +43,9 @@ export class NodePool {
       max: options.workers,
       launcher: workerLauncher,
       settings: (workerId, currentActor) => {
-        const { isolate, zeroCopy, callTimeoutMs } = options;
+        const { isolate, zeroCopy, callTimeoutMs, isVisitor } = options;
         const { address } = node;
-        const ofNode = { nodeId, address, limits, isolate, zeroCopy, callTimeoutMs };
+        const ofNode = { nodeId, address, isVisitor, limits, isolate, zeroCopy, callTimeoutMs };
         const storage = options.storage && withPlainOptions(options.storage);
         return { workerId, currentActor, storage, ...ofNode };
       },

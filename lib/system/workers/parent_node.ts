@@ -114,8 +114,8 @@ export class ParentNode implements OtherThreads {
   onReleased(): void {}
 
   readonly view = (): ClusterView => {
-    const { nodeId, address } = this.#settings;
-    return new MirroredView(memberOf(firstRecord(nodeId, address), "alive"));
+    const { nodeId, address, isVisitor } = this.#settings;
+    return new MirroredView(memberOf(firstRecord(nodeId, address), "alive"), { isVisitor });
   };
 
   remoteTargetNode(): RemoteTargetNode {

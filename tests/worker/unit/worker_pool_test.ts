@@ -25,8 +25,7 @@ function setUp() {
     logger: silentLogger,
     nodePrefix: host.nodeId.slice(0, 8),
     max: 1,
-    launcher: () =>
-      Promise.resolve({ cores: 2, endsBusyThreads: true, launch: () => thread, join() {} }),
+    launcher: () => Promise.resolve({ endsBusyThreads: true, launch: () => thread, join() {} }),
     settings: () => ({}) as WorkerSettings,
     linkHost: () => host,
     labelOf: String,

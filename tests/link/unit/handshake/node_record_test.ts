@@ -31,6 +31,23 @@ test("an optional field is read where it is valid, and skipped where it is not",
   assert.deepEqual(nodeRecordIn(carrier), { ...RECORD, zone: "a" });
 });
 
+test("completeRecord keeps labels and cores through every incarnation", () => {
+  const traits = { labels: { gpu: "a100" }, cores: 8 };
+  const later = { ...RECORD, incarnation: 4 };
+  const known: NodeRecord = { ...RECORD, ...traits, isDraining: true };
+  assert.deepEqual(completeRecord(later, known), { ...later, ...traits });
+});
+
+test("labels and cores beyond their bounds are skipped", () => {
+  const many = Object.fromEntries(Array.from({ length: 200 }, (_, n) => [`n${n}`, ""]));
+  for (const labels of [many, { gpu: 1 }, { gpu: "\x1b[2J" }, ["a"], new Map(), "gpu=a100"]) {
+    assert.deepEqual(readNodeRecord({ ...RECORD, labels }), RECORD);
+  }
+  for (const cores of [0, 1.5, "8", 1e9]) {
+    assert.deepEqual(readNodeRecord({ ...RECORD, cores }), RECORD);
+  }
+});
+
 test("completeRecord adds what an older node has dropped, of the same incarnation only", () => {
   using _zone = withZone();
   const [zoned, later] = [{ ...RECORD, zone: "a" }, { ...RECORD, incarnation: 4 }];
