@@ -76,12 +76,18 @@ export function failureOf({ error, failedStep }: FailureCause, answer: UIMessage
   const failure = failureText(error);
   const isRefused = isPulsingError(error, "business");
   if (isRefused && answer.parts.length === 0) return { failure, withheld: "question" };
-  // A file that cannot be read would fail each later answer too. Outages happen within steps.
+  // A file that cannot be read would fail each later answer too.
   const causes = causeChain(error);
   const isLasting = failedStep === undefined
-    ? !causes.map(propertiesOf).some((one) => one["retryable"] || one["isRetryable"])
+    ? !causes.some(isOutage)
     : isRefused || (causes.some(isFinal) && !causes.some(isAboutAccount));
   return { failure, withheld: isLasting ? "files" : "nothing" };
+}
+
+/** Whether an error from outside of any step may pass. The SDK's timeouts are thrown there. */
+function isOutage(error: unknown): boolean {
+  const { name, retryable, isRetryable } = propertiesOf(error);
+  return Boolean(retryable || isRetryable) || name === "TimeoutError" || name === "AbortError";
 }
 
 /** Whether a provider has refused the app's key or credit, which is no fault of a file. */

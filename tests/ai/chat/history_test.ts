@@ -1,12 +1,12 @@
 /** What an answer gets of its chat. */
 
 import assert from "node:assert/strict";
-import type * as ai from "ai";
+import * as ai from "ai";
 import * as pul from "../../../mod.ts";
 import { historyOf } from "../../../lib/ai/history/history.ts";
 import { sizeOf } from "../../../lib/ai/history/json.ts";
 import type { Turn } from "../../../lib/ai/history/turn.ts";
-import type { ChatAnswer } from "../../../lib/ai/mod.ts";
+import { type ChatAnswer, durable } from "../../../lib/ai/mod.ts";
 import { test } from "../../harness.ts";
 import { never } from "../../workflow/rig.ts";
 import { agent, failing, photo, promptOf, question, reply, Site } from "./site.ts";
@@ -188,4 +188,17 @@ test("a wrong API key costs no file", async () => {
   await assert.rejects(site.handle.send("a", { files: [photo()] }));
   await site.handle.send("b");
   assert.deepEqual(promptOf(answer.requests[1]!), ["file", "a", "b"]);
+});
+
+test("a timeout of the SDK costs no file", async () => {
+  for (const loop of ["streamText", "generateText"]) {
+    const { model, requests } = agent({ a: [never] });
+    await using site = await Site.start(async (run, { messages }) => {
+      const call = { ...durable(run, { model }), messages, timeout: 1_000 };
+      return loop === "streamText" ? ai.streamText(call) : (await ai.generateText(call)).text;
+    });
+    await assert.rejects(site.handle.send("a", { files: [photo()] }), /timed out/);
+    await site.handle.send("b");
+    assert.deepEqual(promptOf(requests[1]!), ["file", "a", "b"]);
+  }
 });
