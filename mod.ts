@@ -230,9 +230,12 @@ export type {
   AnyProxy,
   Arrived,
   MethodName,
+  ProxyEnding,
   ProxyMethod,
   ProxyOperations,
+  SpawnedProxy,
 } from "./lib/actor/classes/proxy.ts";
+export type { EndMode, StopOptions } from "./lib/actor/stop_options.ts";
 export type { CallOptions } from "./lib/actor/calls/call_options.ts";
 export { ReplyStream, type StreamSource } from "./lib/actor/reply_stream.ts";
 export { type AnyCall, StreamCall } from "./lib/actor/classes/stream_call.ts";

@@ -4,6 +4,7 @@ import type { ActorId, ActorPath, NodeId } from "../address.ts";
 import { compareBy, refuseClones, showAs } from "./inspect_hooks.ts";
 import type { CallOptions } from "./calls/call_options.ts";
 import type { Watcher } from "./termination_notice.ts";
+import type { EndMode } from "./stop_options.ts";
 import type { OnRefused } from "./calls/refusal.ts";
 import {
   type ActorClass,
@@ -77,6 +78,12 @@ export interface ActorTarget extends ActorOperations {
   readonly identity?: string;
   /** The key as JSON; set on targets that follow the key of an entity. */
   readonly entityKey?: string;
+  /**
+   * Ends the actor; resolves when it has ended. Absent on targets that follow a name or a key.
+   *
+   * @param options They limit the wait.
+   */
+  terminate?(mode: EndMode, options?: CallOptions): Promise<void>;
 }
 
 const UNCLONEABLE = Symbol("a reference to an actor, which only messages to actors can carry");

@@ -2,17 +2,15 @@
 
 import { observeWait } from "../actor/calls/await_detection.ts";
 import type { CellContext } from "../actor/context.ts";
-import { currentEnvelope } from "../actor/current_call.ts";
 import type { Receiver } from "../actor/actor_interfaces.ts";
-import type { ActorCell } from "../actor/cell/actor_cell.ts";
 import type { ActorRef } from "../actor/actor_ref.ts";
 import type { DeadLetters } from "../actor/dead_letters.ts";
 import type { Interceptor } from "../actor/calls/interceptors.ts";
-import { type ActorClass, type ActorProxy, typedProxy } from "../actor/classes/proxy.ts";
+import { type ActorClass, owning, type SpawnedProxy, typedProxy } from "../actor/classes/proxy.ts";
 import { definitionOf } from "../actor/classes/remote_class.ts";
 import type { ClassSpawnOptions, SpawnArguments, SpawnOptions } from "../actor/spawn_options.ts";
-import { type ActorId, isId, lookupPath, type NodeId, pathOfName } from "../address.ts";
-import { microtasksDone } from "../world/microtask.ts";
+import { endModeOf, type StopOptions } from "../actor/stop_options.ts";
+import { type ActorId, isId, lookupPath, type NodeId } from "../address.ts";
 import type { Member } from "../cluster/membership/member.ts";
 import { PulsingRuntimeError } from "../errors.ts";
 import type { Queues } from "../contracts/queues.ts";
@@ -128,7 +126,8 @@ export class ActorSystem implements AsyncDisposable {
     this.#lifecycle = new NodeLifecycle(parts, options, threads);
     this.#resolver = parts.resolver;
     this.#placement = new Placement(node, this.#resolver, cluster, threads);
-    this.#mounted = new MountedActors(parts.spawning, options.logger, (name) => this.#cellOf(name));
+    const cellOf = (name: string) => parts.ending.cellOf(name);
+    this.#mounted = new MountedActors(parts.spawning, options.logger, cellOf);
   }
 
   /** Returns a builder that takes the options of a new system as chained methods. */
@@ -294,7 +293,7 @@ export class ActorSystem implements AsyncDisposable {
    * @param cls The class. It must be declared with `remote` to run in workers and on other nodes.
    * @param options Constructor arguments, name, mailbox, restart policy and placement.
    * @returns Resolves to a typed proxy once `onStart` has run. With a restart policy it also
-   * resolves when the first start fails.
+   * resolves when the first start fails. Disposing the proxy stops the actor.
    * @throws {PulsingRuntimeError} Kind `"actor-exists"`: this node has an actor of that name. The
    * constructor did not run.
    * @throws {PulsingActorError} The constructor or `onStart` threw.
@@ -302,26 +301,26 @@ export class ActorSystem implements AsyncDisposable {
   spawnClass<C extends ActorClass>(
     cls: C,
     ...[options = NO_OPTIONS]: SpawnArguments<C, ClassSpawnOptions<ConstructorParameters<C>>>
-  ): Promise<ActorProxy<InstanceType<C>>> {
+  ): Promise<SpawnedProxy<InstanceType<C>>> {
     return observeWait(() => this.#spawnClass(cls, options));
   }
 
   async #spawnClass<C extends ActorClass>(
     cls: C,
     options: ClassSpawnOptions<ConstructorParameters<C>>,
-  ): Promise<ActorProxy<InstanceType<C>>> {
+  ): Promise<SpawnedProxy<InstanceType<C>>> {
     if (typeof cls !== "function") {
       throw new TypeError(`Cannot spawn actor of "${String(cls)}": expected a class`);
     }
     const { placement } = options;
     if (placement !== undefined && placement !== "local") {
       const ref = await this.#placement.spawn(cls, options);
-      if (ref !== undefined) return ref.asType(cls);
+      if (ref !== undefined) return owning(ref.asType(cls));
     }
     const definition = definitionOf(cls);
     const started = this.#parts.spawning.ofClass(definition, options);
     const cell = started instanceof Promise ? await started : started;
-    return typedProxy(cell.ref, cls, definition.methods);
+    return owning(typedProxy(cell.ref, cls, definition.methods));
   }
 
   /**
@@ -391,54 +390,39 @@ export class ActorSystem implements AsyncDisposable {
   }
 
   /**
-   * Stops an actor of this node.
+   * Stops an actor: that of this node with a name, or any actor whose id `refer` finds.
    *
    * Running calls may finish, queued ones fail, then `onStop` runs and the name becomes free. Does
-   * nothing if this node has no such actor.
+   * nothing if there is no such actor, but logs a warning if only other nodes have the name.
    *
    * When the promise resolves, all queued messages have been refused, in their order. A stop does
    * not wait for the backoff of a restart.
    *
-   * @param name A name, a path, or the id of an anonymous actor.
+   * @param name A name, a path, or an id.
+   * @param options Whether the queued messages are handled first.
    * @returns Resolves when the actor has ended.
-   * @throws {PulsingRuntimeError} Kind `"call-cycle"`: the actor cannot end before the caller's own
-   * method has returned. It ends after that.
+   * @throws {PulsingRuntimeError} The same errors as {@link ProxyEnding.$stop}.
    */
-  stop(name: string): Promise<void> {
-    return observeWait(() => this.#stop(name));
-  }
-
-  /**
-   * Stops an actor. It is not async, since the frame would take a third of the memory of a waiting
-   * stop.
-   */
-  #stop(name: string): Promise<void> {
+  stop(name: string, options?: StopOptions): Promise<void> {
     try {
-      const cell = this.#cellOf(name);
-      if (cell === undefined) return Promise.resolve(this.#threads.stop(name));
-      // The senders of waiting messages get their errors before this resolves.
-      const refuses = cell.mailboxLength > 0;
-      const stopped = cell.stop("stopped", currentEnvelope());
-      if (refuses) return stopped.then(microtasksDone).then(() => this.#threads.onStopped(cell));
-      if (cell.state !== "stopped") return stopped.then(() => this.#threads.onStopped(cell));
-      return Promise.resolve(this.#threads.onStopped(cell)); // an idle actor stops synchronously
+      return observeWait(() => this.#parts.ending.endNamed(name, endModeOf(options)));
     } catch (error) {
       return Promise.reject(error);
     }
   }
 
   /**
-   * Ends an actor of this node at once: its running calls fail, and no hook runs.
+   * Ends an actor at once: its running calls fail, and no hook runs.
    *
-   * Meant for actors that hang, for which `stop` would wait. Does nothing if this node has no such
-   * actor.
+   * Meant for actors that hang, for which `stop` would wait. It finds the same actors as `stop`. If
+   * another node cannot be told, that is only logged; {@link ProxyEnding.$kill} rejects instead.
    *
-   * @param name A name, a path, or the id of an anonymous actor.
+   * @param name A name, a path, or an id.
    */
   kill(name: string): void {
-    const cell = this.#cellOf(name);
-    if (cell === undefined) this.#threads.kill(name);
-    else cell.kill();
+    this.#parts.ending.endNamed(name, "kill").catch((error) => {
+      this.#node.logger.warn("an actor could not be killed", { actor: name, error });
+    });
   }
 
   /**
@@ -502,18 +486,6 @@ export class ActorSystem implements AsyncDisposable {
   /** Calls {@link ActorSystem.shutdown}. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.shutdown();
-  }
-
-  /** Finds an actor by name or id, but not the system actor, which users must not end. */
-  #cellOf(name: string): ActorCell | undefined {
-    if (typeof name !== "string") {
-      throw new TypeError(
-        `Cannot use "${String(name)}" as "name": expected a text, ` +
-          "pass the actor's name or its id (`ref.actorId`, `proxy.$ref.actorId`)",
-      );
-    }
-    const byId = name === this.nodeId ? undefined : this.#node.cellWithId(name);
-    return byId ?? this.#node.cellAt(pathOfName(name));
   }
 
   #checkRunning(): void {

@@ -10,6 +10,7 @@ import { currentEnvelope } from "../actor/current_call.ts";
 import { SYSTEM_ACTOR_PATH } from "../address.ts";
 import { randomId } from "../world/random.ts";
 import { RemoteWatches } from "../link/remote_watches.ts";
+import { Ending } from "./ending.ts";
 import type { MakeNetwork, Network } from "./network.ts";
 import { LocalNode } from "./node/local_node.ts";
 import type { SystemOptions } from "./options/system_options.ts";
@@ -20,7 +21,7 @@ import { type HostedSystem, ServiceHost } from "./services/service_host.ts";
 import { Resolver } from "./resolving/resolver.ts";
 import { Spawning } from "./spawning.ts";
 import { observe, type ObservedNode, SystemActor } from "./system_actor.ts";
-import type { OtherThreads, ThreadParts } from "./workers/other_threads.ts";
+import type { OtherThreads } from "./workers/other_threads.ts";
 import { LateModule } from "../world/late_module.ts";
 import { inRoom } from "../world/logger.ts";
 import type { NodeLog } from "./node_log.ts";
@@ -41,7 +42,7 @@ export interface NodePlan<N extends Network> {
   readonly threads: OtherThreads;
   readonly log: NodeLog;
   /** The system that actors see in their context. */
-  readonly system: HostedSystem & ThreadParts["system"];
+  readonly system: HostedSystem;
 }
 
 /** Makes the parts of a node. None of them listens or dials yet. */
@@ -54,6 +55,7 @@ export class NodeParts<N extends Network = Network> {
   readonly links: N["links"];
   readonly cluster: N["cluster"];
   readonly resolver: Resolver;
+  readonly ending: Ending;
   readonly services: ServiceHost;
   readonly #observed: ObservedNode;
   readonly #plan: NodePlan<N>;
@@ -68,7 +70,9 @@ export class NodeParts<N extends Network = Network> {
     const spawning = new Spawning(node);
     this.spawning = spawning;
     const members = () => this.cluster.members();
-    this.#observed = observe({ node, spawning, threads, members, monitor }); // the uptime begins here
+    const end: ObservedNode["end"] = (actorId, mode) => this.ending.endOwn(actorId, mode);
+    // The uptime begins here.
+    this.#observed = observe({ node, spawning, threads, members, monitor, end });
     const watches = new RemoteWatches({
       links: () => this.links,
       standing: (nodeId) => this.cluster.standing(nodeId),
@@ -91,7 +95,9 @@ export class NodeParts<N extends Network = Network> {
     const parts = { system, node, refs, cluster, random, logger, storage, nodeOptions, nodeEvents };
     const host = new ServiceHost(parts);
     this.services = host;
-    threads.open({ node, refs, spawning, cluster, options, system, host });
+    const ending = new Ending({ node, refs, cluster, threads });
+    this.ending = ending;
+    threads.open({ node, refs, spawning, cluster, options, ending, host });
     this.resolver = new Resolver(node, refs, cluster, (id) => threads.has(id));
   }
 
@@ -134,6 +140,7 @@ export class NodeParts<N extends Network = Network> {
       onNamed: (cell, metadata) => threads.onNamed(cell, metadata),
       onReleased: (cell) => threads.onReleased(cell),
       onLocalChange: (path) => this.cluster.changedLocally(path),
+      terminate: (target, mode, wait) => this.ending.endTarget(target, mode, wait),
       spawnChild: (parent, actor, options) => this.spawning.child(parent, actor, options),
       ...(threads.nodeId === undefined && { systemActor: () => this.#systemActor() }),
       zeroCopy,

@@ -1,6 +1,6 @@
 /** The types of `python`, which declares a class in a Python file as an actor class. */
 
-import type { ActorProxy } from "../actor/classes/proxy.ts";
+import type { ActorProxy, SpawnedProxy } from "../actor/classes/proxy.ts";
 import type { ClassOptions } from "../actor/classes/remote_class.ts";
 import type { RemoteResolveOptions, RemoteSpawnOptions } from "./remote.ts";
 
@@ -77,7 +77,7 @@ export interface PythonClass<T, A extends readonly unknown[]> {
   spawn(
     ...options: [] extends A ? [options?: PythonSpawnOptions<A>]
       : [options: PythonSpawnOptions<A> & { readonly args: Readonly<A> }]
-  ): Promise<ActorProxy<T>>;
+  ): Promise<SpawnedProxy<T>>;
   /**
    * Finds an actor of the class by name. This node needs neither Python nor the file.
    *

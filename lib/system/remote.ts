@@ -6,6 +6,8 @@ import {
   type ActorClass,
   type ActorProxy,
   DECLARATION,
+  owning,
+  type SpawnedProxy,
   standInProxy,
 } from "../actor/classes/proxy.ts";
 import { CLASS_OPTIONS, type ClassOptions, defineClass } from "../actor/classes/remote_class.ts";
@@ -63,7 +65,7 @@ export interface RemoteStatics<C extends ActorClass> {
    */
   spawn(
     ...options: SpawnArguments<C, RemoteSpawnOptions<ConstructorParameters<C>>>
-  ): Promise<ActorProxy<InstanceType<C>>>;
+  ): Promise<SpawnedProxy<InstanceType<C>>>;
   /**
    * Finds an actor of the class by name; see {@link ActorSystem.resolve}.
    *
@@ -260,7 +262,7 @@ export function python<
       observeWait(async () => {
         const system = spawnOptions.system ?? getSystem();
         const spawnPython = await loadPython();
-        return proxyOf(await spawnPython(system, declaration, spawnOptions));
+        return owning(proxyOf(await spawnPython(system, declaration, spawnOptions)));
       }),
     resolve: async (name, { system, ...wait } = {}) =>
       proxyOf(await (system ?? getSystem()).resolve(name, wait)),

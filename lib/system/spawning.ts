@@ -6,7 +6,7 @@ import { Behavior } from "../actor/behavior.ts";
 import type { ActorCell } from "../actor/cell/actor_cell.ts";
 import type { ActorRef } from "../actor/actor_ref.ts";
 import { discardPromise, type MethodTable } from "../actor/classes/methods.ts";
-import { type ActorClass, type ActorProxy, typedProxy } from "../actor/classes/proxy.ts";
+import { type ActorClass, type ActorProxy, owning, typedProxy } from "../actor/classes/proxy.ts";
 import type { ActorId } from "../address.ts";
 import { definitionOf, type RemoteClassDefinition } from "../actor/classes/remote_class.ts";
 import {
@@ -157,7 +157,7 @@ export class Spawning {
     }
     const definition = definitionOf(actor);
     const { ref } = await this.ofClass(definition, options, parent);
-    return typedProxy(ref, actor, definition.methods);
+    return owning(typedProxy(ref, actor, definition.methods));
   }
 }
 

@@ -10,7 +10,8 @@ import {
   definitionNamed,
   type RemoteClassDefinition,
 } from "../actor/classes/remote_class.ts";
-import { lookupPath, type NodeId } from "../address.ts";
+import { type EndMode, endModeOf, type StopOptions } from "../actor/stop_options.ts";
+import { type ActorId, lookupPath, type NodeId } from "../address.ts";
 import type { Member } from "../cluster/membership/member.ts";
 import { asError, PulsingRuntimeError } from "../errors.ts";
 import type { LocalNode } from "./node/local_node.ts";
@@ -58,6 +59,10 @@ export interface ObservedNode {
   cancel(id: string): Promise<boolean>;
   /** Spawns an actor on the node. */
   spawn(request: SpawnRequest): Promise<ActorRef>;
+  /** Whether an actor of the node may have an id. */
+  has(actorId: ActorId): Promise<boolean>;
+  /** Ends an actor of the node. */
+  end(actorId: ActorId, mode: EndMode): Promise<void>;
 }
 
 /**
@@ -181,6 +186,37 @@ export class SystemActor {
   async spawn(request: SpawnRequest): Promise<ActorRef> {
     return await this.#node.spawn(request);
   }
+
+  /**
+   * Whether an actor of the node may have an id. A running worker is not asked, since it may be
+   * busy: all ids that it can have given out count.
+   *
+   * @param actorId 32 hex digits.
+   */
+  async has(actorId: ActorId): Promise<boolean> {
+    return await this.#node.has(actorId);
+  }
+
+  /**
+   * Stops an actor of the node, as `$stop` does. Does nothing if the node has no such actor.
+   *
+   * @param actorId 32 hex digits.
+   * @param options Whether the waiting messages are handled first.
+   * @throws {PulsingRuntimeError} Kind `"unsupported"`: the actor belongs to the runtime.
+   */
+  async stop(actorId: ActorId, options?: StopOptions): Promise<void> {
+    await this.#node.end(actorId, endModeOf(options));
+  }
+
+  /**
+   * Kills an actor of the node, as `$kill` does. Does nothing if the node has no such actor.
+   *
+   * @param actorId 32 hex digits.
+   * @throws {PulsingRuntimeError} Kind `"unsupported"`: the actor belongs to the runtime.
+   */
+  async kill(actorId: ActorId): Promise<void> {
+    await this.#node.end(actorId, "kill");
+  }
 }
 
 runtimeActor(SystemActor);
@@ -190,13 +226,14 @@ export interface ObservedParts {
   readonly node: LocalNode;
   readonly spawning: Spawning;
   readonly threads: OtherThreads;
+  readonly end: ObservedNode["end"];
   monitor(): Promise<{ report(query: ReportQuery): NodeReport; cancel(id: string): boolean }>;
   members(): readonly Member[];
 }
 
 /** Makes what the system actor needs of its node. The uptime begins with this call. */
 export function observe(
-  { node, spawning, threads, members, monitor }: ObservedParts,
+  { node, spawning, threads, members, monitor, end }: ObservedParts,
 ): ObservedNode {
   const { nodeId, clock } = node;
   const startedAt = clock.now();
@@ -223,6 +260,8 @@ export function observe(
     actors: () => [...node.cells()].map((cell) => statusOf(cell, clock.now())),
     find: (name) => node.cellAt(lookupPath(name))?.ref,
     members,
+    has: async (actorId) => node.cellWithId(actorId) !== undefined || await threads.has(actorId),
+    end,
     report: async (query) => (await monitor()).report(query),
     cancel: async (id) => (await monitor()).cancel(id),
     async spawn(request) {

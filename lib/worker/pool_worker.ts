@@ -1,6 +1,7 @@
 /** One worker, as the thread of its node sees it. */
 
 import type { CallOptions } from "../actor/calls/call_options.ts";
+import { FLUSH } from "../actor/classes/methods.ts";
 import { outsideCalls } from "../actor/current_call.ts";
 import type { Terminated } from "../actor/termination_notice.ts";
 import type { ActorId } from "../address.ts";
@@ -150,6 +151,14 @@ export class PoolWorker implements WorkerLoad, LaunchedThread {
       this.#hasAnswered ||= this.link.isOpen;
       throw error;
     }
+  }
+
+  /** Stops an actor in the worker after the messages that were sent to it. */
+  async drain(actorId: ActorId): Promise<void> {
+    this.onSend();
+    // The request could overtake large messages. The flush fails if the actor has ended.
+    await this.link.ask({ target: actorId, method: FLUSH, payload: [] }).catch(() => {});
+    await this.ask("drain", [actorId]);
   }
 
   /**

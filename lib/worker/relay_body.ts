@@ -92,6 +92,13 @@ export class RelayBody implements ActorBody, RelayedActor {
     return result;
   }
 
+  async drain(): Promise<void> {
+    // After other errors the instance has ended, which is reported as always.
+    await this.#worker?.drain(this.#actorId).catch((error) => {
+      if (!this.#isOver) throw error;
+    });
+  }
+
   ended({ reason, error }: Pick<Terminated, "reason" | "error">): void {
     this.#end((cell) => cell.endedInWorker(reason, error));
   }

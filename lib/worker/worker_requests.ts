@@ -10,6 +10,7 @@ import type { MailboxOverflow } from "../actor/mailbox.ts";
 import type { Metadata } from "../actor/metadata.ts";
 import type { ClassOptions } from "../actor/classes/remote_class.ts";
 import type { ClassSpawnOptions } from "../actor/spawn_options.ts";
+import type { EndMode } from "../actor/stop_options.ts";
 import type { ActorId, ActorPath } from "../address.ts";
 import type { LogEntry } from "../world/logger.ts";
 
@@ -46,6 +47,8 @@ export interface WorkerRequests {
   spawn(actorId: ActorId, order: SpawnOrder): Promise<Metadata>;
   /** Stops an actor; answers when it has stopped. */
   stop(actorId: ActorId, reason: "stopped" | "shutdown"): Promise<void>;
+  /** Stops an actor after its waiting messages; answers when it has stopped. */
+  drain(actorId: ActorId): Promise<void>;
   /** Kills an actor. */
   kill(actorId: ActorId): void;
   /**
@@ -80,10 +83,8 @@ export interface NodeRequests {
   connect(workerId: string): Promise<boolean>;
   /** Whether there is an actor with this id in any thread of the node. */
   has(actorId: ActorId): boolean;
-  /** Stops the actor with a name or id, in whichever thread of the node it runs. */
-  stop(name: string): Promise<void>;
-  /** Kills the actor with a name or id, in whichever thread of the node it runs. */
-  kill(name: string): void;
+  /** Ends the actor with a name or id, as `system.stop` and `system.kill` do on the node. */
+  endActor(name: string, mode: EndMode): Promise<void>;
   /** Says that an actor restarts within its worker. */
   restarted(actorId: ActorId): void;
   /** Says that such an actor runs again. */

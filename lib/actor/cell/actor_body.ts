@@ -53,6 +53,8 @@ export interface ActorBody {
   readonly isBusy?: boolean;
   /** Set when the user's object lives in another process. */
   readonly process?: ActorProcess | undefined;
+  /** Tells the cell in the worker to stop after its waiting messages. Set with `isInWorker`. */
+  drain?(): Promise<void>;
   /** Whether the restart policy hears of an error of a call. Absent: of all. */
   isFailure?(error: unknown): boolean;
   /**

@@ -24,6 +24,8 @@ import type { Wait } from "../calls/await_detection.ts";
 import type { Terminated, TerminationReason, Watcher } from "../termination_notice.ts";
 import { Mailbox, mailboxFull } from "../mailbox.ts";
 import { type Metadata, metadataOf } from "../metadata.ts";
+import { FLUSH } from "../classes/methods.ts";
+import type { EndMode } from "../stop_options.ts";
 import type { ActorBody } from "./actor_body.ts";
 import { ActorLifecycle, type CellState } from "./actor_lifecycle.ts";
 import { ActorRunner } from "./actor_runner.ts";
@@ -261,7 +263,8 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
    * @returns The error with which the message was refused; `undefined` when the mailbox took it.
    */
   post(envelope: Envelope): PulsingRuntimeError | undefined {
-    if (this.#state === "stopping" || this.#state === "stopped") {
+    if (envelope.method === FLUSH) return answerFlush(envelope);
+    if (this.#state === "stopping" || this.#state === "stopped" || this.#lifecycle?.draining) {
       return refuse(this, envelope, this.stoppedError());
     }
     this.node.observer?.arrived(this, envelope);
@@ -305,6 +308,7 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
       }
     }
     this.node.counters.messages += handled;
+    this.#lifecycle?.draining?.check();
     return handled;
   }
 
@@ -324,6 +328,7 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
   /** Schedules a turn if the actor can handle messages. Called whenever that may have changed. */
   wake(): void {
     if (!this.#isScheduled && this.#state === "running" && this.hasWork) this.#schedule();
+    this.#lifecycle?.draining?.check();
   }
 
   /**
@@ -400,6 +405,10 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
   /** Ends the actor at once: no hook runs, and running calls fail. */
   kill(): void {
     this.lifecycle.kill();
+  }
+
+  terminate(mode: EndMode, options?: CallOptions): Promise<void> {
+    return this.node.terminate(this, mode, options);
   }
 
   /** Handles an error of the user's code. The restart policy decides what follows. */
@@ -494,6 +503,11 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
 
 const NO_TIMER: Timer = Object.freeze({ cancel: () => {} });
 const SETTLED: Promise<void> = Promise.resolve();
+
+function answerFlush(envelope: Envelope): undefined {
+  envelope.succeed(undefined);
+  envelope.done();
+}
 
 /** Fails a message whose caller gave up before the actor handled it. */
 function skip(envelope: Envelope): void {

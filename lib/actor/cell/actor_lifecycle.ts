@@ -22,6 +22,7 @@ import { beginWait, type Wait } from "../calls/await_detection.ts";
 import type { Terminated, TerminationReason, Watcher } from "../termination_notice.ts";
 import type { RestartCause, Supervision } from "../supervision.ts";
 import type { ActorCell } from "./actor_cell.ts";
+import { ActorDrain } from "./actor_drain.ts";
 import { ActorRestarts } from "./actor_restarts.ts";
 import { ActorStart } from "./actor_start.ts";
 import { Children } from "./children.ts";
@@ -54,6 +55,8 @@ interface Ending {
 export class ActorLifecycle {
   /** Restarts made inside the actor's worker. They do not count against the policy on the node. */
   restartsInWorker = 0;
+  /** Set by {@link ActorLifecycle.drain}. From then on the actor refuses new messages. */
+  draining: ActorDrain | undefined = undefined;
   readonly #cell: ActorCell;
   /** `undefined` without a restart policy. */
   readonly #restarts: ActorRestarts | undefined;
@@ -207,14 +210,28 @@ export class ActorLifecycle {
    */
   stop(reason?: TerminationReason, waiter?: Envelope): Promise<void> {
     this.#stopped ??= this.#stop(reason ?? "stopped", undefined);
-    const stopped = this.#stopped;
+    return this.#waitFor(this.#stopped, waiter);
+  }
+
+  /** Like {@link ActorLifecycle.stop}, but the waiting messages are handled first. */
+  drain(waiter?: Envelope): Promise<void> {
+    const { state } = this.#cell;
+    if (state === "stopping" || state === "stopped") return this.#cell.stop("stopped", waiter);
+    this.draining ??= new ActorDrain(this.#cell);
+    this.draining.check();
+    return this.#waitFor(this.draining.ended, waiter);
+  }
+
+  #waitFor(stopped: Promise<void>, waiter: Envelope | undefined): Promise<void> {
     if (waiter === undefined) return stopped;
     const wait = beginWait(waiter);
     const broken = unlessInCycle(stopped, wait, this.#cell);
-    if (broken !== undefined) return broken;
+    // Only the worker knows which calls its instance is handling, so its drain gets all waits.
+    const isForWorker = this.draining !== undefined && this.#cell.runner.isInWorker;
+    if (broken !== undefined && !isForWorker) return broken;
     this.#waits ??= [];
     this.#waits.push(wait);
-    return stopped;
+    return broken ?? stopped;
   }
 
   /** Ends the actor and its children at once; no hook runs. */
@@ -427,6 +444,7 @@ export class ActorLifecycle {
     const watchers = this.#watches?.takeWatchers();
     this.#parent?.lifecycle.childEnded(id, this.canRestart ? failure : undefined);
     if (watchers !== undefined) notifyLater(watchers, notice);
+    this.draining?.end();
   }
 }
 

@@ -269,6 +269,11 @@ export class ActorRunner {
     }
   }
 
+  /** See {@link ActorBody.drain}. */
+  drainInWorker(): Promise<void> | undefined {
+    return this.#body?.drain?.();
+  }
+
   /** Waits for the running calls, and fails those that take too long. */
   finishCalls(): Promise<void> | undefined {
     return this.#running && this.#finish(this.#running);
@@ -429,6 +434,7 @@ export class ActorRunner {
         failCall(this.cell, envelope, error);
       }
       if (!running.isStream(envelope)) this.endCall(envelope);
+      else this.cell.wake(); // a drain waits for calls, but not for streams
     }, (error) => {
       this.#resumed(envelope);
       if (!running?.has(envelope)) return logLateFailure(this.cell, envelope, error);

@@ -14,6 +14,7 @@ import type { Dispatcher } from "./dispatcher.ts";
 import type { LoopWatch } from "./loop_watch.ts";
 import type { Interceptors } from "../calls/interceptors.ts";
 import type { MailboxOverflow } from "../mailbox.ts";
+import type { EndMode } from "../stop_options.ts";
 import type { Supervision } from "../supervision.ts";
 import type { CallObserver } from "../call_observer.ts";
 
@@ -83,6 +84,8 @@ export interface CellNode {
   release(cell: ActorCell): void;
   /** Remembers how an actor ended, for watchers that come later. */
   ended(notice: Terminated): void;
+  /** Ends an actor, wherever it runs; see {@link ActorTarget.terminate}. */
+  terminate(target: ActorTarget, mode: EndMode, options: CallOptions | undefined): Promise<void>;
   /** Starts a child actor. */
   spawnChild(parent: ActorCell, actor: unknown, options: object | undefined): Promise<unknown>;
 }

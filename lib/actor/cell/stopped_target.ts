@@ -54,6 +54,10 @@ export class StoppedTarget implements ActorTarget {
 
   unwatch(): void {}
 
+  terminate(): Promise<void> {
+    return Promise.resolve();
+  }
+
   #error(): PulsingRuntimeError {
     return actorStopped(this.path ?? this.actorId, this.nodeId, this.#end.error);
   }

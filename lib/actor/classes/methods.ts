@@ -28,6 +28,9 @@ export const READ_ATTRIBUTE = "$get";
 /** The method name that lists the methods of an actor, for tools. */
 export const LIST_METHODS = "$methods";
 
+/** The method name that a cell answers on arrival, to show that earlier messages have arrived. */
+export const FLUSH = "$flush";
+
 /** The method name that streams the state of an entity. */
 export const CHANGES = "$changes";
 

@@ -8,6 +8,8 @@
  * @module
  */
 
+import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
+import { effectOfFailedCall } from "../../failed_calls.ts";
 import type { ActorRef, ActorTarget } from "../actor_ref.ts";
 import { inspectAsString, showAs } from "../inspect_hooks.ts";
 import { type CallOptions, checkCallOptions } from "../calls/call_options.ts";
@@ -20,6 +22,7 @@ import {
   READ_ATTRIBUTE,
 } from "./methods.ts";
 import type { ReplyStream } from "../reply_stream.ts";
+import { type EndMode, endModeOf, type StopOptions } from "../stop_options.ts";
 import { type AnyCall, makeIterable, makeStreamLike, StreamCall } from "./stream_call.ts";
 import { TEXT_METHODS, TextCall } from "./to_string_call.ts";
 
@@ -95,6 +98,38 @@ export interface ProxyOperations<Self> {
 }
 
 /**
+ * The members with which a proxy ends its actor, wherever that runs.
+ *
+ * A proxy of `resolve` ends the actor that its calls reach at that moment. The options of `$with`
+ * limit the wait, but do not take the request back. The restart policy does not apply.
+ *
+ * @category Calls
+ */
+export interface ProxyEnding {
+  /**
+   * Stops the actor: running calls may finish, waiting ones fail, and `onStop` runs.
+   *
+   * @param options Whether the waiting messages are handled first.
+   * @returns Resolves when the actor has ended and its name is free on its node. Also resolves if
+   * the actor had ended before, or its node has left or is declared dead.
+   * @throws {PulsingRuntimeError} Kind `"call-cycle"`: the actor cannot end before the caller's own
+   * method has returned. It ends after that. Kind `"node-unreachable"` or `"node-lost"`: the actor
+   * may still run. Kind `"unsupported"`: it is an entity, belongs to the runtime, or runs on a node
+   * of version 0.4.0 or older.
+   */
+  $stop(options?: StopOptions): Promise<void>;
+  /**
+   * Ends the actor at once: its running calls fail, and no hook runs.
+   *
+   * @returns Resolves as {@link ProxyEnding.$stop} does.
+   * @throws {PulsingRuntimeError} The same errors, except for `"call-cycle"`.
+   */
+  $kill(): Promise<void>;
+  /** Only a {@link SpawnedProxy} is disposable. */
+  readonly [Symbol.asyncDispose]: undefined;
+}
+
+/**
  * The type that a method of type `F` has on a proxy. It returns an {@link Answer}.
  *
  * The last four overloads are kept. Type parameters are kept if the method returns the same promise
@@ -146,7 +181,21 @@ export type ProxyMethod<F> = F extends (...args: infer A) => infer R
 export type ActorProxy<T> =
   // Mapped from the keys of `T`, so that editors find the methods and show their comments.
   & { readonly [K in keyof T as K extends MethodName<T> ? K : never]: ProxyMethod<T[K]> }
-  & ProxyOperations<ActorProxy<T>>;
+  & ProxyOperations<ActorProxy<T>>
+  & ProxyEnding;
+
+/**
+ * The proxy that `spawn` returns. Disposing it stops the actor, as `$stop()` does, but does not fail
+ * if the actor's node is out of reach or the system is shut down.
+ *
+ * Proxies that are made from it, as by `$with` or by crossing a link, are not disposable. The type
+ * of its `[Symbol.asyncDispose]` is `any`, so that a variable which got its type from `spawn` can
+ * hold those too.
+ *
+ * @category Calls
+ */
+// deno-lint-ignore no-explicit-any -- see above
+export type SpawnedProxy<T> = ActorProxy<T> & { readonly [Symbol.asyncDispose]: any };
 
 /**
  * A proxy that accepts any method name. The call fails if the actor has no such method.
@@ -156,12 +205,16 @@ export type ActorProxy<T> =
  *
  * @category Calls
  */
-// deno-lint-ignore no-explicit-any -- an untyped proxy is the place where nothing is known
-export type AnyProxy = { readonly [method: string]: any } & ProxyOperations<AnyProxy>;
+export type AnyProxy =
+  // deno-lint-ignore no-explicit-any -- an untyped proxy is the place where nothing is known
+  & { readonly [method: string]: any }
+  & ProxyOperations<AnyProxy>
+  & ProxyEnding;
 
 /** The key under which a proxy has its reference. Other copies of this package use the same key. */
 const PROXIED = Symbol.for("@pulsing/core/proxied");
 const OPTIONS = Symbol("options");
+const ON_DISPOSE = Symbol("on dispose");
 /**
  * Names that an untyped proxy does not treat as methods, since JavaScript and test tools use them.
  */
@@ -175,6 +228,8 @@ const BUILT_IN_NAMES: ReadonlySet<string> = new Set([
 
 type ProxyConstructor = new (ref: ActorRef, options?: CallOptions) => ProxyBase;
 
+type Dispose = (this: ProxyBase) => Promise<void>;
+
 const classes = new WeakMap<MethodTable, ProxyConstructor>();
 
 class ProxyBase {
@@ -182,6 +237,8 @@ class ProxyBase {
   // proxy, the methods below get that wrapper as `this`.
   readonly $ref: ActorRef;
   readonly [OPTIONS]: CallOptions | undefined;
+  /** Private, so that the proxy of `spawn` equals the other proxies of its actor. */
+  #dispose: Dispose | undefined = undefined;
 
   constructor(ref: ActorRef, options?: CallOptions) {
     this.$ref = ref;
@@ -203,6 +260,26 @@ class ProxyBase {
 
   $any(): AnyProxy {
     return anyProxy(this.$ref, this[OPTIONS]);
+  }
+
+  $stop(options?: StopOptions): Promise<void> {
+    try {
+      return terminate(targetOf(this, "$stop"), endModeOf(options), this[OPTIONS]);
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  async $kill(): Promise<void> {
+    await terminate(targetOf(this, "$kill"), "kill", this[OPTIONS]);
+  }
+
+  get [Symbol.asyncDispose](): Dispose | undefined {
+    return #dispose in this ? this.#dispose : undefined;
+  }
+
+  [ON_DISPOSE](dispose: Dispose): void {
+    this.#dispose = dispose;
   }
 
   /** Returns a text with the class and the actor. Unlike `toString`, it never calls the actor. */
@@ -304,6 +381,33 @@ function answeringAllNames(base: AnyProxyBase): AnyProxy {
 /** Returns the reference behind a proxy, or `undefined` for any other object. */
 export function refOfProxy(value: object): ActorRef | undefined {
   return (value as { readonly [PROXIED]?: ActorRef })[PROXIED]; // absent on other objects
+}
+
+/** Makes a new proxy disposable, which stops its actor. */
+export function owning<T>(proxy: ActorProxy<T>): SpawnedProxy<T> {
+  (proxy as unknown as ProxyBase)[ON_DISPOSE](stopOwned); // every proxy is one
+  return proxy;
+}
+
+/** The loss of a node is not thrown, since it would hide the error of the call that it has failed. */
+function stopOwned(this: ProxyBase): Promise<void> {
+  return this.$stop().then(() => {}, (error) => {
+    if (effectOfFailedCall(error) === undefined && !isPulsingError(error, "shutdown")) throw error;
+  });
+}
+
+function terminate(
+  target: ActorTarget,
+  mode: EndMode,
+  options: CallOptions | undefined,
+): Promise<void> {
+  const actor = target.instance ?? target;
+  if (actor.terminate !== undefined) return actor.terminate(mode, options);
+  const name = `${actor.className}(${actor.entityKey})`;
+  throw new PulsingRuntimeError(
+    `Cannot end "${name}": an entity never ends, it sleeps when it is idle; $delete() removes its data`,
+    { kind: "unsupported", actor: name },
+  );
 }
 
 function generateClass(name: string, methods: MethodTable): ProxyConstructor {

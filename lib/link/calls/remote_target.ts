@@ -8,6 +8,7 @@ import {
 } from "../../actor/calls/call_options.ts";
 import { captureSender, currentEnvelope, GatedTarget } from "../../actor/current_call.ts";
 import type { Watcher } from "../../actor/termination_notice.ts";
+import type { EndMode } from "../../actor/stop_options.ts";
 import type { CellNode } from "../../actor/cell/cell_node.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { type OnRefused, Refusal } from "../../actor/calls/refusal.ts";
@@ -39,7 +40,7 @@ export interface RemoteActor {
 /** What the calls of a node go through, wherever their actors are. */
 export type CallingNode = Pick<
   CellNode,
-  "clock" | "random" | "withTimeout" | "interceptors" | "observer"
+  "clock" | "random" | "withTimeout" | "interceptors" | "observer" | "terminate"
 >;
 
 /** How references reach the actors of other nodes or threads. */
@@ -120,6 +121,10 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
 
   unwatch(watcher: Watcher): void {
     this.#node.unwatch(this, watcher);
+  }
+
+  terminate(mode: EndMode, options?: CallOptions): Promise<void> {
+    return this.#node.local.terminate(this, mode, options);
   }
 
   /** Passes on a message of another node or thread, whose answer goes back to it. */

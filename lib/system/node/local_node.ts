@@ -77,6 +77,8 @@ export interface LocalNodeOptions {
   readonly onBlock?: (block: Block) => void;
   /** Starts an actor as the child of another one. */
   spawnChild: CellNode["spawnChild"];
+  /** Ends an actor, wherever it runs. */
+  terminate: CellNode["terminate"];
   /** Makes the system actor; absent in workers, which have none. */
   readonly systemActor?: () => ActorBody;
 }
@@ -107,6 +109,7 @@ export class LocalNode implements CellNode {
   };
   readonly zeroCopy: ZeroCopyMode;
   readonly spawnChild: CellNode["spawnChild"];
+  readonly terminate: CellNode["terminate"];
   readonly clone?: Clone;
   readonly withTimeout: WithTimeout | undefined;
   address: string | undefined = undefined;
@@ -133,6 +136,7 @@ export class LocalNode implements CellNode {
     this.system = options.system;
     this.deadLetters = new DeadLetters(options.limits.deadLetters, options.onDeadLetter);
     this.spawnChild = options.spawnChild;
+    this.terminate = options.terminate;
     this.zeroCopy = options.zeroCopy ?? "auto";
     this.#stopTime = usualStopTime(options.limits.shutdownTimeoutMs);
     if (options.clone !== undefined) this.clone = options.clone;

@@ -12,6 +12,7 @@ import type { ActorRef, ActorTarget } from "../../actor/actor_ref.ts";
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { Metadata } from "../../actor/metadata.ts";
 import type { SpawnCellOptions, SpawnedClass } from "../../actor/spawn_options.ts";
+import type { EndMode } from "../../actor/stop_options.ts";
 import type { ActorId, NodeId } from "../../address.ts";
 import type { ClusterView } from "../../cluster/views/cluster_view.ts";
 import type { Link } from "../../link/link.ts";
@@ -34,7 +35,7 @@ export interface ThreadParts {
   readonly cluster: NodeCluster;
   readonly options: SystemOptions;
   /** Stops and kills actors in any thread of the node. */
-  readonly system: { stop(name: string): Promise<void>; kill(name: string): void };
+  readonly ending: { endNamed(name: string, mode: EndMode): Promise<void> };
   readonly host: ServiceHost;
 }
 
@@ -87,10 +88,8 @@ export interface OtherThreads {
   has(actorId: ActorId): Promise<boolean>;
   /** Called when an actor of this thread was stopped; settles when its name is free on the node. */
   onStopped(cell: ActorCell): void | Promise<void>;
-  /** Stops an actor of another thread, by name or id. */
-  stop(name: string): Promise<void>;
-  /** Kills an actor of another thread, by name or id. */
-  kill(name: string): void;
+  /** Ends an actor of another thread, by name or id. */
+  end(name: string, mode: EndMode): Promise<void>;
   readonly counts: WorkerCounts;
   /**
    * On the node: tells the workers to send their measurements to `record`, or to stop measuring.

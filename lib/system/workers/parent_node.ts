@@ -2,11 +2,12 @@
 
 import { ActorRef, type ActorTarget } from "../../actor/actor_ref.ts";
 import { ActorCell } from "../../actor/cell/actor_cell.ts";
-import { currentEnvelope } from "../../actor/current_call.ts";
+import { currentEnvelope, outsideCalls } from "../../actor/current_call.ts";
 import type { Watcher } from "../../actor/termination_notice.ts";
 import type { Metadata } from "../../actor/metadata.ts";
 import { definitionNamed, type RemoteClassDefinition } from "../../actor/classes/remote_class.ts";
 import type { SpawnCellOptions, SpawnedClass } from "../../actor/spawn_options.ts";
+import type { EndMode } from "../../actor/stop_options.ts";
 import type { ActorId, NodeId } from "../../address.ts";
 import { memberOf } from "../../cluster/membership/member.ts";
 import type { ClusterView } from "../../cluster/views/cluster_view.ts";
@@ -159,15 +160,12 @@ export class ParentNode implements OtherThreads {
   }
 
   onStopped({ actorId, path }: ActorCell): void | Promise<void> {
-    if (path !== undefined) return this.stop(actorId);
+    if (path !== undefined) return this.end(actorId, "stop");
   }
 
-  stop(name: string): Promise<void> {
-    return this.#ask("stop", [name]);
-  }
-
-  kill(name: string): void {
-    this.#tell("kill", [name]);
+  end(name: string, mode: EndMode): Promise<void> {
+    const ask = () => this.#ask("endActor", [name, mode]);
+    return mode === "kill" ? outsideCalls(ask) : ask(); // no deadline may take a kill back
   }
 
   refuseInWorker(what: string): void {
@@ -235,6 +233,9 @@ export class ParentNode implements OtherThreads {
       stop: async (actorId, reason) => {
         if (reason === "shutdown") this.#shutdown?.deadline.beginStop();
         await this.#parts.node.cellWithId(actorId)?.stop(reason, currentEnvelope());
+      },
+      drain: async (actorId) => {
+        await this.#parts.node.cellWithId(actorId)?.lifecycle.drain(currentEnvelope());
       },
       kill: (actorId) => this.#parts.node.cellWithId(actorId)?.kill(),
       observe: (what) => {

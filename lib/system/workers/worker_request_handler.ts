@@ -33,7 +33,7 @@ export class WorkerRequestHandler {
     this.#pool = pool;
     this.#parts = parts;
     this.#worker = worker;
-    const { node, system, options: { logger } } = parts;
+    const { node, ending, options: { logger } } = parts;
     this.methods = {
       reserve: (reservation) => this.#reserve(reservation),
       started: (actorId, metadata) => this.#started(actorId, metadata),
@@ -43,8 +43,7 @@ export class WorkerRequestHandler {
       connect: (workerId) => this.#pool.connect(this.#worker, workerId),
       has: (actorId) =>
         (node.cellWithId(actorId) ?? this.#workers.addressee(actorId)) !== undefined,
-      stop: (name) => system.stop(name),
-      kill: (name) => system.kill(name),
+      endActor: (name, mode) => ending.endNamed(name, mode),
       restarted: (actorId) => this.#restarted(actorId),
       recovered: (actorId) => workers.unmarkRestart(actorId),
       log: (entry) =>

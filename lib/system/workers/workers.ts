@@ -8,6 +8,7 @@ import type { ActorRef, ActorTarget } from "../../actor/actor_ref.ts";
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { Metadata } from "../../actor/metadata.ts";
 import { cellOptionsOf, type SpawnedClass } from "../../actor/spawn_options.ts";
+import type { EndMode } from "../../actor/stop_options.ts";
 import { StoppedTarget } from "../../actor/cell/stopped_target.ts";
 import { type ActorId, isId, type NodeId } from "../../address.ts";
 import { endsWithin, systemClock, type Timer } from "../../world/clock.ts";
@@ -152,14 +153,11 @@ export class Workers implements OtherThreads {
 
   onStopped(): void {}
 
-  async stop(name: string): Promise<void> {
+  async end(name: string, mode: EndMode): Promise<void> {
     const worker = isId(name) ? this.#openPool?.workerOf(name) : undefined;
-    await worker?.ask("stop", [name, "stopped"]);
-  }
-
-  kill(name: string): void {
-    const worker = isId(name) ? this.#openPool?.workerOf(name) : undefined;
-    worker?.kill(name);
+    if (mode === "kill") worker?.kill(name);
+    else if (mode === "drain") await worker?.drain(name);
+    else await worker?.ask("stop", [name, "stopped"]);
   }
 
   refuseInWorker(): void {}

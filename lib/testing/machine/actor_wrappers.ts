@@ -49,6 +49,10 @@ export function wrapTarget(machine: VirtualMachine, target: ActorTarget): void {
     const isPassedOn = sending !== undefined && sending.payload === payload;
     return tellPromise(send(machine, { kind: "tell", target, method, payload, isPassedOn }, begin));
   });
+  const terminate = target.terminate?.bind(target);
+  if (terminate === undefined) return;
+  target.terminate = (mode, options) =>
+    machine.perform(() => `the ${mode} of ${nameOf(target)}`, () => terminate(mode, options));
 }
 
 /** Runs the code of an actor as that of its node, and watches what it handles. */

@@ -143,7 +143,7 @@ export function opened<T extends string>(box: pul.ActorProxy<Box<T>>): Promise<s
   return box.open();
 }
 
-test("a proxy has the public methods and its own four names, nothing else", () => {
+test("a proxy has the public methods and its own names, nothing else", () => {
   type Public =
     | "add"
     | "later"
@@ -157,7 +157,7 @@ test("a proxy has the public methods and its own four names, nothing else", () =
     | "upload"
     | "whatever";
   same<pul.MethodName<Subject>, Public>(true);
-  same<keyof Proxy, Public | "$ref" | "$with" | "$as" | "$any">(true);
+  same<keyof Proxy, Public | "$ref" | "$with" | "$as" | "$any" | keyof pul.ProxyEnding>(true);
   same<Proxy["$ref"], pul.ActorRef>(true);
 });
 
@@ -196,7 +196,7 @@ export async function misuse(proxy: Proxy, system: pul.ActorSystem): Promise<voi
 
 async function statics(system: pul.ActorSystem): Promise<void> {
   const spawned = await Remote.spawn({ args: [1, "label"], system });
-  same<typeof spawned, Proxy>(true);
+  same<typeof spawned, pul.SpawnedProxy<Subject>>(true);
   const resolved = await Remote.resolve("name");
   same<typeof resolved, Proxy>(true);
   const typed = await pul.resolve("name", { cls: Subject });
@@ -225,7 +225,7 @@ async function statics(system: pul.ActorSystem): Promise<void> {
 /** A class that needs arguments does not go without them, whoever spawns it. */
 async function inTheSystem(system: pul.ActorSystem): Promise<void> {
   const spawned = await system.spawnClass(Subject, { args: [1] });
-  same<typeof spawned, Proxy>(true);
+  same<typeof spawned, pul.SpawnedProxy<Subject>>(true);
   await system.spawnClass(Idle);
   await system.spawnClass(Idle, { name: "idle" });
   await system.spawnClass(Idle, { args: [1] });
@@ -235,9 +235,9 @@ async function inTheSystem(system: pul.ActorSystem): Promise<void> {
   await system.spawnClass(Subject, { name: "name" });
 
   const child = await pul.context().spawn(Subject, { args: [1] });
-  same<typeof child, Proxy>(true);
+  same<typeof child, pul.SpawnedProxy<Subject>>(true);
   const idle = await pul.context().spawn(Idle, { name: "idle" });
-  same<typeof idle, pul.ActorProxy<Idle>>(true);
+  same<typeof idle, pul.SpawnedProxy<Idle>>(true);
   await pul.context().spawn(Idle, { args: [1] });
   // @ts-expect-error -- no constructor arguments and no options
   await pul.context().spawn(Subject);
@@ -265,7 +265,7 @@ export async function spawnAny<C extends pul.ActorClass>(
   args: ConstructorParameters<C>,
 ): Promise<void> {
   const spawned = await system.spawnClass(cls, { args });
-  same<typeof spawned, pul.ActorProxy<InstanceType<C>>>(true);
+  same<typeof spawned, pul.SpawnedProxy<InstanceType<C>>>(true);
   await pul.context().spawn(cls, { args });
 }
 
@@ -273,3 +273,21 @@ test("misuse is an error of the compiler, see above; the functions are there", (
   assert.equal(typeof misuse, "function");
   assert.equal(new Remote(2).doubled, 4);
 });
+
+/** The proxy of `spawn` and other proxies stand in for each other; never called. */
+export async function interchange(given: Proxy, idle: pul.ActorProxy<Idle>): Promise<unknown> {
+  let proxy = await Remote.spawn({ args: [1] });
+  const all = [proxy];
+  proxy = await Remote.resolve("subject");
+  proxy = proxy.$with({ timeoutMs: 1 });
+  all.push(given);
+  const instanceOf = <T>(_proxy: pul.ActorProxy<T>) => undefined as T;
+  const instance = instanceOf(proxy);
+  same<typeof instance, Subject>(true);
+  const untyped: pul.AnyProxy = proxy;
+  const withoutMethods: (typeof idle)[] = [untyped, proxy];
+  await using _spawned = await Remote.spawn({ args: [1] });
+  // @ts-expect-error -- only the proxy of spawn is disposable
+  await using _resolved = await Remote.resolve("subject");
+  return withoutMethods;
+}

@@ -1,0 +1,201 @@
+/** Ending an actor works the same at every distance. */
+
+import assert from "node:assert/strict";
+import * as pul from "../../mod.ts";
+import { eventually, test } from "../harness.ts";
+import { CASES, Clerk, Desk, Office, Tester } from "./ending_actors.ts";
+
+interface Pair extends AsyncDisposable {
+  readonly here: pul.ActorSystem;
+  readonly there: pul.ActorSystem;
+  /** The warnings and errors of both nodes. */
+  readonly faults: string[];
+}
+
+async function openPair(): Promise<Pair> {
+  const faults: string[] = [];
+  const fault = (message: string) => void faults.push(message);
+  const logger = { ...pul.silentLogger, warn: fault, error: fault };
+  const options = { addr: "127.0.0.1:0", workers: 2, logger };
+  const there = await pul.actorSystem(options);
+  const here = await pul.actorSystem({ ...options, seeds: [there.addr!] });
+  const close = async () => {
+    await here.shutdown();
+    await there.shutdown();
+  };
+  return { here, there, faults, [Symbol.asyncDispose]: close };
+}
+
+/** Where the office runs, and where it puts its clerks. */
+const PLACES = [
+  ["in the node's thread", "local", "local"],
+  ["placed in a worker", "local", "worker"],
+  ["spawned by a worker", "worker", "local"],
+] as const;
+
+for (const caller of ["local", "worker"] as const) {
+  for (const node of ["here", "there"] as const) {
+    const from = caller === "local" ? "a node" : "a worker";
+    const whose = node === "here" ? "its own node" : "another node";
+    test(`${from} ends the actors of ${whose}, in every thread`, async () => {
+      await using pair = await openPair();
+      const tester = await Tester.spawn({ system: pair.here, placement: caller });
+      for (const [place, placement, clerks] of PLACES) {
+        const office = await Office.spawn({ system: pair[node], placement, args: [clerks] });
+        const { here } = pair;
+        const passed = await crossed(office, pair[node], here);
+        for (const name of Object.keys(CASES)) {
+          await tester.$with({ timeoutMs: 20_000 }).run(name, passed).catch((cause) => {
+            assert.fail(`${place}: ${name}: ${cause.message}`);
+          });
+        }
+      }
+    }, { timeoutMs: 120_000 });
+  }
+}
+
+/** Returns a proxy as another system gets it in a message. */
+async function crossed<P>(proxy: P, from: pul.ActorSystem, to: pul.ActorSystem): Promise<P> {
+  if (from === to) return proxy;
+  const name = `courier-${crypto.randomUUID()}`;
+  await from.spawn({ receive: () => proxy }, { name });
+  return await (await to.resolve(name, { timeoutMs: 10_000 })).ask("fetch") as P;
+}
+
+test("stop and kill end an actor of another node by its id, and only warn of its name", async () => {
+  await using pair = await openPair();
+  const { here, faults } = pair;
+  const desk = await Desk.spawn({ system: here });
+  const ends = [
+    (id: string) => here.stop(id),
+    (id: string) => here.stop(id, { drain: true }),
+    (id: string) => here.kill(id),
+  ];
+  for (const [index, end] of ends.entries()) {
+    const name = `clerk-${index}`;
+    const clerk = await Clerk.spawn({ system: here, name, placement: "remote", args: [desk] });
+    await here.resolve(name, { timeoutMs: 10_000 });
+    await end(name);
+    assert.match(faults.splice(0).join("\n"), /^no actor was ended, because only other nodes/);
+    assert.equal(await clerk.add(), 1);
+    await end(clerk.$ref.actorId);
+    await eventually(() => assert.rejects(clerk.$ref.target.ask("$methods", [])).then(() => true));
+  }
+  assert.deepEqual(await desk.notes(), ["stopped at 1", "stopped at 1"]);
+  await here.stop("nobody");
+  assert.deepEqual(faults, []);
+});
+
+test("a proxy of resolve ends only the actor that its calls reach", async () => {
+  await using pair = await openPair();
+  const { here, there } = pair;
+  await Desk.spawn({ system: here, name: "desk" });
+  await Desk.spawn({ system: there, name: "desk" });
+  await here.resolve("desk", { nodeId: there.nodeId, timeoutMs: 10_000 });
+  const desk = await Desk.resolve("desk", { system: here });
+  await desk.note("for the first");
+  await desk.$stop();
+  assert.deepEqual(await desk.notes(), []);
+});
+
+test("only the proxy of spawn is disposable, and it equals the others", async () => {
+  await using pair = await openPair();
+  const { here: system, there } = pair;
+  const desk = await Desk.spawn({ system });
+  for (const placement of ["local", "worker", "remote"] as const) {
+    await using clerk = await Clerk.spawn({ system, placement, name: placement, args: [desk] });
+    const others = [
+      await Clerk.resolve(placement, { system, timeoutMs: 10_000 }),
+      await crossed(clerk, system, there),
+      clerk.$with({}),
+      clerk.$any(),
+    ];
+    for (const other of others) assert.equal(other[Symbol.asyncDispose], undefined);
+    assert.deepEqual(clerk, clerk.$as(Clerk));
+  }
+  assert.equal((await desk.notes()).length, 3);
+});
+
+test("a handler whose caller has given up still stops the actors that it disposes", async () => {
+  await using pair = await openPair();
+  const { here: system } = pair;
+  const desk = await Desk.spawn({ system });
+  const caller = new AbortController();
+  const user = await system.spawn({
+    async receive() {
+      await using _ = await Clerk.spawn({ system, placement: "remote", args: [desk] });
+      queueMicrotask(() => caller.abort());
+    },
+  });
+  await assert.rejects(user.ask("work", { signal: caller.signal }));
+  await eventually(async () => (await desk.notes()).length === 1);
+});
+
+test("an actor has ended once its node has left, or its system is shut down", async () => {
+  await using pair = await openPair();
+  const { here: system, there } = pair;
+  await using _near = await Desk.spawn({ system });
+  await using far = await Desk.spawn({ system, placement: "remote" });
+  await there.shutdown();
+  await eventually(() => system.members().some(({ status }) => status === "left"));
+  await Promise.all([far.$stop(), far.$stop({ drain: true }), far.$kill()]);
+  await system.shutdown();
+});
+
+test("the actors of the runtime and entities refuse to be ended", async () => {
+  await using pair = await openPair();
+  const { here, there } = pair;
+  await using Cart = pul.entity(
+    class EndingCart {
+      state = {};
+      ping() {}
+    },
+    { system: there },
+  );
+  await Cart.at("ann", { system: there }).ping();
+  await using writer = await there.queue.write("kept", { numBuckets: 4 });
+  await writer.put([{ id: 1 }, { id: 2 }, { id: 3 }, { id: 4 }]);
+  const refused = { kind: "unsupported", message: /belongs to the runtime/ };
+  for (const { nodeId } of [here, there]) {
+    const core = (await here.resolve("system/core", { nodeId })).asType(pul.SystemActor);
+    await assert.rejects(core.$stop(), refused);
+    await assert.rejects(core.$kill(), refused);
+    for (const { actorId } of await core.actors()) {
+      await assert.rejects(core.kill(actorId), refused);
+    }
+  }
+  const host = await here.resolve("system/entities/EndingCart", { timeoutMs: 10_000 });
+  await assert.rejects(here.stop(host.actorId), refused);
+  const cart = Cart.at("ann", { system: there }).$any();
+  await assert.rejects(cart.$stop(), { kind: "unsupported", message: /an entity never ends/ });
+  await assert.rejects(cart.$kill(), { kind: "unsupported" });
+});
+
+test("a drain refuses new messages, outlasts a restart, and gives calls any time", async () => {
+  const limits = { shutdownTimeoutMs: 1 };
+  await using system = await pul.actorSystem({ limits, logger: pul.silentLogger });
+  class Slow {
+    fail() {
+      throw new Error("broken");
+    }
+    async work() {
+      await new Promise((resolve) => setTimeout(resolve, 20));
+      return "done";
+    }
+  }
+  const slow = await system.spawnClass(Slow, { restartPolicy: "on-failure", minBackoffMs: 1 });
+  const failed = assert.rejects(slow.fail(), /broken/);
+  const worked = slow.work();
+  const stopped = slow.$stop({ drain: true });
+  await assert.rejects(slow.work(), { kind: "actor-stopped" });
+  await Promise.all([failed, stopped]);
+  assert.equal(await worked, "done");
+});
+
+test("wrong options of a stop reject, and end nothing", async () => {
+  await using system = await pul.actorSystem();
+  const desk = await Desk.spawn({ system, name: "desk" });
+  await assert.rejects(desk.$stop({ drain: "yes" } as never), TypeError);
+  await assert.rejects(system.stop("desk", { drian: true } as never), TypeError);
+  assert.deepEqual(await desk.notes(), []);
+});
