@@ -45,7 +45,7 @@ import { loadOutsideCalls } from "./lib/world/async_scope.ts";
 import { setWorkerLauncher } from "./lib/system/workers/default_launcher.ts";
 import { setNamedTransports } from "./lib/system/options/named_transports.ts";
 import { setDashboardLoader } from "./lib/system/dashboard_variable.ts";
-import { setPythonLoader } from "./lib/system/remote.ts";
+import { setPythonLoader } from "./lib/system/placement/placed_class.ts";
 import { setDiscoveryLoader } from "./lib/system/options/discovery_options.ts";
 import { setServiceLoaders } from "./lib/system/services/lazy_services.ts";
 import { tcp } from "./transports/tcp.ts";
@@ -160,7 +160,8 @@ export type {
 
 // Classes in Python.
 export { python } from "./lib/system/remote.ts";
-export type { PythonClass, PythonOptions, PythonSpawnOptions } from "./lib/system/python_class.ts";
+export type { PythonClass, PythonSpawnOptions } from "./lib/system/python_class.ts";
+export type { PythonOptions } from "./lib/system/python_declaration.ts";
 
 // Errors.
 export {
@@ -212,7 +213,13 @@ export type {
   RemoteStatics,
 } from "./lib/system/remote.ts";
 export type { BatchOptions, ClassOptions, Concurrency } from "./lib/actor/classes/remote_class.ts";
-export type { ClassSpawnOptions, SpawnArguments, SpawnOptions } from "./lib/actor/spawn_options.ts";
+export type {
+  ClassSpawnOptions,
+  PlacementOption,
+  PlacementRule,
+  SpawnArguments,
+  SpawnOptions,
+} from "./lib/actor/spawn_options.ts";
 export type { RestartPolicy, SupervisionOptions } from "./lib/actor/supervision.ts";
 export type { MailboxOverflow } from "./lib/actor/mailbox.ts";
 export type {
@@ -343,7 +350,8 @@ export type { RayHeadOptions } from "./lib/bootstrap/ray/head.ts";
 export type { MeetingPoint, Newcomer } from "./lib/system/meeting_point.ts";
 
 // Monitoring and interceptors.
-export { type ObservedNode, type SpawnRequest, SystemActor } from "./lib/system/system_actor.ts";
+export { type ObservedNode, SystemActor } from "./lib/system/system_actor.ts";
+export type { SpawnRequest } from "./lib/system/placement/spawn_requests.ts";
 export type {
   ActorReport,
   ActorStatus,

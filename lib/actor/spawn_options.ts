@@ -3,8 +3,12 @@
 import { type ActorId, isIdText, type NodeId, pathOfName } from "../address.ts";
 import {
   anything,
+  boolean,
+  check,
   checkOptions,
   duration,
+  isObject,
+  isText,
   list,
   type OptionTable,
   orNull,
@@ -74,8 +78,8 @@ export interface ClassSpawnOptions<A extends readonly unknown[]> extends SpawnOp
    */
   readonly concurrency?: Concurrency;
   /**
-   * Where the actor runs: in this thread, in a worker of this process, on another node, or on the
-   * node with this id.
+   * Where the actor runs: in this thread, in a worker of this process, on another node, on the node
+   * with this id, or on a member that matches a {@link PlacementRule}.
    *
    * `"worker"` uses another core: the least loaded worker of the process, or a new one. The class
    * needs the option `module`. In all other respects the actor belongs to this node: it is named,
@@ -86,11 +90,41 @@ export interface ClassSpawnOptions<A extends readonly unknown[]> extends SpawnOp
    * a quarter, plus the actors that this node has placed there since. A node that ends before it
    * has run anything is skipped, and so is a node that does not know the class. If no other node
    * knows it, `spawn` rejects with `"class-not-registered"`. If there is no other node, the actor
-   * runs on this one, and a warning is logged.
+   * runs on this one, and a warning is logged; a visitor rejects with `"node-not-found"`.
+   *
+   * A rule chooses in the same way among the members that match it, and this node may be one of
+   * them. Neither chooses a node that has an actor of the name, while another node is free.
    *
    * @default "local"
    */
-  readonly placement?: "local" | "worker" | "remote" | NodeId;
+  readonly placement?: PlacementOption;
+}
+
+/**
+ * Where an actor runs; see {@link ClassSpawnOptions.placement}.
+ *
+ * @category Actors
+ */
+export type PlacementOption = "local" | "worker" | "remote" | NodeId | PlacementRule;
+
+/**
+ * The members on which an actor may run. An empty rule allows all of them.
+ *
+ * If no member matches, `spawn` rejects with `"node-not-found"` and lists the labels that exist.
+ *
+ * @category Actors
+ */
+export interface PlacementRule {
+  /** The labels that the member must have, each with this value. */
+  readonly labels?: Readonly<Record<string, string>> | undefined;
+  /** The id that the member must have. */
+  readonly nodeId?: NodeId | undefined;
+  /**
+   * Whether the actor runs in a worker thread of that member. The class needs the option `module`.
+   *
+   * @default false
+   */
+  readonly worker?: boolean | undefined;
 }
 
 /**
@@ -121,6 +155,14 @@ export type SpawnedClass = Pick<RemoteClassDefinition, "name" | "options">;
 const defaultsOfClasses = new WeakMap<SpawnedClass, SpawnCellOptions>();
 
 const PLACES: ReadonlySet<unknown> = new Set(["local", "worker", "remote"]);
+const PLACEMENT_RULE = {
+  labels: check(
+    'texts by name, such as { gpu: "a100" }',
+    (labels) => isObject(labels) && Object.values(labels).every(isText),
+  ),
+  nodeId: check("the id of a node", isIdText),
+  worker: boolean,
+} satisfies OptionTable<PlacementRule>;
 const SPAWN_OPTIONS = {
   name: text,
   public: anything,
@@ -184,11 +226,12 @@ function checked(
   };
 }
 
-/** @throws {TypeError} The value is neither a known placement nor the id of a node. */
+/** @throws {TypeError} The value is not a known placement, the id of a node or a valid rule. */
 export function checkPlacement(placement: unknown): void {
   if (placement === undefined || PLACES.has(placement) || isIdText(placement)) return;
+  if (isObject(placement)) return checkOptions("placement", placement, PLACEMENT_RULE);
   throw new TypeError(
     `Cannot spawn actor with placement "${String(placement)}": expected "local", "worker", ` +
-      '"remote" or the id of a node',
+      '"remote" or the id of a node, or a rule such as { labels: { gpu: "a100" } }',
   );
 }

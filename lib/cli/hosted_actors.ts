@@ -5,7 +5,7 @@ import { definitionNamed, definitionOf } from "../actor/classes/remote_class.ts"
 import { SYSTEM_NAMESPACE } from "../address.ts";
 import { propertiesOf } from "../properties.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
-import type { PythonDeclaration } from "../system/python_class.ts";
+import type { PythonDeclaration } from "../system/python_declaration.ts";
 import { hostOf } from "../system/services/service_host.ts";
 import { parseValue } from "./arguments.ts";
 import { CommandError } from "./exit_codes.ts";

@@ -3,7 +3,7 @@
 import { isPulsingError } from "../errors.ts";
 import { type ClassFacts, spawnPython } from "../python/python_actor.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
-import type { PythonDeclaration } from "../system/python_class.ts";
+import type { PythonDeclaration } from "../system/python_declaration.ts";
 import { endsWithin } from "../world/clock.ts";
 import type { Invocation } from "./command.ts";
 import { CommandError } from "./exit_codes.ts";

@@ -23,7 +23,8 @@ import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import type { Link } from "../link/link.ts";
 import { check, checkOption, isObject, isText } from "../options.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
-import type { PythonDeclaration, PythonSpawnOptions } from "../system/python_class.ts";
+import type { PythonSpawnOptions } from "../system/python_class.ts";
+import type { PythonDeclaration } from "../system/python_declaration.ts";
 import { hostOf } from "../system/services/service_host.ts";
 import { endsWithin } from "../world/clock.ts";
 import { askProcess, PythonBody, type PythonObject, withoutLastUndefined } from "./python_body.ts";
@@ -69,11 +70,6 @@ export async function spawnPython(
 ): Promise<ActorRef> {
   const { env, system: _, ...common } = options;
   checkOption("spawn", "env", env, VARIABLES);
-  if ("placement" in common && (common.placement ?? "local") !== "local") {
-    throw new TypeError(
-      'Cannot spawn a Python class with "placement": its process starts on the node that spawns it',
-    );
-  }
   const { name = declaration.className, ...classOptions } = declaration.options;
   const cellOptions = cellOptionsOf(common, { name, options: classOptions });
   const actor: Actor = {

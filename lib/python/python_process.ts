@@ -22,7 +22,7 @@ import type { ActorProcess } from "../actor/cell/actor_body.ts";
 import type { Connection, ConnectionHandler } from "../contracts/transport.ts";
 import { asError, PulsingRuntimeError } from "../errors.ts";
 import type { Limits } from "../limits.ts";
-import type { PythonDeclaration } from "../system/python_class.ts";
+import type { PythonDeclaration } from "../system/python_declaration.ts";
 import { type Clock, endsWithin } from "../world/clock.ts";
 import { systemEnvironment } from "../world/environment.ts";
 import { isBefore, isGranted } from "../world/runtime.ts";

@@ -27,7 +27,7 @@ import type { InitOptions } from "./options/init_options.ts";
 import { resolveOptions } from "./options/init_option_checks.ts";
 import type { SystemOptions } from "./options/system_options.ts";
 import { defaultTransport, namedTransport } from "./options/named_transports.ts";
-import { Placement } from "./placement.ts";
+import type { Placement } from "./placement/placement.ts";
 import type { Resolver } from "./resolving/resolver.ts";
 import { lazyQueues, lazyTopics } from "./services/lazy_services.ts";
 import { addNode } from "./services/service_host.ts";
@@ -125,7 +125,7 @@ export class ActorSystem implements AsyncDisposable {
     this.#cluster = cluster;
     this.#lifecycle = new NodeLifecycle(parts, options, threads);
     this.#resolver = parts.resolver;
-    this.#placement = new Placement(node, this.#resolver, cluster, threads);
+    this.#placement = parts.placement;
     const cellOf = (name: string) => parts.ending.cellOf(name);
     this.#mounted = new MountedActors(parts.spawning, options.logger, cellOf);
   }
@@ -314,8 +314,7 @@ export class ActorSystem implements AsyncDisposable {
     }
     const { placement } = options;
     if (placement !== undefined && placement !== "local") {
-      const ref = await this.#placement.spawn(cls, options);
-      if (ref !== undefined) return owning(ref.asType(cls));
+      return owning((await this.#placement.spawn(definitionOf(cls), options)).asType(cls));
     }
     const definition = definitionOf(cls);
     const started = this.#parts.spawning.ofClass(definition, options);

@@ -25,6 +25,7 @@ import { microtasksDone } from "../world/microtask.ts";
 import type { NodeCluster } from "./network.ts";
 import type { LocalNode } from "./node/local_node.ts";
 import type { RefTable } from "./node/ref_table.ts";
+import type { Resolver } from "./resolving/resolver.ts";
 import { isRuntimeActor, isRuntimeClass } from "./services/runtime_actor_marks.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
 
@@ -34,6 +35,7 @@ export interface EndingParts {
   readonly refs: RefTable;
   readonly cluster: NodeCluster;
   readonly threads: OtherThreads;
+  readonly resolver: Resolver;
 }
 
 /** Ends actors for one system. Ending an actor that has ended does nothing. */
@@ -42,8 +44,10 @@ export class Ending {
   readonly #refs: RefTable;
   readonly #cluster: NodeCluster;
   readonly #threads: OtherThreads;
+  readonly #resolver: Resolver;
 
-  constructor({ node, refs, cluster, threads }: EndingParts) {
+  constructor({ node, refs, cluster, threads, resolver }: EndingParts) {
+    this.#resolver = resolver;
     this.#node = node;
     this.#refs = refs;
     this.#cluster = cluster;
@@ -88,10 +92,10 @@ export class Ending {
   endNamed(name: string, mode: EndMode): Promise<void> {
     const cell = this.cellOf(name);
     if (cell !== undefined) return this.#endCell(cell, mode);
-    const { names } = this.#cluster;
     const { nodeId } = this.#node;
-    const instances = names.instances(pathOfName(name));
-    const known = names.withId(name) ?? instances.find((actor) => actor.nodeId === nodeId);
+    const instances = this.#resolver.candidates(pathOfName(name));
+    const known = this.#resolver.namedWithId(name) ??
+      instances.find((actor) => actor.nodeId === nodeId);
     // A drain has to follow the caller's messages, so it takes their route also between threads.
     if (known !== undefined && (known.nodeId !== nodeId || mode === "drain")) {
       return this.#endElsewhere(this.#refs.refTo(known).target, mode);

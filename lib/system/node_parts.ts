@@ -18,6 +18,7 @@ import { RefTable } from "./node/ref_table.ts";
 import { RemoteTargetHost } from "./node/remote_target_host.ts";
 import { isRuntimeActor, isRuntimeClass } from "./services/runtime_actor_marks.ts";
 import { type HostedSystem, ServiceHost } from "./services/service_host.ts";
+import { Placement } from "./placement/placement.ts";
 import { Resolver } from "./resolving/resolver.ts";
 import { Spawning } from "./spawning.ts";
 import { observe, type ObservedNode, SystemActor } from "./system_actor.ts";
@@ -56,6 +57,7 @@ export class NodeParts<N extends Network = Network> {
   readonly cluster: N["cluster"];
   readonly resolver: Resolver;
   readonly ending: Ending;
+  readonly placement: Placement;
   readonly services: ServiceHost;
   readonly #observed: ObservedNode;
   readonly #plan: NodePlan<N>;
@@ -95,10 +97,12 @@ export class NodeParts<N extends Network = Network> {
     const parts = { system, node, refs, cluster, random, logger, storage, nodeOptions, nodeEvents };
     const host = new ServiceHost(parts);
     this.services = host;
-    const ending = new Ending({ node, refs, cluster, threads });
+    const resolver = new Resolver(node, refs, cluster, (id) => threads.has(id));
+    this.resolver = resolver;
+    const ending = new Ending({ node, refs, cluster, threads, resolver });
     this.ending = ending;
     threads.open({ node, refs, spawning, cluster, options, ending, host });
-    this.resolver = new Resolver(node, refs, cluster, (id) => threads.has(id));
+    this.placement = new Placement({ node, spawning, threads, resolver, cluster }, system);
   }
 
   /** Loads and makes the monitor of the node at its first use. */

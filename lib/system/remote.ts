@@ -16,12 +16,10 @@ import { resolveSupervision } from "../actor/supervision.ts";
 import { boolean, check, checkArgument, checkOptions, isText, nonEmptyText } from "../options.ts";
 import type { ActorSystem } from "./actor_system.ts";
 import { getSystem } from "./global.ts";
-import type {
-  PythonClass,
-  PythonDeclaration,
-  PythonOptions,
-  PythonSpawnOptions,
-} from "./python_class.ts";
+import { declarePython } from "./placement/placed_class.ts";
+import { placementOf } from "./placement/placement.ts";
+import type { PythonClass, PythonSpawnOptions } from "./python_class.ts";
+import type { PythonOptions } from "./python_declaration.ts";
 import type { ResolveOptions } from "./resolving/resolve_arguments.ts";
 
 /**
@@ -185,19 +183,6 @@ const STATICS = {
   },
 };
 
-type SpawnPython = (
-  system: ActorSystem,
-  declaration: PythonDeclaration,
-  options: PythonSpawnOptions<readonly unknown[]>,
-) => Promise<ActorRef>;
-
-let loadPython: () => Promise<SpawnPython>;
-
-/** Sets how the code for Python actors is loaded; called once by `mod.ts`. */
-export function setPythonLoader(load: typeof loadPython): void {
-  loadPython = load;
-}
-
 /**
  * Declares a class in a Python file as an actor class. Each of its actors gets a Python process.
  *
@@ -255,14 +240,14 @@ export function python<
   });
   resolveSupervision(options);
   const declaration = { file, className, options };
+  declarePython(declaration);
   // A stand-in has every method.
   const proxyOf = (ref: ActorRef) => standInProxy(ref) as ActorProxy<T>;
   const cls: PythonClass<T, A> = {
-    spawn: (spawnOptions: PythonSpawnOptions<A> = {}) =>
+    spawn: ({ system, ...spawnOptions }: PythonSpawnOptions<A> = {}) =>
       observeWait(async () => {
-        const system = spawnOptions.system ?? getSystem();
-        const spawnPython = await loadPython();
-        return owning(proxyOf(await spawnPython(system, declaration, spawnOptions)));
+        const placement = placementOf(system ?? getSystem());
+        return owning(proxyOf(await placement.spawn(declaration, spawnOptions)));
       }),
     resolve: async (name, { system, ...wait } = {}) =>
       proxyOf(await (system ?? getSystem()).resolve(name, wait)),

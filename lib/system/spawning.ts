@@ -151,7 +151,9 @@ export class Spawning {
     const { placement = "local" } = options;
     if (placement !== "local" && placement !== parent.nodeId) {
       throw new TypeError(
-        `Cannot spawn child with placement "${placement}": children live with their parent, ` +
+        `Cannot spawn child with placement ${
+          JSON.stringify(placement)
+        }: children live with their parent, ` +
           "spawn through context().system instead",
       );
     }

@@ -3,35 +3,16 @@
 import type { ActorCell } from "../actor/cell/actor_cell.ts";
 import { lastErrorOf } from "../actor/cell/call_failure.ts";
 import type { ActorRef } from "../actor/actor_ref.ts";
-import { Refusal } from "../actor/calls/refusal.ts";
-import type { ClassSpawnOptions } from "../actor/spawn_options.ts";
-import {
-  definedNames,
-  definitionNamed,
-  type RemoteClassDefinition,
-} from "../actor/classes/remote_class.ts";
 import { type EndMode, endModeOf, type StopOptions } from "../actor/stop_options.ts";
 import { type ActorId, lookupPath, type NodeId } from "../address.ts";
 import type { Member } from "../cluster/membership/member.ts";
-import { asError, PulsingRuntimeError } from "../errors.ts";
 import type { LocalNode } from "./node/local_node.ts";
-import { isDeclaredRuntimeActor, runtimeActor } from "./services/runtime_actor_marks.ts";
+import { runtimeActor } from "./services/runtime_actor_marks.ts";
 import type { Spawning } from "./spawning.ts";
-import { loadServices } from "./services/lazy_services.ts";
+import { classNames } from "./placement/placed_class.ts";
+import { type SpawnRequest, spawnRequested } from "./placement/spawn_requests.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
 import type { ActorStatus, NodeMetrics, NodeReport, ReportQuery } from "./node_report.ts";
-
-/**
- * The request of another node to spawn an actor.
- *
- * @category Monitoring
- */
-export interface SpawnRequest {
-  /** The registered name of the class. */
-  readonly className: string;
-  /** The options of `spawn`, without functions and signals. */
-  readonly options: ClassSpawnOptions<readonly unknown[]>;
-}
 
 /**
  * What a system actor needs of its node.
@@ -119,7 +100,7 @@ export class SystemActor {
   } {
     const { nodeId, address: addr } = this.#node;
     const { uptimeMs } = this.#node.metrics();
-    return { nodeId, uptimeMs, classes: definedNames(), ...(addr !== undefined && { addr }) };
+    return { nodeId, uptimeMs, classes: classNames(), ...(addr !== undefined && { addr }) };
   }
 
   /** Reports what the node has counted. */
@@ -264,20 +245,7 @@ export function observe(
     end,
     report: async (query) => (await monitor()).report(query),
     cancel: async (id) => (await monitor()).cancel(id),
-    async spawn(request) {
-      const { className, options = {} } = request ?? {}; // another node may send anything
-      if (typeof className !== "string" || typeof options !== "object" || options === null) {
-        throw new TypeError(
-          "Cannot spawn actor: the request needs a class name and an object of options",
-        );
-      }
-      const definition = definitionNamed(className) ?? await lateDefinition(className, nodeId);
-      if (node.isDraining && !isDeclaredRuntimeActor(definition.cls)) {
-        throw new Refusal(shutsDown(className, nodeId)); // refused, so that another node is tried
-      }
-      if (options.placement === "worker") return await threads.spawnInWorker(definition, options);
-      return (await spawning.requested(definition, options)).ref;
-    },
+    spawn: (request) => spawnRequested({ node, spawning, threads }, request),
   };
 }
 
@@ -300,31 +268,4 @@ export function statusOf(cell: ActorCell, now: number): ActorStatus {
     ...(lastError !== undefined && { lastError }),
     ...(ownProcess !== undefined && { process: ownProcess }),
   };
-}
-
-/**
- * Loads queues and topics, whose classes are registered only then, and looks for the class again.
- */
-async function lateDefinition(name: string, nodeId: NodeId): Promise<RemoteClassDefinition> {
-  const failure = await loadServices().then(() => undefined, asError);
-  const definition = definitionNamed(name);
-  if (definition === undefined) throw notRegistered(name, nodeId, failure);
-  return definition;
-}
-
-function shutsDown(className: string, nodeId: NodeId): PulsingRuntimeError {
-  return new PulsingRuntimeError(
-    `Cannot spawn class "${className}" on node ${nodeId}: the node is shutting down`,
-    { kind: "node-unreachable", retryable: true, nodeId },
-  );
-}
-
-function notRegistered(className: string, nodeId: NodeId, cause?: Error): PulsingRuntimeError {
-  const known = definedNames();
-  const there = known.length === 0 ? "no class is" : `registered are ${known.join(", ")}`;
-  return new PulsingRuntimeError(
-    `Cannot spawn class "${className}" on node ${nodeId}: it is not registered there, ${there}; ` +
-      "import the module that calls remote() on that node too",
-    { kind: "class-not-registered", nodeId, ...(cause && { cause }) },
-  );
 }

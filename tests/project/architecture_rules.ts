@@ -176,6 +176,11 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/system/node": ["lib/system/options"], // the actors of one node
   // references that follow names
   "lib/system/resolving": ["lib/system/builders", "lib/system/node"],
+  // on which node an actor starts
+  "lib/system/placement": [
+    ...["lib/system/node", "lib/system/resolving"],
+    ...["lib/system/services", "lib/system/workers"],
+  ],
   // links and gossip, loaded on demand
   "lib/system/network": ["lib/system/options", "lib/system/node"],
   "lib/system/workers": [

@@ -79,7 +79,7 @@ test("python checks its arguments at once, and spawn its options", async () => {
   assert.throws(() => declare("a.py", "A", { python: [] }), /a path, or a command/);
   await using system = await pul.actorSystem();
   const spawn = (options: object) => Worker.spawn({ system, ...options });
-  await assert.rejects(spawn({ placement: "worker" }), /starts on the node that spawns it/);
+  await assert.rejects(spawn({ placement: "worker" }), /has a process of its own/);
   await assert.rejects(spawn({ env: { N: 1 } }), /texts by name/);
 });
 

@@ -4,7 +4,7 @@ import { actorName } from "../../survey/actor_rows.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { actorSystem, init, shutdown } from "../../system/global.ts";
 import type { InitOptions } from "../../system/options/init_options.ts";
-import type { PythonDeclaration, PythonOptions } from "../../system/python_class.ts";
+import type { PythonDeclaration, PythonOptions } from "../../system/python_declaration.ts";
 import { python } from "../../system/remote.ts";
 import { untilAborted } from "../../system/services/waiting.ts";
 import { loadOutsideCalls } from "../../world/async_scope.ts";

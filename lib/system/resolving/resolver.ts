@@ -22,6 +22,7 @@ import { chooseBy, NamedTarget, noInstance } from "./named_target.ts";
 import type { RefTable } from "../node/ref_table.ts";
 import { type InstanceEvent, type InstanceSource, subscribe } from "./subscription.ts";
 import { namedPlaceOf, placeOf } from "./resolve_arguments.ts";
+import { SpawnedNames } from "./spawned_names.ts";
 import { WaitingCalls } from "./waiting_calls.ts";
 import type { NodeCluster } from "../network.ts";
 import type { CallObserver } from "../../actor/call_observer.ts";
@@ -40,6 +41,8 @@ export class Resolver implements Resolving {
   readonly #isInOtherThread: (actorId: ActorId) => Promise<boolean>;
   /** The calls that wait until an actor has their name. */
   readonly waitingCalls: WaitingCalls;
+  /** The names that this node knows before gossip brings them. */
+  readonly spawned: SpawnedNames;
   #inFlight: InFlightCalls | undefined = undefined;
 
   /** @param isInOtherThread Whether another thread of this process has an actor with an id. */
@@ -53,6 +56,7 @@ export class Resolver implements Resolving {
     this.#node = node;
     this.#refs = refs;
     this.#cluster = cluster;
+    this.spawned = new SpawnedNames(cluster);
     this.waitingCalls = new WaitingCalls({
       maxCalls: node.limits.maxPendingCalls,
       until: (check, timeoutMs, signal, path) => cluster.until(check, timeoutMs, signal, path),
@@ -239,7 +243,7 @@ export class Resolver implements Resolving {
   async refer(actorId: ActorId): Promise<ActorRef> {
     const cell = this.#node.cellWithId(actorId);
     if (cell !== undefined) return cell.ref;
-    const instance = this.#cluster.names.withId(actorId);
+    const instance = this.namedWithId(actorId);
     if (instance !== undefined) return this.#refs.refTo(instance);
     if (await this.#isInOtherThread(actorId)) {
       const { nodeId, address } = this.#node;
@@ -249,6 +253,11 @@ export class Resolver implements Resolving {
       kind: "actor-not-found",
       actor: actorId,
     });
+  }
+
+  /** Finds a named actor of another node or thread by its id. */
+  namedWithId(actorId: ActorId): RemoteActor | undefined {
+    return this.#cluster.names.withId(actorId) ?? this.spawned.withId(actorId);
   }
 
   /** The target that sends messages to one actor. */
@@ -270,11 +279,17 @@ export class Resolver implements Resolving {
       if (actor !== undefined) return actor;
     }
     const own = nodeId === this.#node.nodeId ? this.#node.privateCellAt(path) : undefined;
-    return own ?? await this.#cluster.names.resolve(path, request);
+    if (own !== undefined) return own;
+    const spawned = this.spawned.at(path).filter((one) =>
+      one.nodeId === (request.nodeId ?? one.nodeId)
+    );
+    request.signal?.throwIfAborted();
+    return spawned.at(-1) ?? await this.#cluster.names.resolve(path, request);
   }
 
   #named(path: ActorPath): readonly RemoteActor[] {
     const own = this.#node.privateCellAt(path);
-    return own === undefined ? this.#cluster.names.instances(path) : [own];
+    if (own !== undefined) return [own];
+    return this.spawned.addTo(path, this.#cluster.names.instances(path));
   }
 }

@@ -19,6 +19,7 @@ export const REWORDED: readonly (readonly [then: string, today: string])[] = [
   ["no sign of life", "is not responding"],
   ["nobody knows the name", "the host name is unknown"],
   ["something else than one of the candidates", "not one of the candidates"],
+  ["/starts on the node that spawns it/", "/has a process of its own/"],
   ["calls wait for names", "calls already wait for names"],
   ["all 2 compute", "all 2 still run"],
   ["/an instance of AsyncGenerator,/", "/an instance of AsyncGenerator at/"],

@@ -1,7 +1,7 @@
 /** The estimated load of nodes, and the choice of the least loaded one. */
 
 import assert from "node:assert/strict";
-import * as fc from "../../tools/properties.ts";
+import * as fc from "../../../tools/properties.ts";
 import {
   type CandidateNode,
   countSpawn,
@@ -9,9 +9,9 @@ import {
   isCounted,
   leastLoaded,
   type RecentSpawns,
-} from "../../../lib/system/node_load.ts";
-import { seededRandom } from "../../../lib/world/random.ts";
-import { test } from "../../harness.ts";
+} from "../../../../lib/system/placement/node_load.ts";
+import { seededRandom } from "../../../../lib/world/random.ts";
+import { test } from "../../../harness.ts";
 
 test("estimateActors: the reported number, and what was spawned since", () => {
   assert.equal(estimateActors(7, undefined, 0), 7);

@@ -9,8 +9,8 @@
  * @module
  */
 
-import type { NodeId } from "../address.ts";
-import { type Random, randomInteger } from "../world/random.ts";
+import type { NodeId } from "../../address.ts";
+import { type Random, randomInteger } from "../../world/random.ts";
 
 /** The actors that this node has spawned on another one since that reported its number. */
 export interface RecentSpawns {
