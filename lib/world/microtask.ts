@@ -6,9 +6,21 @@
 
 const SETTLED: Promise<void> = Promise.resolve();
 
+let splits = 0;
+
 /** Like `queueMicrotask`, which takes 40 % longer on Deno. The callback must not throw. */
 export function inMicrotask(callback: () => void): void {
   void SETTLED.then(callback);
+}
+
+/** Notes that the running code has left work for later microtasks, which it could have done now. */
+export function noteSplitWork(): void {
+  splits++;
+}
+
+/** How often {@link noteSplitWork} was called. While that grows, the work of a turn goes on. */
+export function splitWorkCount(): number {
+  return splits;
 }
 
 /**

@@ -482,3 +482,19 @@ test("what is no interceptor is refused, and stands around nothing", async () =>
   assert.throws(() => node.intercept("none" as unknown as pul.Interceptor), TypeError);
   assert.equal(node.interceptors, undefined);
 });
+
+test("an interceptor that waits after next does not hold back the next call", async () => {
+  await using at = await subject("remote");
+  const secondHasRun = Promise.withResolvers<void>();
+  use(
+    at.there,
+    only("incoming", async (call, next) => {
+      const answer = await next();
+      if (call.method === "heard") await secondHasRun.promise;
+      else secondHasRun.resolve();
+      return answer;
+    }),
+  );
+  const answers = Promise.all([at.proxy.heard(), at.proxy.echo(1)]);
+  assert.deepEqual(await at.nodes.now(answers), [[], 1]);
+});

@@ -16,7 +16,7 @@ import { BARE_PYTHON, plainPythonTest } from "./interpreter.ts";
 /** Why a case does not apply, and the cases for which that is so. */
 const NOT_IN_PYTHON: Readonly<Record<string, readonly RegExp[]>> = {
   "it is about values or classes that only JavaScript has": [
-    /^(?:forms|classes):/,
+    /^(?:forms|classes|answers):/,
     /^values: (?:regular expressions|messages that name their type)/,
     /^errors: (?:a text|a record|nothing), thrown/,
     /^references: as items of streams/,
@@ -35,7 +35,7 @@ const NOT_IN_PYTHON: Readonly<Record<string, readonly RegExp[]>> = {
     /^context: (?:holds after|a delayed|id, path|the caller is|headers, trace)/,
     /^calls: (?:on an untyped proxy|attributes|flat messages)/,
     /^(?:stop: an actor that stops itself|watch: an actor of this end)/,
-    /^restart: (?:always also|bad requests in a row|new state)/,
+    /^restart: (?:always also|bad requests in a row|new state|the arguments are)/,
     /^references: (?:an actor's child|tools print|one to the actor itself|two to one actor)/,
     /^spawn: arguments/,
   ],

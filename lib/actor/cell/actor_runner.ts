@@ -13,6 +13,7 @@ import type { ActorHooks } from "../actor_interfaces.ts";
 import { Envelope } from "../calls/envelope.ts";
 import { incomingCall } from "../calls/intercepted_call.ts";
 import type { Interceptors } from "../calls/interceptors.ts";
+import { LocalAsk } from "../calls/local_ask.ts";
 import { isThenable, type Method } from "../classes/methods.ts";
 import {
   enterTurn,
@@ -28,6 +29,7 @@ import { Mailbox } from "../mailbox.ts";
 import { isStream, iteratorOf, ReplyStream } from "../reply_stream.ts";
 import type { ActorBody, ActorProcess } from "./actor_body.ts";
 import type { ActorCell } from "./actor_cell.ts";
+import { AnswerHold } from "./answer_hold.ts";
 import { closeLateStream, failCall, isCallersError, logLateFailure } from "./call_failure.ts";
 import { LocalStream } from "./local_stream.ts";
 import { type RunningCall, RunningCalls } from "./running_calls.ts";
@@ -44,6 +46,7 @@ export class ActorRunner {
   #signals: Mailbox | undefined = undefined;
   #timers: DelayedTimers | undefined = undefined;
   #hookEnvelope: Envelope | undefined = undefined;
+  #answerHold: AnswerHold | undefined = undefined;
   #hasHandledMessage = false;
   /** Whether an interceptor holds back the messages in the mailbox. */
   #isHeld = false;
@@ -81,7 +84,9 @@ export class ActorRunner {
   get isBusy(): boolean {
     if (this.#isHeld || this.#body?.isBusy === true) return true;
     const running = this.runningCalls;
-    return running > 0 && (this.isSequential || running >= this.cell.node.limits.runningCalls);
+    if (running === 0) return false;
+    if (this.isSequential || this.#answerHold?.isHolding === true) return true;
+    return running >= this.cell.node.limits.runningCalls;
   }
 
   /** Whether another message may start while the current ones are still running. */
@@ -341,7 +346,9 @@ export class ActorRunner {
       if (this.#body === undefined) throw this.#interrupted("failed in another call");
       envelope.payload = payload;
       envelope.values = captureValues(); // a stream also sees what the interceptors have set
-      return body.run(method, envelope);
+      const result = body.run(method, envelope);
+      this.#holdFor(envelope)?.follow(envelope, result);
+      return result;
     };
     const gate = {
       hold: () => {
@@ -376,9 +383,10 @@ export class ActorRunner {
       const promise = result.constructor === Promise
         ? result
         : resumeCall(valuesOfCall(envelope), adopt.bind(undefined, result));
-      return this.#answerLater(envelope, promise, this.#addRunning(envelope), (error) => {
+      this.#answerLater(envelope, promise, this.#addRunning(envelope), (error) => {
         this.failed(envelope, error);
       });
+      return this.#holdFor(envelope)?.pause();
     }
     const iterator = isStream(result)
       ? resumeCall(valuesOfCall(envelope), iteratorOf.bind(undefined, result))
@@ -445,7 +453,18 @@ export class ActorRunner {
     if (running === undefined) throw this.#interrupted("was killed");
   }
 
+  /** Returns the hold for a call whose answer is copied, and could be changed before that. */
+  #holdFor(envelope: Envelope): AnswerHold | undefined {
+    const isCopied = envelope instanceof LocalAsk
+      ? this.cell.node.clone !== undefined
+      : envelope.wantsReply;
+    if (!isCopied || this.isInWorker || this.isSequential) return undefined;
+    this.#answerHold ??= new AnswerHold(this.cell);
+    return this.#answerHold.isNeeded ? this.#answerHold : undefined;
+  }
+
   #resumed(envelope: Envelope): void {
+    this.#answerHold?.release(envelope);
     const { loop } = this.cell.node;
     if (!loop.isResting) loop.resumed(envelope);
   }

@@ -80,6 +80,8 @@ export interface CellNode {
   readonly onRestart?: ((cell: ActorCell) => void) | undefined;
   /** Called when the new object of a restart has started. */
   readonly onRecovery?: ((cell: ActorCell) => void) | undefined;
+  /** Whether an actor belongs to the runtime, as those of queues and topics do. */
+  isRuntimeActor(cell: ActorCell): boolean;
   /** Removes an actor that has ended, which frees its name. */
   release(cell: ActorCell): void;
   /** Remembers how an actor ended, for watchers that come later. */

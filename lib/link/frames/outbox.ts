@@ -7,7 +7,7 @@
 import type { Connection } from "../../contracts/transport.ts";
 import { ByteWriter } from "../../wire/byte_writer.ts";
 import { FrameKind, LENGTH_BYTES } from "../../wire/frame.ts";
-import { inMicrotask } from "../../world/microtask.ts";
+import { inMicrotask, splitWorkCount } from "../../world/microtask.ts";
 import { afterMicrotasks } from "../../world/after_microtasks.ts";
 import { HEAD_ROOM } from "./slab_pool.ts";
 
@@ -75,6 +75,8 @@ export class Outbox {
   #isHurried = false;
   /** Bytes that were pending in the round before. */
   #pendingBefore = 0;
+  /** The {@link splitWorkCount} of the round before. */
+  #splitsBefore = 0;
   /** Whether the next write waits until no microtask is left. */
   #isInBurst = false;
   readonly #onRound = (): void => this.#writeWhenQuiet();
@@ -153,6 +155,7 @@ export class Outbox {
     this.#isScheduled = true;
     this.#rounds = 0;
     this.#pendingBefore = 0;
+    this.#splitsBefore = splitWorkCount();
     inMicrotask(this.#onRound);
   }
 
@@ -251,6 +254,11 @@ export class Outbox {
   }
 
   #writeWhenQuiet(): void {
+    if (this.#splitsBefore !== splitWorkCount()) {
+      // An actor takes its messages some microtasks apart. A write for each would triple their cost.
+      this.#splitsBefore = splitWorkCount();
+      return afterMicrotasks(this.#onRound);
+    }
     const pending = this.writer.pending;
     if (this.#itemRounds > 0 && !this.#isHurried && pending < BATCH_BYTES) {
       this.#itemRounds--;

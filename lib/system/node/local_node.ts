@@ -29,6 +29,7 @@ import { type Random, randomId } from "../../world/random.ts";
 import { TimeSlice } from "../../world/time_slice.ts";
 import type { ByteCounters } from "../../link/sent_byte_counters.ts";
 import type { ZeroCopyMode } from "../../wire/zero_copy.ts";
+import { isRuntimeActor } from "../services/runtime_actor_marks.ts";
 import { ActorTable } from "./actor_table.ts";
 import { usualStopTime } from "./shutdown_deadline.ts";
 import { type Block, LoopWatch } from "../../actor/cell/loop_watch.ts";
@@ -216,6 +217,10 @@ export class LocalNode implements CellNode {
   isPublic(cell: ActorCell): boolean {
     const hasName = cell.path !== undefined && this.#actors.at(cell.path) === cell;
     return hasName && !this.#actors.isPrivate(cell);
+  }
+
+  isRuntimeActor(cell: ActorCell): boolean {
+    return isRuntimeActor(cell);
   }
 
   /** Adds an interceptor; disposing the result removes it. */

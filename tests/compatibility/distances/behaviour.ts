@@ -7,6 +7,7 @@
 import type { ActorProxy } from "../../../lib/actor/classes/proxy.ts";
 import { endsWithin } from "../../../lib/world/clock.ts";
 import * as pul from "../../../mod.ts";
+import { ANSWER_CASES } from "./answer_cases.ts";
 import { CALL_CASES } from "./call_cases.ts";
 import { CANCEL_CASES } from "./cancel_cases.ts";
 import { CLASS_CASES } from "./class_cases.ts";
@@ -29,6 +30,7 @@ export const CASES: readonly Case[] = [
   ...VALUE_CASES,
   ...FORM_CASES,
   ...CALL_CASES,
+  ...ANSWER_CASES,
   ...CLASS_CASES,
   ...ERROR_CASES,
   ...STREAM_CASES,

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { ANSWER_CASES, CALLS } from "./answer_cases.ts";
 import { shown } from "./outcome.ts";
 import { make, STRANGE } from "./strange.ts";
 import { Point } from "./value_cases.ts";
@@ -48,11 +49,18 @@ const RESULTS: readonly Difference[] = Object.keys(STRANGE)
     outcome: () => [1, 2, "undefined", 3],
   }));
 
+const SHARED_ANSWERS: readonly Difference[] = ANSWER_CASES.map(({ name }) => ({
+  name,
+  distances: BY_REFERENCE,
+  outcome: () => Array(CALLS).fill(CALLS),
+}));
+
 /** All of them. */
 export const DIFFERENCES: readonly Difference[] = [
   ...REFUSED,
   ...TOLD,
   ...RESULTS,
+  ...SHARED_ANSWERS,
   {
     name: "values: an object of a class arrives as a record of its fields",
     distances: BY_REFERENCE,

@@ -147,6 +147,41 @@ export class Sequential extends Subject {
   }
 }
 
+/** Returns the same list from each call, after changing it. */
+export class Versions {
+  readonly #version = [0];
+  #interceptor: Disposable | undefined = undefined;
+  next(): number[] {
+    this.#version[0]!++;
+    return this.#version;
+  }
+  // deno-lint-ignore require-await -- that is what it is about
+  async nextAsync(): Promise<number[]> {
+    return this.next();
+  }
+  nextResolved(): Promise<number[]> {
+    return Promise.resolve(this.next());
+  }
+  /** A batch of several calls fails, so that each runs again alone. */
+  nextEach(items: readonly unknown[]): number[][] {
+    if (items.length > 1) throw new RangeError("too many");
+    return [this.next()];
+  }
+  *all(count: number): Generator<number[]> {
+    for (let n = 0; n < count; n++) yield this.next();
+  }
+  async *allAsync(count: number): AsyncGenerator<number[]> {
+    yield* this.all(count);
+  }
+  /** Passes the calls of its thread through an interceptor. */
+  intercept(): void {
+    this.#interceptor = pul.context().system.use(async (_call, next) => await next());
+  }
+  endIntercepting(): void {
+    this.#interceptor?.[Symbol.dispose]();
+  }
+}
+
 /** Changes what its constructor got. */
 export class Diary {
   readonly #pages: { lines: string[]; bytes: Uint8Array; reader: pul.ActorProxy<Subject> };
@@ -468,6 +503,7 @@ pul.remote(Subject, HERE);
 pul.remote(Sequential, { ...HERE, concurrency: "sequential" });
 pul.remote(Child, { ...HERE, name: "DistanceChild" });
 pul.remote(Parent, { ...HERE, name: "DistanceParent", concurrency: "sequential" });
+pul.remote(Versions, { ...HERE, batch: { nextEach: { maxItems: 8 } } });
 pul.remote(Diary, HERE);
 pul.remote(Starting, HERE);
 pul.remote(Streams, HERE);
