@@ -58,6 +58,7 @@ const OPTIONS = {
 /** The folders and files whose tests also run on Node. */
 const ON_NODE: readonly string[] = [
   "tests/ai/",
+  "tests/cluster/visitor_test.ts",
   "tests/compatibility/distances/async_values_test.ts",
   "tests/gateway/",
   "tests/openai/official_client_test.ts",

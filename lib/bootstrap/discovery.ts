@@ -17,8 +17,8 @@ import { type PostgresOptions, postgresOptions } from "../postgres/options.ts";
 import type { PostgresNode } from "../postgres/pool.ts";
 import { SharedSchema } from "../postgres/shared_schema.ts";
 import { ensureTables } from "../postgres/tables.ts";
-import type { MeetingPoint, Newcomer } from "../system/meeting_point.ts";
-import type { Discovery } from "../system/options/discovery_options.ts";
+import type { Newcomer } from "../system/meeting_point.ts";
+import type { Discovery, NodeDirectory } from "../system/options/discovery_options.ts";
 import { untilAborted } from "../system/services/waiting.ts";
 import { abortAfter, sleep } from "../world/clock.ts";
 import { externalHost } from "../world/network_interfaces.ts";
@@ -29,7 +29,7 @@ const MAX_DIALS = 8;
 const RETRY_MS = 250;
 
 /** @throws {TypeError | RangeError} The `backendOptions` are wrong. */
-export function databaseMeetingPoint(discovery: Discovery, cluster: string): MeetingPoint {
+export function databaseMeetingPoint(discovery: Discovery, cluster: string): NodeDirectory {
   const options = optionsOf(discovery);
   return {
     async join(newcomer) {
@@ -42,16 +42,16 @@ export function databaseMeetingPoint(discovery: Discovery, cluster: string): Mee
         throw error;
       }
     },
+    addresses: (reader) => listedAddresses(options, cluster, reader),
   };
 }
 
-/** The addresses of the running nodes of a cluster, for a program that is no node. */
-export async function discoverSeeds(
-  discovery: Discovery,
+async function listedAddresses(
+  options: PostgresOptions,
   cluster: string,
   node: PostgresNode,
 ): Promise<string[]> {
-  const client = new PostgresClient(optionsOf(discovery), node);
+  const client = new PostgresClient(options, node);
   try {
     const nodes = await listedNodes(client, node.nodeId);
     return nodes.filter((one) => one.cluster === cluster).flatMap(({ addresses }) => addresses);

@@ -6,7 +6,6 @@ import { looksLikeUrl } from "../wire/node_url.ts";
 import { TRANSPORT_NAMES } from "../system/options/named_transports.ts";
 import type { InitOptions } from "../system/options/init_options.ts";
 import { seedsIn, variableOptions } from "../system/options/environment_options.ts";
-import { loadOutsideCalls } from "../world/async_scope.ts";
 import { consoleLogger } from "../world/logger.ts";
 import { decodeText } from "../world/text_decoding.ts";
 import type { Arguments, Flags } from "./arguments.ts";
@@ -84,16 +83,7 @@ export async function visitorOptions(args: Arguments, terminal: Terminal): Promi
     ...await clusterOptions(args, terminal),
   };
   if (options.seeds !== undefined || options.headAddr !== undefined) return options;
-  if (discovery !== undefined) {
-    const { discoverSeeds } = await loadOutsideCalls(() => import("../bootstrap/discovery.ts"));
-    const node = { nodeId: "", clock: terminal.clock, logger: options.logger };
-    const seeds = await discoverSeeds(discovery, options.cluster ?? "pulsing", node);
-    if (seeds.length > 0) return { ...options, seeds };
-    throw new CommandError(
-      "unreachable",
-      "Cannot find the cluster: the database lists no node of it",
-    );
-  }
+  if (discovery !== undefined) return { ...options, discovery };
   const { addr = DEFAULT_ADDRESS } = variableOptions(terminal.environment);
   const { host, port } = parseHostPort(withListenHost(addr));
   const seed = formatHostPort({ host: isWildcardHost(host) ? "localhost" : host, port });

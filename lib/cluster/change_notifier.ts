@@ -17,6 +17,11 @@ export class ChangeNotifier {
     this.#clock = clock;
   }
 
+  /** Whether somebody waits for a change of one name. */
+  get isNameAwaited(): boolean {
+    return this.#byPath.size > 0;
+  }
+
   /**
    * Calls the listeners.
    *

@@ -12,7 +12,8 @@
  * link ◄── ViewDriver ◄── ClusterView.takeOutgoing ◄────┘
  * ```
  *
- * A node with a head has a `FollowerView` instead of the `GossipView`, and the head a `HeadView`.
+ * A node with a head has a `FollowerView` instead of the `GossipView`, the head a `HeadView`, and a
+ * visitor a `VisitorView`.
  *
  * @module
  */
@@ -53,6 +54,9 @@ import type { InMemory } from "./gossip/loads.ts";
 import type { Deaths } from "./views/member_log.ts";
 import { ReachWarnings } from "./views/reach_warnings.ts";
 import { ViewDriver } from "./views/view_driver.ts";
+import { VisitorView } from "./views/visitor_view.ts";
+import type { Entrances } from "./visiting/informant_search.ts";
+import { VisitorPolling } from "./visiting/visitor_polling.ts";
 
 /** How many names a shutdown withdraws between two clock readings. */
 const WITHDRAWALS_AT_ONCE = 1_024;
@@ -80,8 +84,6 @@ export interface ClusterOptions {
 
 /** One node's part in a cluster. */
 export class Cluster {
-  /** The role of this node in a cluster with a head. */
-  readonly role: NodeRole | undefined;
   /** Whether this node uses the cluster without being a member. It is then not in `members()`. */
   readonly isVisitor: boolean;
   /** The named actors of all nodes. */
@@ -100,11 +102,13 @@ export class Cluster {
   readonly #driver: ViewDriver<ClusterView>;
   readonly #warnings: RateLimitedWarnings;
   readonly #reach: ReachWarnings;
+  #role: NodeRole | undefined;
+  #polling: VisitorPolling | undefined = undefined;
   #localChanges = 0;
 
   constructor(options: ClusterOptions) {
     const { node, links, random, settings, role, view, actors, inMemory, deaths, onGone } = options;
-    this.role = role;
+    this.#role = role;
     this.isVisitor = options.isVisitor;
     this.#traits = options.traits;
     this.#createView = view;
@@ -152,6 +156,16 @@ export class Cluster {
     });
   }
 
+  /** The role of this node in a cluster with a head. A visitor of such a cluster is a follower. */
+  get role(): NodeRole | undefined {
+    return this.#role;
+  }
+
+  /** The contact of a visitor with its cluster; `undefined` on members and in workers. */
+  get polling(): VisitorPolling | undefined {
+    return this.#polling;
+  }
+
   /** What this node tells others about itself. */
   get ownRecord(): NodeRecord {
     return nodeRecordIn(this.#view.self);
@@ -188,12 +202,12 @@ export class Cluster {
     this.#changes.notify(path === undefined ? undefined : [path]);
   }
 
-  /** All known members, this node included. */
+  /** All known members, this node included unless it is a visitor. */
   members(): readonly MemberRecord[] {
     return this.#view.members;
   }
 
-  /** The members that are alive or suspect, this node included. */
+  /** The members that are alive or suspect, this node included unless it is a visitor. */
   reachable(): readonly MemberRecord[] {
     return this.#view.members.filter((member) => isReachable(member));
   }
@@ -308,6 +322,27 @@ export class Cluster {
     }).open(timeoutMs);
   }
 
+  /** Finds the cluster as a visitor, and follows it from then on; see {@link VisitorPolling.begin}. */
+  visit(entrances: Entrances, timeoutMs: number): Promise<void> {
+    this.#polling = new VisitorPolling({
+      ...entrances,
+      node: this.#node,
+      links: this.#links,
+      random: this.#random,
+      changes: this.#changes,
+      signal: this.#left.signal,
+      view: this.#view as VisitorView, // a visitor has no other, and workers do not join
+      handle: (event) => {
+        this.#driver.handle((_view, now) => event(now));
+        this.names.cleanUp(); // a visitor has no ticks
+      },
+      becomeFollower: () => {
+        this.#role = "follower";
+      },
+    });
+    return this.#polling.begin(timeoutMs);
+  }
+
   /**
    * Waits for the members and names that linked members know; at once if there are none.
    *
@@ -409,7 +444,8 @@ export class Cluster {
     const now = clock.now();
     const silenceOf = (nodeId: NodeId) => this.#links.get(nodeId)?.silentMs;
     const options = { self, limits, settings, random, now, silenceOf };
-    switch (this.role) {
+    if (this.isVisitor) return new VisitorView(options);
+    switch (this.#role) {
       case "head":
         return new HeadView(options);
       case "follower":

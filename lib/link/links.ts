@@ -39,6 +39,8 @@ import type { NodeStanding } from "./remote_watches.ts";
 /** The parts of a node that its links need. */
 export interface LinksHost extends LinkHost {
   readonly transport: Transport;
+  /** Whether this node probes no member, so that only pings show it a link that is dead. */
+  readonly isVisitor?: boolean;
   /** Makes the introduction of this node. */
   introduce(): Introduction;
   /** Returns why to refuse a node for what membership knows of it, for instance its death. */
@@ -113,7 +115,7 @@ export class Links {
       clock,
       limits,
       links: () => this.#up.values(),
-      isProbed: (nodeId) => host.standing(nodeId) === "member",
+      isProbed: (nodeId) => !host.isVisitor && host.standing(nodeId) === "member",
       onChecked: () => host.slabs.dropUnused(),
     });
   }

@@ -1,5 +1,6 @@
 /** Finds the backend of a queue by its name, and loads it. */
 
+import { type StorageOptions, withPlainOptions } from "../contracts/storage_options.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import { loadOutsideCalls } from "../world/async_scope.ts";
 import { BUILT_IN, listBackends, registeredBackend } from "./backends.ts";
@@ -83,6 +84,11 @@ export async function isSameAddress(
     ? (await loadOutsideCalls(() => import("../nats/options.ts"))).natsOptions
     : (await loadOutsideCalls(() => import("./postgres/place.ts"))).optionsIn;
   return read(one.backendOptions ?? {}).address === read(other.backendOptions ?? {}).address;
+}
+
+/** What a new queue gets of the option `storage` of a system. */
+export function asQueueStorage(storage: StorageOptions): Promise<QueueDefinition> {
+  return withStorageFolder({ ...withPlainOptions(storage), hasSystemStorage: true });
 }
 
 /** Makes the folder of a queue in files absolute: each node may run in a different folder. */

@@ -40,7 +40,8 @@ export interface KeyedActor<C extends ActorClass> {
 /** The nodes that can own keys, as far as this node knows. Suspect nodes keep their keys. */
 export function possibleOwners(host: ServiceHost): readonly NodeId[] {
   const listening = host.members().filter((member) => isReachable(member) && member.addr !== "");
-  return listening.length === 0 ? [host.nodeId] : listening.map(({ nodeId }) => nodeId);
+  const isAlone = listening.length === 0 && !host.cluster.isVisitor;
+  return isAlone ? [host.nodeId] : listening.map(({ nodeId }) => nodeId);
 }
 
 /**
@@ -72,6 +73,8 @@ export function isGone(host: ServiceHost, nodeId: NodeId): boolean {
  * The node that owns a key, as far as this node knows. After a change, all nodes soon agree.
  *
  * @param except Members that must not own it.
+ * @throws {PulsingRuntimeError} Kind `"node-unreachable"`, retryable: this is a visitor that reaches
+ * no member.
  */
 export function ownerOf(
   host: ServiceHost,
@@ -80,7 +83,16 @@ export function ownerOf(
 ): NodeId {
   const owners = possibleOwners(host);
   const others = except.size === 0 ? owners : owners.filter((nodeId) => !except.has(nodeId));
-  return rendezvousOwner(key, others) ?? host.nodeId;
+  const owner = rendezvousOwner(key, others) ??
+    (host.cluster.isVisitor ? rendezvousOwner(key, owners) : host.nodeId);
+  if (owner !== undefined) return owner;
+  throw new PulsingRuntimeError(
+    `Cannot find the owner of "${key}": this visitor reaches no member`,
+    {
+      kind: "node-unreachable",
+      retryable: true,
+    },
+  );
 }
 
 const NOBODY: ReadonlySet<NodeId> = new Set();

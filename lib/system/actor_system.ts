@@ -164,9 +164,7 @@ export class ActorSystem implements AsyncDisposable {
       await system.shutdown();
       throw error;
     }
-    if (system.addr !== undefined || !system.#lifecycle.hasNodesToJoin) {
-      addNode(system.#parts.services);
-    }
+    if (!resolved.isVisitor) addNode(system.#parts.services);
     return system;
   }
 
@@ -191,7 +189,7 @@ export class ActorSystem implements AsyncDisposable {
   }
 
   /**
-   * The members of the cluster as this node sees them, itself included.
+   * The members of the cluster as this node sees them, itself included unless it is a visitor.
    *
    * Members that are dead or have left stay in the list for some minutes; see `Member.status`.
    */

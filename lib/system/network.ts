@@ -1,7 +1,7 @@
 /**
  * What a system needs to reach other nodes.
  *
- * A system with an address has a `ClusterNetwork`. A system without an address has a `LoneNetwork`,
+ * A member or a visitor of a cluster has a `ClusterNetwork`. Any other system has a `LoneNetwork`,
  * and does not load the code for links, handshakes and gossip, which is larger than the code for
  * local actors.
  *
@@ -21,7 +21,10 @@ import type { SystemOptions } from "./options/system_options.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
 
 /** The members and names that a node knows: a {@link Cluster} without the ways to join one. */
-export type NodeCluster = Omit<Cluster, "start" | "join" | "joinHead" | "learn" | "nextChange">;
+export type NodeCluster = Omit<
+  Cluster,
+  "start" | "join" | "joinHead" | "visit" | "learn" | "nextChange"
+>;
 
 /** The links of a node, as its references and its shutdown use them. */
 export type NodeLinks = Pick<Links, "limits" | "all" | "get" | "open" | "waitForDial" | "copy">;

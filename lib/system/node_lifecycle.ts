@@ -15,7 +15,7 @@ import type { SystemOptions } from "./options/system_options.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
 import { outsideCalls } from "../actor/current_call.ts";
 
-/** Opens, joins and closes one node. A node without an address neither listens nor joins. */
+/** Opens, joins and closes one node. A node without an address does not listen. */
 export class NodeLifecycle {
   readonly #parts: NodeParts;
   readonly #options: SystemOptions;
@@ -119,7 +119,10 @@ export class NodeLifecycle {
 
   #logIfReady(): void {
     const { node: { address: addr }, cluster } = this.#parts;
-    if (this.#readiness !== "ready" || addr === undefined) return;
-    this.#options.logger.info("node is ready", { addr, members: cluster.members().length });
+    const { logger, isVisitor } = this.#options;
+    if (this.#readiness !== "ready") return;
+    const members = cluster.members().length;
+    if (isVisitor) logger.info('node is a visitor: without "addr" it hosts nothing', { members });
+    else if (addr !== undefined) logger.info("node is ready", { addr, members });
   }
 }

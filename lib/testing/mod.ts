@@ -64,7 +64,7 @@ batchCode.loaded = batching;
 
 export { ManualClock, type ManualClockOptions } from "./time/manual_clock.ts";
 export { TestCluster } from "./test_cluster.ts";
-export type { TestClusterOptions, TimeMode } from "./test_cluster_options.ts";
+export type { AddNodeOptions, TestClusterOptions, TimeMode } from "./test_cluster_options.ts";
 export type { ClusterNode } from "./cluster_node.ts";
 export type { Delay } from "./network/route.ts";
 export {

@@ -8,7 +8,12 @@ import type { History } from "./history/history.ts";
 import type { Delay } from "./network/route.ts";
 import { eventsOf } from "./report/merged_events.ts";
 import { timelinePage } from "./report/timeline_page.ts";
-import type { TestClusterOptions } from "./test_cluster_options.ts";
+import { readOptions } from "../options.ts";
+import {
+  ADD_NODE_OPTIONS,
+  type AddNodeOptions,
+  type TestClusterOptions,
+} from "./test_cluster_options.ts";
 import type { UntilOptions, WithinOptions } from "./time/wait_until.ts";
 
 /**
@@ -183,10 +188,11 @@ export class TestCluster implements AsyncDisposable {
   /**
    * Adds a node that joins through the running ones.
    *
+   * @param options Its labels, and whether it is a visitor.
    * @returns The node, once it has joined.
    */
-  async add(): Promise<ClusterNode> {
-    const node = this.#parts.nodes.add();
+  async add(options: AddNodeOptions = {}): Promise<ClusterNode> {
+    const node = this.#parts.nodes.add(readOptions("the node", options, ADD_NODE_OPTIONS));
     await this.run(node.start().then(() => node.launch()));
     return node;
   }

@@ -1,6 +1,7 @@
 /** Options of `TestCluster`, and their checks. */
 
 import { parseHostPort } from "../address.ts";
+import { LABELS } from "../link/handshake/labels.ts";
 import type { InitOptions } from "../system/options/init_options.ts";
 import {
   anything,
@@ -101,7 +102,8 @@ export interface TestClusterOptions
   /**
    * Changes the options of single nodes. It is called at every start of a node.
    *
-   * It may also change options that the cluster sets, for example wrap the `transport`.
+   * It may also change options that the cluster sets, for example wrap the `transport`. A node
+   * whose `addr` it removes is a visitor. That must not be node 0, which has no seeds.
    *
    * @param options The options that the node would get.
    * @param index The index of the node, from 0.
@@ -110,6 +112,25 @@ export interface TestClusterOptions
    */
   readonly configure?: (options: InitOptions, index: number) => InitOptions;
 }
+
+/** Options of {@link TestCluster.add}. They also hold after a restart of the node. */
+export interface AddNodeOptions {
+  /**
+   * The option `labels` of the node.
+   *
+   * @default those of the cluster's options
+   */
+  readonly labels?: Readonly<Record<string, string>>;
+  /**
+   * Whether the node has no `addr`, so that it uses the cluster without being a member.
+   *
+   * @default false
+   */
+  readonly isVisitor?: boolean;
+}
+
+/** The checks of {@link AddNodeOptions}. */
+export const ADD_NODE_OPTIONS: OptionTable<AddNodeOptions> = { labels: LABELS, isVisitor: boolean };
 
 const OWN_OPTIONS = {
   seed: countFrom(Number.MIN_SAFE_INTEGER),

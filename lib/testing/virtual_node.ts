@@ -51,6 +51,8 @@ export class VirtualNode implements ClusterNode {
   readonly disk: VirtualDisk;
   /** The system that has joined last. Unlike `system`, it stays while the next one starts. */
   lastSystem: ActorSystem | undefined = undefined;
+  /** Whether its system uses the cluster without being a member. Known once it starts. */
+  isVisitor = false;
   readonly #cluster: NodeContext;
   #machine: VirtualMachine | undefined = undefined;
   #killed = Promise.withResolvers<void>();
@@ -122,7 +124,7 @@ export class VirtualNode implements ClusterNode {
       machine.adoptSystem(system);
       this.lastSystem = system;
       if (this.#starts > 1) this.#trace("is up again, as a new process");
-      if (this.#cluster.isRecorded) {
+      if (this.#cluster.isRecorded && !this.isVisitor) {
         this.#recorder = new ViewRecorder(this.name, system, this.#cluster.history);
       }
       this.#note();
@@ -236,7 +238,8 @@ export class VirtualNode implements ClusterNode {
   #note(): void {
     if (this.#system === undefined) return; // the node was killed before it had joined
     const { nodeId } = this.#system;
-    this.#cluster.history.add({ kind: "node", node: this.name, nodeId, state: this.#state });
+    const event = { kind: "node", node: this.name, nodeId, state: this.#state } as const;
+    this.#cluster.history.add(this.isVisitor ? { ...event, isVisitor: true } : event);
   }
 }
 

@@ -2,6 +2,7 @@
 
 import { PulsingRuntimeError } from "../errors.ts";
 import { ActorSystem } from "../system/actor_system.ts";
+import { isVisitor as isVisitorByOptions } from "../system/options/address_checks.ts";
 import type { InitOptions } from "../system/options/init_options.ts";
 import { silentLogger } from "../world/logger.ts";
 import { type ClusterTime, WITHIN_MS } from "./cluster_time.ts";
@@ -13,6 +14,7 @@ import type { ManualClock } from "./time/manual_clock.ts";
 import type { Owner } from "./code_owner.ts";
 import type { VirtualMachine } from "./machine/virtual_machine.ts";
 import type { Stage } from "./stage.ts";
+import type { AddNodeOptions } from "./test_cluster_options.ts";
 import { type NodeContext, VirtualNode } from "./virtual_node.ts";
 
 /** How often to check whether all nodes see each other, in milliseconds. */
@@ -81,7 +83,7 @@ export class VirtualNodes {
   }
 
   /** Adds a node, which the caller starts. */
-  add(): VirtualNode {
+  add(own: AddNodeOptions = {}): VirtualNode {
     const { seed, stage, onStart, history, isRecorded, clock, time, network } = this.#options;
     const index = this.#nodes.length;
     const name = `node-${index}`;
@@ -92,7 +94,7 @@ export class VirtualNodes {
       history,
       isRecorded,
       clock,
-      startSystem: (node, machine) => this.#startSystem(node, machine),
+      startSystem: (node, machine) => this.#startSystem(node, machine, own),
       run: (promise) => time.run(promise, {}),
       onTurn: (node) => this.#beginTurn(node),
     });
@@ -108,7 +110,7 @@ export class VirtualNodes {
   }
 
   /**
-   * Lets time pass until every node sees all others alive.
+   * Lets time pass until every node sees all members alive.
    *
    * @throws {PulsingRuntimeError} Kind `"timeout"`: that took more than a minute.
    */
@@ -130,16 +132,21 @@ export class VirtualNodes {
   /** Lets time pass until all running nodes know the same named actors. */
   async untilNamesSpread(): Promise<void> {
     const { time } = this.#options;
-    const viewOf = ({ system }: VirtualNode) =>
-      system.allNamedActors().flatMap(({ instances }) => instances.map(({ actorId }) => actorId))
-        .sort().join();
+    const viewOf = ({ system, isVisitor }: VirtualNode) =>
+      system.allNamedActors().flatMap(({ instances }) => instances)
+        .filter(({ nodeId }) => !isVisitor || nodeId !== system.nodeId)
+        .map(({ actorId }) => actorId).sort().join();
     const differ = () => new Set(this.#nodes.filter(({ isUp }) => isUp).map(viewOf)).size > 1;
     for (const endMs = time.now() + SPREAD_MS; time.now() < endMs && differ();) {
       await time.advance(STEP_MS);
     }
   }
 
-  async #startSystem(node: VirtualNode, machine: VirtualMachine): Promise<ActorSystem> {
+  async #startSystem(
+    node: VirtualNode,
+    machine: VirtualMachine,
+    { labels, isVisitor = false }: AddNodeOptions,
+  ): Promise<ActorSystem> {
     const { seed, common, configure, time, network, history } = this.#options;
     const note = (level: string) => (message: string) => {
       // Skip the warning that others can reach the port: nobody can reach a simulated network.
@@ -150,8 +157,9 @@ export class VirtualNodes {
     const options = configure({
       logger: { ...silentLogger, warn: note("warn"), error: note("error") },
       ...common,
-      addr: node.address,
-      seeds: this.#seedsOf(node),
+      ...(labels !== undefined && { labels }),
+      ...(!isVisitor && { addr: node.address }),
+      seeds: this.#seedsOf(node, { isVisitor }),
       clock: node.clock,
       random: {
         ...derivedRandom(seed, node.index, node.starts),
@@ -159,6 +167,7 @@ export class VirtualNodes {
       },
       transport,
     }, node.index);
+    node.isVisitor = isVisitorByOptions(options);
     const traced = {
       ...options,
       ...(options.logger && { logger: machine.traced(options.logger) }),
@@ -172,13 +181,16 @@ export class VirtualNodes {
    * The seeds of a node: those in the options, or else up to three running nodes.
    *
    * At its first start a node gets only nodes with a lower index. Otherwise two nodes that start at
-   * the same time could join each other, and none of the others.
+   * the same time could join each other, and none of the others. A visitor gets all members, also
+   * those that are down, so that it finds them after their restart.
    */
-  #seedsOf(node: VirtualNode): readonly string[] {
+  #seedsOf(node: VirtualNode, { isVisitor }: AddNodeOptions): readonly string[] {
     const { seeds, meetingPoint } = this.#options.common;
     if (seeds !== undefined || meetingPoint !== undefined) return seeds ?? [];
     const candidates = node.starts === 1 ? this.#nodes.slice(0, node.index) : this.#nodes;
-    return candidates.filter((other) => other !== node && other.state === "running")
+    const members = candidates.filter((other) => other !== node && !other.isVisitor);
+    if (isVisitor || node.isVisitor) return members.map(({ address }) => address);
+    return members.filter(({ state }) => state === "running")
       .slice(0, MAX_SEEDS).map(({ address }) => address);
   }
 
@@ -197,12 +209,13 @@ export class VirtualNodes {
   /** Lists the first pairs of nodes of which one does not see the other alive. */
   #missing(): readonly string[] {
     const missing: string[] = [];
+    const members = this.#nodes.filter(({ isVisitor }) => !isVisitor);
     for (const { name, system } of this.#nodes) {
       const seen = new Set<string>();
       for (const { nodeId, status } of system.members()) if (status === "alive") seen.add(nodeId);
       if (missing.length >= MAX_LISTED) break;
-      if (seen.size === this.#nodes.length) continue;
-      for (const other of this.#nodes) {
+      if (seen.size === members.length) continue;
+      for (const other of members) {
         if (!seen.has(other.system.nodeId)) missing.push(`${name} does not see ${other.name}`);
       }
     }

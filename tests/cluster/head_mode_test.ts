@@ -160,7 +160,6 @@ test("options of head mode contradict each other and gossip", async () => {
     [{ addr, isHeadNode: true, seeds: ["a:1"] }, /Cannot set both "seeds" and "isHeadNode"/],
     [{ addr, headAddr: "a:1", seeds: ["a:1"] }, /Cannot set both "seeds" and "headAddr"/],
     [{ isHeadNode: true }, /Cannot join a cluster without "addr"/],
-    [{ headAddr: "a:1" }, /Cannot join a cluster without "addr"/],
     [{ addr, headAddr: "nowhere" }, /nowhere/],
     [{ addr, isHeadNode: "yes" as never }, /Cannot set option "isHeadNode" to "yes"/],
   ];

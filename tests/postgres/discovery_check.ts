@@ -34,6 +34,31 @@ test("discovery: nodes that start at the same moment or later form one cluster",
   assert.ok(JSON.stringify(shown).includes(last.nodeId));
 });
 
+test("discovery: a visitor finds the members, also new ones, and is not listed", async () => {
+  await using server = await PostgresProcess.start();
+  await using nodes = new Nodes();
+  const options = { discovery: server.url, logger: pul.silentLogger };
+  await assert.rejects(pul.actorSystem({ ...options, joinTimeoutMs: 2_000 }), {
+    kind: "join-failed",
+  });
+  const starting = pul.actorSystem({ ...options, joinTimeoutMs: 60_000 });
+  const first = await nodes.start({ discovery: server.url });
+  await using visitor = await starting;
+  assert.deepEqual(visitor.members().map(({ nodeId }) => nodeId), [first.nodeId]);
+  assert.equal((await server.sql("SELECT id FROM pulsing.nodes")).length, 1);
+
+  await first.shutdown();
+  const next = await nodes.start({ discovery: server.url });
+  await next.spawn({ receive: () => "here" }, { name: "ear" });
+  assert.equal(await (await visitor.resolve("ear", { timeoutMs: 30_000 })).ask("?"), "here");
+  const discovery = urlOf(server.address, "postgres", "wrong");
+  await assert.rejects(pul.actorSystem({ ...options, discovery }), {
+    kind: "join-failed",
+    retryable: false,
+    message: /refuses the login/,
+  });
+});
+
 test("discovery: clusters that could not see each other's rows merge", async () => {
   await using server = await PostgresProcess.start();
   await using nodes = new Nodes();

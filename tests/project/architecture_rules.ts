@@ -170,6 +170,7 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/cluster/gossip": ["lib/cluster/membership"], // how updates spread
   "lib/cluster/views": ["lib/cluster/membership", "lib/cluster/gossip"], // what a node believes
   "lib/cluster/joining": [],
+  "lib/cluster/visiting": [], // how a visitor finds and follows its cluster
   "lib/cluster/policies": [], // which of several actors gets a call
   "lib/system/options": [],
   "lib/system/builders": ["lib/system/options"],

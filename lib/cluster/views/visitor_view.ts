@@ -10,6 +10,7 @@
  */
 
 import type { NodeId } from "../../address.ts";
+import { completeRecord } from "../../link/handshake/node_record.ts";
 import { bucketOf, BUCKETS } from "../gossip/anti_entropy.ts";
 import { isReachable, type MemberRecord } from "../membership/member.ts";
 import { type ClusterMessage, readMessage, type SummaryRow } from "../messages.ts";
@@ -25,6 +26,8 @@ interface Answer {
 /** A copy of the view of whichever member has answered last. */
 export class VisitorView extends ViewTables implements ClusterView {
   readonly #answers = new Map<NodeId, Answer>();
+  /** What the linked members have said about themselves in their handshakes. */
+  readonly #linked = new Map<NodeId, MemberRecord>();
   #answered = 0;
 
   /** The members, without the visitor itself. */
@@ -36,33 +39,36 @@ export class VisitorView extends ViewTables implements ClusterView {
     return super.revision + this.#answered;
   }
 
-  /**
-   * Requests a member's state. A slow member is not asked again until its summaries have arrived.
-   */
+  /** Requests a member's state. The summaries of an answer that is not complete yet still count. */
   requestState(nodeId: NodeId): void {
-    if ((this.#answers.get(nodeId)?.summaries.size ?? BUCKETS) < BUCKETS) return;
-    this.#answers.set(nodeId, { summaries: new Map(), missingNames: 0 });
+    const isOpen = (this.#answers.get(nodeId)?.summaries.size ?? BUCKETS) < BUCKETS;
+    if (!isOpen) this.#answers.set(nodeId, { summaries: new Map(), missingNames: 0 });
     // Send no hashes, since they do not show that a member has become suspect.
     this.sendOverLink(nodeId, { kind: "sync", digest: [] });
   }
 
   override hasStateOf(nodeId: NodeId): boolean {
     const answer = this.#answers.get(nodeId);
-    return answer?.summaries.size === BUCKETS && answer.missingNames === 0;
+    return answer?.summaries.size === BUCKETS && answer.missingNames <= 0;
   }
 
   receive(from: NodeId, value: unknown, now: number): void {
     const message = readMessage(value);
+    const farewell = message?.members?.find((one) => one.nodeId === from && one.status === "left");
+    if (farewell !== undefined) {
+      this.#adopt(this.members.map((member) => member.nodeId === from ? farewell : member), now);
+    }
     const answer = this.#answers.get(from);
     if (message === undefined || answer === undefined) return;
     for (const entry of message.entries ?? []) {
       if (isReachable(this.member(entry.nodeId))) this.registry.merge(entry);
     }
     if (message.kind === "summary" && message.bucket < BUCKETS) {
+      if (answer.summaries.size === BUCKETS) return; // a late answer to a repeated question
       answer.summaries.set(message.bucket, message.rows);
       if (answer.summaries.size < BUCKETS) return;
       const rows = [...answer.summaries.values()].flat();
-      this.#adopt(rows, now);
+      this.#adoptRows(rows, now);
       answer.missingNames = this.#askForNames(from, rows);
     } else if (message.kind === "names") {
       this.antiEntropy.answerNames(message.lists, false); // removes the names that have stopped
@@ -71,7 +77,21 @@ export class VisitorView extends ViewTables implements ClusterView {
     if (this.hasStateOf(from)) this.#answered++;
   }
 
+  /** Changes the status of the members to which there is no link, while no member answers. */
+  markUnlinked(status: "suspect" | "dead", now: number): void {
+    const marked = this.members.map((member) =>
+      isReachable(member) && !this.#linked.has(member.nodeId) ? { ...member, status } : member
+    );
+    this.#adopt(marked, now);
+  }
+
+  linkUp(peer: MemberRecord): void {
+    this.#linked.set(peer.nodeId, peer);
+    this.membership.complete(peer);
+  }
+
   linkLost(nodeId: NodeId): void {
+    this.#linked.delete(nodeId);
     this.#answers.delete(nodeId);
   }
 
@@ -83,11 +103,9 @@ export class VisitorView extends ViewTables implements ClusterView {
     return Infinity;
   }
 
-  // A visitor has no updates to send, and draws no conclusions from its own links.
+  // A visitor has no updates to send, and nobody suspects it.
 
   override broadcast(): void {}
-
-  linkUp(): void {}
 
   unreachable(): void {}
 
@@ -95,8 +113,27 @@ export class VisitorView extends ViewTables implements ClusterView {
 
   tick(): void {}
 
-  #adopt(rows: readonly SummaryRow[], now: number): void {
-    for (const gone of this.membership.adopt(rows.map(({ member }) => member), now)) {
+  #adoptRows(rows: readonly SummaryRow[], now: number): void {
+    const told = new Map(rows.map(({ member }) => [member.nodeId, this.#corrected(member)]));
+    // An informant that has just started, such as a new head, does not know all members yet.
+    const untold = this.members.filter(({ nodeId }) =>
+      !told.has(nodeId) && this.#linked.has(nodeId)
+    );
+    this.#adopt([...told.values(), ...untold], now);
+    for (const { load } of rows) {
+      if (load !== undefined && isReachable(this.member(load.nodeId))) this.loads.merge(load);
+    }
+  }
+
+  /** Adds what a member has told the visitor itself: that it has left, or its labels. */
+  #corrected(told: MemberRecord): MemberRecord {
+    const known = this.member(told.nodeId);
+    if (known?.status === "left") return known;
+    return completeRecord(told, this.#linked.get(told.nodeId) ?? told);
+  }
+
+  #adopt(members: readonly MemberRecord[], now: number): void {
+    for (const gone of this.membership.adopt(members, now)) {
       this.registry.purge(gone.nodeId);
       this.memberGone(gone);
     }

@@ -108,10 +108,11 @@ export class KnownHosts {
   noHost(): Error {
     this.services.observer()?.countUnreached();
     const workflow = this.name.slice(WORKFLOW_PREFIX.length);
+    const node = this.services.cluster.isVisitor ? "member that this visitor reaches" : "node";
     return this.storage.refusal ?? this.failure ?? new PulsingRuntimeError(
       this.name.startsWith(WORKFLOW_PREFIX)
-        ? `Cannot reach workflow "${workflow}": no node has declared it with workflow(name, body)`
-        : `Cannot reach the entities of "${this.name}": no node has declared the class with entity()`,
+        ? `Cannot reach workflow "${workflow}": no ${node} has declared it with workflow(name, body)`
+        : `Cannot reach the entities of "${this.name}": no ${node} has declared the class with entity()`,
       { kind: "no-instance", retryable: true, actor: this.path },
     );
   }

@@ -27,6 +27,7 @@ import type { ShareRequest } from "../groups/group_shares.ts";
 import type * as jobs from "../job_messages.ts";
 import type { Removal } from "../upkeep/queue_removal.ts";
 import { bucketActorName, bucketKey, type BucketName } from "../bucket_name.ts";
+import { asQueueStorage } from "../backend_loading.ts";
 import type { QueueDefinition } from "../definition.ts";
 import { Notifier } from "../notifier.ts";
 import { NodeBuckets } from "./node_buckets.ts";
@@ -125,6 +126,12 @@ class Bucket {
     } finally {
       this.#ownersChanged("nodes"); // stops this actor if another node owns the bucket
     }
+  }
+
+  /** The option `storage` of this node, for a visitor that is about to create the queue. */
+  async systemStorage(): Promise<QueueDefinition | undefined> {
+    const { storage } = this.#host;
+    return storage && await asQueueStorage(storage);
   }
 
   /** Waits until the number of buckets is known: until the queue has a first writer. */

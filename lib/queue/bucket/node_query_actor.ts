@@ -177,6 +177,7 @@ export function keepAtOwners(
   onKept?: (bucketId: number) => void,
 ): void {
   const { id, queue, numBuckets: length, leaseMs: timeoutMs } = holder;
+  if (possibleOwners(host).length === 0) return; // a visitor has lost its cluster
   const owners = Array.from(
     { length },
     (_, bucketId) => host.service(NodeBuckets).ownerOf({ queue, bucketId }),

@@ -1,14 +1,19 @@
 /** What writers and readers of a queue have in common. */
 
-import { isPulsingError, PulsingActorError } from "../../errors.ts";
+import { isPulsingError, PulsingActorError, PulsingRuntimeError } from "../../errors.ts";
 import type { QueueRetention, QueueWaitOptions } from "../../contracts/queue_options.ts";
 import type { QueueStats } from "../../contracts/queues.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { WAIT_OPTIONS } from "../../system/services/waiting.ts";
-import { withStorageFolder } from "../backend_loading.ts";
+import { asQueueStorage, withStorageFolder } from "../backend_loading.ts";
 import { NodeBuckets } from "../bucket/node_buckets.ts";
 import { BucketClient, type FoundBucket, type KnownQueue } from "./bucket_client.ts";
-import { checkAgreement, type QueueDefinition, withMissing } from "../definition.ts";
+import {
+  checkAgreement,
+  isEnoughToOpen,
+  type QueueDefinition,
+  withMissing,
+} from "../definition.ts";
 import { checkOptions } from "../../options.ts";
 import { withPlainOptions } from "../../contracts/storage_options.ts";
 import { OwnOptions } from "../own_options.ts";
@@ -40,8 +45,9 @@ export class QueueHandle implements KnownQueue {
     { requested, signal }: { requested: QueueDefinition; signal: AbortSignal | undefined },
   ): Promise<QueueHandle> {
     const handle = new QueueHandle(host, queue, await withStorageFolder(requested));
-    if (host.storage && (requested.backend ?? requested.backendOptions) === undefined) {
-      await handle.#fallBackOn(host.storage, signal);
+    const mayHaveStorage = host.storage !== undefined || host.cluster.isVisitor;
+    if (mayHaveStorage && (requested.backend ?? requested.backendOptions) === undefined) {
+      await handle.#fallBackOnStorage(signal);
     }
     await handle.open(signal);
     return handle;
@@ -146,14 +152,45 @@ export class QueueHandle implements KnownQueue {
   }
 
   /** Asks for the queue first, so that an existing one gets none of the options of `storage`. */
-  async #fallBackOn(storage: QueueDefinition, signal: AbortSignal | undefined): Promise<void> {
-    const { definition: existing } = await new QueueHandle(this.#host, this.queue, {}).open(signal);
-    const own = await withStorageFolder({ ...withPlainOptions(storage), hasSystemStorage: true });
-    this.fallback = existing.backend === undefined ? own : existing;
+  async #fallBackOnStorage(signal: AbortSignal | undefined): Promise<void> {
+    const probe = new QueueHandle(this.#host, this.queue, {});
+    const { definition: existing } = await probe.open(signal);
+    const storage = this.#host.cluster.isVisitor
+      ? await this.#storageOfMembers(probe.bucket(0), existing, signal)
+      : await this.#ownStorage();
+    this.fallback = existing.backend === undefined ? storage ?? {} : existing;
     // Memory would refuse "always", and code that asks for it must run in tests too.
-    if (storage.backend === "memory") {
+    if (storage?.backend === "memory") {
       this.#definition = { ...this.#definition, durability: "flush" };
     }
+  }
+
+  /** The storage of the node that owns a bucket, or else that of the visitor. */
+  async #storageOfMembers(
+    bucket: BucketClient,
+    existing: QueueDefinition,
+    signal: AbortSignal | undefined,
+  ): Promise<QueueDefinition | undefined> {
+    if (existing.backend !== undefined) return existing.hasSystemStorage && existing;
+    const own = await this.#ownStorage();
+    try {
+      const call = ({ actor }: FoundBucket) => actor.$with({ signal }).systemStorage();
+      const operation = `open queue "${this.queue}"`;
+      return await bucket.run({ call, operation, timeoutMs: DEFAULT_TIMEOUT_MS, signal }) ?? own;
+    } catch (error) {
+      if (!isPulsingError(error, "method-not-found")) throw error;
+      if (own !== undefined || !isEnoughToOpen(this.#definition)) return own;
+      throw new PulsingRuntimeError(
+        `Cannot create queue "${this.queue}" from a visitor: a member is too old to tell its ` +
+          'storage, upgrade all nodes, open the queue on a member first, or set "backend"',
+        { kind: "unsupported" },
+      );
+    }
+  }
+
+  async #ownStorage(): Promise<QueueDefinition | undefined> {
+    const { storage } = this.#host;
+    return storage && await asQueueStorage(storage);
   }
 }
 

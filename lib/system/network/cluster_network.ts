@@ -1,9 +1,11 @@
-/** The network of a node with an address: its port, its links and its part in the cluster. */
+/** The network of a member or a visitor: its port, its links and its part in the cluster. */
 
-import { isLoopbackHost, parseHostPort } from "../../address.ts";
+import { isLoopbackHost, parseHostPort, SYSTEM_ACTOR_PATH } from "../../address.ts";
 import { isNodeUrl } from "../../wire/node_url.ts";
-import { Cluster, type ClusterOptions } from "../../cluster/cluster.ts";
+import { Cluster } from "../../cluster/cluster.ts";
 import { addInMemory } from "../../cluster/gossip/loads.ts";
+import type { Member } from "../../cluster/membership/member.ts";
+import type { Link } from "../../link/link.ts";
 import { Links, type LinksHost } from "../../link/links.ts";
 import type { Listener } from "../../contracts/transport.ts";
 import type { MeetingPoint } from "../meeting_point.ts";
@@ -18,6 +20,8 @@ import {
 } from "../node/http_endpoints.ts";
 import type { LocalNode } from "../node/local_node.ts";
 import { nodeLinksHost } from "../node/node_links_host.ts";
+import type { RefTable } from "../node/ref_table.ts";
+import { untilAborted } from "../services/waiting.ts";
 import { meetingPointOf } from "../options/discovery_options.ts";
 import type { SystemOptions } from "../options/system_options.ts";
 import { isHidden } from "../../world/environment.ts";
@@ -37,17 +41,14 @@ export class ClusterNetwork implements Network {
   readonly links: Links;
   readonly cluster: Cluster;
   readonly #options: SystemOptions;
+  readonly #refs: RefTable;
   readonly #metrics: MetricsEndpoint;
   #listener: Listener | undefined = undefined;
   #meetingPoint: MeetingPointClient | undefined = undefined;
 
-  /** @param view Makes the view of a worker or a visitor, which copies that of a member. */
-  constructor(
-    parts: NetworkParts,
-    access: NetworkAccess,
-    view: ClusterOptions["view"] = parts.threads.view,
-  ) {
-    const { options, node, watches } = parts;
+  constructor(parts: NetworkParts, access: NetworkAccess) {
+    const { options, node, watches, threads: { view } } = parts;
+    this.#refs = parts.refs;
     this.node = node;
     this.#options = options;
     const isPrivate = options.passphrase !== undefined;
@@ -104,6 +105,7 @@ export class ClusterNetwork implements Network {
   async join(): Promise<void> {
     const { seeds, headAddr, joinTimeoutMs, meetingPoint, discovery } = this.#options;
     const { cluster } = this;
+    if (cluster.isVisitor) return await this.#visit();
     if (meetingPoint !== undefined) await this.#meet(meetingPoint);
     else if (headAddr !== undefined) await cluster.joinHead(headAddr, joinTimeoutMs);
     else if (seeds.length > 0) await cluster.join(seeds, joinTimeoutMs, this.#listener?.address);
@@ -129,6 +131,25 @@ export class ClusterNetwork implements Network {
       ? "listening without authentication: every host that reaches it can call actors"
       : "listening authenticated, not encrypted: anyone in between can read and change messages";
     logger.warn(warning, { address });
+  }
+
+  async #visit(): Promise<void> {
+    const { seeds, headAddr, discovery, joinTimeoutMs, clock, logger } = this.#options;
+    const { nodeId } = this.node;
+    const database = discovery && await meetingPointOf(discovery, this.#options.cluster);
+    await this.cluster.visit({
+      seeds: headAddr === undefined ? seeds : [headAddr],
+      discover: database
+        ? (signal) => untilAborted(database.addresses({ nodeId, clock, logger, signal }), signal)
+        : undefined,
+      membersOf: (follower, signal) => this.#membersOf(follower, signal),
+    }, joinTimeoutMs);
+  }
+
+  async #membersOf({ nodeId, peer }: Link, signal: AbortSignal): Promise<readonly Member[]> {
+    const core = { actorId: nodeId, nodeId, path: SYSTEM_ACTOR_PATH, address: peer.addr };
+    const { target } = this.#refs.refTo({ ...core, className: "SystemActor" });
+    return await target.ask("members", [], { signal }) as Member[]; // see `SystemActor.members`
   }
 
   async #meet(point: MeetingPoint): Promise<void> {
@@ -176,6 +197,7 @@ function linksHost(
     transport,
     sendsStacks: options.sendStacks,
     clusterName: options.cluster,
+    isVisitor: options.isVisitor,
     proofs: authentication?.proofs,
     certificates: authentication?.certificatesOf(node.nodeId),
     addressee: (actorId) => threads.addressee(actorId),

@@ -17,6 +17,7 @@ import type { NodeCluster } from "../network.ts";
 export class LoneCluster implements NodeCluster {
   readonly role: undefined = undefined;
   readonly isVisitor = false;
+  readonly polling: undefined = undefined;
   readonly names: NameLookup;
   readonly ownRecord: NodeRecord;
   readonly linkDown: (link: Link) => void;

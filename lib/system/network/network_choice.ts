@@ -17,12 +17,14 @@ export async function chooseNetwork(
   options: SystemOptions,
   transport: Transport,
 ): Promise<MakeNetwork> {
-  const { addr, passphrase } = options;
+  const { addr, passphrase, isVisitor } = options;
   const authentication = passphrase === undefined
     ? undefined
     : await (await networkCode.load()).createAuthentication(passphrase, options, transport);
   const access = { transport, authentication };
-  if (addr === undefined) return (parts) => new LoneNetwork(parts, access, networkCode);
+  if (addr === undefined && !isVisitor) {
+    return (parts) => new LoneNetwork(parts, access, networkCode);
+  }
   const { ClusterNetwork } = await networkCode.load();
   return (parts) => new ClusterNetwork(parts, access);
 }

@@ -25,6 +25,7 @@ export interface LinkedParts {
   /** Whether errors are sent with their stacks. */
   readonly sendsStacks: boolean;
   readonly clusterName: string;
+  readonly isVisitor: boolean;
   /** Proves the passphrase in handshakes; absent without one. */
   readonly proofs?: PassphraseProofs | undefined;
   /** The certificates of the node; absent if its links are not encrypted. */
@@ -59,6 +60,7 @@ export function nodeLinksHost(parts: LinkedParts): LinksHost {
     sendsStacks,
     counters: node.bytes,
     transport,
+    isVisitor: parts.isVisitor,
     copy: (message) => refs.copy(message),
     cellWithId: (actorId) => node.cellWithId(actorId) ?? addressee?.(actorId),
     endOf: (actorId) => node.endOf(actorId),

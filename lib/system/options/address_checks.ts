@@ -1,7 +1,6 @@
 /** Checks of the options that contain addresses, or replace them. */
 
 import { type HostPort, parseHostPort, withListenHost } from "../../address.ts";
-import type { NodeRole } from "../../link/handshake/handshake_messages.ts";
 import { faultOfNodeUrl, looksLikeUrl } from "../../wire/node_url.ts";
 import type { InitOptions } from "./init_options.ts";
 
@@ -10,7 +9,7 @@ import type { InitOptions } from "./init_options.ts";
  *
  * @throws {TypeError} An address is malformed or cannot be dialled, or `addr` is missing.
  */
-export function checkAddresses(options: InitOptions, role: NodeRole | undefined): void {
+export function checkAddresses(options: InitOptions): void {
   const { addr, seeds = [], headAddr, advertise } = options;
   if (addr !== undefined) {
     endpointOf("addr", typeof addr === "string" ? withListenHost(addr) : addr);
@@ -19,13 +18,19 @@ export function checkAddresses(options: InitOptions, role: NodeRole | undefined)
   for (const [name, address] of Object.entries({ headAddr, advertise })) {
     if (address !== undefined) checkDialable(name, address);
   }
-  const isAlone = seeds.length === 0 && advertise === undefined && role === undefined &&
-    options.meetingPoint === undefined && options.discovery === undefined;
-  if (addr !== undefined || isAlone) return;
-  throw new TypeError(
-    'Cannot join a cluster without "addr": the other nodes must reach this one, set for ' +
-      'example "127.0.0.1:0"',
+  const ofMembers = (["advertise", "isHeadNode", "meetingPoint"] as const).find((name) =>
+    options[name]
   );
+  if (addr !== undefined || ofMembers === undefined) return;
+  throw new TypeError(
+    `Cannot join a cluster without "addr": with "${ofMembers}" the other nodes must reach this ` +
+      'one, set for example "127.0.0.1:0"',
+  );
+}
+
+/** Whether the options name a cluster, but no address at which its members could reach the node. */
+export function isVisitor({ addr, seeds = [], headAddr, discovery }: InitOptions): boolean {
+  return addr === undefined && (seeds.length > 0 || (headAddr ?? discovery) !== undefined);
 }
 
 /** Parses the address in an option. */
@@ -65,7 +70,7 @@ export function checkDiscovery(options: InitOptions): void {
       `Cannot set both "discovery" and "${other}": choose one way to find the cluster`,
     );
   }
-  if (options.joinTimeoutMs !== 0) return;
+  if (options.joinTimeoutMs !== 0 || isVisitor(options)) return;
   throw new TypeError(
     'Cannot set option "joinTimeoutMs" to 0 with "discovery": the node must wait for the ' +
       "database, and the first one waits for no other node anyway",

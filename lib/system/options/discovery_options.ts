@@ -2,7 +2,7 @@
 
 import { PulsingRuntimeError } from "../../errors.ts";
 import { type Check, check, isObject, isText, secret } from "../../options.ts";
-import type { MeetingPoint } from "../meeting_point.ts";
+import type { MeetingPoint, Newcomer } from "../meeting_point.ts";
 
 /**
  * The database in which nodes find each other: its URL, or the options of a storage.
@@ -16,8 +16,14 @@ export type Discovery = string | {
   readonly backendOptions?: Readonly<Record<string, unknown>>;
 };
 
+/** The database of `discovery`. Members meet there, and visitors only read it. */
+export interface NodeDirectory extends MeetingPoint {
+  /** The addresses of the running members. */
+  addresses(reader: Pick<Newcomer, "nodeId" | "clock" | "logger" | "signal">): Promise<string[]>;
+}
+
 /** Makes the meeting point of a cluster. It is built on the system, so `mod.ts` passes it in. */
-type DiscoveryLoader = (discovery: Discovery, cluster: string) => Promise<MeetingPoint>;
+type DiscoveryLoader = (discovery: Discovery, cluster: string) => Promise<NodeDirectory>;
 
 /** The check of the option. */
 export const DISCOVERY: Check<Discovery> = secret(check(
@@ -33,7 +39,10 @@ export function setDiscoveryLoader(load: DiscoveryLoader): void {
 }
 
 /** Loads the meeting point for a value of the option. */
-export async function meetingPointOf(discovery: Discovery, cluster: string): Promise<MeetingPoint> {
+export async function meetingPointOf(
+  discovery: Discovery,
+  cluster: string,
+): Promise<NodeDirectory> {
   if (loader !== undefined) return await loader(discovery, cluster);
   throw new PulsingRuntimeError('Cannot use "discovery": import "@pulsing/core" first', {
     kind: "unsupported",

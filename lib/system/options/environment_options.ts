@@ -65,8 +65,8 @@ export function variableOptions(environment: Environment): VariableOptions {
  * An option of the program overrides its variable. `PULSING_SEEDS` and `PULSING_DISCOVERY` are
  * ignored if the program uses a head or a meeting point instead.
  *
- * @throws {TypeError} As {@link variableOptions}. Also if the variables name other nodes, or an
- * address to advertise, and nothing sets `addr`.
+ * @throws {TypeError} As {@link variableOptions}. Also if `PULSING_ADVERTISE` is set, and nothing
+ * sets `addr`.
  */
 export function withVariables(options: InitOptions): InitOptions {
   const environment = options.environment ?? systemEnvironment;
@@ -83,21 +83,11 @@ export function withVariables(options: InitOptions): InitOptions {
     ...(discovery !== undefined && !isLed && { discovery }),
     ...Object.fromEntries(given),
   };
-  if (filled.addr === undefined) checkStandalone(variables);
-  return filled;
-}
-
-/**
- * Checks that a node has an address if a variable requires one. The error names the variable, since
- * whoever set it may not know the program's options.
- */
-function checkStandalone(variables: VariableOptions): void {
-  const option = (["seeds", "discovery", "advertise"] as const).find((name) => name in variables);
-  if (option === undefined) return;
-  const name = `PULSING_${option.toUpperCase()}`;
+  if (filled.addr !== undefined || variables.advertise === undefined) return filled;
+  // The error names the variable, since whoever set it may not know the program's options.
   throw new TypeError(
-    `Cannot use ${name} alone: the node needs an address as well, set PULSING_ADDR, for example ` +
-      'to "0.0.0.0:7700"',
+    "Cannot use PULSING_ADVERTISE alone: the node needs an address as well, set PULSING_ADDR, " +
+      'for example to "0.0.0.0:7700"',
   );
 }
 

@@ -30,7 +30,13 @@ import { checkRuntime } from "../../world/runtime.ts";
 import type { NodeRole } from "../../link/handshake/handshake_messages.ts";
 import { LABELS, type Labels } from "../../link/handshake/labels.ts";
 import { MAX_CORES, type NodeTraits } from "../../link/handshake/node_record.ts";
-import { checkAddresses, checkDiscovery, checkHead, checkMeetingPoint } from "./address_checks.ts";
+import {
+  checkAddresses,
+  checkDiscovery,
+  checkHead,
+  checkMeetingPoint,
+  isVisitor,
+} from "./address_checks.ts";
 import { DISCOVERY } from "./discovery_options.ts";
 import { isTransportName } from "./named_transports.ts";
 import type { InitOptions } from "./init_options.ts";
@@ -104,7 +110,7 @@ export function resolveOptions(options: InitOptions): SystemOptions {
   );
   const { addr, passphrase, acceptedPassphrase, callTimeoutMs, environment } = read;
   const role = roleOf(options);
-  checkAddresses(options, role);
+  checkAddresses(options);
   checkHead(options);
   checkMeetingPoint(options);
   checkDiscovery(options);
@@ -126,7 +132,7 @@ export function resolveOptions(options: InitOptions): SystemOptions {
     addr: addr && withListenHost(addr),
     seeds: read.seeds ?? [],
     role,
-    isVisitor: false,
+    isVisitor: isVisitor(options),
     traits: traitsOf(labels, workers),
     workers,
     passphrase: passphrase || undefined,

@@ -28,7 +28,11 @@ export interface InitOptions {
    * `0.0.0.0` the node listens on all network interfaces, and so it does if the host is missing:
    * `":7700"` and `"7700"` mean `"0.0.0.0:7700"`.
    *
-   * @default none: the system opens no port and knows only its own actors
+   * Without it, `seeds`, `headAddr` or `discovery` make the system a visitor. A visitor uses the
+   * actors, entities, workflows, queues and topics of the cluster, and hosts nothing for it, so its
+   * end disturbs nobody. Members can call its actors through proxies, but do not find their names.
+   *
+   * @default none: the system opens no port
    */
   readonly addr?: string;
   /**
@@ -219,6 +223,9 @@ export interface InitOptions {
    *
    * A wrong value fails the start. A server that is down does not, since each storage opens later.
    * No data is moved. `docs/storage.md` has the details.
+   *
+   * A visitor stores nothing. A queue that it creates gets the `storage` of the members, and this
+   * one only if they have none.
    *
    * `init`, `bootstrap` and `pulsing run` read `PULSING_STORAGE`, but `actorSystem` and
    * `TestCluster` do not. An empty variable counts as not set, and so does one that Deno hides

@@ -275,6 +275,7 @@ export class Resolver implements Resolving {
   async #find(path: ActorPath, request: ResolveRequest): Promise<RemoteActor> {
     const { nodeId = this.#node.nodeId } = request;
     if (path === SYSTEM_ACTOR_PATH) {
+      if (request.nodeId === this.#node.nodeId) return this.systemActorOf(nodeId); // also a visitor's
       const [actor] = this.candidates(path, { nodeId });
       if (actor !== undefined) return actor;
     }

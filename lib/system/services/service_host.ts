@@ -133,7 +133,16 @@ export class ServiceHost {
   readonly refs: RefTable;
   readonly cluster: Pick<
     Cluster,
-    "members" | "isAlive" | "reachable" | "standing" | "names" | "revision" | "onChange" | "until"
+    | "isVisitor"
+    | "polling"
+    | "members"
+    | "isAlive"
+    | "reachable"
+    | "standing"
+    | "names"
+    | "revision"
+    | "onChange"
+    | "until"
   >;
   readonly clock: Clock;
   /** When the system started, on that clock. */
@@ -184,7 +193,7 @@ export class ServiceHost {
     if (root === undefined) hosts.set(parts.system, this);
   }
 
-  /** The members of the cluster as this node sees them, itself included. */
+  /** The members of the cluster as this node sees them, itself included unless it is a visitor. */
   members(): readonly Member[] {
     return this.cluster.members();
   }

@@ -19,7 +19,7 @@ interface View {
  * Checks that at the end of the history all running nodes agree.
  *
  * They must see the same names and the same members alive: all nodes that run, and none that has
- * ended. Frozen nodes are not checked, and it does not matter how others see them.
+ * ended. Frozen nodes and visitors are not checked, and it does not matter how others see them.
  *
  * @param history The entries of {@link TestCluster.history}.
  * @returns A description of each violation, with the entries that show it; empty if all is well.
@@ -166,7 +166,7 @@ function isEnd({ status }: MemberEntry): boolean {
 function viewsOf(history: readonly HistoryEntry[]): readonly View[] {
   const views = new Map<string, View>();
   for (const entry of history) {
-    if (entry.kind === "node") {
+    if (entry.kind === "node" && !entry.isVisitor) {
       const { members, names } = views.get(entry.node) ?? { members: new Map(), names: new Map() };
       views.set(entry.node, { node: entry, members, names });
     } else if (entry.kind === "member") {

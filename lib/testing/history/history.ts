@@ -33,6 +33,8 @@ export type HistoryEvent =
     readonly node: string;
     readonly nodeId: NodeId;
     readonly state: NodeState;
+    /** Set for a visitor. The members and names that it sees are not recorded. */
+    readonly isVisitor?: true;
   }
   /**
    * `node` sees a member for the first time, or with a new status or incarnation.

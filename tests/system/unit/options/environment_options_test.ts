@@ -91,7 +91,6 @@ const WRONG: readonly (readonly [Record<string, string>, RegExp])[] = [
   [{ PULSING_ADDR: "a:1", PULSING_SEEDS: "[7000]" }, /PULSING_SEEDS with "7000"/],
   [{ PULSING_ADDR: "a:1", PULSING_ADVERTISE: "a:0" }, /PULSING_ADVERTISE with "a:0"/],
   [{ PULSING_ADDR: "a:1", PULSING_SEEDS: "b:1,c" }, /PULSING_SEEDS with "c"/],
-  [{ PULSING_SEEDS: "b:1" }, /PULSING_SEEDS alone.* set PULSING_ADDR/],
   [{ PULSING_ADVERTISE: "b:1" }, /PULSING_ADVERTISE alone.* set PULSING_ADDR/],
 ];
 
@@ -150,7 +149,7 @@ test("variables set discovery, the timeout of a join and the shutdown on a signa
     joinTimeoutMs: 30_000,
     shutdownOnSignal: true,
   });
-  assert.throws(() => withVariables({ environment }), /PULSING_DISCOVERY alone/);
+  assert.equal(withVariables({ environment }).discovery, "postgresql://db/shop");
   for (const name of Object.keys(variables)) {
     assert.throws(
       () => withVariables({ environment: new Map([[name, "soon"]]) }),
