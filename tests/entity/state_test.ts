@@ -296,3 +296,18 @@ test("entity: the timeline of a simulation shows how its state changes", async (
   await rig.run(rig.at("a").add(7));
   assert.match(rig.cluster.timeline(), /state \{items: \[\]\} → \{items: \[7\]\}/);
 });
+
+test("entity: a set in its state finds the proxy of another entity after a sleep", async () => {
+  class Club extends Box {
+    override state = { items: [], members: new Set<unknown>() };
+    override add(member: unknown): number {
+      return this.state.members.add(member).size;
+    }
+  }
+  await using rig = await Rig.start(2, { idleMs: 100 }, Club);
+  const keys = ["a", "b", "c", "d"]; // on both nodes
+  const join = () => Promise.all(keys.map((key) => rig.at(key).add(rig.at("ann"))));
+  await rig.run(join());
+  await rig.cluster.advance(200);
+  assert.deepEqual(await rig.run(join()), [1, 1, 1, 1]);
+});

@@ -36,7 +36,7 @@ const NOT_IN_PYTHON: Readonly<Record<string, readonly RegExp[]>> = {
     /^calls: (?:on an untyped proxy|attributes|flat messages)/,
     /^(?:stop: an actor that stops itself|watch: an actor of this end)/,
     /^restart: (?:always also|bad requests in a row|new state|the arguments are)/,
-    /^references: (?:an actor's child|tools print|one to the actor itself|two to one actor)/,
+    /^references: (?:an actor's child|tools print|one to the actor itself|two to one actor|those of one)/,
     /^spawn: arguments/,
   ],
   "it would start 300 processes, or restart one hundreds of times": [

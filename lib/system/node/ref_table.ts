@@ -13,6 +13,7 @@ import {
   type RemoteTargetNode,
 } from "../../link/calls/remote_target.ts";
 import type { RefRecord } from "../../wire/codec.ts";
+import { WeakValues } from "../../world/weak_values.ts";
 import type { LocalNode } from "./local_node.ts";
 import { MessageCopier } from "./message_copier.ts";
 
@@ -34,6 +35,8 @@ export class RefTable {
   readonly #node: LocalNode;
   readonly #remote: () => RemoteTargetNode;
   readonly #elsewhere: (actor: RemoteActor) => ActorTarget | undefined;
+  readonly #arrivedRefs = new WeakValues<ActorRef>();
+  readonly #arrivedProxies = new WeakValues<object>();
   /** `undefined` before the first copy, and during each copy. */
   #copier: MessageCopier | undefined = undefined;
 
@@ -68,22 +71,20 @@ export class RefTable {
   }
 
   /**
-   * Makes a reference or a proxy of a record. A proxy is typed if the class is known here.
+   * Returns the reference or the proxy for a record. A proxy is typed if the class is known here.
+   *
+   * Equal records give the same object, so that a `Set` or a `Map` can find it.
    *
    * @throws {PulsingRuntimeError} Kind `"not-decodable"`: the record is malformed.
    */
   attach(record: RefRecord): unknown {
     const fault = faultOf(record);
     if (fault !== undefined) throw malformed(fault);
-    const { form, path, actorId, nodeId, className } = record;
-    if (actorId === ENTITY_ID && className !== undefined && attachEntity) {
-      return attachEntity(record, this.#node.system);
-    }
-    const address = record.address && fromWireAddress(record.address);
-    const ref = this.refTo({ path, actorId, nodeId, address, className });
-    if (form === "ref") return ref;
-    const definition = className === undefined ? undefined : definitionNamed(className);
-    return definition === undefined ? ref.asAny() : ref.asType(definition.cls);
+    const { actorId, nodeId, path, address, className } = record;
+    const key = JSON.stringify([actorId, nodeId, path, address, className]);
+    const ref = this.#arrivedRefs.obtain(key, () => this.#newRef(record));
+    if (record.form === "ref") return ref;
+    return this.#arrivedProxies.obtain(key, () => proxyOf(ref, record));
   }
 
   /** Copies a message as if it had crossed the network; see {@link MessageCopier.copy}. */
@@ -95,6 +96,16 @@ export class RefTable {
     } finally {
       this.#copier = copier;
     }
+  }
+
+  #newRef(record: RefRecord): ActorRef {
+    if (isOfEntity(record) && attachEntity) {
+      // A record of this form gives a reference.
+      return attachEntity({ ...record, form: "ref" }, this.#node.system) as ActorRef;
+    }
+    const { path, actorId, nodeId, className } = record;
+    const address = record.address && fromWireAddress(record.address);
+    return this.refTo({ path, actorId, nodeId, address, className });
   }
 
   #newCopier(): MessageCopier {
@@ -113,6 +124,17 @@ export function refRecordOf(value: object): RefRecord | undefined {
   if (value instanceof ActorRef) return recordOf(value.target, "ref");
   const ref = refOfProxy(value);
   return ref === undefined ? undefined : recordOf(ref.target, "proxy");
+}
+
+function isOfEntity({ actorId, className }: RefRecord): boolean {
+  return actorId === ENTITY_ID && className !== undefined;
+}
+
+function proxyOf(ref: ActorRef, record: RefRecord): object {
+  const { className } = record;
+  if (className === undefined || isOfEntity(record)) return ref.asAny();
+  const definition = definitionNamed(className);
+  return definition === undefined ? ref.asAny() : ref.asType(definition.cls);
 }
 
 function malformed(fault: string): PulsingRuntimeError {

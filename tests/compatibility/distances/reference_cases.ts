@@ -8,7 +8,7 @@ import { isDeepStrictEqual } from "node:util";
 import * as pul from "../../../mod.ts";
 import { faultsOfGlances } from "../../actor/glances.ts";
 import { type Case, failureOf, kindOf, upTo } from "./scene.ts";
-import { Printed, Sequential, Streams, Subject } from "./subjects.ts";
+import { Club, Printed, Sequential, Streams, Subject } from "./subjects.ts";
 
 /** All of them. */
 export const REFERENCE_CASES: readonly Case[] = [
@@ -42,6 +42,30 @@ export const REFERENCE_CASES: readonly Case[] = [
       ];
     },
     expected: [1, 2, true, true, true],
+  },
+  {
+    name: "references: those of one actor are one object, so a set finds them",
+    async act(scene) {
+      const club = await scene.far(Club);
+      const [near, far] = [await scene.near(Subject), await scene.far(Subject)];
+      const entity = pul.entity("DistanceCart").at("ann", { system: scene.system });
+      const members = [near, far, entity].flatMap((proxy) => [proxy, proxy.$ref]);
+      const sizes: number[] = [];
+      for (const member of [...members, ...members]) sizes.push(await club.join(member));
+      await scene.stop(far.$ref);
+      return [sizes, await Promise.all(members.map((member) => club.leave(member)))];
+    },
+    expected: [[1, 2, 3, 4, 5, 6, 6, 6, 6, 6, 6, 6], Array(6).fill(true)],
+  },
+  {
+    name: "references: those of one caller are one object",
+    async act(scene) {
+      const club = await scene.far(Club);
+      const near = await scene.near(Subject);
+      const join = () => near.relay(club.$any(), "joinAsCaller");
+      return [await join(), await join()];
+    },
+    expected: [1, 1],
   },
   {
     name: "references: a proxy arrives with its methods, an untyped one with any",

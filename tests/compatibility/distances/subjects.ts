@@ -463,6 +463,20 @@ export class Printed {
   }
 }
 
+/** Keeps its members in a set. */
+export class Club {
+  readonly #members = new Set<object>();
+  join(member: object): number {
+    return this.#members.add(member).size;
+  }
+  leave(member: object): boolean {
+    return this.#members.delete(member);
+  }
+  joinAsCaller(): number {
+    return this.join(pul.context().caller!);
+  }
+}
+
 /** Watches others. */
 export class Watching {
   readonly #notices: pul.Terminated[] = [];
@@ -509,5 +523,6 @@ pul.remote(Starting, HERE);
 pul.remote(Streams, HERE);
 pul.remote(Forms, HERE);
 pul.remote(Printed, HERE);
+pul.remote(Club, HERE);
 pul.remote(Watching, HERE);
 pul.remote(Gate, HERE);
