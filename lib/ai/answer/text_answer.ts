@@ -7,13 +7,18 @@ import {
   type InternalStepOptions,
   SAVES,
 } from "../../workflow/run_control.ts";
-import type { WorkflowContext } from "../../workflow/workflow_types.ts";
+import type { StepContext, WorkflowContext } from "../../workflow/workflow_types.ts";
 import { agentOf } from "../agent_state.ts";
 import { isChunk } from "./answer_chunks.ts";
 import { fitForModel, messageOf } from "./answer_message.ts";
-import type { ReadAnswerOptions } from "./read_answer.ts";
 
 const SAVE_OPTIONS: InternalStepOptions = { cancellable: false, [SAVES]: "result" };
+
+/** The id of the message, and where it is stored. */
+interface Destination {
+  readonly id: string;
+  save(message: UIMessage, step: StepContext, origin: { isFromApp: boolean }): Promise<void>;
+}
 
 /**
  * Emits a text and saves it in one message with what the steps have emitted, as `readAnswer` does.
@@ -23,7 +28,7 @@ const SAVE_OPTIONS: InternalStepOptions = { cancellable: false, [SAVES]: "result
 export async function answerWithText(
   run: WorkflowContext,
   text: string,
-  { id, save }: Required<ReadAnswerOptions>,
+  { id, save }: Destination,
 ): Promise<UIMessage> {
   run.signal.throwIfAborted();
   const control = controlOf(run);
@@ -38,7 +43,7 @@ export async function answerWithText(
   const message = fitForModel(await messageOf(id, [...kept, ...added]));
   await run.step("save", async (step) => {
     for (const chunk of added) await step.emit(chunk);
-    await save(message, step);
+    await save(message, step, { isFromApp: !isEmitted });
   }, SAVE_OPTIONS);
   return message;
 }

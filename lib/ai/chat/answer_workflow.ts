@@ -16,6 +16,7 @@ import {
   withModelOutputs,
   withoutModelOutputs,
 } from "../history/model_outputs.ts";
+import type { Origin } from "../history/turn.ts";
 import type { ChatClient } from "../tools/client_tools.ts";
 import type { ChatAnswer, ChatOptions } from "./chat_types.ts";
 import type { ChatParts } from "./conversation.ts";
@@ -60,10 +61,14 @@ export async function answerIn(
   const question = { messages, uiMessages, user, chatId, body, ...summary && { summary } };
   const result = await answer(run, question);
 
-  async function save(message: ai.UIMessage, { signal }: StepContext): Promise<void> {
+  async function save(
+    message: ai.UIMessage,
+    { signal }: StepContext,
+    origin?: Origin,
+  ): Promise<void> {
     const stored = await withModelOutputs(message, client.declaredTools ?? {});
     const conversation = parts.conversations.at([user, chatId]);
-    await retryInterrupted(servicesOf(undefined), () => conversation.save(stored), signal);
+    await retryInterrupted(servicesOf(undefined), () => conversation.save(stored, origin), signal);
   }
 
   if (typeof result === "string") return await answerWithText(run, result, { id, save });

@@ -52,6 +52,12 @@ const SEND_OPTIONS = {
   signal: abortSignal,
 } satisfies OptionTable<ChatSendOptions>;
 
+/** A question that is stored, and the signal that ends the wait for its answer. */
+interface Sent {
+  readonly answerId: string;
+  readonly signal: AbortSignal | undefined;
+}
+
 /** See {@link ChatHandle}. */
 export class Handle implements ChatHandle {
   readonly #chat: UserChat;
@@ -60,22 +66,13 @@ export class Handle implements ChatHandle {
     this.#chat = chat;
   }
 
-  async send(text: string, options?: ChatSendOptions): Promise<UIMessage> {
-    const { files = [], body = {}, signal } = readOptionBag("send", options, SEND_OPTIONS);
-    checkArgument("text", text, files.length > 0 ? anyText : TEXT);
-    signal?.throwIfAborted();
-    const parts = [...files, { type: "text", text }];
-    const answerId = await this.#chat.askInOrder(() => this.#questionOf(parts, body));
-    await this.#chat.untilStarted(answerId, signal);
-    const run = this.#chat.runOf(answerId);
-    try {
-      return await run.$with({ signal }).result();
-    } catch (error) {
-      if (signal?.aborted) throw error;
-      const { state } = await run.status({ lastSteps: 0 });
-      if (state !== "not-started") throw error;
-      return outcomeOf(await this.#chat.find(answerId));
-    }
+  send(text: string, options?: ChatSendOptions): Promise<UIMessage> {
+    const asked = this.#ask(text, options);
+    const answer = asked.then(({ answerId, signal }) => this.#resultOf(answerId, signal));
+    // A program awaits this late if it decides approvals, and a stop must not end its process
+    // meanwhile. A question that was not stored has no other trace, so its error stays unhandled.
+    asked.then(() => answer.catch(() => {}), () => {});
+    return answer;
   }
 
   async messages(options?: { readonly before?: string | undefined }): Promise<UIMessage[]> {
@@ -142,6 +139,28 @@ export class Handle implements ChatHandle {
 
   async $delete(): Promise<void> {
     await this.#chat.delete();
+  }
+
+  async #ask(text: string, options: ChatSendOptions | undefined): Promise<Sent> {
+    const { files = [], body = {}, signal } = readOptionBag("send", options, SEND_OPTIONS);
+    checkArgument("text", text, files.length > 0 ? anyText : TEXT);
+    signal?.throwIfAborted();
+    const parts = [...files, { type: "text", text }];
+    const answerId = await this.#chat.askInOrder(() => this.#questionOf(parts, body));
+    return { answerId, signal };
+  }
+
+  async #resultOf(answerId: string, signal: AbortSignal | undefined): Promise<UIMessage> {
+    await this.#chat.untilStarted(answerId, signal);
+    const run = this.#chat.runOf(answerId);
+    try {
+      return await run.$with({ signal }).result();
+    } catch (error) {
+      if (signal?.aborted) throw error;
+      const { state } = await run.status({ lastSteps: 0 });
+      if (state !== "not-started") throw error;
+      return outcomeOf(await this.#chat.find(answerId));
+    }
   }
 
   /** Makes a question, with the checks that a client's message gets. */

@@ -83,8 +83,8 @@ export interface ChatOptions extends WorkflowOptions<[ChatInput]> {
    * Before turns are cut, huge messages are shortened: those above two fifths of this bound, if
    * they also exceed 80 000 characters or their turn does not fit at all. Such a message loses its
    * largest tool results, then its largest tool inputs, and then all but its files and the start of
-   * its text. A history is also cut if it has more than four such turns of 8 MB or 25 000 values
-   * each.
+   * its text. It keeps its metadata only if that still fits. A history is also cut if it has more
+   * than four such turns of 8 MB or 25 000 values each.
    *
    * @default 200_000
    */
@@ -168,6 +168,8 @@ export type ChatDecision = boolean | { readonly approved: boolean; readonly reas
 export interface ChatHandle<Message extends UIMessage = UIMessage> {
   /**
    * Adds a message, and resolves with its answer. An approval or a client's tool can delay that.
+   *
+   * The promise may be awaited late: once the message is stored, no rejection counts as unhandled.
    *
    * @param text May be blank if there are files.
    * @throws {TypeError} A file is malformed, or its URL is not allowed.

@@ -24,7 +24,7 @@ import { randomId } from "../../world/random.ts";
 import type { HistoryBounds } from "../history/history.ts";
 import { type CutState, HistoryStart } from "../history/history_start.ts";
 import { Transcript } from "../history/transcript.ts";
-import type { PlacedTurn, Turn } from "../history/turn.ts";
+import type { Origin, PlacedTurn, Turn } from "../history/turn.ts";
 import { isSameData } from "../plain_data.ts";
 import {
   type AnswerRun,
@@ -210,8 +210,8 @@ export class Conversation {
   }
 
   /** Stores an answer. The step `save` of the answer's run calls this. */
-  async save(answer: UIMessage): Promise<void> {
-    await this.#transcript.save(answer);
+  async save(answer: UIMessage, origin: Origin = {}): Promise<void> {
+    await this.#transcript.save(answer, origin);
     const [first] = this.state.open;
     if (first?.id !== answer.id) return;
     first.phase = "saved";

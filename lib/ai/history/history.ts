@@ -139,14 +139,15 @@ function loadOf(messages: readonly UIMessage[], characters: number): number {
  * Yields the messages of each turn without the files that would fail each later answer.
  *
  * Those are the files of a turn whose answer has failed for good. If that turn has none, they are
- * the files before it that no model has answered yet, as after a stop or an import.
+ * the files before it that no model has answered yet, as after a stop, an import or a text of
+ * the app.
  */
 async function* usable(
   turns: AsyncIterable<Turn> | Iterable<Turn>,
 ): AsyncGenerator<{ turn: Turn; messages: UIMessage[] }> {
   let isBlamed = false;
   for await (const turn of turns) {
-    const isAnswered = !turn.isAppended && turn.answer.parts.length > 0;
+    const isAnswered = !turn.isAppended && !turn.isFromApp && turn.answer.parts.length > 0;
     if (isAnswered) isBlamed = false;
     else if (turn.withheld === "files" && !hasFiles(turn.question)) isBlamed = true;
     const hasFailed = turn.failure !== undefined && turn.withheld !== "nothing";

@@ -90,7 +90,7 @@ export class HistoryStart {
     if (state.cut?.lastId === removed.answer.id) {
       state.cut = { ...state.cut, lastId: empty.answer.id };
     }
-    const isCovered = empty.position < await this.#position();
+    const isCovered = removed.withheld !== "question" && empty.position < await this.#position();
     if (!isCovered || state.cut?.summary === undefined) return;
     state.cut = { ...state.cut, summary: undefined, hasLostSummary: true };
   }

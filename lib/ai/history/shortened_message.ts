@@ -11,8 +11,16 @@ const STAND_INS = [
   { input: {} },
 ];
 
-/** Replaces the largest tool results, then tool inputs. If that is not enough, cuts the text. */
+/** Shortens a message. No model reads its metadata, so that gets only the room which is left. */
 export function shortened(message: UIMessage, maxCharacters: number): UIMessage {
+  const { metadata, ...bare } = message;
+  const short = withShortParts(bare, maxCharacters);
+  const whole = { ...short, metadata };
+  return metadata !== undefined && sizeOf(whole) <= maxCharacters ? whole : short;
+}
+
+/** Replaces the largest tool results, then tool inputs. If that is not enough, cuts the text. */
+function withShortParts(message: UIMessage, maxCharacters: number): UIMessage {
   let excess = sizeOf(message) - maxCharacters;
   if (excess <= 0) return message;
   const parts = message.parts.map((part) => ({ ...part }));

@@ -10,6 +10,7 @@ import {
   type Failure,
   messagesOf,
   newestFirst,
+  type Origin,
   type PlacedTurn,
   type StoredMessage,
   type Turn,
@@ -126,13 +127,13 @@ export class Transcript {
   }
 
   /** Stores an answer, unless its turn was removed meanwhile. */
-  async save(answer: UIMessage): Promise<void> {
+  async save(answer: UIMessage, origin: Origin): Promise<void> {
     const turn = await this.find(answer.id);
     if (turn === undefined) return;
     const saved = this.#storeFiles(withMetadata(answer, turn.addedMetadata?.answer));
     // A retry that has got no further leaves the failure in place.
-    const { failure: _failure, withheld: _withheld, ...mended } = turn;
-    this.#store({ ...answer.parts.length > 0 ? mended : turn, answer: saved });
+    const { failure: _failure, withheld: _withheld, isFromApp: _origin, ...mended } = turn;
+    this.#store({ ...answer.parts.length > 0 ? mended : turn, ...origin, answer: saved });
   }
 
   markFailed(turn: PlacedTurn, failure: Failure): void {

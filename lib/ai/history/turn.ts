@@ -21,8 +21,14 @@ export interface Failure {
   readonly withheld: "question" | "files" | "nothing";
 }
 
+/** Who has written an answer. */
+export interface Origin {
+  /** Whether it is a text of the app, which does not show that a model can read the files. */
+  readonly isFromApp?: boolean;
+}
+
 /** A question and its answer, which is empty until it is saved. */
-export interface Turn extends Partial<Failure> {
+export interface Turn extends Partial<Failure>, Origin {
   readonly question: StoredMessage;
   readonly answer: StoredMessage;
   /** Whether the app has added the messages, so that they have no run. */

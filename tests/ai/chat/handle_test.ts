@@ -5,7 +5,17 @@ import * as ai from "ai";
 import { durable } from "../../../lib/ai/mod.ts";
 import { test } from "../../harness.ts";
 import { never } from "../../workflow/rig.ts";
-import { agent, inputSchema, linesOf, photo, promptOf, question, reply, Site } from "./site.ts";
+import {
+  agent,
+  failing,
+  inputSchema,
+  linesOf,
+  photo,
+  promptOf,
+  question,
+  reply,
+  Site,
+} from "./site.ts";
 
 const TOOLS = { pay: ai.tool({ inputSchema, needsApproval: true, execute: () => "paid" }) };
 const paying = () => agent({ pay: [["pay"]], twice: [["pay"], ["pay"]], stuck: [never] }, TOOLS);
@@ -204,6 +214,17 @@ test("approvals sees an earlier send, and approve decides each call once", async
   await site.handle.approve(second!.id, { approved: false, reason: "too much" });
   assert.deepEqual(await site.handle.approvals(), []);
   assert.match(linesOf([await sent])[0]!, /paid.*too much/);
+});
+
+test("a send that is awaited late is no unhandled rejection after a stop or a failure", async () => {
+  await using site = await Site.start(agent({ pay: [["pay"]], broken: [failing(400)] }, TOOLS));
+  const stopped = site.handle.send("pay");
+  await site.handle.approvals();
+  await site.handle.stop();
+  const failed = site.handle.send("broken");
+  await site.cluster.advance(5_000);
+  await assert.rejects(stopped, { kind: "cancelled" });
+  await assert.rejects(failed, /no/);
 });
 
 test("approvals passes over an answer that gives way, and ends with its signal", async () => {

@@ -110,6 +110,16 @@ test("a shortened message keeps its files", async () => {
   assert.deepEqual((await chosen([turn("a", file(9), text(300_000))]))[1]!.parts[0], file(9));
 });
 
+test("a huge message keeps its metadata only if that fits, and loses no part for it", async () => {
+  async function answerOf(metadata: string, ...parts: object[]) {
+    const { question, answer } = turn("a", ...parts);
+    return (await chosen([{ question, answer: { ...answer, metadata } }]))[1]!;
+  }
+  const parts = [call("x".repeat(1_000)), text(9)];
+  assert.deepEqual(await answerOf("x".repeat(300_000), ...parts), turn("a", ...parts).answer);
+  assert.equal((await answerOf("small", call("x".repeat(300_000)))).metadata, "small");
+});
+
 test("an edit before a cut gets the earlier messages again", async () => {
   const answer = agent();
   await using site = await Site.start(answer, { maxHistory: 4 });
@@ -164,6 +174,24 @@ test("an unreadable file without an answer of its own fails only the next answer
     const counts = answer.requests.map((one) => promptOf(one).filter((p) => p === "file").length);
     assert.deepEqual(counts.slice(-2), [2, 1]);
   }
+});
+
+test("a returned text protects the files of its question only if a model has written it", async () => {
+  const answer = agent({ broken: [failing(400)] });
+  await using site = await Site.start(async (run, asked) => {
+    const { messages, body: { by } } = asked;
+    if (by === "app") return "Please wait";
+    if (by !== "model") return await answer(run, asked);
+    return (await ai.generateText({ ...durable(run, { model: answer.model }), messages })).text;
+  });
+  for (const by of ["model", "app"]) {
+    await site.handle.send(by, { files: [photo(400, by)], body: { by } });
+  }
+  await assert.rejects(site.handle.send("broken"));
+  await site.handle.send("a", { body: { by: "app" } });
+  await site.handle.send("b");
+  const files = promptOf(answer.requests.at(-1)!).filter((line) => line.includes("file"));
+  assert.deepEqual(files, ["file", "[A file that is no longer attached: app]"]);
 });
 
 test("a file at which the app's own code throws fails no later answer", async () => {

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as ai from "ai";
+import { PulsingBusinessError } from "../../../mod.ts";
 import { type ChatOptions, durable, readAnswer } from "../../../lib/ai/mod.ts";
 import { test } from "../../harness.ts";
 import { never, pause } from "../../workflow/rig.ts";
@@ -22,6 +23,7 @@ async function start() {
   const answer = agent();
   const summaries: (string | undefined)[] = [];
   const site = await Site.start((run, asked) => {
+    if (asked.uiMessages.at(-1)!.id === "rude") throw new PulsingBusinessError("refused", "No");
     summaries.push(asked.summary);
     return answer(run, asked);
   }, { maxHistory: 4, summarize, version: 1 });
@@ -73,6 +75,16 @@ test("removing a summarized message drops the summary, and removing a later one 
     await site.handle.remove(id!);
     assert.equal(await site.ask("e"), summary);
   }
+});
+
+test("removing a refused question keeps the summary, which has never covered it", async () => {
+  await using site = await start();
+  await site.ask("a");
+  await (await site.post(question("rude"))).text();
+  assert.equal(await site.ask("bc"), "SUM a");
+  await site.handle.remove("rude");
+  assert.equal(await site.ask("d"), "SUM a");
+  assert.equal(await site.ask("e"), "SUM abc");
 });
 
 test("the cut after a removal summarizes the remaining messages again", async () => {
