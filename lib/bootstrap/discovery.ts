@@ -42,7 +42,7 @@ export function databaseMeetingPoint(discovery: Discovery, cluster: string): Nod
         throw error;
       }
     },
-    addresses: (reader) => listedAddresses(options, cluster, reader),
+    addresses: (reader) => untilAborted(listedAddresses(options, cluster, reader), reader.signal),
   };
 }
 

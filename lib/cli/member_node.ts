@@ -5,9 +5,10 @@
  */
 
 import { formatHostPort, isLoopbackHost, parseHostPort, withListenHost } from "../address.ts";
+import { labelsIn } from "../link/handshake/labels.ts";
 import { looksLikeUrl } from "../wire/node_url.ts";
 import { ActorSystem } from "../system/actor_system.ts";
-import { withVariables } from "../system/options/environment_options.ts";
+import { variableOptions, withVariables } from "../system/options/environment_options.ts";
 import type { InitOptions } from "../system/options/init_options.ts";
 import { defaultTransport } from "../system/options/named_transports.ts";
 import { hostOf } from "../system/services/service_host.ts";
@@ -17,20 +18,32 @@ import type { Invocation } from "./command.ts";
 
 const DEFAULT_DRAIN_MS = 60_000;
 
+/** The flags of all commands that start a member, besides `--addr`. */
+export const MEMBER_FLAGS: Flags = {
+  advertise: { value: "address", help: "The address at which other nodes reach this one" },
+  label: {
+    value: "name=value",
+    help: "A label by which placement chooses this node; repeatable, or set PULSING_LABELS",
+  },
+};
+
 /** The flags of the commands that serve models, besides `--addr`. */
 export const SERVING_FLAGS: Flags = {
-  advertise: { value: "address", help: "The address at which other nodes reach this one" },
+  ...MEMBER_FLAGS,
   drain: { value: "time", help: "How long running answers may take after Ctrl+C; default 60s" },
 };
 
-/** `addr` and `advertise`: from the flags, else from the variable, else the usual address. */
-export function addressOptions(
+/** `addr`, `advertise` and `labels`: from the flags, else from the variables. `usual` is an `addr`. */
+export function memberOptions(
   { args, terminal }: Invocation,
   usual: string,
 ): InitOptions & { readonly addr: string } {
   const addr = args.text("addr") ?? (terminal.environment.get("PULSING_ADDR")?.trim() || usual);
   const advertise = args.text("advertise");
-  return { addr, ...(advertise !== undefined && { advertise }) };
+  const labels = args.has("label")
+    ? labelsIn(args.all("label").join(), "--label")
+    : variableOptions(terminal.environment).labels;
+  return { addr, ...(advertise !== undefined && { advertise }), ...(labels && { labels }) };
 }
 
 /** Whether only this machine can reach an address or a URL. */

@@ -17,6 +17,7 @@ import {
   type RunningReport,
 } from "../system/diagnostic_reports.ts";
 import type { RunFigures } from "../system/services/service_host.ts";
+import type { Labels } from "../link/handshake/labels.ts";
 import { type ActorRow, compareText, sortActors } from "./actor_rows.ts";
 import { sum } from "./number_formats.ts";
 import type { Findings, NodePoller } from "./node_poller.ts";
@@ -43,6 +44,8 @@ export interface NodeRow {
   readonly nodeId: string;
   readonly addr: string;
   readonly state: NodeState;
+  /** Absent if it has none. */
+  readonly labels?: Labels;
   /** Why it does not answer. */
   readonly problem: string | undefined;
   /** Absent unless it answers. */
@@ -187,13 +190,14 @@ export function gapIn({ nodes }: Snapshot): string | undefined {
 }
 
 function rowOf(member: MemberRecord, poller: Poller | undefined): NodeRow {
-  const { nodeId, addr, status, isDraining } = member;
+  const { nodeId, addr, status, isDraining, labels } = member;
   const { problem, findings } = isReachable(member) && poller || {};
   const living = isDraining ? "draining" : problem === undefined ? "alive" : "silent";
   return {
     nodeId,
     addr: addr || "this process",
     state: status === "alive" ? living : status,
+    ...(labels !== undefined && { labels }),
     problem,
     findings: problem === undefined ? findings : undefined,
   };

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import config from "../../deno.json" with { type: "json" };
 import { Arguments } from "../../lib/cli/arguments.ts";
 import { COMMANDS } from "../../lib/cli/commands/all_commands.ts";
@@ -46,6 +47,23 @@ test("pulsing finds the node of PULSING_ADDR, a WebSocket seed, and private name
   await eventually(async () => (await pulsing("status").values())[0].nodes.length === 1);
   await system.shutdown();
   assert.match((await pulsing("status").error(3)).message, /^Cannot reach the cluster: 127/);
+});
+
+test("pulsing gives a member the labels of --label or the variable, and status shows them", async () => {
+  const pulsing = inThisProcess({ PULSING_LABELS: "role=router" });
+  await using router = pulsing("router --addr 127.0.0.1:0");
+  const { addr } = await router.value();
+  const module = fileURLToPath(new URL("./desk.ts", import.meta.url));
+  const run = ["run", module, "--no-spawn", "--seed", addr];
+  assert.match((await pulsing([...run, "--label", "gpu"]).error(2)).message, /--label with "gpu"/);
+  await using node = pulsing([...run, "--label", "gpu=a100", "--label", "zone=eu"]);
+  await node.value();
+  const [{ nodes }] = await pulsing(`status --expect 2 --seed ${addr}`).values();
+  const labels = nodes.map((one: pul.Member) => one.labels);
+  assert.deepEqual(new Set(labels), new Set([{ role: "router" }, { gpu: "a100", zone: "eu" }]));
+  const table = pulsing(`status --expect 2 --seed ${addr} --text`);
+  assert.equal(await table.code, 0);
+  assert.match(table.stdout, /LABELS\n[^]* gpu=a100,zone=eu\n/);
 });
 
 test("pulsing call says how to get the stack that a node has not sent", async () => {

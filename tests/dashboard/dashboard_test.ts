@@ -27,6 +27,15 @@ function viewerOf(cluster: TestCluster): (query: string) => Promise<string> {
   };
 }
 
+test("dashboard lists the labels of the members, if any has some", async () => {
+  await using cluster = await TestCluster.start(1);
+  const view = viewerOf(cluster);
+  assert.doesNotMatch(await view(""), /Labels/);
+  await cluster.add({ labels: { gpu: "a100", zone: "<eu>" } });
+  await cluster.advance(5_000);
+  await cluster.until(async () => /Labels .*gpu=a100, zone=&.+;eu&/.test(await view("")));
+});
+
 test("dashboard on its own port refuses other hosts and origins, and closes with its system", async () => {
   await using system = await pul.actorSystem();
   await using page = await serveDashboard({ system, port: 0 });

@@ -105,6 +105,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     ...["lib", "lib/world", "lib/actor", "lib/system"],
     ...[
       "lib/cluster/membership/member.ts",
+      "lib/link/handshake/labels.ts",
       "lib/entity",
       "lib/workflow",
       "lib/gateway/plain/json.ts",
@@ -114,13 +115,14 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     ...["lib", "lib/world", "lib/actor", "lib/system", "lib/http", "lib/survey"],
     ...["lib/gateway/plain/json.ts", "lib/entity/protocol.ts", "lib/entity/key.ts"],
     ...["lib/workflow/workflow.ts", "lib/workflow/workflow_types.ts"],
+    "lib/link/handshake/labels.ts",
     "transports/port/listener.ts",
   ],
   "lib/cli": [
     "lib/python/python_actor.ts",
     ...["lib/postgres", "lib/entity/storage/postgres/tables.ts", "lib/queue/postgres/tables.ts"],
     "lib/entity/storage/postgres/run_tables.ts",
-    "lib/bootstrap/discovery.ts",
+    "lib/link/handshake/labels.ts",
     "lib/wire/node_url.ts",
     ...["lib/entity/entity.ts", "lib/entity/backup/entity_management.ts"],
     ...["lib", "lib/world", "lib/actor", "lib/system", "lib/survey"],
@@ -170,7 +172,7 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/cluster/gossip": ["lib/cluster/membership"], // how updates spread
   "lib/cluster/views": ["lib/cluster/membership", "lib/cluster/gossip"], // what a node believes
   "lib/cluster/joining": [],
-  "lib/cluster/visiting": [], // how a visitor finds and follows its cluster
+  "lib/cluster/visiting": ["lib/cluster/membership", "lib/cluster/views", "lib/cluster/joining"],
   "lib/cluster/policies": [], // which of several actors gets a call
   "lib/system/options": [],
   "lib/system/builders": ["lib/system/options"],

@@ -66,6 +66,29 @@ for (const [ending, how] of [["shutdown", "at shutdown"], ["wait", "after kill -
   );
 }
 
+plainPythonTest(
+  "a Python program without an address is a visitor, and one with it has labels",
+  async () => {
+    await using system = await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
+    system.mount(new Agent(), { name: "agent" });
+    const runWith = (options: string) => {
+      const code = `import asyncio, pulsing_core as pul
+async def main():
+    addr = await pul.init(seeds=["${system.addr}"], ${options})
+    pul.mount(object(), name="own")
+    print(addr is None, await (await pul.resolve("agent")).ask("hello"))
+asyncio.run(main())`;
+      return run(PYTHON, ["-c", code], { env: { ...VARIABLES, PULSING_LOG: "warn" } });
+    };
+    const visitor = await runWith("");
+    assert.equal(visitor.stdout.trim(), "True HELLO");
+    assert.match(visitor.stderr, /no other node finds this object, since its node is a visitor/);
+    assert.equal(system.members().length, 1);
+    await runWith('addr="127.0.0.1:0", labels={"gpu": "a100"}');
+    assert.deepEqual(system.members()[1]?.labels, { gpu: "a100" });
+  },
+);
+
 plainPythonTest("a Python program learns why its node does not start", async () => {
   const attempt = async (code: string, variables: object = {}) => {
     const args = ["-c", `import asyncio, pulsing_core as pul; ${code}`];

@@ -250,3 +250,15 @@ test("joinTestCluster: a script that was started by hand is told what to do", as
   assert.ok(pul.isPulsingError(error, "unsupported"), String(error));
   assert.match(error.message, /start it with ProcessCluster\.start/);
 });
+
+test("nodes have the labels of their options, also after a restart", async () => {
+  await using stage = await start({ runtimes: ["deno"], labels: [{ gpu: "a100" }] });
+  const { cluster } = stage;
+  await cluster.add("deno", { labels: { zone: "eu" } });
+  await cluster.stop(0);
+  await cluster.restart(0);
+  const labels = cluster.nodes.map(({ nodeId }) =>
+    cluster.system.members().find((member) => member.nodeId === nodeId)?.labels
+  );
+  assert.deepEqual(labels, [{ gpu: "a100" }, { zone: "eu" }]);
+}, { needs: ["POSIX signals"], timeoutMs: 120_000 });

@@ -11,7 +11,7 @@ import { apiKeys } from "../api_keys.ts";
 import { clusterOptions, DEFAULT_ADDRESS } from "../cluster_options.ts";
 import type { Command, Invocation } from "../command.ts";
 import { CommandError } from "../exit_codes.ts";
-import { addressOptions, freeAddress, serveUntilSignal, SERVING_FLAGS } from "../member_node.ts";
+import { freeAddress, memberOptions, serveUntilSignal, SERVING_FLAGS } from "../member_node.ts";
 import { type Line, toned } from "../text/style.ts";
 
 export const model: Command = {
@@ -68,7 +68,7 @@ async function nodeOptions(invocation: Invocation): Promise<InitOptions> {
   const options = await clusterOptions(invocation.args, invocation.terminal);
   const { headAddr, discovery, seeds = headAddr ?? discovery ? [] : [DEFAULT_ADDRESS] } = options;
   const usual = freeAddress(options);
-  return { ...options, ...seeds.length > 0 && { seeds }, ...addressOptions(invocation, usual) };
+  return { ...options, ...seeds.length > 0 && { seeds }, ...memberOptions(invocation, usual) };
 }
 
 /** The reason of a problem is in the log. */

@@ -12,7 +12,7 @@ import { apiKeys, userOf } from "../api_keys.ts";
 import { type Arguments, misused } from "../arguments.ts";
 import { clusterOptions, DEFAULT_ADDRESS } from "../cluster_options.ts";
 import type { Command } from "../command.ts";
-import { addressOptions, isLocal, serveUntilSignal, SERVING_FLAGS } from "../member_node.ts";
+import { isLocal, memberOptions, serveUntilSignal, SERVING_FLAGS } from "../member_node.ts";
 import { toned } from "../text/style.ts";
 
 const ONE_USER = "Warning: without keys, --max-requests-per-user bounds all clients together. " +
@@ -86,7 +86,7 @@ export const router: Command = {
     const keys = await apiKeys(invocation, "PULSING_API_KEY");
     const options = {
       ...await clusterOptions(args, terminal),
-      ...addressOptions(invocation, DEFAULT_ADDRESS),
+      ...memberOptions(invocation, DEFAULT_ADDRESS),
     };
     const { openai } = await loadOutsideCalls(() => import("../../openai/mod.ts"));
     const http = openai(appOptions(args, keys)).fetch;

@@ -15,7 +15,13 @@ import { clusterOptions, DEFAULT_ADDRESS } from "../cluster_options.ts";
 import { CommandError } from "../exit_codes.ts";
 import { hostedPaths, parseSpawn, type Spawn, spawnExports } from "../hosted_actors.ts";
 import type { Replica } from "../hosted_python.ts";
-import { addressOptions, freeAddress, siblingOptions, untilEnd } from "../member_node.ts";
+import {
+  freeAddress,
+  MEMBER_FLAGS,
+  memberOptions,
+  siblingOptions,
+  untilEnd,
+} from "../member_node.ts";
 import { checkModule, importModule } from "../machine/user_module.ts";
 import { isWatched, startWatched, watchSources } from "../machine/watched_process.ts";
 import {
@@ -45,7 +51,7 @@ export const run: Command = {
       help:
         `Where to listen; default PULSING_ADDR, else ${DEFAULT_ADDRESS}, or a free port with seeds`,
     },
-    advertise: { value: "address", help: "The address at which other nodes reach this one" },
+    ...MEMBER_FLAGS,
     spawn: {
       value: "name=Class",
       help: "Spawn only these actors; a JSON list of arguments may follow",
@@ -63,6 +69,7 @@ export const run: Command = {
     "Choose names and arguments":
       "run counter.ts --spawn visits=Counter --spawn 'stock=Counter[100]'",
     "Serve a Python class on two GPUs": "run model.py:Embedder --batch embed=32 --gpus 0,1",
+    "Offer a machine to the pools of a driver": "run model.ts --no-spawn --label gpu=a100",
     "Add a node to a cluster":
       "run model.ts --addr 0.0.0.0:7700 --seed 10.0.0.1:7700 --passphrase-file secret",
   },
@@ -150,7 +157,7 @@ async function nodeOptions(
   const usual = options.seeds || options.discovery || options.headAddr ? free : DEFAULT_ADDRESS;
   return {
     ...options,
-    ...addressOptions(invocation, usual),
+    ...memberOptions(invocation, usual),
     sendStacks: !args.has("no-stacks"),
     shutdownOnSignal: false, // the command handles the signals, whatever the variable says
   };

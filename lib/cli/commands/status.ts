@@ -1,5 +1,6 @@
 /** `pulsing status` */
 
+import { labelsText } from "../../link/handshake/labels.ts";
 import { runningGap } from "../../survey/causes.ts";
 import type { NodeRow } from "../../survey/snapshot.ts";
 import { Survey } from "../../survey/survey.ts";
@@ -19,6 +20,12 @@ const COLUMNS: readonly Column<NodeRow>[] = [
   alarm("RESTARTS", 4, ({ findings }) => findings?.metrics?.restarts, "warn"),
   alarm("DEAD LETTERS", 7, ({ findings }) => findings?.metrics?.deadLetters, "warn"),
 ];
+
+const LABELS: Column<NodeRow> = {
+  title: "LABELS",
+  rank: 2,
+  cell: ({ labels }) => labelsText(labels) || toned("dim", "–"),
+};
 
 export const status: Command = {
   name: "status",
@@ -48,10 +55,11 @@ export const status: Command = {
     const problems = problemsOf(nodes, expected);
     const isHealthy = problems.length === 0;
     const json = { isHealthy, problems, nodes: nodes.map(nodeJson), troubles, deaths, blocks };
+    const columns = nodes.some(({ labels }) => labels) ? [...COLUMNS, LABELS] : COLUMNS;
     await output.result(json, (width) => [
       cut(headline(snapshot), width),
       [],
-      ...table(COLUMNS, nodes, width),
+      ...table(columns, nodes, width),
       ...isHealthy && troubles.length === 0 ? [] : [[]],
       ...attentionLines(troubles),
       ...problems.flatMap((text) => wrap(text, Math.min(width, text.length))).map((

@@ -1,5 +1,6 @@
 /** The first screen: what needs attention, totals, members, the busiest actors and the last warnings. */
 
+import { labelsText } from "../../link/handshake/labels.ts";
 import { delayTone } from "../../survey/causes.ts";
 import { age, bytes, count, counted, duration, percent, sum } from "../../survey/number_formats.ts";
 import { type NodeRow, STATE_TONES, type Totals, unhealthyFirst } from "../../survey/snapshot.ts";
@@ -44,6 +45,12 @@ const NODE_COLUMNS: readonly Column<NodeRow>[] = [
   figure("Up", ({ findings }) => findings?.metrics?.uptimeMs, { format: age, kind: "minor" }),
 ];
 
+const LABELS: Column<NodeRow> = {
+  title: "Labels",
+  kind: "prose minor",
+  cell: ({ labels }) => toned("dim", labelsText(labels).replaceAll(",", ", ") || undefined),
+};
+
 export const overview: View = {
   survey: () => ({ query: { ...TROUBLE_QUERY, links: true } }),
   render(scene) {
@@ -51,11 +58,13 @@ export const overview: View = {
     const different = [...Map.groupBy(warnings, ({ message }) => message).values()].flatMap((
       alike,
     ) => alike.slice(0, 1));
+    const hasLabels = nodes.some(({ labels }) => labels !== undefined);
+    const columns = hasLabels ? [...NODE_COLUMNS, LABELS] : NODE_COLUMNS;
     const members = [
       linkMap(nodes),
       card(
         "Members",
-        table(NODE_COLUMNS, unhealthyFirst(nodes), "No members."),
+        table(columns, unhealthyFirst(nodes), "No members."),
         counted(nodes.length, "node"),
       ),
     ];

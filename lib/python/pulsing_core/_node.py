@@ -6,7 +6,7 @@ import logging
 import os
 import sys
 import threading
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from ._calls import Process, ServedObject
@@ -32,11 +32,15 @@ async def init(
     passphrase: str | None = None,
     head_addr: str | None = None,
     is_head_node: bool | None = None,
+    labels: Mapping[str, str] | None = None,
 ) -> str | None:
     """Starts a node as a child process, and joins the cluster of `seeds` or of `head_addr`.
 
     Mounted methods run on the event loop that awaits this. The node leaves the cluster at
     `shutdown`, and when that loop or the program ends. It also reads the variables `PULSING_*`.
+
+    Without `addr` the node is a visitor: it calls the actors of the cluster, but no other node
+    finds what it mounts.
 
     Returns the address of the node, or `None` if it does not listen.
     """
@@ -48,6 +52,7 @@ async def init(
         "passphrase": passphrase,
         "headAddr": head_addr,
         "isHeadNode": is_head_node,
+        "labels": None if labels is None else dict(labels),
     }
     options = {name: value for name, value in given.items() if value is not None}
     if _is_running() or not _starting.acquire(blocking=False):

@@ -21,7 +21,6 @@ import {
 import type { LocalNode } from "../node/local_node.ts";
 import { nodeLinksHost } from "../node/node_links_host.ts";
 import type { RefTable } from "../node/ref_table.ts";
-import { untilAborted } from "../services/waiting.ts";
 import { meetingPointOf } from "../options/discovery_options.ts";
 import type { SystemOptions } from "../options/system_options.ts";
 import { isHidden } from "../../world/environment.ts";
@@ -140,7 +139,7 @@ export class ClusterNetwork implements Network {
     await this.cluster.visit({
       seeds: headAddr === undefined ? seeds : [headAddr],
       discover: database
-        ? (signal) => untilAborted(database.addresses({ nodeId, clock, logger, signal }), signal)
+        ? (signal) => database.addresses({ nodeId, clock, logger, signal })
         : undefined,
       membersOf: (follower, signal) => this.#membersOf(follower, signal),
     }, joinTimeoutMs);

@@ -46,9 +46,9 @@ export async function joinTestCluster(options: TestNodeOptions = {}): Promise<Ac
   const settings = takeSettings();
   if (settings === undefined) throw notStartedByCluster();
   const { tcp } = await import("../../../transports/tcp.ts");
-  const { addr, cluster, joinTimeoutMs, seeds } = settings;
+  const { addr, cluster, joinTimeoutMs, seeds, labels = options.labels ?? {} } = settings;
   const start = (addr: string) =>
-    ActorSystem.start({ ...options, addr, cluster, joinTimeoutMs, seeds }, tcp);
+    ActorSystem.start({ ...options, addr, cluster, joinTimeoutMs, seeds, labels }, tcp);
   const starting = addr === ANY_PORT ? startOnLastingPort(start) : start(addr);
   shutDownOnSigterm(async () => await (await starting).shutdown());
   const system = await starting;

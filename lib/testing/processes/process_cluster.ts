@@ -4,6 +4,9 @@ import { type Clock, systemClock } from "../../world/clock.ts";
 import type { Member } from "../../cluster/membership/member.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import { randomId, systemRandom } from "../../world/random.ts";
+import { LABELS, type Labels } from "../../link/handshake/labels.ts";
+import { readOptions } from "../../options.ts";
+import type { InitOptions } from "../../system/options/init_options.ts";
 import { ActorSystem } from "../../system/actor_system.ts";
 import { SystemActor } from "../../system/system_actor.ts";
 import type { Runtime } from "./child_process.ts";
@@ -18,7 +21,11 @@ import { ANY_PORT } from "./process_protocol.ts";
 import { until, type UntilOptions } from "../time/wait_until.ts";
 
 /** Creates a node, without starting its process. */
-export type MakeProcess = (index: number, runtime: Runtime) => NodeProcess;
+export type MakeProcess = (
+  index: number,
+  runtime: Runtime,
+  labels: Labels | undefined,
+) => NodeProcess;
 
 /** How long a node may take to list its members, in milliseconds. It is on the same machine. */
 const ANSWER_TIMEOUT_MS = 2_000;
@@ -96,7 +103,9 @@ export class ProcessCluster implements AsyncDisposable {
     signal?.addEventListener("abort", onAbort, { once: true });
     try {
       signal?.throwIfAborted();
-      await cluster.#start(runtimes.map((runtime) => cluster.#make(runtime)));
+      await cluster.#start(
+        runtimes.map((runtime, at) => cluster.#make(runtime, options.labels?.[at])),
+      );
     } catch (error) {
       await end();
       signal?.throwIfAborted();
@@ -177,12 +186,14 @@ export class ProcessCluster implements AsyncDisposable {
    * Adds a node in a new process.
    *
    * @param runtime The runtime of the process.
+   * @param options The option `labels` of the node, in place of those that the script sets.
    * @returns The node, once it and all running nodes see each other alive.
    * @throws The errors of {@link ProcessCluster.start}. The other nodes keep running.
    */
-  async add(runtime: Runtime): Promise<ProcessNode> {
+  async add(runtime: Runtime, options: Pick<InitOptions, "labels"> = {}): Promise<ProcessNode> {
     checkRuntime(runtime); // first, because a node that was added cannot be removed
-    const node = this.#make(runtime);
+    const { labels } = readOptions("the node", options, { labels: LABELS });
+    const node = this.#make(runtime, labels);
     await this.#start([node]);
     return node;
   }
@@ -226,22 +237,22 @@ export class ProcessCluster implements AsyncDisposable {
     const { passOn } = await import("./child_process.ts");
     const system = await ActorSystem.start({ ...options.system, addr: ANY_PORT, cluster }, tcp);
     const settings = { cluster, seeds: [system.addr ?? ""], joinTimeoutMs: startTimeoutMs };
-    const make = (index: number, runtime: Runtime) =>
+    const make: MakeProcess = (index, runtime, labels) =>
       new NodeProcess({
         index,
         runtime,
         clock: systemClock,
         startTimeoutMs,
         stopTimeoutMs,
-        prepare: () => prepareLaunch(runtime, options, settings),
+        prepare: () => prepareLaunch(runtime, options, { ...settings, labels }),
         output: (line, stream) =>
           output === undefined ? passOn(`[node ${index}] ${line}`, stream) : output(line, index),
       });
     return new ProcessCluster(system, make, startTimeoutMs);
   }
 
-  #make(runtime: Runtime): NodeProcess {
-    const node = this.#makeProcess(this.#nodes.length, runtime);
+  #make(runtime: Runtime, labels: Labels | undefined): NodeProcess {
+    const node = this.#makeProcess(this.#nodes.length, runtime, labels);
     this.#nodes.push(node);
     return node;
   }

@@ -1,6 +1,7 @@
 /** Options of `ProcessCluster`, and how it starts its processes. */
 
-import { anything, type OptionTable, readOptions } from "../../options.ts";
+import { LABELS } from "../../link/handshake/labels.ts";
+import { anything, checkOption, list, type OptionTable, readOptions } from "../../options.ts";
 import type { ChildProcess, Runtime, RuntimeVersions } from "./child_process.ts";
 import type { TestNodeOptions } from "./join_test_cluster.ts";
 import { type NodeSettings, SETTINGS_VARIABLE, writeSettings } from "./process_protocol.ts";
@@ -11,6 +12,12 @@ export interface ProcessClusterOptions {
   readonly script: URL;
   /** The runtime of each node. Their number is the number of processes. */
   readonly runtimes: readonly Runtime[];
+  /**
+   * The option `labels` of each node, in the order of `runtimes`.
+   *
+   * @default those that the script sets
+   */
+  readonly labels?: readonly Readonly<Record<string, string>>[];
   /**
    * Command-line arguments of the script.
    *
@@ -50,6 +57,7 @@ export interface ProcessClusterOptions {
 const OPTIONS: OptionTable<ProcessClusterOptions> = {
   script: anything,
   runtimes: anything,
+  labels: list,
   args: anything,
   system: anything,
   startTimeoutMs: anything,
@@ -92,8 +100,9 @@ export async function prepareLaunch(
 /** @throws {TypeError} An option is unknown or set by the cluster, or there is no such runtime. */
 export function checkOptions(options: ProcessClusterOptions): void {
   readOptions("the process cluster", options, OPTIONS);
-  const { runtimes, system = {} } = options;
+  const { runtimes, labels = [], system = {} } = options;
   for (const runtime of runtimes) checkRuntime(runtime);
+  for (const one of labels) checkOption("the process cluster", "labels", one, LABELS);
   for (const name of SET_BY_CLUSTER) {
     if (!(name in system)) continue;
     throw new TypeError(`Cannot set option "${name}" of the test's node: the cluster decides it`);

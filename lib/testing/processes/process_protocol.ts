@@ -19,6 +19,8 @@ export interface NodeSettings {
   readonly seeds: readonly string[];
   readonly cluster: string;
   readonly joinTimeoutMs: number;
+  /** They replace those of the script. */
+  readonly labels?: Readonly<Record<string, string>> | undefined;
   /** The process of the test. When it has ended, the node ends too. */
   readonly parentPid: number;
 }

@@ -12,18 +12,7 @@ export interface OutdatedTests {
   readonly tests: readonly string[];
 }
 
-const VISITORS: OutdatedTests = {
-  reason: "a system that names a cluster and has no address is a visitor, and no longer refused",
-  tests: [
-    "options of head mode contradict each other and gossip",
-    'init names the wrong variable of {"PULSING_SEEDS":"b:1"}',
-    'init names the variable that is wrong in {"PULSING_SEEDS":"b:1"}',
-    "variables set discovery, the timeout of a join and the shutdown on a signal",
-  ],
-};
-
 const FIRST: readonly OutdatedTests[] = [
-  VISITORS,
   {
     reason: "the death of a member is logged as a warning",
     tests: ["a member that dies and comes back is one line each on every other node"],
@@ -121,7 +110,6 @@ const STORAGE_PATH: OutdatedTests = {
 };
 
 const V0_2_0: readonly OutdatedTests[] = [
-  VISITORS,
   STORAGE_PATH,
   {
     reason: "a node that joins no longer aborts steps, so their readers get no retry event",
@@ -153,7 +141,6 @@ const V0_2_0: readonly OutdatedTests[] = [
 ];
 
 const V0_3_0: readonly OutdatedTests[] = [
-  VISITORS,
   STORAGE_PATH,
   {
     reason: "a batched method may return a matrix",
@@ -174,7 +161,6 @@ const V0_3_0: readonly OutdatedTests[] = [
 ];
 
 const V0_4_0: readonly OutdatedTests[] = [
-  VISITORS,
   {
     reason: 'a "telemetry" that is given both to durable and to the SDK no longer warns',
     tests: ["telemetry: a run warns of each option of the SDK that bypasses durable"],

@@ -31,6 +31,12 @@ const NAME_IN_USE = [
   `"choose another name; ${RELOAD_ADVICE}"`,
 ] as const;
 
+/** `headAddr` without `addr` makes a visitor now, which would dial the made-up host of this case. */
+const NOW_A_VISITOR = [
+  '[{ headAddr: "a:1" }, /Cannot join a cluster without "addr"/],',
+  "",
+] as const;
+
 const FIRST: Suite = {
   folders: ["distances", "integration", "interop", "simulation"],
   excluded: [],
@@ -55,6 +61,7 @@ const FIRST: Suite = {
   ],
   patches: [
     NAME_IN_USE,
+    ["tests/integration/head_mode_test.ts", ...NOW_A_VISITOR],
     // Such names throw only when they are called. The case is a part of the test of every distance,
     // so listing those tests as outdated would hide all other cases.
     [
@@ -118,7 +125,7 @@ const V0_2_0: Suite = {
     // To today's code, these are backends that a user has written for 0.2.0.
     ...["lib/entity/memory_storage.ts", "lib/queue/sqlite/storage.ts"],
   ],
-  patches: [NAME_IN_USE],
+  patches: [["tests/cluster/head_mode_test.ts", ...NOW_A_VISITOR], NAME_IN_USE],
   outdated: OUTDATED["0.2.0"],
 };
 
@@ -140,7 +147,7 @@ const V0_3_0: Suite = {
     ...["lib/entity/storage/memory_storage.ts", "lib/entity/storage/record_codec.ts"],
     ...["lib/workflow/journal/journal_records.ts", "lib/workflow/warnings.ts"],
   ],
-  patches: [NAME_IN_USE],
+  patches: [["tests/cluster/head_mode_test.ts", ...NOW_A_VISITOR], NAME_IN_USE],
   outdated: OUTDATED["0.3.0"],
 };
 
@@ -170,7 +177,7 @@ const V0_4_0: Suite = {
     ...["lib/queue/workers/job_conversion.ts", "lib/workflow/attempt/output_ticks.ts"],
     ...["lib/workflow/journal/values.ts", "lib/workflow/run_control.ts"],
   ],
-  patches: [],
+  patches: [["tests/cluster/head_mode_test.ts", ...NOW_A_VISITOR]],
   outdated: OUTDATED["0.4.0"],
 };
 
