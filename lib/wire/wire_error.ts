@@ -24,6 +24,7 @@ import {
   PulsingUnsupportedError,
   useStackOfCause,
 } from "../errors.ts";
+import { PULSING_FIELDS } from "../own_fields.ts";
 import type { CodecHooks } from "./codec_hooks.ts";
 
 /** An error as it is sent; fields that do not apply are absent. */
@@ -54,21 +55,6 @@ export interface ErrorRecord {
 
 /** Characters of a stack that are sent. */
 const MAX_STACK = 10_000;
-
-const PULSING_FIELDS = [
-  "kind",
-  "retryable",
-  "code",
-  "details",
-  "recoverable",
-  "operation",
-  "durationMs",
-  "errorName",
-  "actor",
-  "nodeId",
-  "address",
-  "method",
-] as const;
 
 /** An {@link ErrorRecord} whose values are not checked yet. */
 type Fields = Partial<Record<keyof ErrorRecord, unknown>>;

@@ -1,6 +1,7 @@
 /** Writes and measures the values of a chat as JSON. */
 
 import { type Check, check } from "../../options.ts";
+import { clientJsonOf } from "../../own_fields.ts";
 
 /** An entity can store a cycle, but a chat with one could neither be read nor answered. */
 export const JSON_DATA: Check = check("data that JSON can hold, without a cycle", (value) => {
@@ -12,9 +13,19 @@ export const JSON_DATA: Check = check("data that JSON can hold, without a cycle"
   }
 });
 
-/** Like `JSON.stringify`, but writes a `bigint` as text. A tool's stored output may have one. */
+/**
+ * Like `JSON.stringify`, but writes a `bigint` as text, and only the known fields of an error. A
+ * tool's stored output may have both.
+ */
 export function toJson(value: unknown): string {
-  return JSON.stringify(value, (_, one) => typeof one === "bigint" ? `${one}` : one);
+  return JSON.stringify(value, replace);
+}
+
+function replace(this: Record<string, unknown>, key: string, json: unknown): unknown {
+  if (typeof json === "bigint") return `${json}`;
+  if (typeof json !== "object") return json;
+  const value = this[key]; // before its `toJSON`
+  return value instanceof Error ? clientJsonOf(value, json) : json;
 }
 
 /** The length of a value as JSON. */

@@ -4,12 +4,13 @@ import { checkPlain } from "../../client/protocol/values.ts";
 import { isCollectionIterator } from "../../world/is_collection_iterator.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { HttpError } from "../../http/http_error.ts";
+import { clientJsonOf } from "../../own_fields.ts";
 
 /**
  * Writes a value as one line of JSON.
  *
  * Where JSON has no form, `undefined` is `null`, a bigint a string, bytes are base64, a map is a list
- * of pairs, and sets and other typed arrays are lists.
+ * of pairs, and sets and other typed arrays are lists. An error has only its known fields.
  *
  * @throws {PulsingRuntimeError} Kind `"not-encodable"`.
  */
@@ -46,6 +47,7 @@ function replace(this: Record<string, unknown>, key: string, json: unknown): unk
   if (typeof json === "bigint") return `${json}`;
   if (typeof value !== "object" || value === null) return json;
   if (Object.getPrototypeOf(value) === Object.prototype) return json;
+  if (value instanceof Error) return clientJsonOf(value, json);
   checkPlain(value);
   if (value instanceof Uint8Array) return toBase64(value);
   if (value instanceof ArrayBuffer) return toBase64(new Uint8Array(value));

@@ -6,20 +6,16 @@
  * @module
  */
 
+import { type OwnFields, smallFieldsOf } from "../../own_fields.ts";
 import { toErrorRecord } from "../../wire/wire_error.ts";
 
-/** The most characters in the name or the text of a field. A longer field is not stored. */
-const MAX_TEXT = 256;
-const MAX_FIELDS = 32;
 /** How many errors in a chain of causes keep their fields. */
 const MAX_DEPTH = 8;
 /** The names that an error inherits if its class does not set `name`. */
 const BUILT_IN_NAME = /^(?:Aggregate|Eval|Range|Reference|Syntax|Type|URI)?Error$/;
 
-type Fields = Readonly<Record<string, string | number | boolean>>;
-
 /** The fields of an error, then the fields of its cause, and so on. */
-export type ErrorFields = readonly Fields[];
+export type ErrorFields = readonly OwnFields[];
 
 /** Returns the fields of an error that the codec drops; `undefined` if none. Never throws. */
 export function fieldsOf(error: Error): ErrorFields | undefined {
@@ -52,20 +48,11 @@ export function causeChain(error: unknown): Error[] {
   return chain;
 }
 
-function ownFields(error: Error): Fields {
+function ownFields(error: Error): OwnFields {
   const encoded = toErrorRecord(error);
-  const fields = Object.entries(Object.getOwnPropertyDescriptors(error))
-    .filter(([name, { enumerable }]) => enumerable && name !== "stack" && !(name in encoded))
-    .filter(([name, { value }]) => isSmall(name) && isSmall(value))
-    .slice(0, MAX_FIELDS)
-    .map(([name, { value }]) => [name, value]);
+  const fields = smallFieldsOf(error, (name) => !(name in encoded));
   const className = error.constructor.name;
   const isUnnamed = BUILT_IN_NAME.test(error.name) && !Object.hasOwn(error, "name");
-  if (isUnnamed && className && className !== error.name) fields.push(["name", className]);
-  return Object.fromEntries(fields);
-}
-
-function isSmall(value: unknown): boolean {
-  if (typeof value === "string") return value.length <= MAX_TEXT;
-  return typeof value === "number" || typeof value === "boolean";
+  const isRenamed = isUnnamed && className && className !== error.name;
+  return isRenamed ? { ...fields, name: className } : fields;
 }

@@ -285,3 +285,11 @@ test("metadata with a cycle is refused", async () => {
   await assert.rejects(site.handle.append([{ ...question("a"), metadata }]), /cycle/);
   await assert.rejects(site.handle.update("a", { metadata }), /cycle/);
 });
+
+test("a page does not get the fields of an error in a message", async () => {
+  await using site = await Site.start(agent());
+  const data = Object.assign(new Error("no"), { code: "quota", account: "hidden" });
+  await site.handle.append([{ ...question("a"), parts: [{ type: "data-failure", data }] }]);
+  const page = JSON.stringify(await site.get("/1"));
+  assert.match(page, /"data":\{"code":"quota"\}/);
+});

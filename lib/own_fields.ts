@@ -1,0 +1,74 @@
+/**
+ * The fields that an error has besides the known ones, such as `status` in an SDK's `APIError`.
+ *
+ * Other nodes and threads get the small ones. Clients of HTTP apps get none, since they may be
+ * secret.
+ *
+ * @module
+ */
+
+import { isPulsingError, PulsingError } from "./errors.ts";
+
+/** The most characters in the name or the text of a field. A longer field is left out. */
+const MAX_TEXT = 256;
+const MAX_FIELDS = 32;
+
+/** The known fields of the Pulsing family, besides `name`, `message` and `cause`. */
+export const PULSING_FIELDS = [
+  "kind",
+  "retryable",
+  "code",
+  "details",
+  "recoverable",
+  "operation",
+  "durationMs",
+  "errorName",
+  "actor",
+  "nodeId",
+  "address",
+  "method",
+] as const;
+
+const KNOWN: ReadonlySet<string> = new Set(["name", "message", "cause", "errors", "code"]);
+const KNOWN_OF_FAMILY: ReadonlySet<string> = new Set([...KNOWN, ...PULSING_FIELDS, "error"]);
+
+/** The small fields of one error. */
+export type OwnFields = Readonly<Record<string, string | number | boolean>>;
+
+/**
+ * Returns the enumerable fields of an object that hold a short text, a number or a boolean.
+ *
+ * It calls no getters.
+ *
+ * @param isWanted Chooses among them by name.
+ */
+export function smallFieldsOf(owner: object, isWanted: (name: string) => boolean): OwnFields {
+  const fields = Object.keys(owner)
+    .filter((name) => name !== "stack" && name !== "__proto__" && isSmall(name) && isWanted(name))
+    .map((name) => [name, Object.getOwnPropertyDescriptor(owner, name)?.value])
+    .filter(([, value]) => isSmall(value));
+  return Object.fromEntries(fields.slice(0, MAX_FIELDS));
+}
+
+/** Whether a field is one that every error of this sort may have. */
+export function isKnownField(error: Error, name: string): boolean {
+  return (isPulsingError(error) ? KNOWN_OF_FAMILY : KNOWN).has(name);
+}
+
+/**
+ * The JSON form of an error inside a value for a client: only its known fields.
+ *
+ * @param json The result of its `toJSON`, which is kept if the user's class has declared that.
+ */
+export function clientJsonOf(error: Error, json: unknown): unknown {
+  const declared: unknown = Object.getPrototypeOf(error).toJSON;
+  if (declared !== undefined && declared !== PulsingError.prototype.toJSON) return json;
+  const { name, message } = error;
+  const known = Object.entries(error).filter(([field]) => isKnownField(error, field));
+  return { ...(isPulsingError(error) && { name, message }), ...Object.fromEntries(known) };
+}
+
+function isSmall(value: unknown): boolean {
+  if (typeof value === "string") return value.length <= MAX_TEXT;
+  return typeof value === "number" || typeof value === "boolean";
+}
