@@ -56,6 +56,20 @@ export function isKnownField(error: Error, name: string): boolean {
 }
 
 /**
+ * Gives an error the fields that have arrived with it. It replaces none that the error has.
+ *
+ * @param pairs Names with their values. A peer may have sent anything.
+ */
+export function addFields(error: Error, pairs: unknown): void {
+  if (!Array.isArray(pairs)) return;
+  for (const pair of pairs.slice(0, MAX_FIELDS)) {
+    const [name, value]: unknown[] = Array.isArray(pair) ? pair : [];
+    if (typeof name !== "string" || !isSmall(name) || !isSmall(value)) continue;
+    if (!(name in error) && !isKnownField(error, name)) Object.assign(error, { [name]: value });
+  }
+}
+
+/**
  * The JSON form of an error inside a value for a client: only its known fields.
  *
  * @param json The result of its `toJSON`, which is kept if the user's class has declared that.

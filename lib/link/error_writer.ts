@@ -16,7 +16,13 @@ const SHORT_MESSAGE = 10_000;
 const LEAST_ERROR = 1_000;
 
 /** The parts of an error that are dropped first when it is too large. */
-const LEFT_OUT = { details: undefined, cause: undefined, errors: undefined, stack: undefined };
+const LEFT_OUT = {
+  details: undefined,
+  cause: undefined,
+  errors: undefined,
+  fields: undefined,
+  stack: undefined,
+};
 
 /** Gets the bytes of an error, which are valid only during the call. */
 type OnBody = (bytes: Uint8Array) => void;
@@ -49,8 +55,8 @@ export class ErrorWriter {
   /**
    * Writes a frame with an error as its body.
    *
-   * Leaves out what makes the error too large or cannot be encoded: first its details, causes and
-   * stack, then the end of its message.
+   * Leaves out what makes the error too large or cannot be encoded: first its details, causes,
+   * fields and stack, then the end of its message.
    *
    * @param writeHead Writes the fields in front of the error; called once for each attempt.
    */

@@ -381,6 +381,7 @@ function codecHooks(
     zeroCopy: { mode: host.zeroCopy, context: { distance } },
     hasValueForms,
     sendsStacks: host.sendsStacks,
+    sendsErrorFields: true,
     detach: (value) => {
       const record = host.detachRef(value);
       if (record !== undefined) return { kind: "ref", record };

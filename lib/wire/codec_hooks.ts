@@ -53,6 +53,8 @@ export interface CodecHooks {
   readonly refusesInstances?: boolean;
   /** Whether errors are sent with the places in their stacks; absent: without. */
   readonly sendsStacks?: boolean;
+  /** Whether errors are sent with their own small fields; absent for clients and stored bytes. */
+  readonly sendsErrorFields?: boolean;
   /** Called before an extension is decoded. It throws to refuse what the sender may not send. */
   checkExtension?(type: number): void;
   /** Called with the size of a `Map` or `Set` before it is filled. It throws to refuse it. */

@@ -2,8 +2,9 @@
  * Converts errors to plain records that can be sent, and back.
  *
  * A caller gets an error of the same class with the same message, kind, code, details and cause.
- * The class comes from a fixed table, so a peer cannot choose any other class or key. Stacks are
- * sent only between threads and where an option says so, because they show file names.
+ * The class comes from a fixed table, so a peer cannot choose any other class, and further fields
+ * replace nothing that an error has. Stacks are sent only between threads and where an option says
+ * so, because they show file names.
  *
  * @module
  */
@@ -24,7 +25,7 @@ import {
   PulsingUnsupportedError,
   useStackOfCause,
 } from "../errors.ts";
-import { PULSING_FIELDS } from "../own_fields.ts";
+import { addFields, isKnownField, PULSING_FIELDS, smallFieldsOf } from "../own_fields.ts";
 import type { CodecHooks } from "./codec_hooks.ts";
 
 /** An error as it is sent; fields that do not apply are absent. */
@@ -49,6 +50,8 @@ export interface ErrorRecord {
   readonly nodeId?: string;
   readonly address?: string;
   readonly method?: string;
+  /** The other small fields of the error, as pairs of a name and a value. */
+  readonly fields?: readonly (readonly [string, string | number | boolean])[];
   /** The frames of the stack, from the first line break on. */
   readonly stack?: string;
 }
@@ -90,11 +93,11 @@ const BUILT_IN: Readonly<Record<string, new (message: string) => Error>> = nullP
 /**
  * Makes the record of an error, or of any other value that was thrown.
  *
- * @param hooks Says whether the record has the frames of the stack.
+ * @param hooks Says whether the record has the frames of the stack, and the other fields.
  */
 export function toErrorRecord(
   thrown: unknown,
-  hooks?: Pick<CodecHooks, "sendsStacks">,
+  hooks?: Pick<CodecHooks, "sendsStacks" | "sendsErrorFields">,
 ): ErrorRecord {
   const error = thrown instanceof Error ? thrown : asActorError(thrown);
   const type = errorClassName(error);
@@ -109,6 +112,10 @@ export function toErrorRecord(
     record.type = type;
     const fields = error as unknown as Fields; // only fields of these classes are read
     for (const name of PULSING_FIELDS) if (fields[name] !== undefined) record[name] = fields[name];
+  }
+  if (hooks?.sendsErrorFields === true) {
+    const pairs = Object.entries(smallFieldsOf(error, (name) => !isKnownField(error, name)));
+    if (pairs.length > 0) record.fields = pairs;
   }
   if (hooks?.sendsStacks === true && hasOwnStack(error)) {
     const frames = framesOf(error);
@@ -150,6 +157,7 @@ export function fromErrorValue(value: unknown): Error {
   if (typeof name === "string" && name !== error.name) define(error, "name", name);
   if (cause !== undefined) define(error, "cause", cause);
   defineStack(error, stack);
+  addFields(error, fields.fields);
   return isCode(code) ? Object.assign(error, { code }) : error;
 }
 
@@ -168,6 +176,7 @@ function restore(error: PulsingError, fields: Fields): PulsingError {
   if (fields.cause !== undefined) define(error, "cause", fields.cause);
   if (isWrapper(error)) useStackOfCause(error);
   else defineStack(error, fields.stack);
+  addFields(error, fields.fields);
   return error;
 }
 

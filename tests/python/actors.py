@@ -96,6 +96,14 @@ class Worker:
         except ZeroDivisionError as error:
             raise KeyError("outer") from error
 
+    def fail_with_status(self):
+        error = ValueError("too many requests")
+        vars(error).update(status=429, headers={}, _key="private")
+        raise error
+
+    def status_of(self, error):
+        return error.status
+
     def panic(self):
         raise Panic("in native code")
 

@@ -101,6 +101,13 @@ test("a Python exception arrives with its class, its traceback and its cause", a
   await assert.rejects(rig.worker.panic_later(), { errorName: "Panic" });
 });
 
+test("the small fields of an error cross to Python and back", async () => {
+  await using rig = await start();
+  const { cause } = await rig.worker.$any().fail_with_status().catch((error: Error) => error);
+  assert.deepEqual({ ...cause }, { status: 429 });
+  assert.equal(await rig.worker.$any().status_of(cause), 429);
+});
+
 test("while a def runs other calls wait in the mailbox, also when it was given up", async () => {
   await using rig = await start();
   const caller = new AbortController();

@@ -7,6 +7,9 @@ from typing import Any, Final
 _MAX_CAUSES: Final = 8
 # The innermost frames of a traceback that are sent.
 _MAX_FRAMES: Final = 50
+# The most attributes of an exception that are sent, and the most characters in each.
+_MAX_FIELDS: Final = 32
+_MAX_TEXT: Final = 256
 
 
 class PulsingError(Exception):
@@ -93,6 +96,8 @@ def error_record(error: BaseException, depth: int = 0) -> ErrorRecord:
     else:
         name = type(error).__name__
         record = ErrorRecord(name=name, message=_message_of(error), stack=_stack_of(error))
+        if fields := _fields_of(error):
+            record["fields"] = fields
     if isinstance(error, PulsingBusinessError):
         record["code"] = error.code
         if error.details is not None:
@@ -116,6 +121,9 @@ def error_of(record: Any) -> Exception:
         else:
             error = PulsingError(message, kind, fields.get("retryable") is True)
     error._record = fields
+    for name, value in _arrived_fields(fields.get("fields")):
+        if not hasattr(error, name):
+            setattr(error, name, value)
     cause = fields.get("cause")
     if isinstance(cause, Exception):
         error.__cause__ = cause
@@ -130,6 +138,23 @@ def failure_of(record: Any) -> PulsingError:
     failure = PulsingError(str(error), "actor-error")
     failure.__cause__ = error
     return failure
+
+
+def _fields_of(error: BaseException) -> list[list[Any]]:
+    """The small public attributes of an exception, as pairs of a name and a value."""
+    pairs = [[name, value] for name, value in vars(error).items() if _is_field(name, value)]
+    return pairs[:_MAX_FIELDS]
+
+
+def _arrived_fields(pairs: Any) -> list[list[Any]]:
+    given = pairs[:_MAX_FIELDS] if isinstance(pairs, list) else []
+    return [one for one in given if isinstance(one, list) and len(one) == 2 and _is_field(*one)]
+
+
+def _is_field(name: Any, value: Any) -> bool:
+    if not isinstance(name, str) or name.startswith("_") or len(name) > _MAX_TEXT:
+        return False
+    return len(value) <= _MAX_TEXT if type(value) is str else type(value) in (bool, int, float)
 
 
 def _text_of(value: Any, fallback: str) -> str:

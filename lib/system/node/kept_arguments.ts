@@ -23,6 +23,7 @@ export function keepArguments(
     zeroCopy: { mode: zeroCopy, context: { distance: "worker" } },
     hasValueForms: true,
     sendsStacks: true,
+    sendsErrorFields: true,
     detach(value) {
       const isShared = refRecordOf(value) !== undefined || isStream(value);
       return isShared ? { kind: "stream", id: share(value) } : undefined;

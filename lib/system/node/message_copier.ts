@@ -25,6 +25,7 @@ export class MessageCopier {
       zeroCopy: { ...LOCAL_RULES, mode: zeroCopy },
       hasValueForms: true,
       sendsStacks: true, // the copy stays within the process
+      sendsErrorFields: true,
       detach: (value) => {
         const detached = refs.detach(value);
         if (detached !== undefined || !isStream(value)) return detached;

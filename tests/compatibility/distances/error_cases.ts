@@ -6,7 +6,7 @@
 
 import * as pul from "../../../mod.ts";
 import { anId, type Case, failureOf, kindOf, wrapped } from "./scene.ts";
-import { FAILURES, make } from "./strange.ts";
+import { FAILURES, FIELDS, make } from "./strange.ts";
 import { Subject } from "./subjects.ts";
 
 /** What arrives as something else than it was thrown. */
@@ -15,6 +15,7 @@ const ARRIVES: Readonly<Record<string, () => unknown>> = {
   "a chain of causes": () => wrapped(make("a chain of causes")),
   "a cause of the family": () => wrapped(make("a cause of the family")),
   "a class of its own": () => wrapped(named("OutOfStock", "none left")),
+  "an error with fields": () => wrapped(make("an error with fields")),
   "several errors": () => wrapped(make("several errors")),
   "an empty message": () => wrapped(new Error("")),
   "an abort": () => wrapped(named("AbortError", "enough")),
@@ -57,6 +58,19 @@ export const ERROR_CASES: readonly Case[] = [
       const all = ["a refusal", "a chain of causes", "an empty message"] as const;
       return all.map(expectedOf);
     },
+  },
+  {
+    name: "errors: their own fields arrive, whether they are thrown or returned",
+    async act(scene) {
+      const subject = await scene.far(Subject);
+      const errors = [
+        (await failureOf(subject.fail("an error with fields")) as Error).cause,
+        await failureOf(subject.fail("a refusal with fields")),
+        await subject.echo(make("an error with fields")),
+      ] as (typeof FIELDS)[];
+      return errors.map(({ status, type, isFinal }) => ({ status, type, isFinal }));
+    },
+    expected: [{ ...FIELDS }, { ...FIELDS }, { ...FIELDS }],
   },
   {
     name: "errors: a caller that does not look at them harms nobody",

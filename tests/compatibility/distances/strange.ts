@@ -12,6 +12,9 @@ class OutOfStock extends RangeError {
   readonly sku = "a-1";
 }
 
+/** Fields as the errors of SDKs have them. A record has a `type` too. */
+export const FIELDS = { status: 429, type: "rate_limit", isFinal: false };
+
 /** Errors, and values that are none, by what is special about them. */
 export const FAILURES: Readonly<Record<string, () => unknown>> = {
   "a refusal": () => new pul.PulsingBusinessError(402, "balance too low", { left: 3n, at: [1] }),
@@ -30,6 +33,8 @@ export const FAILURES: Readonly<Record<string, () => unknown>> = {
   "a cause of the family": () =>
     new Error("outer", { cause: new pul.PulsingBusinessError(1, "inner", [1]) }),
   "a class of its own": () => new OutOfStock("none left"),
+  "an error with fields": () => Object.assign(new Error("busy"), FIELDS),
+  "a refusal with fields": () => Object.assign(new pul.PulsingBusinessError(1, "busy"), FIELDS),
   "several errors": () => new AggregateError([new Error("one"), new Error("two")], "both"),
   "an empty message": () => new Error(""),
   "an abort": () => new DOMException("enough", "AbortError"),

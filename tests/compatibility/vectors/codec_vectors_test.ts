@@ -136,6 +136,21 @@ function encodedFor(hasValueForms: boolean, value: unknown): string {
   return writer.take().toHex();
 }
 
+/** An error "bad" whose field `status` is 429, as a link sends it. */
+const ERROR_WITH_FIELDS =
+  "c90000002c099183a46e616d65a54572726f72a76d657373616765a3626164a66669656c64739192a6737461747573cd01ad";
+
+test("an error keeps its frozen bytes with its fields, and is stored without them", () => {
+  const error = Object.assign(new Error("bad"), { status: 429 });
+  const none = () => undefined;
+  const hooks = { sendsErrorFields: true, detach: none, attachRef: none, attachStream: none };
+  const writer = new ByteWriter();
+  new Encoder(resolveLimits({}), hooks).encode(error, writer);
+  assert.equal(writer.take().toHex(), ERROR_WITH_FIELDS);
+  assert.deepEqual(decodeValue(Uint8Array.fromHex(ERROR_WITH_FIELDS)), error);
+  assert.deepEqual(encodeValue(error), encodeValue(new Error("bad")));
+});
+
 test("a stream message keeps its frozen bytes", () => {
   const { stream } = writtenStream("there");
   const hooks: CodecHooks = {

@@ -97,3 +97,24 @@ test("fromErrorRecord never throws (property)", () => {
     assert.ok(fromErrorValue(other) instanceof Error);
   }));
 });
+
+test("toErrorRecord takes at most 32 small fields, and calls no getter", () => {
+  const many = Object.fromEntries(Array.from({ length: 40 }, (_, n) => [`n${n}`, n]));
+  const error = Object.assign(new Error("x"), { long: "x".repeat(257), object: {} });
+  Object.defineProperty(error, "getter", { enumerable: true, get: () => assert.fail("called") });
+  Object.defineProperty(error, "__proto__", { enumerable: true, value: 1 });
+  const { fields } = toErrorRecord(Object.assign(error, many), { sendsErrorFields: true });
+  assert.deepEqual(fields, Object.entries(many).slice(0, 32));
+});
+
+test("the fields of a record replace nothing, and malformed ones are skipped", () => {
+  const taken = ["message", "stack", "cause", "toString", "toJSON", "__proto__", "kind", "nodeId"];
+  const malformed = [7, [], [1, 1], ["object", HOSTILE], ["long", "x".repeat(257)]];
+  const many = Array.from({ length: 40 }, (_, n) => [`n${n}`, n]);
+  const fields = [...taken.map((name) => [name, 1]), ...malformed, ...many];
+  const record = toErrorRecord(new PulsingSystemError("broken"));
+  const kept = Object.fromEntries(many.slice(0, 32 - taken.length - malformed.length));
+  const expected = Object.assign(fromErrorValue(record), kept);
+  assert.deepEqual(fromErrorValue({ ...record, fields }), expected);
+  assert.deepEqual(fromErrorValue({ ...record, fields: HOSTILE }), fromErrorValue(record));
+});
