@@ -351,6 +351,7 @@ export type { MeetingPoint, Newcomer } from "./lib/system/meeting_point.ts";
 
 // Monitoring and interceptors.
 export { type ObservedNode, SystemActor } from "./lib/system/system_actor.ts";
+export type { NameState } from "./lib/system/unique/name_keeper.ts";
 export type { SpawnRequest } from "./lib/system/placement/spawn_requests.ts";
 export type {
   ActorReport,

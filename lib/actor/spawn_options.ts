@@ -40,6 +40,19 @@ export interface SpawnOptions extends SupervisionOptions {
    */
   readonly public?: boolean;
   /**
+   * Whether the cluster has only one actor of the `name`. If there is one, `spawn` returns it and
+   * ignores the other options. Calls at the same time on several nodes get the same actor.
+   *
+   * The call waits for a member that does not answer, until it is declared dead. `timeoutMs` and
+   * `signal` limit that wait too. Each side of a partition can get an actor of its own.
+   *
+   * Disposing the proxy stops nothing, since others share the actor. On a visitor the default
+   * placement is `"remote"`. A child cannot be unique.
+   *
+   * @default false
+   */
+  readonly unique?: boolean | undefined;
+  /**
    * How many messages the mailbox holds.
    *
    * @default the `mailboxCapacity` of the system
@@ -166,6 +179,8 @@ const PLACEMENT_RULE = {
 const SPAWN_OPTIONS = {
   name: text,
   public: anything,
+  // A system takes a true one off before it spawns.
+  unique: check("false, or true for a named actor without a parent", (value) => value === false),
   mailboxCapacity: orNull(CLASS_OPTIONS.mailboxCapacity),
   mailboxOverflow: orNull(CLASS_OPTIONS.mailboxOverflow),
   timeoutMs: duration,

@@ -6,7 +6,13 @@ import type { Receiver } from "../actor/actor_interfaces.ts";
 import type { ActorRef } from "../actor/actor_ref.ts";
 import type { DeadLetters } from "../actor/dead_letters.ts";
 import type { Interceptor } from "../actor/calls/interceptors.ts";
-import { type ActorClass, owning, type SpawnedProxy, typedProxy } from "../actor/classes/proxy.ts";
+import {
+  type ActorClass,
+  owning,
+  sharing,
+  type SpawnedProxy,
+  typedProxy,
+} from "../actor/classes/proxy.ts";
 import { definitionOf } from "../actor/classes/remote_class.ts";
 import type { ClassSpawnOptions, SpawnArguments, SpawnOptions } from "../actor/spawn_options.ts";
 import { endModeOf, type StopOptions } from "../actor/stop_options.ts";
@@ -31,6 +37,7 @@ import type { Placement } from "./placement/placement.ts";
 import type { Resolver } from "./resolving/resolver.ts";
 import { lazyQueues, lazyTopics } from "./services/lazy_services.ts";
 import { addNode } from "./services/service_host.ts";
+import { uniqueSpawnsOf } from "./unique/unique_spawns.ts";
 import { Workers } from "./workers/workers.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
 import { checkResolveOptions, type ResolveOptions } from "./resolving/resolve_arguments.ts";
@@ -220,7 +227,10 @@ export class ActorSystem implements AsyncDisposable {
     actor: Receiver | (() => Receiver),
     options: SpawnOptions = NO_OPTIONS,
   ): Promise<ActorRef> {
-    return observeWait(async () => (await this.#parts.spawning.receiver(actor, options)).ref);
+    const spawn = async (own: SpawnOptions) =>
+      (await this.#parts.spawning.receiver(actor, own)).ref;
+    if (options?.unique === true) return uniqueSpawnsOf(this.#placement).get(options, spawn);
+    return observeWait(() => spawn(options));
   }
 
   /**
@@ -310,7 +320,11 @@ export class ActorSystem implements AsyncDisposable {
     if (typeof cls !== "function") {
       throw new TypeError(`Cannot spawn actor of "${String(cls)}": expected a class`);
     }
-    const { placement } = options;
+    const { placement, unique } = options;
+    if (unique === true) {
+      const ref = await uniqueSpawnsOf(this.#placement).ofClass(definitionOf(cls), options);
+      return sharing(ref.asType(cls));
+    }
     if (placement !== undefined && placement !== "local") {
       return owning((await this.#placement.spawn(definitionOf(cls), options)).asType(cls));
     }

@@ -18,13 +18,12 @@ import { ActorCell } from "../actor/cell/actor_cell.ts";
 import { FLUSH } from "../actor/classes/methods.ts";
 import { currentEnvelope, runAcrossTurns } from "../actor/current_call.ts";
 import type { EndMode } from "../actor/stop_options.ts";
-import { type ActorId, isId, pathOfName, SYSTEM_ACTOR_PATH } from "../address.ts";
+import { type ActorId, isId, pathOfName } from "../address.ts";
 import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import { causeOfFailedCall } from "../failed_calls.ts";
 import { microtasksDone } from "../world/microtask.ts";
 import type { NodeCluster } from "./network.ts";
 import type { LocalNode } from "./node/local_node.ts";
-import type { RefTable } from "./node/ref_table.ts";
 import type { Resolver } from "./resolving/resolver.ts";
 import { isRuntimeActor, isRuntimeClass } from "./services/runtime_actor_marks.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
@@ -32,7 +31,6 @@ import type { OtherThreads } from "./workers/other_threads.ts";
 /** The parts of a node that {@link Ending} uses. */
 export interface EndingParts {
   readonly node: LocalNode;
-  readonly refs: RefTable;
   readonly cluster: NodeCluster;
   readonly threads: OtherThreads;
   readonly resolver: Resolver;
@@ -41,15 +39,13 @@ export interface EndingParts {
 /** Ends actors for one system. Ending an actor that has ended does nothing. */
 export class Ending {
   readonly #node: LocalNode;
-  readonly #refs: RefTable;
   readonly #cluster: NodeCluster;
   readonly #threads: OtherThreads;
   readonly #resolver: Resolver;
 
-  constructor({ node, refs, cluster, threads, resolver }: EndingParts) {
+  constructor({ node, cluster, threads, resolver }: EndingParts) {
     this.#resolver = resolver;
     this.#node = node;
-    this.#refs = refs;
     this.#cluster = cluster;
     this.#threads = threads;
   }
@@ -98,12 +94,12 @@ export class Ending {
       instances.find((actor) => actor.nodeId === nodeId);
     // A drain has to follow the caller's messages, so it takes their route also between threads.
     if (known !== undefined && (known.nodeId !== nodeId || mode === "drain")) {
-      return this.#endElsewhere(this.#refs.refTo(known).target, mode);
+      return this.#endElsewhere(this.#resolver.targetOf(known), mode);
     }
     const isInWorker = this.#threads.nodeId !== undefined;
     if (isInWorker && mode === "drain" && isId(name)) {
       const actor = { actorId: name, nodeId, path: undefined, className: undefined };
-      return this.#endElsewhere(this.#refs.refTo({ ...actor, address: undefined }).target, mode);
+      return this.#endElsewhere(this.#resolver.targetOf({ ...actor, address: undefined }), mode);
     }
     const others = instances.filter(({ className = "" }) => !isRuntimeClass(className));
     if (others.length > 0 && known === undefined && !isInWorker) {
@@ -172,7 +168,7 @@ export class Ending {
 
   async #request(target: ActorTarget, mode: EndMode, options?: CallOptions): Promise<unknown> {
     const { actorId } = target;
-    const core = this.#systemActorOf(target);
+    const core = this.#resolver.systemActorAt(target);
     if (mode === "kill") return await core.ask("kill", [actorId], options);
     if (mode === "stop") return await core.ask("stop", [actorId], options);
     // First, because a node of 0.4.0 would pass the flush on to the actor.
@@ -180,13 +176,6 @@ export class Ending {
     // The request could overtake large messages to the actor, and those on a worker's own channel.
     await target.ask(FLUSH, [], { ...options, timeoutMs: Infinity });
     return await core.ask("stop", [actorId, { drain: true }], options);
-  }
-
-  /** The address is that of the actor, so its node need not be a known member. */
-  #systemActorOf({ nodeId, address }: ActorTarget): ActorTarget {
-    const path = SYSTEM_ACTOR_PATH;
-    return this.#refs.refTo({ actorId: nodeId, nodeId, address, path, className: "SystemActor" })
-      .target;
   }
 }
 

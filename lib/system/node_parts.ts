@@ -22,6 +22,7 @@ import { Placement } from "./placement/placement.ts";
 import { Resolver } from "./resolving/resolver.ts";
 import { Spawning } from "./spawning.ts";
 import { observe, type ObservedNode, SystemActor } from "./system_actor.ts";
+import { NameKeeper } from "./unique/name_keeper.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
 import { LateModule } from "../world/late_module.ts";
 import { inRoom } from "../world/logger.ts";
@@ -73,8 +74,9 @@ export class NodeParts<N extends Network = Network> {
     this.spawning = spawning;
     const members = () => this.cluster.members();
     const end: ObservedNode["end"] = (actorId, mode) => this.ending.endOwn(actorId, mode);
+    const names = new NameKeeper(node, () => this.cluster);
     // The uptime begins here.
-    this.#observed = observe({ node, spawning, threads, members, monitor, end });
+    this.#observed = observe({ node, spawning, threads, members, monitor, end, names });
     const watches = new RemoteWatches({
       links: () => this.links,
       standing: (nodeId) => this.cluster.standing(nodeId),
@@ -99,7 +101,7 @@ export class NodeParts<N extends Network = Network> {
     this.services = host;
     const resolver = new Resolver(node, refs, cluster, (id) => threads.has(id));
     this.resolver = resolver;
-    const ending = new Ending({ node, refs, cluster, threads, resolver });
+    const ending = new Ending({ node, cluster, threads, resolver });
     this.ending = ending;
     threads.open({ node, refs, spawning, cluster, options, ending, host });
     this.placement = new Placement({ node, spawning, threads, resolver, cluster }, system);

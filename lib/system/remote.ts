@@ -7,6 +7,7 @@ import {
   type ActorProxy,
   DECLARATION,
   owning,
+  sharing,
   type SpawnedProxy,
   standInProxy,
 } from "../actor/classes/proxy.ts";
@@ -21,6 +22,7 @@ import { placementOf } from "./placement/placement.ts";
 import type { PythonClass, PythonSpawnOptions } from "./python_class.ts";
 import type { PythonOptions } from "./python_declaration.ts";
 import type { ResolveOptions } from "./resolving/resolve_arguments.ts";
+import { uniqueSpawnsOf } from "./unique/unique_spawns.ts";
 
 /**
  * Options of `Class.spawn`.
@@ -247,6 +249,11 @@ export function python<
     spawn: ({ system, ...spawnOptions }: PythonSpawnOptions<A> = {}) =>
       observeWait(async () => {
         const placement = placementOf(system ?? getSystem());
+        if (spawnOptions.unique === true) {
+          return sharing(
+            proxyOf(await uniqueSpawnsOf(placement).ofClass(declaration, spawnOptions)),
+          );
+        }
         return owning(proxyOf(await placement.spawn(declaration, spawnOptions)));
       }),
     resolve: async (name, { system, ...wait } = {}) =>

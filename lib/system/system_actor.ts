@@ -3,6 +3,8 @@
 import type { ActorCell } from "../actor/cell/actor_cell.ts";
 import { lastErrorOf } from "../actor/cell/call_failure.ts";
 import type { ActorRef } from "../actor/actor_ref.ts";
+import type { Envelope } from "../actor/calls/envelope.ts";
+import { currentEnvelope } from "../actor/current_call.ts";
 import { type EndMode, endModeOf, type StopOptions } from "../actor/stop_options.ts";
 import { type ActorId, lookupPath, type NodeId } from "../address.ts";
 import type { Member } from "../cluster/membership/member.ts";
@@ -11,6 +13,7 @@ import { runtimeActor } from "./services/runtime_actor_marks.ts";
 import type { Spawning } from "./spawning.ts";
 import { classNames } from "./placement/placed_class.ts";
 import { type SpawnRequest, spawnRequested } from "./placement/spawn_requests.ts";
+import type { NameKeeper, NameState } from "./unique/name_keeper.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
 import type { ActorStatus, NodeMetrics, NodeReport, ReportQuery } from "./node_report.ts";
 
@@ -44,6 +47,10 @@ export interface ObservedNode {
   has(actorId: ActorId): Promise<boolean>;
   /** Ends an actor of the node. */
   end(actorId: ActorId, mode: EndMode): Promise<void>;
+  /** Whether a public name is in use on the node. */
+  nameState(name: string): NameState;
+  /** Yields when it has the node's lock for a name, and holds that until the signal aborts. */
+  lockName(name: string, signal: AbortSignal): AsyncGenerator<void>;
 }
 
 /**
@@ -198,6 +205,26 @@ export class SystemActor {
   async kill(actorId: ActorId): Promise<void> {
     await this.#node.end(actorId, "kill");
   }
+
+  /**
+   * Tells whether a public name is in use on the node. It serves the option `unique` of `spawn`.
+   *
+   * @param name A name or path; without `/` it means `actors/<name>`.
+   */
+  nameState(name: string): NameState {
+    return this.#node.nameState(name);
+  }
+
+  /**
+   * Takes the node's lock for a name, which keeps other spawns with `unique` waiting.
+   *
+   * @param name A name or path; without `/` it means `actors/<name>`.
+   * @returns A stream that yields once the lock is granted. Ending the stream releases it.
+   */
+  async *lockName(name: string): AsyncGenerator<void> {
+    const call = currentEnvelope() as Envelope; // only the actor's cell calls its methods
+    yield* this.#node.lockName(name, call.signal);
+  }
 }
 
 runtimeActor(SystemActor);
@@ -207,6 +234,7 @@ export interface ObservedParts {
   readonly node: LocalNode;
   readonly spawning: Spawning;
   readonly threads: OtherThreads;
+  readonly names: NameKeeper;
   readonly end: ObservedNode["end"];
   monitor(): Promise<{ report(query: ReportQuery): NodeReport; cancel(id: string): boolean }>;
   members(): readonly Member[];
@@ -214,7 +242,7 @@ export interface ObservedParts {
 
 /** Makes what the system actor needs of its node. The uptime begins with this call. */
 export function observe(
-  { node, spawning, threads, members, monitor, end }: ObservedParts,
+  { node, spawning, threads, members, monitor, end, names }: ObservedParts,
 ): ObservedNode {
   const { nodeId, clock } = node;
   const startedAt = clock.now();
@@ -243,6 +271,8 @@ export function observe(
     members,
     has: async (actorId) => node.cellWithId(actorId) !== undefined || await threads.has(actorId),
     end,
+    nameState: (name) => names.stateOf(name),
+    lockName: (name, signal) => names.lock(name, signal),
     report: async (query) => (await monitor()).report(query),
     cancel: async (id) => (await monitor()).cancel(id),
     spawn: (request) => spawnRequested({ node, spawning, threads }, request),

@@ -47,6 +47,7 @@ test("gateway: of all actors, methods, attributes and hooks only the named metho
   const members = new Set([
     ...[new DeskActor(), DeskActor.prototype, Object.prototype].flatMap(Object.getOwnPropertyNames),
     ...["$get", "onTerminated", "receive", "spawn", "ping", "put", "publish", "read", "write", "*"],
+    ...["$stop", "$kill", "$flush", "stop", "kill"],
   ]);
   await using connection = await RawConnection.open(app);
   const reached: string[] = [];

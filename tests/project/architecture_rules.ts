@@ -184,6 +184,11 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
     ...["lib/system/node", "lib/system/resolving"],
     ...["lib/system/services", "lib/system/workers"],
   ],
+  // one actor of a name in the whole cluster
+  "lib/system/unique": [
+    ...["lib/system/node", "lib/system/placement"],
+    ...["lib/system/resolving", "lib/system/services"],
+  ],
   // links and gossip, loaded on demand
   "lib/system/network": ["lib/system/options", "lib/system/node"],
   "lib/system/workers": [

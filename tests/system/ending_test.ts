@@ -1,9 +1,10 @@
 /** Ending an actor works the same at every distance. */
 
 import assert from "node:assert/strict";
+import { TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
-import { CASES, Clerk, Desk, Office, Tester } from "./ending_actors.ts";
+import { CASES, Clerk, Desk, Office, type OfficeProxy, Tester } from "./ending_actors.ts";
 
 interface Pair extends AsyncDisposable {
   readonly here: pul.ActorSystem;
@@ -50,7 +51,7 @@ for (const caller of ["local", "worker"] as const) {
           });
         }
       }
-    }, { timeoutMs: 120_000 });
+    }, { timeoutMs: 120_000, tier: "slow" });
   }
 }
 
@@ -190,6 +191,41 @@ test("a drain refuses new messages, outlasts a restart, and gives calls any time
   await assert.rejects(slow.work(), { kind: "actor-stopped" });
   await Promise.all([failed, stopped]);
   assert.equal(await worked, "done");
+});
+
+test("a visitor ends the actors of members, and they end those that it passes along", async () => {
+  await using pair = await openPair();
+  const { there } = pair;
+  await using visitor = await pul.actorSystem({ seeds: [there.addr!], logger: pul.silentLogger });
+  const run = async (system: pul.ActorSystem, office: OfficeProxy, placement?: string) => {
+    const tester = await Tester.spawn({ system, ...(placement && { placement }) });
+    for (const name of Object.keys(CASES)) await tester.run(name, office);
+  };
+  const placement = there.nodeId;
+  await run(visitor, await Office.spawn({ system: visitor, placement, args: ["local"] }));
+  await run(visitor, await Office.spawn({ system: visitor, args: ["local"] }), placement);
+}, { timeoutMs: 60_000 });
+
+test("in a simulation, time passes while a test waits for the end of an actor", async () => {
+  await using cluster = await TestCluster.start(2, { seed: 1 });
+  class Sleeper {
+    async sleep() {
+      await new Promise((resolve) => setTimeout(resolve, 60_000));
+    }
+  }
+  const Remote = pul.remote(Sleeper, { name: "EndingSleeper" });
+  const { system } = cluster.at(0);
+  for (const placement of ["local", "remote"] as const) {
+    await using sleeper = await Remote.spawn({ system, placement });
+    await sleeper.$ref.target.tell("sleep", []);
+    const startedAt = cluster.now();
+    await sleeper.$stop({ drain: true });
+    assert.ok(cluster.now() - startedAt >= 59_000);
+  }
+  await using lost = await Remote.spawn({ system, placement: "remote" });
+  cluster.freeze(1);
+  await lost.$kill(); // resolves once the node is declared dead
+  assert.ok(system.members().some(({ status }) => status === "dead"));
 });
 
 test("wrong options of a stop reject, and end nothing", async () => {

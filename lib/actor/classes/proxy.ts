@@ -188,6 +188,8 @@ export type ActorProxy<T> =
  * The proxy that `spawn` returns. Disposing it stops the actor, as `$stop()` does, but does not fail
  * if the actor's node is out of reach or the system is shut down.
  *
+ * With the option `unique`, disposing it does nothing.
+ *
  * Proxies that are made from it, as by `$with` or by crossing a link, are not disposable. The type
  * of its `[Symbol.asyncDispose]` is `any`, so that a variable which got its type from `spawn` can
  * hold those too.
@@ -386,6 +388,12 @@ export function refOfProxy(value: object): ActorRef | undefined {
 /** Makes a new proxy disposable, which stops its actor. */
 export function owning<T>(proxy: ActorProxy<T>): SpawnedProxy<T> {
   (proxy as unknown as ProxyBase)[ON_DISPOSE](stopOwned); // every proxy is one
+  return proxy;
+}
+
+/** Makes a new proxy disposable without any effect, since others use its actor too. */
+export function sharing<T>(proxy: ActorProxy<T>): SpawnedProxy<T> {
+  (proxy as unknown as ProxyBase)[ON_DISPOSE](() => Promise.resolve()); // every proxy is one
   return proxy;
 }
 

@@ -220,7 +220,8 @@ export function placementOf(system: object): Placement {
 
 /** The request that asks another node to spawn an actor. */
 export function requestOf(cls: PlacedClass, options: PlacedOptions): SpawnRequest {
-  const { placement = "local", signal: _signal, timeoutMs: _timeoutMs, ...rest } = options;
+  const { placement = "local", signal: _signal, timeoutMs: _timeoutMs, unique: _, ...rest } =
+    options;
   const sent = isInWorker(placement) ? { ...rest, placement: "worker" } : rest;
   return { className: nameOf(cls), options: sent };
 }

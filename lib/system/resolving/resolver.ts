@@ -271,6 +271,11 @@ export class Resolver implements Resolving {
     return { actorId: nodeId, nodeId, path: SYSTEM_ACTOR_PATH, address, className: "SystemActor" };
   }
 
+  /** The target of the system actor at an address, so its node need not be a known member. */
+  systemActorAt({ nodeId, address }: Pick<RemoteActor, "nodeId" | "address">): ActorTarget {
+    return this.targetOf({ ...this.systemActorOf(nodeId), address });
+  }
+
   /** Finds an actor of a name, in round-robin order, and waits for one if the request says so. */
   async #find(path: ActorPath, request: ResolveRequest): Promise<RemoteActor> {
     const { nodeId = this.#node.nodeId } = request;
