@@ -11,7 +11,7 @@
 import { formatHostPort, hostPortOf, isLoopbackHost, isWildcardHost } from "../address.ts";
 import { asError, isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import { PostgresClient } from "../postgres/client.ts";
-import { postgresError } from "../postgres/failure.ts";
+import { codeOf, postgresError } from "../postgres/failure.ts";
 import { type ListedNode, listedNodes, NODE_TABLES } from "../postgres/node_list.ts";
 import { type PostgresOptions, postgresOptions } from "../postgres/options.ts";
 import type { PostgresNode } from "../postgres/pool.ts";
@@ -27,6 +27,8 @@ import { externalHost } from "../world/network_interfaces.ts";
 const MAX_DIALS = 8;
 /** The pause between two tries to join. */
 const RETRY_MS = 250;
+/** The code of PostgreSQL for a table that does not exist. */
+const UNDEFINED_TABLE = "42P01";
 
 /** @throws {TypeError | RangeError} The `backendOptions` are wrong. */
 export function databaseMeetingPoint(discovery: Discovery, cluster: string): NodeDirectory {
@@ -56,6 +58,7 @@ async function listedAddresses(
     const nodes = await listedNodes(client, node.nodeId);
     return nodes.filter((one) => one.cluster === cluster).flatMap(({ addresses }) => addresses);
   } catch (error) {
+    if (codeOf(error) === UNDEFINED_TABLE) return []; // the first member creates it
     throw postgresError("find the nodes", client.options.address, error);
   } finally {
     await client.close();

@@ -40,6 +40,7 @@ test("discovery: a visitor finds the members, also new ones, and is not listed",
   const options = { discovery: server.url, logger: pul.silentLogger };
   await assert.rejects(pul.actorSystem({ ...options, joinTimeoutMs: 2_000 }), {
     kind: "join-failed",
+    retryable: true,
   });
   const starting = pul.actorSystem({ ...options, joinTimeoutMs: 60_000 });
   const first = await nodes.start({ discovery: server.url });

@@ -1,10 +1,16 @@
 /** Visitors of simulated clusters, through crashes, restarts and partitions. */
 
 import assert from "node:assert/strict";
-import { convergence, TestCluster, type TestClusterOptions } from "../../../lib/testing/mod.ts";
+import {
+  convergence,
+  simulate,
+  TestCluster,
+  type TestClusterOptions,
+} from "../../../lib/testing/mod.ts";
 import * as pul from "../../../mod.ts";
 import { Clerks, Tally } from "../../cluster/visited_app.ts";
 import { test } from "../../harness.ts";
+import { repetitions } from "../../tools/test_length.ts";
 
 const KINDS: Readonly<Record<string, TestClusterOptions>> = {
   gossip: {},
@@ -196,3 +202,27 @@ test("a visitor with joinTimeoutMs 0 starts without its cluster, and finds it la
   await cluster.restart(0);
   await cluster.until(() => statesOf(system) === "alive", { withinMs: 2_000 });
 });
+
+test("a visitor's calls succeed again after any crashes and partitions", async () => {
+  await using Tallies = pul.entity(Tally);
+  await simulate(
+    { name: "visitor", seeds: repetitions({ short: 2, long: 100 }) },
+    async (_, run) => {
+      const cluster = await run.start(4, {
+        configure: ({ addr, ...options }, index) =>
+          index === 3 ? options : { ...options, addr: addr! },
+        onStart: ({ system }) => Clerks.spawn({ name: system.addr ? "clerk" : "own", system }),
+      });
+      await run.chaos({ crash: true, partition: true });
+      await cluster.advance(60_000);
+      const { system } = cluster.at(3);
+      const own = await Clerks.resolve("own", { system });
+      for (const { nodeId } of cluster.systems.slice(0, 3)) {
+        const clerk = await Clerks.resolve("clerk", { system, nodeId });
+        assert.equal(await clerk.ask(own), system.nodeId);
+      }
+      assert.notEqual((await Tallies.at("1", { system }).add()).nodeId, system.nodeId);
+      assert.deepEqual(convergence(cluster.history.entries), []);
+    },
+  );
+}, { tier: "slow" });
