@@ -158,6 +158,16 @@ export type {
   Workflows,
 } from "./lib/workflow/workflow_types.ts";
 
+// Several actors of one class behind one proxy.
+export type { PoolStatics } from "./lib/system/remote.ts";
+export type {
+  MapOptions,
+  Pool,
+  PoolArguments,
+  PoolOperations,
+  PoolOptions,
+} from "./lib/system/pool_types.ts";
+
 // Classes in Python.
 export { python } from "./lib/system/remote.ts";
 export type { PythonClass, PythonSpawnOptions } from "./lib/system/python_class.ts";
@@ -352,6 +362,7 @@ export type { MeetingPoint, Newcomer } from "./lib/system/meeting_point.ts";
 // Monitoring and interceptors.
 export { type ObservedNode, SystemActor } from "./lib/system/system_actor.ts";
 export type { NameState } from "./lib/system/unique/name_keeper.ts";
+export type { PoolMembership, PoolPlace } from "./lib/system/placement/pool_membership.ts";
 export type { SpawnRequest } from "./lib/system/placement/spawn_requests.ts";
 export type {
   ActorReport,

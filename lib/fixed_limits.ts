@@ -161,3 +161,6 @@ export const MAX_JOB_ID_LENGTH = 256;
  * Above it `put` waits, and then fails with `"limit-exceeded"`, retryable. Workers go on.
  */
 export const MAX_JOB_STATE_BYTES = 268_435_456;
+
+/** The `size` of a pool. A larger one is a `RangeError`. */
+export const MAX_POOL_SIZE = 4_096;

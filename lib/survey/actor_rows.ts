@@ -46,22 +46,32 @@ export function processText({ process: own }: ActorRow): string | undefined {
   return [own.runtime, `pid ${own.pid}`, ...memory].join(", ");
 }
 
-/** Sorts by a figure, the highest first, and then by name. */
+/** The place of an actor in its pool, such as "3f9a01bc #2". */
+export function poolText({ pool }: ActorStatus): string | undefined {
+  return pool && `${pool.id} #${pool.index}`;
+}
+
+/** Sorts by a figure, the highest first, and then by name. The members of a pool stay together. */
 export function sortActors(actors: readonly ActorRow[], sort: ActorSort = "load"): ActorRow[] {
   const figure = FIGURES[sort];
   return actors.toSorted((one, other) =>
     (figure(other) ?? 0) - (figure(one) ?? 0) ||
+    comparePools(one, other) ||
     compareText(one.path ?? `~${labelOf(one)}`, other.path ?? `~${labelOf(other)}`) ||
     compareText(one.addr, other.addr)
   );
 }
 
+function comparePools({ pool: one }: ActorRow, { pool: other }: ActorRow): number {
+  return compareText(one?.id ?? "", other?.id ?? "") || (one?.index ?? 0) - (other?.index ?? 0);
+}
+
 /** Filters a full list of actors as a node filters those of its report. */
 export function isMatch(actor: ActorStatus, { match = "", runtime }: ReportQuery): boolean {
-  const { path = "", className = "", actorId } = actor;
+  const { path = "", className = "", actorId, pool } = actor;
   const isOfRuntime = path.startsWith(`${SYSTEM_NAMESPACE}/`) || className.startsWith("pulsing-");
   return (runtime || !isOfRuntime) &&
-    [labelOf(actor), className, actorId].some((text) => text.includes(match));
+    [labelOf(actor), className, actorId, pool?.id ?? ""].some((text) => text.includes(match));
 }
 
 /** What logs and errors call an actor: its path, the class and key of an entity, or else its id. */

@@ -12,6 +12,7 @@ import type { CellState } from "../actor/cell/actor_lifecycle.ts";
 import type { ActorId, ActorPath, NodeId } from "../address.ts";
 import type { ByteCounters } from "../link/sent_byte_counters.ts";
 import type { BlockReport, DeathReport, ErrorReport, RunningReport } from "./diagnostic_reports.ts";
+import type { PoolPlace } from "./placement/pool_membership.ts";
 
 /**
  * The state of one actor, as its node reports it.
@@ -44,6 +45,8 @@ export interface ActorStatus {
   readonly lastError?: ErrorReport;
   /** The process of an actor in Python; absent for others, and while it starts. */
   readonly process?: ActorProcess;
+  /** Its place in a pool, if it is the member of one. */
+  readonly pool?: PoolPlace;
 }
 
 /**

@@ -1,6 +1,7 @@
 /** The types of `python`, which declares a class in a Python file as an actor class. */
 
 import type { ActorProxy, SpawnedProxy } from "../actor/classes/proxy.ts";
+import type { Pool, PoolArguments } from "./pool_types.ts";
 import type { RemoteResolveOptions, RemoteSpawnOptions } from "./remote.ts";
 
 /**
@@ -44,6 +45,16 @@ export interface PythonClass<T, A extends readonly unknown[]> {
     ...options: [] extends A ? [options?: PythonSpawnOptions<A>]
       : [options: PythonSpawnOptions<A> & { readonly args: Readonly<A> }]
   ): Promise<SpawnedProxy<T>>;
+  /**
+   * Starts several actors of the class, each with its process, behind one proxy; see {@link Pool}.
+   *
+   * @param options How many members there are, where they run, their arguments, and the system.
+   * @returns Resolves when all members run.
+   * @throws What `spawn` throws. If no node matches, that is after `timeoutMs`.
+   */
+  pool(
+    ...options: PoolArguments<A, Pick<PythonSpawnOptions<A>, "system" | "env">>
+  ): Promise<Pool<T>>;
   /**
    * Finds an actor of the class by name. This node needs neither Python nor the file.
    *

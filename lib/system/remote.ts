@@ -11,14 +11,22 @@ import {
   type SpawnedProxy,
   standInProxy,
 } from "../actor/classes/proxy.ts";
-import { CLASS_OPTIONS, type ClassOptions, defineClass } from "../actor/classes/remote_class.ts";
+import {
+  CLASS_OPTIONS,
+  type ClassOptions,
+  defineClass,
+  definitionOf,
+} from "../actor/classes/remote_class.ts";
 import type { ClassSpawnOptions, SpawnArguments } from "../actor/spawn_options.ts";
 import { resolveSupervision } from "../actor/supervision.ts";
 import { boolean, check, checkArgument, checkOptions, isText, nonEmptyText } from "../options.ts";
+import { LateModule } from "../world/late_module.ts";
 import type { ActorSystem } from "./actor_system.ts";
 import { getSystem } from "./global.ts";
-import { declarePython } from "./placement/placed_class.ts";
+import { declarePython, type PlacedClass } from "./placement/placed_class.ts";
 import { placementOf } from "./placement/placement.ts";
+import type { AnyPoolOptions } from "./pool/pool_settings.ts";
+import type { Pool, PoolArguments } from "./pool_types.ts";
 import type { PythonClass, PythonSpawnOptions } from "./python_class.ts";
 import type { PythonOptions } from "./python_declaration.ts";
 import type { ResolveOptions } from "./resolving/resolve_arguments.ts";
@@ -79,14 +87,55 @@ export interface RemoteStatics<C extends ActorClass> {
 }
 
 /**
- * A class with `spawn` and `resolve`. `new` still makes an ordinary object.
+ * The static method `pool`, which `remote` adds unless the class has a static of that name.
+ *
+ * @category Pools
+ */
+export interface PoolStatics<C extends ActorClass> {
+  /**
+   * Starts several actors of the class, and returns one proxy that hands each call to a free one.
+   *
+   * @param options How many members there are, where they run, their arguments, and the system.
+   * @returns Resolves when all members run.
+   * @throws What `spawn` throws. If no node matches, that is after `timeoutMs`.
+   *
+   * @example Map items over four actors
+   * ```ts
+   * import * as pul from "@pulsing/core";
+   * import assert from "node:assert/strict";
+   *
+   * const Scorer = pul.remote(class Scorer {
+   *   score(text: string) {
+   *     return text.length;
+   *   }
+   * });
+   * await using system = await pul.actorSystem();
+   * await using pool = await Scorer.pool({ system, size: 4 });
+   * const scores = pool.$map(["a", "bb"], (scorer, text) => scorer.score(text));
+   * assert.deepEqual(await Array.fromAsync(scores), [1, 2]);
+   * assert.equal(await pool.score("ccc"), 3);
+   * ```
+   */
+  pool(
+    ...options: PoolArguments<ConstructorParameters<C>, Pick<RemoteResolveOptions, "system">>
+  ): Promise<Pool<InstanceType<C>>>;
+}
+
+/**
+ * A class with `spawn`, `resolve` and `pool`. `new` still makes an ordinary object.
  *
  * @category Actors
  */
-export type RemoteClass<C extends ActorClass> = C & RemoteStatics<C>;
+export type RemoteClass<C extends ActorClass> =
+  & C
+  & RemoteStatics<C>
+  // The intersection is `never` if the class has a private static `pool`.
+  & ("pool" extends keyof C ? unknown
+    : [C & { pool: unknown }] extends [never] ? unknown
+    : PoolStatics<C>);
 
 /**
- * Declares a class as an actor class: adds the static methods `spawn` and `resolve`.
+ * Declares a class as an actor class: adds the static methods `spawn`, `resolve` and `pool`.
  *
  * It also registers the class under its name. Another node can run actors of the class if it has
  * loaded the module that declares it.
@@ -160,8 +209,11 @@ function declare<C extends ActorClass>(cls: C, options: ClassOptions): RemoteCla
     const value = STATICS[name as keyof typeof STATICS]; // the list above names both
     Object.defineProperty(cls, name, { value, configurable: true, writable: true });
   }
+  if (!("pool" in cls)) {
+    Object.defineProperty(cls, "pool", { value: STATICS.pool, configurable: true, writable: true });
+  }
   defineClass(cls, options);
-  return cls as RemoteClass<C>; // both statics were added above
+  return cls as RemoteClass<C>; // the statics were added above
 }
 
 const STATICS = {
@@ -183,7 +235,22 @@ const STATICS = {
   ): Promise<unknown> {
     return (await (system ?? getSystem()).resolve(name, options)).asType(this);
   },
+  pool(this: ActorClass, options: GivenPoolOptions = {}): Promise<unknown> {
+    return startPool(definitionOf(this), options);
+  },
 };
+
+type GivenPoolOptions = AnyPoolOptions & Pick<RemoteResolveOptions, "system">;
+
+const poolCode = new LateModule(() => import("./pool/pool.ts"), "in simulations too");
+
+async function startPool(
+  cls: PlacedClass,
+  { system, ...options }: GivenPoolOptions,
+): Promise<unknown> {
+  const chosen = system ?? getSystem();
+  return await (await poolCode.load()).openPool(chosen, cls, options);
+}
 
 /**
  * Declares a class in a Python file as an actor class. Each of its actors gets a Python process.
@@ -256,6 +323,7 @@ export function python<
         }
         return owning(proxyOf(await placement.spawn(declaration, spawnOptions)));
       }),
+    pool: (poolOptions = {}) => startPool(declaration, poolOptions) as Promise<Pool<T>>, // a stand-in
     resolve: async (name, { system, ...wait } = {}) =>
       proxyOf(await (system ?? getSystem()).resolve(name, wait)),
   };

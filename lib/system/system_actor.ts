@@ -12,6 +12,7 @@ import type { LocalNode } from "./node/local_node.ts";
 import { runtimeActor } from "./services/runtime_actor_marks.ts";
 import type { Spawning } from "./spawning.ts";
 import { classNames } from "./placement/placed_class.ts";
+import { poolPlaceOf } from "./placement/pool_membership.ts";
 import { type SpawnRequest, spawnRequested } from "./placement/spawn_requests.ts";
 import type { NameKeeper, NameState } from "./unique/name_keeper.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
@@ -285,6 +286,7 @@ export function statusOf(cell: ActorCell, now: number): ActorStatus {
     cell;
   const lastError = lastErrorOf(cell);
   const { process: ownProcess } = cell.runner;
+  const pool = poolPlaceOf(cell);
   return {
     actorId,
     state,
@@ -297,5 +299,6 @@ export function statusOf(cell: ActorCell, now: number): ActorStatus {
     ...(className !== undefined && { className }),
     ...(lastError !== undefined && { lastError }),
     ...(ownProcess !== undefined && { process: ownProcess }),
+    ...(pool !== undefined && { pool }),
   };
 }

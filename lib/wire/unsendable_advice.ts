@@ -4,6 +4,7 @@
 const ADVICE: Readonly<Record<string, string>> = Object.assign(Object.create(null), {
   AbortController: "pass its signal with $with({ signal })",
   AbortSignal: "pass it with $with({ signal })",
+  ActorPool: "send its $members(), or make the pool where it is used",
   Blob: "send its stream() or the result of its bytes()",
   File: "send its name and its stream()",
   FormData: "send a list of its entries: [...form]",

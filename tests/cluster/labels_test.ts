@@ -21,7 +21,7 @@ test("a node that joins knows the labels and threads of all members", async () =
   for (const system of [first, second, third]) {
     assert.deepEqual(recordOf(system, second)?.labels, labels);
     assert.equal(recordOf(system, second)?.cores, 5);
-    assert.equal(recordOf(system, first)?.cores, Math.max(1, navigator.hardwareConcurrency - 1));
+    assert.equal(recordOf(system, first)?.cores, navigator.hardwareConcurrency);
   }
   assert.equal(recordOf(first, third)?.labels, undefined);
 });

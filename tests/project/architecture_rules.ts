@@ -189,6 +189,8 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
     ...["lib/system/node", "lib/system/placement"],
     ...["lib/system/resolving", "lib/system/services"],
   ],
+  // several actors behind one proxy, loaded on demand
+  "lib/system/pool": ["lib/system/node", "lib/system/placement", "lib/system/services"],
   // links and gossip, loaded on demand
   "lib/system/network": ["lib/system/options", "lib/system/node"],
   "lib/system/workers": [
@@ -200,7 +202,11 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   ],
   // the `ServiceHost`
   "lib/system/services": ["lib/system/options/system_options.ts", "lib/system/node"],
-  "lib/system/telemetry": ["lib/system/node", "lib/system/services"],
+  "lib/system/telemetry": [
+    "lib/system/node",
+    "lib/system/services",
+    "lib/system/placement/pool_membership.ts",
+  ],
   "lib/openai/responses": [], // the Responses API
   "lib/queue/sqlite": [],
   "lib/queue/nats": [],

@@ -7,6 +7,7 @@ import {
   type ActorRow,
   type ActorSort,
   isMatch,
+  poolText,
   sortActors,
 } from "../../survey/actor_rows.ts";
 import { runningGap } from "../../survey/causes.ts";
@@ -54,12 +55,18 @@ const PROCESS_COLUMNS: readonly Column<ActorRow>[] = [
   figure("MEMORY", 3, (row) => row.process?.residentBytes, bytes),
 ];
 
+const POOL_COLUMN: Column<ActorRow> = {
+  title: "POOL",
+  rank: 2,
+  cell: (row) => poolText(row) ?? "–",
+};
+
 export const actors: Command = {
   name: "actors",
   usage: "[name]",
   summary: "List the actors of all nodes",
   details:
-    "With a name, lists those whose name, key, class or id contains it, and exits with 4 if there are none. Their ten newest errors follow the table. Sorting by load, calls, errors, busy or streams takes a sample of two seconds.",
+    "With a name, lists those whose name, key, class, pool or id contains it, and exits with 4 if there are none. Their ten newest errors follow the table. Sorting by load, calls, errors, busy or streams takes a sample of two seconds.",
   flags: {
     node: { value: "node", help: "Only this node: its address, or the start of its id" },
     sort: { value: "by", help: ACTOR_SORTS.join(", ") },
@@ -90,6 +97,7 @@ export const actors: Command = {
     const older = errors.length - SHOWN_ERRORS;
     const columns = [
       ...isPlain ? COLUMNS : [...ACTOR_COLUMNS, ...ACTOR_RATES],
+      ...rows.some((row) => row.pool !== undefined) ? [POOL_COLUMN] : [],
       ...rows.some((row) => row.process !== undefined) ? PROCESS_COLUMNS : [],
     ];
     await output.result(rows, (width) => [

@@ -5,6 +5,7 @@ import {
   type ActorRow,
   type ActorSort,
   labelOf,
+  poolText,
   processText,
 } from "../../survey/actor_rows.ts";
 import { count, duration, percent, shortId } from "../../survey/number_formats.ts";
@@ -34,7 +35,7 @@ export const actors: View = {
     );
     return card(title, list, [
       place.node && link({ ...place, node: "" }, "All nodes"),
-      search(place, "name", "Search by name, key, class or id"),
+      search(place, "name", "Search by name, key, class, pool or id"),
     ]);
   },
 };
@@ -49,7 +50,7 @@ export function actorColumns(place?: Place): readonly Column<ActorRow>[] {
     {
       title: title("Actor", "name"),
       cell: (actor) => {
-        const { actorId, className, state, isInWorker, lastError } = actor;
+        const { actorId, className, state, isInWorker, lastError, pool } = actor;
         const label = labelOf(actor);
         return [
           link({ view: "actor", name: label }, [
@@ -59,6 +60,8 @@ export function actorColumns(place?: Place): readonly Column<ActorRow>[] {
           ]),
           state !== "running" && toned("badge warn", state),
           isInWorker && toned("badge dim", "worker"),
+          pool &&
+          link({ view: "actors", name: pool.id }, toned("badge dim", `pool ${poolText(actor)}`)),
           actor.process && markup`<small class="dim">${processText(actor)}</small>`,
           lastError &&
           markup`<small title="${lastError.text}">${time(lastError.at)} ${lastError.text}</small>`,

@@ -174,7 +174,7 @@ function isPlain(value: unknown): value is Record<string, unknown> {
 
 function defaultWorkers(clock: Clock): number {
   if (machineOf(clock) !== undefined) return SIMULATED_WORKERS;
-  return Math.max(1, navigator.hardwareConcurrency - 1);
+  return navigator.hardwareConcurrency;
 }
 
 function traitsOf(labels: Labels | undefined, workers: number): NodeTraits {

@@ -214,7 +214,7 @@ export interface InitOptions {
    * A thread starts when it is needed, and then stays. Threads that are busy with a killed actor do
    * not count; see `limits.maxStuckWorkers`.
    *
-   * @default the number of CPU cores minus one, at least 1
+   * @default the number of CPU cores
    */
   readonly workers?: number;
   /**

@@ -40,6 +40,7 @@ import {
   startHere,
   type StartingParts,
 } from "./placed_class.ts";
+import { type PoolMembership, tieToPool } from "./pool_membership.ts";
 import type { SpawnRequest } from "./spawn_requests.ts";
 
 /** The parts of a node that place its actors. */
@@ -85,7 +86,7 @@ export class Placement {
       return await this.#spawnOnLeastLoaded(cls, options, placement);
     }
     if (cluster.standing(placement) !== "member") throw nodeNotFound(placement);
-    return await this.#spawnOn(placement, cls, options);
+    return await this.spawnOn(placement, cls, options);
   }
 
   async #spawnOnLeastLoaded(
@@ -110,7 +111,7 @@ export class Placement {
       };
       try {
         const left = { ...options, timeoutMs: Math.max(0, deadline - clock.now()) };
-        return await this.#spawnOn(nodeId, cls, left, onRefused);
+        return await this.spawnOn(nodeId, cls, left, { onRefused });
       } catch (error) {
         if (clock.now() >= deadline) throw error;
         // The actor's start may fail with the same kind of error. Only a refusal proves that
@@ -152,17 +153,22 @@ export class Placement {
     return leastLoaded(free.length > 0 ? free : candidates, node.random)?.nodeId;
   }
 
-  async #spawnOn(
+  /** Spawns an actor on one node. Of the option `placement`, only `worker` counts. */
+  async spawnOn(
     nodeId: NodeId,
     cls: PlacedClass,
     options: PlacedOptions,
-    onRefused?: OnRefused,
+    { onRefused, pool }: { readonly onRefused?: OnRefused; readonly pool?: PoolMembership } = {},
   ): Promise<ActorRef> {
     const { node, resolver } = this.parts;
     this.#countSpawn(nodeId);
-    if (nodeId === node.nodeId) return await startHere(this.parts, cls, options, "this node");
+    if (nodeId === node.nodeId) {
+      const own = await startHere(this.parts, cls, options, "this node");
+      if (pool !== undefined) tieToPool(node, own, pool);
+      return own;
+    }
     const core = resolver.targetOf(resolver.systemActorOf(nodeId));
-    const request = requestOf(cls, options);
+    const request = { ...requestOf(cls, options), ...(pool && { pool }) };
     const ask = () => core.ask("spawn", [request], waitOf(options), onRefused);
     const from = currentEnvelope();
     const ref = await (from === undefined ? ask() : this.#askDuring(from, ask));

@@ -15,6 +15,7 @@ import {
   startHere,
   type StartingParts,
 } from "./placed_class.ts";
+import { isPoolMembership, type PoolMembership, tieToPool } from "./pool_membership.ts";
 
 /**
  * The request of another node to spawn an actor.
@@ -26,6 +27,8 @@ export interface SpawnRequest {
   readonly className: string;
   /** The options of `spawn`, without functions and signals. */
   readonly options: ClassSpawnOptions<readonly unknown[]>;
+  /** Set for a member of a pool. */
+  readonly pool?: PoolMembership;
 }
 
 /**
@@ -39,16 +42,21 @@ export async function spawnRequested(
   request: SpawnRequest,
 ): Promise<ActorRef> {
   const { node } = parts;
-  const { className, options = {} } = request ?? {}; // another node may send anything
+  const { className, options = {}, pool } = request ?? {}; // another node may send anything
   if (typeof className !== "string" || typeof options !== "object" || options === null) {
     throw new TypeError(
       "Cannot spawn actor: the request needs a class name and an object of options",
     );
   }
+  if (pool !== undefined && !isPoolMembership(pool)) {
+    throw new TypeError('Cannot spawn actor: the "pool" of the request is malformed');
+  }
   const cls = classNamed(className) ?? await lateClass(className, node.nodeId);
   const isOfRuntime = !isPython(cls) && isDeclaredRuntimeActor(cls.cls);
   if (node.isDraining && !isOfRuntime) throw new Refusal(shutsDown(className, node.nodeId));
-  return await startHere(parts, cls, options, "another node");
+  const ref = await startHere(parts, cls, options, "another node");
+  if (pool !== undefined) tieToPool(node, ref, pool);
+  return ref;
 }
 
 /**

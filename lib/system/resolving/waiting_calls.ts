@@ -59,7 +59,7 @@ export class WaitingCalls {
   ): Promise<boolean> {
     const { maxCalls, until } = this.#options;
     if (this.#size >= maxCalls) throw tooMany(path, maxCalls);
-    const copy = this.#copyOf(payload);
+    const copy = this.copyOf(payload);
     this.#size++;
     try {
       return await until(() => send(copy), sender.timeLeft(), sender.signal, path);
@@ -72,7 +72,7 @@ export class WaitingCalls {
    * Copies a payload. A failure is not yet an error, since an actor of this node may take the
    * original.
    */
-  #copyOf(payload: unknown): unknown {
+  copyOf(payload: unknown): unknown {
     try {
       return this.#options.copy(payload);
     } catch {

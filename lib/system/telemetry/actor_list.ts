@@ -4,6 +4,7 @@ import { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { Activity } from "../../actor/cell/loop_watch.ts";
 import type { LocalNode } from "../node/local_node.ts";
 import type { ActorReport, NodeReport, ReportQuery } from "../node_report.ts";
+import { poolPlaceOf } from "../placement/pool_membership.ts";
 import { isRuntimeActor } from "../services/runtime_actor_marks.ts";
 import { statusOf } from "../system_actor.ts";
 import { loadOf } from "./actor_load.ts";
@@ -96,7 +97,9 @@ export class ActorList {
 /** Whether a query asks for an actor. */
 export function isMatch(cell: ActorCell, { match, runtime }: ReportQuery): boolean {
   if (runtime !== true && isRuntimeActor(cell)) return false;
-  return !match || [cell.label, cell.className, cell.actorId].some((text) => text?.includes(match));
+  if (!match) return true;
+  const texts = [cell.label, cell.className, cell.actorId, poolPlaceOf(cell)?.id];
+  return texts.some((text) => text?.includes(match));
 }
 
 /** Keeps the items with the lowest ranks. Among equal ranks, the earliest are kept. */

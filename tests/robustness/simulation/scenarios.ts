@@ -7,6 +7,7 @@ import { LARGE_SCENARIOS } from "./large_scenarios.ts";
 import { NAME_SCENARIOS } from "./name_scenarios.ts";
 import { NETWORK_SCENARIOS } from "./network_scenarios.ts";
 import { PAUSE_SCENARIOS } from "./pause_scenarios.ts";
+import { POOL_SCENARIOS } from "./pool_scenarios.ts";
 import { QUEUE_SCENARIOS } from "./queue_scenarios.ts";
 import { RATE_LIMIT_SCENARIOS } from "./rate_limit_scenarios.ts";
 import type { Scenario } from "./scenario.ts";
@@ -21,6 +22,7 @@ export const SCENARIOS: readonly Scenario[] = [
   ...UPGRADE_SCENARIOS,
   ...NAME_SCENARIOS,
   ...CALL_SCENARIOS,
+  ...POOL_SCENARIOS,
   ...QUEUE_SCENARIOS,
   ...RATE_LIMIT_SCENARIOS,
   ...TOPIC_SCENARIOS,

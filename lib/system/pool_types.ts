@@ -1,0 +1,144 @@
+/** The types of `Class.pool`: several actors of one class behind one proxy. */
+
+import type { CallOptions } from "../actor/calls/call_options.ts";
+import type { ActorProxy, MethodName, ProxyMethod } from "../actor/classes/proxy.ts";
+import type { ClassSpawnOptions, PlacementOption } from "../actor/spawn_options.ts";
+import type { StopOptions } from "../actor/stop_options.ts";
+
+/**
+ * The options of a pool: those of `spawn` without a name, and how many members get how many calls.
+ *
+ * @typeParam A The arguments of the constructor.
+ * @category Pools
+ */
+export interface PoolOptions<A extends readonly unknown[]>
+  extends Omit<ClassSpawnOptions<A>, "name" | "public" | "unique" | "args"> {
+  /**
+   * The number of members. They are spread evenly over the nodes that match at the start.
+   *
+   * Without a size, each node that joins later gets its members too. It takes over those that were
+   * put on other nodes in place of lost ones, so a rolling deploy does not enlarge the pool.
+   *
+   * @default one for each node that matches; in threads, the option `workers` of each node
+   */
+  readonly size?: number | undefined;
+  /**
+   * The constructor's arguments, or a function that makes them from a member's index.
+   *
+   * The function is called again for the replacement of a member.
+   */
+  readonly args?: Readonly<A> | ((index: number) => Readonly<A>);
+  /**
+   * How many calls a member has at once. The others wait in the pool, in order.
+   *
+   * @default 1
+   */
+  readonly callsPerMember?: number | undefined;
+  /**
+   * Where the members run, as for `spawn`. Nodes that do not know the class get none.
+   *
+   * `"remote"` never falls back on this node.
+   *
+   * @default "local", and "remote" on a visitor
+   */
+  readonly placement?: PlacementOption;
+  /**
+   * Milliseconds to wait for a first node that matches. If given, it also limits each member's start.
+   *
+   * @default 30 000
+   */
+  readonly timeoutMs?: number | undefined;
+  /** Cancels the start of the pool: its members are stopped, and it rejects with the reason. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/**
+ * The options of a pool, as arguments: optional if the constructor needs none.
+ *
+ * @category Pools
+ */
+export type PoolArguments<A extends readonly unknown[], More> = [] extends A
+  ? [options?: PoolOptions<A> & More]
+  : [options: PoolOptions<A> & More & Required<Pick<PoolOptions<A>, "args">>];
+
+/**
+ * The options of {@link PoolOperations.$map}.
+ *
+ * @category Pools
+ */
+export interface MapOptions {
+  /**
+   * Whether results come in the order of the items. Otherwise they come as they are ready.
+   *
+   * @default true
+   */
+  readonly ordered?: boolean | undefined;
+  /**
+   * How often an item runs at most, if its member is lost each time.
+   *
+   * @default 3
+   */
+  readonly attempts?: number | undefined;
+  /** Cancels the open calls, and ends the loop with its reason. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/**
+ * The members of every pool besides the methods of its class.
+ *
+ * @category Pools
+ */
+export interface PoolOperations<T> extends AsyncDisposable {
+  /**
+   * Runs a function for each item with a free member, and yields its results.
+   *
+   * Items are read only when members can take them, and at most 16 for each call that the members
+   * can have at once are ahead of the loop. Nothing runs before the loop begins.
+   *
+   * If a member ends or its node is lost, its items run again, so their work should be safe to
+   * repeat. Any other error of `work` ends the loop. That cancels the open calls, as a `break` does.
+   *
+   * @param items Of any length. If they throw, the loop does so after the results of earlier items.
+   * @param work Has its member until its promise settles, so it should read a stream to the end.
+   * To have its item repeated, it must let the error of a lost member through, or be its `cause`.
+   * @throws {PulsingRuntimeError} Kind `"node-lost"`: an item has used up its attempts.
+   */
+  $map<I, R>(
+    items: Iterable<I> | AsyncIterable<I>,
+    work: (member: ActorProxy<T>, item: I) => R,
+    options?: MapOptions,
+  ): AsyncIterableIterator<Awaited<R>>;
+  /**
+   * Returns the members that run now, in the order of their indexes.
+   *
+   * Calls through them do not wait in the pool. A replacement knows nothing of such calls.
+   */
+  $members(): ActorProxy<T>[];
+  /** Returns the same pool with options for its calls. A timeout includes the wait for a member. */
+  $with(options: CallOptions): Pool<T>;
+  /**
+   * Stops the members. Running calls may finish, and waiting ones fail with `"actor-stopped"`.
+   *
+   * Disposing the pool does the same.
+   *
+   * @param options Whether the waiting calls are handled first.
+   */
+  $stop(options?: StopOptions): Promise<void>;
+  /** Ends the members at once: their running calls fail, and no hook runs. */
+  $kill(): Promise<void>;
+}
+
+/**
+ * A proxy whose calls each go to a free one of several actors.
+ *
+ * A call is sent to another member only if it certainly did not run. A stream holds its member until
+ * it ends. While there is no member, calls wait, up to `limits.maxPendingCalls` of them. A lost
+ * member is replaced, with its index and arguments.
+ *
+ * The members end with the pool, and when its process is gone. A pool cannot be sent to an actor.
+ *
+ * @category Pools
+ */
+export type Pool<T> =
+  & { readonly [K in keyof T as K extends MethodName<T> ? K : never]: ProxyMethod<T[K]> }
+  & PoolOperations<T>;

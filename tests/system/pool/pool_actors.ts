@@ -1,0 +1,72 @@
+/** The members of the pools in these tests. */
+
+import process from "node:process";
+import { threadId } from "node:worker_threads";
+import { TestCluster, type TestClusterOptions } from "../../../lib/testing/mod.ts";
+import { hostOf } from "../../../lib/system/services/service_host.ts";
+import { sleep } from "../../../lib/world/clock.ts";
+import * as pul from "../../../mod.ts";
+
+export const Scorer = pul.remote(
+  class Scorer {
+    readonly tag: unknown;
+    constructor(tag?: unknown) {
+      if (tag === "broken") throw new Error("no weights");
+      this.tag = tag;
+    }
+    who() {
+      return { tag: this.tag, nodeId: pul.context().system.nodeId, threadId, pid: process.pid };
+    }
+    echo<T>(value: T): T {
+      return value;
+    }
+    /** Answers after some time, or when its call is cancelled. */
+    async after<T>(ms: number, value: T): Promise<T> {
+      const { system, signal } = pul.context();
+      await sleep(hostOf(system).clock, ms, signal).catch(() => {});
+      return value;
+    }
+    *count(to: number) {
+      for (let n = 0; n < to; n++) yield n;
+    }
+    fail(message: string): never {
+      throw new RangeError(message);
+    }
+    async relay(other: pul.AnyProxy) {
+      return await other.echo(1);
+    }
+    endThread() {
+      process.exit(1);
+    }
+  },
+  { module: import.meta.url },
+);
+
+export type ScorerProxy = pul.ActorProxy<InstanceType<typeof Scorer>>;
+
+/** A simulated cluster whose node 0 drives. */
+export function quietCluster(size: number, options: TestClusterOptions = {}): Promise<TestCluster> {
+  return TestCluster.start(size, { logger: pul.silentLogger, ...options });
+}
+
+/** The members of pools on some nodes. */
+export async function membersOn(...systems: pul.ActorSystem[]): Promise<pul.ActorStatus[]> {
+  const lists = await Promise.all(systems.map(async (system) => {
+    const core = await system.resolve("system/core", { nodeId: system.nodeId });
+    return await core.asType(pul.SystemActor).actors();
+  }));
+  return lists.flat().filter(({ pool }) => pool !== undefined);
+}
+
+/** How many members each node has, in the order of the given systems. */
+export function spreadOf(
+  pool: { $members(): { $ref: pul.ActorRef }[] },
+  systems: readonly pul.ActorSystem[],
+): number[] {
+  const nodes = pool.$members().map(({ $ref }) => $ref.nodeId);
+  return systems.map(({ nodeId }) => nodes.filter((one) => one === nodeId).length);
+}
+
+export function* range(length: number): Generator<number> {
+  for (let n = 0; n < length; n++) yield n;
+}
