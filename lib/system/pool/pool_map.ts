@@ -167,7 +167,9 @@ class MapRun<I, R> {
       item,
       position: this.#read,
       attempts: 0,
-      begin: (member) => void this.#attempt(task, member),
+      begin: (member) => {
+        void this.#attempt(task, member);
+      },
       fail: (error) => this.#fail(error),
     };
     this.#read++;

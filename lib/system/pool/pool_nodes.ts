@@ -97,7 +97,9 @@ export class PoolNodes {
     if (candidate === undefined || candidate.state === "set aside" || this.#signal.aborted) return;
     candidate.state = "set aside";
     candidate.error = error;
-    const ask = () => void this.#ask(nodeId, candidate);
+    const ask = () => {
+      void this.#ask(nodeId, candidate);
+    };
     candidate.pause = this.#parts.node.clock.setTimer(ask, candidate.backoff.next());
   }
 

@@ -26,7 +26,9 @@ export class RunningPool {
   refusal: Error | undefined = undefined;
   readonly #systemEnded: AbortSignal;
   #drained: Promise<void> | undefined = undefined;
-  readonly #onSystemEnded = (): void => void this.#close("stop", this.#systemEnded.reason);
+  readonly #onSystemEnded = (): void => {
+    void this.#close("stop", this.#systemEnded.reason);
+  };
 
   /** @param systemEnded Aborts when the system shuts down, which ends the pool. */
   constructor(placement: Placement, settings: PoolSettings, systemEnded: AbortSignal) {

@@ -1,7 +1,7 @@
 /** A driver that maps items over a pool, while nodes and links fail. */
 
 import assert from "node:assert/strict";
-import * as pul from "../../../mod.ts";
+import type * as pul from "../../../mod.ts";
 import { membersOn, range, Scorer, type ScorerProxy } from "../../system/pool/pool_actors.ts";
 import type { Scenario } from "./scenario.ts";
 import type { Trial } from "./trial.ts";
