@@ -250,7 +250,6 @@ export type {
   ProxyEnding,
   ProxyMethod,
   ProxyOperations,
-  SpawnedProxy,
 } from "./lib/actor/classes/proxy.ts";
 export type { EndMode, StopOptions } from "./lib/actor/stop_options.ts";
 export type { CallOptions } from "./lib/actor/calls/call_options.ts";

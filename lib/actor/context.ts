@@ -10,7 +10,7 @@ import { observeWait } from "./calls/await_detection.ts";
 import { currentEnvelope } from "./current_call.ts";
 import { type DelayedCalls, delayedCalls } from "./delayed_calls.ts";
 import type { CallHeaders, Envelope, HandlingActor } from "./calls/envelope.ts";
-import { type ActorClass, refOfProxy, type SpawnedProxy } from "./classes/proxy.ts";
+import { type ActorClass, type ActorProxy, refOfProxy } from "./classes/proxy.ts";
 import type { ClassSpawnOptions, SpawnOptions } from "./spawn_options.ts";
 import type {
   EntityContext,
@@ -92,7 +92,7 @@ export interface CellContext<System = unknown> extends EntityContext {
   spawn<C extends abstract new () => object>(
     cls: C,
     options?: ClassSpawnOptions<ConstructorParameters<C>>,
-  ): Promise<SpawnedProxy<InstanceType<C>>>;
+  ): Promise<ActorProxy<InstanceType<C>>>;
   /**
    * Starts a child actor of a class whose constructor needs arguments.
    *
@@ -104,7 +104,7 @@ export interface CellContext<System = unknown> extends EntityContext {
     options:
       & ClassSpawnOptions<ConstructorParameters<C>>
       & { readonly args: Readonly<ConstructorParameters<C>> },
-  ): Promise<SpawnedProxy<InstanceType<C>>>;
+  ): Promise<ActorProxy<InstanceType<C>>>;
   /**
    * Watches an actor on any node: `onTerminated` is called when it has ended.
    *

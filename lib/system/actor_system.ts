@@ -8,9 +8,9 @@ import type { DeadLetters } from "../actor/dead_letters.ts";
 import type { Interceptor } from "../actor/calls/interceptors.ts";
 import {
   type ActorClass,
+  type ActorProxy,
   owning,
   sharing,
-  type SpawnedProxy,
   typedProxy,
 } from "../actor/classes/proxy.ts";
 import { definitionOf } from "../actor/classes/remote_class.ts";
@@ -309,14 +309,14 @@ export class ActorSystem implements AsyncDisposable {
   spawnClass<C extends ActorClass>(
     cls: C,
     ...[options = NO_OPTIONS]: SpawnArguments<C, ClassSpawnOptions<ConstructorParameters<C>>>
-  ): Promise<SpawnedProxy<InstanceType<C>>> {
+  ): Promise<ActorProxy<InstanceType<C>>> {
     return observeWait(() => this.#spawnClass(cls, options));
   }
 
   async #spawnClass<C extends ActorClass>(
     cls: C,
     options: ClassSpawnOptions<ConstructorParameters<C>>,
-  ): Promise<SpawnedProxy<InstanceType<C>>> {
+  ): Promise<ActorProxy<InstanceType<C>>> {
     if (typeof cls !== "function") {
       throw new TypeError(`Cannot spawn actor of "${String(cls)}": expected a class`);
     }

@@ -1,6 +1,6 @@
 /** The types of `python`, which declares a class in a Python file as an actor class. */
 
-import type { ActorProxy, SpawnedProxy } from "../actor/classes/proxy.ts";
+import type { ActorProxy } from "../actor/classes/proxy.ts";
 import type { Pool, PoolArguments } from "./pool_types.ts";
 import type { RemoteResolveOptions, RemoteSpawnOptions } from "./remote.ts";
 
@@ -44,7 +44,7 @@ export interface PythonClass<T, A extends readonly unknown[]> {
   spawn(
     ...options: [] extends A ? [options?: PythonSpawnOptions<A>]
       : [options: PythonSpawnOptions<A> & { readonly args: Readonly<A> }]
-  ): Promise<SpawnedProxy<T>>;
+  ): Promise<ActorProxy<T>>;
   /**
    * Starts several actors of the class, each with its process, behind one proxy; see {@link Pool}.
    *

@@ -8,7 +8,6 @@ import {
   DECLARATION,
   owning,
   sharing,
-  type SpawnedProxy,
   standInProxy,
 } from "../actor/classes/proxy.ts";
 import {
@@ -73,7 +72,7 @@ export interface RemoteStatics<C extends ActorClass> {
    */
   spawn(
     ...options: SpawnArguments<C, RemoteSpawnOptions<ConstructorParameters<C>>>
-  ): Promise<SpawnedProxy<InstanceType<C>>>;
+  ): Promise<ActorProxy<InstanceType<C>>>;
   /**
    * Finds an actor of the class by name; see {@link ActorSystem.resolve}.
    *

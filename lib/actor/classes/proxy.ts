@@ -125,8 +125,15 @@ export interface ProxyEnding {
    * @throws {PulsingRuntimeError} The same errors, except for `"call-cycle"`.
    */
   $kill(): Promise<void>;
-  /** Only a {@link SpawnedProxy} is disposable. */
-  readonly [Symbol.asyncDispose]: undefined;
+  /**
+   * Stops the actor as `$stop()` does, but does not fail if the actor's node is out of reach or the
+   * system is shut down. After a `spawn` with `unique`, it does nothing.
+   *
+   * Only the proxy that `spawn` returns has this method. On the others, such as those of `resolve`,
+   * `$with` and messages, `await using` throws a `TypeError`. They have the same type, so that one
+   * variable can hold either kind.
+   */
+  [Symbol.asyncDispose](): Promise<void>;
 }
 
 /**
@@ -183,21 +190,6 @@ export type ActorProxy<T> =
   & { readonly [K in keyof T as K extends MethodName<T> ? K : never]: ProxyMethod<T[K]> }
   & ProxyOperations<ActorProxy<T>>
   & ProxyEnding;
-
-/**
- * The proxy that `spawn` returns. Disposing it stops the actor, as `$stop()` does, but does not fail
- * if the actor's node is out of reach or the system is shut down.
- *
- * With the option `unique`, disposing it does nothing.
- *
- * Proxies that are made from it, as by `$with` or by crossing a link, are not disposable. The type
- * of its `[Symbol.asyncDispose]` is `any`, so that a variable which got its type from `spawn` can
- * hold those too.
- *
- * @category Calls
- */
-// deno-lint-ignore no-explicit-any -- see above
-export type SpawnedProxy<T> = ActorProxy<T> & { readonly [Symbol.asyncDispose]: any };
 
 /**
  * A proxy that accepts any method name. The call fails if the actor has no such method.
@@ -386,13 +378,13 @@ export function refOfProxy(value: object): ActorRef | undefined {
 }
 
 /** Makes a new proxy disposable, which stops its actor. */
-export function owning<T>(proxy: ActorProxy<T>): SpawnedProxy<T> {
+export function owning<T>(proxy: ActorProxy<T>): ActorProxy<T> {
   (proxy as unknown as ProxyBase)[ON_DISPOSE](stopOwned); // every proxy is one
   return proxy;
 }
 
 /** Makes a new proxy disposable without any effect, since others use its actor too. */
-export function sharing<T>(proxy: ActorProxy<T>): SpawnedProxy<T> {
+export function sharing<T>(proxy: ActorProxy<T>): ActorProxy<T> {
   (proxy as unknown as ProxyBase)[ON_DISPOSE](() => Promise.resolve()); // every proxy is one
   return proxy;
 }

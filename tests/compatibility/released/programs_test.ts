@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
+import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { runtime } from "../../harness.ts";
 import { ROOT } from "../../tools/source_file.ts";
@@ -77,6 +78,7 @@ for (const release of runtime === "deno" ? releasesSince("first") : []) {
     const hasMoved = existsSync(join(await releaseFolder(release), "tests/compatibility"));
     const types = hasMoved ? "tests/compatibility/types" : "tests/types";
     await using programs = await copyPrograms(release, "examples", types);
+    await addNewProxyKeys(join(programs.path, types, "proxy_types_test.ts"));
     const tests = ["*_types_test.ts", "*_values_test.ts", "*/*.ts"];
     const files = ["examples/*_*.ts", ...tests.map((pattern) => `${types}/${pattern}`)];
     assert.equal(await checkTypes(programs, ...files), "");
@@ -88,6 +90,13 @@ for (const release of runtime === "deno" ? releasesSince("first") : []) {
     const gone = (await names(await releaseFolder(release))).filter((name) => !today.has(name));
     assert.deepEqual(gone, []);
   });
+}
+
+/** One line of the releases lists all keys of a proxy, which has gained those that end its actor. */
+async function addNewProxyKeys(file: string): Promise<void> {
+  const keys = 'same<keyof Proxy, Public | "$ref" | "$with" | "$as" | "$any"';
+  const source = await readFile(file, "utf8");
+  await writeFile(file, source.replace(keys, () => `${keys} | keyof pul.ProxyEnding`));
 }
 
 async function names(path: string): Promise<string[]> {

@@ -196,7 +196,7 @@ export async function misuse(proxy: Proxy, system: pul.ActorSystem): Promise<voi
 
 async function statics(system: pul.ActorSystem): Promise<void> {
   const spawned = await Remote.spawn({ args: [1, "label"], system });
-  same<typeof spawned, pul.SpawnedProxy<Subject>>(true);
+  same<typeof spawned, Proxy>(true);
   const resolved = await Remote.resolve("name");
   same<typeof resolved, Proxy>(true);
   const typed = await pul.resolve("name", { cls: Subject });
@@ -225,7 +225,7 @@ async function statics(system: pul.ActorSystem): Promise<void> {
 /** A class that needs arguments does not go without them, whoever spawns it. */
 async function inTheSystem(system: pul.ActorSystem): Promise<void> {
   const spawned = await system.spawnClass(Subject, { args: [1] });
-  same<typeof spawned, pul.SpawnedProxy<Subject>>(true);
+  same<typeof spawned, Proxy>(true);
   await system.spawnClass(Idle);
   await system.spawnClass(Idle, { name: "idle" });
   await system.spawnClass(Idle, { args: [1] });
@@ -235,9 +235,9 @@ async function inTheSystem(system: pul.ActorSystem): Promise<void> {
   await system.spawnClass(Subject, { name: "name" });
 
   const child = await pul.context().spawn(Subject, { args: [1] });
-  same<typeof child, pul.SpawnedProxy<Subject>>(true);
+  same<typeof child, Proxy>(true);
   const idle = await pul.context().spawn(Idle, { name: "idle" });
-  same<typeof idle, pul.SpawnedProxy<Idle>>(true);
+  same<typeof idle, pul.ActorProxy<Idle>>(true);
   await pul.context().spawn(Idle, { args: [1] });
   // @ts-expect-error -- no constructor arguments and no options
   await pul.context().spawn(Subject);
@@ -265,7 +265,7 @@ export async function spawnAny<C extends pul.ActorClass>(
   args: ConstructorParameters<C>,
 ): Promise<void> {
   const spawned = await system.spawnClass(cls, { args });
-  same<typeof spawned, pul.SpawnedProxy<InstanceType<C>>>(true);
+  same<typeof spawned, pul.ActorProxy<InstanceType<C>>>(true);
   await pul.context().spawn(cls, { args });
 }
 
@@ -287,7 +287,5 @@ export async function interchange(given: Proxy, idle: pul.ActorProxy<Idle>): Pro
   const untyped: pul.AnyProxy = proxy;
   const withoutMethods: (typeof idle)[] = [untyped, proxy];
   await using _spawned = await Remote.spawn({ args: [1] });
-  // @ts-expect-error -- only the proxy of spawn is disposable
-  await using _resolved = await Remote.resolve("subject");
   return withoutMethods;
 }
