@@ -174,6 +174,22 @@ export interface PulsingActorErrorOptions extends PulsingErrorOptions {
   readonly errorName?: string;
 }
 
+/** The known fields of the Pulsing family, besides `name`, `message` and `cause`. */
+export const PULSING_FIELDS = [
+  "kind",
+  "retryable",
+  "code",
+  "details",
+  "recoverable",
+  "operation",
+  "durationMs",
+  "errorName",
+  "actor",
+  "nodeId",
+  "address",
+  "method",
+] as const;
+
 /**
  * Marks errors of the family. A global symbol, so that two copies of the package know each other's.
  */
@@ -269,7 +285,8 @@ export class PulsingRuntimeError extends PulsingError {
  * The actor's code threw an error.
  *
  * Callers get this class for every error that is not of the Pulsing family. It has the original
- * message, the original name in `errorName` and the original error as `cause`.
+ * message, the original name in `errorName` and the original error as `cause`. Its `className`,
+ * `method`, `actor` and `nodeId` say where that was thrown.
  *
  * @category Errors
  *
@@ -286,6 +303,8 @@ export class PulsingRuntimeError extends PulsingError {
 export class PulsingActorError extends PulsingError {
   /** The `name` of the error that the actor threw, for example `"TypeError"`. */
   declare readonly errorName?: string;
+  /** The class of the actor whose method threw the original error. */
+  declare readonly className?: string;
 
   /**
    * Makes the error.

@@ -7,30 +7,14 @@
  * @module
  */
 
-import { isPulsingError, PulsingError } from "./errors.ts";
+import { isPulsingError, PULSING_FIELDS, PulsingError } from "./errors.ts";
+import { withoutMethodOffer } from "./method_offer.ts";
 
 /** The most characters in the name or the text of a field. A longer field is left out. */
 const MAX_TEXT = 256;
 const MAX_FIELDS = 32;
 
-/** The known fields of the Pulsing family, besides `name`, `message` and `cause`. */
-export const PULSING_FIELDS = [
-  "kind",
-  "retryable",
-  "code",
-  "details",
-  "recoverable",
-  "operation",
-  "durationMs",
-  "errorName",
-  "actor",
-  "nodeId",
-  "address",
-  "method",
-] as const;
-
-const KNOWN: ReadonlySet<string> = new Set(["name", "message", "cause", "errors", "code"]);
-const KNOWN_OF_FAMILY: ReadonlySet<string> = new Set([...KNOWN, ...PULSING_FIELDS, "error"]);
+const KNOWN: readonly string[] = ["name", "message", "cause", "errors", "code"];
 
 /** The small fields of one error. */
 export type OwnFields = Readonly<Record<string, string | number | boolean>>;
@@ -52,7 +36,9 @@ export function smallFieldsOf(owner: object, isWanted: (name: string) => boolean
 
 /** Whether a field is one that every error of this sort may have. */
 export function isKnownField(error: Error, name: string): boolean {
-  return (isPulsingError(error) ? KNOWN_OF_FAMILY : KNOWN).has(name);
+  if (KNOWN.includes(name)) return true;
+  if (!isPulsingError(error)) return false;
+  return name === "error" || PULSING_FIELDS.some((known) => known === name);
 }
 
 /**
@@ -79,7 +65,17 @@ export function clientJsonOf(error: Error, json: unknown): unknown {
   if (declared !== undefined && declared !== PulsingError.prototype.toJSON) return json;
   const { name, message } = error;
   const known = Object.entries(error).filter(([field]) => isKnownField(error, field));
-  return { ...(isPulsingError(error) && { name, message }), ...Object.fromEntries(known) };
+  if (!isPulsingError(error)) return Object.fromEntries(known);
+  return withoutOrigin({ name, message, ...Object.fromEntries(known) });
+}
+
+/** Takes the names of methods that may not be exposed out of the fields of an error for a client. */
+export function withoutOrigin<F extends { readonly message: string; readonly kind?: unknown }>(
+  fields: F,
+): F {
+  if (fields.kind === "actor-error") return { ...fields, method: undefined, nodeId: undefined };
+  if (fields.kind !== "method-not-found") return fields;
+  return { ...fields, message: withoutMethodOffer(fields.message) };
 }
 
 function isSmall(value: unknown): boolean {

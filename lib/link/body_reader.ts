@@ -1,6 +1,7 @@
 /** Decodes the values in the frames of one link. */
 
 import type { Decoder } from "../wire/codec.ts";
+import { FULL_ERRORS } from "../wire/full_errors.ts";
 import { fromErrorRecord } from "../wire/wire_error.ts";
 import type { HeadReader } from "./frames/head_reader.ts";
 import type { InboundStream } from "./streams/inbound_stream.ts";
@@ -63,7 +64,7 @@ export class BodyReader {
 
   /** Decodes an error. */
   error(head: HeadReader): Error {
-    return fromErrorRecord(this.read(head, undefined, "drop"));
+    return fromErrorRecord(this.read(head, undefined, "drop"), FULL_ERRORS);
   }
 }
 

@@ -25,6 +25,7 @@ import { isCollectionIterator } from "../world/is_collection_iterator.ts";
 import { asError, type ErrorKind, PulsingRuntimeError } from "../errors.ts";
 import type { Connection } from "../contracts/transport.ts";
 import { type CodecHooks, Decoder } from "../wire/codec.ts";
+import { FULL_ERRORS } from "../wire/full_errors.ts";
 import { FrameKind } from "../wire/frame.ts";
 import { Backlog } from "./backlog.ts";
 import { Backpressure } from "./backpressure.ts";
@@ -381,7 +382,7 @@ function codecHooks(
     zeroCopy: { mode: host.zeroCopy, context: { distance } },
     hasValueForms,
     sendsStacks: host.sendsStacks,
-    sendsErrorFields: true,
+    errors: FULL_ERRORS,
     detach: (value) => {
       const record = host.detachRef(value);
       if (record !== undefined) return { kind: "ref", record };

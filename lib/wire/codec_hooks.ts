@@ -40,6 +40,14 @@ export type Detached =
     readonly form?: StreamForm | undefined;
   };
 
+/** Adds to the records of errors, or takes from them. */
+export interface ErrorRules {
+  /** Returns the record to send. */
+  write<R extends { readonly message: string }>(record: R, error: Error): R;
+  /** Completes an error that was made of a record. It must not throw. */
+  read?(error: Error, record: { readonly fields?: unknown }): void;
+}
+
 /** Converts references, proxies and streams to what is sent, and back. */
 export interface CodecHooks {
   /** How buffers are sent; absent: as to an actor of this node. */
@@ -53,8 +61,8 @@ export interface CodecHooks {
   readonly refusesInstances?: boolean;
   /** Whether errors are sent with the places in their stacks; absent: without. */
   readonly sendsStacks?: boolean;
-  /** Whether errors are sent with their own small fields; absent for clients and stored bytes. */
-  readonly sendsErrorFields?: boolean;
+  /** Absent: errors have only their known fields, as they are stored. */
+  readonly errors?: ErrorRules | undefined;
   /** Called before an extension is decoded. It throws to refuse what the sender may not send. */
   checkExtension?(type: number): void;
   /** Called with the size of a `Map` or `Set` before it is filled. It throws to refuse it. */

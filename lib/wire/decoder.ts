@@ -199,7 +199,7 @@ export class Decoder {
       case Ext.regexp:
         return this.#fromItems(([source, flags]) => toRegExp(source, flags));
       case Ext.error:
-        return this.#fromItems(([record]) => fromErrorValue(record));
+        return this.#fromItems(([record]) => fromErrorValue(record, this.#hooks?.errors));
       case Ext.ref:
         return this.#fromItems((fields) => this.#ref(fields));
       case Ext.message:

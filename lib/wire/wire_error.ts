@@ -15,6 +15,7 @@ import {
   errorClassName,
   type ErrorKind,
   framesOf,
+  PULSING_FIELDS,
   PulsingActorError,
   PulsingBusinessError,
   PulsingError,
@@ -25,8 +26,7 @@ import {
   PulsingUnsupportedError,
   useStackOfCause,
 } from "../errors.ts";
-import { addFields, isKnownField, PULSING_FIELDS, smallFieldsOf } from "../own_fields.ts";
-import type { CodecHooks } from "./codec_hooks.ts";
+import type { CodecHooks, ErrorRules } from "./codec_hooks.ts";
 
 /** An error as it is sent; fields that do not apply are absent. */
 export interface ErrorRecord {
@@ -93,11 +93,11 @@ const BUILT_IN: Readonly<Record<string, new (message: string) => Error>> = nullP
 /**
  * Makes the record of an error, or of any other value that was thrown.
  *
- * @param hooks Says whether the record has the frames of the stack, and the other fields.
+ * @param hooks Says whether the record has the frames of the stack, and what else it has.
  */
 export function toErrorRecord(
   thrown: unknown,
-  hooks?: Pick<CodecHooks, "sendsStacks" | "sendsErrorFields">,
+  hooks?: Pick<CodecHooks, "sendsStacks" | "errors">,
 ): ErrorRecord {
   const error = thrown instanceof Error ? thrown : asActorError(thrown);
   const type = errorClassName(error);
@@ -113,15 +113,12 @@ export function toErrorRecord(
     const fields = error as unknown as Fields; // only fields of these classes are read
     for (const name of PULSING_FIELDS) if (fields[name] !== undefined) record[name] = fields[name];
   }
-  if (hooks?.sendsErrorFields === true) {
-    const pairs = Object.entries(smallFieldsOf(error, (name) => !isKnownField(error, name)));
-    if (pairs.length > 0) record.fields = pairs;
-  }
   if (hooks?.sendsStacks === true && hasOwnStack(error)) {
     const frames = framesOf(error);
     if (frames !== "") record.stack = frames.slice(0, MAX_STACK);
   }
-  return record as ErrorRecord; // only fields of the interface were set
+  const known = record as ErrorRecord; // only fields of the interface were set
+  return hooks?.errors?.write(known, error) ?? known;
 }
 
 /**
@@ -141,13 +138,19 @@ function isWrapper(error: Error): boolean {
 }
 
 /** Makes the error that a caller gets for a record that has arrived; never throws. */
-export function fromErrorRecord(record: unknown): PulsingError {
-  return asActorError(fromErrorValue(record));
+export function fromErrorRecord(record: unknown, rules?: ErrorRules): PulsingError {
+  return asActorError(fromErrorValue(record, rules));
 }
 
 /** Makes an error that is part of a message, also of a built-in class; never throws. */
-export function fromErrorValue(value: unknown): Error {
+export function fromErrorValue(value: unknown, rules?: ErrorRules): Error {
   const fields = typeof value === "object" && value !== null ? value as Fields : {}; // checked below
+  const error = errorOf(fields);
+  rules?.read?.(error, fields);
+  return error;
+}
+
+function errorOf(fields: Fields): Error {
   const { type, name, message, cause, code, errors, stack } = fields;
   const text = typeof message === "string" ? message : "";
   const rebuild = typeof type === "string" ? REBUILD[type as ErrorClassName] : undefined;
@@ -157,7 +160,6 @@ export function fromErrorValue(value: unknown): Error {
   if (typeof name === "string" && name !== error.name) define(error, "name", name);
   if (cause !== undefined) define(error, "cause", cause);
   defineStack(error, stack);
-  addFields(error, fields.fields);
   return isCode(code) ? Object.assign(error, { code }) : error;
 }
 
@@ -176,7 +178,6 @@ function restore(error: PulsingError, fields: Fields): PulsingError {
   if (fields.cause !== undefined) define(error, "cause", fields.cause);
   if (isWrapper(error)) useStackOfCause(error);
   else defineStack(error, fields.stack);
-  addFields(error, fields.fields);
   return error;
 }
 

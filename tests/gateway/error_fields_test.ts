@@ -35,13 +35,20 @@ class Reports {
   details(): void {
     throw new Refused(1, "no", this.result());
   }
+  hiddenMethod(): void {
+    throw new ApiError("no");
+  }
+  async settled(): Promise<unknown> {
+    const self = pul.context().self.asAny();
+    return await Promise.allSettled([self.hiddenMethod(), self.missing(), self.details()]);
+  }
   explained(): Error {
     return new Explained("no");
   }
 }
 pul.remote(Reports, { name: "ErrorReports" });
 
-const METHODS = ["thrown", "result", "items", "details", "explained"];
+const METHODS = ["thrown", "result", "items", "details", "explained", "settled", "missing"];
 
 async function start(distance: "local" | "remote") {
   await using stack = new AsyncDisposableStack();
@@ -68,10 +75,15 @@ for (const distance of ["local", "remote"] as const) {
     await using site = await start(distance);
     await using client = await connect(site.url);
     const reports = await client.resolve<typeof Reports>("reports");
-    const calls = [reports.result(), Array.fromAsync(reports.items()), reports.details()];
+    const calls = [
+      reports.result(),
+      Array.fromAsync(reports.items()),
+      reports.details(),
+      reports.settled(),
+    ];
     for (const outcome of await Promise.allSettled(calls)) {
       assert.match(inspect(outcome, { depth: 9 }), /quota/);
-      assert.doesNotMatch(inspect(outcome, { depth: 9 }), /account: /);
+      assert.doesNotMatch(inspect(outcome, { depth: 9 }), /account: |hiddenMethod/);
     }
   });
 }

@@ -101,6 +101,11 @@ test("a Python exception arrives with its class, its traceback and its cause", a
   await assert.rejects(rig.worker.panic_later(), { errorName: "Panic" });
 });
 
+test("the error of an unknown method lists those of the Python class", async () => {
+  await using rig = await start();
+  await assert.rejects(rig.worker.$any().missing(), /the methods of class "Worker" are .*\bfail, /);
+});
+
 test("the small fields of an error cross to Python and back", async () => {
   await using rig = await start();
   const { cause } = await rig.worker.$any().fail_with_status().catch((error: Error) => error);

@@ -18,6 +18,7 @@ const NOT_IN_PYTHON: Readonly<Record<string, readonly RegExp[]>> = {
   "it is about values or classes that only JavaScript has": [
     /^(?:forms|classes|answers):/,
     /^values: (?:regular expressions|messages that name their type)/,
+    /^errors: that of an unknown method/,
     /^errors: (?:a text|a record|nothing), thrown/,
     /^references: as items of streams/,
   ],

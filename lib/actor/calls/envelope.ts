@@ -227,6 +227,11 @@ export class Envelope {
     return false;
   }
 
+  /** Whether the sender is a part of this node that logs the failure of the call. */
+  get isLoggedBySender(): boolean {
+    return false;
+  }
+
   /** Runs a callback once the sender awaits the answer, or at once if it may already be waiting. */
   whenAwaited(callback: () => void): void {
     callback();

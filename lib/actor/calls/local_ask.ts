@@ -1,6 +1,7 @@
 /** Asks whose answer settles a promise in the same thread. */
 
 import { inMicrotask } from "../../world/microtask.ts";
+import { GATEWAY_HEADER } from "./call_user.ts";
 import { Envelope } from "./envelope.ts";
 import type { OnRefused } from "./refusal.ts";
 import { ObservedPromise } from "./await_detection.ts";
@@ -26,6 +27,10 @@ export class LocalAsk extends Envelope {
 
   override get wantsReply(): boolean {
     return true;
+  }
+
+  override get isLoggedBySender(): boolean {
+    return this.headers?.[GATEWAY_HEADER] !== undefined;
   }
 
   /** Replaces `reply`, so it must be called before the sender gets that promise. */

@@ -1,6 +1,7 @@
 /** The user's object behind an actor: an instance of a class, or an object with `receive`. */
 
 import { asError, PulsingActorError, PulsingRuntimeError } from "../../errors.ts";
+import { methodOffer } from "../../method_offer.ts";
 import {
   type ActorHooks,
   type CallMessage,
@@ -128,10 +129,18 @@ export class ClassBody implements ActorBody {
     if (hasHook(this.#instance, name)) {
       throw invalidMethod(name, " is a hook, which only the runtime calls");
     }
-    if (!Object.hasOwn(this.#instance, name)) throw notFound(name);
     const isOfClient = envelope.headers?.[GATEWAY_HEADER] !== undefined;
+    if (!Object.hasOwn(this.#instance, name)) {
+      throw notFound(name, isOfClient ? "" : this.#offer(envelope));
+    }
     if (isOfClient && typeof this.#instance[name] !== "function") throw notFound(name);
     return { name, body: this.#ownProperty(name), form: "plain" };
+  }
+
+  /** Names the class and its methods, for the error of a call. */
+  #offer({ cell }: Envelope): string {
+    const names = this.methodNames().filter((name) => !cell?.entity || name !== "onIdle");
+    return methodOffer(cell?.ref.target.className, names);
   }
 
   #attribute(name: string): unknown {
@@ -251,8 +260,8 @@ function invalidMethod(name: string, why: string): PulsingRuntimeError {
   });
 }
 
-function notFound(name: string): PulsingRuntimeError {
-  return new PulsingRuntimeError(`Cannot call method "${name}": Not found: ${name}`, {
+function notFound(name: string, offer = ""): PulsingRuntimeError {
+  return new PulsingRuntimeError(`Cannot call method "${name}": Not found: ${name}${offer}`, {
     kind: "method-not-found",
     method: name,
   });

@@ -30,7 +30,13 @@ import { isStream, iteratorOf, ReplyStream } from "../reply_stream.ts";
 import type { ActorBody, ActorProcess } from "./actor_body.ts";
 import type { ActorCell } from "./actor_cell.ts";
 import { AnswerHold } from "./answer_hold.ts";
-import { closeLateStream, failCall, isCallersError, logLateFailure } from "./call_failure.ts";
+import {
+  closeLateStream,
+  failCall,
+  isCallersError,
+  logFailure,
+  logLateFailure,
+} from "./call_failure.ts";
 import { LocalStream } from "./local_stream.ts";
 import { type RunningCall, RunningCalls } from "./running_calls.ts";
 import { callInterrupted, type Interruption } from "./stopped_target.ts";
@@ -268,7 +274,9 @@ export class ActorRunner {
     if (this.#body.isFailure?.(error) === false) return;
     const previous = enterTurn(envelope); // so that the log has the trace of an async call too
     try {
+      const { state } = this.cell;
       this.cell.failed(error);
+      if (this.cell.state === state) logFailure(this.cell, envelope, error); // else a restart has
     } finally {
       leaveTurn(previous);
     }

@@ -1,6 +1,13 @@
 /** Failed and refused calls: answers the caller with the error, and keeps a record of it. */
 
-import { asActorError, asError, type PulsingRuntimeError } from "../../errors.ts";
+import {
+  asActorError,
+  asError,
+  isPulsingError,
+  type PulsingActorError,
+  type PulsingError,
+  type PulsingRuntimeError,
+} from "../../errors.ts";
 import type { Envelope } from "../calls/envelope.ts";
 import { Refusal } from "../calls/refusal.ts";
 import { deadLetterOf } from "../dead_letters.ts";
@@ -41,6 +48,43 @@ export function noteError(
   lastErrors.set(cell, { at, method, text });
 }
 
+/** The error that a caller gets for a thrown value. It names the call in which that was thrown. */
+export function callErrorOf(cell: ActorCell, envelope: Envelope, thrown: unknown): PulsingError {
+  const error = asActorError(thrown, cell.label);
+  if (!isThrownBy(cell, envelope, error)) return error;
+  const origin = { className: cell.className, method: envelope.method, nodeId: cell.nodeId };
+  for (const [name, value] of Object.entries(origin)) {
+    if (value !== undefined) Reflect.set(error, name, value);
+  }
+  return error;
+}
+
+/**
+ * Whether an error wraps one of this call's own code, which may run in a worker or in Python.
+ * Otherwise the call only passes it on, or the error is one of the family.
+ */
+function isThrownBy(
+  cell: ActorCell,
+  envelope: Envelope,
+  error: PulsingError,
+): error is PulsingActorError {
+  if (!isPulsingError(error, "actor-error") || error.actor !== cell.label) return false;
+  const { nodeId = cell.nodeId, method = envelope.method } = error;
+  return nodeId === cell.nodeId && method === envelope.method;
+}
+
+/** Logs a failure that only the caller would hear of, if it looks like a bug in the method. */
+export function logFailure(cell: ActorCell, envelope: Envelope, thrown: unknown): void {
+  // These have entries of their own.
+  if (!envelope.wantsReply || envelope.isCancelled || envelope.isLoggedBySender) return;
+  if (cell.runner.isInWorker || cell.node.isRuntimeActor(cell)) return;
+  if (Refusal.errorOf(thrown) !== undefined) return;
+  const error = callErrorOf(cell, envelope, thrown);
+  if (isThrownBy(cell, envelope, error) && error.errorName !== "AbortError") {
+    cell.node.failures.add(error);
+  }
+}
+
 /** Answers a message with an error and logs the error. */
 export function failCall(cell: ActorCell, envelope: Envelope, error: unknown): void {
   const refusal = Refusal.errorOf(error);
@@ -51,7 +95,7 @@ export function failCall(cell: ActorCell, envelope: Envelope, error: unknown): v
   }
   const { label: actor, node: { logger } } = cell;
   const { method } = envelope;
-  const failure = asActorError(error, actor);
+  const failure = callErrorOf(cell, envelope, error);
   noteError(cell, envelope, error, failure);
   const previous = enterTurn(envelope); // so that the entry has the trace of the call
   if (!envelope.wantsReply) {

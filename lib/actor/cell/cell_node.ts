@@ -11,6 +11,7 @@ import type { ActorCell } from "./actor_cell.ts";
 import type { DeadLetters } from "../dead_letters.ts";
 import type { Terminated } from "../termination_notice.ts";
 import type { Dispatcher } from "./dispatcher.ts";
+import type { FailureLog } from "./failure_log.ts";
 import type { LoopWatch } from "./loop_watch.ts";
 import type { Interceptors } from "../calls/interceptors.ts";
 import type { MailboxOverflow } from "../mailbox.ts";
@@ -62,6 +63,7 @@ export interface CellNode {
   readonly loop: LoopWatch;
   readonly counters: NodeCounters;
   readonly deadLetters: DeadLetters;
+  readonly failures: FailureLog;
   /** The interceptors; `undefined` when there are none. */
   readonly interceptors: Interceptors | undefined;
   /** Measures and traces calls; absent while nothing asks for that. */

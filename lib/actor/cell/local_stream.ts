@@ -3,7 +3,7 @@
 import { asActorError } from "../../errors.ts";
 import type { ActorCell } from "./actor_cell.ts";
 import type { ActorRunner } from "./actor_runner.ts";
-import { logLateFailure, noteError } from "./call_failure.ts";
+import { callErrorOf, logLateFailure, noteError } from "./call_failure.ts";
 import { isRunningCall, resumeCall, valuesOfCall } from "../current_call.ts";
 import type { Envelope } from "../calls/envelope.ts";
 import { LocalAsk } from "../calls/local_ask.ts";
@@ -193,7 +193,7 @@ export class LocalStream implements StreamSource<unknown> {
   #failed(thrown: unknown): Error {
     const error = this.#cell.entity?.explain(thrown) ?? thrown;
     this.#envelope.observed?.failed(error);
-    const failure = asActorError(error, this.#cell.label);
+    const failure = callErrorOf(this.#cell, this.#envelope, error);
     noteError(this.#cell, this.#envelope, error, failure);
     this.#finish();
     this.#runner.failed(this.#envelope, error);

@@ -10,8 +10,9 @@
 import { isStream } from "../../actor/reply_stream.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import { DEFAULT_LIMITS } from "../../limits.ts";
+import { withoutOrigin } from "../../own_fields.ts";
 import { ByteWriter } from "../../wire/byte_writer.ts";
-import type { CodecHooks } from "../../wire/codec_hooks.ts";
+import type { CodecHooks, ErrorRules } from "../../wire/codec_hooks.ts";
 import { Decoder } from "../../wire/decoder.ts";
 import { Encoder } from "../../wire/encoder.ts";
 import { malformed } from "../../wire/malformed.ts";
@@ -22,6 +23,7 @@ export type DetachUpload = (stream: object) => number;
 const sharedWriter = new ByteWriter();
 const sharedEncoder = new Encoder(DEFAULT_LIMITS, hooksOf());
 const sharedDecoder = new Decoder(DEFAULT_LIMITS, hooksOf());
+let answerEncoder: Encoder | undefined;
 let depth = 0;
 
 /**
@@ -30,13 +32,23 @@ let depth = 0;
  * @throws {PulsingRuntimeError} Kind `"not-encodable"`.
  */
 export function encode(value: unknown, detach?: DetachUpload): Uint8Array {
+  const isShared = !detach && depth === 0;
+  return write(value, isShared ? sharedEncoder : new Encoder(DEFAULT_LIMITS, hooksOf(detach)));
+}
+
+/** Like {@link encode}, for what an actor has returned. Its errors name no methods and no node. */
+export function encodeAnswer(value: unknown): Uint8Array {
+  if (answerEncoder === undefined || answerEncoder.isBusy) {
+    answerEncoder = new Encoder(DEFAULT_LIMITS, hooksOf(undefined, { write: withoutOrigin }));
+  }
+  return write(value, answerEncoder);
+}
+
+function write(value: unknown, encoder: Encoder): Uint8Array {
   const isNested = depth > 0; // a getter of the value makes a call
   depth++;
   const writer = isNested ? new ByteWriter() : sharedWriter;
   try {
-    const encoder = detach || isNested
-      ? new Encoder(DEFAULT_LIMITS, hooksOf(detach))
-      : sharedEncoder;
     encoder.encode(value, writer);
     return writer.take();
   } finally {
@@ -64,9 +76,10 @@ export function checkPlain(value: object): void {
   });
 }
 
-function hooksOf(detach?: DetachUpload): CodecHooks {
+function hooksOf(detach?: DetachUpload, errors?: ErrorRules): CodecHooks {
   return {
     hasValueForms: true,
+    errors,
     detach(value) {
       const form = value instanceof ReadableStream ? "web" : undefined;
       if (detach && (form || isStream(value))) return { kind: "stream", id: detach(value), form };

@@ -25,6 +25,10 @@ export class TimerCall extends LocalAsk {
     this.ownedSince = ownedSince;
   }
 
+  override get isLoggedBySender(): boolean {
+    return true;
+  }
+
   /** Fills in method, arguments and user, so that interceptors see a timer as they see a call. */
   prepare({ node, home: { codec } }: EntityCell, { timers }: WorkingState): void {
     const timer = earliest(timers);

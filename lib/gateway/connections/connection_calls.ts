@@ -4,7 +4,7 @@ import { joinTraceContext } from "../../actor/calls/trace_chain.ts";
 import { ReplyStream, toWebStream } from "../../actor/reply_stream.ts";
 import { type CallBody, Frame, violation } from "../../client/protocol/frames.ts";
 import { ItemReceiver, ItemSender, WINDOW_BYTES } from "../../client/protocol/item_flow.ts";
-import { encode } from "../../client/protocol/values.ts";
+import { encode, encodeAnswer } from "../../client/protocol/values.ts";
 import { badRequest, HttpError, notFound, overLimit, toHttpError } from "../../http/http_error.ts";
 import { Operation } from "../calls/operation.ts";
 import type { Caller, GatewayState } from "../calls/gateway_state.ts";
@@ -126,7 +126,7 @@ export class ConnectionCalls {
       timeoutMs,
       traceparent: tracestate ? joinTraceContext(traceparent, tracestate) : traceparent,
       lastItemId,
-      encode,
+      encode: encodeAnswer,
       readArgs,
       turn: this.#pause?.promise.then(() => turn) ?? turn,
       onSent,
@@ -211,9 +211,9 @@ export class ConnectionCalls {
 /** Encodes the body of a `failure`. Details that cannot be encoded are left out. */
 export function encodeFailure({ status, body, retryable }: HttpError): Uint8Array {
   try {
-    return encode({ status, ...body, retryable });
+    return encodeAnswer({ status, ...body, retryable });
   } catch {
-    return encode({ status, ...body, retryable, details: undefined });
+    return encodeAnswer({ status, ...body, retryable, details: undefined });
   }
 }
 

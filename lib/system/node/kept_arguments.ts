@@ -3,6 +3,7 @@
 import { isStream } from "../../actor/reply_stream.ts";
 import { ByteWriter } from "../../wire/byte_writer.ts";
 import { type CodecHooks, Decoder, Encoder } from "../../wire/codec.ts";
+import { FULL_ERRORS } from "../../wire/full_errors.ts";
 import type { LocalNode } from "./local_node.ts";
 import { refRecordOf } from "./ref_table.ts";
 
@@ -23,7 +24,7 @@ export function keepArguments(
     zeroCopy: { mode: zeroCopy, context: { distance: "worker" } },
     hasValueForms: true,
     sendsStacks: true,
-    sendsErrorFields: true,
+    errors: FULL_ERRORS,
     detach(value) {
       const isShared = refRecordOf(value) !== undefined || isStream(value);
       return isShared ? { kind: "stream", id: share(value) } : undefined;

@@ -15,6 +15,7 @@ import { type DeadLetter, DeadLetters } from "../../actor/dead_letters.ts";
 import { RELOAD_ADVICE } from "../../world/package_copies.ts";
 import type { Terminated } from "../../actor/termination_notice.ts";
 import { Dispatcher } from "../../actor/cell/dispatcher.ts";
+import { FailureLog } from "../../actor/cell/failure_log.ts";
 import { type Interceptor, Interceptors } from "../../actor/calls/interceptors.ts";
 import type { Metadata } from "../../actor/metadata.ts";
 import type { SpawnCellOptions } from "../../actor/spawn_options.ts";
@@ -100,6 +101,7 @@ export class LocalNode implements CellNode {
   readonly inMemory: Set<() => InMemory> = new Set();
   readonly system: unknown;
   readonly deadLetters: DeadLetters;
+  readonly failures: FailureLog;
   readonly counters: NodeCounters = { messages: 0, spawned: 0, ended: 0, restarts: 0 };
   /** How many bytes of messages were sent in which way. */
   readonly bytes: ByteCounters = {
@@ -136,6 +138,7 @@ export class LocalNode implements CellNode {
     this.random = options.random;
     this.system = options.system;
     this.deadLetters = new DeadLetters(options.limits.deadLetters, options.onDeadLetter);
+    this.failures = new FailureLog(options.clock, options.logger);
     this.spawnChild = options.spawnChild;
     this.terminate = options.terminate;
     this.zeroCopy = options.zeroCopy ?? "auto";

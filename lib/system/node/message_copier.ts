@@ -3,6 +3,7 @@
 import { isStream } from "../../actor/reply_stream.ts";
 import { ByteWriter } from "../../wire/byte_writer.ts";
 import { type CodecHooks, Decoder, Encoder } from "../../wire/codec.ts";
+import { FULL_ERRORS } from "../../wire/full_errors.ts";
 import { isTransferred } from "../../wire/transfer.ts";
 import { LOCAL_RULES } from "../../wire/zero_copy.ts";
 import type { LocalNode } from "./local_node.ts";
@@ -25,7 +26,7 @@ export class MessageCopier {
       zeroCopy: { ...LOCAL_RULES, mode: zeroCopy },
       hasValueForms: true,
       sendsStacks: true, // the copy stays within the process
-      sendsErrorFields: true,
+      errors: FULL_ERRORS,
       detach: (value) => {
         const detached = refs.detach(value);
         if (detached !== undefined || !isStream(value)) return detached;

@@ -87,13 +87,11 @@ export const CALL_CASES: readonly Case[] = [
       const thrown = [() => loose._secret(), () => (subject as pul.AnyProxy).missing()].map(
         thrownBy,
       );
-      return [await failureOf(loose.missing!()), ...failures.map(kindOf), ...thrown];
+      const { kind, method, message } = await failureOf(loose.missing!()) as pul.PulsingError;
+      return [[kind, method, message.split(";")[0]], ...failures.map(kindOf), ...thrown];
     },
     expected: [
-      new pul.PulsingRuntimeError('Cannot call method "missing": Not found: missing', {
-        kind: "method-not-found",
-        method: "missing",
-      }),
+      ["method-not-found", "missing", 'Cannot call method "missing": Not found: missing'],
       ...["method-not-found", "method-not-found", "method-not-found", "method-not-found"],
       ...["TypeError", "TypeError"],
     ],

@@ -7,7 +7,7 @@
 import * as pul from "../../../mod.ts";
 import { anId, type Case, failureOf, kindOf, wrapped } from "./scene.ts";
 import { FAILURES, FIELDS, make } from "./strange.ts";
-import { Subject } from "./subjects.ts";
+import { Gate, Streams, Subject } from "./subjects.ts";
 
 /** What arrives as something else than it was thrown. */
 const ARRIVES: Readonly<Record<string, () => unknown>> = {
@@ -58,6 +58,32 @@ export const ERROR_CASES: readonly Case[] = [
       const all = ["a refusal", "a chain of causes", "an empty message"] as const;
       return all.map(expectedOf);
     },
+  },
+  {
+    name: "errors: they name the class, the method and the node that threw",
+    async act(scene) {
+      const [far, near] = [await scene.far(Subject), await scene.near(Subject)];
+      const streams = await scene.far(Streams);
+      const what = "a chain of causes";
+      const errors = [
+        await failureOf(far.fail(what)),
+        await failureOf(near.relay(far.$any(), "failLater", [what])),
+        await failureOf(Array.fromAsync(streams.failAt(1, what))),
+      ] as pul.PulsingActorError[];
+      return errors.map(({ className, method, nodeId }) =>
+        nodeId === far.$ref.nodeId && `${className}.${method}`
+      );
+    },
+    expected: ["Subject.fail", "Subject.failLater", "Streams.failAt"],
+  },
+  {
+    name: "errors: that of an unknown method names the class and its methods",
+    async act(scene) {
+      const error = await failureOf((await scene.far(Gate)).$any().close());
+      return (error as Error).message;
+    },
+    expected: 'Cannot call method "close": Not found: close; the methods of class "Gate" are ' +
+      "open, pass, passing",
   },
   {
     name: "errors: their own fields arrive, whether they are thrown or returned",

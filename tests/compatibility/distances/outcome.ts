@@ -18,6 +18,8 @@ const FAMILY_FIELDS = [
   ...["kind", "retryable", "code", "details", "recoverable", "operation", "durationMs"],
   ...["errorName", "actor", "nodeId", "address", "method", "cause"],
 ];
+/** Where a method has thrown. That differs from case to case, so it has a case of its own. */
+const ORIGIN_FIELDS = ["nodeId", "method"];
 /** What can be read of other errors. */
 const ERROR_FIELDS = ["errors", "cause"];
 
@@ -82,6 +84,7 @@ function showError(error: Error, seen: Seen): string {
   const isOurs = pul.isPulsingError(error);
   const fields = error as unknown as Readonly<Record<string, unknown>>; // read by their names
   const parts = (isOurs ? FAMILY_FIELDS : ERROR_FIELDS).filter((name) => fields[name] !== undefined)
+    .filter((name) => fields["kind"] !== "actor-error" || !ORIGIN_FIELDS.includes(name))
     .map((name) => `${name}: ${show(fields[name], seen)}`);
   // A class that is not the family's arrives by its name only.
   const name = isOurs ? `pul.${error.constructor.name}` : error.name;

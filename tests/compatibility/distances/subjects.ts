@@ -34,7 +34,8 @@ export class Subject {
     return value;
   }
   async echoLater(value: unknown): Promise<unknown> {
-    return await Promise.resolve(value);
+    for (let round = 0; round < 16; round++) await undefined; // so that the next call overlaps it
+    return value;
   }
   nothing(): void {}
   /** How an argument has arrived. */

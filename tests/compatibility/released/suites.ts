@@ -37,6 +37,26 @@ const NOW_A_VISITOR = [
   "",
 ] as const;
 
+/**
+ * An error now names the method and the node that threw, and that of an unknown method lists the
+ * known ones. The test of every distance compares whole errors, so it is made to skip these parts.
+ *
+ * It also needs calls that overlap. Over a link, the next call now begins a few microtasks later.
+ */
+function distancePatches(folder: string): Suite["patches"] {
+  const file = `tests/${folder}/outcome.ts`;
+  const isOld = '(fields.kind !== "actor-error" || (name !== "nodeId" && name !== "method"))';
+  return [
+    [
+      `tests/${folder}/subjects.ts`,
+      "return await Promise.resolve(value);",
+      "for (let round = 0; round < 16; round++) await undefined; return value;",
+    ],
+    [file, "fields[name] !== undefined", `fields[name] !== undefined && ${isOld}`],
+    [file, "showText(error.message)", 'showText(error.message.replace(/; the methods of .*/, ""))'],
+  ];
+}
+
 const FIRST: Suite = {
   folders: ["distances", "integration", "interop", "simulation"],
   excluded: [],
@@ -61,6 +81,7 @@ const FIRST: Suite = {
   ],
   patches: [
     NAME_IN_USE,
+    ...distancePatches("distances"),
     ["tests/integration/head_mode_test.ts", ...NOW_A_VISITOR],
     // Such names throw only when they are called. The case is a part of the test of every distance,
     // so listing those tests as outdated would hide all other cases.

@@ -13,6 +13,7 @@ import {
   Encoder,
   encodeValue,
 } from "../../../lib/wire/codec.ts";
+import { FULL_ERRORS } from "../../../lib/wire/full_errors.ts";
 import { Message } from "../../../lib/wire/typed_message.ts";
 import { ZeroCopyDescriptor } from "../../../lib/wire/zero_copy.ts";
 import { test } from "../../harness.ts";
@@ -143,11 +144,12 @@ const ERROR_WITH_FIELDS =
 test("an error keeps its frozen bytes with its fields, and is stored without them", () => {
   const error = Object.assign(new Error("bad"), { status: 429 });
   const none = () => undefined;
-  const hooks = { sendsErrorFields: true, detach: none, attachRef: none, attachStream: none };
+  const hooks = { errors: FULL_ERRORS, detach: none, attachRef: none, attachStream: none };
   const writer = new ByteWriter();
   new Encoder(resolveLimits({}), hooks).encode(error, writer);
   assert.equal(writer.take().toHex(), ERROR_WITH_FIELDS);
-  assert.deepEqual(decodeValue(Uint8Array.fromHex(ERROR_WITH_FIELDS)), error);
+  const bytes = Uint8Array.fromHex(ERROR_WITH_FIELDS);
+  assert.deepEqual(new Decoder(resolveLimits({}), hooks).decode(bytes, 0, bytes.length), error);
   assert.deepEqual(encodeValue(error), encodeValue(new Error("bad")));
 });
 

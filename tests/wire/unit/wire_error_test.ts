@@ -11,6 +11,7 @@ import {
   PulsingTimeoutError,
   PulsingUnsupportedError,
 } from "../../../lib/errors.ts";
+import { FULL_ERRORS } from "../../../lib/wire/full_errors.ts";
 import { fromErrorRecord, fromErrorValue, toErrorRecord } from "../../../lib/wire/wire_error.ts";
 import { test } from "../../harness.ts";
 
@@ -103,7 +104,7 @@ test("toErrorRecord takes at most 32 small fields, and calls no getter", () => {
   const error = Object.assign(new Error("x"), { long: "x".repeat(257), object: {} });
   Object.defineProperty(error, "getter", { enumerable: true, get: () => assert.fail("called") });
   Object.defineProperty(error, "__proto__", { enumerable: true, value: 1 });
-  const { fields } = toErrorRecord(Object.assign(error, many), { sendsErrorFields: true });
+  const { fields } = toErrorRecord(Object.assign(error, many), { errors: FULL_ERRORS });
   assert.deepEqual(fields, Object.entries(many).slice(0, 32));
 });
 
@@ -115,6 +116,9 @@ test("the fields of a record replace nothing, and malformed ones are skipped", (
   const record = toErrorRecord(new PulsingSystemError("broken"));
   const kept = Object.fromEntries(many.slice(0, 32 - taken.length - malformed.length));
   const expected = Object.assign(fromErrorValue(record), kept);
-  assert.deepEqual(fromErrorValue({ ...record, fields }), expected);
-  assert.deepEqual(fromErrorValue({ ...record, fields: HOSTILE }), fromErrorValue(record));
+  assert.deepEqual(fromErrorValue({ ...record, fields }, FULL_ERRORS), expected);
+  assert.deepEqual(
+    fromErrorValue({ ...record, fields: HOSTILE }, FULL_ERRORS),
+    fromErrorValue(record),
+  );
 });
