@@ -146,7 +146,11 @@ const V0_2_0: Suite = {
     // To today's code, these are backends that a user has written for 0.2.0.
     ...["lib/entity/memory_storage.ts", "lib/queue/sqlite/storage.ts"],
   ],
-  patches: [["tests/cluster/head_mode_test.ts", ...NOW_A_VISITOR], NAME_IN_USE],
+  patches: [
+    ["tests/cluster/head_mode_test.ts", ...NOW_A_VISITOR],
+    NAME_IN_USE,
+    ...distancePatches("distances"),
+  ],
   outdated: OUTDATED["0.2.0"],
 };
 
@@ -168,7 +172,11 @@ const V0_3_0: Suite = {
     ...["lib/entity/storage/memory_storage.ts", "lib/entity/storage/record_codec.ts"],
     ...["lib/workflow/journal/journal_records.ts", "lib/workflow/warnings.ts"],
   ],
-  patches: [["tests/cluster/head_mode_test.ts", ...NOW_A_VISITOR], NAME_IN_USE],
+  patches: [
+    ["tests/cluster/head_mode_test.ts", ...NOW_A_VISITOR],
+    NAME_IN_USE,
+    ...distancePatches("distances"),
+  ],
   outdated: OUTDATED["0.3.0"],
 };
 
@@ -198,7 +206,10 @@ const V0_4_0: Suite = {
     ...["lib/queue/workers/job_conversion.ts", "lib/workflow/attempt/output_ticks.ts"],
     ...["lib/workflow/journal/values.ts", "lib/workflow/run_control.ts"],
   ],
-  patches: [["tests/cluster/head_mode_test.ts", ...NOW_A_VISITOR]],
+  patches: [
+    ["tests/cluster/head_mode_test.ts", ...NOW_A_VISITOR],
+    ...distancePatches("compatibility/distances"),
+  ],
   outdated: OUTDATED["0.4.0"],
 };
 
