@@ -147,6 +147,7 @@ export class NodeParts<N extends Network = Network> {
       onReleased: (cell) => threads.onReleased(cell),
       onLocalChange: (path) => this.cluster.changedLocally(path),
       terminate: (target, mode, wait) => this.ending.endTarget(target, mode, wait),
+      isRuntimeActor,
       spawnChild: (parent, actor, options) => this.spawning.child(parent, actor, options),
       ...(threads.nodeId === undefined && { systemActor: () => this.#systemActor() }),
       zeroCopy,

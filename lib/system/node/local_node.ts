@@ -30,7 +30,6 @@ import { type Random, randomId } from "../../world/random.ts";
 import { TimeSlice } from "../../world/time_slice.ts";
 import type { ByteCounters } from "../../link/sent_byte_counters.ts";
 import type { ZeroCopyMode } from "../../wire/zero_copy.ts";
-import { isRuntimeActor } from "../services/runtime_actor_marks.ts";
 import { ActorTable } from "./actor_table.ts";
 import { usualStopTime } from "./shutdown_deadline.ts";
 import { type Block, LoopWatch } from "../../actor/cell/loop_watch.ts";
@@ -77,6 +76,8 @@ export interface LocalNodeOptions {
   readonly onDeadLetter?: (letter: DeadLetter) => void;
   /** Called when the thread was blocked; absent in workers, which are there to compute. */
   readonly onBlock?: (block: Block) => void;
+  /** Whether an actor belongs to the runtime; absent: none does. */
+  readonly isRuntimeActor?: (cell: ActorCell) => boolean;
   /** Starts an actor as the child of another one. */
   spawnChild: CellNode["spawnChild"];
   /** Ends an actor, wherever it runs. */
@@ -223,7 +224,7 @@ export class LocalNode implements CellNode {
   }
 
   isRuntimeActor(cell: ActorCell): boolean {
-    return isRuntimeActor(cell);
+    return this.#options.isRuntimeActor?.(cell) ?? false;
   }
 
   /** Adds an interceptor; disposing the result removes it. */
