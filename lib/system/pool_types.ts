@@ -16,8 +16,9 @@ export interface PoolOptions<A extends readonly unknown[]>
   /**
    * The number of members. They are spread evenly over the nodes that match at the start.
    *
-   * Without a size, each node that joins later gets its members too. It takes over those that were
-   * put on other nodes in place of lost ones, so a rolling deploy does not enlarge the pool.
+   * A node that joins later takes over replacements of lost members from fuller nodes. Without a
+   * size it also gets new members, up to its share. So a rolling deploy neither enlarges a pool nor
+   * leaves it on one node. A pool never shrinks.
    *
    * @default one for each node that matches; in threads, the option `workers` of each node
    */
@@ -100,6 +101,7 @@ export interface PoolOperations<T> extends AsyncDisposable {
    *
    * @param items Of any length. If they throw, the loop does so after the results of earlier items.
    * @param work Has its member until its promise settles, so it should read a stream to the end.
+   * It must not wait for a call of the pool itself, for which no member may ever be free.
    * To have its item repeated, it must let the error of a lost member through, or be its `cause`.
    * @throws {PulsingRuntimeError} Kind `"node-lost"`: an item has used up its attempts.
    */

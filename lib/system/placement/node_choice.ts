@@ -2,7 +2,7 @@
 
 import type { PlacementOption, PlacementRule } from "../../actor/spawn_options.ts";
 import type { NodeId } from "../../address.ts";
-import type { Member, MemberRecord } from "../../cluster/membership/member.ts";
+import type { MemberRecord } from "../../cluster/membership/member.ts";
 import { type PulsingError, PulsingRuntimeError } from "../../errors.ts";
 
 /** How many nodes or labels an error message lists at most. */
@@ -26,7 +26,7 @@ export function matchingMembers(
   reachable: readonly MemberRecord[],
   self: NodeId,
 ): MemberRecord[] {
-  const open = reachable.filter(({ isDraining }) => isDraining !== true);
+  const open = reachable.filter(isOpen);
   if (query === "remote") return open.filter(({ nodeId }) => nodeId !== self);
   const wanted = Object.entries(query.labels ?? {});
   return open.filter(({ nodeId, labels }) =>
@@ -38,12 +38,14 @@ export function matchingMembers(
 export function noMatchingMember(
   className: string,
   query: NodeQuery,
-  reachable: readonly Member[],
+  reachable: readonly MemberRecord[],
 ): PulsingRuntimeError {
   const { nodeId, labels = {} } = query === "remote" ? {} : query;
   const wanted = labelTexts(labels);
   if (nodeId !== undefined && wanted.length === 0) return nodeNotFound(nodeId);
-  const existing = new Set(reachable.flatMap((member) => labelTexts(member.labels ?? {})));
+  const existing = new Set(
+    reachable.filter(isOpen).flatMap((member) => labelTexts(member.labels ?? {})),
+  );
   const known = existing.size === 0
     ? 'no member has labels, set them with the option "labels" or PULSING_LABELS'
     : `the members have ${listOf([...existing].sort())}`;
@@ -80,6 +82,10 @@ export function unknownClass(
       cause: new AggregateError(errors.values(), "no node knows the class"),
     },
   );
+}
+
+function isOpen({ isDraining }: MemberRecord): boolean {
+  return isDraining !== true;
 }
 
 function labelTexts(labels: Readonly<Record<string, string>>): string[] {

@@ -4,7 +4,7 @@ import { ActorRef } from "../../actor/actor_ref.ts";
 import { type CallOptions, checkCallOptions } from "../../actor/calls/call_options.ts";
 import type { AnyProxy } from "../../actor/classes/proxy.ts";
 import { showAs } from "../../actor/inspect_hooks.ts";
-import { endModeOf, type StopOptions } from "../../actor/stop_options.ts";
+import { type EndMode, endModeOf, type StopOptions } from "../../actor/stop_options.ts";
 import {
   abortSignal,
   boolean,
@@ -21,6 +21,7 @@ import { isPython, type PlacedClass } from "../placement/placed_class.ts";
 import { placementOf } from "../placement/placement.ts";
 import type { MapOptions } from "../pool_types.ts";
 import { type HostedSystem, hostOf } from "../services/service_host.ts";
+import { within } from "../services/waiting.ts";
 import { mapItems } from "./pool_map.ts";
 import { type AnyPoolOptions, poolSettings } from "./pool_settings.ts";
 import { PoolTarget } from "./pool_target.ts";
@@ -112,12 +113,11 @@ class ActorPool {
   }
 
   async $stop(options?: StopOptions): Promise<void> {
-    const mode = endModeOf(options);
-    await this.#pool.perform("$stop", () => this.#pool.end(mode));
+    await this.#end(endModeOf(options));
   }
 
   async $kill(): Promise<void> {
-    await this.#pool.perform("$kill", () => this.#pool.end("kill"));
+    await this.#end("kill");
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -126,6 +126,13 @@ class ActorPool {
 
   toString(): string {
     return this.#pool.label;
+  }
+
+  /** The options of `$with` limit the wait, but do not take the request back. */
+  #end(mode: EndMode): Promise<void> {
+    const pool = this.#pool;
+    const { clock } = pool.parts.node;
+    return pool.perform(mode, () => within(clock, pool.end(mode), mode, this.#options ?? {}));
   }
 }
 

@@ -7,6 +7,7 @@
  * @module
  */
 
+import { outsideCalls } from "../../actor/current_call.ts";
 import type { PlacementOption } from "../../actor/spawn_options.ts";
 import type { NodeId } from "../../address.ts";
 import type { MemberRecord } from "../../cluster/membership/member.ts";
@@ -154,7 +155,7 @@ export class PoolNodes {
     if (nodeId === node.nodeId) return;
     const core = resolver.refTo(resolver.systemActorOf(nodeId)).asType(SystemActor);
     const wait = { timeoutMs: ASK_TIMEOUT_MS, signal: this.#signal };
-    const { classes } = await core.$with(wait).nodeInfo();
+    const { classes } = await outsideCalls(() => core.$with(wait).nodeInfo());
     if (!classes.includes(this.#className)) throw notRegistered(this.#className, nodeId, classes);
     // Only newer nodes announce their threads. An older one would never end its members.
     const record = cluster.members().find((member) => member.nodeId === nodeId);

@@ -7,7 +7,8 @@ export interface Seat {
   readonly index: number;
   /** Where it runs, or where it is starting; `undefined` if it is lost or has never run. */
   readonly nodeId: NodeId | undefined;
-  readonly isStarting: boolean;
+  /** Whether it runs in place of a lost member. The others keep their state, and never move. */
+  readonly canMove: boolean;
 }
 
 /** A member to start. If its index has one that runs, the new one takes its place. */
@@ -19,9 +20,8 @@ export interface Start {
 /**
  * Plans the starts that a pool needs now.
  *
- * Each empty seat goes to the node with the fewest members for its share. In a pool that grows, each
- * node is then filled up to its share: first with the members that other nodes have beyond theirs,
- * then with new ones.
+ * Each empty seat goes to the node with the fewest members for its share. Replacements then move from
+ * fuller nodes to emptier ones. In a pool that grows, new members fill the room that is left.
  *
  * @param shares The nodes that can take members. In a pool that grows: with how many each should have.
  */
@@ -32,7 +32,7 @@ export function planStarts(
 ): Start[] {
   const counts = new Map([...shares.keys()].map((nodeId) => [nodeId, 0]));
   const count = (nodeId: NodeId, by: number) => counts.set(nodeId, (counts.get(nodeId) ?? 0) + by);
-  const shareOf = (nodeId: NodeId) => sizing === "fixed" ? 1 : shares.get(nodeId) ?? Infinity;
+  const shareOf = (nodeId: NodeId) => sizing === "fixed" ? 1 : shares.get(nodeId) ?? 1;
   const fullness = (nodeId: NodeId) => (counts.get(nodeId) ?? 0) / shareOf(nodeId);
   const starts: Start[] = [];
   const start = (index: number, nodeId: NodeId) => {
@@ -45,14 +45,17 @@ export function planStarts(
   const nodes = [...shares.keys()];
   const emptiest = () => nodes.reduce((best, one) => fullness(one) < fullness(best) ? one : best);
   for (const { index, nodeId } of seats) if (nodeId === undefined) start(index, emptiest());
-  if (sizing === "fixed") return starts;
 
-  const hasRoom = () => fullness(emptiest()) < 1;
-  for (const { index, nodeId, isStarting } of seats.toReversed()) {
-    if (nodeId === undefined || isStarting || fullness(nodeId) <= 1 || !hasRoom()) continue;
+  const isBetter = (from: NodeId, to: NodeId) =>
+    sizing === "fixed" ? fullness(from) > fullness(to) + 1 : fullness(from) > 1 && fullness(to) < 1;
+  for (const { index, nodeId, canMove } of seats.toReversed()) {
+    if (nodeId === undefined || !canMove || !shares.has(nodeId)) continue;
+    if (!isBetter(nodeId, emptiest())) continue;
     count(nodeId, -1);
     start(index, emptiest());
   }
+  if (sizing === "fixed") return starts;
+
   // A surplus that is still starting moves later, so the room is kept for it.
   const room = nodes.reduce((sum, one) => sum + shareOf(one) - (counts.get(one) ?? 0), 0);
   const used = new Set(seats.map(({ index }) => index));

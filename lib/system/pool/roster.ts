@@ -8,6 +8,7 @@
  */
 
 import type { ActorRef } from "../../actor/actor_ref.ts";
+import { outsideCalls } from "../../actor/current_call.ts";
 import type { Watcher } from "../../actor/termination_notice.ts";
 import { type NodeId, SYSTEM_ACTOR_PATH } from "../../address.ts";
 import { asError, isPulsingError } from "../../errors.ts";
@@ -46,6 +47,8 @@ export class Roster {
   readonly #closed = new AbortController();
   /** The indexes that must have a member, each with how many in a row have ended early. */
   readonly #earlyEnds = new Map<number, number>();
+  /** The indexes whose first member is gone. */
+  readonly #replaced = new Set<number>();
   /** The members that take calls, by index. */
   readonly #members = new Map<number, Member>();
   /** Also has the members that only finish their calls. */
@@ -55,6 +58,7 @@ export class Roster {
   /** Set until all members have run. */
   #opening: PromiseWithResolvers<void> | undefined = undefined;
   #hasWaitedEnough = false;
+  #isAdjustmentDue = false;
 
   constructor(placement: Placement, settings: PoolSettings, turns: Turns) {
     this.#placement = placement;
@@ -64,7 +68,7 @@ export class Roster {
       placement.parts,
       settings,
       this.#closed.signal,
-      () => this.#adjust(),
+      () => this.#adjustSoon(),
     );
     for (let index = 0; index < (settings.size ?? 0); index++) this.#earlyEnds.set(index, 0);
   }
@@ -90,7 +94,7 @@ export class Roster {
       }, SILENT_WAIT_MS),
       clock.setTimer(() => {
         this.#hasWaitedEnough = true;
-        this.#adjust();
+        this.#adjustSoon();
       }, this.#settings.waitMs),
     ];
     this.#nodes.open();
@@ -113,7 +117,7 @@ export class Roster {
     if (node.isDraining) return;
     const fields = { ...this.#fields(index, nodeId), ...(error && { reason: error.message }) };
     node.logger.warn("a member of a pool is lost, and will be replaced", fields);
-    this.#adjust();
+    this.#adjustSoon();
   }
 
   /** Ends all members. It never rejects: a member that is out of reach ends through its anchor. */
@@ -126,6 +130,16 @@ export class Roster {
       await member.ref.target.terminate?.(mode).catch(() => {});
       this.#dismiss(member);
     }));
+  }
+
+  /** Adjusts once for many changes, and not on behalf of the caller that has noticed one. */
+  #adjustSoon(): void {
+    if (this.#isAdjustmentDue) return;
+    this.#isAdjustmentDue = true;
+    this.#placement.parts.node.clock.defer(() => {
+      this.#isAdjustmentDue = false;
+      outsideCalls(() => this.#adjust());
+    });
   }
 
   /** Starts the members that are missing. */
@@ -148,7 +162,7 @@ export class Roster {
     return [...new Set([...this.#earlyEnds.keys(), ...this.#starting.keys()])].map((index) => ({
       index,
       nodeId: this.#starting.get(index) ?? this.#members.get(index)?.ref.nodeId,
-      isStarting: this.#starting.has(index),
+      canMove: this.#replaced.has(index) && !this.#starting.has(index),
     }));
   }
 
@@ -188,7 +202,7 @@ export class Roster {
       if (isOfMember) this.#startFailed({ index, nodeId }, error);
     }
     this.#starting.delete(index);
-    this.#adjust();
+    this.#adjustSoon();
   }
 
   #enlist(member: Member, anchor: ActorRef): void {
@@ -217,6 +231,7 @@ export class Roster {
   /** Gives a member no more calls, and ends it after those that it has. */
   #retire(member: Member): void {
     this.#members.delete(member.index);
+    this.#replaced.add(member.index);
     this.#turns.remove(member);
     member.onIdle = () => this.#dismiss(member);
     if (member.calls === 0) member.onIdle();

@@ -3,7 +3,6 @@
 import type { ActorRef } from "../../actor/actor_ref.ts";
 import type { CallOptions } from "../../actor/calls/call_options.ts";
 import { type AnyProxy, standInProxy, typedProxy } from "../../actor/classes/proxy.ts";
-import { outsideCalls } from "../../actor/current_call.ts";
 import type { EndMode } from "../../actor/stop_options.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import { machineOf } from "../../world/clock.ts";
@@ -45,8 +44,7 @@ export class RunningPool {
     signal?.throwIfAborted();
     this.#systemEnded.throwIfAborted();
     this.#systemEnded.addEventListener("abort", this.#onSystemEnded);
-    // The members outlive the call that has made the pool, and its deadline.
-    const opened = outsideCalls(() => this.roster.open());
+    const opened = this.roster.open();
     try {
       await (signal === undefined ? opened : untilAborted(opened, signal));
     } catch (error) {

@@ -44,6 +44,8 @@ export class Resolver implements Resolving {
   /** The names that this node knows before gossip brings them. */
   readonly spawned: SpawnedNames;
   #inFlight: InFlightCalls | undefined = undefined;
+  /** Lets the actors of a name take turns while the registry lacks some of them. */
+  #earlyResolves = 0;
 
   /** @param isInOtherThread Whether another thread of this process has an actor with an id. */
   constructor(
@@ -286,11 +288,16 @@ export class Resolver implements Resolving {
     }
     const own = nodeId === this.#node.nodeId ? this.#node.privateCellAt(path) : undefined;
     if (own !== undefined) return own;
-    const spawned = this.spawned.at(path).filter((one) =>
-      one.nodeId === (request.nodeId ?? one.nodeId)
-    );
+    return this.#findEarly(path, request) ?? await this.#cluster.names.resolve(path, request);
+  }
+
+  /** Finds an actor of a name of which this node knows more actors than the registry. */
+  #findEarly(path: ActorPath, request: ResolveRequest): RemoteActor | undefined {
+    if (this.spawned.at(path).length === 0) return undefined;
     request.signal?.throwIfAborted();
-    return spawned.at(-1) ?? await this.#cluster.names.resolve(path, request);
+    const known = this.candidates(path, request);
+    this.#earlyResolves++;
+    return known[this.#earlyResolves % known.length];
   }
 
   #named(path: ActorPath): readonly RemoteActor[] {

@@ -91,6 +91,14 @@ test("a node finds the actor that it has just spawned elsewhere, by name and by 
   assert.equal((await system.resolving().list("new")).length, 1);
 });
 
+test("resolve takes turns among actors that were just spawned elsewhere", async () => {
+  await using cluster = await labelledCluster();
+  const system = cluster.systems[0]!;
+  for (let n = 0; n < 2; n++) await Locator.spawn({ system, name: "new", placement: "remote" });
+  const [one, other] = await Promise.all([system.resolve("new"), system.resolve("new")]);
+  assert.notEqual(one.nodeId, other.nodeId);
+});
+
 test("a name that was just spawned elsewhere goes with its actor, and a private one is unknown", async () => {
   await using cluster = await labelledCluster();
   const [system, there] = cluster.systems as pul.ActorSystem[];

@@ -115,6 +115,14 @@ test("$stop lets running calls finish, and fails waiting ones unless it drains",
   }
 });
 
+test("a timeout limits the wait for a pool's drain", async () => {
+  await using cluster = await quietCluster(1);
+  const pool = await Scorer.pool({ system: cluster.systems[0] });
+  const running = pool.after(60_000, "done");
+  await assert.rejects(pool.$with({ timeoutMs: 100 }).$stop({ drain: true }), { kind: "timeout" });
+  assert.equal(await running, "done");
+});
+
 test("$kill fails the running calls of a pool", async () => {
   await using cluster = await quietCluster(2);
   const pool = await Scorer.pool({ system: cluster.systems[0], placement: "remote" });

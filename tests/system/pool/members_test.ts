@@ -1,6 +1,7 @@
 /** The members of a pool: where they start, how they are replaced, and when they end. */
 
 import assert from "node:assert/strict";
+import { AsyncLocalStorage } from "node:async_hooks";
 import * as pul from "../../../mod.ts";
 import { eventually, test } from "../../harness.ts";
 import { actorClass, isAlive, plainPythonTest } from "../../python/interpreter.ts";
@@ -117,6 +118,38 @@ test("a pool without a size grows with its nodes, but not through a rolling depl
   }
   await cluster.advance(1_000);
   assert.equal((await membersOn(...cluster.systems)).length, 3);
+});
+
+test("a pool with a size is spread evenly again after a rolling deploy", async () => {
+  await using cluster = await quietCluster(3);
+  await using pool = await Scorer.pool({
+    system: cluster.systems[0],
+    size: 8,
+    placement: "remote",
+  });
+  for (const index of [1, 2]) {
+    await cluster.stop(index);
+    await cluster.advance(1_000);
+    await cluster.restart(index);
+    await cluster.until(() => `${spreadOf(pool, cluster.systems)}` === "0,4,4");
+  }
+});
+
+test("a replacement does not start on behalf of the call that has met the loss", async () => {
+  const request = new AsyncLocalStorage<string>();
+  const seen: unknown[] = [];
+  const args = () => {
+    seen.push(request.getStore());
+    return [] as const;
+  };
+  await using cluster = await quietCluster(3);
+  const options = { system: cluster.systems[0], size: 2, placement: "remote", args };
+  await using pool = await request.run("first", () => Scorer.pool(options));
+  cluster.kill(1);
+  await cluster.advance(5);
+  await request.run("second", () => Promise.all([pool.echo(1), pool.echo(2)]));
+  await cluster.until(() => pool.$members().length === 2);
+  assert.deepEqual([...new Set(seen)], [undefined]);
 });
 
 test("a node that shuts down finishes the calls of its members, and gets no more", async () => {

@@ -4,17 +4,18 @@ import assert from "node:assert/strict";
 import { planStarts } from "../../../../lib/system/pool/pool_plan.ts";
 import { test } from "../../../harness.ts";
 
-/** A seat is the name of its node, "-" if it is empty, and ends with "*" while it starts. */
+/** A seat is the name of its node, "-" if it is empty, and ends with "*" if it can move. */
 const CASES = [
   ["empty seats are spread evenly", "fixed", "- - - - -", { a: 1, b: 8 }, "0a 1b 2a 3b 4a"],
   ["an empty seat goes to the emptiest node", "fixed", "a - a b", { a: 1, b: 1 }, "1b"],
-  ["a pool with a size moves nothing", "fixed", "a a", { a: 1, b: 1 }, ""],
+  ["the first members never move", "fixed", "a a", { a: 1, b: 1 }, ""],
+  ["replacements move until the spread is even", "fixed", "a* a* a* a* a", { a: 1, b: 1 }, "3b 2b"],
   ["without a node nothing starts", "growing", "- a", {}, ""],
   ["each node gets its share", "growing", "", { a: 1, b: 2 }, "0a 1b 2b"],
   ["a lost member is replaced also beyond a share", "growing", "a -", { a: 1 }, "1a"],
-  ["a new node takes a surplus before the pool grows", "growing", "a a", { a: 1, b: 2 }, "1b 2b"],
-  ["room is kept for a surplus that still starts", "growing", "a* a*", { a: 1, b: 1 }, ""],
-  ["a node that is set aside keeps its members", "growing", "a a", { b: 1 }, "2b"],
+  ["a new node takes a surplus before the pool grows", "growing", "a* a", { a: 1, b: 2 }, "0b 2b"],
+  ["room is kept for a surplus that still starts", "growing", "a a", { a: 1, b: 1 }, ""],
+  ["a node that is set aside keeps its members", "growing", "a* a*", { b: 1 }, "2b"],
 ] as const;
 
 for (const [rule, sizing, given, shares, expected] of CASES) {
@@ -22,7 +23,7 @@ for (const [rule, sizing, given, shares, expected] of CASES) {
     const seats = given.split(" ").filter(Boolean).map((seat, index) => ({
       index,
       nodeId: seat === "-" ? undefined : seat[0],
-      isStarting: seat.endsWith("*"),
+      canMove: seat.endsWith("*"),
     }));
     const starts = planStarts(seats, new Map(Object.entries(shares)), sizing);
     assert.equal(starts.map(({ index, nodeId }) => index + nodeId).join(" "), expected);
