@@ -6,13 +6,7 @@ import type { Receiver } from "../actor/actor_interfaces.ts";
 import type { ActorRef } from "../actor/actor_ref.ts";
 import type { DeadLetters } from "../actor/dead_letters.ts";
 import type { Interceptor } from "../actor/calls/interceptors.ts";
-import {
-  type ActorClass,
-  type ActorProxy,
-  owning,
-  sharing,
-  typedProxy,
-} from "../actor/classes/proxy.ts";
+import { type ActorClass, type ActorProxy, owning, typedProxy } from "../actor/classes/proxy.ts";
 import { definitionOf } from "../actor/classes/remote_class.ts";
 import type { ClassSpawnOptions, SpawnArguments, SpawnOptions } from "../actor/spawn_options.ts";
 import { endModeOf, type StopOptions } from "../actor/stop_options.ts";
@@ -323,7 +317,7 @@ export class ActorSystem implements AsyncDisposable {
     const { placement, unique } = options;
     if (unique === true) {
       const ref = await uniqueSpawnsOf(this.#placement).ofClass(definitionOf(cls), options);
-      return sharing(ref.asType(cls));
+      return ref.asType(cls);
     }
     if (placement !== undefined && placement !== "local") {
       return owning((await this.#placement.spawn(definitionOf(cls), options)).asType(cls));

@@ -7,7 +7,6 @@ import {
   type ActorProxy,
   DECLARATION,
   owning,
-  sharing,
   standInProxy,
 } from "../actor/classes/proxy.ts";
 import {
@@ -316,9 +315,7 @@ export function python<
       observeWait(async () => {
         const placement = placementOf(system ?? getSystem());
         if (spawnOptions.unique === true) {
-          return sharing(
-            proxyOf(await uniqueSpawnsOf(placement).ofClass(declaration, spawnOptions)),
-          );
+          return proxyOf(await uniqueSpawnsOf(placement).ofClass(declaration, spawnOptions));
         }
         return owning(proxyOf(await placement.spawn(declaration, spawnOptions)));
       }),

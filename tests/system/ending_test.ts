@@ -99,7 +99,7 @@ test("a proxy of resolve ends only the actor that its calls reach", async () => 
   assert.deepEqual(await desk.notes(), []);
 });
 
-test("only the proxy of spawn is disposable, and it equals the others", async () => {
+test("disposal stops an actor only through the proxy of spawn, which equals the others", async () => {
   await using pair = await openPair();
   const { here: system, there } = pair;
   const desk = await Desk.spawn({ system });
@@ -108,13 +108,25 @@ test("only the proxy of spawn is disposable, and it equals the others", async ()
     const others = [
       await Clerk.resolve(placement, { system, timeoutMs: 10_000 }),
       await crossed(clerk, system, there),
-      clerk.$with({}),
+      clerk.$as(Clerk).$with({}),
       clerk.$any(),
     ];
-    for (const other of others) assert.equal(other[Symbol.asyncDispose], undefined);
+    for (const other of others) await other[Symbol.asyncDispose]();
+    assert.equal(await clerk.add(), 1);
     assert.deepEqual(clerk, clerk.$as(Clerk));
   }
   assert.equal((await desk.notes()).length, 3);
+});
+
+test("the proxy of spawn stays the owner through $with, also if its signal has aborted", async () => {
+  await using pair = await openPair();
+  const { here: system } = pair;
+  const desk = await Desk.spawn({ system });
+  for (const placement of ["local", "remote"] as const) {
+    const clerk = await Clerk.spawn({ system, placement, args: [desk] });
+    await using _ = clerk.$with({ signal: AbortSignal.abort() });
+  }
+  assert.equal((await desk.notes()).length, 2);
 });
 
 test("a handler whose caller has given up still stops the actors that it disposes", async () => {

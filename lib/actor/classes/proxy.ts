@@ -103,9 +103,14 @@ export interface ProxyOperations<Self> {
  * A proxy of `resolve` ends the actor that its calls reach at that moment. The options of `$with`
  * limit the wait, but do not take the request back. The restart policy does not apply.
  *
+ * The proxy that `spawn` returns owns its actor, and so do those that its `$with` makes. Disposing an
+ * owner stops the actor as `$stop()` does, but does not fail if the actor's node is out of reach or
+ * the system is shut down. Disposing any other proxy does nothing, such as one of `resolve`, of a
+ * `spawn` with `unique`, or from another thread or node.
+ *
  * @category Calls
  */
-export interface ProxyEnding {
+export interface ProxyEnding extends AsyncDisposable {
   /**
    * Stops the actor: running calls may finish, waiting ones fail, and `onStop` runs.
    *
@@ -125,15 +130,6 @@ export interface ProxyEnding {
    * @throws {PulsingRuntimeError} The same errors, except for `"call-cycle"`.
    */
   $kill(): Promise<void>;
-  /**
-   * Stops the actor as `$stop()` does, but does not fail if the actor's node is out of reach or the
-   * system is shut down. After a `spawn` with `unique`, it does nothing.
-   *
-   * Only the proxy that `spawn` returns has this method. On the others, such as those of `resolve`,
-   * `$with` and messages, `await using` throws a `TypeError`. They have the same type, so that one
-   * variable can hold either kind.
-   */
-  [Symbol.asyncDispose](): Promise<void>;
 }
 
 /**
@@ -208,7 +204,7 @@ export type AnyProxy =
 /** The key under which a proxy has its reference. Other copies of this package use the same key. */
 const PROXIED = Symbol.for("@pulsing/core/proxied");
 const OPTIONS = Symbol("options");
-const ON_DISPOSE = Symbol("on dispose");
+const OWN = Symbol("own");
 /**
  * Names that an untyped proxy does not treat as methods, since JavaScript and test tools use them.
  */
@@ -222,8 +218,6 @@ const BUILT_IN_NAMES: ReadonlySet<string> = new Set([
 
 type ProxyConstructor = new (ref: ActorRef, options?: CallOptions) => ProxyBase;
 
-type Dispose = (this: ProxyBase) => Promise<void>;
-
 const classes = new WeakMap<MethodTable, ProxyConstructor>();
 
 class ProxyBase {
@@ -232,7 +226,7 @@ class ProxyBase {
   readonly $ref: ActorRef;
   readonly [OPTIONS]: CallOptions | undefined;
   /** Private, so that the proxy of `spawn` equals the other proxies of its actor. */
-  #dispose: Dispose | undefined = undefined;
+  #isOwner = false;
 
   constructor(ref: ActorRef, options?: CallOptions) {
     this.$ref = ref;
@@ -245,7 +239,9 @@ class ProxyBase {
 
   $with(options: CallOptions): ProxyBase {
     const Same = this.constructor as ProxyConstructor; // a subclass generated below
-    return new Same(this.$ref, mergedOptions(this, options));
+    const proxy = new Same(this.$ref, mergedOptions(this, options));
+    proxy.#isOwner = #isOwner in this && this.#isOwner;
+    return proxy;
   }
 
   $as(cls: object): unknown {
@@ -268,12 +264,17 @@ class ProxyBase {
     await terminate(targetOf(this, "$kill"), "kill", this[OPTIONS]);
   }
 
-  get [Symbol.asyncDispose](): Dispose | undefined {
-    return #dispose in this ? this.#dispose : undefined;
+  [Symbol.asyncDispose](): Promise<void> {
+    const isOwner = #isOwner in this && this.#isOwner;
+    if (!isOwner) return Promise.resolve();
+    // The signal of `$with` may have aborted by now, which must not leave the actor running.
+    const options = this[OPTIONS] && { ...this[OPTIONS], signal: undefined };
+    // Unlike `catch`, `then` counts as a wait when call cycles are detected.
+    return terminate(this.$ref.target, "stop", options).then(() => {}, ignoreIfOutOfReach);
   }
 
-  [ON_DISPOSE](dispose: Dispose): void {
-    this.#dispose = dispose;
+  [OWN](): void {
+    this.#isOwner = true;
   }
 
   /** Returns a text with the class and the actor. Unlike `toString`, it never calls the actor. */
@@ -377,23 +378,15 @@ export function refOfProxy(value: object): ActorRef | undefined {
   return (value as { readonly [PROXIED]?: ActorRef })[PROXIED]; // absent on other objects
 }
 
-/** Makes a new proxy disposable, which stops its actor. */
+/** Makes a new proxy the owner of its actor, so that disposing it stops the actor. */
 export function owning<T>(proxy: ActorProxy<T>): ActorProxy<T> {
-  (proxy as unknown as ProxyBase)[ON_DISPOSE](stopOwned); // every proxy is one
+  (proxy as unknown as ProxyBase)[OWN](); // every proxy is one
   return proxy;
 }
 
-/** Makes a new proxy disposable without any effect, since others use its actor too. */
-export function sharing<T>(proxy: ActorProxy<T>): ActorProxy<T> {
-  (proxy as unknown as ProxyBase)[ON_DISPOSE](() => Promise.resolve()); // every proxy is one
-  return proxy;
-}
-
-/** The loss of a node is not thrown, since it would hide the error of the call that it has failed. */
-function stopOwned(this: ProxyBase): Promise<void> {
-  return this.$stop().then(() => {}, (error) => {
-    if (effectOfFailedCall(error) === undefined && !isPulsingError(error, "shutdown")) throw error;
-  });
+/** Disposal does not throw these errors, since they would hide that of a call in the block. */
+function ignoreIfOutOfReach(error: unknown): void {
+  if (effectOfFailedCall(error) === undefined && !isPulsingError(error, "shutdown")) throw error;
 }
 
 function terminate(

@@ -287,5 +287,6 @@ export async function interchange(given: Proxy, idle: pul.ActorProxy<Idle>): Pro
   const untyped: pul.AnyProxy = proxy;
   const withoutMethods: (typeof idle)[] = [untyped, proxy];
   await using _spawned = await Remote.spawn({ args: [1] });
+  await using _resolved = await Remote.resolve("subject");
   return withoutMethods;
 }
