@@ -16,7 +16,7 @@ import type { Envelope } from "../actor/calls/envelope.ts";
 import { LocalAsk } from "../actor/calls/local_ask.ts";
 import { ActorCell } from "../actor/cell/actor_cell.ts";
 import { FLUSH } from "../actor/classes/methods.ts";
-import { currentEnvelope, runAcrossTurns } from "../actor/current_call.ts";
+import { currentEnvelope, currentGate, runAcrossTurns } from "../actor/current_call.ts";
 import type { EndMode } from "../actor/stop_options.ts";
 import { type ActorId, isId, pathOfName } from "../address.ts";
 import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
@@ -68,10 +68,11 @@ export class Ending {
    * @param options They limit the wait, but do not take the request back.
    */
   endTarget(target: ActorTarget, mode: EndMode, options: CallOptions | undefined): Promise<void> {
-    const end = () =>
-      target instanceof ActorCell
+    const endNow = () =>
+      target instanceof ActorCell && !this.#mustFlush(mode)
         ? this.#endUsersCell(target, mode)
         : this.#endElsewhere(target, mode, options?.headers);
+    const end = () => afterHeldMessages(mode, endNow);
     if (options === undefined) return observeWait(end);
     const wait = { clock: this.#node.clock, options, operation: mode, target, from: undefined };
     const send = () => ({ reply: end(), cancel: () => {} });
@@ -86,8 +87,14 @@ export class Ending {
    * @throws {TypeError} At once: the name is no text.
    */
   endNamed(name: string, mode: EndMode): Promise<void> {
+    return afterHeldMessages(mode, () => this.#endNamed(name, mode));
+  }
+
+  #endNamed(name: string, mode: EndMode): Promise<void> {
     const cell = this.cellOf(name);
-    if (cell !== undefined) return this.#endCell(cell, mode);
+    if (cell !== undefined) {
+      return this.#mustFlush(mode) ? this.#endElsewhere(cell, mode) : this.#endCell(cell, mode);
+    }
     const { nodeId } = this.#node;
     const instances = this.#resolver.candidates(pathOfName(name));
     const known = this.#resolver.namedWithId(name) ??
@@ -115,6 +122,11 @@ export class Ending {
     }
     const cell = this.#node.cellWithId(actorId);
     return cell === undefined ? this.#threads.end(actorId, mode) : this.#endUsersCell(cell, mode);
+  }
+
+  /** Whether a drain in this thread could overtake the caller's messages in an interceptor. */
+  #mustFlush(mode: EndMode): boolean {
+    return mode === "drain" && this.#node.interceptors !== undefined;
   }
 
   #endUsersCell(cell: ActorCell, mode: EndMode): Promise<void> {
@@ -181,6 +193,12 @@ export class Ending {
 
 const ONLY_ELSEWHERE = "no actor was ended, because only other nodes have the name: " +
   "resolve it, and call $stop() or $kill()";
+
+/** Lets a drain follow the messages that a calling entity holds until its changes are stored. */
+function afterHeldMessages(mode: EndMode, end: () => Promise<void>): Promise<void> {
+  const gate = mode === "drain" ? currentGate() : undefined;
+  return gate === undefined ? end() : gate.pass(undefined, end);
+}
 
 /**
  * Makes the message on whose behalf an end is requested. It has the trace of the current one, but

@@ -72,7 +72,7 @@ export const Clerk: pul.RemoteClass<typeof ClerkClass> = pul.remote(ClerkClass, 
   concurrency: "sequential",
   module,
 });
-type ClerkProxy = pul.ActorProxy<ClerkClass>;
+export type ClerkProxy = pul.ActorProxy<ClerkClass>;
 
 /** Spawns clerks where it runs, or in a worker of its node. */
 class OfficeClass {

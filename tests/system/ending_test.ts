@@ -4,7 +4,15 @@ import assert from "node:assert/strict";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
-import { CASES, Clerk, Desk, Office, type OfficeProxy, Tester } from "./ending_actors.ts";
+import {
+  CASES,
+  Clerk,
+  type ClerkProxy,
+  Desk,
+  Office,
+  type OfficeProxy,
+  Tester,
+} from "./ending_actors.ts";
 
 interface Pair extends AsyncDisposable {
   readonly here: pul.ActorSystem;
@@ -203,6 +211,55 @@ test("a drain refuses new messages, outlasts a restart, and gives calls any time
   await assert.rejects(slow.work(), { kind: "actor-stopped" });
   await Promise.all([failed, stopped]);
   assert.equal(await worked, "done");
+});
+
+/** Both ways to ask for a drain, at both distances. */
+const DRAINS = (["local", "remote"] as const).flatMap((placement) =>
+  (["$stop", "system.stop"] as const).map((way) => ({ placement, way }))
+);
+
+/** Sends two messages without waiting for them, and then drains their actor. */
+async function addAndDrain(system: pul.ActorSystem, clerk: ClerkProxy, way: string): Promise<void> {
+  const added = Promise.allSettled([clerk.add(), clerk.add()]);
+  if (way === "$stop") await clerk.$stop({ drain: true });
+  else await system.stop(clerk.$ref.actorId, { drain: true });
+  await added;
+}
+
+test("a drain follows the messages that an entity holds until its changes are stored", async () => {
+  await using pair = await openPair();
+  const { here: system } = pair;
+  const desk = await Desk.spawn({ system });
+  await using Boss = pul.entity(
+    class EndingBoss {
+      state = { dismissed: 0 };
+      async dismiss(clerk: ClerkProxy, way: string) {
+        this.state.dismissed++;
+        await addAndDrain(system, clerk, way);
+      }
+    },
+    { system },
+  );
+  for (const { placement, way } of DRAINS) {
+    const clerk = await Clerk.spawn({ system, placement, name: "clerk", args: [desk] });
+    await Boss.at("ann", { system }).dismiss(clerk, way);
+  }
+  assert.deepEqual(await desk.notes(), DRAINS.map(() => "stopped at 2"));
+});
+
+test("a drain follows the messages that wait in an interceptor", async () => {
+  await using pair = await openPair();
+  const { here: system } = pair;
+  const desk = await Desk.spawn({ system });
+  using _slow = system.use(async (_call, next) => {
+    await new Promise((resolve) => setTimeout(resolve, 1));
+    return await next();
+  });
+  for (const { placement, way } of DRAINS) {
+    const clerk = await Clerk.spawn({ system, placement, name: "clerk", args: [desk] });
+    await addAndDrain(system, clerk, way);
+  }
+  assert.deepEqual(await desk.notes(), DRAINS.map(() => "stopped at 2"));
 });
 
 test("a visitor ends the actors of members, and they end those that it passes along", async () => {
