@@ -223,8 +223,8 @@ export class ActorSystem implements AsyncDisposable {
   ): Promise<ActorRef> {
     const spawn = async (own: SpawnOptions) =>
       (await this.#parts.spawning.receiver(actor, own)).ref;
-    if (options?.unique === true) return uniqueSpawnsOf(this.#placement).get(options, spawn);
-    return observeWait(() => spawn(options));
+    if (options?.unique !== true) return observeWait(() => spawn(options));
+    return observeWait(() => uniqueSpawnsOf(this.#placement).get(options, spawn));
   }
 
   /**

@@ -56,6 +56,43 @@ test("calls at the same time on several nodes get one actor, and disposing stops
   assert.deepEqual(log, ["made"]);
 });
 
+test("a node resolves the name of an actor that it has just found elsewhere", async () => {
+  const node = { addr: "127.0.0.1:0", logger: pul.silentLogger };
+  await using one = await pul.actorSystem(node);
+  await using two = await pul.actorSystem({ ...node, seeds: [one.addr!] });
+  for (const name of ["a", "b", "c", "d", "e"]) {
+    const { $ref } = await Registrar.spawn({ system: one, name, unique: true });
+    await Registrar.spawn({ system: two, name, unique: true });
+    assert.equal((await two.resolve(name)).actorId, $ref.actorId);
+  }
+});
+
+test("a start that calls its spawner is a call cycle only if the spawn is awaited", async () => {
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  const spawns: Promise<unknown>[] = [];
+  class Spawner {
+    ping() {}
+    async spawn(name: string, how: "awaited" | "unawaited") {
+      const self = pul.context().self.asType(Spawner);
+      const begun = Promise.withResolvers<void>();
+      const onStart = async () => {
+        begun.resolve();
+        await self.ping();
+      };
+      const spawned = system.spawn({ onStart, receive() {} }, { name, unique: true });
+      if (how === "awaited") await spawned;
+      spawns.push(spawned);
+      await begun.promise;
+      // A cycle is looked for in a later turn.
+      for (let turn = 0; turn < 10; turn++) await new Promise((resolve) => setTimeout(resolve));
+    }
+  }
+  const spawner = await pul.remote(Spawner, { concurrency: "sequential" }).spawn({ system });
+  await assert.rejects(spawner.spawn("a", "awaited"), { kind: "call-cycle" });
+  await spawner.spawn("b", "unawaited");
+  await Promise.all(spawns);
+});
+
 test("after its node is lost or has left, the next call spawns another", async () => {
   await using cluster = await startCluster(4);
   const ids = [await idOn(cluster.at(0).system)];

@@ -1,5 +1,5 @@
 /**
- * The named actors that this node has spawned on others, until gossip has brought their names.
+ * The named actors that `spawn` has started or found on other nodes, until gossip has their names.
  *
  * Each one is watched meanwhile, since gossip never reports an actor that ends before it has spread.
  *

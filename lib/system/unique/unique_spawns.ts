@@ -16,8 +16,9 @@
  */
 
 import type { ActorRef } from "../../actor/actor_ref.ts";
+import { beginWait, isAwaited, unawaited } from "../../actor/calls/await_detection.ts";
 import { withCallOptions } from "../../actor/calls/call_options.ts";
-import { currentEnvelope } from "../../actor/current_call.ts";
+import { currentEnvelope, runAcrossTurns } from "../../actor/current_call.ts";
 import type { ReplyStream } from "../../actor/reply_stream.ts";
 import { type ActorPath, type NodeId, pathOfName } from "../../address.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
@@ -100,11 +101,16 @@ export class UniqueSpawns {
     const { clock, nodeId } = this.#node;
     const target = { path, actorId: path, nodeId };
     const options = { timeoutMs, signal };
-    const wait = { clock, options, operation: `spawn ${path}`, target, from: currentEnvelope() };
+    const from = currentEnvelope();
+    const wait = { clock, options, operation: `spawn ${path}`, target, from };
+    const begun = from && beginWait(from);
+    // The actor's start may call the handler's actor. That is a cycle only if the handler waits.
+    const sender = () => begun === undefined || isAwaited(begun) ? from : unawaited(begun.from);
     const found = await withCallOptions(wait, () => {
       const caller = new AbortController();
       const own = { ...rest, signal: caller.signal } as O; // it lacks only optional fields
-      const reply = this.#findOrSpawn(path, () => spawn(own), caller.signal);
+      const spawnOwn = () => runAcrossTurns(sender(), () => spawn(own));
+      const reply = this.#findOrSpawn(path, spawnOwn, caller.signal);
       return { reply, cancel: (reason) => caller.abort(reason) };
     });
     return found as ActorRef; // the reply above
@@ -173,6 +179,9 @@ export class UniqueSpawns {
     const states = await this.#statesOn(members, search);
     this.#hearOf(states.flatMap((state) => state.kind === "free" ? state.members : []), search);
     const found = foundIn(states);
+    // Gossip has not brought the name yet, but the caller may resolve it at once.
+    const isElsewhere = typeof found !== "string" && found.nodeId !== this.#node.nodeId;
+    if (isElsewhere) this.#resolver.spawned.add(found.target);
     // Further members need a lock too, and their place in the order may have been passed.
     return found === "free" && heardOf.size > members.length ? "changing" : found;
   }
