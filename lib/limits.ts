@@ -304,8 +304,8 @@ export interface Limits {
   /**
    * Silence after which the other side of a link is pinged, in milliseconds.
    *
-   * One timer checks all links of a node this often. A link on which nothing is pending is skipped
-   * while its node is a member, because members are probed anyway.
+   * One timer checks all links of a node this often. A link between two members is skipped
+   * while nothing is pending on it, because members probe each other anyway.
    *
    * @default 5_000
    */
@@ -313,8 +313,8 @@ export interface Limits {
   /**
    * Silence after which a link counts as lost, in milliseconds, while something is pending on it.
    *
-   * Everything pending on it then fails with `"node-lost"`, up to one `linkIdleMs` later. A link to
-   * a node that is not a member counts as if something were always pending. Must be above
+   * Everything pending on it then fails with `"node-lost"`, up to one `linkIdleMs` later. A link
+   * counts as if something were always pending, unless both of its nodes are members. Must be above
    * `linkIdleMs`.
    *
    * @default 15_000

@@ -23,6 +23,9 @@ const NEW_MS = 3_000;
 /** The time for one search. Members that cannot be reached for this long count as dead. */
 const LOST_AFTER_MS = 5_000;
 
+/** The least time for the last search of a start. A timeout would hide why the others have failed. */
+const LAST_SEARCH_MS = 1_000;
+
 /** What {@link VisitorPolling} depends on. */
 export interface VisitorPollingOptions extends Omit<SearchOptions, "ask" | "members"> {
   readonly changes: ChangeNotifier;
@@ -108,9 +111,10 @@ export class VisitorPolling {
     const { node: { clock, limits }, signal } = this.#options;
     const deadline = clock.now() + timeoutMs;
     const backoff = new Backoff(limits.reconnectMinMs, ASK_INTERVAL_MS);
+    let searchMs = timeoutMs;
     for (;;) {
       try {
-        return await this.search(Math.max(limits.reconnectMinMs, deadline - clock.now()));
+        return await this.search(searchMs);
       } catch (error) {
         // The last try starts shortly before the deadline.
         const remainingMs = deadline - clock.now() - limits.reconnectMinMs;
@@ -118,6 +122,7 @@ export class VisitorPolling {
         if (remainingMs <= 0 || !isWorthRepeating) throw error;
         await sleep(clock, Math.min(backoff.next(), remainingMs), signal);
       }
+      searchMs = Math.max(LAST_SEARCH_MS, deadline - clock.now());
     }
   }
 

@@ -21,6 +21,7 @@ const CASES = [
   "bucket on another node",
   "bucket on the blocked node",
   "follower of a head",
+  "visitor",
   "worker thread",
   "frozen",
 ] as const;
@@ -59,7 +60,11 @@ async function outcomeOf(
     storagePath: folder.path,
     numBuckets: NUM_BUCKETS,
   });
-  const options = { ...NODE, ...isHeadNode ? { headAddr: system.addr } : { seeds: [system.addr] } };
+  const options = {
+    ...NODE,
+    ...isHeadNode ? { headAddr: system.addr } : { seeds: [system.addr] },
+    ...which === "visitor" && { addr: undefined },
+  };
   const placement = which === "worker thread" ? "worker" : undefined;
   await using child = await startScript(runtime, SCRIPT, [
     JSON.stringify({ options, placement, leaseMs }),

@@ -113,6 +113,33 @@ test("a visitor keeps the followers while their head restarts", async () => {
   assert.deepEqual(await watcher.ends(), []);
 });
 
+test("a visitor that gives up tells why its seed failed, also on a slow network", async () => {
+  await using cluster = await TestCluster.start(1, { delay: { minMs: 80, maxMs: 80 } });
+  await cluster.stop(0);
+  await assert.rejects(cluster.add({ isVisitor: true }), {
+    kind: "join-failed",
+    message: /nobody listens there/,
+  });
+});
+
+test("a visitor whose thread is blocked for 10 s keeps its links and its members", async () => {
+  await using cluster = await TestCluster.start(2);
+  const { system } = await cluster.add({ isVisitor: true });
+  const own = await Clerks.spawn({ system });
+  const there = await Clerks.spawn({ system: cluster.at(0).system });
+  await there.watch(own);
+  await own.watch(there);
+  for (let n = 0; n < 8; n++) {
+    await cluster.advance(1_300); // each block meets the pings at another moment
+    cluster.freeze(2);
+    await cluster.advance(10_000);
+    cluster.thaw(2);
+    assert.equal(await there.ask(own), system.nodeId);
+    assert.equal(statesOf(system), "alive,alive");
+  }
+  assert.deepEqual([await there.ends(), await own.ends()], [[], []]);
+});
+
 test("a visitor knows at once that its last member has left", async () => {
   await using cluster = await TestCluster.start(1);
   const { system } = await cluster.add({ isVisitor: true });
