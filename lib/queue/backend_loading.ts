@@ -1,6 +1,6 @@
 /** Finds the backend of a queue by its name, and loads it. */
 
-import { type StorageOptions, withPlainOptions } from "../contracts/storage_options.ts";
+import { withPlainOptions } from "../contracts/storage_options.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import { loadOutsideCalls } from "../world/async_scope.ts";
 import { BUILT_IN, listBackends, registeredBackend } from "./backends.ts";
@@ -86,9 +86,10 @@ export async function isSameAddress(
   return read(one.backendOptions ?? {}).address === read(other.backendOptions ?? {}).address;
 }
 
-/** What a new queue gets of the option `storage` of a system. */
-export function asQueueStorage(storage: StorageOptions): Promise<QueueDefinition> {
-  return withStorageFolder({ ...withPlainOptions(storage), hasSystemStorage: true });
+/** What a new queue gets of the option `storage` of a system; `undefined` without the option. */
+export async function queueStorageOf(host: ServiceHost): Promise<QueueDefinition | undefined> {
+  if (host.storage === undefined) return undefined;
+  return await withStorageFolder({ ...withPlainOptions(host.storage), hasSystemStorage: true });
 }
 
 /** Makes the folder of a queue in files absolute: each node may run in a different folder. */

@@ -27,7 +27,7 @@ import type { ShareRequest } from "../groups/group_shares.ts";
 import type * as jobs from "../job_messages.ts";
 import type { Removal } from "../upkeep/queue_removal.ts";
 import { bucketActorName, bucketKey, type BucketName } from "../bucket_name.ts";
-import { asQueueStorage } from "../backend_loading.ts";
+import { queueStorageOf } from "../backend_loading.ts";
 import type { QueueDefinition } from "../definition.ts";
 import { Notifier } from "../notifier.ts";
 import { NodeBuckets } from "./node_buckets.ts";
@@ -130,8 +130,7 @@ class Bucket {
 
   /** The option `storage` of this node, for a visitor that is about to create the queue. */
   async systemStorage(): Promise<QueueDefinition | undefined> {
-    const { storage } = this.#host;
-    return storage && await asQueueStorage(storage);
+    return await queueStorageOf(this.#host);
   }
 
   /** Waits until the number of buckets is known: until the queue has a first writer. */

@@ -5,7 +5,7 @@ import type { QueueRetention, QueueWaitOptions } from "../../contracts/queue_opt
 import type { QueueStats } from "../../contracts/queues.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { WAIT_OPTIONS } from "../../system/services/waiting.ts";
-import { asQueueStorage, withStorageFolder } from "../backend_loading.ts";
+import { queueStorageOf, withStorageFolder } from "../backend_loading.ts";
 import { NodeBuckets } from "../bucket/node_buckets.ts";
 import { BucketClient, type FoundBucket, type KnownQueue } from "./bucket_client.ts";
 import {
@@ -157,7 +157,7 @@ export class QueueHandle implements KnownQueue {
     const { definition: existing } = await probe.open(signal);
     const storage = this.#host.cluster.isVisitor
       ? await this.#storageOfMembers(probe.bucket(0), existing, signal)
-      : await this.#ownStorage();
+      : await queueStorageOf(this.#host);
     this.fallback = existing.backend === undefined ? storage ?? {} : existing;
     // Memory would refuse "always", and code that asks for it must run in tests too.
     if (storage?.backend === "memory") {
@@ -171,8 +171,9 @@ export class QueueHandle implements KnownQueue {
     existing: QueueDefinition,
     signal: AbortSignal | undefined,
   ): Promise<QueueDefinition | undefined> {
-    if (existing.backend !== undefined) return existing.hasSystemStorage && existing;
-    const own = await this.#ownStorage();
+    // A queue that exists tells the storage itself, also on members that are too old to be asked.
+    if (existing.backend !== undefined) return existing.hasSystemStorage ? existing : undefined;
+    const own = await queueStorageOf(this.#host);
     try {
       const call = ({ actor }: FoundBucket) => actor.$with({ signal }).systemStorage();
       const operation = `open queue "${this.queue}"`;
@@ -186,11 +187,6 @@ export class QueueHandle implements KnownQueue {
         { kind: "unsupported" },
       );
     }
-  }
-
-  async #ownStorage(): Promise<QueueDefinition | undefined> {
-    const { storage } = this.#host;
-    return storage && await asQueueStorage(storage);
   }
 }
 
