@@ -12,12 +12,19 @@ import {
   DEFAULT_TIMEOUT_MS,
   visitorOptions,
 } from "./cluster_options.ts";
-import { CommandError, EXIT, type Outcome, outcomeOf, OUTPUT_CLOSED } from "./exit_codes.ts";
+import {
+  CommandError,
+  dialFailures,
+  EXIT,
+  type Outcome,
+  outcomeOf,
+  OUTPUT_CLOSED,
+} from "./exit_codes.ts";
 import { helpOf, overview } from "./help.ts";
 import { Output } from "./output.ts";
 import type { Terminal } from "./terminal.ts";
 import { VERSION } from "./version.ts";
-import { dialFailures, visit } from "../system/visitor.ts";
+import { visit } from "../system/visitor.ts";
 
 const MAX_HELP_WIDTH = 100;
 
@@ -98,5 +105,5 @@ function hintFor(error: unknown, command: Command | undefined): string | undefin
   if (outcome === "refused") {
     return "Check --seed, --cluster, and --passphrase-file or PULSING_PASSPHRASE.";
   }
-  return dialFailures(error).length > 0 ? NO_NODE : undefined;
+  return outcome === "unreachable" && dialFailures(error).length > 0 ? NO_NODE : undefined;
 }

@@ -48,7 +48,17 @@ export function outcomeOf(error: unknown): Outcome {
   // The library throws these for a malformed name or option. Those of actors arrive wrapped.
   if (error instanceof TypeError || error instanceof RangeError) return "usage";
   if (!isPulsingError(error)) return "failed";
-  const isRefused = error.kind === "join-failed" && error.cause instanceof AggregateError &&
-    error.cause.errors.some((one) => isPulsingError(one, "handshake-failed") && !one.retryable);
+  const failures = dialFailures(error);
+  // The database of `--discovery` has failed, so nothing is known about the nodes.
+  if (failures.some((one) => isPulsingError(one, "storage-failed"))) return "failed";
+  const isRefused = failures.some((one) =>
+    isPulsingError(one, "handshake-failed") && !one.retryable
+  );
   return isRefused ? "refused" : OUTCOMES.get(error.kind) ?? "failed";
+}
+
+/** The error of each address, if `error` says that none led to the cluster. */
+export function dialFailures(error: unknown): readonly unknown[] {
+  const cause = isPulsingError(error, "join-failed") ? error.cause : undefined;
+  return cause instanceof AggregateError ? cause.errors : [];
 }

@@ -1,7 +1,6 @@
-/** A visit of a tool: a visitor that tries each address once, and tells when it has no cluster. */
+/** The visitor of the command line and of the keeper thread, which must not wait for a cluster. */
 
 import type { VisitorPolling } from "../cluster/visiting/visitor_polling.ts";
-import { isPulsingError } from "../errors.ts";
 import { ActorSystem } from "./actor_system.ts";
 import type { InitOptions } from "./options/init_options.ts";
 import { defaultTransport } from "./options/named_transports.ts";
@@ -34,10 +33,4 @@ export async function visit(options: InitOptions, signal: AbortSignal): Promise<
     throw error;
   }
   return { system, failure: () => polling.failure, [Symbol.asyncDispose]: () => system.shutdown() };
-}
-
-/** The error of each address, if `error` says that none led to the cluster. */
-export function dialFailures(error: unknown): readonly unknown[] {
-  const cause = isPulsingError(error, "join-failed") ? error.cause : undefined;
-  return cause instanceof AggregateError ? cause.errors : [];
 }

@@ -9,6 +9,7 @@ import { ManualClock } from "../../lib/testing/time/manual_clock.ts";
 import { systemClock } from "../../lib/world/clock.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
+import { freeAddress } from "../transports/loopback.ts";
 import { Desk } from "./desk.ts";
 import { PIPE_CHECKS } from "./pipe_checks.ts";
 import { inThisProcess } from "./running_command.ts";
@@ -47,6 +48,13 @@ test("pulsing finds the node of PULSING_ADDR, a WebSocket seed, and private name
   await eventually(async () => (await pulsing("status").values())[0].nodes.length === 1);
   await system.shutdown();
   assert.match((await pulsing("status").error(3)).message, /^Cannot reach the cluster: 127/);
+});
+
+test("pulsing exits with 1 if the database of --discovery fails, and advises no seed", async () => {
+  const command = inThisProcess()(`status --discovery postgresql://me@${await freeAddress()}/db`);
+  const { message, hint } = await command.error(1);
+  assert.match(message, /PostgreSQL at .* cannot be reached/);
+  assert.equal(hint, undefined);
 });
 
 test("pulsing gives a member the labels of --label or the variable, and status shows them", async () => {

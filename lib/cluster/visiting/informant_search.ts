@@ -99,7 +99,7 @@ export class InformantSearch {
     if (discover === undefined) return;
     try {
       const listed = await discover(signal);
-      if (listed.length === 0) throw unanswered("the database lists no node of this cluster");
+      if (listed.length === 0) throw notListed();
       await this.#tryAll(shuffled(random, listed), signal);
     } catch (error) {
       this.#failures.set("discovery", asError(error));
@@ -169,6 +169,11 @@ function notReached(failures: ReadonlyMap<string, Error>): PulsingRuntimeError {
 function isLasting(error: Error): boolean {
   if (isPulsingError(error, "storage-failed")) return !error.retryable;
   return lastingRefusal(error) !== undefined;
+}
+
+function notListed(): PulsingRuntimeError {
+  const options = { kind: "node-unreachable", retryable: true } as const;
+  return new PulsingRuntimeError("Cannot find a member: the database lists none", options);
 }
 
 function silent(): PulsingRuntimeError {
