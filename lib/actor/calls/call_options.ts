@@ -13,6 +13,7 @@ import {
   text,
 } from "../../options.ts";
 import type { ActorIdentity } from "../actor_ref.ts";
+import { whenAborted } from "./call_group.ts";
 import type { CallHeaders, Envelope } from "./envelope.ts";
 import { AbortableSource, ReplyStream } from "../reply_stream.ts";
 
@@ -130,7 +131,7 @@ export function withCallOptions(
       reject(reason);
     };
     const unbind = outer?.whenCancelled(giveUp);
-    const onAbort = () => giveUp(signal?.reason);
+    const unlisten = signal && whenAborted(signal, () => giveUp(signal.reason));
     const ownTimeout = () => {
       const { path, actorId, nodeId } = target;
       return new PulsingTimeoutError(operation, waitMs, { actor: path ?? actorId, nodeId });
@@ -144,9 +145,8 @@ export function withCallOptions(
     const finish = () => {
       unbind?.();
       timer?.cancel();
-      signal?.removeEventListener("abort", onAbort);
+      unlisten?.();
     };
-    signal?.addEventListener("abort", onAbort, { once: true });
     call.reply.then((value) => {
       finish();
       resolve(bindStream(value, signal, outer));

@@ -11,10 +11,13 @@
  */
 
 import { ActorRef } from "../../actor/actor_ref.ts";
+import { callGroup } from "../../actor/calls/call_group.ts";
 import type { CallOptions } from "../../actor/calls/call_options.ts";
 import type { AnyProxy } from "../../actor/classes/proxy.ts";
-import { captureSender, type Sender } from "../../actor/current_call.ts";
+import { captureSender, resumeCall } from "../../actor/current_call.ts";
 import { asError, PulsingRuntimeError } from "../../errors.ts";
+import { type AsyncValues, captureValues } from "../../world/async_scope.ts";
+import { Line } from "../../world/line.ts";
 import { MemberLease } from "./member_lease.ts";
 import type { RunningPool } from "./running_pool.ts";
 import type { Member, Turn } from "./turns.ts";
@@ -36,7 +39,7 @@ export interface MapPlan<I, R> {
 }
 
 /** An item from when it is read until it has its result. */
-interface Task<I> extends Turn {
+interface Task<I> {
   readonly item: I;
   readonly position: number;
   attempts: number;
@@ -66,12 +69,13 @@ class MapRun<I, R> {
   readonly #room = new Wakeup();
   readonly #pool: RunningPool;
   readonly #plan: MapPlan<I, R>;
-  readonly #sender: Sender;
+  /** The message and the async values of the loop, with which `work` runs. */
+  readonly #values: AsyncValues | undefined;
   readonly #signal: AbortSignal | undefined;
-  readonly #cancel = new AbortController();
+  readonly #cancel = callGroup();
   readonly #callOptions: CallOptions;
   readonly #iterator: Iterator<I> | AsyncIterator<I>;
-  readonly #waiting = new Set<Task<I>>();
+  readonly #waiting = new Line<Turn>();
   /** The results that the loop has not taken, by their position in it. */
   readonly #results = new Map<number, { readonly result: Awaited<R> }>();
   #source: "idle" | "reading" | "ended" = "idle";
@@ -89,8 +93,9 @@ class MapRun<I, R> {
     const { items, options } = plan;
     this.#pool = pool;
     this.#plan = plan;
-    this.#sender = captureSender(pool.parts.node, options);
-    this.#signal = this.#sender.signal;
+    const sender = captureSender(pool.parts.node, options);
+    this.#values = sender.resume(captureValues);
+    this.#signal = sender.signal;
     this.#callOptions = { ...options, signal: this.#cancel.signal };
     const isAsync = typeof items === "object" && Symbol.asyncIterator in items;
     this.#iterator = isAsync ? items[Symbol.asyncIterator]() : items[Symbol.iterator]();
@@ -163,32 +168,31 @@ class MapRun<I, R> {
 
   #add(item: I): void {
     if (this.#pool.refusal !== undefined) this.#fail(this.#pool.refusal);
-    const task: Task<I> = {
-      item,
-      position: this.#read,
-      attempts: 0,
-      begin: (member) => {
-        void this.#attempt(task, member);
-      },
-      fail: (error) => this.#fail(error),
-    };
+    const task: Task<I> = { item, position: this.#read, attempts: 0 };
     this.#read++;
     this.#wait(task, "fresh");
   }
 
   #wait(task: Task<I>, kind: "fresh" | "repeated"): void {
     if (this.#failure !== undefined) return;
-    this.#waiting.add(task);
-    this.#pool.turns.wait(task, kind);
+    const turn: Turn = {
+      place: undefined,
+      begin: (member) => {
+        this.#waiting.delete(ownPlace);
+        void this.#attempt(task, member);
+      },
+      fail: (error) => this.#fail(error),
+    };
+    const ownPlace = this.#waiting.add(turn);
+    this.#pool.turns.wait(turn, kind);
   }
 
   async #attempt(task: Task<I>, member: Member): Promise<void> {
-    this.#waiting.delete(task);
     this.#room.wake();
     const lease = new MemberLease(this.#pool, member);
     const proxy = this.#pool.proxyOf(new ActorRef(lease), this.#callOptions);
     try {
-      const result = await this.#sender.resume(() => this.#plan.work(proxy, task.item));
+      const result = await resumeCall(this.#values, () => this.#plan.work(proxy, task.item));
       this.#finish(task, result);
     } catch (error) {
       if (!lease.isRefused) task.attempts++;
@@ -197,19 +201,20 @@ class MapRun<I, R> {
       else this.#fail(usedUp(task, member, error));
     }
     this.#pool.turns.release(member);
+    this.progress.wake(); // last, so that the member's next call leaves before the loop's body runs
   }
 
   #finish({ position }: Task<I>, result: Awaited<R>): void {
     if (this.#failure !== undefined) return;
     this.#results.set(this.#plan.ordered ? position : this.#finished, { result });
     this.#finished++;
-    this.progress.wake();
   }
 
   #fail(error: unknown): void {
     this.#failure ??= { error };
-    for (const task of this.#waiting) this.#pool.turns.leave(task);
-    this.#waiting.clear();
+    for (let turn = this.#waiting.shift(); turn !== undefined; turn = this.#waiting.shift()) {
+      this.#pool.turns.leave(turn);
+    }
     this.#cancel.abort(loopEnded());
     this.#room.wake();
     this.progress.wake();

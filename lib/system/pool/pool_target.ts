@@ -78,6 +78,7 @@ export class PoolTarget extends GatedTarget implements ActorTarget {
     return withCallOptions(wait, () => {
       const { promise: reply, resolve, reject } = Promise.withResolvers();
       const turn: Turn = {
+        place: undefined,
         begin: (member) => resolve(sender.run(() => this.#send(call, member))),
         fail: reject,
       };

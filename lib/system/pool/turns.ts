@@ -1,6 +1,7 @@
 /** Hands the free members of a pool to the calls that wait for one, in order. */
 
 import type { ActorRef } from "../../actor/actor_ref.ts";
+import { Line, type Place } from "../../world/line.ts";
 
 /** A running actor of a pool. */
 export interface Member {
@@ -14,6 +15,8 @@ export interface Member {
 
 /** A call or an item that waits for a member. */
 export interface Turn {
+  /** Where it waits. {@link Turns.wait} sets it. */
+  place: Place<Turn> | undefined;
   /** Takes the member, and later gives it back with {@link Turns.release}. It must not throw. */
   begin(member: Member): void;
   /** Called in place of `begin` when the pool ends. */
@@ -27,8 +30,8 @@ export class Turns {
   /** Where the search for a free member begins, so that idle members take turns. */
   #position = 0;
   /** Turns that a lost member has given back. They come first. */
-  readonly #repeated = new Line();
-  readonly #fresh = new Line();
+  readonly #repeated = new Line<Turn>();
+  readonly #fresh = new Line<Turn>();
   #isDispatching = false;
   #running = 0;
   #onIdle: (() => void) | undefined = undefined;
@@ -72,14 +75,14 @@ export class Turns {
   wait(turn: Turn, kind: "fresh" | "repeated"): void {
     if (this.#end !== undefined) return turn.fail(this.#end);
     const line = kind === "fresh" ? this.#fresh : this.#repeated;
-    line.add(turn);
+    turn.place = line.add(turn);
     this.#dispatch();
   }
 
   /** Removes a turn, if it still waits. */
   leave(turn: Turn): void {
-    this.#fresh.delete(turn);
-    this.#repeated.delete(turn);
+    this.#fresh.delete(turn.place);
+    this.#repeated.delete(turn.place);
     this.#reportIdle();
   }
 
@@ -119,7 +122,7 @@ export class Turns {
   }
 
   #next(): Turn {
-    return this.#repeated.size > 0 ? this.#repeated.shift() : this.#fresh.shift();
+    return (this.#repeated.shift() ?? this.#fresh.shift()) as Turn; // the callers know that one waits
   }
 
   /** Takes the member with the fewest calls, if that one has room. */
@@ -142,25 +145,5 @@ export class Turns {
 
   #reportIdle(): void {
     if (this.#running + this.waiting === 0 || this.#end !== undefined) this.#onIdle?.();
-  }
-}
-
-/** A queue from which a turn can also leave. */
-class Line extends Set<Turn> {
-  /** Reused, because a new iterator would skip all deleted entries again. */
-  #oldest: Iterator<Turn, undefined> = this.values();
-
-  /** Removes the first turn. The line must not be empty. */
-  shift(): Turn {
-    const turn = this.#oldest.next().value as Turn; // the iterator has passed only deleted turns
-    this.delete(turn);
-    return turn;
-  }
-
-  /** An iterator keeps the set's former tables alive until it moves, so an empty line gets a new one. */
-  override delete(turn: Turn): boolean {
-    const wasThere = super.delete(turn);
-    if (wasThere && this.size === 0) this.#oldest = this.values();
-    return wasThere;
   }
 }
