@@ -55,8 +55,10 @@ const ITEM_MS = [0.01, 1, 100];
 const CALLS_PER_MEMBER = [1, 16];
 const SIZE = availableParallelism();
 const TURN_SECONDS = 0.4;
-/** The first of them is short, and finds out how many items fill a turn. */
-const WARM_UP_ROUNDS = 5;
+/** Rounds of the shortest items, in which the runtimes compile the code. */
+const WARM_UP_ROUNDS = 8;
+/** Rounds that find out how many items fill a turn. */
+const SIZING_ROUNDS = 2;
 const LEAST_ITEMS_PER_MEMBER = 4;
 
 /** A process with an open pool. */
@@ -92,10 +94,11 @@ await runTool(async (args) => {
     for (const runtime of runtimes) {
       await using stage = new Stage(folder.path);
       const command = runtime === "bun" ? [bun, "run"] : DENO;
-      const contestants = [...await start(stage, command, distance, given.against), ...ray];
+      const contestants = await start(stage, command, distance, given.against);
+      await compare(contestants, Math.min(...ITEM_MS), WARM_UP_ROUNDS);
       for (const ms of lengths) {
         console.log(`\nItems a second: ${ms} ms each, ${SIZE} ${distance}, ${runtime}`);
-        print(await compare(contestants, ms, rounds));
+        print(await compare([...contestants, ...ray], ms, rounds));
       }
     }
     for (const { ask } of ray) await ask("close");
@@ -151,7 +154,7 @@ async function compare(
   rounds: number,
 ): Promise<Map<Contestant, number[]>> {
   const rates = new Map(contestants.map((one): [Contestant, number[]] => [one, []]));
-  for (let round = 0; round < WARM_UP_ROUNDS + rounds; round++) {
+  for (let round = 0; round < SIZING_ROUNDS + rounds; round++) {
     for (const contestant of round % 2 === 0 ? contestants : contestants.toReversed()) {
       const own = rates.get(contestant) ?? [];
       const fitting = Math.round((own.at(-1) ?? 0) * TURN_SECONDS / SIZE);
@@ -159,7 +162,7 @@ async function compare(
       own.push(await contestant.ask("rate", count, Math.round(contestant.stepsPerMs * itemMs)));
     }
   }
-  for (const own of rates.values()) own.splice(0, WARM_UP_ROUNDS);
+  for (const own of rates.values()) own.splice(0, SIZING_ROUNDS);
   return rates;
 }
 
