@@ -121,6 +121,22 @@ test("a call waits for an actor that is ending, and never returns one that has e
   assert.deepEqual(log, ["made", "stopped", "made", "made"]);
 });
 
+test("the last calls of a node that shuts down still get the actor that runs there", async () => {
+  await using cluster = await startCluster(2);
+  const { system } = cluster.at(0);
+  const id = await idOn(system);
+  const user = await system.spawn({
+    async receive() {
+      await new Promise((resolve) => setTimeout(resolve, 1_000));
+      return await idOn(system);
+    },
+  });
+  const found = user.ask("find");
+  await cluster.advance(100);
+  await Promise.all([found, cluster.stop(0)]);
+  assert.equal(await found, id);
+});
+
 test("a start that fails or is given up leaves the name to the next caller", async () => {
   await using cluster = await startCluster(3);
   const [one, two, three] = cluster.systems;

@@ -11,13 +11,14 @@ import { NameLocks } from "./name_locks.ts";
  * Whether a public name is in use on a node.
  *
  * - `"taken"`: an actor has it.
+ * - `"leaving"`: an actor has it, but the node shuts down. Only that node's own calls still get it.
  * - `"changing"`: its actor is starting or ending, so ask again.
  * - `"free"`: no actor has it. One of the members that the node knows may have one.
  *
  * @category Monitoring
  */
 export type NameState =
-  | { readonly kind: "taken"; readonly actor: ActorRef }
+  | { readonly kind: "taken" | "leaving"; readonly actor: ActorRef }
   | { readonly kind: "changing" }
   | {
     readonly kind: "free";
@@ -43,8 +44,8 @@ export class NameKeeper {
       return { kind: "free", members: membersOf(this.#cluster()) };
     }
     const isServed = cell.state === "running" || cell.state === "restarting";
-    const isEnding = node.isDraining || cell.lifecycle.draining !== undefined;
-    return isServed && !isEnding ? { kind: "taken", actor: cell.ref } : { kind: "changing" };
+    if (!isServed || cell.lifecycle.draining !== undefined) return { kind: "changing" };
+    return { kind: node.isDraining ? "leaving" : "taken", actor: cell.ref };
   }
 
   /** Yields once when the caller has the lock, and holds it until the signal aborts. */

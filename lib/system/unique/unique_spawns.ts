@@ -178,7 +178,7 @@ export class UniqueSpawns {
     }
     const states = await this.#statesOn(members, search);
     this.#hearOf(states.flatMap((state) => state.kind === "free" ? state.members : []), search);
-    const found = foundIn(states);
+    const found = foundIn(states, this.#node.nodeId);
     // Gossip has not brought the name yet, but the caller may resolve it at once.
     const isElsewhere = typeof found !== "string" && found.nodeId !== this.#node.nodeId;
     if (isElsewhere) this.#resolver.spawned.add(found.target);
@@ -194,7 +194,8 @@ export class UniqueSpawns {
 
   /** Asks the nodes that have the name according to gossip, which also lags behind a stop. */
   async #findKnown(search: Search): Promise<Found> {
-    return foundIn(await this.#statesOn(this.#resolver.candidates(search.path), search));
+    const states = await this.#statesOn(this.#resolver.candidates(search.path), search);
+    return foundIn(states, this.#node.nodeId);
   }
 
   #statesOn(nodes: readonly AskedNode[], search: Search): Promise<NameState[]> {
@@ -216,10 +217,14 @@ export class UniqueSpawns {
 }
 
 /** After a partition several nodes may have an actor. Callers get that of the lowest node id. */
-function foundIn(states: readonly NameState[]): Found {
-  const actors = states.flatMap((state) => state.kind === "taken" ? [state.actor] : []);
+function foundIn(states: readonly NameState[], caller: NodeId): Found {
+  const actors = states.flatMap((state) => {
+    // A shutdown waits for the node's calls, so they must not wait for the end of its actor.
+    const isOwn = state.kind === "leaving" && state.actor.nodeId === caller;
+    return state.kind === "taken" || isOwn ? [state.actor] : [];
+  });
   const [first] = actors.sort(byNodeId);
-  return first ?? (states.some(({ kind }) => kind === "changing") ? "changing" : "free");
+  return first ?? (states.every(({ kind }) => kind === "free") ? "free" : "changing");
 }
 
 function byNodeId(one: { nodeId: NodeId }, other: { nodeId: NodeId }): number {
