@@ -11,6 +11,15 @@ import { temporaryFolder } from "../../tools/temporary_folder.ts";
 
 const COMPILER = join(ROOT, "node_modules/typescript/bin/tsc");
 
+/** A class whose own `pool` must not meet that of `remote`. Our sources may not use the keyword. */
+const PRIVATE_POOL = `
+const Store = pul.remote(class Store {
+  private static pool = "database";
+  static describe = () => Store.pool;
+});
+Store.describe();
+`;
+
 for (const style of ["standard", "experimental"]) {
   test(`classes with ${style} decorators have no type errors, and find others of their kind`, async () => {
     await using project = await temporaryFolder();
@@ -19,7 +28,7 @@ for (const style of ["standard", "experimental"]) {
     const script = await read("tests/compatibility/types/decorators_script.ts");
     await write(
       "main.ts",
-      script.replace('"../../../mod.ts"', JSON.stringify(join(ROOT, "mod.ts"))),
+      script.replace('"../../../mod.ts"', JSON.stringify(join(ROOT, "mod.ts"))) + PRIVATE_POOL,
     );
     if (runtime === "deno") {
       await write("deno.lock", await read("deno.lock"));

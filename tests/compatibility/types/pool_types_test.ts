@@ -35,21 +35,12 @@ async function _typesOfPools(): Promise<void> {
   const _vector: number[] = await (await Embedder.pool({ args: ["small"], env: {} })).embed("a");
 }
 
-test("a class with a public or private static pool keeps its type", () => {
+test("a class with a static pool keeps its type", () => {
   const Open = pul.remote(
     class Open {
       static pool: string[] = [];
     },
   );
   Open.pool = ["database"];
-  const Closed = pul.remote(
-    class Closed {
-      private static pool = "database";
-      static describe(): string {
-        return Closed.pool;
-      }
-    },
-  );
-  Closed.spawn satisfies (...args: never[]) => unknown;
-  assert.equal(Closed.describe(), "database");
+  assert.deepEqual(Open.pool, ["database"]);
 });
