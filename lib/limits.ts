@@ -6,6 +6,7 @@
  * @module
  */
 
+import { CODEC_LIMITS } from "./codec_limits.ts";
 import { integer, readOptions } from "./options.ts";
 
 /**
@@ -411,9 +412,7 @@ export const DEFAULT_LIMITS: Limits = Object.freeze({
   deadLetters: 1_024,
   turnMessages: 2_048,
   maxMessageBytes: 1_073_741_824,
-  maxMessageObjects: 1_048_576,
-  maxDepth: 256,
-  chunkThresholdBytes: 65_536,
+  ...CODEC_LIMITS,
   chunkBytes: 1_048_576,
   maxBulkTransfers: 8,
   maxSpareBytes: 134_217_728,

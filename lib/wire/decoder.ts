@@ -1,7 +1,7 @@
 /** Decodes values; the bytes may come from anywhere and are checked. */
 
 import { asError } from "../errors.ts";
-import type { Limits } from "../limits.ts";
+import type { CodecLimits } from "../codec_limits.ts";
 import { toView } from "./typed_array_decoding.ts";
 import { ByteReader } from "./byte_reader.ts";
 import {
@@ -25,7 +25,7 @@ import { fromFields, type ZeroCopyDescriptor } from "./zero_copy.ts";
  * calls it keeps only a cache of short keys.
  */
 export class Decoder {
-  readonly #limits: Limits;
+  readonly #limits: CodecLimits;
   readonly #hooks: CodecHooks | undefined;
   readonly #reader = new ByteReader();
   #buffers: readonly Uint8Array[] = NO_BUFFERS;
@@ -36,7 +36,7 @@ export class Decoder {
   #claimed = 0;
   #depth = 0;
 
-  constructor(limits: Limits, hooks?: CodecHooks) {
+  constructor(limits: CodecLimits, hooks?: CodecHooks) {
     this.#limits = limits;
     this.#hooks = hooks;
   }

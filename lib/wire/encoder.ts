@@ -2,7 +2,7 @@
 
 import { isCollectionIterator } from "../world/is_collection_iterator.ts";
 import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
-import type { Limits } from "../limits.ts";
+import type { CodecLimits } from "../codec_limits.ts";
 import { isNodeBuffer } from "../world/node_buffer.ts";
 import { ByteWriter } from "./byte_writer.ts";
 import {
@@ -58,7 +58,7 @@ const NO_WRITER = new ByteWriter();
 
 /** Writes values to a {@link ByteWriter}; it can be used for any number of them, one at a time. */
 export class Encoder {
-  readonly #limits: Limits;
+  readonly #limits: CodecLimits;
   readonly #hooks: CodecHooks | undefined;
   #writer: ByteWriter = NO_WRITER;
   #buffers: Uint8Array[] | undefined = undefined;
@@ -82,7 +82,7 @@ export class Encoder {
   /** Where the current part is in the value, for error messages. */
   #path: (string | number)[] = [];
 
-  constructor(limits: Limits, hooks?: CodecHooks) {
+  constructor(limits: CodecLimits, hooks?: CodecHooks) {
     this.#limits = limits;
     this.#hooks = hooks;
     this.#rules = hooks?.zeroCopy ?? LOCAL_RULES;
@@ -424,7 +424,7 @@ interface ZeroCopyObject {
 }
 
 /** The length from which buffers are sent beside the body; empty ones never are. */
-function outOfBandFrom(mode: ZeroCopyMode, { chunkThresholdBytes }: Limits): number {
+function outOfBandFrom(mode: ZeroCopyMode, { chunkThresholdBytes }: CodecLimits): number {
   if (mode === "auto") return chunkThresholdBytes;
   return mode === "force" ? 1 : Infinity;
 }

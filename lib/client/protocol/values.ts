@@ -8,8 +8,8 @@
  */
 
 import { isStream } from "../../actor/reply_stream.ts";
+import { CODEC_LIMITS } from "../../codec_limits.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
-import { DEFAULT_LIMITS } from "../../limits.ts";
 import { withoutOrigin } from "../../own_fields.ts";
 import { ByteWriter } from "../../wire/byte_writer.ts";
 import type { CodecHooks, ErrorRules } from "../../wire/codec_hooks.ts";
@@ -21,8 +21,8 @@ import { malformed } from "../../wire/malformed.ts";
 export type DetachUpload = (stream: object) => number;
 
 const sharedWriter = new ByteWriter();
-const sharedEncoder = new Encoder(DEFAULT_LIMITS, hooksOf());
-const sharedDecoder = new Decoder(DEFAULT_LIMITS, hooksOf());
+const sharedEncoder = new Encoder(CODEC_LIMITS, hooksOf());
+const sharedDecoder = new Decoder(CODEC_LIMITS, hooksOf());
 let answerEncoder: Encoder | undefined;
 let depth = 0;
 
@@ -33,13 +33,13 @@ let depth = 0;
  */
 export function encode(value: unknown, detach?: DetachUpload): Uint8Array {
   const isShared = !detach && depth === 0;
-  return write(value, isShared ? sharedEncoder : new Encoder(DEFAULT_LIMITS, hooksOf(detach)));
+  return write(value, isShared ? sharedEncoder : new Encoder(CODEC_LIMITS, hooksOf(detach)));
 }
 
 /** Like {@link encode}, for what an actor has returned. Its errors name no methods and no node. */
 export function encodeAnswer(value: unknown): Uint8Array {
   if (answerEncoder === undefined || answerEncoder.isBusy) {
-    answerEncoder = new Encoder(DEFAULT_LIMITS, hooksOf(undefined, { write: withoutOrigin }));
+    answerEncoder = new Encoder(CODEC_LIMITS, hooksOf(undefined, { write: withoutOrigin }));
   }
   return write(value, answerEncoder);
 }
