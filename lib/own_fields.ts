@@ -1,8 +1,8 @@
 /**
  * The fields that an error has besides the known ones, such as `status` in an SDK's `APIError`.
  *
- * Other nodes and threads get the small ones. Clients of HTTP apps get none, since they may be
- * secret.
+ * Other nodes and threads get the small ones. They may be secret, so clients of HTTP apps get them
+ * only with `exposeErrors`.
  *
  * @module
  */
@@ -44,11 +44,11 @@ export function isKnownField(error: Error, name: string): boolean {
 /**
  * Gives an error the fields that have arrived with it. It replaces none that the error has.
  *
- * @param pairs Names with their values. A peer may have sent anything.
+ * @param record Its `fields` are pairs of a name and a value. A peer may have sent anything.
  */
-export function addFields(error: Error, pairs: unknown): void {
-  if (!Array.isArray(pairs)) return;
-  for (const pair of pairs.slice(0, MAX_FIELDS)) {
+export function addFields(error: Error, { fields }: { readonly fields?: unknown }): void {
+  if (!Array.isArray(fields)) return;
+  for (const pair of fields.slice(0, MAX_FIELDS)) {
     const [name, value]: unknown[] = Array.isArray(pair) ? pair : [];
     if (typeof name !== "string" || !isSmall(name) || !isSmall(value)) continue;
     if (!(name in error) && !isKnownField(error, name)) Object.assign(error, { [name]: value });

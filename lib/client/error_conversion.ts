@@ -17,6 +17,7 @@ import type { Failure } from "./protocol/frames.ts";
 export function errorOf(failure: Failure, operation: string, elapsedMs = 0): PulsingError {
   const error = classify(failure, operation, elapsedMs);
   if (failure.stack) error.stack = failure.stack;
+  if (failure.fields) error.cause = Object.assign(new Error(failure.message), failure.fields);
   return Object.assign(error, { retryable: failure.retryable ?? error.retryable });
 }
 

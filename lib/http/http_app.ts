@@ -68,7 +68,8 @@ export interface AppOptions<User = unknown> {
   /** The pages of other origins that may use the app. All others get 403. */
   readonly cors?: CorsOptions;
   /**
-   * Whether clients see the message and the stack of every error. Use it only for development.
+   * Whether clients see the message, the stack and the fields of every error. Use it only for
+   * development.
    *
    * @default false
    */

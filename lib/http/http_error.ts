@@ -16,6 +16,7 @@ import {
   PulsingUnsupportedError,
 } from "../errors.ts";
 import { isRefusalKind } from "../failed_calls.ts";
+import { type OwnFields, smallFieldsOf } from "../own_fields.ts";
 
 /** The JSON form of an error. */
 export interface ErrorBody {
@@ -24,6 +25,8 @@ export interface ErrorBody {
   readonly code?: number | string;
   readonly details?: unknown;
   readonly stack?: string;
+  /** The small fields of the error that was thrown; only with `exposeErrors`. */
+  readonly fields?: OwnFields;
 }
 
 /** What an {@link HttpError} may have besides its status, kind and message. */
@@ -38,6 +41,8 @@ export class HttpError extends Error {
   readonly body: ErrorBody;
   /** What the error behind it says to a caller on a node; `undefined` if there is none. */
   retryable: boolean | undefined;
+  /** Whether the errors inside its `details` keep their own fields. */
+  isExposed = false;
   /** The headers that tell a client what to do next. */
   readonly headers: Readonly<Record<string, string>>;
 
@@ -129,11 +134,14 @@ export function toHttpError(cause: unknown): HttpError {
     : new HttpError(500, kind, "Cannot finish the call: it failed on the server", { cause });
 }
 
-/** Returns an error whose answer shows the message and the stack of its cause. */
+/** Returns an error whose answer shows the message, the stack and the small fields of its cause. */
 export function withCauseShown(error: HttpError): HttpError {
-  if (error.cause === undefined) return error;
+  if (error.cause === undefined) return Object.assign(error, { isExposed: true });
   const cause = asError(error.cause);
-  const { stack = "" } = cause.cause instanceof Error ? cause.cause : cause;
-  const shown = new HttpError(error.status, error.body.kind, cause.message, { stack });
+  const thrown = cause.cause instanceof Error ? cause.cause : cause;
+  const { stack = "" } = thrown;
+  const fields = isPulsingError(thrown) ? {} : smallFieldsOf(thrown, () => true);
+  const extras = Object.keys(fields).length === 0 ? { stack } : { stack, fields };
+  const shown = new HttpError(error.status, error.body.kind, cause.message, extras);
   return Object.assign(shown, { retryable: error.retryable });
 }

@@ -43,7 +43,7 @@ export type Detached =
 /** Adds to the records of errors, or takes from them. */
 export interface ErrorRules {
   /** Returns the record to send. */
-  write<R extends { readonly message: string }>(record: R, error: Error): R;
+  write?<R extends { readonly message: string }>(record: R, error: Error): R;
   /** Completes an error that was made of a record. It must not throw. */
   read?(error: Error, record: { readonly fields?: unknown }): void;
 }

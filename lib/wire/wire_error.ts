@@ -118,7 +118,7 @@ export function toErrorRecord(
     if (frames !== "") record.stack = frames.slice(0, MAX_STACK);
   }
   const known = record as ErrorRecord; // only fields of the interface were set
-  return hooks?.errors?.write(known, error) ?? known;
+  return hooks?.errors?.write?.(known, error) ?? known;
 }
 
 /**

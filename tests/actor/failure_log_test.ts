@@ -123,3 +123,13 @@ test("an error that arrives without frames names its call in its stack", async (
   });
   assert.deepEqual([far.lines(), near.lines()], [["a method failed fail"], []]);
 });
+
+test("an error that arrives with frames names its call after them", async () => {
+  await using node = await start();
+  const counter = await Counter.spawn({ system: node.system, placement: "worker", name: "one" });
+  const { stack } = await counter.fail("broken").catch((error) => error);
+  const [, first, ...rest] = stack.split("\n");
+  assert.match(first, /worker_actors\.ts:\d+/);
+  const origin = `    in WorkerCounter.fail (actor actors/one on node ${node.system.nodeId})`;
+  assert.deepEqual(rest.filter((line: string) => !line.startsWith("    at ")), [origin]);
+});

@@ -50,9 +50,9 @@ pul.remote(Reports, { name: "ErrorReports" });
 
 const METHODS = ["thrown", "result", "items", "details", "explained", "settled", "missing"];
 
-async function start(distance: "local" | "remote") {
+async function start(distance: "local" | "remote", exposeErrors = false) {
   await using stack = new AsyncDisposableStack();
-  const site = stack.use(await startSite({ actors: { reports: METHODS } }));
+  const site = stack.use(await startSite({ actors: { reports: METHODS }, exposeErrors }));
   const options = { addr: "127.0.0.1:0", seeds: [site.addr], logger: pul.silentLogger };
   const system = distance === "local" ? site.system : stack.use(await pul.actorSystem(options));
   await system.spawnClass(Reports, { name: "reports" });
@@ -84,6 +84,22 @@ for (const distance of ["local", "remote"] as const) {
     for (const outcome of await Promise.allSettled(calls)) {
       assert.match(inspect(outcome, { depth: 9 }), /quota/);
       assert.doesNotMatch(inspect(outcome, { depth: 9 }), /account: |hiddenMethod/);
+    }
+  });
+
+  test(`gateway: with exposeErrors, an error keeps its own fields (${distance})`, async () => {
+    await using site = await start(distance, true);
+    for (const method of ["thrown", "result", "items", "details"]) {
+      assert.match(await site.text(method), /"code":"quota","account":"hidden account"/, method);
+    }
+    await using client = await connect(site.url);
+    const reports = await client.resolve<typeof Reports>("reports");
+    const { cause } = await reports.thrown().catch((error) => error);
+    assert.deepEqual({ ...cause }, { code: "quota", account: "hidden account" });
+    const [item] = await Array.fromAsync(reports.items());
+    const { details } = await reports.details().catch((error) => error);
+    for (const { errors } of [await reports.result(), item, details]) {
+      assert.equal(errors[0].account, "hidden account");
     }
   });
 }

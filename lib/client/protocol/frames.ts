@@ -83,6 +83,8 @@ export interface Failure {
   readonly code?: number | string;
   readonly details?: unknown;
   readonly stack?: string;
+  /** The small fields of the error that was thrown; only with `exposeErrors`. */
+  readonly fields?: object;
   /** The error's `retryable`, as a caller on a node would see it. Older gateways leave it out. */
   readonly retryable?: boolean;
 }

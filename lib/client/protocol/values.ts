@@ -10,11 +10,12 @@
 import { isStream } from "../../actor/reply_stream.ts";
 import { CODEC_LIMITS } from "../../codec_limits.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
-import { withoutOrigin } from "../../own_fields.ts";
+import { addFields, withoutOrigin } from "../../own_fields.ts";
 import { ByteWriter } from "../../wire/byte_writer.ts";
 import type { CodecHooks, ErrorRules } from "../../wire/codec_hooks.ts";
 import { Decoder } from "../../wire/decoder.ts";
 import { Encoder } from "../../wire/encoder.ts";
+import { FULL_ERRORS } from "../../wire/full_errors.ts";
 import { malformed } from "../../wire/malformed.ts";
 
 /** Gives a stream in the arguments its id. */
@@ -22,7 +23,7 @@ export type DetachUpload = (stream: object) => number;
 
 const sharedWriter = new ByteWriter();
 const sharedEncoder = new Encoder(CODEC_LIMITS, hooksOf());
-const sharedDecoder = new Decoder(CODEC_LIMITS, hooksOf());
+const sharedDecoder = new Decoder(CODEC_LIMITS, hooksOf(undefined, { read: addFields }));
 let answerEncoder: Encoder | undefined;
 let depth = 0;
 
@@ -42,6 +43,11 @@ export function encodeAnswer(value: unknown): Uint8Array {
     answerEncoder = new Encoder(CODEC_LIMITS, hooksOf(undefined, { write: withoutOrigin }));
   }
   return write(value, answerEncoder);
+}
+
+/** Like {@link encodeAnswer}, for `exposeErrors`. Its errors are as another node gets them. */
+export function encodeExposedAnswer(value: unknown): Uint8Array {
+  return write(value, new Encoder(CODEC_LIMITS, hooksOf(undefined, FULL_ERRORS)));
 }
 
 function write(value: unknown, encoder: Encoder): Uint8Array {

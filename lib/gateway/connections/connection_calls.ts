@@ -4,7 +4,7 @@ import { joinTraceContext } from "../../actor/calls/trace_chain.ts";
 import { ReplyStream, toWebStream } from "../../actor/reply_stream.ts";
 import { type CallBody, Frame, violation } from "../../client/protocol/frames.ts";
 import { ItemReceiver, ItemSender, WINDOW_BYTES } from "../../client/protocol/item_flow.ts";
-import { encode, encodeAnswer } from "../../client/protocol/values.ts";
+import { encode, encodeAnswer, encodeExposedAnswer } from "../../client/protocol/values.ts";
 import { badRequest, HttpError, notFound, overLimit, toHttpError } from "../../http/http_error.ts";
 import { Operation } from "../calls/operation.ts";
 import type { Caller, GatewayState } from "../calls/gateway_state.ts";
@@ -104,7 +104,8 @@ export class ConnectionCalls {
       throw violation("a call is malformed");
     }
     const [kind, name, method, args, timeoutMs, traceparent, lastItemId, tracestate] = body;
-    const { exposure, limits: { maxCalls, maxStreams } } = this.#gatewayState.settings;
+    const { exposure, exposeErrors, limits: { maxCalls, maxStreams } } =
+      this.#gatewayState.settings;
     if (kind === "resolve" && exposure.hasActor(name)) return this.#host.send(Frame.reply, id);
     const target = targetOf(exposure, body);
     if (target === undefined) {
@@ -126,7 +127,7 @@ export class ConnectionCalls {
       timeoutMs,
       traceparent: tracestate ? joinTraceContext(traceparent, tracestate) : traceparent,
       lastItemId,
-      encode: encodeAnswer,
+      encode: exposeErrors ? encodeExposedAnswer : encodeAnswer,
       readArgs,
       turn: this.#pause?.promise.then(() => turn) ?? turn,
       onSent,
@@ -209,11 +210,12 @@ export class ConnectionCalls {
 }
 
 /** Encodes the body of a `failure`. Details that cannot be encoded are left out. */
-export function encodeFailure({ status, body, retryable }: HttpError): Uint8Array {
+export function encodeFailure({ status, body, retryable, isExposed }: HttpError): Uint8Array {
+  const write = isExposed ? encodeExposedAnswer : encodeAnswer;
   try {
-    return encodeAnswer({ status, ...body, retryable });
+    return write({ status, ...body, retryable });
   } catch {
-    return encodeAnswer({ status, ...body, retryable, details: undefined });
+    return write({ status, ...body, retryable, details: undefined });
   }
 }
 

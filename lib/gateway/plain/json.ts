@@ -15,9 +15,18 @@ import { clientJsonOf } from "../../own_fields.ts";
  * @throws {PulsingRuntimeError} Kind `"not-encodable"`.
  */
 export function toJson(value: unknown): string {
+  return stringify(value, replaceHidingFields);
+}
+
+/** Like {@link toJson}, for `exposeErrors`. An error has all its fields. */
+export function toExposedJson(value: unknown): string {
+  return stringify(value, replace);
+}
+
+function stringify(value: unknown, replacer: typeof replace): string {
   try {
     // A replacer makes `JSON.stringify` several times slower (`bench/gateway_bench.ts`).
-    return (isSimple(value, 4) ? JSON.stringify(value) : JSON.stringify(value, replace)) ?? "null";
+    return (isSimple(value, 4) ? JSON.stringify(value) : JSON.stringify(value, replacer)) ?? "null";
   } catch (cause) {
     throw new PulsingRuntimeError(`Cannot write the result as JSON: ${cause}`, {
       kind: "not-encodable",
@@ -27,11 +36,12 @@ export function toJson(value: unknown): string {
 }
 
 /** Writes `{ error }`. Details that have no JSON form are left out. */
-export function errorJson({ body }: HttpError): string {
+export function errorJson({ body, isExposed }: HttpError): string {
+  const write = isExposed ? toExposedJson : toJson;
   try {
-    return toJson({ error: body });
+    return write({ error: body });
   } catch {
-    return toJson({ error: { ...body, details: undefined } });
+    return write({ error: { ...body, details: undefined } });
   }
 }
 
@@ -42,12 +52,16 @@ function isSimple(value: unknown, levels: number): boolean {
   return isPlain && levels > 0 && Object.values(value).every((part) => isSimple(part, levels - 1));
 }
 
+function replaceHidingFields(this: Record<string, unknown>, key: string, json: unknown): unknown {
+  const value = this[key]; // before its `toJSON`
+  return value instanceof Error ? clientJsonOf(value, json) : replace.call(this, key, json);
+}
+
 function replace(this: Record<string, unknown>, key: string, json: unknown): unknown {
   const value = this[key]; // before its `toJSON`
   if (typeof json === "bigint") return `${json}`;
   if (typeof value !== "object" || value === null) return json;
   if (Object.getPrototypeOf(value) === Object.prototype) return json;
-  if (value instanceof Error) return clientJsonOf(value, json);
   checkPlain(value);
   if (value instanceof Uint8Array) return toBase64(value);
   if (value instanceof ArrayBuffer) return toBase64(new Uint8Array(value));

@@ -9,7 +9,7 @@ import type { Caller, GatewayState } from "../calls/gateway_state.ts";
 import { followsRun } from "../calls/run_calls.ts";
 import { checkShape } from "../../http/shape_check.ts";
 import { hasMethods, isClass, type Target } from "../exposure.ts";
-import { toJson } from "./json.ts";
+import { toExposedJson, toJson } from "./json.ts";
 import { EVENTS, keepIdentifying, LINES, streamResponse } from "./stream_response.ts";
 import { uploadOf } from "./upload_body.ts";
 
@@ -35,7 +35,7 @@ export async function answerCall(
     timeoutMs: timeoutOf(headers.get("pulsing-timeout-ms")),
     traceparent: traceContextOf(headers),
     lastItemId: target.kind !== "workflow" && headers.get("last-event-id") || undefined,
-    encode: toJson,
+    encode: gatewayState.settings.exposeErrors ? toExposedJson : toJson,
     readArgs: () => readArgs(req, target, gatewayState, operation),
   });
   const onLeft = () => operation.detach();
