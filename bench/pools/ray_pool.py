@@ -5,20 +5,21 @@ import os
 import socket
 import sys
 import time
+import zlib
 
 import ray
 from ray.util import ActorPool
 
-TRIAL_STEPS = 5_000
+TRIAL_BYTES = 1_000_000
 TRIALS = 300
-MASK = 0xFFFF_FFFF
+BLOCK = bytes([1]) * 131_072
 
 
 def compute(item):
-    value = item["seed"]
-    for _ in range(item["steps"]):
-        value = (value * 1_664_525 + 12_345) & MASK
-    return value
+    checksum = 0
+    for left in range(item["bytes"], 0, -len(BLOCK)):
+        checksum = zlib.crc32(memoryview(BLOCK)[:left], checksum)
+    return checksum + item["seed"]
 
 
 @ray.remote
@@ -38,28 +39,27 @@ class Commands:
             _temp_dir=sys.argv[1],
         )
         actors = [Computer.remote() for _ in range(size)]
-        ray.get([actor.compute.remote({"seed": 0, "steps": 0}) for actor in actors])
+        ray.get([actor.compute.remote({"seed": 0, "bytes": 0}) for actor in actors])
         self.pool = ActorPool(actors)
 
-    def stepsPerMs(self):
+    def bytesPerMs(self):
         least = float("inf")
         for seed in range(TRIALS):
             began = time.perf_counter()
-            compute({"seed": seed, "steps": TRIAL_STEPS})
+            compute({"seed": seed, "bytes": TRIAL_BYTES})
             least = min(least, time.perf_counter() - began)
-        return TRIAL_STEPS / least / 1_000
+        return TRIAL_BYTES / least / 1_000
 
-    def rate(self, count, steps):
-        offset = compute({"seed": 0, "steps": steps})
-        factor = compute({"seed": 1, "steps": steps}) - offset
-        items = ({"seed": seed, "steps": steps} for seed in range(count))
+    def rate(self, count, length):
+        first = compute({"seed": 0, "bytes": length})
+        items = ({"seed": seed, "bytes": length} for seed in range(count))
         began = time.perf_counter()
         # `map` gives an actor its next item only after all earlier results, which is slower.
         results = list(
             self.pool.map_unordered(lambda actor, item: actor.compute.remote(item), items)
         )
         seconds = time.perf_counter() - began
-        if sorted(results) != sorted((seed * factor + offset) & MASK for seed in range(count)):
+        if sorted(results) != list(range(first, first + count)):
             raise RuntimeError("Cannot trust the bench: some results are wrong or missing")
         return count / seconds
 

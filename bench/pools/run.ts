@@ -66,8 +66,8 @@ interface Contestant {
   readonly name: string;
   readonly isOurs: boolean;
   readonly ask: Ask;
-  /** The speed of its language at the work of an item. */
-  readonly stepsPerMs: number;
+  /** The speed of its runtime at the work of an item. */
+  readonly bytesPerMs: number;
 }
 
 await runTool(async (args) => {
@@ -116,8 +116,8 @@ async function start(
 ): Promise<Contestant[]> {
   const control = stage.contestant(command, "../pools/control.ts");
   await control("open", SIZE, distance);
-  const stepsPerMs = await control("stepsPerMs");
-  const contestants = [{ name: "control", isOurs: false, ask: control, stepsPerMs }];
+  const bytesPerMs = await control("bytesPerMs");
+  const contestants = [{ name: "control", isOurs: false, ask: control, bytesPerMs }];
   const libraries = new Map([["Pulsing", "../pools/pulsing.ts"]]);
   if (commit !== undefined) libraries.set(`@${commit}`, contestantAt(commit, "pools/pulsing.ts"));
   for (const calls of CALLS_PER_MEMBER) {
@@ -125,13 +125,13 @@ async function start(
       const ask = stage.contestant(command, file);
       await ask("open", SIZE, distance, calls);
       const name = calls === 1 ? library : `${library}, callsPerMember ${calls}`;
-      contestants.push({ name, isOurs: true, ask, stepsPerMs });
+      contestants.push({ name, isOurs: true, ask, bytesPerMs });
     }
   }
   for (const [name, version] of distance === "threads" ? Object.entries(VERSIONS) : []) {
     const ask = stage.contestant(command, "../pools/thread_pools.ts");
     await ask("open", SIZE, name);
-    contestants.push({ name: `${name} ${version}`, isOurs: false, ask, stepsPerMs });
+    contestants.push({ name: `${name} ${version}`, isOurs: false, ask, bytesPerMs });
   }
   return contestants;
 }
@@ -142,9 +142,9 @@ async function startRay(stage: Stage): Promise<Contestant[]> {
     return [];
   }
   const ask = stage.contestant([PYTHON], "../pools/ray_pool.py");
-  const stepsPerMs = await ask("stepsPerMs");
+  const bytesPerMs = await ask("bytesPerMs");
   await ask("open", SIZE);
-  return [{ name: `Ray ${PYTHON_VERSIONS.ray}`, isOurs: false, ask, stepsPerMs }];
+  return [{ name: `Ray ${PYTHON_VERSIONS.ray}`, isOurs: false, ask, bytesPerMs }];
 }
 
 /** Returns the rate of each contestant in each round. Every other round has the opposite order. */
@@ -159,7 +159,7 @@ async function compare(
       const own = rates.get(contestant) ?? [];
       const fitting = Math.round((own.at(-1) ?? 0) * TURN_SECONDS / SIZE);
       const count = SIZE * Math.max(LEAST_ITEMS_PER_MEMBER, fitting);
-      own.push(await contestant.ask("rate", count, Math.round(contestant.stepsPerMs * itemMs)));
+      own.push(await contestant.ask("rate", count, Math.round(contestant.bytesPerMs * itemMs)));
     }
   }
   for (const own of rates.values()) own.splice(0, SIZING_ROUNDS);
