@@ -27,6 +27,7 @@ test("worker modules: what is wrong with a module is said to who spawns", async 
   const wrong: readonly (readonly [string, pul.ErrorKind, RegExp])[] = [
     [source("export const a = 1;"), "class-not-registered", /does not register it/],
     [source("throw new RangeError('no way');"), "spawn-failed", /no way$/],
+    [topLevel("using"), "spawn-failed", /behind if \(import\.meta\.main\)$/],
     [source("this is no program"), "spawn-failed", /failed: ((?!import\.meta\.main)[^])*$/],
     [
       new URL("nowhere.ts", import.meta.url).href,

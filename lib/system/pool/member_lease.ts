@@ -9,7 +9,7 @@ import type { ActorId, NodeId } from "../../address.ts";
 import { isPulsingError } from "../../errors.ts";
 import { effectOfFailedCall, isActorGone } from "../../failed_calls.ts";
 import { machineOf } from "../../world/clock.ts";
-import type { RunningPool } from "./running_pool.ts";
+import { isMethodsAnswer, type RunningPool } from "./running_pool.ts";
 import type { Member } from "./turns.ts";
 
 /** How many causes of an error are searched for the loss of a member. A chain may be a circle. */
@@ -27,6 +27,8 @@ export class MemberLease implements ActorTarget {
   readonly #target: ActorTarget;
   #sent = 0;
   #refused = 0;
+  /** Whether a call has failed without an answer of the member. */
+  #isInDoubt = false;
 
   constructor(pool: RunningPool, member: Member) {
     const { target } = member.ref;
@@ -50,14 +52,24 @@ export class MemberLease implements ActorTarget {
     return this.#refused > 0 || isLossOf(this.#member, error);
   }
 
+  /** Gives the member back to the pool. */
+  release(): void {
+    if (this.#isInDoubt) this.#pool.releaseWhenFree(this.#member);
+    else this.#pool.turns.release(this.#member);
+  }
+
   ask(method: string | undefined, payload: unknown, options?: CallOptions): Promise<unknown> {
     this.#sent++;
-    return this.#target.ask(method, payload, options, (error) => {
+    const onRefused = (error: Error) => {
       if (isActorGone(error)) {
         this.#refused++;
         this.#pool.roster.lose(this.#member, error);
       }
       return refused(error, undefined);
+    };
+    return this.#target.ask(method, payload, options, onRefused).catch((error) => {
+      this.#isInDoubt ||= !isMethodsAnswer(error);
+      throw error;
     });
   }
 

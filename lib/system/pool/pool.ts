@@ -63,7 +63,8 @@ function poolProxy(pool: RunningPool, ref: ActorRef, options: CallOptions | unde
       return calls[name];
     }
     const value: unknown = Reflect.get(operations, name, operations);
-    return typeof value === "function" && name !== "constructor" ? value.bind(operations) : value;
+    if (typeof value !== "function" || name === "constructor") return value;
+    return (...args: unknown[]) => value.apply(operations, args); // Node's `using` refuses `bind`
   };
   return new Proxy(new ActorPool(pool, ref, options), { get });
 }

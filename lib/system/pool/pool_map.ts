@@ -121,16 +121,16 @@ class MapRun<I, R> {
       return next;
     }
     if (this.#failure !== undefined) throw this.#failure.error;
-    if (this.#source !== "ended" || this.#taken < this.#read) return "pending";
+    if (this.#taken < this.#read) return "pending";
     if (this.#sourceFailure !== undefined) throw this.#sourceFailure.error;
-    return "done";
+    return this.#source === "ended" ? "done" : "pending";
   }
 
   /** Cancels the open calls, and closes the items. It does not wait for items that are being read. */
   async close(): Promise<void> {
     this.#signal?.removeEventListener("abort", this.#onAbort);
     if (this.#source === "ended" && this.#taken === this.#read) return;
-    const hasFailed = this.#failure !== undefined;
+    const hasFailed = (this.#failure ?? this.#sourceFailure) !== undefined;
     this.#fail(loopEnded());
     if (this.#source === "ended") return;
     const closed = Promise.resolve(this.#iterator.return?.());
@@ -150,6 +150,11 @@ class MapRun<I, R> {
         const step = await this.#iterator.next();
         if (step.done) break;
         this.#source = "idle";
+        const { refusal } = this.#pool;
+        if (refusal !== undefined) {
+          this.#sourceFailure = { error: refusal }; // a pool that drains finishes the open items
+          break;
+        }
         this.#add(step.value);
       }
       if (this.#source === "reading") this.#source = "ended";
@@ -167,7 +172,6 @@ class MapRun<I, R> {
   }
 
   #add(item: I): void {
-    if (this.#pool.refusal !== undefined) this.#fail(this.#pool.refusal);
     const task: Task<I> = { item, position: this.#read, attempts: 0 };
     this.#read++;
     this.#wait(task, "fresh");
@@ -200,7 +204,7 @@ class MapRun<I, R> {
       else if (task.attempts < this.#plan.attempts) this.#wait(task, "repeated");
       else this.#fail(usedUp(task, member, error));
     }
-    this.#pool.turns.release(member);
+    lease.release();
     this.progress.wake(); // last, so that the member's next call leaves before the loop's body runs
   }
 

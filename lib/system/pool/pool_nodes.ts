@@ -119,6 +119,7 @@ export class PoolNodes {
       if (isPulsingError(error, "class-not-registered")) withoutClass.set(nodeId, error);
     }
     if (withoutClass.size > 0) return unknownClass(this.#className, withoutClass);
+    if (errors.length === 0 && this.#candidates.size > 0) return silentNodes(this.#className);
     const reachable = this.#parts.cluster.reachable();
     return errors[0]?.error ?? noMatchingMember(this.#className, this.#query(), reachable);
   }
@@ -187,5 +188,12 @@ function tooOld(className: string, nodeId: NodeId): PulsingRuntimeError {
     `Cannot start a pool of "${className}" on node ${nodeId}: pools need version 0.5.0 on all ` +
       "nodes, upgrade the older ones",
     { kind: "unsupported", nodeId },
+  );
+}
+
+function silentNodes(className: string): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    `Cannot start a pool of "${className}": the nodes that match do not answer`,
+    { kind: "node-unreachable", retryable: true },
   );
 }

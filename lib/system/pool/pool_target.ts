@@ -14,7 +14,7 @@ import { PulsingRuntimeError } from "../../errors.ts";
 import { isActorGone } from "../../failed_calls.ts";
 import { machineOf } from "../../world/clock.ts";
 import { rejectSoon } from "../../world/microtask.ts";
-import type { RunningPool } from "./running_pool.ts";
+import { isMethodsAnswer, type RunningPool } from "./running_pool.ts";
 import type { Member, Turn } from "./turns.ts";
 
 /** A call on its way to a member. */
@@ -113,7 +113,8 @@ export class PoolTarget extends GatedTarget implements ActorTarget {
       else release();
       return answer;
     } catch (error) {
-      release();
+      if (isHeld && !isMethodsAnswer(error)) this.#pool.releaseWhenFree(member);
+      else release();
       throw error;
     }
   }

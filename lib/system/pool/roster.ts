@@ -14,7 +14,7 @@ import { type NodeId, SYSTEM_ACTOR_PATH } from "../../address.ts";
 import { asError, isPulsingError } from "../../errors.ts";
 import { causeOfFailedCall } from "../../failed_calls.ts";
 import { backoffMs } from "../../world/backoff.ts";
-import { sleep, type Timer } from "../../world/clock.ts";
+import { machineOf, sleep, type Timer } from "../../world/clock.ts";
 import { isInWorker } from "../placement/node_choice.ts";
 import type { Placement } from "../placement/placement.ts";
 import { runtimeActor } from "../services/runtime_actor_marks.ts";
@@ -189,7 +189,9 @@ export class Roster {
     try {
       if (pauseMs > 0) await sleep(node.clock, pauseMs, signal);
       anchor = (await spawning.receiver(ANCHOR, {})).ref;
-      const there = { nodeId, worker: isInWorker(placement) };
+      // A simulation has no threads, and needs none, since computing takes none of its time.
+      const worker = isInWorker(placement) && machineOf(node.clock) === undefined;
+      const there = { nodeId, worker };
       const options = { ...spawnOptions, args: argsOf(index), placement: there, signal };
       const pool = { id, index, anchor };
       const ref = await this.#placement.spawnOn(nodeId, cls, options, { pool, onRefused });

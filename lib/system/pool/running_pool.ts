@@ -2,16 +2,19 @@
 
 import type { ActorRef } from "../../actor/actor_ref.ts";
 import type { CallOptions } from "../../actor/calls/call_options.ts";
+import { LIST_METHODS } from "../../actor/classes/methods.ts";
 import { type AnyProxy, standInProxy, typedProxy } from "../../actor/classes/proxy.ts";
+import { outsideCalls } from "../../actor/current_call.ts";
 import type { EndMode } from "../../actor/stop_options.ts";
-import { PulsingRuntimeError } from "../../errors.ts";
+import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
+import { isActorGone } from "../../failed_calls.ts";
 import { machineOf } from "../../world/clock.ts";
 import { isPython } from "../placement/placed_class.ts";
 import type { Placement, PlacementParts } from "../placement/placement.ts";
 import { untilAborted } from "../services/waiting.ts";
 import type { PoolSettings } from "./pool_settings.ts";
 import { Roster } from "./roster.ts";
-import { Turns } from "./turns.ts";
+import { type Member, Turns } from "./turns.ts";
 
 /** The members of a pool and the calls that wait for them. */
 export class RunningPool {
@@ -67,6 +70,22 @@ export class RunningPool {
     await this.#close(mode === "kill" ? "kill" : "stop", error);
   }
 
+  /**
+   * Gives back a member whose call has failed without its answer, as after a timeout.
+   *
+   * The member may still compute, or be lost. So it stays taken until it has answered a question
+   * that passes its mailbox.
+   */
+  releaseWhenFree(member: Member): void {
+    const onRefused = (error: Error) => {
+      if (isActorGone(error)) this.roster.lose(member, error);
+      return Promise.resolve();
+    };
+    const ask = () => member.ref.target.ask(LIST_METHODS, [], { timeoutMs: Infinity }, onRefused);
+    const release = () => this.turns.release(member);
+    outsideCalls(ask).then(release, release);
+  }
+
   /** Makes a proxy of the pool's class. */
   proxyOf(ref: ActorRef, options: CallOptions | undefined): AnyProxy {
     const { cls } = this.settings;
@@ -88,4 +107,9 @@ export class RunningPool {
     this.turns.close(error);
     return this.roster.close(mode, error);
   }
+}
+
+/** Whether a call has failed with what its method has thrown, so that its member is free again. */
+export function isMethodsAnswer(error: unknown): boolean {
+  return isPulsingError(error, "actor-error") || isPulsingError(error, "business");
 }

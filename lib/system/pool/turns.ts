@@ -35,6 +35,7 @@ export class Turns {
   #isDispatching = false;
   #running = 0;
   #onIdle: (() => void) | undefined = undefined;
+  /** The error of all turns, once the pool has ended. */
   #end: Error | undefined = undefined;
 
   constructor(callsPerMember: number) {
@@ -49,11 +50,6 @@ export class Turns {
   /** How many turns wait. */
   get waiting(): number {
     return this.#repeated.size + this.#fresh.size;
-  }
-
-  /** The error of all turns from now on; `undefined` while the pool runs. */
-  get end(): Error | undefined {
-    return this.#end;
   }
 
   add(member: Member): void {

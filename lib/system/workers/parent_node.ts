@@ -13,6 +13,7 @@ import { memberOf } from "../../cluster/membership/member.ts";
 import type { ClusterView } from "../../cluster/views/cluster_view.ts";
 import { firstRecord } from "../../link/handshake/node_record.ts";
 import { asError, PulsingRuntimeError } from "../../errors.ts";
+import { propertiesOf } from "../../properties.ts";
 import type { LogEntry } from "../../world/logger.ts";
 import type { Link } from "../../link/link.ts";
 import type { LinkHost } from "../../link/link_host.ts";
@@ -318,7 +319,9 @@ export class ParentNode implements OtherThreads {
     try {
       await (this.#imports.get(module) ?? this.#import(module));
     } catch (error) {
-      throw cannotImport(className, module, asError(error));
+      // If `await using` has failed as well, the first error tells the mistake.
+      const { suppressed = error } = propertiesOf(error);
+      throw cannotImport(className, module, asError(suppressed));
     }
     const definition = definitionNamed(className, module);
     if (definition !== undefined) return definition;

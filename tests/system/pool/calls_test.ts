@@ -63,6 +63,29 @@ test("a call that gives up while it waits never runs", async () => {
   assert.deepEqual(methods, ["after", "who"]);
 });
 
+test("a member that still works on a call after its timeout gets no others", async () => {
+  const Stubborn = pul.remote(
+    class Stubborn {
+      async work(ms: number) {
+        await new Promise((resolve) => setTimeout(resolve, ms));
+      }
+    },
+    { concurrency: "sequential" },
+  );
+  await using cluster = await quietCluster(2);
+  await using pool = await Stubborn.pool({
+    system: cluster.systems[0],
+    size: 3,
+    placement: "remote",
+  });
+  const hasty = pool.$with({ timeoutMs: 100 });
+  await assert.rejects(hasty.work(2_000), { kind: "timeout" });
+  await Array.fromAsync(hasty.$map([2_000], (one, ms) => one.work(ms).catch(() => {})));
+  for (let n = 0; n < 6; n++) await hasty.work(1);
+  await cluster.advance(2_000);
+  await Promise.all([hasty.work(60), hasty.work(60), hasty.work(60)]);
+});
+
 test("a call that waits for a distant member is sent as it was made", async () => {
   await using cluster = await quietCluster(2);
   await using pool = await Scorer.pool({ system: cluster.systems[0], placement: "remote" });

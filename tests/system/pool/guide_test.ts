@@ -81,7 +81,7 @@ test(
     const driver = folder.run("driver.ts", seeds);
     await eventually(async () => await hosts() === 3, PATIENT);
 
-    const numbers = [...range(10_000)].map((n) => 1e10 + n);
+    const numbers = [...range(10_000)].map((n) => 1e8 + n);
     driver.child.stdin.write(`${numbers.slice(0, 7_000).join("\n")}\n`);
     await eventually(() => driver.lines.length > 100, PATIENT);
     victim!.child.kill("SIGKILL");

@@ -224,6 +224,21 @@ test("the end of a pool or of its system ends a loop", async () => {
   }
 });
 
+test("a pool that drains finishes the open items of a loop, and then ends it", async () => {
+  await using cluster = await quietCluster(1);
+  const pool = await Scorer.pool({ system: cluster.systems[0], size: 2 });
+  const { seen, items } = countedItems();
+  const results: number[] = [];
+  const ended = assert.rejects(async () => {
+    for await (const n of pool.$map(items, (scorer, n) => scorer.after(100, n))) results.push(n);
+  }, { kind: "actor-stopped" });
+  await cluster.advance(50);
+  await pool.$stop({ drain: true });
+  await ended;
+  assert.deepEqual(results, [0, 1, 2]);
+  assert.ok(seen.isClosed);
+});
+
 test("$map checks its arguments at once", async () => {
   await using system = await pul.actorSystem();
   await using pool = await Scorer.pool({ system });

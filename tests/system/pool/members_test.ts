@@ -231,6 +231,13 @@ test("a pool of threads has one member in each thread of each node", async () =>
   assert.equal(new Set(places.map(({ threadId }) => threadId)).size, 3);
 });
 
+test("in a simulation, a pool of threads runs on the nodes themselves", async () => {
+  await using cluster = await quietCluster(2);
+  await using pool = await Scorer.pool({ system: cluster.systems[0], placement: { worker: true } });
+  assert.deepEqual(spreadOf(pool, cluster.systems), [2, 2]);
+  assert.equal(await pool.after(1_000, "simulated"), "simulated");
+});
+
 test("an item whose thread is lost runs again", async () => {
   await using system = await pul.actorSystem({ workers: 1, logger: pul.silentLogger });
   await using pool = await Scorer.pool({ system, placement: "worker" });
@@ -256,6 +263,7 @@ plainPythonTest("a pool of a Python class repeats the item of a process that die
     return await worker.greet(name);
   });
   assert.deepEqual(await Array.fromAsync(results), ["hello a!", "hello b!", "hello c!"]);
+  await assert.rejects(pool.$with({ timeoutMs: 10 }).block(1), { kind: "timeout" });
   assert.equal(await pool.greet("d"), "hello d!");
   await eventually(() => pool.$members().length === 2);
   const pids = await Promise.all(pool.$members().map((worker) => worker.pid()));
