@@ -7,7 +7,7 @@
  * @module
  */
 
-import { isPulsingError, PULSING_FIELDS, PulsingError } from "./errors.ts";
+import { isPulsingError, PULSING_FIELDS } from "./errors.ts";
 import { withoutMethodOffer } from "./method_offer.ts";
 
 /** The most characters in the name or the text of a field. A longer field is left out. */
@@ -55,14 +55,8 @@ export function addFields(error: Error, { fields }: { readonly fields?: unknown 
   }
 }
 
-/**
- * The JSON form of an error inside a value for a client: only its known fields.
- *
- * @param json The result of its `toJSON`, which is kept if the user's class has declared that.
- */
-export function clientJsonOf(error: Error, json: unknown): unknown {
-  const declared: unknown = Object.getPrototypeOf(error).toJSON;
-  if (declared !== undefined && declared !== PulsingError.prototype.toJSON) return json;
+/** The JSON form of an error for a client: only its known fields, whatever its `toJSON` shows. */
+export function clientJsonOf(error: Error): unknown {
   const { name, message } = error;
   const known = Object.entries(error).filter(([field]) => isKnownField(error, field));
   if (!isPulsingError(error)) return Object.fromEntries(known);

@@ -18,7 +18,7 @@ class Refused extends pul.PulsingBusinessError {
 
 class Explained extends ApiError {
   toJSON(): object {
-    return { why: this.code };
+    return { account: this.account };
   }
 }
 
@@ -104,7 +104,7 @@ for (const distance of ["local", "remote"] as const) {
   });
 }
 
-test("gateway: an error whose class has a toJSON keeps that form", async () => {
+test("gateway: an error's toJSON shows a client no fields", async () => {
   await using site = await start("local");
-  assert.deepEqual(JSON.parse(await site.text("explained")), { why: "quota" });
+  assert.deepEqual(JSON.parse(await site.text("explained")), { code: "quota" });
 });

@@ -25,7 +25,7 @@ function replace(this: Record<string, unknown>, key: string, json: unknown): unk
   if (typeof json === "bigint") return `${json}`;
   if (typeof json !== "object") return json;
   const value = this[key]; // before its `toJSON`
-  return value instanceof Error ? clientJsonOf(value, json) : json;
+  return value instanceof Error ? clientJsonOf(value) : json;
 }
 
 /** The length of a value as JSON. */

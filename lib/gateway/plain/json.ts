@@ -54,7 +54,7 @@ function isSimple(value: unknown, levels: number): boolean {
 
 function replaceHidingFields(this: Record<string, unknown>, key: string, json: unknown): unknown {
   const value = this[key]; // before its `toJSON`
-  return value instanceof Error ? clientJsonOf(value, json) : replace.call(this, key, json);
+  return value instanceof Error ? clientJsonOf(value) : replace.call(this, key, json);
 }
 
 function replace(this: Record<string, unknown>, key: string, json: unknown): unknown {
