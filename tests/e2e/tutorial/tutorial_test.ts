@@ -61,7 +61,7 @@ test("the program of docs/workers.md prints what its comment says", async () => 
 // Nor this one, which would leave its storage in the checkout.
 test("the README's agent calls its tool, and the next process continues the chat", async () => {
   const page = readFileSync(`${ROOT}README.md`, "utf8");
-  const [, code = ""] = /^```ts ignore\s+([^]*?)^```/m.exec(page) ?? [];
+  const [, code = ""] = /^```ts ignore\s+(import [^]*?)^```/m.exec(page) ?? [];
   await using model = await SupportModel.start();
   await using folder = await temporaryFolder();
   link(folder.path, ["ai", "@ai-sdk/openai-compatible", "zod"]);

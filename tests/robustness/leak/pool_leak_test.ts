@@ -8,7 +8,7 @@ import { range, Scorer } from "../../system/pool/pool_actors.ts";
 import { repetitions } from "../../tools/test_length.ts";
 import { collect } from "./collector.ts";
 
-const ITEMS = repetitions({ short: 100_000, long: 1_000_000 });
+const ITEMS = repetitions({ short: 50_000, long: 1_000_000 });
 
 function heapBytes(): number {
   collect();

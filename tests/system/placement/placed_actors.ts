@@ -3,11 +3,13 @@
 import { isMainThread } from "node:worker_threads";
 import * as pul from "../../../mod.ts";
 
-export const Locator = pul.remote(
-  class Locator {
-    where() {
-      return { nodeId: pul.context().system.nodeId, isMainThread };
-    }
-  },
-  { module: import.meta.url },
-);
+class LocatorClass {
+  where(): { nodeId: string; isMainThread: boolean } {
+    return { nodeId: pul.context().system.nodeId, isMainThread };
+  }
+}
+
+export const Locator: pul.RemoteClass<typeof LocatorClass> = pul.remote(LocatorClass, {
+  name: "Locator",
+  module: import.meta.url,
+});

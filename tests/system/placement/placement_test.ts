@@ -7,8 +7,13 @@ import { test } from "../../harness.ts";
 import { actorClass, plainPythonTest } from "../../python/interpreter.ts";
 import { Locator } from "./placed_actors.ts";
 
+type Trio = readonly [pul.ActorSystem, pul.ActorSystem, pul.ActorSystem];
+
 const addr = "127.0.0.1:0";
-const LABELS = [{ role: "driver" }, { gpu: "a100", zone: "eu" }, { gpu: "a100", zone: "us" }];
+const LABELS: Record<string, string>[] = [{ role: "driver" }, { gpu: "a100", zone: "eu" }, {
+  gpu: "a100",
+  zone: "us",
+}];
 
 function labelledCluster() {
   const configure = (options: pul.InitOptions, index: number) => ({
@@ -20,7 +25,7 @@ function labelledCluster() {
 
 test("a rule chooses among the members that have all its labels", async () => {
   await using cluster = await labelledCluster();
-  const [system, eu, us] = cluster.systems as pul.ActorSystem[];
+  const [system, eu, us] = cluster.systems as Trio;
   const nodeOf = async (placement: pul.PlacementRule) =>
     (await Locator.spawn({ system, placement })).$ref.nodeId;
   assert.equal(await nodeOf({ labels: { gpu: "a100", zone: "us" } }), us.nodeId);
@@ -67,7 +72,7 @@ test("a rule with worker puts the actor into a thread of the node that matches",
 test("no placement chooses a node that has the name while another is free", async () => {
   for (const placement of ["remote", { labels: { gpu: "a100" } }] as const) {
     await using cluster = await labelledCluster();
-    const [system, busy] = cluster.systems as pul.ActorSystem[];
+    const [system, busy] = cluster.systems as Trio;
     for (let n = 0; n < 10; n++) await Locator.spawn({ system: busy });
     await cluster.advance(3_000);
     const spawn = () => Locator.spawn({ system, name: "twin", placement });
@@ -101,7 +106,7 @@ test("resolve takes turns among actors that were just spawned elsewhere", async 
 
 test("a name that was just spawned elsewhere goes with its actor, and a private one is unknown", async () => {
   await using cluster = await labelledCluster();
-  const [system, there] = cluster.systems as pul.ActorSystem[];
+  const [system, there] = cluster.systems as Trio;
   await Locator.spawn({ system, name: "private", public: false, placement: there.nodeId });
   await assert.rejects(system.resolve("private"), { kind: "actor-not-found" });
   await Locator.spawn({ system, name: "brief", placement: there.nodeId });

@@ -5,6 +5,8 @@ import * as pul from "../../../mod.ts";
 import { test } from "../../harness.ts";
 import { quietCluster, range, Scorer, type ScorerProxy } from "./pool_actors.ts";
 
+type Trio = readonly [pul.ActorSystem, pul.ActorSystem, pul.ActorSystem];
+
 /** Endless items that count how many were read, and note their end. */
 function countedItems() {
   const seen = { read: 0, isClosed: false };
@@ -77,7 +79,7 @@ test("$map yields results while its async items wait for them", async () => {
 test("with one node ten times slower, $map takes at most 1.3 times the ideal time", async () => {
   for (const ordered of [true, false]) {
     await using cluster = await quietCluster(4);
-    const [system, slow] = cluster.systems as pul.ActorSystem[];
+    const [system, slow] = cluster.systems as Trio;
     await using pool = await Scorer.pool({ system, placement: "remote" });
     const work = (scorer: ScorerProxy, n: number) =>
       scorer.after(scorer.$ref.nodeId === slow.nodeId ? 1_000 : 100, n);
@@ -194,7 +196,7 @@ test("an item runs again if its work wraps the loss, or was reading a stream", a
 test("the loss of an actor that a member calls ends the loop, and is not repeated", async () => {
   for (const lost of ["actor", "node"]) {
     await using cluster = await quietCluster(3);
-    const [system, there, third] = cluster.systems as pul.ActorSystem[];
+    const [system, there, third] = cluster.systems as Trio;
     await using pool = await Scorer.pool({ system, placement: there.nodeId });
     const [member] = pool.$members();
     const placement = lost === "actor" ? there.nodeId : third.nodeId;

@@ -7,40 +7,42 @@ import { hostOf } from "../../../lib/system/services/service_host.ts";
 import { sleep } from "../../../lib/world/clock.ts";
 import * as pul from "../../../mod.ts";
 
-export const Scorer = pul.remote(
-  class Scorer {
-    readonly tag: unknown;
-    constructor(tag?: unknown) {
-      if (tag === "broken") throw new Error("no weights");
-      this.tag = tag;
-    }
-    who() {
-      return { tag: this.tag, nodeId: pul.context().system.nodeId, threadId, pid: process.pid };
-    }
-    echo<T>(value: T): T {
-      return value;
-    }
-    /** Answers after some time, or when its call is cancelled. */
-    async after<T>(ms: number, value: T): Promise<T> {
-      const { system, signal } = pul.context();
-      await sleep(hostOf(system).clock, ms, signal).catch(() => {});
-      return value;
-    }
-    *count(to: number) {
-      for (let n = 0; n < to; n++) yield n;
-    }
-    fail(message: string): never {
-      throw new RangeError(message);
-    }
-    async relay(other: pul.AnyProxy) {
-      return await other.echo(1);
-    }
-    endThread() {
-      process.exit(1);
-    }
-  },
-  { module: import.meta.url },
-);
+class ScorerClass {
+  readonly tag: unknown;
+  constructor(tag?: unknown) {
+    if (tag === "broken") throw new Error("no weights");
+    this.tag = tag;
+  }
+  who(): { tag: unknown; nodeId: string; threadId: number; pid: number } {
+    return { tag: this.tag, nodeId: pul.context().system.nodeId, threadId, pid: process.pid };
+  }
+  echo<T>(value: T): T {
+    return value;
+  }
+  /** Answers after some time, or when its call is cancelled. */
+  async after<T>(ms: number, value: T): Promise<T> {
+    const { system, signal } = pul.context();
+    await sleep(hostOf(system).clock, ms, signal).catch(() => {});
+    return value;
+  }
+  *count(to: number): Generator<number> {
+    for (let n = 0; n < to; n++) yield n;
+  }
+  fail(message: string): never {
+    throw new RangeError(message);
+  }
+  async relay(other: pul.AnyProxy): Promise<unknown> {
+    return await other.echo(1);
+  }
+  endThread(): void {
+    process.exit(1);
+  }
+}
+
+export const Scorer: pul.RemoteClass<typeof ScorerClass> = pul.remote(ScorerClass, {
+  name: "Scorer",
+  module: import.meta.url,
+});
 
 export type ScorerProxy = pul.ActorProxy<InstanceType<typeof Scorer>>;
 
