@@ -6,12 +6,7 @@
 
 import { bytesOfName, nameOfBytes } from "../../../postgres/names.ts";
 import type { Statement } from "../../../postgres/statement.ts";
-import type { ItemQuery, StoredItem } from "../entity_storage.ts";
-
-/** The most items in one page. */
-const PAGE_ITEMS = 512;
-/** The size at which a page is full. Its last item may exceed it. */
-const PAGE_BYTES = 1_048_576;
+import type { ItemQuery } from "../entity_storage.ts";
 
 /**
  * The most ranges of garbage in one sweep. A sweep must end well within the timeout of a request.
@@ -41,19 +36,18 @@ export interface ItemRange extends KeyRange {
   readonly limit: number;
 }
 
-/** A row of {@link pageStatement}. */
-export interface ItemRow {
-  readonly key: Uint8Array;
-  readonly bytes: Uint8Array;
-  readonly revision: number | null;
-}
-
 /** Encodes the key of an item. The bytes sort in the same order as the keys. */
 export function itemKey(key: number | string): Uint8Array {
   if (typeof key === "string") return Uint8Array.of(TEXT, ...bytesOfName(key));
   const bytes = new Uint8Array(9).fill(INDEX);
   new DataView(bytes.buffer).setBigUint64(1, BigInt(key));
   return bytes;
+}
+
+/** Undoes {@link itemKey}. */
+export function keyOfItem(bytes: Uint8Array): number | string {
+  if (bytes[0] === TEXT) return nameOfBytes(bytes.subarray(1));
+  return Number(new DataView(bytes.buffer, bytes.byteOffset).getBigUint64(1));
 }
 
 /**
@@ -82,51 +76,6 @@ export function rangeOf(query: ItemQuery): ItemRange {
   }
   const { from, to } = query;
   return { collection, low: itemKey(from), high: itemKey(to), limit: to - from };
-}
-
-/**
- * Reads the first items of a range. The server knows their lengths without reading them.
- *
- * Each row also has the revision of the record. Without items there is one row, whose key is NULL.
- */
-export function pageStatement(
-  schema: string,
-  name: string,
-  entity: string,
-  range: ItemRange,
-): Statement {
-  const sql = `SELECT key, bytes, revision FROM (
-    SELECT (SELECT revision FROM ${schema}.entities WHERE (class, key) = ($1, $2))
-  ) record LEFT JOIN (
-    SELECT key, bytes, sum(length(bytes)) OVER (ORDER BY key ROWS UNBOUNDED PRECEDING) AS total
-    FROM ${schema}.entity_items WHERE key >= $4 AND key < $5 AND collection =
-      (SELECT number FROM ${schema}.entity_collections WHERE (class, entity, id) = ($1, $2, $3))
-    ORDER BY key LIMIT $6
-  ) page ON total - length(bytes) < ${PAGE_BYTES} ORDER BY key`;
-  const { collection, low, high, limit } = range;
-  return [sql, name, bytesOfName(entity), collection, low, high, Math.min(limit, PAGE_ITEMS)];
-}
-
-/** The items of a page, and what is left of its range. */
-export function pageOf(
-  rows: readonly ItemRow[],
-  range: ItemRange,
-): { items: StoredItem[]; rest: ItemRange | undefined } {
-  const items = rows.map(({ key, bytes }) => ({
-    key: key[0] === TEXT
-      ? nameOfBytes(key.subarray(1))
-      : Number(new DataView(key.buffer, key.byteOffset).getBigUint64(1)),
-    bytes,
-  }));
-  const last = rows.at(-1);
-  const size = rows.reduce((sum, { bytes }) => sum + bytes.length, 0);
-  if (last === undefined || rows.length < PAGE_ITEMS && size < PAGE_BYTES) {
-    return { items, rest: undefined };
-  }
-  return {
-    items,
-    rest: { ...range, low: Uint8Array.of(...last.key, 0), limit: range.limit - rows.length },
-  };
 }
 
 /**

@@ -33,17 +33,10 @@ import type {
   StoredItem,
 } from "../entity_storage.ts";
 import type { IndexingStorage } from "../run_index.ts";
-import {
-  type ItemRange,
-  type ItemRow,
-  pageOf,
-  pageStatement,
-  rangeOf,
-  sweepStatements,
-  textRange,
-} from "./items.ts";
+import { rangeOf, sweepStatements, textRange } from "./items.ts";
 import { commitWrites, type Outcome } from "./commit.ts";
 import { NextTimer } from "./next_timer.ts";
+import { PageReader } from "./page_reader.ts";
 import { PostgresRunIndex } from "./run_index.ts";
 import { ENTITY_TABLES } from "./tables.ts";
 import {
@@ -119,6 +112,7 @@ class PostgresStorage implements IndexingStorage {
   readonly #nextTimer: NextTimer;
   readonly #revisions: Batcher<string, { revision: number } | undefined>;
   readonly #records: Batcher<string, StoredEntity | undefined>;
+  readonly #pages: PageReader;
   readonly #writes: Batcher<Write, Outcome>;
   #sweeping: Promise<void> | undefined = undefined;
   #hasGarbage = false;
@@ -140,6 +134,7 @@ class PostgresStorage implements IndexingStorage {
     this.runIndex = new PostgresRunIndex(client, this.#target);
     this.#revisions = this.#reader("revision", 0);
     this.#records = this.#reader("revision, record AS bytes", USUAL_RECORD_BYTES);
+    this.#pages = new PageReader(client, this.#target, opening.clock);
     this.#writes = new Batcher({
       clock: opening.clock,
       concurrency: CONCURRENCY,
@@ -235,14 +230,14 @@ class PostgresStorage implements IndexingStorage {
     _: number,
     onRevision?: (revision: number) => void,
   ): AsyncGenerator<StoredItem> {
-    const { schema, name } = this.#target;
-    let left: ItemRange | undefined = rangeOf(query);
-    while (left !== undefined && left.limit > 0) {
-      const rows = await this.#read<ItemRow>(key, pageStatement(schema, name, key, left));
-      onRevision?.(rows[0]?.revision ?? 0);
-      const page = pageOf(rows.filter((row) => row.key !== null), left);
-      yield* page.items;
-      left = page.rest;
+    try {
+      for await (const { revision, items } of this.#pages.read({ key, ...rangeOf(query) })) {
+        onRevision?.(revision);
+        yield* items;
+      }
+    } catch (error) {
+      if (error instanceof RequestFailure) this.#fail("load", key, error);
+      throw error;
     }
   }
 
