@@ -80,6 +80,8 @@ export interface EntityOptions<State = unknown, Method extends string = any> {
    * The most bytes that the encoded states of this class's awake entities take on one node. Above
    * it, the least recently used entities sleep. In memory, states take several times as much.
    *
+   * The bytes that the states leave hold the items of collections that were written last.
+   *
    * @default 67_108_864
    */
   readonly maxAwakeBytes?: number;

@@ -58,6 +58,7 @@ export interface Shipment {
 export interface HostCounters {
   readonly name: string;
   readonly awake: number;
+  /** The encoded size of their states and cached items. */
   readonly awakeBytes: number;
   readonly wakes: number;
   readonly writes: number;

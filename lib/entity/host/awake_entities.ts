@@ -5,6 +5,9 @@
  * used ones sleep earlier. An entity with a running call or an open stream never sleeps, so the
  * limits can be exceeded for a while.
  *
+ * The caches of items get the bytes that the states leave. When those run out, the caches that were
+ * written to longest ago are dropped, so no entity sleeps for the sake of a cache.
+ *
  * @module
  */
 
@@ -20,6 +23,9 @@ export interface AwakeEntity {
   readonly isIdle: boolean;
   /** How many times `idleMs` it stays awake, unless its room is needed. At least 1. */
   readonly idleFactor: number;
+  /** The size of its cache of items. */
+  readonly cacheBytes: number;
+  dropCache(): void;
   sleep(): void;
 }
 
@@ -30,8 +36,11 @@ export class AwakeEntities {
   bounds: Bounds;
   readonly #clock: Clock;
   readonly #entries = new Map<AwakeEntity, { usedAt: number; bytes: number }>();
+  /** The size of each cache, in the order of the last write. */
+  readonly #caches = new Map<AwakeEntity, number>();
   #newest: AwakeEntity | undefined = undefined;
   #bytes = 0;
+  #cacheBytes = 0;
   #timer: Timer | undefined = undefined;
   #isSweepDue = false;
 
@@ -44,9 +53,9 @@ export class AwakeEntities {
     return this.#entries.size;
   }
 
-  /** The encoded size of all states. */
+  /** The encoded size of all states and cached items. */
   get bytes(): number {
-    return this.#bytes;
+    return this.#bytes + this.#cacheBytes;
   }
 
   add(entity: AwakeEntity, bytes: number): void {
@@ -56,11 +65,14 @@ export class AwakeEntities {
     if (this.#timer === undefined) this.#sweepAfter(this.bounds.idleMs);
   }
 
+  /** Notes the size of an entity's state, and that of its cache. */
   resize(entity: AwakeEntity, bytes: number): void {
     const entry = this.#entries.get(entity);
     if (entry === undefined) return;
     this.#bytes += bytes - entry.bytes;
     entry.bytes = bytes;
+    this.#countCache(entity, entity.cacheBytes);
+    if (this.bytes > this.bounds.maxAwakeBytes) this.#dropCaches();
     if (this.#isOverLimit) this.#sweepSoon();
   }
 
@@ -79,12 +91,28 @@ export class AwakeEntities {
   delete(entity: AwakeEntity): void {
     this.#bytes -= this.#entries.get(entity)?.bytes ?? 0;
     this.#entries.delete(entity);
+    this.#countCache(entity, 0);
     if (entity === this.#newest) this.#newest = undefined;
     if (this.#entries.size === 0) this.#sweepAfter(Infinity);
   }
 
   get #isOverLimit(): boolean {
     return this.#entries.size > this.bounds.maxAwake || this.#bytes > this.bounds.maxAwakeBytes;
+  }
+
+  #countCache(entity: AwakeEntity, bytes: number): void {
+    if (bytes === 0 && this.#caches.size === 0) return;
+    this.#cacheBytes += bytes - (this.#caches.get(entity) ?? 0);
+    this.#caches.delete(entity);
+    if (bytes > 0) this.#caches.set(entity, bytes);
+  }
+
+  #dropCaches(): void {
+    for (const entity of this.#caches.keys()) {
+      this.#countCache(entity, 0);
+      entity.dropCache();
+      if (this.bytes <= this.bounds.maxAwakeBytes) return;
+    }
   }
 
   #sweepSoon(): void {

@@ -60,6 +60,14 @@ export class KeySlot implements CellSlot, Runnable {
     return this.cell?.sideWork?.idleFactor ?? 1;
   }
 
+  get cacheBytes(): number {
+    return this.cell?.collections.cache?.bytes ?? 0;
+  }
+
+  dropCache(): void {
+    if (this.cell !== undefined) this.cell.collections.cache = undefined;
+  }
+
   post(envelope: Envelope): PulsingRuntimeError | undefined {
     const { cell } = this;
     const { limits, nodeId, observer } = this.home.services.node;

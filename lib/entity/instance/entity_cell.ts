@@ -132,6 +132,7 @@ export class EntityCell extends ActorCell {
       requireUpgraded: (feature) => owners.requireUpgraded(feature),
       onStored: (content, revision, changes) => {
         if (loaded === undefined) forgetInitialState(this);
+        this.collections.remember(changes);
         this.#slot.onStored(content, revision);
         this.collections.notifyFollowers(changes);
       },
@@ -171,7 +172,7 @@ export class EntityCell extends ActorCell {
   get storedItems(): ItemReader {
     if (this.#grace !== undefined) return this.#grace;
     if (!this.home.definition.isWorkflow) return this.writer;
-    return { read: (read) => this.writer.read(read, "immutable") };
+    return { read: (read, isCovered) => this.writer.read(read, isCovered, "immutable") };
   }
 
   override get entity(): InstanceContext {
@@ -260,6 +261,7 @@ export class EntityCell extends ActorCell {
   /** Lets the remaining readers read items through `grace`, since the next owner may now write. */
   beginGrace(grace: ItemReader): void {
     this.#grace = grace;
+    this.collections.cache = undefined;
   }
 
   override runTurn(budget: number): number {

@@ -41,6 +41,11 @@ export class ReadOnlyCalls implements Runnable {
     return this.#methods.includes(isProbe ? payload[0] : method);
   }
 
+  /** Whether a call has begun, and waits for something. */
+  isRunning(envelope: Envelope): boolean {
+    return this.#running.has(envelope);
+  }
+
   post(envelope: Envelope): void {
     this.#cell.node.observer?.arrived(this.#cell, envelope);
     this.queue.push(envelope);

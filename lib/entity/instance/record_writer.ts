@@ -24,6 +24,7 @@ import type {
 } from "../storage/entity_storage.ts";
 import { assertMethods } from "../storage/storage_methods.ts";
 import type { ChangeSet } from "./collections/change_set.ts";
+import type { ItemCache } from "./collections/item_cache.ts";
 import type { WriteHolds } from "./write_holds.ts";
 
 /** What a writer needs. */
@@ -42,7 +43,11 @@ export interface RecordAccess {
    * The entity's collections. Their readers are told if the record is gone or has gone back in
    * time.
    */
-  readonly collections: { readonly areFollowed: boolean; notifyReset(): void };
+  readonly collections: {
+    readonly cache: ItemCache | undefined;
+    readonly areFollowed: boolean;
+    notifyReset(): void;
+  };
 }
 
 /** A write of the record. */
@@ -53,7 +58,7 @@ export interface Write {
   onStored(revision: number, changes: ChangeSet | undefined): void;
 }
 
-/** Reads items of one entity from its storage. */
+/** Reads the stored items of one entity. */
 export type ReadItems = (query: ItemQuery) => Iterable<StoredItem> | AsyncIterable<StoredItem>;
 
 /** A read of items. No write of its instance runs until it has ended. */
@@ -139,12 +144,19 @@ export class RecordWriter {
    *
    * Rejects as `confirm` does, since the items may have been those of another instance. Immutable
    * items are valid at any later revision, so they can be read while another instance keeps writing.
+   *
+   * @param isCovered Is asked at the end of a read that did not need the storage: whether the check
+   * or the write of the reader's call stands in for a check of the read.
    */
-  async read<R>(read: ItemRead<R>, items: Mutability = "mutable"): Promise<R> {
+  async read<R>(
+    read: ItemRead<R>,
+    isCovered: () => boolean,
+    items: Mutability = "mutable",
+  ): Promise<R> {
     if (this.#isDeleted) throw replaced(this.#access.label);
     this.#reads ??= new Set();
     const reads = this.#reads;
-    const running = this.#read(read, items);
+    const running = this.#read(read, isCovered, items);
     this.#nextWrite = undefined;
     reads.add(running);
     try {
@@ -197,17 +209,23 @@ export class RecordWriter {
     void this.after(reads === undefined ? step : () => reads.then(step));
   }
 
-  async #read<R>(read: ItemRead<R>, items: Mutability): Promise<R> {
-    const { storage, key, label } = this.#access;
+  async #read<R>(read: ItemRead<R>, isCovered: () => boolean, items: Mutability): Promise<R> {
+    const { storage, key, label, collections } = this.#access;
     await this.#lastStep;
     if (this.#failure !== undefined) throw this.#failure;
     const seen = new Set<number>();
+    const fromStorage = itemsOf(storage, key, this.#revision, (one) => seen.add(one));
+    let hasUsedStorage = false;
     let isValid = false;
     try {
-      const result = await read(itemsOf(storage, key, this.#revision, (one) => seen.add(one)));
-      isValid = items === "immutable"
-        ? Math.min(...seen) >= this.#revision
-        : seen.size === 1 && seen.has(this.#revision);
+      const result = await read((query) => {
+        const cached = collections.cache?.answer(query);
+        hasUsedStorage ||= cached === undefined;
+        return cached ?? fromStorage(query);
+      });
+      if (items === "immutable") isValid = Math.min(...seen) >= this.#revision;
+      else if (hasUsedStorage) isValid = seen.size === 1 && seen.has(this.#revision);
+      else isValid = isCovered();
       return result;
     } catch (error) {
       this.#trustedUntil = -Infinity;
@@ -304,8 +322,8 @@ export class RecordWriter {
 }
 
 /**
- * Marks the promise of a read of items, which ends with a check of the revision. A call that returns
- * this very promise has waited for nothing else, so it needs no further check.
+ * Marks the promise of a read of items, which checks the revision if it needs the storage. A call
+ * that returns this very promise has waited for nothing else, so it needs no further check.
  */
 export function checkedRead<R>(read: Promise<R>): Promise<R> {
   checkedReads.add(read);

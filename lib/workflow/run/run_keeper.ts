@@ -355,7 +355,6 @@ export class RunKeeper implements SideWork {
     const onSettled = () => this.#returnPermit?.();
     const onUnload = () => {
       onSettled();
-      reader.rememberEnd(this.#run?.journal.history);
       this.#run = undefined;
     };
     return new LoadedRun(env, { journal, fields, reader, onSettled, onUnload });

@@ -22,20 +22,12 @@ import { type DetailQuery, detailsOf, outlineOf, type RunDetails, sizeOf } from 
 import { checkStarted, hasEnded, pauseOf, type RunFields } from "./run_fields.ts";
 import { withValues } from "./status_values.ts";
 
-/**
- * The largest result that is kept in memory. A larger result is read each time, so awake runs stay
- * small.
- */
-const MAX_KEPT_END_BYTES = 4_096;
-
 /** Reads the stored fields of one run, and changes none. */
 export class RunReader {
   readonly env: RunEnvironment;
   /** The calls of `output` and `result` that are open. */
   readonly streams: Set<Envelope> = new Set();
   readonly #fields: RunFields;
-  /** The last record of a run that has ended here, and the length of the journal at that time. */
-  #end: { readonly record: JournalRecord; readonly length: number } | undefined = undefined;
   /** The history that `status` has read so far, without values. */
   #stored: History | undefined = undefined;
   /** The size of the value in each record that `#stored` has read. */
@@ -99,25 +91,13 @@ export class RunReader {
   async result(): Promise<Outcome> {
     for (;;) {
       await this.#follow("await", Infinity).next();
-      const { journal } = this.#fields;
-      const last = this.#end?.length === journal.length ? this.#end.record : await journal.at(-1);
+      const last = await this.#fields.journal.at(-1);
       if (last?.kind !== "end") continue; // a retry has reopened the run meanwhile
       if (last.error === undefined) return { value: this.env.values.decode(last.value) };
       const { bytes, fields, stacks } = last.error;
       // The frames are part of the error, so a link sends them only under `sendStacks`.
       return { error: withStacks(this.env.values.decode(bytes), stacks), fields };
     }
-  }
-
-  /**
-   * Caches the end record of a run that is unloaded, if the record is small. This saves `result` a
-   * read.
-   */
-  rememberEnd(history: History | undefined): void {
-    const { end: record, length = 0 } = history ?? {};
-    const bytes = record?.value ?? record?.error?.bytes;
-    const isSmall = bytes !== undefined && bytes.length <= MAX_KEPT_END_BYTES;
-    this.#end = record && isSmall ? { record, length } : undefined;
   }
 
   /** Applies the stored records that a history lacks. Several callers may do so at once. */

@@ -4,9 +4,14 @@
  * Calls, hooks and their callbacks see their changes on top of what is committed. Streams and
  * read-only calls see what is stored, and cannot change it.
  *
+ * A read that needs the storage checks that the instance was not replaced. One that is answered from
+ * memory is as fresh as the state, so in a call the checks and the write of that call cover it. A
+ * stream or a late callback may run at any time after the last check, so its reads check anyway.
+ *
  * @module
  */
 
+import type { Envelope } from "../../../actor/calls/envelope.ts";
 import { currentEnvelope } from "../../../actor/current_call.ts";
 import { PulsingRuntimeError } from "../../../errors.ts";
 import { randomId } from "../../../world/random.ts";
@@ -36,6 +41,9 @@ export interface CollectionView {
   /** The changes that are not committed. They may change once the plan of a read has returned. */
   readonly pending: PendingItems;
 }
+
+/** Takes what a read needs from the view, and returns the read. */
+export type ReadPlan<R> = (view: CollectionView) => ItemRead<R>;
 
 /** One collection of one instance. */
 export class CollectionField {
@@ -116,17 +124,25 @@ export class CollectionField {
   /**
    * Reads items between two writes.
    *
-   * @param plan Takes what it needs from the view, and returns the read. For the running call it runs
-   * at once, so that the read does not show the changes that follow it. After a move it may run again.
+   * @param plan For the running call it runs at once, so that the read does not show the changes that
+   * follow it. After a move it may run again.
    */
-  async read<R>(plan: (view: CollectionView) => ItemRead<R>): Promise<R> {
-    const state = this.#state;
-    if (this.#seesChanges) {
-      const view = this.#view(state, state.committed, state.changes);
-      return await this.#cell.writer.read(plan(view));
-    }
-    const read: ItemRead<R> = (items) => plan(this.#view(state.stored, state.stored))(items);
-    return await this.#cell.storedItems.read(read);
+  read<R>(plan: ReadPlan<R>): Promise<R> {
+    const envelope = currentEnvelope();
+    return this.#read(plan, () => envelope !== undefined && this.#isRunningCall(envelope));
+  }
+
+  /** Like {@link read}, for a plan that takes more items from a query of an earlier read. */
+  continueRead<R>(plan: ReadPlan<R>): Promise<R> {
+    return this.#read(plan, () => false);
+  }
+
+  /** The stored items of a list from an index on, as far as the cache has them without a gap. */
+  cachedItems(from: number): Uint8Array[] {
+    const { head } = this;
+    const { cache } = this.#cell.collections;
+    if (head === undefined || cache === undefined) return [];
+    return cache.range(head.id, from, head.length);
   }
 
   /** Throws unless the running code can wait for writes, and this instance will see them. */
@@ -197,6 +213,22 @@ export class CollectionField {
         this.#invalidIndex("the key has lost writes, or was deleted or imported"),
       );
     });
+  }
+
+  async #read<R>(plan: ReadPlan<R>, isCovered: () => boolean): Promise<R> {
+    const state = this.#state;
+    if (this.#seesChanges) {
+      const view = this.#view(state, state.committed, state.changes);
+      return await this.#cell.writer.read(plan(view), isCovered);
+    }
+    const read: ItemRead<R> = (items) => plan(this.#view(state.stored, state.stored))(items);
+    return await this.#cell.storedItems.read(read, isCovered);
+  }
+
+  /** Whether a message is the running turn, or a read-only call that has not ended. */
+  #isRunningCall(envelope: Envelope): boolean {
+    const { body, reads } = this.#cell;
+    return body?.transactions.running === envelope || reads?.isRunning(envelope) === true;
   }
 
   #invalidIndex(why: string): Error {

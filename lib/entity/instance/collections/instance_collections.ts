@@ -9,6 +9,7 @@ import { checkCollections } from "../class_mistakes.ts";
 import type { EntityCell } from "../entity_cell.ts";
 import type { ChangeSet } from "./change_set.ts";
 import { CollectionField } from "./collection_field.ts";
+import { ItemCache } from "./item_cache.ts";
 import { ListField } from "./list_field.ts";
 import { MapField } from "./map_field.ts";
 
@@ -17,6 +18,8 @@ type Follower = (changes?: ChangeSet) => void;
 
 /** Most entities have no collections, so each map and set is made when it is first needed. */
 export class InstanceCollections {
+  /** The items that were written last. It may be dropped at any time. */
+  cache: ItemCache | undefined = undefined;
   readonly #cell: EntityCell;
   /** The collections that the running constructor has made. They get their names when it returns. */
   #unnamed: Map<object, CollectionField> | undefined = undefined;
@@ -48,6 +51,13 @@ export class InstanceCollections {
     }
     this.#unnamed = undefined;
     if (stored !== undefined) checkCollections(this.#cell, fieldNames, stored);
+  }
+
+  /** Caches the items of a write that is durable, unless the storage is in memory itself. */
+  remember(changes: ChangeSet | undefined): void {
+    if (changes === undefined || this.#cell.home.definition.backend === "memory") return;
+    this.cache ??= new ItemCache();
+    this.cache.add(changes);
   }
 
   /** Calls a function at each {@link notifyFollowers}. Returns a function that unsubscribes it. */

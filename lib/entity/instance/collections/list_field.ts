@@ -125,13 +125,22 @@ export class ListField<T> implements StoredList<T> {
       this.#field.checkFollowing();
       const { first = 0, length = 0 } = this.#field.head ?? {};
       next = Math.max(next, first);
-      const { from, items } = await (next < length ? this.#page(next, Infinity) : this.#new(next));
+      const { from, items } = await (next < length ? this.#missed(next) : this.#new(next));
       next = from + items.length;
       for (const bytes of items) {
         this.#field.checkFollowing();
         yield this.#field.decode(bytes);
       }
     }
+  }
+
+  /**
+   * Returns stored items that a follower lacks. Cached ones wait neither for a check nor for a write
+   * that is under way: like new ones, each has been current since the follower began.
+   */
+  #missed(from: number): Run | Promise<Run> {
+    const items = this.#field.cachedItems(from);
+    return items.length > 0 ? { from, items } : this.#page(from, Infinity);
   }
 
   /** Waits for a write and takes the new items from it, so a reader that keeps up costs no read. */

@@ -13,6 +13,7 @@ import {
   type CollectionView,
   PAGE_BYTES,
   PAGE_ITEMS,
+  type ReadPlan,
 } from "./collection_field.ts";
 import { checkedRead, type ReadItems } from "../record_writer.ts";
 
@@ -31,6 +32,7 @@ const RANGE = {
 
 /** A key with its encoded value; without one if the running call has deleted it. */
 type Entry = readonly [key: string, bytes: Uint8Array | undefined];
+type Page = { readonly page: (readonly [string, Uint8Array])[]; readonly isLast: boolean };
 type Range = {
   readonly prefix: string;
   readonly after: string | undefined;
@@ -99,7 +101,7 @@ export class MapField<V> implements StoredMap<V> {
     try {
       for (let { after, limit: left } = range; left > 0;) {
         let tries = 0;
-        const { page, isLast } = await this.#field.read((view) => {
+        const plan: ReadPlan<Page> = (view) => {
           // A retry opens the source again, since the first try has consumed the page.
           tries++;
           const isOpen = tries === 1 && source !== undefined;
@@ -111,7 +113,9 @@ export class MapField<V> implements StoredMap<V> {
             }
             return await takePage(source, Math.min(left, PAGE_ITEMS));
           };
-        });
+        };
+        const reading = source ? this.#field.continueRead(plan) : this.#field.read(plan);
+        const { page, isLast } = await reading;
         after = page.at(-1)?.[0];
         left = isLast ? 0 : left - page.length;
         for (const [key, bytes] of page) yield [key, this.#field.decode(bytes)];
@@ -167,8 +171,8 @@ async function* merged(
   yield* changed.reverse();
 }
 
-async function takePage(source: AsyncGenerator<Entry> | undefined, count: number) {
-  const page: (readonly [string, Uint8Array])[] = [];
+async function takePage(source: AsyncGenerator<Entry> | undefined, count: number): Promise<Page> {
+  const page: Page["page"] = [];
   let size = 0;
   while (page.length < count && size < PAGE_BYTES) {
     const step = await source?.next();
