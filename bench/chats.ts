@@ -13,6 +13,7 @@ import { setTimeout } from "node:timers/promises";
 import { streamText } from "ai";
 import { type Chat, chat, durable } from "../lib/ai/mod.ts";
 import * as pul from "../mod.ts";
+import { proseInDeltas } from "../tests/ai/prose.ts";
 import { type Line, scripted } from "../tests/ai/script.ts";
 import { PostgresProcess, whyNoPostgres } from "../tests/postgres/server.ts";
 import { readArguments, runTool, UsageError } from "../tests/tools/command_line.ts";
@@ -36,6 +37,7 @@ const ANSWERS = [
   { length: 200, seconds: 0 },
   { length: 2_000, seconds: 0 },
   { length: 2_000, seconds: 5 },
+  { length: 2_000, seconds: 10 },
 ];
 
 await runTool(async (args) => {
@@ -108,13 +110,11 @@ async function measure(storage: string, size: number): Promise<void> {
 
 async function measureBytes({ length, seconds }: typeof ANSWERS[number]): Promise<void> {
   const question = "why ".repeat(25);
-  const delta = "word ".repeat(4);
-  const count = length / delta.length;
-  const piece: Line[] = [{ type: "text-delta", id: "0", delta }];
-  if (seconds > 0) piece.push(() => setTimeout(1_000 * seconds / count));
+  const deltas = await proseInDeltas(length);
+  const pauses = seconds > 0 ? [() => setTimeout(1_000 * seconds / deltas.length)] : [];
   const { model } = scripted(() => [
     { type: "text-start", id: "0" },
-    ...Array(count).fill(piece).flat(),
+    ...deltas.flatMap((delta): Line[] => [delta, ...pauses]),
     { type: "text-end", id: "0" },
   ]);
   await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });

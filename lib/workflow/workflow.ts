@@ -51,7 +51,7 @@ import type { AttemptId, Report } from "./attempt/reports.ts";
 import type { ChildCommand, ChildEnd } from "./children/child_commands.ts";
 import type { Limiter } from "./limits/limiter.ts";
 import type { RunTicket, RunTicketChange } from "./limits/tickets.ts";
-import type { JournalRecord, StoredOutput } from "./journal/journal_records.ts";
+import type { JournalRecord, PackedOutput, StoredOutput } from "./journal/journal_records.ts";
 import type { ConditionalChange } from "./run/run_condition.ts";
 import type { RunSummary } from "./run/run_fields.ts";
 import type { RunKeeper } from "./run/run_keeper.ts";
@@ -231,7 +231,7 @@ function runClass(definition: WorkflowDefinition) {
   class Run {
     state: RunSummary = { state: "not-started" };
     journal = storedList<JournalRecord>();
-    emitted = storedList<StoredOutput>();
+    emitted = storedList<StoredOutput | PackedOutput>();
     tickets = storedMap<unknown>();
     #keeper!: RunKeeper;
     #limiter!: Limiter;

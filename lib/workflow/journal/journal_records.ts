@@ -1,6 +1,7 @@
 /**
  * The stored records of a run's journal and output. Both lists only grow, and every prefix of them
- * is a valid run. Only a chat's run replaces a record: at its end, it shrinks its arguments.
+ * is a valid run. Only a chat's run replaces items: at its end, it shrinks its arguments and packs
+ * its output.
  *
  * These shapes are a stored format, so the spelling of all kinds and fields is fixed.
  *
@@ -154,6 +155,18 @@ export type StoredOutput =
     readonly workflow: string;
     readonly state: ChildState;
   };
+
+/**
+ * In format 3: all events of the output up to its own index. Earlier indexes have no items.
+ */
+export interface PackedOutput {
+  readonly kind: "packed";
+  /**
+   * The encoded array of the events, compressed with gzip. Version 0.4.0 cannot decode this field,
+   * so its reader fails instead of skipping the events.
+   */
+  readonly value: Uint8Array;
+}
 
 /**
  * Copies a record without its encoded values, so that the history for `status` retains no results,

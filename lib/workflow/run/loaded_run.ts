@@ -45,7 +45,8 @@ import { Lease } from "./lease.ts";
 import { OpenAttempts } from "./open_attempts.ts";
 import { Pause } from "./pause.ts";
 import { Relations } from "./relations.ts";
-import { type RunFields, TIMER } from "./run_fields.ts";
+import { hasEndedForGood, type RunFields, TIMER } from "./run_fields.ts";
+import { RunOutput } from "./run_output.ts";
 import type { RunReader } from "./run_reader.ts";
 import {
   type CodeState,
@@ -91,6 +92,7 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
   readonly #options: LoadedRunOptions;
   readonly #lease: Lease;
   readonly #pause: Pause;
+  readonly #output: RunOutput;
   /** Whether an eviction has interrupted this run's code. The run is then not evicted again. */
   readonly #isRecalled: boolean;
   #code: CodeState = { kind: "not-running" };
@@ -117,6 +119,7 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
     this.readArgs = argumentReader(env, journal.history);
     this.#lease = new Lease(env.services, lease && { ...lease }, () => this.#renew());
     this.#pause = new Pause(env, fields.state);
+    this.#output = new RunOutput(env, fields);
     this.#isRecalled = env.services.service(IdleRuns).isRecalling(env);
     if (parent || slot || journal.history.children) {
       this.relations = new Relations(this, fields.state);
@@ -227,20 +230,18 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
   }
 
   async countItems(step: string, from: number): Promise<number> {
-    const { emitted } = this.#options.fields;
     let count = 0;
-    for await (const page of this.env.entity.pages(emitted, from, emitted.length)) {
+    for await (const page of this.#output.pages(from, this.#output.length)) {
       count += page.filter((event) => event.step === step).length;
     }
     return count;
   }
 
   async readOutput(from: number): Promise<StoredOutput[]> {
-    const { emitted } = this.#options.fields;
     const { outputLength } = this.journal;
     try {
-      if (emitted.length < outputLength) await this.write();
-      return (await Array.fromAsync(this.env.entity.pages(emitted, from, outputLength))).flat();
+      if (this.#output.length < outputLength) await this.write();
+      return (await Array.fromAsync(this.#output.pages(from, outputLength))).flat();
     } catch (error) {
       if (this.#execution !== undefined) this.#fail(error);
       return [];
@@ -486,10 +487,10 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
    */
   #store(): void {
     if (this.#instance.kind === "unloaded") return;
-    const { state, journal: records, emitted } = this.#options.fields;
+    const { state, journal: records } = this.#options.fields;
     const { journal } = this;
     for (const record of journal.records.splice(0)) records.push(record);
-    for (const event of journal.output.splice(0)) emitted.push(event);
+    for (const event of journal.output.splice(0)) this.#output.push(event);
     // Version 0.2.0 would treat forgotten steps as done.
     if (journal.history.generations.size > 0) this.env.entity.useLatestVersion();
     const facts = this.#facts;
@@ -512,11 +513,17 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
     this.#pause.store(state);
     if (state.endedAt !== facts.end?.at) {
       state.endedAt = facts.end?.at;
-      shrinkArguments(this.env, journal.history, this.#options.fields);
+      if (hasEndedForGood(state)) this.#shrink();
     }
     if (plan.wakeAt !== this.#wakeAt) this.env.entity.setTimer(TIMER, plan.wakeAt);
     this.#wakeAt = plan.wakeAt;
     if (plan.shouldUnload) this.unload();
+  }
+
+  /** Drops what only a replay would need, and packs the output. */
+  #shrink(): void {
+    shrinkArguments(this.env, this.journal.history, this.#options.fields);
+    this.#output.pack();
   }
 
   /** Ends the instance after a failed write. The next instance loads what is stored. */

@@ -7,7 +7,7 @@
 import type { StoredList } from "../../entity/stored_collections.ts";
 import type { ParentLink } from "../children/child_commands.ts";
 import { wrongState } from "../errors.ts";
-import type { JournalRecord, StoredOutput } from "../journal/journal_records.ts";
+import type { JournalRecord, PackedOutput, StoredOutput } from "../journal/journal_records.ts";
 import type { StoredRunSlot } from "../limits/tickets.ts";
 import type { RunAddress, RunPause, RunState } from "../workflow_types.ts";
 import type { StoredLease } from "./lease.ts";
@@ -50,11 +50,16 @@ export interface StoredPause extends RunPause {
 export interface RunFields {
   readonly state: RunSummary;
   readonly journal: StoredList<JournalRecord>;
-  readonly emitted: StoredList<StoredOutput>;
+  readonly emitted: StoredList<StoredOutput | PackedOutput>;
 }
 
 export function hasEnded({ state }: RunSummary): boolean {
   return state === "done" || state === "failed" || state === "cancelled";
+}
+
+/** Whether a run has ended, and no retry can replay it. A parent may retry a cancelled child. */
+export function hasEndedForGood({ state, parent }: RunSummary): boolean {
+  return state === "done" || (state === "cancelled" && parent === undefined);
 }
 
 /** Whether a run has started and has not ended. */

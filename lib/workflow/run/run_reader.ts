@@ -20,6 +20,7 @@ import type { RunEnvironment } from "../run_environment.ts";
 import type { OutputEvent, RunStatus, StepStatus } from "../workflow_types.ts";
 import { type DetailQuery, detailsOf, outlineOf, type RunDetails, sizeOf } from "./inspection.ts";
 import { checkStarted, hasEnded, pauseOf, type RunFields } from "./run_fields.ts";
+import { unpack } from "./run_output.ts";
 import { withValues } from "./status_values.ts";
 
 /** Reads the stored fields of one run, and changes none. */
@@ -128,7 +129,13 @@ export class RunReader {
     const reader = currentEnvelope() as Envelope; // a stream of the entity runs
     this.streams.add(reader);
     try {
-      yield* entity.followUntil(fields.emitted, from, () => hasEnded(fields.state));
+      let next = from;
+      const isComplete = () => hasEnded(fields.state);
+      for await (const item of entity.followUntil(fields.emitted, from, isComplete)) {
+        const events = item.kind === "packed" ? unpack(this.env, item.value).slice(next) : [item];
+        next += events.length;
+        for (const event of events) yield event;
+      }
     } finally {
       this.streams.delete(reader);
     }

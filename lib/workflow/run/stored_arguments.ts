@@ -28,19 +28,21 @@ export function argumentReader(env: RunEnvironment, history: History): Execution
   };
 }
 
-/** Shrinks the stored arguments of a run that has just ended, unless a retry could replay it. */
-export function shrinkArguments(env: RunEnvironment, history: History, fields: RunFields): void {
-  const { start, end } = history;
+/** Shrinks the stored arguments of a run that has just ended for good. */
+export function shrinkArguments(env: RunEnvironment, { start }: History, fields: RunFields): void {
   const rules = rulesOf(env);
-  // A parent may retry a child that was cancelled.
-  const isFinal = end?.state === "done" || (end?.state === "cancelled" && !fields.state.parent);
-  if (rules === undefined || start === undefined || !isFinal) return;
+  if (rules === undefined || start === undefined) return;
   try {
     const kept = rules.keptAtEnd(env.values.decode(start.args) as unknown[]); // checked by `start`
     fields.journal.set(0, { ...start, args: env.values.encode(kept, "the arguments") });
   } catch (error) {
     env.entity.warn("a run that has ended keeps all its arguments", { error });
   }
+}
+
+/** Whether the workflow is a chat's. */
+export function hasArgumentRules(env: RunEnvironment): boolean {
+  return rulesOf(env) !== undefined;
 }
 
 function rulesOf({ definition }: RunEnvironment): ArgumentRules | undefined {

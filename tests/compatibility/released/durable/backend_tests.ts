@@ -9,7 +9,7 @@ import { test } from "../release.ts";
 import { share, takeTurns } from "../stateful_checks.ts";
 import type { Storage } from "../stateful_host.ts";
 import { shareQueue } from "../queue_sharing.ts";
-import { openChats, rollChatsBack, shareChats } from "./chat_upgrades.ts";
+import { openChats, packOutputs, rollChatsBack, shareChats } from "./chat_upgrades.ts";
 import {
   continuePausedRuns,
   continueRetriedRuns,
@@ -55,6 +55,7 @@ export type CheckName =
   | "handOverChats"
   | "handBackChats"
   | "rollBackChats"
+  | "packOutputs"
   | "paused"
   | "retried";
 
@@ -207,6 +208,10 @@ function chatChecks(release: Release): Checks {
     rollBackChats: [
       `${release} goes on with a chat that today has cut and changed, and hands it back`,
       (storage) => rollChatsBack(release, storage),
+    ],
+    packOutputs: [
+      `today packs no output beside ${release}, which fails on one that was packed before`,
+      (storage) => packOutputs(release, storage),
     ],
     handBackChats: [
       `today shares chats and their approvals with ${release}, and hands them over`,

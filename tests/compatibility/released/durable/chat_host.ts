@@ -23,6 +23,8 @@ export interface ChatHost {
   resume(runId: string[]): Promise<void>;
   /** Calls a method of the handle of a user's chat 1. */
   change(user: string, method: "append" | "remove", argument: unknown): Promise<void>;
+  /** How many events `output()` yields for the run of an answer. */
+  countOutput(runId: string[]): Promise<number>;
   leave(): Promise<void>;
 }
 
@@ -46,6 +48,9 @@ export async function start(storage: Storage, seeds: string[]): Promise<ChatHost
       await support.workflow.at(runId).send("go");
     },
     change: (user, method, argument) => support.at(user, "1")[method](argument as never),
+    async countOutput(runId) {
+      return (await Array.fromAsync(support.workflow.at(runId).output())).length;
+    },
     leave: () => system.shutdown(),
   };
 }

@@ -91,6 +91,25 @@ export async function rollChatsBack(release: Version, storage: Storage): Promise
   assert.match(reloaded.lines.at(-1)!, /m0.*m1.*m2.*re m3/);
 }
 
+/** Today's code packs no output beside a release, which fails on one that was packed earlier. */
+export async function packOutputs(release: Version, storage: Storage): Promise<void> {
+  await using today = await startNode<typeof start>("today", PROGRAM, storage, []);
+  const packed = await answerOf(today, "early");
+  await using old = await startNode<typeof start>(release, PROGRAM, storage, [today.addr]);
+  const unpacked = [];
+  for (let count = 0; count < 8; count++) unpacked.push(await answerOf(today, `user${count}`));
+  await today.host.leave();
+  for (const runId of unpacked) assert.ok(await old.host.countOutput(runId) > 1);
+  await assert.rejects(old.host.countOutput(packed), { kind: "not-decodable" });
+}
+
+/** Lets a user ask a question, and returns the id of the answer's run. */
+async function answerOf(node: Node, user: string): Promise<string[]> {
+  const visitor = new Visitor(node, user);
+  await (await visitor.post("1", "hello")).text();
+  return [user, "1", (await visitor.get("/1"))[1].id];
+}
+
 /** One user's requests to one node. */
 class Visitor {
   readonly #url: string;

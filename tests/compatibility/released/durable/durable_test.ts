@@ -17,9 +17,13 @@ const IN_MEMORY: CheckChoice = isLong
   ? {
     "0.2.0": SHARING,
     "0.3.0": SHARING_TEAMS,
-    "0.4.0": [...SHARING_TEAMS, "handOverChats", "handBackChats"],
+    "0.4.0": [...SHARING_TEAMS, "handOverChats", "handBackChats", "packOutputs"],
   }
-  : { "0.2.0": [], "0.3.0": [], "0.4.0": ["shareJobs", "handBackTeams", "handBackChats"] };
+  : {
+    "0.2.0": [],
+    "0.3.0": [],
+    "0.4.0": ["shareJobs", "handBackTeams", "handBackChats", "packOutputs"],
+  };
 
 // Each check starts several processes, so the short form runs a choice of them, and only on Deno.
 if (isLong || runtime === "deno") {
