@@ -75,6 +75,8 @@ export interface EntityInstance {
   useLatestVersion(): void;
   /** In a turn: stores the changes so far, which then stay if the turn fails. */
   save(): Promise<void>;
+  /** Delays the next write until a promise resolves. The turns until then share that write. */
+  delayWrite(until: Promise<void>): void;
   /** Rejects so that the running call is sent again after a pause. It must have changed nothing. */
   postponeCall(): Promise<never>;
   /** In a turn: deletes the entity. */
@@ -215,6 +217,10 @@ class CellInstance implements EntityInstance {
 
   save(): Promise<void> {
     return this.#cell.entity.save();
+  }
+
+  delayWrite(until: Promise<void>): void {
+    this.#cell.writer.after(() => until).catch(() => {}); // the next turn gets the writer's failure
   }
 
   postponeCall(): Promise<never> {

@@ -21,6 +21,7 @@ import {
 import type { KeysOptions } from "../entity/backup/entity_management.ts";
 import type { Entities } from "../entity/entity_types.ts";
 import { SLOTS_KEY, WORKFLOW_PREFIX } from "../entity/key.ts";
+import { NEW_RUN } from "../entity/protocol.ts";
 import { storedList, storedMap } from "../entity/stored_collections.ts";
 import {
   abortSignal,
@@ -355,7 +356,19 @@ function workflowsOf(
 /** The key under which a handle has the `status` of its entity, for `run/inspection.ts`. */
 export const RAW_STATUS: unique symbol = Symbol.for("pulsing.rawStatus");
 
-function handleOf(access: RunAccess): WorkflowRun & { readonly [RAW_STATUS]: unknown } {
+const START_NEW: unique symbol = Symbol.for("pulsing.startNew");
+
+/**
+ * Like `run.start`, and a round trip faster, for an id that the caller has just made up.
+ *
+ * If the run exists after all, the answer is still `false`. But the workflow may then have run up to
+ * its first step with these arguments, as it does when two replicas start one run at once.
+ */
+export function startNew(run: WorkflowRun, ...args: unknown[]): Promise<boolean> {
+  return Reflect.get(run, START_NEW)(args);
+}
+
+function handleOf(access: RunAccess): WorkflowRun & Record<symbol, unknown> {
   const { proxy } = access;
   // The simulator must see this as one wait, including the pauses between two tries.
   const perform = async <R>(
@@ -388,6 +401,7 @@ function handleOf(access: RunAccess): WorkflowRun & { readonly [RAW_STATUS]: unk
   const rawStatus = (...args: unknown[]) => callRepeatedly("status", (run) => run.status(...args));
   return {
     [RAW_STATUS]: rawStatus,
+    [START_NEW]: (args: unknown[]) => proxy.start(args, NEW_RUN),
     start: (...args) => proxy.start(args),
     async send(name, value, options) {
       const { id } = readOptionBag("send", options, { id: nonEmptyText });

@@ -1,12 +1,14 @@
 /** Wakes an entity: loads its record, and starts an instance with it. */
 
 import type { SpawnCellOptions } from "../../actor/spawn_options.ts";
+import type { Envelope } from "../../actor/calls/envelope.ts";
 import { LocalAsk } from "../../actor/calls/local_ask.ts";
 import { READ_ATTRIBUTE } from "../../actor/classes/methods.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import { labelOf, storageFailed } from "../errors.ts";
 import { type CellSlot, EntityCell, type EntityHome } from "../instance/entity_cell.ts";
 import { revisionOf } from "../instance/record_writer.ts";
+import { NEW_RUN } from "../protocol.ts";
 import type { RecordContent } from "../storage/record_codec.ts";
 
 /** A record that was loaded. A key that was never stored has revision 0 and no content. */
@@ -14,6 +16,9 @@ export interface Loaded {
   readonly revision: number;
   readonly content: RecordContent | undefined;
 }
+
+/** What {@link load} returns for a key that was never stored. */
+export const NO_RECORD: Loaded = { revision: 0, content: undefined };
 
 /**
  * A call that reads the initial state of a key without a record.
@@ -24,6 +29,18 @@ export class InitialStateCall extends LocalAsk {
   constructor() {
     super(READ_ATTRIBUTE, ["state"]);
   }
+}
+
+/**
+ * Whether a call starts a run whose id its caller has just made up. Its key then needs no load,
+ * since the storage refuses the first write if there is a record after all.
+ *
+ * Any other `start` has to load. The workflow runs up to its first step before that write, and must
+ * not do so with the arguments of a start that is a repeat.
+ */
+export function startsNewRun({ definition }: EntityHome, { method, payload }: Envelope): boolean {
+  if (!definition.isWorkflow || method !== "start") return false;
+  return Array.isArray(payload) && payload[1] === NEW_RUN;
 }
 
 /** Makes the next write of any other instance fail, if the storage can do that. */

@@ -70,6 +70,8 @@ export class EntityHost implements EntityHome, BackupHost {
   readonly indexer: RunIndexer | undefined;
   readonly counts = { wakes: 0, writes: 0, conflicts: 0 };
   isLeaving = false;
+  /** Until this time on the node's clock, even a run whose id is said to be new is loaded. */
+  loadsNewRunsUntil: number = -Infinity;
   finishSideWork: (() => Promise<void>) | undefined = undefined;
   onRecordGone: ((key: string) => void) | undefined = undefined;
   /** Called when this host alone cannot reach the storage. */

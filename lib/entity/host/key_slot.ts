@@ -20,13 +20,25 @@ import { isOwnConflict, labelOf } from "../errors.ts";
 import type { CellSlot, EntityCell } from "../instance/entity_cell.ts";
 import { TimerCall } from "../instance/timer_run.ts";
 import type { RecordContent } from "../storage/record_codec.ts";
-import { fence, InitialStateCall, load, loadRevision, start, wakesToDelete } from "./activation.ts";
+import {
+  fence,
+  InitialStateCall,
+  load,
+  loadRevision,
+  NO_RECORD,
+  start,
+  startsNewRun,
+  wakesToDelete,
+} from "./activation.ts";
 import type { EntityHost } from "./entity_host.ts";
 import { Grace } from "./grace.ts";
 
 /** One conflict is normal after a freeze or a partition. Only PostgreSQL shows another cluster. */
 const CONFLICT_REMEDY =
   "if this keeps coming, another cluster uses the same storage: join the two, or give each its own";
+
+/** How long a host loads every new run after a refused insert, so that its repeat finds the run. */
+const DISTRUST_MS = 10_000;
 
 /** A slot exists while its key has calls or an instance. A sleeping entity has none. */
 export class KeySlot implements CellSlot, Runnable {
@@ -165,6 +177,9 @@ export class KeySlot implements CellSlot, Runnable {
   onFailure(error: Error): void {
     const isConflict = isPulsingError(error, "not-owner");
     if (isConflict) this.home.counts.conflicts++;
+    if (isConflict && this.cell?.writer.revision === 0) {
+      this.home.loadsNewRunsUntil = this.home.services.clock.now() + DISTRUST_MS;
+    }
     const isReplaced = isConflict && !this.cell?.writer.hasLostWrites;
     if (isReplaced && this.home.definition.isWorkflow) return; // no call and no step fails
     const fields = { actor: this.#label, error, ...(isReplaced && { remedy: CONFLICT_REMEDY }) };
@@ -221,13 +236,15 @@ export class KeySlot implements CellSlot, Runnable {
       const mayNeedState = first.method === DELETE && latestVersion > version;
       const isBare = mayNeedState ? !await wakesToDelete(home, key) : isBareCall(first);
       if (isBare) return await this.#runBare(first);
-      const loaded = await load(home, key);
+      const isNew = startsNewRun(home, first) &&
+        home.services.clock.now() >= home.loadsNewRunsUntil;
+      const loaded = isNew ? NO_RECORD : await load(home, key);
       if (!home.owners.isOwn(key) || !home.handover.isFree(key)) return;
-      if (loaded.revision === 0 && this.#dropTimerCalls()) return;
+      if (!isNew && loaded.revision === 0 && this.#dropTimerCalls()) return;
       const cell = await start(this, loaded);
       if (cell !== this.cell || cell.state !== "running") throw cell.stoppedError();
       home.onAwake(this);
-      this.#deliver(cell, last);
+      this.#deliver(cell, isNew ? first : last); // without a load, the others need their check
     } catch (thrown) {
       const error = asError(thrown);
       const mayRetry = isOwnConflict(error, this.#label) || home.services.node.isClosed;

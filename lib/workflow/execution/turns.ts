@@ -208,3 +208,13 @@ export class Turns {
     inMicrotask(this.#queueTurn);
   }
 }
+
+/**
+ * Resolves when an execution that was just made has had its first turn, and before any timer or I/O.
+ *
+ * It does not wait for the execution itself, which may first await its arguments from the very
+ * entity that is starting the run.
+ */
+export function afterFirstTurn(): Promise<void> {
+  return new Promise((resolve) => afterTicks(() => afterTicks(resolve)));
+}

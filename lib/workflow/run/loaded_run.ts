@@ -33,6 +33,7 @@ import { cancelled, ended, givenUp, killsProcess } from "../errors.ts";
 import { Execution } from "../execution/execution.ts";
 import { MAX_DEAD_REPLAYS, ReplayCrashGuard } from "../execution/replay_crash_guard.ts";
 import { type Ending, endRun } from "../execution/run_end.ts";
+import { afterFirstTurn } from "../execution/turns.ts";
 import { History } from "../journal/history.ts";
 import type { Journal } from "../journal/journal.ts";
 import type { StoredOutput } from "../journal/journal_records.ts";
@@ -156,12 +157,13 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
 
   /**
    * Starts the first execution of the run, unless the key has moved or the run waits for its first
-   * slot. Stores the run in the current call.
+   * slot. Stores the run in the current call, whose write also takes the first attempts.
    */
   begin(): void {
     if (!this.env.entity.hasMoved && !this.awaitsFirstSlot) {
       const execution = new Execution(this, undefined);
       this.#code = nextCodeState(this.#code, { kind: "begin", execution });
+      this.env.entity.delayWrite(afterFirstTurn());
     }
     this.#storeInCall();
   }
