@@ -79,6 +79,8 @@ export const LATEST_VERSION: unique symbol = Symbol();
 export const ON_REQUEST: unique symbol = Symbol();
 /** The static field of a workflow's class that has its backend if nothing else names one. */
 export const DEFAULT_BACKEND: unique symbol = Symbol();
+/** The static field of a workflow's class that has its `EntityDefinition.selfChecking`. */
+export const SELF_CHECKING: unique symbol = Symbol();
 
 const code = new LateModule(() => import("./node_entities.ts"), "in simulations too");
 /** How many calls wait for `node_entities.ts` to load. Later calls must not overtake them. */
@@ -248,6 +250,7 @@ function define(cls: EntityClass, options: EntityOptions): EntityDefinition {
     isNamed,
     latestVersion,
     isWorkflow: onRequest !== undefined,
+    selfChecking: Reflect.get(cls, SELF_CHECKING),
     onRequest,
     hasOwnStorage: (options.backend ?? options.backendOptions ?? options.storagePath) !== undefined,
     declaration: Symbol(),

@@ -236,6 +236,12 @@ export interface EntityDefinition
    * its lists only grow.
    */
   readonly isWorkflow: boolean;
+  /**
+   * For the class of a workflow: the methods that need no check of the revision before they run.
+   * Each must return a promise, unless an outdated answer does no harm. The call then ends with a
+   * write or a check, and is repeated after a conflict.
+   */
+  readonly selfChecking?: ReadonlySet<string | undefined> | undefined;
   /** For the class of a workflow: the `RequestHandler` of what other programs leave in its storage. */
   readonly onRequest?:
     | ((request: StoredRequest, system: ActorSystem) => Promise<Error | undefined>)

@@ -16,6 +16,7 @@ import {
   entity,
   LATEST_VERSION,
   ON_REQUEST,
+  SELF_CHECKING,
   servicesOf,
 } from "../entity/entity.ts";
 import type { KeysOptions } from "../entity/backup/entity_management.ts";
@@ -316,6 +317,7 @@ function runClass(definition: WorkflowDefinition) {
     [LATEST_VERSION]: { value: LATEST_RUN_VERSION },
     [DEFAULT_BACKEND]: { value: "sqlite" },
     [ON_REQUEST]: { value: onRequest },
+    [SELF_CHECKING]: { value: new Set(["changeTickets", "grant"]) },
   });
 }
 

@@ -336,6 +336,19 @@ test("a limiter on another replica does not interrupt a streaming run", async ()
   assert.equal(executions, 1);
 });
 
+test("a replica that has seen a run before its start does not refuse the run's slot", async () => {
+  await using replicas = await Replicas.start();
+  const body: Body = (run) => run.step("work", () => pause(200));
+  const [here, there] = await replicas.declare((options) =>
+    pul.workflow("w", body, { ...options, concurrency: { total: 1 } })
+  );
+  await here.at("first").start();
+  assert.equal((await here.at("second").status()).state, "not-started");
+  await there.at("second").start();
+  await replicas.cluster.advance(900);
+  assert.equal((await there.at("second").status()).state, "done");
+});
+
 test("replicas repeat no method of an entity, but each may run its timer", async () => {
   await using replicas = await Replicas.start();
   let effects = 0;

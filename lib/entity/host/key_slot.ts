@@ -300,6 +300,7 @@ export class KeySlot implements CellSlot, Runnable {
   #confirm(cell: EntityCell): void {
     if (!this.#isRetiring && isRacing(cell)) return; // `onProgress` tries again
     const last = this.#waiting.at(-1);
+    if (last !== undefined && this.#areAllSelfChecking) return this.#deliver(cell, last);
     const failed = (error: unknown) => {
       if (cell.writer.isOpen) this.#failAll(asError(error)); // else the next instance gets them
     };
@@ -372,6 +373,12 @@ export class KeySlot implements CellSlot, Runnable {
     const all = this.#waiting;
     this.#waiting = [];
     return all;
+  }
+
+  get #areAllSelfChecking(): boolean {
+    const { selfChecking } = this.home.definition;
+    return selfChecking !== undefined &&
+      this.#waiting.every(({ method }) => selfChecking.has(method));
   }
 
   get #stopReason(): "shutdown" | "stopped" {

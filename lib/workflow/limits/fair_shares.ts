@@ -43,6 +43,11 @@ export class FairShares {
     }
   }
 
+  /** How many runs of a key are queued. */
+  queuedOf(key: string): number {
+    return this.#shares.get(key)?.queued ?? 0;
+  }
+
   /** Adds to the counts of a key. A key that only gets more queued runs keeps its place. */
   add(key: string, { held = 0, queued = 0 }: { held?: number; queued?: number }): void {
     const share = this.#shares.get(key) ?? { key, held: 0, queued: 0, turn: 0 };

@@ -86,7 +86,7 @@ export class Limiter implements SideWork {
       const isAuditDue = this.#entity.services.clock.now() >= this.#auditedAt + AUDIT_MS;
       if (isAuditDue) this.#audit(book);
       book.shares.reconsider();
-      this.#oldestSince = await this.#store.oldestSince();
+      if (book.shares.queued > 0) this.#oldestSince = await this.#store.oldestSince();
     });
   }
 
@@ -133,7 +133,7 @@ export class Limiter implements SideWork {
     };
     const limitOf = (key: string) => limitOfKey(this.#definition.concurrency, key, onMistake);
     const book = await SlotBook.load(this.#store, limitOf);
-    this.#oldestSince = await this.#store.oldestSince();
+    this.#oldestSince = book.shares.queued > 0 ? await this.#store.oldestSince() : undefined;
     this.#book = book;
     this.#audit(book); // the last instance may have died before it sent a grant
     return book;

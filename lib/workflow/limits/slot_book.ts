@@ -1,16 +1,19 @@
 /**
  * Tracks which runs hold the slots of a workflow, and picks the runs that get the next slots. The
- * queue itself stays in the storage.
+ * queue is stored. While it is short, the book also remembers the tickets that it has queued, and
+ * reads nothing for a key of which it knows all.
  *
  * @module
  */
 
 import { FairShares } from "./fair_shares.ts";
-import type { TicketStore } from "./ticket_store.ts";
+import type { PlacedTicket, TicketStore } from "./ticket_store.ts";
 import { nameOfTicket, type RunTicket, type RunTicketChange } from "./tickets.ts";
 
 /** The most slots that one write hands out. */
 const MAX_GRANTS = 1_024;
+/** The book remembers a new ticket only while fewer runs than this are queued. */
+const MAX_KNOWN = 1_024;
 
 /**
  * The limiter's slots in memory. The book mirrors its store, so the limiter has to discard the book
@@ -21,6 +24,8 @@ export class SlotBook {
   readonly held: Map<string, RunTicket>;
   readonly shares: FairShares;
   readonly #store: TicketStore;
+  /** The queued tickets that it remembers, by key and name. */
+  readonly #known = new Map<string, Map<string, PlacedTicket>>();
 
   static async load(store: TicketStore, limitOf: (key: string) => number): Promise<SlotBook> {
     const { shares, held } = await store.load();
@@ -42,11 +47,11 @@ export class SlotBook {
       this.#release(nameOfTicket({ ...ticket, number: ticket.number - 1 }));
       if (kind === "return") this.#release(name);
       if (kind === "request" && place === undefined && !this.held.has(name)) {
-        places.set(name, this.#store.enqueue(ticket));
+        places.set(name, this.#enqueue(ticket));
         this.shares.add(ticket.key, { queued: 1 });
       } else if (kind === "return" && place !== undefined) {
         places.delete(name);
-        this.#store.dequeue(ticket, place);
+        this.#dequeue(ticket, place);
         this.shares.add(ticket.key, { queued: -1 });
       }
     }
@@ -62,15 +67,45 @@ export class SlotBook {
       if (key === undefined) break;
       counts.set(key, (counts.get(key) ?? 0) + 1);
     }
-    const reads = Array.from(counts, ([key, count]) => this.#store.first(key, count));
+    const reads = Array.from(counts, ([key, count]) => this.#first(key, count));
     const granted = (await Promise.all(reads)).flat();
     for (const [place, ticket] of granted) {
-      this.#store.dequeue(ticket, place);
+      this.#dequeue(ticket, place);
       this.#store.hold(ticket);
       this.held.set(nameOfTicket(ticket), ticket);
     }
     for (const share of this.shares.takeChanged()) this.#store.setShare(share);
     return granted.map(([, ticket]) => ticket);
+  }
+
+  #enqueue(ticket: RunTicket): string {
+    const place = this.#store.enqueue(ticket);
+    if (this.shares.queued >= MAX_KNOWN) return place;
+    const known = this.#known.get(ticket.key) ?? new Map<string, PlacedTicket>();
+    known.set(nameOfTicket(ticket), [place, ticket]);
+    this.#known.set(ticket.key, known);
+    return place;
+  }
+
+  #dequeue(ticket: RunTicket, place: string): void {
+    const known = this.#known.get(ticket.key);
+    this.#store.dequeue(ticket, place);
+    known?.delete(nameOfTicket(ticket));
+    if (known?.size === 0) this.#known.delete(ticket.key);
+  }
+
+  /** The first tickets of a key, which the shares no longer count as queued. */
+  async #first(key: string, count: number): Promise<PlacedTicket[]> {
+    const known = this.#known.get(key);
+    const isComplete = known?.size === this.shares.queuedOf(key) + count;
+    if (!isComplete) return await this.#store.first(key, count);
+    return [...known.values()].sort(([one], [other]) => one < other ? -1 : 1).slice(0, count);
+  }
+
+  async #placeOf(ticket: RunTicket): Promise<string | undefined> {
+    const known = this.#known.get(ticket.key);
+    const isComplete = (known?.size ?? 0) === this.shares.queuedOf(ticket.key);
+    return isComplete ? known?.get(nameOfTicket(ticket))?.[0] : await this.#store.placeOf(ticket);
   }
 
   #release(name: string): void {
@@ -83,8 +118,8 @@ export class SlotBook {
 
   async #placesOf(tickets: readonly RunTicket[]): Promise<Map<string, string | undefined>> {
     const read = async (ticket: RunTicket) =>
-      [nameOfTicket(ticket), await this.#store.placeOf(ticket)] as const;
+      [nameOfTicket(ticket), await this.#placeOf(ticket)] as const;
     const unheld = tickets.filter((ticket) => !this.held.has(nameOfTicket(ticket)));
-    return new Map(this.shares.queued === 0 ? [] : await Promise.all(unheld.map(read)));
+    return new Map(await Promise.all(unheld.map(read)));
   }
 }

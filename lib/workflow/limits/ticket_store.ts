@@ -19,6 +19,9 @@ import { nameOfTicket, type RunTicket } from "./tickets.ts";
 /** Numbers are padded to this many digits, so that they sort as texts. */
 const DIGITS = 16;
 
+/** A queued ticket, and the key under which it is stored. Places sort as the queue does. */
+export type PlacedTicket = readonly [place: string, ticket: RunTicket];
+
 /** Reads and writes the limiter's stored map. Changes belong to the entity's current call. */
 export class TicketStore {
   readonly #map: StoredMap<unknown>;
@@ -30,11 +33,13 @@ export class TicketStore {
 
   /** Reads the shares and the held tickets, but not the queue. */
   async load(): Promise<{ shares: Share[]; held: RunTicket[] }> {
-    this.#arrivals = Number(await this.#map.get("arrivals") ?? 0);
-    return {
-      shares: await this.#values<Share>("share/"),
-      held: await this.#values<RunTicket>("held/"),
-    };
+    const [arrivals, shares, held] = await Promise.all([
+      this.#map.get("arrivals"),
+      this.#values<Share>("share/"),
+      this.#values<RunTicket>("held/"),
+    ]);
+    this.#arrivals = Number(arrivals ?? 0);
+    return { shares, held };
   }
 
   setShare(share: Share): void {
@@ -73,10 +78,10 @@ export class TicketStore {
     this.#map.delete(sinceName(ticket));
   }
 
-  /** Reads the first queued tickets of a key, as pairs of place and ticket. */
-  first(key: string, limit: number): Promise<[string, RunTicket][]> {
+  /** Reads the first queued tickets of a key. */
+  first(key: string, limit: number): Promise<PlacedTicket[]> {
     const entries = this.#map.entries({ prefix: queuePrefix(key), limit });
-    return Array.fromAsync(entries) as Promise<[string, RunTicket][]>; // as `enqueue` has set them
+    return Array.fromAsync(entries) as Promise<PlacedTicket[]>; // as `enqueue` has set them
   }
 
   /** The wall time at which the longest-waiting ticket was requested; `undefined` if none waits. */

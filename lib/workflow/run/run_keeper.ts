@@ -169,10 +169,12 @@ export class RunKeeper implements SideWork {
   /**
    * Accepts the limiter's grant of a slot, and returns whether the ticket is the run's current
    * ticket. If it is not, the limiter frees the slot.
+   *
+   * No check precedes this call, so a refusal is a promise: that makes the call end with a check.
    */
   grant(ticket: RunTicket): boolean | Promise<boolean> {
     const { slot } = this.fields.state;
-    if (slot?.number !== ticket.number || slot.phase === "free") return false;
+    if (slot?.number !== ticket.number || slot.phase === "free") return Promise.resolve(false);
     // A repeated grant must not interrupt another cluster. A later audit compares the `uid`.
     if (slot.phase === "held" && this.#foreignLease !== "none") return true;
     return this.#changeNow("continue", (run) => {
