@@ -74,7 +74,8 @@ export function clientRun(host: CallHost, name: string, options: ClientCallOptio
     output<T>(given?: { readonly from?: number }) {
       let rest = given;
       const open = () => begin("output", [rest]);
-      const onItem = (event: unknown) => rest = { from: Number(propertiesOf(event)["index"]) + 1 };
+      const onItem = (event: unknown) =>
+        rest = { ...given, from: Number(propertiesOf(event)["index"]) + 1 };
       // The caller names the type of the items.
       return subscription(host, open(), open, { onItem }) as ReplyStream<OutputEvent<T>>;
     },

@@ -20,7 +20,7 @@ import { NodeAttempts } from "./attempt/node_attempts.ts";
 import { finalErrors, needsUpgrade, outputChanged } from "./errors.ts";
 import { withFields } from "./journal/error_fields.ts";
 import type { Outcome } from "./execution/run_end.ts";
-import type { OutputEvent, RunStatus } from "./workflow_types.ts";
+import type { FollowedEvent, OutputEvent, RunStatus } from "./workflow_types.ts";
 
 /** How long `cancel`, `delete` and `status` are repeated if the caller has set no timeout. */
 const REPEAT_MS = 60_000;
@@ -39,6 +39,7 @@ type RunMethod =
   | "start"
   | "send"
   | "output"
+  | "follow"
   | "result"
   | "status"
   | "cancel"
@@ -72,6 +73,7 @@ export interface RunAccess {
 
 /**
  * Yields a run's output from the index `from` on. Ends without an error when `cancelled` aborts.
+ * With the method `follow`, it also yields the run's progress.
  *
  * After an interruption, it reads the last yielded event again and compares the two. If they
  * differ, the run was replaced or its storage has lost writes. It then throws, because continuing
@@ -79,18 +81,20 @@ export interface RunAccess {
  */
 export async function* followOutput(
   access: RunAccess,
-  from: number,
+  { method, from }: { readonly method: "output" | "follow"; readonly from: number },
   cancelled: AbortSignal,
-): AsyncGenerator<OutputEvent> {
+): AsyncGenerator<FollowedEvent> {
   let last: EventMark | undefined;
   let expected: EventMark | undefined;
   const open = (run: RunProxy) => {
     expected = last;
-    return run.output(last?.index ?? from);
+    return run[method](last?.index ?? from);
   };
   try {
-    for await (const event of follow<OutputEvent>(access, open, cancelled)) {
-      if (expected === undefined) {
+    for await (const event of follow<FollowedEvent>(access, open, cancelled)) {
+      if (event.kind === "progress") {
+        if (expected === undefined) yield event;
+      } else if (expected === undefined) {
         last = markOf(event);
         yield event;
       } else if (isSame(expected, markOf(event))) expected = undefined;

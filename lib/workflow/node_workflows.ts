@@ -26,4 +26,5 @@ export { countRuns, listRuns, runKeys } from "./finding.ts";
 export { awaitResult, followOutput, force, repeat, statusWithValues } from "./following.ts";
 export { Limiter } from "./limits/limiter.ts";
 export { RunKeeper } from "./run/run_keeper.ts";
+export { followRun } from "./run/run_progress.ts";
 export { deliverToRun } from "./stored_requests.ts";

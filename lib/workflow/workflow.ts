@@ -59,6 +59,7 @@ import type { RunSummary } from "./run/run_fields.ts";
 import type { RunKeeper } from "./run/run_keeper.ts";
 import type {
   ConcurrencyOptions,
+  FollowedEvent,
   ForceOptions,
   ListedState,
   OutputEvent,
@@ -306,6 +307,10 @@ function runClass(definition: WorkflowDefinition) {
     async *output(from: number) {
       yield* this.#keeper.reader.output(from);
     }
+    async *follow(from: number) {
+      const { reader, fields } = this.#keeper;
+      yield* (code.loaded ?? await code.load()).followRun(reader, fields, from);
+    }
     async *result() {
       yield await this.#keeper.reader.result();
     }
@@ -370,7 +375,27 @@ export function startNew(run: WorkflowRun, ...args: unknown[]): Promise<boolean>
   return Reflect.get(run, START_NEW)(args);
 }
 
-function handleOf(access: RunAccess): WorkflowRun & Record<symbol, unknown> {
+const FOLLOW: unique symbol = Symbol.for("pulsing.followRun");
+
+/** A run's handle, with the members that users do not see. */
+interface Handle extends WorkflowRun {
+  readonly [RAW_STATUS]: unknown;
+  readonly [START_NEW]: unknown;
+  [FOLLOW](from: number): ReplyStream<FollowedEvent>;
+}
+
+/**
+ * Reads a run's output and its progress in one stream; see `run/run_progress.ts`. The stream fails
+ * with the kind `"method-not-found"` when the run is on a host before version 0.5.0.
+ */
+export function followRun(
+  run: Pick<WorkflowRun, "output">,
+  from: number,
+): ReplyStream<FollowedEvent> {
+  return (run as Handle)[FOLLOW](from); // `handleOf` makes every handle
+}
+
+function handleOf(access: RunAccess): Handle {
   const { proxy } = access;
   // The simulator must see this as one wait, including the pauses between two tries.
   const perform = async <R>(
@@ -401,9 +426,25 @@ function handleOf(access: RunAccess): WorkflowRun & Record<symbol, unknown> {
     else await run[verb]();
   };
   const rawStatus = (...args: unknown[]) => callRepeatedly("status", (run) => run.status(...args));
+  const streamOf = (method: "output" | "follow", from: number) => {
+    const cancelled = new AbortController();
+    const events = (async function* () {
+      yield* (await code.load()).followOutput(access, { method, from }, cancelled.signal);
+      return undefined;
+    })();
+    return new ReplyStream({
+      pull: () => perform("output", () => events.next()),
+      cancel() {
+        cancelled.abort(); // also ends the stream of the entity
+        events.return(undefined).catch(() => {});
+        return Promise.resolve();
+      },
+    });
+  };
   return {
     [RAW_STATUS]: rawStatus,
     [START_NEW]: (args: unknown[]) => proxy.start(args, NEW_RUN),
+    [FOLLOW]: (from) => streamOf("follow", from),
     start: (...args) => proxy.start(args),
     async send(name, value, options) {
       const { id } = readOptionBag("send", options, { id: nonEmptyText });
@@ -411,19 +452,8 @@ function handleOf(access: RunAccess): WorkflowRun & Record<symbol, unknown> {
     },
     output<T>(options?: { readonly from?: number }) {
       const { from } = readOptionBag("output", options, { from: withDefault(integer(0), 0) });
-      const cancelled = new AbortController();
-      const events = (async function* () {
-        yield* (await code.load()).followOutput(access, from, cancelled.signal);
-        return undefined;
-      })() as AsyncGenerator<OutputEvent<T>, undefined>; // the type of the items is not checked
-      return new ReplyStream({
-        pull: () => perform("output", () => events.next()),
-        cancel() {
-          cancelled.abort(); // also ends the stream of the entity
-          events.return(undefined).catch(() => {});
-          return Promise.resolve();
-        },
-      });
+      // `output` has no progress, and the type of its items is not checked.
+      return streamOf("output", from) as ReplyStream<OutputEvent<T>>;
     },
     async result(options?: unknown) {
       if (typeof options === "object") { // not `start().then(run.result)`

@@ -418,6 +418,20 @@ export interface RunStatus {
 }
 
 /**
+ * @internal What a run's stream `follow` tells of its status. `steps` has only the newest ones. While
+ * the run works and after its end, only `state` and `outputLength` are filled in.
+ */
+export type RunProgress = Pick<
+  RunStatus,
+  "state" | "outputLength" | "waitingFor" | "steps" | "untaken" | "paused" | "cancelledAt"
+>;
+
+/** @internal An event of `follow`. A progress has the `index` of the output before it, or -1. */
+export type FollowedEvent =
+  | OutputEvent
+  | { readonly kind: "progress"; readonly index: number; readonly progress: RunProgress };
+
+/**
  * Why a run is paused. It accepts events meanwhile, and continues by itself once its code fits.
  *
  * @category Workflows

@@ -11,6 +11,7 @@ import {
   type ChatTransportOptions,
   connect,
 } from "../../lib/client/mod.ts";
+import type { GatewayOptions } from "../../lib/gateway/mod.ts";
 import { outline, scripted } from "../ai/script.ts";
 import { eventually, test } from "../harness.ts";
 import { startSite } from "./site.ts";
@@ -78,8 +79,12 @@ test("chat transport: a decision that was not delivered is an error until its ru
   }
 });
 
-async function startChat(body: (run: pul.WorkflowContext, input: unknown) => unknown) {
+async function startChat(
+  body: (run: pul.WorkflowContext, input: unknown) => unknown,
+  options: GatewayOptions<unknown> = {},
+) {
   const site = await startSite({
+    ...options,
     workflows: { answer: ["start", "send", "output", "status", "result", "cancel"] },
   });
   const Answer = pul.workflow("answer", body, { backend: "memory", system: site.system });
@@ -87,6 +92,8 @@ async function startChat(body: (run: pul.WorkflowContext, input: unknown) => unk
   const transportOf = (options?: ChatTransportOptions) =>
     chatTransport(cluster.workflow<typeof Answer>("answer"), options);
   return {
+    system: site.system,
+    runs: cluster.workflow<typeof Answer>("answer"),
     transportOf,
     stateOf: async (id: string) => (await Answer.at(["chat", id]).status()).state,
     async [Symbol.asyncDispose]() {
@@ -144,6 +151,48 @@ test("chat transport: a stream ends where its run waits for a decision, also whe
   for (const last of [QUESTION, answerWith(id, "output-available"), { ...empty, id: "gone" }]) {
     assert.equal(await resume(last), null);
   }
+});
+
+for (const older of ["nothing", "host", "gateway"]) {
+  test(`chat transport: a stream polls only beside something older (${older})`, async () => {
+    let polls = 0;
+    await using chat = await startChat(twoApprovals, {
+      allow({ method, args }) {
+        if (method === "status" && Object(args[0]).lastSteps > 0) polls++;
+        return older !== "gateway" || !Object(args[0]).progress;
+      },
+    });
+    chat.system.use(({ method }, next) => {
+      if (older !== "host" || method !== "follow") return next();
+      throw new pul.PulsingRuntimeError('Cannot call "follow"', { kind: "method-not-found" });
+    });
+    const [, chunks] = await whole(chat.transportOf().sendMessages(request(QUESTION)));
+    assert.deepEqual(chunks, ["start-step", "tool-approval-request", "after 1"]);
+    assert.equal(polls > 0, older !== "nothing");
+  });
+}
+
+test("the progress in an output needs the right to the status, and shows no errors", async () => {
+  let mayAsk = false;
+  await using chat = await startChat(async (run) => {
+    await run.step("try", () => Promise.reject(new Error("secret")), { attempts: 1 }).catch(String);
+    await run.waitFor("go");
+  }, { allow: ({ method }) => mayAsk || method !== "status" });
+  const run = chat.runs.at("1");
+  const options = { from: 0, progress: true };
+  await run.start(undefined);
+  await assert.rejects(run.output(options).next(), { kind: "forbidden" });
+  mayAsk = true;
+  const told: string[] = [];
+  for await (const event of run.output(options)) {
+    const { progress } = Object(event);
+    told.push(progress.state);
+    if (progress.state !== "waiting") continue;
+    assert.deepEqual([progress.waitingFor, progress.steps.length], [["go"], 2]);
+    assert.doesNotMatch(JSON.stringify(progress), /secret/);
+    await run.send("go");
+  }
+  assert.deepEqual(told.filter((state) => state !== "running"), ["waiting", "done"]);
 });
 
 test("chat transport: stop and a new question cancel the run; a resume does not", async () => {

@@ -6,7 +6,7 @@ import { asError, isPulsingError } from "../../errors.ts";
 import { isWorthRepeating } from "../../failed_calls.ts";
 import { propertiesOf } from "../../properties.ts";
 import { causeChain } from "../../workflow/journal/error_fields.ts";
-import type { RunStatus, WorkflowRun } from "../../workflow/workflow_types.ts";
+import type { RunProgress, RunStatus, WorkflowRun } from "../../workflow/workflow_types.ts";
 import type { Failure } from "../history/turn.ts";
 import { isFinal } from "../model/model_errors.ts";
 import { RULE_STEP_SUFFIX } from "../tools/approvals.ts";
@@ -18,18 +18,13 @@ const ERROR_TIMEOUT_MS = 5_000;
 
 export type AnswerRun = WorkflowRun<[ChatInput], UIMessage>;
 
-/** Whether a run has ended, or does not exist. */
-export function hasEnded({ state }: RunStatus): boolean {
-  return state !== "queued" && state !== "running" && state !== "waiting";
-}
-
 /** Whether a run is paused and cancelled. It ends and saves its text only when its code fits. */
-export function isPausedAndCancelled({ paused, cancelledAt }: RunStatus): boolean {
+export function isPausedAndCancelled({ paused, cancelledAt }: RunProgress): boolean {
   return paused !== undefined && cancelledAt !== undefined;
 }
 
 /** Whether a run has no running step or child, and waits for an approval or a client's tool. */
-export function waitsForUser({ state, waitingFor, steps }: RunStatus): boolean {
+export function waitsForUser({ state, waitingFor, steps }: RunProgress): boolean {
   if (steps.some(({ kind, endedAt }) => kind === "child" && endedAt === undefined)) return false;
   return state === "waiting" && waitingFor.some(isEventOfUser);
 }

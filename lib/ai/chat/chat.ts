@@ -110,7 +110,8 @@ export function chat(
   const keepMs = Math.max(read.keepMs, SHORTEST_KEEP_MS);
   const concurrency = seeingFiles(read.concurrency);
   const runs = workflow(name, body, { ...workflowOptions, keepMs, concurrency });
-  const lists = entity(onDisk(ChatList), { ...storage, name: `chats-${name}`, readOnly: ["list"] });
+  // `list` is not read-only, so that it waits for the rows that chats have sent before it.
+  const lists = entity(onDisk(ChatList), { ...storage, name: `chats-${name}` });
   class OwnConversation extends Conversation {
     constructor() {
       super(parts);
@@ -129,7 +130,9 @@ export function chat(
   };
   const isAllowedUrl = async (url: URL, user: string) =>
     isWebUrl(url) && Boolean(await allowFileUrl?.(new URL(url), { user }));
-  const parts: ChatParts = { runs, lists, conversations, bounds, keepMs, isAllowedUrl };
+  const disposal = new AbortController();
+  const disposed = disposal.signal;
+  const parts: ChatParts = { runs, lists, conversations, bounds, keepMs, disposed, isAllowedUrl };
 
   return {
     workflow: runs,
@@ -152,6 +155,7 @@ export function chat(
       return new Handle(new UserChat([user, chatId], { parts, services }));
     },
     async [Symbol.asyncDispose]() {
+      disposal.abort();
       // The runs go first, since their last steps call the conversations.
       for (const part of [runs, conversations, lists]) await part[Symbol.asyncDispose]();
     },

@@ -3,7 +3,8 @@
  */
 
 import type { UIMessage } from "ai";
-import { approvalEvent, SEARCHED_STEPS } from "../../client/chat/answer_stream.ts";
+import { approvalEvent } from "../../client/chat/answer_stream.ts";
+import { hasEnded, SEARCHED_STEPS } from "../../client/chat/run_events.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import { HttpError } from "../../http/http_error.ts";
 import {
@@ -22,7 +23,6 @@ import {
 import { randomId } from "../../world/random.ts";
 import { JSON_DATA } from "../history/json.ts";
 import {
-  hasEnded,
   isAskingForApprovals,
   isPausedAndCancelled,
   openApprovals,
@@ -30,7 +30,7 @@ import {
 } from "./answer_run.ts";
 import { readAppended } from "./appended_messages.ts";
 import type { ChatApproval, ChatDecision, ChatHandle, ChatSendOptions } from "./chat_types.ts";
-import type { FoundAnswer } from "./conversation.ts";
+import type { Accepted, FoundAnswer } from "./conversation.ts";
 import { pollWhile, retryInterrupted } from "./node_calls.ts";
 import {
   checkAdded,
@@ -53,8 +53,7 @@ const SEND_OPTIONS = {
 } satisfies OptionTable<ChatSendOptions>;
 
 /** A question that is stored, and the signal that ends the wait for its answer. */
-interface Sent {
-  readonly answerId: string;
+interface Sent extends Accepted {
   readonly signal: AbortSignal | undefined;
 }
 
@@ -68,7 +67,7 @@ export class Handle implements ChatHandle {
 
   send(text: string, options?: ChatSendOptions): Promise<UIMessage> {
     const asked = this.#ask(text, options);
-    const answer = asked.then(({ answerId, signal }) => this.#resultOf(answerId, signal));
+    const answer = asked.then((sent) => this.#resultOf(sent));
     // A program awaits this late if it decides approvals, and a stop must not end its process
     // meanwhile. A question that was not stored has no other trace, so its error stays unhandled.
     asked.then(() => answer.catch(() => {}), () => {});
@@ -146,12 +145,11 @@ export class Handle implements ChatHandle {
     checkArgument("text", text, files.length > 0 ? anyText : TEXT);
     signal?.throwIfAborted();
     const parts = [...files, { type: "text", text }];
-    const answerId = await this.#chat.askInOrder(() => this.#questionOf(parts, body));
-    return { answerId, signal };
+    return { ...await this.#chat.askInOrder(() => this.#questionOf(parts, body)), signal };
   }
 
-  async #resultOf(answerId: string, signal: AbortSignal | undefined): Promise<UIMessage> {
-    await this.#chat.untilStarted(answerId, signal);
+  async #resultOf({ answerId, isStarted, signal }: Sent): Promise<UIMessage> {
+    if (!isStarted) await this.#chat.untilStarted(answerId, signal);
     const run = this.#chat.runOf(answerId);
     try {
       return await run.$with({ signal }).result();

@@ -11,7 +11,7 @@
 
 import { approvalEvent } from "../../client/chat/answer_stream.ts";
 import type { Chunk, ShownChunks } from "../../client/chat/shown_chunks.ts";
-import type { RunStatus } from "../../workflow/workflow_types.ts";
+import type { RunProgress } from "../../workflow/workflow_types.ts";
 import { outputEvent } from "../tools/client_tools.ts";
 import { isEventOfUser } from "./answer_run.ts";
 import { toJson } from "../history/json.ts";
@@ -46,7 +46,7 @@ export class ClientCalls {
    * call may get its result from a child, a sleep or an event. Otherwise the other calls depend on
    * the user too, as the tool around a sub-agent does, and they are hidden until the next stream.
    */
-  handOver({ state, waitingFor, steps }: RunStatus, shown: ShownChunks): Chunk[] | undefined {
+  handOver({ state, waitingFor, steps }: RunProgress, shown: ShownChunks): Chunk[] | undefined {
     const asked = [...this.#approvals].filter(([id]) => waitingFor.includes(approvalEvent(id)));
     const awaited = [...this.#inputs].filter(([id]) => waitingFor.includes(outputEvent(`${id}`)));
     if (state !== "waiting" || asked.length + awaited.length === 0) return undefined;

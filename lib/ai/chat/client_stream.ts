@@ -1,19 +1,21 @@
 /** Streams one answer to a client: up to the answer's end, or until its run waits for the user. */
 
-import {
-  pollUntilOutput,
-  SEARCHED_STEPS,
-  type Update,
-  withdrawAnswered,
-} from "../../client/chat/answer_stream.ts";
+import { withdrawAnswered } from "../../client/chat/answer_stream.ts";
+import { hasEnded, runEvents } from "../../client/chat/run_events.ts";
 import { type Chunk, ShownChunks } from "../../client/chat/shown_chunks.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
-import type { OutputEvent, RunStatus } from "../../workflow/workflow_types.ts";
+import type {
+  OutputEvent,
+  RunProgress,
+  RunState,
+  RunStatus,
+} from "../../workflow/workflow_types.ts";
 import { isChunk } from "../answer/answer_chunks.ts";
 import { NO_RESULT } from "../answer/answer_message.ts";
-import { type AnswerRun, failureText, hasEnded, isPausedAndCancelled } from "./answer_run.ts";
-import { retryInterrupted } from "./node_calls.ts";
+import { type AnswerRun, failureText, isPausedAndCancelled } from "./answer_run.ts";
+import { retryInterrupted, runSource } from "./node_calls.ts";
 import { ClientCalls } from "./client_calls.ts";
+import type { Accepted } from "./conversation.ts";
 import { checkAdded, type Continuation, MAX_REPLY_VALUES } from "./posted_message.ts";
 import type { UserChat } from "./user_chat.ts";
 
@@ -39,6 +41,8 @@ interface Continued {
 export class ClientStream {
   readonly #chat: UserChat;
   readonly #answerId: string;
+  /** Whether the answer has only just been started, so that nothing of it has to be looked up. */
+  readonly #isStarted: boolean;
   readonly #run: AnswerRun;
   readonly #reading = new AbortController();
   readonly #shown = new ShownChunks();
@@ -46,9 +50,10 @@ export class ClientStream {
   #finish: Chunk = { type: "finish", finishReason: "stop" };
   #continued: Continued | undefined;
 
-  constructor(chat: UserChat, answerId: string) {
+  constructor(chat: UserChat, { answerId, isStarted = false }: Accepted) {
     this.#chat = chat;
     this.#answerId = answerId;
+    this.#isStarted = isStarted;
     this.#run = chat.runOf(answerId).$with({ signal: this.#reading.signal });
   }
 
@@ -83,10 +88,10 @@ export class ClientStream {
   async *read(): AsyncGenerator<Chunk[]> {
     try {
       yield [{ type: "start", messageId: this.#answerId }];
-      const found = await this.#chat.untilStarted(this.#answerId, this.#reading.signal);
-      const status = this.#continued?.status ?? await this.#status();
-      if (status.state === "not-started") yield await this.#withoutRun();
-      else yield* this.#follow(status.outputLength, found?.answer.metadata);
+      const found = this.#isStarted
+        ? undefined
+        : await this.#chat.untilStarted(this.#answerId, this.#reading.signal);
+      yield* this.#follow(found?.answer.metadata);
     } catch (error) {
       yield this.#reading.signal.aborted ? this.#stopped() : await this.#afterFailure(error);
     } finally {
@@ -100,43 +105,40 @@ export class ClientStream {
   }
 
   /**
-   * Closes the stream if its run is both paused and cancelled. Such a run emits no last chunk.
-   *
-   * The promise never rejects.
-   */
-  async closeIfPausedAndCancelled(): Promise<void> {
-    if (await this.#run.status({ lastSteps: 0 }).then(isPausedAndCancelled, () => false)) {
-      this.close();
-    }
-  }
-
-  /**
    * Yields the output that is stored as one batch, and then each new event as it arrives.
    *
    * @param messageMetadata That of the stored answer. The output lacks what `update` has added.
    */
-  async *#follow(storedCount: number, messageMetadata: unknown): AsyncGenerator<Chunk[]> {
-    const output = this.#run.output();
-    const stored: Chunk[][] = [];
-    while (stored.length < storedCount) {
-      const { done, value: event } = await output.next();
-      if (done) break;
-      stored.push(await this.#chunksOf(event));
-    }
-    yield this.#calls.pass(this.#missingChunks(stored.flat()));
-    if (messageMetadata !== undefined) yield [{ type: "message-metadata", messageMetadata }];
-    for (let count = stored.length;; count++) {
-      const next = output.next();
-      while (this.#calls.mayWait) {
-        const update = await this.#nextUpdate(count, next);
-        if (update === undefined) break;
-        yield update.chunks;
-        if (update.isLast) return;
+  async *#follow(messageMetadata: unknown): AsyncGenerator<Chunk[]> {
+    const reading = { signal: this.#reading.signal, mayWait: () => this.#calls.mayWait };
+    const events = runEvents(runSource(this.#chat.services, this.#run, reading), 0);
+    // What the run has emitted since a client's replies is new output, and comes after them.
+    const storedCount = this.#continued?.status.outputLength ?? Infinity;
+    let stored: Chunk[][] | undefined = [];
+    let state: RunState = "not-started";
+    for await (const event of events) {
+      if (stored !== undefined) {
+        if (event.kind !== "progress" && event.index < storedCount) {
+          stored.push(await this.#chunksOf(event));
+          continue;
+        }
+        const hasRun = event.kind !== "progress" || event.progress.state !== "not-started";
+        if (!hasRun) return yield await this.#withoutRun();
+        yield this.#calls.pass(this.#missingChunks(stored.flat()));
+        if (messageMetadata !== undefined) yield [{ type: "message-metadata", messageMetadata }];
+        stored = undefined;
       }
-      const { done, value: event } = await next;
-      if (done) return yield await this.#ending();
-      yield this.#calls.pass(await this.#chunksOf(event));
+      if (event.kind !== "progress") {
+        yield this.#calls.pass(await this.#chunksOf(event));
+        continue;
+      }
+      state = event.progress.state;
+      const withdrawn = withdrawAnswered(event.progress, this.#shown);
+      if (withdrawn.length > 0) yield this.#calls.pass(withdrawn);
+      const last = this.#lastChunks(event.progress);
+      if (last !== undefined) return yield last;
     }
+    yield await this.#ending(state);
   }
 
   /** Converts an event. Skips a value that is no chunk, and holds a `finish` back until the end. */
@@ -164,21 +166,14 @@ export class ClientStream {
     return [{ type: "reset-step" }, ...stored.slice(from), ...replies];
   }
 
-  /** Polls the run's status until more output arrives, or the run waits for this client. */
-  #nextUpdate(count: number, next: Promise<unknown>): Promise<Update | undefined> {
-    const wait = { clock: this.#chat.services.clock, signal: this.#reading.signal, next };
-    return pollUntilOutput(wait, async (signal) => {
-      const status = await this.#run.$with({ signal }).status({ lastSteps: SEARCHED_STEPS });
-      if (status.outputLength !== count) return undefined;
-      const withdrawal = withdrawAnswered(status, this.#shown);
-      if (withdrawal) return { ...withdrawal, chunks: this.#calls.pass(withdrawal.chunks) };
-      const awaited = this.#calls.handOver(status, this.#shown);
-      return awaited && { chunks: [...awaited, FINISH_FOR_NOW], isLast: true };
-    });
+  /** Returns the end of the stream if an open run will emit nothing more for this client. */
+  #lastChunks(progress: RunProgress): Chunk[] | undefined {
+    if (isPausedAndCancelled(progress)) return this.#stopped();
+    const awaited = this.#calls.handOver(progress, this.#shown);
+    return awaited && [...awaited, FINISH_FOR_NOW];
   }
 
-  async #ending(): Promise<Chunk[]> {
-    const { state } = await this.#status();
+  async #ending(state: RunState): Promise<Chunk[]> {
     const lastStep = this.#shown.rewrite();
     const closing = closingOf(lastStep);
     if (state === "failed") {

@@ -3,7 +3,9 @@
  *
  * A method that changes the chat only stores the desired state, together with a timer. `advance`
  * then starts, cancels and deletes runs and updates the user's list until they agree with that
- * state. `advance` can be repeated at any point, so a crash loses nothing.
+ * state. `advance` can be repeated at any point, so a crash loses nothing. `submit` does the
+ * first part of that at once. While something waits for a run, `run_watchers.ts` calls `advance`
+ * when the run has news, and the timer is only a safety net.
  *
  * The fields are stored and other nodes call the methods, so all their names are fixed.
  *
@@ -11,18 +13,19 @@
  */
 
 import type { UIMessage } from "ai";
-import { SEARCHED_STEPS } from "../../client/chat/answer_stream.ts";
+import { hasEnded, SEARCHED_STEPS } from "../../client/chat/run_events.ts";
 import { entity, servicesOf } from "../../entity/entity.ts";
 import type { Entities, EntityProxy } from "../../entity/entity_types.ts";
 import { WORKFLOW_PREFIX } from "../../entity/key.ts";
 import { type StoredMap, storedMap } from "../../entity/stored_collections.ts";
 import { type ErrorKind, isPulsingError } from "../../errors.ts";
 import { context } from "../../system/global.ts";
-import type { RunStatus, Workflows } from "../../workflow/workflow_types.ts";
+import { startNew } from "../../workflow/workflow.ts";
+import type { RunState, Workflows } from "../../workflow/workflow_types.ts";
 import { Backoff } from "../../world/backoff.ts";
 import { randomId } from "../../world/random.ts";
 import type { HistoryBounds } from "../history/history.ts";
-import { type CutState, HistoryStart } from "../history/history_start.ts";
+import { type CutState, HistoryStart, type ReadHistory } from "../history/history_start.ts";
 import { Transcript } from "../history/transcript.ts";
 import type { Origin, PlacedTurn, Turn } from "../history/turn.ts";
 import { isSameData } from "../plain_data.ts";
@@ -31,7 +34,6 @@ import {
   errorOf,
   type FailureCause,
   failureOf,
-  hasEnded,
   waitsForUser,
 } from "./answer_run.ts";
 import type { ChatList } from "./chat_list.ts";
@@ -40,17 +42,18 @@ import { Listing, type ListingState } from "./listing.ts";
 import { olderHosts } from "./node_calls.ts";
 import type { Question } from "./posted_message.ts";
 import { type RunInput, withFileNotes, withNewestFiles } from "./run_input.ts";
+import { RunWatchers } from "./run_watchers.ts";
 
 /** The most answers of a chat that are running or queued. */
 export const MAX_OPEN_ANSWERS = 16;
 /** How many runs one `advance` deletes. The chat's other calls have to wait meanwhile. */
 const DELETED_AT_ONCE = 64;
 /**
- * The pause before `advance` reads a run's status again. It is `soon` after a save, and grows up to
- * `usual`, or up to `stuck` while the run is paused. If nothing waits for the run's end, it is
- * `idle` or more.
+ * When the timer calls `advance`. It is `changed` after a change, whose caller usually comes first,
+ * and `watched` while a watcher would tell of the run. If nothing waits for the run's end, it is
+ * `idle` or more. A run that cannot be deleted yet is tried again `soon`, and then ever later.
  */
-const CHECK_AFTER_MS = { soon: 20, usual: 1_000, stuck: 10_000, idle: 60_000 };
+const CHECK_AFTER_MS = { soon: 20, changed: 1_000, watched: 10_000, idle: 60_000 };
 /** The kinds of errors of `start` that fail the answer, since trying again would not help. */
 const REFUSALS: readonly ErrorKind[] = [
   "limit-exceeded",
@@ -66,13 +69,26 @@ export interface ChatParts {
   readonly lists: Entities<EntityProxy<ChatList>>;
   readonly bounds: HistoryBounds;
   readonly keepMs: number;
+  /** Aborts when the chat is disposed of. */
+  readonly disposed: AbortSignal;
   isAllowedUrl(url: URL, user: string): Promise<boolean>;
 }
 
-/** The id of the answer to a question, or why the question was refused. */
-export type Asked = { readonly answerId: string } | {
-  readonly refusal: "full" | "id-of-answer" | "passed";
-};
+/** A question that is stored. */
+export interface Accepted {
+  readonly answerId: string;
+  /** Whether the call that has stored the question has also taken its answer out of the queue. */
+  readonly isStarted?: boolean;
+}
+
+/** The answer to a question, or why the question was refused. */
+export type Asked = Accepted | { readonly refusal: "full" | "id-of-answer" | "passed" };
+
+/** The state in which the caller of `advance` has just seen a run. It can save a `status`. */
+export interface SeenRun {
+  readonly answerId: string;
+  readonly state: RunState;
+}
 
 /** An answer as it is stored. While it is queued, it has no run. */
 export interface FoundAnswer extends Pick<Turn, "answer" | "failure"> {
@@ -84,12 +100,26 @@ interface OpenAnswer {
   phase: "queued" | "started" | "stopping" | "saved";
 }
 
+/** What the argument of an answer's run is made from. */
+interface Material {
+  readonly history: ReadHistory;
+  readonly body: ChatInput["body"];
+}
+
 interface State extends CutState, ListingState {
   turnCount: number;
   /** The answers that are not known to have ended, oldest first. Only the first can have a run. */
   open: OpenAnswer[];
   lastAnswerId?: string | undefined;
   hasRemovedRuns: boolean;
+}
+
+/** Whether an answer waits for earlier ones, in a state of its conversation. */
+export function isQueued(
+  { open }: { readonly open: readonly OpenAnswer[] },
+  answerId: string,
+): boolean {
+  return open.some(({ id, phase }) => id === answerId && phase === "queued");
 }
 
 /** The chat with the key `[user, chatId]`. Each of its calls is safe to repeat. */
@@ -105,7 +135,7 @@ export class Conversation {
   readonly #transcript = new Transcript(this, () => randomId(servicesOf(undefined).random));
   readonly #history = new HistoryStart(this, this.#transcript);
   readonly #listing = new Listing(this, this.#transcript);
-  readonly #pauses = new Backoff(CHECK_AFTER_MS.soon, CHECK_AFTER_MS.stuck);
+  readonly #pauses = new Backoff(CHECK_AFTER_MS.soon, CHECK_AFTER_MS.watched);
   readonly #parts: ChatParts;
 
   constructor(parts: ChatParts) {
@@ -127,10 +157,10 @@ export class Conversation {
   }
 
   async find(answerId: string): Promise<FoundAnswer | undefined> {
-    const isQueued = this.state.open.some(({ id, phase }) => id === answerId && phase === "queued");
+    const wasQueued = isQueued(this.state, answerId);
     const turn = await this.#transcript.find(answerId);
     if (turn?.answer.id !== answerId) return undefined;
-    return { answer: turn.answer, failure: turn.failure, isQueued };
+    return { answer: turn.answer, failure: turn.failure, isQueued: wasQueued };
   }
 
   /**
@@ -143,28 +173,33 @@ export class Conversation {
   }
 
   /** Stores a new, edited or repeated question. If it needs a new answer, that gets `answerId`. */
-  async ask({ message, body, isRegenerated }: Question, answerId: string): Promise<Asked> {
-    const turn = await this.#transcript.find(message.id);
-    if (turn === undefined) {
-      if (this.state.open.length >= MAX_OPEN_ANSWERS) return { refusal: "full" };
-    } else {
-      if (turn.answer.id === message.id) return { refusal: "id-of-answer" };
-      const isRepeated = isRegenerated
-        ? turn.answer.id === answerId
-        : isSameData((await this.#transcript.withFiles(turn.question)).parts, message.parts);
-      if (isRepeated && !turn.answer.isAbsent) return { answerId: turn.answer.id };
-      // An appended question gets its first answer, but only an edit may remove later messages.
-      if (isRepeated && turn.position < this.state.turnCount - 1) return { refusal: "passed" };
-      await this.#removeFrom(turn.position);
-    }
-    const added = isRegenerated ? turn?.addedMetadata?.question : undefined;
-    this.#transcript.ask(message, answerId, added);
-    this.bodies.set(answerId, body);
-    this.state.open.push({ id: answerId, phase: "queued" });
-    this.state.lastAnswerId = answerId;
-    this.#listing.touch(now());
-    await this.#onChange();
-    return { answerId };
+  async ask(question: Question, answerId: string): Promise<Asked> {
+    return await this.#add(question, answerId, await this.#transcript.find(question.message.id));
+  }
+
+  /**
+   * Like {@link ask}, but also starts the answer if it is next. The caller then calls `advance` for
+   * the rest, and need not wait for that.
+   */
+  async submit(question: Question, answerId: string): Promise<Asked> {
+    const { open, turnCount } = this.state;
+    const mayStart = open.length === 0 && !question.isRegenerated;
+    // These reads share a round trip. Only an edit or a repeated request finds a turn.
+    const [turn, history] = await Promise.all([
+      this.#transcript.find(question.message.id),
+      mayStart ? this.#history.read(turnCount, question.message, this.#parts.bounds) : undefined,
+    ]);
+    const asked = await this.#add(question, answerId, turn);
+    const answer = this.state.open.find(({ id }) => id === answerId);
+    if (answer?.phase !== "queued") return asked;
+    await context().save(); // unlike a failure of what follows, this one is the caller's
+    try {
+      await this.#listing.begin(this.#list, context().key[1] ?? "");
+      if (turn === undefined && history !== undefined) {
+        await this.#start(answer, { history, body: question.body });
+      } else await this.#advanceAnswers(undefined);
+    } catch { /* the question is stored, and `advance` tries again */ }
+    return { answerId, isStarted: !isQueued(this.state, answerId) };
   }
 
   /** Adds the messages whose ids are not stored yet. */
@@ -215,7 +250,8 @@ export class Conversation {
     const [first] = this.state.open;
     if (first?.id !== answer.id) return;
     first.phase = "saved";
-    await this.#onChange(CHECK_AFTER_MS.soon);
+    this.#watch(first.id);
+    await this.#onChange();
   }
 
   async stop(): Promise<void> {
@@ -239,21 +275,49 @@ export class Conversation {
    *
    * @returns Whether a run has yet to end after a stop or a save, or has yet to be deleted.
    */
-  async advance(): Promise<boolean> {
+  async advance(seen?: SeenRun): Promise<boolean> {
     const wasCleared = this.state.turnCount === 0 && this.state.hasRemovedRuns;
-    const checkAfterMs = await this.#advanceAnswers();
-    const [user = "", chatId = ""] = context().key;
-    await this.#listing.write(this.#parts.lists.at(user), chatId);
+    const checkAfterMs = await this.#advanceAnswers(seen);
+    const { open: [first, next] } = this.state;
+    const isEnding = first !== undefined && first.phase !== "started";
+    this.#watch(isEnding || next !== undefined ? first?.id : undefined);
+    await this.#listing.write(this.#list, context().key[1] ?? "");
     const deletedCount = await this.#deleteRuns();
-    const { open: [first, next], hasRemovedRuns } = this.state;
-    const isSettling = hasRemovedRuns || (first !== undefined && first.phase !== "started");
-    if (deletedCount > 0 && hasRemovedRuns) await this.#advanceAfter(0);
-    else if (isSettling || next !== undefined) {
-      await this.#advanceAfter(Math.min(this.#pauses.next(), checkAfterMs));
+    const { hasRemovedRuns } = this.state;
+    if (hasRemovedRuns) {
+      await this.#advanceAfter(deletedCount > 0 ? 0 : Math.min(this.#pauses.next(), checkAfterMs));
     } else if (checkAfterMs < Infinity) await this.#advanceAfter(checkAfterMs);
     else if (wasCleared) context().delete();
     else context().unschedule("advance");
-    return isSettling;
+    return isEnding || hasRemovedRuns;
+  }
+
+  /** @param turn The stored turn that has the id of the question. */
+  async #add(
+    { message, body, isRegenerated }: Question,
+    answerId: string,
+    turn: PlacedTurn | undefined,
+  ): Promise<Asked> {
+    if (turn === undefined) {
+      if (this.state.open.length >= MAX_OPEN_ANSWERS) return { refusal: "full" };
+    } else {
+      if (turn.answer.id === message.id) return { refusal: "id-of-answer" };
+      const isRepeated = isRegenerated
+        ? turn.answer.id === answerId
+        : isSameData((await this.#transcript.withFiles(turn.question)).parts, message.parts);
+      if (isRepeated && !turn.answer.isAbsent) return { answerId: turn.answer.id };
+      // An appended question gets its first answer, but only an edit may remove later messages.
+      if (isRepeated && turn.position < this.state.turnCount - 1) return { refusal: "passed" };
+      await this.#removeFrom(turn.position);
+    }
+    const added = isRegenerated ? turn?.addedMetadata?.question : undefined;
+    this.#transcript.ask(message, answerId, added);
+    this.bodies.set(answerId, body);
+    this.state.open.push({ id: answerId, phase: "queued" });
+    this.state.lastAnswerId = answerId;
+    this.#listing.touch(now());
+    await this.#onChange();
+    return { answerId };
   }
 
   async #removeFrom(position: number): Promise<void> {
@@ -289,10 +353,18 @@ export class Conversation {
   }
 
   /** Closes ended answers, and starts the next. Returns the longest pause before the next check. */
-  async #advanceAnswers(): Promise<number> {
+  async #advanceAnswers(seen: SeenRun | undefined): Promise<number> {
     const [first, next] = this.state.open;
     if (first === undefined) return Infinity;
-    if (first.phase === "queued") await this.#start(first);
+    const isNew = first.phase === "queued" && await this.#start(first);
+    const known = isNew ? "running" : seen?.answerId === first.id && seen.state;
+    if (known === "done") {
+      this.#close(first);
+      return await this.#advanceAnswers(undefined);
+    }
+    const isAwaited = first.phase !== "started" || next !== undefined;
+    const pauseMs = isAwaited ? CHECK_AFTER_MS.watched : CHECK_AFTER_MS.idle;
+    if (known === "running" && first.phase !== "stopping") return this.#beforeDeletion(pauseMs);
     const run = this.#runOf(first.id);
     const status = await run.status({ lastSteps: next === undefined ? 0 : SEARCHED_STEPS });
     // A user who sends a new question will not reply to the earlier answer.
@@ -306,27 +378,32 @@ export class Conversation {
         await this.#markFailed(first.id, { error, failedStep: status.failedStep });
       }
       this.#close(first);
-      return await this.#advanceAnswers();
+      return await this.#advanceAnswers(undefined);
     }
-    if (first.phase === "started" && next === undefined) return this.#idlePause(status);
-    if (status.paused) return CHECK_AFTER_MS.stuck;
-    return CHECK_AFTER_MS.usual;
+    if (isAwaited) return this.#beforeDeletion(pauseMs);
+    if (waitsForUser(status)) return Infinity; // the answer has begun, so it will be saved
+    return this.#beforeDeletion(Math.max(pauseMs, now() - (status.startedAt ?? 0)));
   }
 
   /**
-   * Returns the pause for a run whose end nothing waits for. A run that fails before it saves tells
-   * nobody, and its error has to be read before `keepMs` deletes it.
+   * Shortens a pause. A run that fails before it saves tells nobody, and its error has to be read
+   * before `keepMs` deletes it.
    */
-  #idlePause(status: RunStatus): number {
-    if (waitsForUser(status)) return Infinity; // the answer has begun, so it will be saved
-    const ageMs = now() - (status.startedAt ?? 0);
-    return Math.min(Math.max(CHECK_AFTER_MS.idle, ageMs), this.#parts.keepMs / 2);
+  #beforeDeletion(pauseMs: number): number {
+    return Math.min(pauseMs, this.#parts.keepMs / 2);
   }
 
-  async #start(answer: OpenAnswer): Promise<void> {
-    const input = await this.#inputOf(answer.id);
+  /**
+   * Starts the run of an answer, and returns whether this call has made it.
+   *
+   * @param fresh What the run gets, if this call has stored its question. It cannot exist then.
+   */
+  async #start(answer: OpenAnswer, fresh?: Material): Promise<boolean> {
+    const input = await this.#inputOf(answer.id, fresh ?? await this.#materialOf(answer.id));
+    const run = this.#runOf(answer.id);
+    let isNew = false;
     try {
-      const isNew = await this.#runOf(answer.id).start(input);
+      isNew = await (fresh === undefined ? run.start(input) : startNew(run, input));
       if (!isNew) this.#history.dropPending(); // before a crash, it may have got other messages
     } catch (error) {
       if (!isPulsingError(error) || error.retryable || !REFUSALS.includes(error.kind)) throw error;
@@ -335,19 +412,29 @@ export class Conversation {
       await this.#markFailed(answer.id, { error });
       // The same cut messages would make the next run too large as well.
       if (error.kind === "limit-exceeded") this.#history.confirm(answer.id, input.summary);
+      this.#close(answer);
     }
     answer.phase = "started";
+    return isNew;
   }
 
-  async #inputOf(answerId: string): Promise<RunInput> {
+  async #materialOf(answerId: string): Promise<Material> {
     const turn = await this.#transcript.find(answerId) as PlacedTurn; // a queued answer has one
-    const { messages, summary, cutMessages } = await this.#history.plan(turn, this.#parts.bounds);
+    const [history, body = {}] = await Promise.all([
+      this.#history.readFor(turn, this.#parts.bounds),
+      this.bodies.get(answerId),
+    ]);
+    return { history, body };
+  }
+
+  async #inputOf(answerId: string, { history, body }: Material): Promise<RunInput> {
+    const { messages, summary, cutMessages } = this.#history.plan(answerId, history);
     const older = await olderHosts(servicesOf(undefined), this.#parts.runs.name);
     return {
       uiMessages: older.length > 0
         ? await withNewestFiles(messages, this.#transcript)
         : messages.map(withFileNotes),
-      body: await this.bodies.get(answerId) ?? {},
+      body,
       ...summary !== undefined && { summary },
       ...cutMessages.length > 0 && { cutMessages },
     };
@@ -376,13 +463,22 @@ export class Conversation {
     return length;
   }
 
-  #onChange(afterMs: number = CHECK_AFTER_MS.usual): Promise<void> {
+  #onChange(): Promise<void> {
     this.#pauses.reset();
-    return this.#advanceAfter(afterMs);
+    return this.#advanceAfter(CHECK_AFTER_MS.changed);
   }
 
   #advanceAfter(afterMs: number): Promise<void> {
     return context().schedule<Conversation>("advance", { afterMs }).advance();
+  }
+
+  /** Has `advance` called when the run of an answer has news. `undefined` ends that. */
+  #watch(answerId: string | undefined): void {
+    servicesOf(undefined).service(RunWatchers).watch(this.#parts, [...context().key], answerId);
+  }
+
+  get #list(): EntityProxy<ChatList> {
+    return this.#parts.lists.at(context().key[0] ?? "");
   }
 
   #runOf(answerId: string): AnswerRun {

@@ -4,7 +4,7 @@ import type { UIMessage } from "ai";
 import type { EntityProxy } from "../../entity/entity_types.ts";
 import type { Transcript } from "../history/transcript.ts";
 import { messagesOf } from "../history/turn.ts";
-import type { ChatList } from "./chat_list.ts";
+import type { ChatList, ChatRow } from "./chat_list.ts";
 import { ignoreOlderHost } from "./node_calls.ts";
 
 /** The most characters of a title that is made from a message. */
@@ -27,6 +27,8 @@ export interface ListingState {
 export class Listing {
   readonly #fields: { readonly state: ListingState };
   readonly #transcript: Transcript;
+  /** Resolves with the row that {@link begin} has sent, or without one if that has failed. */
+  #sent: Promise<ChatRow | undefined> | undefined;
 
   constructor(fields: { readonly state: ListingState }, transcript: Transcript) {
     this.#fields = fields;
@@ -54,14 +56,29 @@ export class Listing {
     state.isTitleUnlisted = true;
   }
 
+  /**
+   * Sends a new message's row to the list, and leaves it to {@link write} to await that. A request
+   * for the list that comes after the chat's response then finds the row ahead of it.
+   */
+  async begin(list: EntityProxy<ChatList>, id: string): Promise<void> {
+    const { state } = this.#fields;
+    if (state.unlistedAt === undefined || this.#sent !== undefined) return;
+    const row = { id, updatedAt: state.unlistedAt, title: state.title ?? await this.#firstText() };
+    this.#sent = list.put(row).then(() => row, () => undefined);
+  }
+
   async write(list: EntityProxy<ChatList>, id: string): Promise<void> {
     const { state } = this.#fields;
     const { unlistedAt: updatedAt } = state;
+    const listed = await this.#sent;
+    this.#sent = undefined;
     if (updatedAt === undefined && !state.isTitleUnlisted) return;
     const title = state.title ?? await this.#firstText();
     if (state.turnCount === 0) await list.remove(id);
-    else if (updatedAt !== undefined) await list.put({ id, updatedAt, title });
-    else await list.rename(id, title).catch(ignoreOlderHost);
+    else if (updatedAt === undefined) await list.rename(id, title).catch(ignoreOlderHost);
+    else if (listed?.updatedAt !== updatedAt || listed.title !== title) {
+      await list.put({ id, updatedAt, title });
+    }
     state.unlistedAt = undefined;
     state.isTitleUnlisted = undefined;
   }

@@ -1,13 +1,16 @@
 /** How the routes of a chat call its entities from their node. */
 
+import { type RunSource, SEARCHED_STEPS } from "../../client/chat/run_events.ts";
 import { hostsWithout } from "../../entity/entity.ts";
 import type { EntityAtOptions } from "../../entity/entity_types.ts";
 import { isPulsingError } from "../../errors.ts";
 import { isWorthRepeating } from "../../failed_calls.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
+import { followRun } from "../../workflow/workflow.ts";
 import { Backoff, backoffMs } from "../../world/backoff.ts";
 import { machineOf, sleep } from "../../world/clock.ts";
+import type { AnswerRun } from "./answer_run.ts";
 
 /** The pauses before these repeats take 5 s together. Bun closes a silent connection after 10 s. */
 const REPEATS = 7;
@@ -54,6 +57,23 @@ export function pollWhile(
     const backoff = new Backoff(POLL_MS.first, POLL_MS.longest);
     while (await isPending()) await sleep(services.clock, backoff.next(), signal);
   });
+}
+
+/** Returns the calls with which `runEvents` reads a run from this node. */
+export function runSource(
+  services: ServiceHost,
+  run: AnswerRun,
+  { signal, mayWait }: Pick<RunSource, "signal" | "mayWait">,
+): RunSource {
+  const own = run.$with({ signal });
+  return {
+    clock: services.clock,
+    signal,
+    mayWait,
+    follow: (from) => followRun(own, from),
+    output: (from) => own.output({ from }),
+    status: () => retryInterrupted(services, () => own.status({ lastSteps: SEARCHED_STEPS })),
+  };
 }
 
 /** Returns the ids of the nodes that host the chat of this name with version 0.4.0. */

@@ -127,13 +127,13 @@ async function post(visit: Visit): Promise<Response> {
   if (posted.kind === "question") {
     const { body, isRegenerated } = posted;
     const message = await questionOf(posted.message, chat);
-    const answerId = await chat.ask({ message, body, isRegenerated });
-    return events(new ClientStream(chat, answerId), chat.services);
+    const accepted = await chat.ask({ message, body, isRegenerated });
+    return events(new ClientStream(chat, accepted), chat.services);
   }
   if (await chat.find(posted.answerId) === undefined) {
     throw badRequest('the chat has no such answer, and a new message must have the role "user"');
   }
-  const stream = new ClientStream(chat, posted.answerId);
+  const stream = new ClientStream(chat, { answerId: posted.answerId });
   await stream.continueWith(posted);
   return events(stream, chat.services);
 }
@@ -156,8 +156,9 @@ async function rename(chat: UserChat, visit: Visit): Promise<Response> {
 }
 
 async function resume(chat: UserChat): Promise<Response> {
-  const id = await chat.answerToResume();
-  return id === undefined ? noContent() : events(new ClientStream(chat, id), chat.services);
+  const answerId = await chat.answerToResume();
+  if (answerId === undefined) return noContent();
+  return events(new ClientStream(chat, { answerId }), chat.services);
 }
 
 async function bodyOf({ request, maxBodyBytes, services }: Visit): Promise<unknown> {
@@ -230,7 +231,6 @@ function events(stream: ClientStream, services: ServiceHost): Response {
       const commentLater = () => {
         keepAlive = services.clock.setTimer(() => {
           write(": keep-alive\n\n");
-          void stream.closeIfPausedAndCancelled();
           commentLater();
         }, KEEP_ALIVE_MS);
       };

@@ -1,20 +1,24 @@
 /** One chat of one user, as a route or a program calls it. */
 
 import type { UIMessage } from "ai";
+import { hasEnded } from "../../client/chat/run_events.ts";
 import type { EntityProxy } from "../../entity/entity_types.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { untilAborted } from "../../system/services/waiting.ts";
 import { abortAfter } from "../../world/clock.ts";
 import { randomId } from "../../world/random.ts";
-import { type AnswerRun, hasEnded, isPausedAndCancelled } from "./answer_run.ts";
+import { type AnswerRun, isPausedAndCancelled } from "./answer_run.ts";
 import { CallOrder } from "./call_order.ts";
 import {
+  type Accepted,
   type Asked,
   type ChatParts,
   type Conversation,
   type FoundAnswer,
+  isQueued,
   MAX_OPEN_ANSWERS,
+  type SeenRun,
 } from "./conversation.ts";
 import {
   ignoreOlderHost,
@@ -125,11 +129,11 @@ export class UserChat {
   }
 
   /**
-   * Stores a question, and returns the id of its answer.
+   * Stores a question, and starts its answer unless another one is open.
    *
    * @throws {PulsingRuntimeError} Kind `"mailbox-full"` or `"invalid-message"`. Nothing was stored.
    */
-  async ask(question: Question): Promise<string> {
+  async ask(question: Question): Promise<Accepted> {
     return await this.#begin(await this.#call(this.#storing(question)));
   }
 
@@ -137,7 +141,7 @@ export class UserChat {
    * Like {@link ask}, for a question that `read` has yet to check. The node's later calls of this
    * chat wait until it is stored, so they see a `send` that its program has not awaited.
    */
-  async askInOrder(read: () => Promise<Question>): Promise<string> {
+  async askInOrder(read: () => Promise<Question>): Promise<Accepted> {
     const store = async () => await this.#callNow(this.#storing(await read()));
     return await this.#begin(await this.services.service(CallOrder).hold(this.#name, store));
   }
@@ -156,7 +160,9 @@ export class UserChat {
     let found: FoundAnswer | undefined;
     await pollWhile(this.services, async () => {
       found = await this.find(answerId, signal);
-      return found?.isQueued === true;
+      if (!found?.isQueued) return false;
+      await this.#whileQueued(answerId, signal).catch(() => {}); // `find` reports what lasts
+      return true;
     }, signal);
     return found;
   }
@@ -181,16 +187,30 @@ export class UserChat {
 
   #storing(question: Question): Call<Asked> {
     const answerId = randomId(this.services.random);
-    return (conversation) => conversation.ask(question, answerId);
+    return async (conversation) =>
+      await conversation.submit(question, answerId).catch(ignoreOlderHost) ??
+        await conversation.ask(question, answerId);
   }
 
-  async #begin(asked: Asked): Promise<string> {
+  async #begin(asked: Asked): Promise<Accepted> {
     if ("refusal" in asked) {
       const { kind, why } = REFUSALS[asked.refusal];
       throw new PulsingRuntimeError(`Cannot add the message: ${why}`, { kind });
     }
-    await this.#advanceNow();
-    return asked.answerId;
+    const { answerId, isStarted } = asked;
+    if (isStarted) void this.#advanceNow({ answerId, state: "running" });
+    else await this.#advanceNow();
+    return asked;
+  }
+
+  /** Follows the conversation's state, until an answer has left the queue. */
+  async #whileQueued(answerId: string, signal: AbortSignal): Promise<void> {
+    const conversation = this.#access.parts.conversations.at(this.key, systemOf(this.services));
+    await using states = await conversation.$with({ signal }).$changes();
+    while (true) {
+      const { done, value: state } = await untilAborted(states.next(), signal);
+      if (done || !isQueued(state, answerId)) return;
+    }
   }
 
   /** Waits until the runs of stopped answers have ended, and those of removed ones are deleted. */
@@ -203,8 +223,8 @@ export class UserChat {
   }
 
   /** Lets a stored change take effect sooner. If this fails, the conversation's timer does it. */
-  async #advanceNow(): Promise<void> {
-    await this.#call((conversation) => conversation.advance()).catch(() => {});
+  async #advanceNow(seen?: SeenRun): Promise<void> {
+    await this.#call((conversation) => conversation.advance(seen)).catch(() => {});
   }
 
   get #name(): string {

@@ -12,7 +12,7 @@ import { fitForModel } from "../answer/answer_message.ts";
 import { fileBytesOf, hasFiles, withoutFiles } from "./file_parts.ts";
 import { countValues, sizeOf } from "./json.ts";
 import { shortened } from "./shortened_message.ts";
-import { messagesOf, type Turn } from "./turn.ts";
+import { messagesOf, type PlacedTurn } from "./turn.ts";
 
 /** The part of the bound on characters that a shortened message may take, so that its turn fits. */
 const MESSAGE_SHARE = 0.4;
@@ -39,12 +39,20 @@ export interface HistoryBounds extends Omit<Size, "load"> {
 export interface History {
   /** The earlier messages, and then the question. */
   readonly messages: UIMessage[];
-  /** Present if turns were cut: the answer's id of the newest one, and their newest messages. */
-  readonly cut?: { readonly lastId: string; readonly messages: UIMessage[] };
+  /**
+   * Present if turns were cut: the answer's id of the newest one, the position after it, and their
+   * newest messages.
+   */
+  readonly cut?: {
+    readonly lastId: string;
+    readonly start: number;
+    readonly messages: UIMessage[];
+  };
 }
 
 interface MeasuredTurn {
   readonly answerId: string;
+  readonly position: number;
   /** The turn's messages, if they fit without shortening together with all newer ones. */
   readonly whole: UIMessage[] | undefined;
   readonly short: UIMessage[];
@@ -58,7 +66,7 @@ interface MeasuredTurn {
  * @param earlier The turns since the last cut, the newest first. Only the needed ones are read.
  */
 export async function historyOf(
-  earlier: AsyncIterable<Turn> | Iterable<Turn>,
+  earlier: AsyncIterable<PlacedTurn> | Iterable<PlacedTurn>,
   question: UIMessage,
   bounds: HistoryBounds,
 ): Promise<History> {
@@ -76,14 +84,18 @@ export async function historyOf(
   const [oldest] = kept;
   const form = oldest?.whole === undefined ? "short" : "whole";
   const messages = [...kept.flatMap((turn) => turn[form] ?? []), question];
-  const lastId = turns[kept.length]?.answerId;
-  if (lastId === undefined) return { messages };
+  const last = turns[kept.length];
+  if (last === undefined) return { messages };
 
   const end = (oldest?.total.characters ?? 0) + room.cutCharacters;
   const cut = turns.slice(kept.length).filter(({ total }) => total.characters <= end).reverse();
   return {
     messages,
-    cut: { lastId, messages: cut.flatMap(({ short }) => short).map(withoutFiles) },
+    cut: {
+      lastId: last.answerId,
+      start: last.position + 1,
+      messages: cut.flatMap(({ short }) => short).map(withoutFiles),
+    },
   };
 }
 
@@ -102,7 +114,7 @@ function exceeds(size: Size, room: Size): boolean {
 }
 
 async function* measured(
-  turns: AsyncIterable<Turn> | Iterable<Turn>,
+  turns: AsyncIterable<PlacedTurn> | Iterable<PlacedTurn>,
   maxCharacters: number,
 ): AsyncGenerator<MeasuredTurn> {
   const share = MESSAGE_SHARE * maxCharacters;
@@ -123,6 +135,7 @@ async function* measured(
     const given = (messages: UIMessage[]) => turn.withheld === "question" ? [] : messages;
     yield {
       answerId: turn.answer.id,
+      position: turn.position,
       whole: wholeCharacters <= maxCharacters ? given(whole) : undefined,
       short: given(short),
       total,
@@ -143,8 +156,8 @@ function loadOf(messages: readonly UIMessage[], characters: number): number {
  * the app.
  */
 async function* usable(
-  turns: AsyncIterable<Turn> | Iterable<Turn>,
-): AsyncGenerator<{ turn: Turn; messages: UIMessage[] }> {
+  turns: AsyncIterable<PlacedTurn> | Iterable<PlacedTurn>,
+): AsyncGenerator<{ turn: PlacedTurn; messages: UIMessage[] }> {
   let isBlamed = false;
   for await (const turn of turns) {
     const isAnswered = !turn.isAppended && !turn.isFromApp && turn.answer.parts.length > 0;

@@ -9,7 +9,7 @@
 
 import type { UIMessage } from "ai";
 import { urlsOf, withUrlLengths } from "./file_parts.ts";
-import { type HistoryBounds, historyOf } from "./history.ts";
+import { type History, type HistoryBounds, historyOf } from "./history.ts";
 import type { Transcript, TranscriptFields } from "./transcript.ts";
 import type { PlacedTurn, Turn } from "./turn.ts";
 
@@ -20,6 +20,8 @@ export interface Cut {
    * that turn or an earlier one, also if version 0.4.0 makes the edit.
    */
   readonly lastId: string;
+  /** The position after that turn. With it, the history can be read while the id is checked. */
+  readonly start: number;
   /** The id and the position of the answer for which the cut was made. */
   readonly answerId: string;
   readonly position: number;
@@ -32,6 +34,13 @@ export interface Cut {
 export interface CutState {
   cut?: Cut | undefined;
   pendingCut?: Cut | undefined;
+}
+
+/** The history for the question at a position. */
+export interface ReadHistory extends History {
+  readonly position: number;
+  /** Whether the stored cut was found to be void. */
+  readonly isCutVoid: boolean;
 }
 
 /** What an answer gets of its chat. */
@@ -55,18 +64,23 @@ export class HistoryStart {
     this.#transcript = transcript;
   }
 
-  /** Returns the history for a turn's answer, and makes a cut if one is due. */
-  async plan(turn: PlacedTurn, bounds: HistoryBounds): Promise<PlannedHistory> {
+  /** Reads the history for a question that is yet to be stored at a position. It changes nothing. */
+  read(position: number, question: UIMessage, bounds: HistoryBounds): Promise<ReadHistory> {
+    return this.#read(position, withUrlLengths(question), bounds);
+  }
+
+  /** Like {@link read}, for a stored question. */
+  async readFor({ position, question }: PlacedTurn, bounds: HistoryBounds): Promise<ReadHistory> {
+    return await this.#read(position, await this.#measured(question), bounds);
+  }
+
+  /** Returns what an answer gets of a history that was just read, and makes a cut if one is due. */
+  plan(answerId: string, { messages, cut, position, isCutVoid }: ReadHistory): PlannedHistory {
     const { state } = this.#fields;
-    const { position, answer: { id: answerId } } = turn;
-    const question = await this.#measured(turn.question);
-    const from = (start: number) =>
-      historyOf(this.#measuredTurns(start, position), question, bounds);
-    const recent = await from(await this.#position());
-    const { messages, cut } = recent.cut && state.cut?.hasLostSummary ? await from(0) : recent;
+    if (isCutVoid) state.cut = undefined;
     const { summary } = state.cut ?? {};
     const cutMessages = cut?.messages ?? [];
-    state.pendingCut = cut && { lastId: cut.lastId, answerId, position, summary };
+    state.pendingCut = cut && { lastId: cut.lastId, start: cut.start, answerId, position, summary };
     if (cutMessages.length === 0) this.confirm(answerId, summary);
     return { messages, summary, cutMessages };
   }
@@ -104,16 +118,27 @@ export class HistoryStart {
     if (isNeedless || !await this.#fields.positions.has(state.cut.lastId)) state.cut = undefined;
   }
 
+  async #read(position: number, question: UIMessage, bounds: HistoryBounds): Promise<ReadHistory> {
+    const { state: { cut }, positions } = this.#fields;
+    const from = (start: number) =>
+      historyOf(this.#measuredTurns(start, position), question, bounds);
+    const [recent, isCutValid] = await Promise.all([
+      from(cut?.start ?? 0),
+      cut === undefined || positions.has(cut.lastId),
+    ]);
+    const needsAll = !isCutValid || (recent.cut !== undefined && cut?.hasLostSummary);
+    return { ...needsAll ? await from(0) : recent, position, isCutVoid: !isCutValid };
+  }
+
   /** Returns the position of the history's first turn, and forgets a cut that is void. */
   async #position(): Promise<number> {
     const { state, positions } = this.#fields;
-    const last = state.cut && await positions.get(state.cut.lastId);
-    if (last !== undefined) return last + 1;
+    if (state.cut && await positions.has(state.cut.lastId)) return state.cut.start;
     state.cut = undefined;
     return 0;
   }
 
-  async *#measuredTurns(start: number, end: number): AsyncGenerator<Turn> {
+  async *#measuredTurns(start: number, end: number): AsyncGenerator<PlacedTurn> {
     for await (const turn of this.#transcript.between(start, end)) {
       const question = await this.#measured(turn.question);
       yield { ...turn, question, answer: await this.#measured(turn.answer) };

@@ -13,9 +13,9 @@ import {
   approvalEvent,
   holdsDecision,
   retryLostCall,
-  SEARCHED_STEPS,
   type SentDecision,
 } from "./answer_stream.ts";
+import { SEARCHED_STEPS } from "./run_events.ts";
 import type { Approval } from "./shown_chunks.ts";
 
 /** The fields of the SDK's `UIMessage` that the transport reads. */

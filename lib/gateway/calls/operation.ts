@@ -15,7 +15,7 @@ import { hasMethods, type Target } from "../exposure.ts";
 import { validate } from "../schema.ts";
 import { type Encoded, expired, type Items } from "./resumable_stream.ts";
 import { isListing, listedPrefix } from "./run_listing.ts";
-import { checkRunArguments, firstIndexOf, followsRun, operationOf } from "./run_calls.ts";
+import { checkRunArguments, firstIndexOf, followsRun, operationsOf } from "./run_calls.ts";
 import type { Caller, GatewayState, Work } from "./gateway_state.ts";
 import type { ObservedWork } from "../../actor/call_observer.ts";
 import { CHANGES } from "../../actor/classes/methods.ts";
@@ -236,12 +236,18 @@ export class Operation<T extends Encoded> implements Work {
     }
   }
 
-  async #authorize(args: unknown[], { request, user } = this.#request.caller): Promise<void> {
+  async #authorize(args: unknown[], caller: Caller = this.#request.caller): Promise<void> {
+    const { kind, method } = this.#request.target;
+    for (const needed of kind === "workflow" ? operationsOf(method, args) : [method]) {
+      await this.#authorizeAs(needed, args, caller);
+    }
+  }
+
+  async #authorizeAs(method: string, args: unknown[], { request, user }: Caller): Promise<void> {
     const { allow, exposure } = this.#gatewayState.settings;
     const { target } = this.#request;
     const { kind, name: actor } = target;
     const key = isListing(target) ? listedPrefix(args) : target.key;
-    const method = kind === "workflow" ? operationOf(target.method, args) : target.method;
     if (method === target.method || exposure.find(kind, actor, method) !== undefined) {
       if (allow === undefined) return;
       const call = { request, user, kind, actor, method, args };

@@ -7,13 +7,27 @@
  */
 
 import { runAcrossTurns } from "../../actor/current_call.ts";
+import { ReplyStream } from "../../actor/reply_stream.ts";
 import { asError, isPulsingError, PulsingBusinessError } from "../../errors.ts";
 import { isRefusalKind } from "../../failed_calls.ts";
 import type { ClientCall } from "../../http/client_call.ts";
 import { badRequest, HttpError, notHandled } from "../../http/http_error.ts";
-import { check, checkArgument, integer, nonEmptyText, readOptions } from "../../options.ts";
+import {
+  boolean,
+  check,
+  checkArgument,
+  integer,
+  nonEmptyText,
+  readOptions,
+} from "../../options.ts";
 import { propertiesOf } from "../../properties.ts";
-import type { RunRow, RunStatus, WorkflowRun } from "../../workflow/workflow_types.ts";
+import { followRun } from "../../workflow/workflow.ts";
+import type {
+  FollowedEvent,
+  RunProgress,
+  RunRow,
+  WorkflowRun,
+} from "../../workflow/workflow_types.ts";
 import type { Target } from "../exposure.ts";
 import { checkedFilter } from "./run_listing.ts";
 
@@ -26,6 +40,9 @@ const STATUS_OPTIONS = {
   values: check("false, since a gateway shows no values", (values) => values === false),
 };
 
+/** With `progress`, the stream also tells what the run waits for, as `chatTransport` needs it. */
+const OUTPUT_OPTIONS = { from: integer(0), progress: boolean };
+
 /** Whether a call lasts as long as a run. */
 export function followsRun({ kind, method }: Target): boolean {
   return kind === "workflow" && (method === "output" || method === "result");
@@ -37,8 +54,19 @@ export function firstIndexOf([options]: readonly unknown[]): number {
   return typeof from === "number" ? from : 0;
 }
 
+/** The operations that a call needs. The progress in an output is a part of the run's status. */
+export function operationsOf(method: string, args: readonly unknown[]): string[] {
+  return method === "output" && hasProgress(args)
+    ? [method, "status"]
+    : [operationOf(method, args)];
+}
+
+function hasProgress([options]: readonly unknown[]): boolean {
+  return propertiesOf(options)["progress"] === true;
+}
+
 /** The operation that a call amounts to. With `force`, a cancel or a retry is another operation. */
-export function operationOf(method: string, [options]: readonly unknown[]): string {
+function operationOf(method: string, [options]: readonly unknown[]): string {
   if (propertiesOf(options)["force"] !== true) return method;
   if (method === "cancel") return "forceCancel";
   return method === "retry" ? "forceRetry" : method;
@@ -47,7 +75,7 @@ export function operationOf(method: string, [options]: readonly unknown[]): stri
 /** @throws {HttpError} 400: the arguments do not fit the operation. */
 export function checkRunArguments(method: string, args: unknown[]): unknown[] {
   try {
-    if (method === "output") readOptions("output", propertiesOf(args[0]), { from: integer(0) });
+    if (method === "output") readOptions("output", propertiesOf(args[0]), OUTPUT_OPTIONS);
     if (method === "status") readOptions("status", propertiesOf(args[0]), STATUS_OPTIONS);
     if (method === "list") return [checkedFilter(args[0])];
     if (method === "send") {
@@ -75,7 +103,7 @@ export function callRun(
     if (method === "start") return await run.start(...args);
     if (method === "send") return await run.send(`${args[0]}`, args[1], propertiesOf(args[2]));
     if (method === "status") return await run.status(propertiesOf(args[0]));
-    if (method === "output") return await outputOf(run, firstIndexOf(args));
+    if (method === "output") return await outputOf(run, args);
     if (method === "result") return await resultOf(run);
     const force = operationOf(method, args).startsWith("force");
     const isCancel = method === "cancel" || method === "forceCancel";
@@ -84,21 +112,40 @@ export function callRun(
 }
 
 /** The status without what only the operators should know: messages of errors, and nodes. */
-export function publicStatus(status: RunStatus): RunStatus {
+export function publicStatus<Status extends RunProgress & { error?: string }>(
+  status: Status,
+): Status {
   const hidden = ({ error }: { error?: string }) => error !== undefined && { error: HIDDEN };
   const steps = status.steps.map((step) => ({ ...step, ...hidden(step), history: [] }));
   return { ...withPublicPause(status), ...hidden(status), steps };
 }
 
 /** Hides why a run is paused, since the reason may quote an error of the workflow. */
-export function withPublicPause<Run extends RunRow | RunStatus>(run: Run): Run {
+export function withPublicPause<Run extends RunRow | RunProgress>(run: Run): Run {
   return run.paused ? { ...run, paused: { at: run.paused.at, error: HIDDEN } } : run;
 }
 
 /** A stream asks only at its first item, which is too late for the status of the response. */
-async function outputOf(run: WorkflowRun, from: number): Promise<unknown> {
-  if ((await run.status({ lastSteps: 0 })).state !== "not-started") return run.output({ from });
-  throw new HttpError(409, "wrong-state", "Cannot read the output: the run has not been started");
+async function outputOf(run: WorkflowRun, args: readonly unknown[]): Promise<unknown> {
+  if ((await run.status({ lastSteps: 0 })).state === "not-started") {
+    throw new HttpError(409, "wrong-state", "Cannot read the output: the run has not been started");
+  }
+  const from = firstIndexOf(args);
+  return hasProgress(args) ? withPublicProgress(followRun(run, from)) : run.output({ from });
+}
+
+/** Hides errors and nodes, and lets the client see that an older host lacks the stream. */
+function withPublicProgress(events: ReplyStream<FollowedEvent>): ReplyStream<FollowedEvent> {
+  return new ReplyStream({
+    async pull() {
+      const next = await events.next().catch((error) => {
+        throw isPulsingError(error, "method-not-found") ? notHandled(error) : error;
+      });
+      if (next.value?.kind !== "progress") return next;
+      return { value: { ...next.value, progress: publicStatus(next.value.progress) } };
+    },
+    cancel: (reason) => events.cancel(reason),
+  });
 }
 
 /** A run can fail with any kind of error. None may look like a call that is worth repeating. */

@@ -14,7 +14,8 @@ import { agent, failing, photo, promptOf, question, reply, Site } from "./site.t
 const BOUNDS = { messages: 50, characters: 200_000, fileBytes: 1_000, cutCharacters: 0 };
 
 async function chosen(turns: Turn[], bounds = {}, last = question("new")): Promise<ai.UIMessage[]> {
-  return (await historyOf(turns.toReversed(), last, { ...BOUNDS, ...bounds })).messages;
+  const placed = turns.map((turn, position) => ({ ...turn, position }));
+  return (await historyOf(placed.toReversed(), last, { ...BOUNDS, ...bounds })).messages;
 }
 
 const idsOf = (messages: ai.UIMessage[]) => messages.map(({ id }) => id);
@@ -79,11 +80,14 @@ test("the files of a history leave room for those of the question", async () => 
 
 test("the history of an endless chat reads only what it needs", async () => {
   function* endless() {
-    for (let count = 0; count < 100; count++) yield turn(`${count}`, text(9_800));
+    for (let count = 0; count < 100; count++) {
+      yield { ...turn(`${count}`, text(9_800)), position: 100 - count };
+    }
     assert.fail("too many turns were read");
   }
   const { cut } = await historyOf(endless(), question("new"), { ...BOUNDS, cutCharacters: 50_000 });
   assert.equal(cut?.lastId, "re 10");
+  assert.equal(cut.start, 91);
   assert.deepEqual([cut.messages[0]!.id, cut.messages.length], ["14", 10]);
 });
 

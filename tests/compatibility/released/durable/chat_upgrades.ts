@@ -13,6 +13,8 @@ import type { ChatHost, start } from "./chat_host.ts";
 
 const PROGRAM = new URL("./chat_host.ts", import.meta.url);
 const PATIENT = { timeoutMs: 60_000 };
+/** With this many at each node, all pairs of owners of a chat and its run are likely to occur. */
+const GUESTS = 4;
 
 /** The users of one group, each with a chat in another state, and what is called for each in all. */
 const CALLS = {
@@ -51,6 +53,7 @@ export async function shareChats(from: Version, to: Version, storage: Storage): 
   await using next = await startNode<typeof start>(to, PROGRAM, storage, [first.addr]);
   await approveAcross(first, next);
   await approveAcross(next, first);
+  await Promise.all([talkAcross(first, next), talkAcross(next, first)]);
   await goOn(next, "beside", beside);
   const today = from === "today" ? first : next;
   await assert.rejects(today.host.change("guest", "append", [reply("hi")]), /version 0\.5\.0/);
@@ -220,6 +223,36 @@ async function approveAcross(host: Node, other: Node): Promise<void> {
     if ((await host.host.calls()).includes(`${user} refund`)) return;
   }
   assert.fail(`the node at ${host.addr} has owned no run`);
+}
+
+/** Guests ask at one node, and reload and stop at the other. Either may own a chat or a run. */
+async function talkAcross(one: Node, other: Node): Promise<void> {
+  await Promise.all(Array.from({ length: GUESTS }, async () => {
+    const user = `guest-${crypto.randomUUID()}`;
+    const here = new Visitor(one, user);
+    const there = new Visitor(other, user);
+    assert.match(await (await here.post("1", "hello")).text(), /"delta":"hello"/);
+    assert.equal((await there.get("")).length, 1);
+
+    const held = await here.post("1", "hold");
+    const queued = await here.post("1", "next");
+    const reloaded = await there.fetch("/1/stream");
+    await other.host.resume([user, "1", (await there.get("/1"))[3].id]);
+    for (const response of [held, reloaded]) assert.match(await response.text(), /"delta":"hold"/);
+    assert.match(await queued.text(), /"delta":"next"/);
+
+    const page = await here.open();
+    await page.sendMessage({ text: "refund" });
+    await page.decide(true);
+    const lines = ["hello", "re hello", "hold", "re hold", "next", "re next", "refund"];
+    await untilShown(page, ...lines, `One moment|refund output-available|refund for ${user}`);
+
+    const stopped = await here.post("2", "hold");
+    const dropped = await here.post("2", "next");
+    assert.equal((await there.fetch("/2/stream", { method: "DELETE" })).status, 204);
+    for (const response of [stopped, dropped]) assert.match(await response.text(), /"interrupted"/);
+    assert.deepEqual(linesOf(await here.get("/2")), ["hold", "", "next", ""]);
+  }));
 }
 
 async function untilShown(page: Page, ...lines: string[]): Promise<void> {
