@@ -32,6 +32,7 @@ const BENCHES: NamedCommands = {
   growth: script("bench/entity_growth.ts", "appends, wakes and backups at a million messages"),
   workflows: script("bench/workflows/run.ts", "steps, output and memory, beside Restate and DBOS"),
   answers: script("bench/answers/run.ts", "streamed answers, beside the plain AI SDK and DBOS"),
+  distant: script("bench/distant/run.ts", "a database 10 ms away, beside a plain route and DBOS"),
   "run-page": script("bench/run_page.ts", "opening a large run on the live page"),
   chats: script("bench/chats.ts", "an answer at 10 000 messages, and at 10 000 chats"),
   runs: script("bench/finding/run.ts", "list, counts and the live page at a million runs"),
