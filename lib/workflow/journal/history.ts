@@ -71,6 +71,8 @@ export class History {
   start: RecordOf<"start"> | undefined = undefined;
   end: RecordOf<"end"> | undefined = undefined;
   readonly entries: Map<string, Entry> = new Map();
+  /** The waits that have not ended, in the order of `entries`. */
+  openWaits: Set<Entry> = new Set();
   /** The events that no wait has consumed, by name and the oldest first. No list is empty. */
   readonly inbox: Map<string, PendingEvent[]> = new Map();
   inboxSize = 0;
@@ -144,10 +146,8 @@ export class History {
    * arrived, since a paused run consumes no events.
    */
   get waitingFor(): string[] {
-    if (this.end !== undefined) return [];
-    const waits = this.entries.values().filter((one) =>
-      one.kind === "wait" && !one.end && !one.isSkipped
-    );
+    if (this.end !== undefined || this.openWaits.size === 0) return [];
+    const waits = this.openWaits.values().filter((one) => !one.isSkipped);
     const byName = [...Map.groupBy(waits, ({ step }) => nameOf(step))];
     const lacking = byName.filter(([name, open]) =>
       open.length > (this.inbox.get(name)?.length ?? 0)
@@ -205,6 +205,7 @@ export class History {
       end: undefined,
     };
     this.entries.set(step, entry);
+    if (entry.kind === "wait") this.openWaits.add(entry);
     return entry;
   }
 
@@ -253,6 +254,7 @@ export class History {
         return;
       case "forgotten":
         this.entries.delete(entry.step);
+        this.openWaits.delete(entry);
         this.children?.update(entry.step, { wish: "cancel" });
         this.generations.set(entry.step, (this.generations.get(entry.step) ?? 0) + 1);
         return;
@@ -282,6 +284,7 @@ export class History {
         entry.error = undefined;
         this.children?.update(entry.step, { args: undefined });
         entry.end = { kind: "done", at, index: this.length };
+        this.openWaits.delete(entry);
         return endAttempt(entry, "done", at);
       case "failed":
       case "aborted":
@@ -290,6 +293,7 @@ export class History {
         if (record.isVoided) entry.hasOutput = false;
         entry.error = record.error;
         entry.end = { kind: record.kind, at, index: this.length };
+        this.openWaits.delete(entry);
         // A child that fails before it has ended has timed out.
         if (record.kind !== "failed" || this.children?.get(entry.step)?.phase !== "ended") {
           this.children?.update(entry.step, { wish: "cancel" });
@@ -373,6 +377,9 @@ export class History {
       entry.dueAt = undefined;
       entry.error = undefined;
     }
+    this.openWaits = new Set(
+      this.entries.values().filter((one) => one.kind === "wait" && !one.end),
+    );
     this.#resumeChildren(isForced ? "forceRun" : "run");
   }
 

@@ -34,6 +34,7 @@ import { Execution } from "../execution/execution.ts";
 import { MAX_DEAD_REPLAYS, ReplayCrashGuard } from "../execution/replay_crash_guard.ts";
 import { type Ending, endRun } from "../execution/run_end.ts";
 import { afterFirstTurn } from "../execution/turns.ts";
+import { smallDigestOf } from "../journal/digest.ts";
 import { History } from "../journal/history.ts";
 import type { Journal } from "../journal/journal.ts";
 import type { StoredOutput } from "../journal/journal_records.ts";
@@ -263,18 +264,21 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
 
   async write(): Promise<void> {
     let callbacks: (() => void)[] = [];
+    let length = 0;
     try {
       await this.env.entity.turn(this.journal.history.start?.user, () => {
         callbacks = this.#afterWrite.splice(0);
         const handOutReceipts = this.attempts.checkpoint();
         if (handOutReceipts !== undefined) callbacks.push(handOutReceipts);
         this.#store();
+        length = this.journal.history.length;
         if (this.#isEvictionDue) this.#unloadIfIdle();
       });
     } catch (error) {
       this.#fail(error);
       return;
     }
+    this.#options.reader.dropDigestsBelow(length);
     if (this.awaitsFirstSlot && this.isInLongQueue) this.env.entity.sleepIfIdle();
     if (callbacks.length === 0) return this.#reportActivity();
     const turn = this.#yieldAfterWrite();
@@ -513,6 +517,7 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
     });
     state.state = plan.state;
     this.#pause.store(state);
+    this.#storeDigest(facts);
     if (state.endedAt !== facts.end?.at) {
       state.endedAt = facts.end?.at;
       if (hasEndedForGood(state)) this.#shrink();
@@ -526,6 +531,19 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
   #shrink(): void {
     shrinkArguments(this.env, this.journal.history, this.#options.fields);
     this.#output.pack();
+  }
+
+  /**
+   * Puts the journal's digest into the summary of a run at rest. A working run keeps it in memory,
+   * since each change of the summary is encoded and wakes the run's readers.
+   */
+  #storeDigest(facts: RunFacts): void {
+    const { fields: { state }, reader } = this.#options;
+    const { history } = this.journal;
+    if (isWorking(facts)) {
+      const digest = smallDigestOf(history);
+      if (digest !== undefined) reader.addDigest(digest);
+    } else if (state.digest?.length !== history.length) state.digest = smallDigestOf(history);
   }
 
   /** Ends the instance after a failed write. The next instance loads what is stored. */

@@ -7,6 +7,7 @@
 import type { StoredList } from "../../entity/stored_collections.ts";
 import type { ParentLink } from "../children/child_commands.ts";
 import { wrongState } from "../errors.ts";
+import type { Digest } from "../journal/digest.ts";
 import type { JournalRecord, PackedOutput, StoredOutput } from "../journal/journal_records.ts";
 import type { StoredRunSlot } from "../limits/tickets.ts";
 import type { RunAddress, RunPause, RunState } from "../workflow_types.ts";
@@ -32,6 +33,8 @@ export interface RunSummary {
   paused?: StoredPause | undefined;
   /** Whether the run has continued from a pause, and has not failed since. */
   hasContinued?: true | undefined;
+  /** The digest of the journal when the run last came to rest. It may be out of date. */
+  digest?: Digest | undefined;
   /** The run that has started this one as its child. The fields from here on need version 2. */
   parent?: RunAddress;
   link?: ParentLink;

@@ -9,6 +9,7 @@ import type { Envelope } from "../../actor/calls/envelope.ts";
 import { currentEnvelope } from "../../actor/current_call.ts";
 import { childKey } from "../children/child_commands.ts";
 import type { Outcome } from "../execution/run_end.ts";
+import { type Digest, digestOf } from "../journal/digest.ts";
 import { withStacks } from "../journal/error_stacks.ts";
 import { type Entry, History } from "../journal/history.ts";
 import {
@@ -19,9 +20,17 @@ import {
 import type { RunEnvironment } from "../run_environment.ts";
 import type { OutputEvent, RunStatus, StepStatus } from "../workflow_types.ts";
 import { type DetailQuery, detailsOf, outlineOf, type RunDetails, sizeOf } from "./inspection.ts";
-import { checkStarted, hasEnded, pauseOf, type RunFields } from "./run_fields.ts";
+import { checkStarted, hasEnded, pauseOf, type RunFields, type RunSummary } from "./run_fields.ts";
 import { unpack } from "./run_output.ts";
 import { withValues } from "./status_values.ts";
+
+/** What a status says about a run as a whole. */
+interface StoredFacts {
+  readonly summary: RunSummary;
+  readonly outputLength: number;
+  readonly digest: Digest;
+  readonly end: History["end"];
+}
 
 /** Reads the stored fields of one run, and changes none. */
 export class RunReader {
@@ -33,6 +42,8 @@ export class RunReader {
   #stored: History | undefined = undefined;
   /** The size of the value in each record that `#stored` has read. */
   readonly #sizes: number[] = [];
+  /** The digests of a run that works here, from that of the stored journal to the newest. */
+  readonly #digests: Digest[] = [];
 
   constructor(env: RunEnvironment, fields: RunFields) {
     this.env = env;
@@ -44,35 +55,27 @@ export class RunReader {
     detail?: "values" | "outline",
     query?: DetailQuery,
   ): Promise<RunStatus | RunDetails> {
+    // The summary and the lengths are read before any await, so they belong to one write.
+    const { state: summary, journal, emitted } = this.#fields;
+    const stored = { summary, outputLength: emitted.length };
+    const digest = lastSteps === 0 && detail === undefined ? this.#storedDigest() : undefined;
+    if (digest !== undefined) {
+      const hasError = summary.state === "failed" || summary.state === "cancelled";
+      const last = hasError ? await journal.at(digest.length - 1) : undefined;
+      return statusOf({ ...stored, digest, end: last?.kind === "end" ? last : undefined }, []);
+    }
     this.#stored ??= new History();
     const history = this.#stored;
-    // The summary and the lengths are read before any await, so they belong to one write.
-    const { state, startedAt, endedAt, parent } = this.#fields.state;
-    const paused = pauseOf(this.#fields.state);
-    const outputLength = this.#fields.emitted.length;
     await this.catchUp(history, (record) => {
       this.#sizes.push(sizeOf(record));
       return withoutValues(record);
     });
-    const source = { journal: this.#fields.journal, values: this.env.values };
+    const source = { journal, values: this.env.values };
     if (query !== undefined) return await detailsOf(query, history, source);
     const entries = [...history.entries.values()];
     const shown = entries.slice(Math.max(0, entries.length - (lastSteps ?? Infinity)));
-    const status: RunStatus = {
-      state,
-      steps: shown.map((entry) => this.#describe(history, entry)),
-      stepCount: entries.length,
-      waitingFor: history.waitingFor,
-      ...(history.inboxSize > 0 && { untaken: [...history.inbox.keys()] }),
-      outputLength,
-      ...(paused !== undefined && { paused }),
-      ...(parent !== undefined && { parent }),
-      ...(startedAt !== undefined && { startedAt }),
-      ...(history.cancelled !== undefined && { cancelledAt: history.cancelled.at }),
-      ...(endedAt !== undefined && { endedAt }),
-      ...(history.end?.culprit !== undefined && { failedStep: history.end.culprit }),
-      ...(history.end?.error && { error: history.end.error.message }),
-    };
+    const steps = shown.map((entry) => this.#describe(history, entry));
+    const status = statusOf({ ...stored, digest: digestOf(history), end: history.end }, steps);
     if (detail === "outline") return outlineOf(status, history, this.#sizes);
     return detail === "values" ? await withValues(status, history, source) : status;
   }
@@ -101,6 +104,16 @@ export class RunReader {
     }
   }
 
+  /** Keeps the digest of a write that does not store it. */
+  addDigest(digest: Digest): void {
+    if (this.#digests.at(-1)?.length !== digest.length) this.#digests.push(digest);
+  }
+
+  /** Drops the digests that are out of date once a journal of this length is stored. */
+  dropDigestsBelow(length: number): void {
+    while ((this.#digests[0]?.length ?? length) < length) this.#digests.shift();
+  }
+
   /** Applies the stored records that a history lacks. Several callers may do so at once. */
   async catchUp(
     history: History,
@@ -112,6 +125,12 @@ export class RunReader {
       for (const record of page.slice(history.length - from)) history.apply(convert(record));
       from += page.length;
     }
+  }
+
+  /** The digest of the stored journal; `undefined` if only the journal itself can tell. */
+  #storedDigest(): Digest | undefined {
+    const { state, journal: { length } } = this.#fields;
+    return [state.digest, ...this.#digests].find((digest) => digest?.length === length);
   }
 
   #describe(history: History, entry: Entry): StepStatus {
@@ -140,4 +159,28 @@ export class RunReader {
       this.streams.delete(reader);
     }
   }
+}
+
+function statusOf(
+  { summary, outputLength, digest, end }: StoredFacts,
+  steps: StepStatus[],
+): RunStatus {
+  const { state, startedAt, endedAt, parent } = summary;
+  const { waitingFor = [], untaken, cancelledAt } = digest;
+  const paused = pauseOf(summary);
+  return {
+    state,
+    steps,
+    stepCount: digest.steps,
+    waitingFor: [...waitingFor],
+    ...(untaken !== undefined && { untaken: [...untaken] }),
+    outputLength,
+    ...(paused !== undefined && { paused }),
+    ...(parent !== undefined && { parent }),
+    ...(startedAt !== undefined && { startedAt }),
+    ...(cancelledAt !== undefined && { cancelledAt }),
+    ...(endedAt !== undefined && { endedAt }),
+    ...(end?.culprit !== undefined && { failedStep: end.culprit }),
+    ...(end?.error && { error: end.error.message }),
+  };
 }
