@@ -124,6 +124,17 @@ test("item cache: an instance keeps only its last 16 KiB", async () => {
   assert.equal((await costOf(rig, () => book.look(({ pages }) => pages.slice(-20)))).reads, 1);
 });
 
+test("item cache: a write of more items than fit leaves no outdated one behind", async () => {
+  await using rig = await startBooks(1);
+  const book = bookAt(rig, "a");
+  await rig.run(book.run(fill));
+  await rig.run(book.run((self) => {
+    overwrite(self);
+    for (let n = 0; n < 100; n++) self.notes.set(`${n}`, "x".repeat(9_000));
+  }));
+  assert.equal(await rig.run(book.look(noteOf)), "new");
+});
+
 test("item cache: above maxAwakeBytes the oldest caches are dropped, and no entity sleeps", async () => {
   await using rig = await startBooks(1, { maxAwakeBytes: 12_000, idleMs: 5_000 });
   const books = ["a", "b", "c", "d"].map((key) => bookAt(rig, key));

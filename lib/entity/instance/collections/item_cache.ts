@@ -20,6 +20,8 @@ const MAX_BYTES = 16_384;
 const MAX_ITEM_BYTES = MAX_BYTES / 2;
 /** The memory that an item takes beside its bytes and its name. */
 const ITEM_OVERHEAD_BYTES = 192;
+/** No more items than this fit, so a large write need not be looked at as a whole. */
+const MAX_ITEMS = Math.floor(MAX_BYTES / ITEM_OVERHEAD_BYTES);
 
 /** The cache of one instance. */
 export class ItemCache {
@@ -34,7 +36,9 @@ export class ItemCache {
 
   /** Takes the changes of a write that is durable. */
   add(changes: ChangeSet): void {
-    for (const change of changes.toArray()) {
+    const all = changes.toArray();
+    if (all.length > MAX_ITEMS) this.#clear(); // the skipped changes may concern cached items
+    for (const change of all.slice(-MAX_ITEMS)) {
       if (change.kind === "trim" || change.kind === "drop") continue;
       const name = nameOf(change.collection, change.key);
       const bytes = change.kind === "put" ? change.bytes : undefined;
@@ -77,6 +81,11 @@ export class ItemCache {
       items.push(bytes);
     }
     return items;
+  }
+
+  #clear(): void {
+    this.#items.clear();
+    this.#bytes = 0;
   }
 
   #shrink(): void {
