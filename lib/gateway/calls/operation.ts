@@ -238,9 +238,8 @@ export class Operation<T extends Encoded> implements Work {
 
   async #authorize(args: unknown[], caller: Caller = this.#request.caller): Promise<void> {
     const { kind, method } = this.#request.target;
-    for (const needed of kind === "workflow" ? operationsOf(method, args) : [method]) {
-      await this.#authorizeAs(needed, args, caller);
-    }
+    if (kind !== "workflow") return await this.#authorizeAs(method, args, caller);
+    for (const needed of operationsOf(method, args)) await this.#authorizeAs(needed, args, caller);
   }
 
   async #authorizeAs(method: string, args: unknown[], { request, user }: Caller): Promise<void> {

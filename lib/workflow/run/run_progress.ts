@@ -12,6 +12,8 @@ import type { RunReader } from "./run_reader.ts";
 /** How many of the newest steps a progress has. */
 const NEWEST_STEPS = 256;
 
+type Step = IteratorResult<OutputEvent>;
+
 /**
  * Yields the stored output from an index on and the run's progress, and then each new event and
  * each change of the progress. The last event is the progress of a run that is not open.
@@ -25,10 +27,10 @@ export async function* followRun(
 ): AsyncGenerator<FollowedEvent> {
   let output = reader.output(from);
   /** A read stays open across a change, so that it takes new events from their write. */
-  let next: Promise<IteratorResult<OutputEvent>> | undefined;
+  let next: Promise<Step> | undefined;
   let count = from;
 
-  function take(step: IteratorResult<OutputEvent>): OutputEvent[] {
+  function take(step: Step): OutputEvent[] {
     next = undefined;
     if (step.done) {
       output = reader.output(count); // the run had ended, and a retry has reopened it
@@ -47,11 +49,19 @@ export async function* followRun(
       yield { kind: "progress", index: progress.outputLength - 1, progress };
       if (!isOpen(progress)) return;
 
-      const changes = reader.env.entity.followUntil(fields.journal, Infinity, hasChanged);
-      const change = changes.next().then(() => undefined);
-      while (true) {
+      // `Promise.race` would keep every event in memory until the change.
+      let isOutdated = false;
+      let onChange = () => {};
+      reader.env.entity.followUntil(fields.journal, Infinity, hasChanged).next().then(() => {
+        isOutdated = true;
+        onChange();
+      }, () => {}); // the read of the output fails as well
+      while (!isOutdated) {
+        const { promise, resolve, reject } = Promise.withResolvers<Step | undefined>();
+        onChange = () => resolve(undefined);
         next ??= output.next();
-        const step = await Promise.race([change, next]);
+        next.then(resolve, reject);
+        const step = await promise;
         if (step === undefined || hasChanged()) break;
         yield* take(step);
       }
