@@ -11,7 +11,15 @@
 import { Backoff } from "../world/backoff.ts";
 import { type Clock, sleep } from "../world/clock.ts";
 import type { Connection } from "./connection.ts";
-import { codeOf, isFromProxy, isPassing, Problem, RequestFailure, STANDBY } from "./failure.ts";
+import {
+  codeOf,
+  isFromProxy,
+  isPassing,
+  isStatementLost,
+  Problem,
+  RequestFailure,
+  STANDBY,
+} from "./failure.ts";
 import type { PostgresOptions } from "./options.ts";
 import { closed, Pool, type PostgresNode } from "./pool.ts";
 import { SERVER_ID, type ServerHistory } from "./server_history.ts";
@@ -21,22 +29,37 @@ import type { Result, Row, Statement } from "./statement.ts";
 const FIRST_RETRY_MS = 10;
 /** The longest pause between two retries. */
 const LAST_RETRY_MS = 500;
+/** How long a pool prepares no statements after one was lost, since the cause may last. */
+const UNPREPARED_MS = 600_000;
 
 const BEGIN: Statement = ["BEGIN ISOLATION LEVEL READ COMMITTED"];
 const COMMIT: Statement = ["COMMIT"];
 
-/** Planner settings that make every statement use an index, even with outdated statistics. */
-export const INDEXES_ONLY: Readonly<Record<string, string>> = Object.fromEntries(
-  [
-    "enable_seqscan",
-    "enable_bitmapscan",
-    "enable_hashjoin",
-    "enable_mergejoin",
-    "enable_sort",
-    "jit",
-  ]
-    .map((name) => [name, "off"]),
-);
+/** Tells the client which server and which of its processes has answered. */
+const ORIGIN = `${SERVER_ID} AS server, pg_backend_pid() AS process`;
+
+/**
+ * Planner settings that make every statement use an index, even with outdated statistics. A
+ * statement with parameters is planned each time, for the current size of its tables.
+ */
+export const INDEXES_ONLY: Readonly<Record<string, string>> = {
+  enable_seqscan: "off",
+  enable_bitmapscan: "off",
+  enable_hashjoin: "off",
+  enable_mergejoin: "off",
+  enable_sort: "off",
+  jit: "off",
+  plan_cache_mode: "force_custom_plan",
+};
+
+/**
+ * Like {@link INDEXES_ONLY}, but a prepared statement is planned only once, perhaps while its tables
+ * are empty. Every plan costs about the same then, so a statement must allow only good ones.
+ */
+export const PLANNED_ONCE: Readonly<Record<string, string>> = {
+  ...INDEXES_ONLY,
+  plan_cache_mode: "force_generic_plan",
+};
 
 /** What a write has returned. */
 export interface Written {
@@ -91,9 +114,9 @@ export class PostgresClient {
     const durable = `CASE current_setting('synchronous_commit')
       WHEN 'off' THEN ${set("synchronous_commit", "on")} END`;
     this.#beforeRead = [
-      `SELECT ${SERVER_ID} AS server, pg_is_in_recovery() AS standby, ${settings}`,
+      `SELECT ${ORIGIN}, pg_is_in_recovery() AS standby, ${settings}`,
     ];
-    this.#beforeWrite = [`SELECT ${SERVER_ID} AS server, ${settings} || ${idle}, ${durable}`];
+    this.#beforeWrite = [`SELECT ${ORIGIN}, ${settings} || ${idle}, ${durable}`];
   }
 
   /** What the node knows about the servers that have answered it. */
@@ -117,7 +140,7 @@ export class PostgresClient {
       if (replicated < all) await this.#replicate(connection);
       const [settings, result] = await connection.send([this.#beforeRead, statement]);
       if (settings?.rows[0]?.["standby"]) throw new Problem("passing", STANDBY);
-      this.#noteAnswer(settings);
+      this.#noteAnswer(connection, settings);
       return result?.rows as readonly R[]; // the caller knows its columns
     });
   }
@@ -143,7 +166,7 @@ export class PostgresClient {
       const isRepeat = attempts.mayHaveCommitted;
       const all = typeof statements === "function" ? statements(isRepeat) : statements;
       const results = await commit(connection, attempts, [BEGIN, this.#beforeWrite], all);
-      this.#noteAnswer(results[1]);
+      this.#noteAnswer(connection, results[1]);
       return { results: results.slice(2, -1), isRepeat };
     });
   }
@@ -194,7 +217,8 @@ export class PostgresClient {
     cancelled.replicated = Math.max(cancelled.replicated, all);
   }
 
-  #noteAnswer(settings: Result | undefined): void {
+  #noteAnswer(connection: Connection, settings: Result | undefined): void {
+    connection.noteProcess(settings?.rows[0]?.["process"]);
     const { history } = this.#pool;
     const check = history.noteAnswer(String(settings?.rows[0]?.["server"]));
     if (check === undefined) return;
@@ -212,18 +236,29 @@ export class PostgresClient {
     const deadline = (since ?? this.#clock.now()) + this.options.retryForMs;
     const backoff = new Backoff(FIRST_RETRY_MS, LAST_RETRY_MS);
     const attempts = { mayHaveCommitted: false };
-    const once = (connection: Connection) =>
-      request(connection, attempts).catch((error) => {
+    let hasLostStatement = false;
+    const once = async (connection: Connection) => {
+      const isPaused = hasLostStatement || this.#clock.now() < this.#pool.unpreparedUntil;
+      try {
+        await connection.useStatements(isPaused ? "unnamed" : "prepared if possible");
+        return await request(connection, attempts);
+      } catch (error) {
         if (connection.wasCancelled && attempts.mayHaveCommitted) this.#pool.cancelledCommits.all++;
         // After a failover, the same name may lead a new connection to the primary.
         if (isPassing(error) && !codeOf(error).startsWith("40")) connection.destroy();
         throw error;
-      });
+      }
+    };
     while (true) {
       try {
         signal.throwIfAborted();
         return await this.#pool.use(once);
       } catch (error) {
+        if (isStatementLost(error) && !hasLostStatement) {
+          hasLostStatement = true;
+          this.#pool.unpreparedUntil = this.#clock.now() + UNPREPARED_MS;
+          continue;
+        }
         const shouldRetry = isPassing(error) && this.#pool.hasConnected &&
           !this.#noRetries?.aborted && this.#clock.now() < deadline;
         if (!shouldRetry) {
@@ -250,7 +285,7 @@ async function commit(
   } catch (error) {
     if (isFromProxy(error)) connection.destroy(); // the session behind it may be another one by now
     await rollBack(connection);
-    attempts.mayHaveCommitted ||= !connection.isOpen;
+    attempts.mayHaveCommitted ||= !connection.isOpen && !isStatementLost(error);
     throw error;
   }
 }

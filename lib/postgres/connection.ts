@@ -2,8 +2,9 @@
 
 import { abortAfter, type Clock, endsWithin, type Timer } from "../world/clock.ts";
 import { cancelStatement, type Driver, loadDriver, logIn, type Wire } from "./driver.ts";
-import { Problem } from "./failure.ts";
+import { isPassing, isStatementLost, Problem } from "./failure.ts";
 import type { PoolOptions, Server } from "./options.ts";
+import { nameOf, PreparedStatements, PROBE } from "./prepared_statements.ts";
 import { decoderOf, encodeValue, type Result, type Row, type Statement } from "./statement.ts";
 
 /** A large request gets more time, as if it travelled at 1 MB/s. */
@@ -23,12 +24,30 @@ const STANDBY_WAIT = "SyncRepWaitForLSN";
  */
 const CHANGE = /^\s*(?:WITH\s+\w+\s+AS\s*\(\s*)?(?:INSERT|UPDATE|DELETE)\b/;
 
-/** Runs one request at a time. It keeps no state on the server, which PgBouncer would mix up. */
+/**
+ * Where the transactions of a connection run.
+ *
+ * - `"own"`: always in the same session.
+ * - `"pooled"`: behind a pooler that has not been probed yet.
+ * - `"tracked"`, `"untracked"`: behind a pooler that does or does not track prepared statements.
+ */
+type Session = "unknown" | "own" | "pooled" | "tracked" | "untracked";
+
+/** A statement with encoded values. */
+interface Message {
+  readonly text: string;
+  readonly values: unknown[];
+}
+
+/** Runs one request at a time. Prepared statements are the only state that it keeps on the server. */
 export class Connection {
   readonly server: Server;
   readonly #driver: Driver;
   readonly #clock: Clock;
   readonly #timeoutMs: number;
+  readonly #prepared = new PreparedStatements();
+  #session: Session = "unknown";
+  #isPreparing = false;
   #isOpen = true;
   #receivedBytes = 0;
   #wasCancelled = false;
@@ -110,6 +129,26 @@ export class Connection {
   }
 
   /**
+   * Notes which server process has answered. A pooler gives its clients a made-up id at the login.
+   */
+  noteProcess(id: unknown): void {
+    const isOwn = id === this.#driver.processID;
+    if (this.#session === "unknown" && isOwn) this.#session = "own";
+    if (["unknown", "own"].includes(this.#session) && !isOwn) this.#session = "pooled";
+  }
+
+  /**
+   * Chooses how the next requests are sent. Call it between two transactions. Behind a pooler, it
+   * takes a round trip once.
+   */
+  async useStatements(kind: "prepared if possible" | "unnamed"): Promise<void> {
+    if (kind !== "unnamed" && this.#session === "pooled") {
+      this.#session = await this.#isTracked() ? "tracked" : "untracked";
+    }
+    this.#isPreparing = kind !== "unnamed" && ["own", "tracked"].includes(this.#session);
+  }
+
+  /**
    * Runs statements in order, up to the first that fails. If the server is silent, the request is
    * cancelled and the connection ends.
    *
@@ -117,8 +156,6 @@ export class Connection {
    * statement runs.
    */
   send(statements: readonly Statement[], bindAt: number = Infinity): Promise<Result[]> {
-    const { promise, resolve, reject } = Promise.withResolvers<Result[]>();
-    this.#reject = reject;
     const messages = statements.map(([text, ...values]) => ({
       text,
       values: values.map(encodeValue),
@@ -127,6 +164,38 @@ export class Connection {
       (n, one) => n + (one?.length ?? 0),
       0,
     );
+    const prepared = this.#isPreparing ? this.#prepared : undefined;
+    return this.#request((wire) => write(wire, messages, bindAt, prepared), bytes).catch(
+      (error) => {
+        prepared?.noteFailure();
+        if (isStatementLost(error)) this.#startOver();
+        throw error;
+      },
+    );
+  }
+
+  /** Ends the connection at once. The server rolls back what was not committed. */
+  destroy(): void {
+    this.#isOpen = false;
+    if (this.#cancelling === undefined) this.#driver.connection.stream.destroy();
+  }
+
+  /** Closes the connection properly, so that the server logs no error. */
+  async close(): Promise<void> {
+    if (this.#isOpen) await endsWithin(this.#clock, this.#driver.end(), GOODBYE_MS);
+    this.#cancelling?.abort();
+    this.destroy();
+  }
+
+  /** Whether a request to cancel is still on its way, so that the socket has to stay. */
+  get isCancelling(): boolean {
+    return this.#cancelling !== undefined;
+  }
+
+  /** Sends what `submit` writes, and collects the results. */
+  #request(submit: (wire: Wire) => void, bytes: number): Promise<Result[]> {
+    const { promise, resolve, reject } = Promise.withResolvers<Result[]>();
+    this.#reject = reject;
     const results: Result[] = [];
     let rows: Row[] = [];
     let columns: { name: string; decode: (text: string) => Row[string] }[] = [];
@@ -141,7 +210,7 @@ export class Connection {
       }, ms);
     let timer = watch(this.#timeoutMs + bytes / BYTES_PER_MS);
     this.#driver.query({
-      submit: (wire) => write(wire, messages, bindAt),
+      submit,
       handleRowDescription({ fields }) {
         columns = fields.map(({ name, dataTypeID }) => ({ name, decode: decoderOf(dataTypeID) }));
       },
@@ -163,22 +232,22 @@ export class Connection {
     return promise.finally(() => timer.cancel());
   }
 
-  /** Ends the connection at once. The server rolls back what was not committed. */
-  destroy(): void {
-    this.#isOpen = false;
-    if (this.#cancelling === undefined) this.#driver.connection.stream.destroy();
+  /** Asks whether the pooler tracks prepared statements. One that refuses the question does not. */
+  async #isTracked(): Promise<boolean> {
+    try {
+      const [result] = await this.#request(writeProbe, 0);
+      return result !== undefined && result.count > 0;
+    } catch (error) {
+      if (isPassing(error)) throw error;
+      return false;
+    }
   }
 
-  /** Closes the connection properly, so that the server logs no error. */
-  async close(): Promise<void> {
-    if (this.#isOpen) await endsWithin(this.#clock, this.#driver.end(), GOODBYE_MS);
-    this.#cancelling?.abort();
-    this.destroy();
-  }
-
-  /** Whether a request to cancel is still on its way, so that the socket has to stay. */
-  get isCancelling(): boolean {
-    return this.#cancelling !== undefined;
+  /** Trusts nothing that was known about the session. */
+  #startOver(): void {
+    this.#prepared.forget();
+    this.#session = "unknown";
+    this.#isPreparing = false;
   }
 
   /**
@@ -200,7 +269,7 @@ export class Connection {
 }
 
 /**
- * Writes the messages of a request. The statements are unnamed, and one Sync ends them all.
+ * Writes the messages of a request. Without `prepared` its statements are unnamed. One Sync ends them all.
  *
  * No timeout of the server runs while it reads a request. So the large part, the values, is sent
  * before the first row is locked: a node that freezes or vanishes while it sends must not block
@@ -208,18 +277,20 @@ export class Connection {
  */
 function write(
   wire: Wire,
-  messages: readonly { text: string; values: unknown[] }[],
+  messages: readonly Message[],
   bindAt: number,
+  prepared: PreparedStatements | undefined,
 ): void {
   const all = messages.map(({ text, values }, index) => {
     const isEarly = index >= bindAt && values.length > 0 && CHANGE.test(text);
     return { text, values, portal: isEarly ? `p${index}` : "" };
   });
-  const bind = (message: typeof all[number]) => {
-    wire.parse(message);
-    wire.bind(message);
+  const bind = ({ text, values, portal }: typeof all[number]) => {
+    if (prepared === undefined) wire.parse({ name: "", text });
+    wire.bind({ statement: prepared?.prepare(wire, text) ?? "", portal, values });
   };
   wire.stream.cork();
+  prepared?.begin(wire);
   for (const [index, message] of all.entries()) {
     const { portal } = message;
     if (index === bindAt) all.filter((one) => one.portal !== "").forEach(bind);
@@ -227,6 +298,19 @@ function write(
     wire.describe({ type: "P", name: portal });
     wire.execute({ portal });
   }
+  wire.sync();
+  wire.stream.uncork();
+}
+
+/** Writes the probe. It frees its statement in the same transaction, and so in the same session. */
+function writeProbe(wire: Wire): void {
+  const name = nameOf(PROBE);
+  wire.stream.cork();
+  wire.close({ type: "S", name });
+  wire.parse({ name, text: PROBE });
+  wire.bind({ statement: name, portal: "", values: [] });
+  wire.execute({ portal: "" });
+  wire.close({ type: "S", name });
   wire.sync();
   wire.stream.uncork();
 }

@@ -23,8 +23,9 @@ export interface Wire {
     destroy(): void;
     on(event: "data", listener: (piece: Uint8Array) => void): void;
   };
-  parse(message: { text: string }): void;
-  bind(message: { portal: string; values: unknown[] }): void;
+  parse(message: { name: string; text: string }): void;
+  bind(message: { statement: string; portal: string; values: unknown[] }): void;
+  close(message: { type: "S"; name: string }): void;
   describe(message: { type: "P"; name: string }): void;
   execute(message: { portal: string }): void;
   sync(): void;

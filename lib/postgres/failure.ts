@@ -47,6 +47,8 @@ export class RequestFailure extends Error {
 export const STANDBY = "is a read-only standby, point the URL at the primary";
 const CROWDED =
   /^53300|^08P01 .*(?:no more connections|max_client_conn|too many|slots are reserved)|^proxy .*max ?client/i;
+/** A prepared statement is missing, or no longer fits its tables. The last text is PgBouncer's. */
+const STATEMENT_LOST = /^26000|^0A000 RevalidateCachedQuery|^08P01 .*prepared statement/;
 
 /**
  * Known failures. A pattern is matched against the SQLSTATE or system code, a space, and the
@@ -60,6 +62,7 @@ const CAUSES: readonly (readonly [RegExp, Course, string])[] = [
     "passing",
     'has too many connections, lower "maxConnections", raise its limit or use PgBouncer',
   ],
+  [STATEMENT_LOST, "lasting", "has lost a prepared statement"],
   [/^53/, "lasting", "is out of resources"],
   [/^25006/, "passing", "is read-only, point the URL at a primary that takes writes"],
   // A standby refuses serializable transactions and unlogged tables before the check for standbys
@@ -129,6 +132,13 @@ export function isCrowded(thrown: unknown): boolean {
  */
 export function isFromProxy(thrown: unknown): boolean {
   return codeOf(thrown) === "XX000" && !propertiesOf(reasonOf(thrown))["routine"];
+}
+
+/** Whether a request has failed only since it used a prepared statement. It committed nothing. */
+export function isStatementLost(thrown: unknown): boolean {
+  const reason = reasonOf(thrown);
+  const { routine = asError(reason).message } = propertiesOf(reason);
+  return STATEMENT_LOST.test(`${codeOf(reason)} ${routine}`);
 }
 
 /** Whether the server has refused the user or the password. */

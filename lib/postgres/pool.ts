@@ -32,6 +32,8 @@ export class Pool {
   localHost: string | undefined = undefined;
   /** How many commits were cancelled, and how many of those a later commit has replicated. */
   readonly cancelledCommits = { all: 0, replicated: 0 };
+  /** Until this time no statement is prepared, since the server has lost one. */
+  unpreparedUntil: number = -Infinity;
   readonly history: ServerHistory;
   readonly #key: string;
   readonly #options: PoolOptions;

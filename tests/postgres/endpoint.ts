@@ -6,15 +6,18 @@ import { urlOf } from "./server.ts";
 
 /** The message that ends each request of the extended protocol. */
 const SYNC = Buffer.from("S\0\0\0\x04");
+/** The name of a prepared statement. Its text follows in the message that prepares it. */
+const PREPARED = /(pulsing_[0-9a-f]{32})\0([^\0]{5,})?/g;
 
 export class Endpoint implements AsyncDisposable {
   /** What new connections get in place of the server: an error of the proxy, or a closed socket. */
   refusal: { code: string; message: string } | "hang up" | undefined;
-  /** The round trips so far, apart from logins. Each is the text that the client has sent. */
+  /** The round trips so far, apart from logins. Each is what the client has sent, with its SQL. */
   readonly requests: string[] = [];
   readonly #listener = createServer((client) => this.#accept(client));
   readonly #open = new Set<Socket>();
   readonly #servers = new Set<Socket>();
+  readonly #statements = new Map<string, string>();
   #port = 0;
 
   static async to(server: { port: number }): Promise<Endpoint> {
@@ -52,6 +55,14 @@ export class Endpoint implements AsyncDisposable {
     await new Promise((resolve) => this.#listener.close(resolve));
   }
 
+  /** The texts of the prepared statements that a request names. */
+  #statementsIn(request: string): string[] {
+    return Array.from(request.matchAll(PREPARED), ([, name = "", text]) => {
+      if (text !== undefined) this.#statements.set(name, text);
+      return this.#statements.get(name) ?? "";
+    });
+  }
+
   #accept(client: Socket): void {
     const { refusal } = this;
     this.#open.add(client);
@@ -69,8 +80,9 @@ export class Endpoint implements AsyncDisposable {
       this.#servers.add(server.on("close", () => this.#servers.delete(server)));
       client.setNoDelay().pipe(server.setNoDelay()).pipe(client);
       client.on("data", (piece: Buffer) => {
+        const statements = this.#statementsIn(piece.toString("latin1", 0, 65_536));
         if (!piece.subarray(-SYNC.length).equals(SYNC)) return;
-        this.requests.push(piece.toString("latin1", 0, 4_096));
+        this.requests.push(piece.toString("latin1", 0, 4_096) + statements.join());
         if (this.requests.length > 10_000) this.requests.splice(0, 5_000);
       });
     }

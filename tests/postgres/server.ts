@@ -24,7 +24,7 @@ import { freePort } from "../transports/loopback.ts";
 export const PASSWORD = "s3cret/@:?#% word";
 
 const DEBIAN = "/usr/lib/postgresql";
-const MAX_LOG_LENGTH = 100_000;
+const MAX_LOG_LENGTH = 1_000_000;
 
 const programs = process.env["PULSING_TEST_POSTGRES"] || folderOf(
   "initdb",
@@ -40,6 +40,13 @@ export const whyNoPostgres: string | undefined = programs === undefined
 /** Why there is none; `undefined` where one can be started. */
 export const whyNoPgBouncer: string | undefined = whyNoPostgres ??
   (bouncers === undefined ? "no PgBouncer is installed, apt-get install pgbouncer" : undefined);
+
+/** Whether the installed PgBouncer has `max_prepared_statements`, which came with 1.21. */
+export function canPgBouncerPrepare(): boolean {
+  if (whyNoPgBouncer !== undefined) return false;
+  const version = execFileSync(`${bouncers}/pgbouncer`, ["--version"], { encoding: "utf8" });
+  return !/^PgBouncer 1\.(1?\d|20)\./.test(version);
+}
 
 /** Neither program runs as root. */
 const NOBODY = 65_534;
@@ -278,7 +285,7 @@ export class PostgresProcess extends Listener {
 
 /** A PgBouncer in transaction mode. It hands each transaction to another connection if it can. */
 export class PgBouncerProcess extends Listener {
-  static async start(server: PostgresProcess, settings: Settings = {}): Promise<PgBouncerProcess> {
+  static async start(server: { port: number }, settings: Settings = {}): Promise<PgBouncerProcess> {
     const bouncer = new PgBouncerProcess(await temporaryFolder(), await freePort());
     const all = {
       listen_addr: "127.0.0.1",

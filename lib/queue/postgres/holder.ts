@@ -9,7 +9,7 @@
  */
 
 import { Batcher } from "../../postgres/batcher.ts";
-import { PostgresClient } from "../../postgres/client.ts";
+import { PLANNED_ONCE, PostgresClient } from "../../postgres/client.ts";
 import type { PostgresOptions } from "../../postgres/options.ts";
 import { keyOf } from "../../postgres/pool.ts";
 import { SharedSchema } from "../../postgres/shared_schema.ts";
@@ -53,7 +53,7 @@ export class Holder {
   /** Use {@link Holder.of}. */
   constructor(key: string, options: PostgresOptions, opening: BucketOpening, holdMs: number) {
     const { clock } = opening;
-    this.client = new PostgresClient(options, opening);
+    this.client = new PostgresClient(options, opening, PLANNED_ONCE);
     this.shared = SharedSchema.join(options, opening);
     this.commits = sharedCommits(this.client, this.id, clock);
     this.#key = key;

@@ -39,7 +39,7 @@ interface Found {
   readonly writes: number | undefined;
 }
 
-/** The index of a workflow's runs in PostgreSQL. It shares the client of its storage. */
+/** The index of a workflow's runs in PostgreSQL. Its storage closes its client. */
 export class PostgresRunIndex implements RunIndex {
   readonly #client: PostgresClient;
   readonly #target: Target;

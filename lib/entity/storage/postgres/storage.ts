@@ -9,7 +9,7 @@
 import type { RequestHandler } from "../../../contracts/stored_requests.ts";
 import { PulsingRuntimeError } from "../../../errors.ts";
 import { Batcher } from "../../../postgres/batcher.ts";
-import { INDEXES_ONLY, PostgresClient } from "../../../postgres/client.ts";
+import { INDEXES_ONLY, PLANNED_ONCE, PostgresClient } from "../../../postgres/client.ts";
 import { postgresError, Problem, RequestFailure } from "../../../postgres/failure.ts";
 import { bytesOfName, nameOfBytes } from "../../../postgres/names.ts";
 import { postgresOptions } from "../../../postgres/options.ts";
@@ -40,6 +40,7 @@ import { PageReader } from "./page_reader.ts";
 import { PostgresRunIndex } from "./run_index.ts";
 import { ENTITY_TABLES } from "./tables.ts";
 import {
+  IS_RECORD,
   itemStatements,
   type KeyChanges,
   lossStatement,
@@ -65,7 +66,7 @@ const CONCURRENCY = 2;
 
 /** Makes the tables if they are missing. */
 export const openPostgresStorage: EntityBackend = async (opening) => {
-  const client = new PostgresClient(postgresOptions(opening.backendOptions), opening, INDEXES_ONLY);
+  const client = new PostgresClient(postgresOptions(opening.backendOptions), opening, PLANNED_ONCE);
   const { schema, address } = client.options;
   const shared = SharedSchema.join(client.options, opening);
   try {
@@ -107,6 +108,8 @@ class PostgresStorage implements IndexingStorage {
   readonly runIndex: PostgresRunIndex;
   readonly #opening: EntityOpening;
   readonly #client: PostgresClient;
+  /** The runs have several indexes, and which one is best depends on their number. */
+  readonly #indexClient: PostgresClient;
   readonly #shared: SharedSchema;
   readonly #target: Target;
   readonly #nextTimer: NextTimer;
@@ -131,7 +134,8 @@ class PostgresStorage implements IndexingStorage {
     this.#target = { schema: client.options.schema, name: opening.name };
     this.#shared = shared;
     this.#nextTimer = new NextTimer(shared.heartbeat, this.#target, opening.clock);
-    this.runIndex = new PostgresRunIndex(client, this.#target);
+    this.#indexClient = new PostgresClient(client.options, opening, INDEXES_ONLY);
+    this.runIndex = new PostgresRunIndex(this.#indexClient, this.#target);
     this.#revisions = this.#reader("revision", 0);
     this.#records = this.#reader("revision, record AS bytes", USUAL_RECORD_BYTES);
     this.#pages = new PageReader(client, this.#target, opening.clock);
@@ -293,13 +297,13 @@ class PostgresStorage implements IndexingStorage {
   async #close(): Promise<void> {
     this.#nextTimer[Symbol.dispose]();
     if (this.#sweeping) await endsWithin(this.#opening.clock, this.#sweeping, CLOSE_MS);
-    await Promise.all([this.#shared.leave(), this.#client.close()]);
+    await Promise.all([this.#shared.leave(), this.#client.close(), this.#indexClient.close()]);
   }
 
   #reader<R>(columns: string, size: number): Batcher<string, R | undefined> {
     const sql = (keys: string) =>
       `SELECT e.key, ${columns} FROM ${keys} JOIN ${this.#target.schema}.entities e
-      ON (e.class, e.key) = (w.class, w.entity)`;
+      ON ${IS_RECORD}`;
     const run = async (keys: readonly string[], since: number) => {
       const [statement] = over(this.#target, keys.map((key) => ({ key })), {}, sql);
       const rows = statement

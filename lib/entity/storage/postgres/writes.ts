@@ -46,6 +46,9 @@ const EVERYTHING = "'', decode('ff', 'hex')";
 /** An id for a range of garbage, which no sequence gives. */
 const GARBAGE_ID = "-1 - floor(random() * 2 ^ 62)::int8";
 
+/** Joins the rows `w` with their records `e`. */
+export const IS_RECORD: string = `${lookup("e.class", "w.class")} AND e.key = w.entity`;
+
 /**
  * The number that this process gave to a collection last. It counts down from a random one of 2^62.
  *
@@ -67,7 +70,7 @@ export function writeStatements(
   const { schema } = target;
   const stores = writes.filter(({ record }) => record !== undefined);
   const expected: Column<Write> = ["int8", (write) => write.expected];
-  const isExpected = "(e.class, e.key, e.revision) = (w.class, w.entity, w.expected)";
+  const isExpected = `${IS_RECORD} AND e.revision = w.expected`;
   return [
     // A new key gets its revision only once it holds its row, and so after any delete of the key.
     ...over(
@@ -80,11 +83,12 @@ export function writeStatements(
     ),
     ...over(target, stores, {
       expected,
+      write_id: ["uuid", () => writeId],
       due_at: ["int8", ({ record }) => record?.dueAt],
       record: ["bytea", ({ record }) => record?.bytes],
     }, (rows) =>
       `UPDATE ${schema}.entities e
-      SET revision = DEFAULT, write_id = '${writeId}', due_at = w.due_at, record = w.record
+      SET revision = DEFAULT, write_id = w.write_id, due_at = w.due_at, record = w.record
       FROM ${rows} WHERE ${isExpected} RETURNING e.key, e.revision`),
     ...over(
       target,
@@ -95,10 +99,10 @@ export function writeStatements(
         DELETE FROM ${schema}.entities e USING ${rows} WHERE ${isExpected} RETURNING e.class, e.key
       ), dropped AS (
         DELETE FROM ${schema}.entity_collections c USING gone
-        WHERE (c.class, c.entity) = (gone.class, gone.key) RETURNING number
+        WHERE ${lookup("c.class", "gone.class")} AND c.entity = gone.key RETURNING number
       ), unlisted AS (
         DELETE FROM ${schema}.entity_imports i USING gone
-        WHERE (i.class, i.entity) = (gone.class, gone.key)
+        WHERE ${lookup("i.class", "gone.class")} AND i.entity = gone.key
       ), noted AS (${garbageInto(schema)} number, ${EVERYTHING} FROM dropped)
       SELECT key, 0 AS revision FROM gone`,
     ),
@@ -120,10 +124,10 @@ export function recallStatements(
   return over(
     target,
     writes,
-    {},
+    { write_id: ["uuid", () => writeId] },
     (rows) =>
-      `UPDATE ${target.schema}.entities e SET write_id = write_id FROM ${rows}
-    WHERE (e.class, e.key, e.write_id) = (w.class, w.entity, '${writeId}') RETURNING e.key, e.revision`,
+      `UPDATE ${target.schema}.entities e SET write_id = e.write_id FROM ${rows}
+    WHERE ${IS_RECORD} AND e.write_id = w.write_id RETURNING e.key, e.revision`,
   );
 }
 
@@ -143,7 +147,7 @@ export function probeStatements(target: Target, writes: readonly Write[]): State
     {},
     (rows) =>
       `SELECT e.key, e.revision FROM ${rows} JOIN ${target.schema}.entities e
-    ON (e.class, e.key) = (w.class, w.entity) FOR UPDATE OF e SKIP LOCKED`,
+    ON ${IS_RECORD} FOR UPDATE OF e SKIP LOCKED`,
   );
 }
 
@@ -163,17 +167,21 @@ export function itemStatements(
     all.filter((row): row is { key: string; change: ItemChange & { kind: Kind } } =>
       row.change.kind === kind
     );
-  const id: Column<{ change: ItemChange }> = ["uuid", ({ change }) => change.collection];
+  const ids: Record<string, Column<{ change: ItemChange }>> = {
+    id: ["uuid", ({ change }) => change.collection],
+    write_id: ["uuid", () => writeId],
+  };
   const key: Column<{ change: { key: number | string } }> = [
     "bytea",
     ({ change }) => itemKey(change.key),
   ];
   // `OFFSET 0` forces a lookup for each row. As a join, it may compare all rows with all records.
   const isStored = writeId === undefined ? "true" : `EXISTS (SELECT FROM ${schema}.entities e
-    WHERE (e.class, e.key, e.write_id) = (w.class, w.entity, '${writeId}')
+    WHERE (e.class, e.key, e.write_id) = (w.class, w.entity, w.write_id)
     AND e.xmin = pg_current_xact_id()::xid OFFSET 0)`;
   const collections = `${schema}.entity_collections c`;
-  const isNamed = `(c.class, c.entity, c.id) = (w.class, w.entity, w.id) AND ${isStored}`;
+  const isNamed = `${lookup("c.class", "w.class")} AND (c.entity, c.id) = (w.entity, w.id)
+    AND ${isStored}`;
   // Without the lock on a record, another node could drop the collection and miss these items.
   const lock = writeId === undefined ? "FOR KEY SHARE OF c" : "";
   const puts = of("put");
@@ -182,7 +190,7 @@ export function itemStatements(
     ...over(
       target,
       [...filled.values()],
-      { id, number: ["int8", nextNumber] },
+      { ...ids, number: ["int8", nextNumber] },
       (rows) =>
         `INSERT INTO ${schema}.entity_collections (class, entity, id, number) OVERRIDING SYSTEM VALUE
       SELECT class, entity, id, number FROM ${rows} WHERE ${isStored} ON CONFLICT DO NOTHING`,
@@ -191,22 +199,22 @@ export function itemStatements(
       over(
         target,
         chunk,
-        { id, key, bytes: ["bytea", ({ change }) => change.bytes] },
+        { ...ids, key, bytes: ["bytea", ({ change }) => change.bytes] },
         (rows) =>
           `INSERT INTO ${schema}.entity_items SELECT c.number, w.key, w.bytes
         FROM ${rows}, ${collections} WHERE ${isNamed} ${lock}
         ON CONFLICT (collection, key) DO UPDATE SET bytes = excluded.bytes`,
       )
     ),
-    ...over(target, of("delete"), { id, key }, (rows) =>
+    ...over(target, of("delete"), { ...ids, key }, (rows) =>
       `DELETE FROM ${schema}.entity_items i
       USING (SELECT c.number, w.key FROM ${rows}, ${collections} WHERE ${isNamed} OFFSET 0) found
-      WHERE (i.collection, i.key) = (found.number, found.key)`),
+      WHERE ${lookup("i.collection", "found.number")} AND i.key = found.key`),
     ...over(
       target,
       of("trim"),
       {
-        id,
+        ...ids,
         low: ["bytea", ({ change }) => itemKey(change.from)],
         high: ["bytea", ({ change }) => itemKey(change.to)],
       },
@@ -216,7 +224,7 @@ export function itemStatements(
     ...over(
       target,
       of("drop"),
-      { id },
+      ids,
       (rows) =>
         `WITH dropped AS (DELETE FROM ${collections} USING ${rows} WHERE ${isNamed} RETURNING number)
       ${garbageInto(schema)} number, ${EVERYTHING} FROM dropped`,
@@ -249,6 +257,16 @@ export function over<R extends { readonly key: string }>(
   const arrays = Object.values(all).map(([type], index) => `$${index + 1}::${type}[]`);
   const values: Value[] = Object.values(all).map(([, value]) => rows.map(value));
   return [[sql(`unnest(${arrays.join()}) w (${Object.keys(all).join()})`), ...values]];
+}
+
+/**
+ * Joins a table on the first column of its key, so that each row has to be looked up.
+ *
+ * With a plain `=`, the planner may also read the whole index. It does that for a table that is
+ * nearly empty, and a prepared statement would keep that plan while the table grows.
+ */
+function lookup(column: string, value: string): string {
+  return `${column} = ANY (ARRAY[${value}])`;
 }
 
 /** The start of a statement that adds garbage. The collection and its range follow. */

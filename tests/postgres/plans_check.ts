@@ -1,0 +1,145 @@
+/** A statement is planned once for each connection. That plan must still be good on large tables. */
+
+import assert from "node:assert/strict";
+import type { ItemChange } from "../../lib/entity/storage/entity_storage.ts";
+import type { IndexingStorage } from "../../lib/entity/storage/run_index.ts";
+import * as pul from "../../mod.ts";
+import { eventually } from "../harness.ts";
+import { isLong } from "../tools/test_length.ts";
+import { PATIENT, storageAt } from "./nodes.ts";
+import { PostgresProcess } from "./server.ts";
+import { serverTest as test, type Storage, Storages } from "./storages.ts";
+
+const ROWS = 100_000;
+/** A scan of any of the large tables, or of one of their indexes, reads more. */
+const MAX_PAGES = 300;
+const CLASS = "workflow-large";
+const collection = "ab".repeat(16);
+
+/** The server logs `EXPLAIN (ANALYZE, BUFFERS)` for each statement that it runs. */
+const EXPLAINING = {
+  autovacuum: "off",
+  statement_timeout: "20s",
+  shared_preload_libraries: "auto_explain",
+  "auto_explain.log_min_duration": 0,
+  "auto_explain.log_analyze": "on",
+  "auto_explain.log_buffers": "on",
+  "auto_explain.log_timing": "off",
+  "auto_explain.log_nested_statements": "on",
+};
+
+const MANY = `(SELECT n, '${CLASS}' AS class, convert_to('["t","' || n || '"]', 'UTF8') AS key
+  FROM generate_series(1, ${ROWS}) n) many`;
+
+/** Rows like those that the test uses. This changes no catalogue, which would discard the plans. */
+const FILL = `SET auto_explain.log_min_duration = -1; SET session_replication_role = replica;
+  SET search_path = pulsing; SET statement_timeout = 0;
+  INSERT INTO entities (class, key, due_at, record) SELECT class, key, 1e12 + n, '' FROM ${MANY};
+  INSERT INTO entity_collections OVERRIDING SYSTEM VALUE
+    SELECT class, key, gen_random_uuid(), n FROM ${MANY};
+  INSERT INTO entity_items SELECT n, key, key FROM ${MANY};
+  INSERT INTO runs SELECT class, key, '["t"', 'completed', n FROM ${MANY};
+  INSERT INTO run_counts SELECT class, key, 'completed', 1 FROM ${MANY};
+  INSERT INTO changed_runs SELECT class || '2', key, 1 FROM ${MANY};
+  INSERT INTO queue_buckets (key, queue, bucket, node, holder, claim)
+    SELECT key, key, 0, '', '', 0 FROM ${MANY};
+  INSERT INTO queue_batches SELECT id, -n, 1, '' FROM ${MANY}, (SELECT min(bucket_id) AS id FROM queue_batches) b;
+  INSERT INTO requests (kind, name, target, value, due_at)
+    SELECT 'job', 'jobs', n, '{}', now() + interval '1 day' FROM ${MANY};`;
+
+/** Uses each statement of entities and of the index of runs that should read only a few rows. */
+async function useEntities(storage: Storage & IndexingStorage, name: string): Promise<void> {
+  const index = storage.runIndex!;
+  const keys = [1, 2, 3].map((n) => `["t","${name}${n}"]`);
+  const bytes = Uint8Array.of(1);
+  const commit = (...changes: ItemChange[]) =>
+    Promise.all(keys.map(async (key) => {
+      const expected = await storage.revision(key);
+      assert.ok(await storage.commit(key, { bytes, dueAt: 1, changes }, expected));
+    }));
+  const catchUp = (state: string) =>
+    index.catchUp((key) => ({ key, state, startedAt: 0, endedAt: null, parent: null }), "");
+  await commit(...[0, 1, "a"].map((key) => ({ kind: "put", collection, key, bytes } as const)));
+  await catchUp("running");
+  await commit({ kind: "delete", collection, key: "a" }, {
+    kind: "trim",
+    collection,
+    from: 0,
+    to: 1,
+  });
+  await catchUp("failed");
+  await Promise.all(keys.flatMap((key) => [
+    storage.load(key),
+    Array.fromAsync(storage.readItems(key, { kind: "list", collection, from: 1, to: 2 }, 0)),
+  ]));
+  await Array.fromAsync(storage.keys(`["t","${name}`));
+  await Array.fromAsync(storage.due(2));
+  await index.within(`["t","${name}`, undefined);
+  await index.counts('["t"');
+  for (const prefix of ["", '["t"']) {
+    await index.newest({ prefix, states: ["completed", "failed"], after: undefined, limit: 5 });
+    await index.newest({ prefix, states: ["failed"], after: undefined, limit: 5 }, 2);
+  }
+  await commit({ kind: "drop", collection });
+  await storage.fence(keys[0]!);
+  await storage.stageItems(keys[0]!, [{ kind: "put", collection, key: 0, bytes }]);
+  await storage.stagedCollections(keys[0]!);
+  await storage.endStaging(keys[0]!);
+  await Promise.all(keys.map(async (key) => storage.delete(key, await storage.revision(key))));
+  await catchUp("gone");
+}
+
+function pagesOf(plan: string): number {
+  const [, hit = 0, read = 0] = /Buffers: shared(?: hit=(\d+))?(?: read=(\d+))?/.exec(plan) ?? [];
+  return Number(hit) + Number(read);
+}
+
+/** The last one misleads the planner most. */
+const STATISTICS = {
+  "were never analysed": "",
+  "were analysed when they were empty": "VACUUM ANALYZE",
+  "were analysed with one row":
+    `INSERT INTO pulsing.entities VALUES ('${CLASS}', '', 1, NULL, 5, '');
+    INSERT INTO pulsing.entity_collections VALUES ('${CLASS}', '', gen_random_uuid(), DEFAULT);
+    INSERT INTO pulsing.entity_items VALUES (0, '', ''); VACUUM ANALYZE`,
+};
+
+for (const [state, analyse] of Object.entries(STATISTICS).slice(isLong ? 0 : -1)) {
+  test(`postgres: plans from tables that ${state} read few pages of ${ROWS} rows`, async () => {
+    await using server = await PostgresProcess.start(EXPLAINING);
+    await using storages = new Storages();
+    await using system = await pul.actorSystem({ logger: pul.silentLogger });
+    const options = { url: server.url, maxConnections: 1, requestTimeoutMs: 120_000 };
+    const storage: Storage & IndexingStorage = await storages.open(options, CLASS);
+    await storage.runIndex!.catchUp(() => undefined, "");
+    const queue = { ...storageAt(server.url, options), numBuckets: 1 };
+    const writer = await system.queue.write("jobs", queue);
+    await server.psql(analyse);
+    let jobs = 0;
+    await system.queue.work("jobs", () => void jobs++);
+    const use = async (name: string) => {
+      const expected = jobs + 2;
+      await server.sql(`SELECT pulsing.put_job('jobs', '{}')`);
+      await useEntities(storage, name);
+      await writer.put({}, { jobId: name });
+      await eventually(() => jobs === expected, PATIENT);
+      await (await system.queue.read("jobs")).get();
+    };
+
+    await use("early");
+    await server.psql(FILL);
+    await server.sql("SELECT 'filled'");
+    await use("late");
+    await server.sql("SELECT 'ended'");
+    await eventually(() => server.log.includes("'ended'"), PATIENT);
+    const [, late = ""] = server.log.split("'filled'");
+    const plans = late.split("plan:\n");
+    assert.ok(plans.length > 50, `${plans.length} plans`);
+    assert.match(late, /entities_pkey on entities e +\(cost=0\.1/, "the plan is for a small table");
+    const costly = plans.filter((plan) =>
+      pagesOf(plan) > MAX_PAGES || /Rows Removed by .*: \d{3}/.test(plan)
+    );
+    const byQuery = new Map(costly.map((plan) => [plan.slice(0, 150), plan]));
+    assert.ok(costly.length === 0, [...byQuery.values()].join("\n"));
+  });
+}
