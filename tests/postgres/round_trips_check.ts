@@ -11,7 +11,7 @@ import { serverTest as test } from "./storages.ts";
 /** Parts of the requests that a node sends each second, and of those that tidy up. */
 const BACKGROUND = /ORDINALITY|queue_holders|\.nodes|AS "dueAt"|entity_garbage ORDER|\["c",/;
 
-test("postgres: reading a list takes 2 round trips, a lone job 4, and a run of one step 5", async () => {
+test("postgres: reading a list takes 2 round trips, a lone job 3, and a run of one step 5", async () => {
   await using server = await PostgresProcess.start();
   await using endpoint = await Endpoint.to(server);
   await using system = await pul.actorSystem();
@@ -53,5 +53,5 @@ test("postgres: reading a list takes 2 round trips, a lone job 4, and a run of o
     await Once.at(id).start();
     await Once.at(id).result();
   });
-  assert.ok(list <= 2 && job <= 4 && run <= 5, JSON.stringify({ list, job, run }));
+  assert.ok(list <= 2 && job <= 3 && run <= 5, JSON.stringify({ list, job, run }));
 });

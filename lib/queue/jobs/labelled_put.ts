@@ -1,9 +1,9 @@
 /**
  * Stores a batch together with its labels.
  *
- * No transaction spans the table and the log. So the labels are written first, with the header of
- * their batch in the row `p`. If the batch does not follow, they are removed before anything else is
- * stored: at once, or when the bucket is next opened.
+ * The labels are written first, with the header of their batch in the row `p`. If the batch does not
+ * follow, they are removed before anything else is stored: at once, or when the bucket is next opened.
+ * Where a storage can, both writes share a commit.
  *
  * @module
  */
@@ -12,6 +12,8 @@ import { isPulsingError } from "../../errors.ts";
 import { splitRecords } from "../../service/encoded_records.ts";
 import { HEADER_BYTES, headerOf } from "../batch_header.ts";
 import type { BatchLabel } from "../job_messages.ts";
+import { canJoin } from "../joining_storage.ts";
+import { LoggedTable } from "../state/logged_table.ts";
 import { type Changes, TypedRows } from "../state/typed_rows.ts";
 import type { RecordBatch } from "../storage.ts";
 import { findBatch, ONE_BATCH } from "../batch_scan.ts";
@@ -102,6 +104,32 @@ async function append(
     store.labels.add(changes, { offset: offset + index, count, jobId, dueAt, traceparent });
   }
   lastPutOf(store).set(changes, "", { offset, header: headerOf(batch.bytes) });
+  await appendWithChanges(store, batch, changes);
+  return log.noteAppend(offset, batch);
+}
+
+async function appendWithChanges(
+  store: JobStore,
+  batch: RecordBatch,
+  changes: Changes,
+): Promise<void> {
+  const { storage, log, table } = store;
+  if (!(table instanceof LoggedTable && canJoin(storage, table.log))) {
+    return await appendInTurn(store, batch, changes);
+  }
+  try {
+    await table.write(
+      changes,
+      (last) => storage.appendAfter({ storage: table.log, batch: last }, batch),
+    );
+  } catch (error) {
+    if (!isPulsingError(error, "limit-exceeded")) log.abandon();
+    throw error;
+  }
+}
+
+async function appendInTurn(store: JobStore, batch: RecordBatch, changes: Changes): Promise<void> {
+  const { storage, log } = store;
   await writeState(store, changes);
   try {
     await storage.append(batch);
@@ -111,7 +139,6 @@ async function append(
     else await undoUnfinishedPut(store);
     throw error;
   }
-  return log.noteAppend(offset, batch);
 }
 
 /** Copies a batch with some of its records. */

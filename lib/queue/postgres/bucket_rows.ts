@@ -26,6 +26,9 @@ export interface Span {
   readonly bytes: number;
 }
 
+/** What a write makes of a bucket. */
+export type Change = Pick<BucketWrite, "end" | "size" | "batch" | "commits">;
+
 /** Counts the writes, and makes each request depend on the claim; see `claim.ts`. */
 export class BucketRows {
   readonly #holder: Holder;
@@ -55,12 +58,18 @@ export class BucketRows {
     return this.#list(span, "");
   }
 
-  /** Adds a batch, or replaces the commits. */
-  async write(change: Omit<BucketWrite, "id" | "claim" | "writes">): Promise<Outcome> {
-    const write = { id: this.#id, claim: this.#claim, writes: this.#writes + 1, ...change };
+  /**
+   * Adds a batch, or replaces the commits.
+   *
+   * @param first See {@link BucketWrite.first}. Only the outcome `"stored"` says what became of it.
+   */
+  async write(change: Change, first?: { rows: BucketRows; change: Change }): Promise<Outcome> {
+    const write = { ...this.#next(change), first: first && first.rows.#next(first.change) };
     const outcome = await this.#holder.commits.add(write);
     if (outcome instanceof RequestFailure) throw outcome;
-    if (outcome === "stored") this.#countWrite();
+    if (outcome !== "stored") return outcome;
+    if (first !== undefined) first.rows.#countWrite();
+    this.#countWrite();
     return outcome;
   }
 
@@ -125,6 +134,10 @@ export class BucketRows {
   async hasLostWrites(): Promise<boolean> {
     const sql = `SELECT FROM ${this.#buckets} WHERE id = $1 AND writes < $2`;
     return (await this.#holder.client.read([sql, this.#id, this.#writes])).length > 0;
+  }
+
+  #next(change: Change): BucketWrite {
+    return { id: this.#id, claim: this.#claim, writes: this.#writes + 1, ...change };
   }
 
   #countWrite(): void {

@@ -20,6 +20,7 @@ import type { PostgresOptions } from "../../postgres/options.ts";
 import { Pool } from "../../postgres/pool.ts";
 import { RequestRelay } from "../../postgres/request_relay.ts";
 import { committedByAll } from "../group_offsets.ts";
+import type { JoiningStorage, OtherBatch } from "../joining_storage.ts";
 import type { ServerOpening } from "../server_backend.ts";
 import type {
   BucketOpening,
@@ -30,10 +31,11 @@ import type {
   StoredBatch,
 } from "../storage.ts";
 import { noRoom, NOT_OWNER, storageError } from "../storage_error.ts";
-import { BucketRows } from "./bucket_rows.ts";
+import { BucketRows, type Change } from "./bucket_rows.ts";
 import { type BucketRow, claimBucket } from "./claim.ts";
 import { Holder } from "./holder.ts";
 import { optionsIn, serverIdOf } from "./place.ts";
+import type { Outcome } from "./shared_commits.ts";
 
 const OPTIONS = { maxBytes: integer(1) };
 
@@ -84,7 +86,7 @@ function optionsOf(opening: ServerOpening): PostgresOptions {
 }
 
 /** One bucket in PostgreSQL. */
-class PostgresStorage implements BucketStorage {
+class PostgresStorage implements JoiningStorage {
   readonly upkeep: StorageUpkeep = {
     start: () => this.#start,
     commits: () => this.#commits,
@@ -123,17 +125,23 @@ class PostgresStorage implements BucketStorage {
   }
 
   append(batch: RecordBatch): Promise<void> {
-    return this.#try("append to", async () => {
-      const { length } = batch.bytes;
-      if (this.#size + length > this.#maxBytes && !await this.#makeRoom(length)) return false;
-      const end = this.#end + batch.count;
-      const size = this.#size + length;
-      const outcome = await this.#rows.write({ end, size, batch });
-      if (outcome === "refused") return false;
-      if (outcome === "refused again" && !await this.#wasStored(end, batch)) return false;
-      this.#end = end;
-      this.#size = size;
-      return true;
+    return this.#append(batch, (change) => this.#rows.write(change));
+  }
+
+  canJoin(other: BucketStorage): boolean {
+    return #holder in other && other.#holder === this.#holder && !other.#isStale;
+  }
+
+  appendAfter(first: OtherBatch, batch: RecordBatch): Promise<void> {
+    const other = first.storage as PostgresStorage; // `canJoin` has accepted it
+    return this.#append(batch, async (change) => {
+      const before = { rows: other.#rows, change: other.#changeFor(first.batch) };
+      other.#isStale = true; // until both are known to be stored
+      const outcome = await this.#rows.write(change, before);
+      if (outcome !== "stored") return outcome;
+      other.#isStale = false;
+      other.#noteAppend(before.change);
+      return outcome;
     });
   }
 
@@ -180,6 +188,28 @@ class PostgresStorage implements BucketStorage {
   close(): Promise<void> {
     this.#closing ??= this.#holder.release(this.#claim);
     return this.#closing;
+  }
+
+  #append(batch: RecordBatch, write: (change: Change) => Promise<Outcome>): Promise<void> {
+    return this.#try("append to", async () => {
+      const { length } = batch.bytes;
+      if (this.#size + length > this.#maxBytes && !await this.#makeRoom(length)) return false;
+      const change = this.#changeFor(batch);
+      const outcome = await write(change);
+      if (outcome === "refused") return false;
+      if (outcome === "refused again" && !await this.#wasStored(change.end, batch)) return false;
+      this.#noteAppend(change);
+      return true;
+    });
+  }
+
+  #changeFor(batch: RecordBatch): Change {
+    return { end: this.#end + batch.count, size: this.#size + batch.bytes.length, batch };
+  }
+
+  #noteAppend({ end, size }: Change): void {
+    this.#end = end;
+    this.#size = size;
   }
 
   async #commit(name: string, value: number | undefined): Promise<boolean> {

@@ -9,7 +9,7 @@
  */
 
 import { batchesOf } from "../batch_scan.ts";
-import type { BucketStorage, StateTable, TableChanges, TableRow } from "../storage.ts";
+import type { BucketStorage, RecordBatch, StateTable, TableChanges, TableRow } from "../storage.ts";
 import type { MemoryTable } from "./memory_table.ts";
 import { keyAfter } from "./typed_rows.ts";
 
@@ -35,6 +35,9 @@ const MIN_COST = 524_288;
 /** How far the log of a large table may grow beyond its rows. It bounds the time to open a bucket. */
 const MAX_SURPLUS = 64 * 2 ** 20;
 
+/** Appends a batch to the log of a table. */
+type Append = (batch: RecordBatch) => void | Promise<void>;
+
 /** Makes a table in memory durable. After a failed write it must be opened again. */
 export class LoggedTable implements StateTable {
   readonly #log: BucketStorage;
@@ -51,6 +54,11 @@ export class LoggedTable implements StateTable {
     this.#partBytes = partBytes;
     this.#log = log;
     this.#rows = rows;
+  }
+
+  /** The bucket that has the changes. */
+  get log(): BucketStorage {
+    return this.#log;
   }
 
   /** Reads the log into memory. */
@@ -78,9 +86,13 @@ export class LoggedTable implements StateTable {
     return this.#rows.range(from, to, limit);
   }
 
-  async write(changes: TableChanges): Promise<void> {
+  /**
+   * @param appendLast Appends the batch that completes the write. If it fails and has certainly stored
+   * nothing, the table is unchanged and can still be used.
+   */
+  async write(changes: TableChanges, appendLast?: Append): Promise<void> {
     if (this.#cost > maxCostOf(this.#rows.bytes)) await this.#compact();
-    await this.#append([...changes]);
+    await this.#append([...changes], appendLast);
     this.#rows.write(changes);
   }
 
@@ -100,15 +112,20 @@ export class LoggedTable implements StateTable {
     await this.#log.upkeep?.trim(start);
   }
 
-  async #append(changes: readonly (readonly [string, string | undefined])[]): Promise<void> {
+  async #append(
+    changes: readonly (readonly [string, string | undefined])[],
+    appendLast?: Append,
+  ): Promise<void> {
     const all = new TextEncoder().encode(JSON.stringify(changes));
     const size = Math.min(this.#partBytes, this.#log.maxBatchBytes ?? Infinity) - 1;
     for (let at = 0; at < all.length; at += size) {
       const part = all.subarray(at, at + size);
       const bytes = new Uint8Array(1 + part.length);
-      bytes[0] = (at === 0 ? FIRST : 0) | (at + part.length === all.length ? LAST : 0);
+      const isLast = at + part.length === all.length;
+      bytes[0] = (at === 0 ? FIRST : 0) | (isLast ? LAST : 0);
       bytes.set(part, 1);
-      await this.#log.append({ count: 1, bytes });
+      if (isLast && appendLast) await appendLast({ count: 1, bytes });
+      else await this.#log.append({ count: 1, bytes });
       this.#cost += bytes.length + BATCH_COST;
     }
   }

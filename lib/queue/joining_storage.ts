@@ -1,0 +1,26 @@
+/** A storage that can append to another bucket in the same transaction. */
+
+import type { BucketStorage, RecordBatch } from "./storage.ts";
+
+/** A batch for another bucket. */
+export interface OtherBatch {
+  readonly storage: BucketStorage;
+  readonly batch: RecordBatch;
+}
+
+/** A storage whose buckets are in one database, so that two appends can share a commit. */
+export interface JoiningStorage extends BucketStorage {
+  /** Whether {@link JoiningStorage.appendAfter} takes batches for that storage. */
+  canJoin(other: BucketStorage): boolean;
+  /**
+   * Appends `first` and then `batch`, with one commit. `batch` is never stored without `first`.
+   *
+   * After `"limit-exceeded"` neither is stored. After any other error, open both buckets again.
+   */
+  appendAfter(first: OtherBatch, batch: RecordBatch): Promise<void>;
+}
+
+/** Whether a storage can append to another one with the same commit. */
+export function canJoin(storage: BucketStorage, other: BucketStorage): storage is JoiningStorage {
+  return (storage as Partial<JoiningStorage>).canJoin?.(other) === true; // it may be any storage
+}
