@@ -8,7 +8,7 @@
  * @module
  */
 
-import { gunzipSync, gzipSync } from "node:zlib";
+import { gunzip, gzip } from "../../world/gzip.ts";
 import type { StoredOutput } from "../journal/journal_records.ts";
 import type { RunEnvironment } from "../run_environment.ts";
 import type { RunFields } from "./run_fields.ts";
@@ -68,7 +68,7 @@ export class RunOutput {
     if (length === 0 || known?.size !== length) return;
     if (entity.commonJournalFormat < PACKING_FORMAT) return;
     const events = Array.from({ length }, (_, index) => known.get(index));
-    const value = new Uint8Array(gzipSync(entity.codec.encode(events)));
+    const value = gzip(entity.codec.encode(events));
     if (value.length + EVENT_BYTES > (entity.maxItemBytes ?? Infinity)) return;
     this.#list.set(length - 1, { kind: "packed", value });
     this.#list.deleteBefore(length - 1);
@@ -84,5 +84,5 @@ export class RunOutput {
 
 /** Returns the events of a packed output, from the index 0 on. */
 export function unpack({ entity }: RunEnvironment, value: Uint8Array): StoredOutput[] {
-  return entity.codec.decode(new Uint8Array(gunzipSync(value))) as StoredOutput[]; // `pack` wrote it
+  return entity.codec.decode(gunzip(value)) as StoredOutput[]; // `pack` wrote it
 }
