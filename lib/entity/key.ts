@@ -9,6 +9,12 @@ export const WORKFLOW_PREFIX = "workflow-";
 /** The key of the record in that class which has the slots and the queue of `concurrency`. */
 export const SLOTS_KEY = "$pulsing:slots";
 
+/**
+ * The second argument of a run's `start`, if the caller has just made up the run's id. The host
+ * then inserts the run without loading it first. Hosts of 0.4.0 ignore the argument.
+ */
+export const NEW_RUN = "new";
+
 /** The greatest size of a key, as JSON in UTF-8. */
 const MAX_KEY_BYTES = 1_024;
 

@@ -19,12 +19,6 @@ import type { EntityRecord, ItemChange, StoredEntity } from "./storage/entity_st
  */
 export const PROBE = "$probe";
 
-/**
- * The second argument of a run's `start`, if the caller has just made up the run's id. The host
- * then inserts the run without loading it first. Hosts of 0.4.0 ignore the argument.
- */
-export const NEW_RUN = "new";
-
 /** The longest time for which `watch` waits for a change. */
 export const WATCH_MS = 5_000;
 

@@ -21,8 +21,7 @@ import {
 } from "../entity/entity.ts";
 import type { KeysOptions } from "../entity/backup/entity_management.ts";
 import type { Entities } from "../entity/entity_types.ts";
-import { SLOTS_KEY, WORKFLOW_PREFIX } from "../entity/key.ts";
-import { NEW_RUN } from "../entity/protocol.ts";
+import { NEW_RUN, SLOTS_KEY, WORKFLOW_PREFIX } from "../entity/key.ts";
 import { storedList, storedMap } from "../entity/stored_collections.ts";
 import {
   abortSignal,

@@ -8,7 +8,7 @@ import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import { labelOf, storageFailed } from "../errors.ts";
 import { type CellSlot, EntityCell, type EntityHome } from "../instance/entity_cell.ts";
 import { revisionOf } from "../instance/record_writer.ts";
-import { NEW_RUN } from "../protocol.ts";
+import { NEW_RUN } from "../key.ts";
 import type { RecordContent } from "../storage/record_codec.ts";
 
 /** A record that was loaded. A key that was never stored has revision 0 and no content. */
