@@ -4,7 +4,7 @@ import type { PostgresClient, Send } from "./client.ts";
 import { codeOf, Problem } from "./failure.ts";
 import { bytesOfName, quoted } from "./names.ts";
 import type { PostgresOptions } from "./options.ts";
-import type { Row, Statement } from "./statement.ts";
+import type { Statement } from "./statement.ts";
 
 /**
  * The tables of one part.
@@ -36,14 +36,10 @@ const FIND = `SELECT c.oid IS NOT NULL AS "hasVersions" FROM pg_namespace n
  */
 export async function ensureTables(client: PostgresClient, tables: Tables): Promise<void> {
   const { options } = client;
-  if ((await missing(options, tables, (one) => client.read(one))).length === 0) return;
+  if (await isCurrent(client, tables)) return;
   await client.transaction(async (send: Send) => {
     await send([`SELECT pg_advisory_xact_lock(${LOCK})`]);
-    const statements = await missing(
-      options,
-      tables,
-      async (one) => (await send(one))[0]?.rows ?? [],
-    );
+    const statements = await missing(options, tables, send);
     await send(...statements).catch((error) => {
       if (codeOf(error) !== "42501") throw error;
       throw new Problem(
@@ -103,18 +99,33 @@ function versionInto(table: string, part: string, version: string): string {
   return `INSERT INTO ${table} VALUES (${part}, ${version}) ON CONFLICT (part) DO UPDATE SET version = ${version}`;
 }
 
+/** Whether the tables have the newest version. It takes one round trip. */
+async function isCurrent(client: PostgresClient, { part, versions }: Tables): Promise<boolean> {
+  const { schema } = client.options;
+  try {
+    const [row] = await client.read([versionIn(`${schema}.table_versions`), part]);
+    return row?.["version"] === versions(schema).length;
+  } catch (error) {
+    if (codeOf(error) === "42P01") return false; // the schema or the table of versions is missing
+    throw error;
+  }
+}
+
+function versionIn(table: string): string {
+  return `SELECT version FROM ${table} WHERE part = $1`;
+}
+
 /** The statements that are still to be run. */
 async function missing(
   { schema, schemaName }: PostgresOptions,
   tables: Tables,
-  read: (statement: Statement) => Promise<readonly Row[]>,
+  send: Send,
 ): Promise<Statement[]> {
+  const read = async (statement: Statement) => (await send(statement))[0]?.rows ?? [];
   const versions = tables.versions(schema);
   const table = `${schema}.table_versions`;
   const [found] = await read([FIND, bytesOfName(schemaName)]);
-  const [row] = found?.["hasVersions"]
-    ? await read([`SELECT version FROM ${table} WHERE part = $1`, tables.part])
-    : [];
+  const [row] = found?.["hasVersions"] ? await read([versionIn(table), tables.part]) : [];
   const version = Number(row?.["version"] ?? 0);
   if (version === versions.length) return [];
   if (version > versions.length) {

@@ -112,7 +112,8 @@ export class KnownStorage {
     const before = place?.currentMachine && await place.currentMachine();
     const serving = await this.#ask(cluster.reachable());
     // A failover while the others were asked must not make the new primary look like a copy.
-    const machine = (place?.currentMachine ? await place.currentMachine() : place?.machine) ?? "";
+    const after = serving.length > 0 ? await place?.currentMachine?.() : before;
+    const machine = after ?? place?.machine ?? "";
     const { others } = this.#hosts;
     const best = this.#strongestWith(others);
     const isClone = machine !== "" &&
