@@ -1,5 +1,6 @@
 /**
- * A node that only counts in steps, on sqlite. It uses nothing that version 0.3.0 lacks.
+ * A node that only counts in steps. It uses nothing that version 0.3.0 lacks. Its argument is a folder
+ * for sqlite, or `postgres:` and the folder with the socket of PostgreSQL.
  *
  * @module
  */
@@ -8,13 +9,18 @@ import process from "node:process";
 import * as pul from "../../mod.ts";
 import { obey, stepsASecond } from "./commands.ts";
 
+const place = `${process.argv.at(-1)}`;
+const [, socket] = place.split("postgres:");
+const url = `postgresql://bench@localhost/postgres?host=${socket}`;
+const storage: Pick<pul.WorkflowOptions, "storagePath" | "backend" | "backendOptions"> =
+  socket === undefined ? { storagePath: place } : { backend: "postgres", backendOptions: { url } };
 const system = await pul.actorSystem({ addr: "127.0.0.1:0" });
 
 const Counts = pul.workflow("count", async (run, steps: number) => {
   let sum = 0;
   while (sum < steps) sum = await run.step("add", () => sum + 1);
   return sum;
-}, { system, storagePath: `${process.argv.at(-1)}` });
+}, { system, ...storage });
 
 await obey({
   steps: stepsASecond(async (id, steps) => {

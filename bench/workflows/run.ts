@@ -18,6 +18,7 @@ import { temporaryFolder } from "../../tests/tools/temporary_folder.ts";
 import { bunCommand } from "../../tests/tools/bun_command.ts";
 import { readArguments, runTool, UsageError } from "../../tests/tools/command_line.ts";
 import { inNamespace } from "../../tests/tools/network_namespace.ts";
+import { postgresCounters } from "../answers/counters.ts";
 import { contestantAt } from "../checkout.ts";
 import { requestedRounds } from "../harness.ts";
 import { requestedRuntimes } from "../runtimes.ts";
@@ -33,8 +34,8 @@ const HELP = `deno task bench workflows [--only PART] [--runtime deno|bun] [--ro
              growth: one process that starts them all; idle: the CPU time for 10 000 open steps that
              do nothing; children: a parent with 1 000 children, beside DBOS on one PostgreSQL;
              limits: the same with a limit for each key; teams: the cost of each child among 10 and
-             10 000; backlog: what 100 000 queued runs cost another key. All when absent, in about
-             twenty minutes
+             10 000; backlog: what 100 000 queued runs cost another key; database: the CPU time of
+             PostgreSQL for a run, beside DBOS. All when absent, in about twenty minutes
   --runtime  only this runtime; both when absent
   --rounds   rounds of each comparison, the warm-up not counted; 5 when absent
 
@@ -62,12 +63,15 @@ const PARTS = {
   limits,
   teams,
   backlog,
+  database,
 };
-const WITH_PEERS = ["steps", "children", "limits"];
+const WITH_PEERS = ["steps", "children", "limits", "database"];
 const LOADS = [{ runs: 1, each: 500 }, { runs: 64, each: 50 }];
 /** The commit of version 0.3.0. */
 const RELEASE = "9672918f";
 const CHILDREN = 1_000;
+/** The runs of one round, one after the other. The clock of a process ticks only every 10 ms. */
+const LONE_RUNS = 200;
 const WARM_ROUNDS = 2;
 const TMPFS = 0x0102_1994;
 const HAS_PEERS = process.platform === "linux" && process.arch === "x64";
@@ -279,6 +283,37 @@ async function backlog({ stage, runtimes }: Setting): Promise<void> {
       print(`${name}, ${runs} are queued`, ...(await ask<number[]>("queue", runs)).map(shown));
     }
   }
+}
+
+/** Each contestant has a server of its own, all of whose processes count. */
+async function database({ stage, runtimes, rounds }: Setting): Promise<void> {
+  const programs = postgresFolder();
+  if (!HAS_PEERS || !programs) return console.log("SKIP database: DBOS needs Linux and PostgreSQL");
+  const starts = new Map<string, (socket: string) => Ask>(runtimes.map(([name, run]) => [
+    `Pulsing, ${name}`,
+    (socket) => stage.contestant(run, "pulsing_steps.ts", `postgres:${socket}`),
+  ]));
+  starts.set(`DBOS ${VERSIONS["@dbos-inc/dbos-sdk"]}`, (socket) => stage.dbos(socket));
+  const measures = [];
+  for (const start of starts.values()) {
+    const socket = await stage.postgres(programs);
+    const ask = start(socket);
+    measures.push(() => serverMsForRun(socket, ask));
+  }
+  const times = await inTurns(measures, rounds, 1);
+  console.log("\nMilliseconds of the server's CPU for a run of three steps; goal: 0.6 × DBOS");
+  for (const [index, name] of [...starts.keys()].entries()) {
+    const own = times[index] ?? [];
+    const ratios = own.map((ms, at) => ms / (times.at(-1)?.[at] ?? NaN));
+    print(name, spread(own), `${spread(ratios)} × DBOS`);
+  }
+}
+
+async function serverMsForRun(socket: string, ask: Ask): Promise<number> {
+  const before = await postgresCounters(socket);
+  for (let runs = 0; runs < LONE_RUNS; runs++) await ask("steps", 1, 3);
+  const after = await postgresCounters(socket);
+  return (after.serverCpuUs - before.serverCpuUs) / 1_000 / LONE_RUNS;
 }
 
 /** Returns the figures of each by round. Every other round has the opposite order. */
