@@ -10,7 +10,7 @@
  * @module
  */
 
-import { createHash } from "node:crypto";
+import { sha256Of } from "../world/sha256.ts";
 import type { Wire } from "./driver.ts";
 
 /** How many statements a connection keeps between two requests. Those used last stay. */
@@ -74,5 +74,5 @@ export class PreparedStatements {
 
 /** The name of the prepared statement for a text. */
 export function nameOf(text: string): string {
-  return `pulsing_${createHash("sha256").update(text).digest("hex").slice(0, 32)}`;
+  return `pulsing_${sha256Of(text).slice(0, 32)}`;
 }
