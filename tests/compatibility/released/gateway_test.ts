@@ -1,10 +1,12 @@
 /** Nodes of the release know no users, and still serve the calls of a gateway. */
 
 import assert from "node:assert/strict";
-import { connect } from "../../../lib/client/mod.ts";
+import { type ChatMessage, chatTransport, connect } from "../../../lib/client/mod.ts";
 import { byToken, startSite } from "../../gateway/site.ts";
+import { startNode } from "./node_process.ts";
 import type { Peer } from "./peer.ts";
-import { startWithRelease, test } from "./release.ts";
+import { releasesSince, startWithRelease, test } from "./release.ts";
+import { start } from "./transport_host.ts";
 
 test("a client with a user calls an actor on a node of the release", async () => {
   const script = new URL("./node_script.ts", import.meta.url);
@@ -26,3 +28,36 @@ test("a gateway of the second release continues the trace of a call with a trace
   const options = { traceparent: `00-${"a".repeat(32)}-${"b".repeat(16)}-01`, tracestate: "a=1" };
   assert.equal(await desk.$with(options).trace(), "a".repeat(32));
 });
+
+for (const release of releasesSince("0.3.0")) {
+  for (const role of ["gateway", "host"] as const) {
+    test(`chatTransport streams answers beside a ${role} of ${release}`, async () => {
+      const program = new URL("./transport_host.ts", import.meta.url);
+      await using old = await startNode<typeof start>(release, program, role, []);
+      await using today = (await start(role === "host" ? "gateway" : "host", [old.addr])).system;
+      const url = `http://${role === "gateway" ? old.addr : today.addr}`;
+      await using cluster = await connect(url, { connectTimeoutMs: 60_000 });
+      const runs = cluster.workflow("answer");
+
+      async function send(...messages: ChatMessage[]) {
+        const request = { chatId: "chat", trigger: "submit-message", messages } as const;
+        const stream = await chatTransport(runs).sendMessages(request);
+        const [first, ...chunks] = await Array.fromAsync<unknown>(stream);
+        return { id: Object(first).messageId, types: chunks.map((chunk) => Object(chunk).type) };
+      }
+
+      async function decide(approved: boolean): Promise<string[]> {
+        const question = { id: `${approved}`, role: "user", parts: [] };
+        const { id, types } = await send(question);
+        assert.deepEqual(types, ["start-step", "tool-approval-request"]);
+        const approval = { id: "1", approved };
+        const part = { type: "tool-pay", state: "approval-responded", approval };
+        return (await send(question, { id, role: "assistant", parts: [part] })).types;
+      }
+
+      const again = ["reset-step", "tool-approval-request", "tool-approval-response"];
+      assert.deepEqual(await decide(true), [...again, "finish"]);
+      await assert.rejects(decide(false), { code: 402 });
+    });
+  }
+}
