@@ -205,6 +205,12 @@ export async function hostsWithout(
   return lacking.map(({ nodeId }) => nodeId);
 }
 
+/** Whether this node's storage of a class knows of nodes outside of the cluster that use it. */
+export async function hasReplicas(services: ServiceHost, className: string): Promise<boolean> {
+  const { owners } = (code.loaded ?? await code.load()).routerOf(services, className);
+  return owners.storage.hasReplicas;
+}
+
 /** Returns the router of a class, or a stand-in that holds calls until the code is loaded. */
 function routerOf(services: ServiceHost, name: string): CallRouter {
   if (code.loaded !== undefined && waitingCalls === 0) return code.loaded.routerOf(services, name);

@@ -66,6 +66,11 @@ export class NodeList {
     ) ${runningIn(schema)}`;
   }
 
+  /** Whether the last heartbeat has shown a running node that is no member of this node's cluster. */
+  get hasStrangers(): boolean {
+    return this.#strangers.size > 0;
+  }
+
   /** The node's part in the heartbeat. */
   get poll(): Poll {
     return { sql: this.#sql, values: () => this.#values(), onRows: (rows) => this.#onRows(rows) };

@@ -1,6 +1,8 @@
 /** Nodes find each other through the database, and notice another cluster on it. */
 
 import assert from "node:assert/strict";
+import { hasReplicas } from "../../lib/entity/entity.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
 import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
 import { eventually } from "../harness.ts";
@@ -124,13 +126,16 @@ test("postgres: a node warns of another cluster on its schema, but not of its me
   await using server = await PostgresProcess.start();
   await using together = new Nodes();
   await using apart = new Nodes();
-  for (const system of [await together.start(), await together.join()]) {
+  const member = await together.start();
+  for (const system of [member, await together.join()]) {
     const storage = storageAt(server.url, { schema: "together" });
     await pul.entity(Counter, { ...storage, system }).at("a").add();
   }
-  await pul.entity(Counter, { ...storageAt(server.url), system: await apart.start() }).at("a")
-    .add();
+  const replica = await apart.start();
+  await pul.entity(Counter, { ...storageAt(server.url), system: replica }).at("a").add();
   await (await apart.start()).queue.write("orders", storageAt(server.url));
   await eventually(() => apart.warnings(ANOTHER).length === 2, PATIENT);
   assert.deepEqual(together.warnings(ANOTHER), []);
+  assert.equal(await hasReplicas(hostOf(replica), "Counter"), true);
+  assert.equal(await hasReplicas(hostOf(member), "Counter"), false);
 });

@@ -3,9 +3,8 @@
  *
  * A method that changes the chat only stores the desired state, together with a timer. `advance`
  * then starts, cancels and deletes runs and updates the user's list until they agree with that
- * state. `advance` can be repeated at any point, so a crash loses nothing. `submit` does the
- * first part of that at once. While something waits for a run, `run_watchers.ts` calls `advance`
- * when the run has news, and the timer is only a safety net.
+ * state. `advance` can be repeated at any point, so a crash loses nothing. `submit` does the first
+ * part of that at once.
  *
  * The fields are stored and other nodes call the methods, so all their names are fixed.
  *
@@ -13,54 +12,33 @@
  */
 
 import type { UIMessage } from "ai";
-import { hasEnded, SEARCHED_STEPS } from "../../client/chat/run_events.ts";
 import { entity, servicesOf } from "../../entity/entity.ts";
 import type { Entities, EntityProxy } from "../../entity/entity_types.ts";
 import { WORKFLOW_PREFIX } from "../../entity/key.ts";
 import { type StoredMap, storedMap } from "../../entity/stored_collections.ts";
-import { type ErrorKind, isPulsingError } from "../../errors.ts";
 import { context } from "../../system/global.ts";
-import { startNew } from "../../workflow/workflow.ts";
-import type { RunState, Workflows } from "../../workflow/workflow_types.ts";
+import type { Workflows } from "../../workflow/workflow_types.ts";
 import { Backoff } from "../../world/backoff.ts";
 import { randomId } from "../../world/random.ts";
 import type { HistoryBounds } from "../history/history.ts";
-import { type CutState, HistoryStart, type ReadHistory } from "../history/history_start.ts";
+import { type CutState, HistoryStart } from "../history/history_start.ts";
 import { Transcript } from "../history/transcript.ts";
 import type { Origin, PlacedTurn, Turn } from "../history/turn.ts";
 import { isSameData } from "../plain_data.ts";
-import {
-  type AnswerRun,
-  errorOf,
-  type FailureCause,
-  failureOf,
-  waitsForUser,
-} from "./answer_run.ts";
+import { AnswerQueue, isQueued, type QueueState, type SeenRun } from "./answer_queue.ts";
 import type { ChatList } from "./chat_list.ts";
 import type { ChatInput } from "./chat_types.ts";
 import { Listing, type ListingState } from "./listing.ts";
-import { olderHosts } from "./node_calls.ts";
 import type { Question } from "./posted_message.ts";
-import { type RunInput, withFileNotes, withNewestFiles } from "./run_input.ts";
-import { RunWatchers } from "./run_watchers.ts";
 
 /** The most answers of a chat that are running or queued. */
 export const MAX_OPEN_ANSWERS = 16;
 /** How many runs one `advance` deletes. The chat's other calls have to wait meanwhile. */
 const DELETED_AT_ONCE = 64;
-/**
- * When the timer calls `advance`. It is `changed` after a change, whose caller usually comes first,
- * and `watched` while a watcher would tell of the run. If nothing waits for the run's end, it is
- * `idle` or more. A run that cannot be deleted yet is tried again `soon`, and then ever later.
- */
-const CHECK_AFTER_MS = { soon: 20, changed: 1_000, watched: 10_000, idle: 60_000 };
-/** The kinds of errors of `start` that fail the answer, since trying again would not help. */
-const REFUSALS: readonly ErrorKind[] = [
-  "limit-exceeded",
-  "not-encodable",
-  "actor-error",
-  "business",
-];
+/** When the timer calls `advance` after a change. The caller of the change usually comes first. */
+const AFTER_CHANGE_MS = 1_000;
+/** The pauses before a run that cannot be deleted yet is tried again. */
+const DELETION_PAUSE_MS = { first: 20, longest: 10_000 };
 
 /** The workflow and the two entity classes that `chat` declares, and the options that they need. */
 export interface ChatParts {
@@ -84,42 +62,15 @@ export interface Accepted {
 /** The answer to a question, or why the question was refused. */
 export type Asked = Accepted | { readonly refusal: "full" | "id-of-answer" | "passed" };
 
-/** The state in which the caller of `advance` has just seen a run. It can save a `status`. */
-export interface SeenRun {
-  readonly answerId: string;
-  readonly state: RunState;
-}
-
 /** An answer as it is stored. While it is queued, it has no run. */
 export interface FoundAnswer extends Pick<Turn, "answer" | "failure"> {
   readonly isQueued: boolean;
 }
 
-interface OpenAnswer {
-  readonly id: string;
-  phase: "queued" | "started" | "stopping" | "saved";
-}
-
-/** What the argument of an answer's run is made from. */
-interface Material {
-  readonly history: ReadHistory;
-  readonly body: ChatInput["body"];
-}
-
-interface State extends CutState, ListingState {
+interface State extends CutState, ListingState, QueueState {
   turnCount: number;
-  /** The answers that are not known to have ended, oldest first. Only the first can have a run. */
-  open: OpenAnswer[];
   lastAnswerId?: string | undefined;
   hasRemovedRuns: boolean;
-}
-
-/** Whether an answer waits for earlier ones, in a state of its conversation. */
-export function isQueued(
-  { open }: { readonly open: readonly OpenAnswer[] },
-  answerId: string,
-): boolean {
-  return open.some(({ id, phase }) => id === answerId && phase === "queued");
 }
 
 /** The chat with the key `[user, chatId]`. Each of its calls is safe to repeat. */
@@ -135,11 +86,14 @@ export class Conversation {
   readonly #transcript = new Transcript(this, () => randomId(servicesOf(undefined).random));
   readonly #history = new HistoryStart(this, this.#transcript);
   readonly #listing = new Listing(this, this.#transcript);
-  readonly #pauses = new Backoff(CHECK_AFTER_MS.soon, CHECK_AFTER_MS.watched);
+  readonly #pauses = new Backoff(DELETION_PAUSE_MS.first, DELETION_PAUSE_MS.longest);
+  readonly #queue: AnswerQueue;
   readonly #parts: ChatParts;
 
   constructor(parts: ChatParts) {
     this.#parts = parts;
+    const sources = { transcript: this.#transcript, history: this.#history };
+    this.#queue = new AnswerQueue(this, parts, sources);
   }
 
   messages(before: string | undefined): Promise<UIMessage[]> {
@@ -190,14 +144,12 @@ export class Conversation {
       mayStart ? this.#history.read(turnCount, question.message, this.#parts.bounds) : undefined,
     ]);
     const asked = await this.#add(question, answerId, turn);
-    const answer = this.state.open.find(({ id }) => id === answerId);
-    if (answer?.phase !== "queued") return asked;
+    if (!isQueued(this.state, answerId)) return asked;
     await context().save(); // unlike a failure of what follows, this one is the caller's
     try {
       await this.#listing.begin(this.#list, context().key[1] ?? "");
-      if (turn === undefined && history !== undefined) {
-        await this.#start(answer, { history, body: question.body });
-      } else await this.#advanceAnswers(undefined);
+      if (turn !== undefined || history === undefined) await this.#queue.advance(undefined);
+      else await this.#queue.startNew({ history, body: question.body });
     } catch { /* the question is stored, and `advance` tries again */ }
     return { answerId, isStarted: !isQueued(this.state, answerId) };
   }
@@ -247,10 +199,8 @@ export class Conversation {
   /** Stores an answer. The step `save` of the answer's run calls this. */
   async save(answer: UIMessage, origin: Origin = {}): Promise<void> {
     await this.#transcript.save(answer, origin);
-    const [first] = this.state.open;
-    if (first?.id !== answer.id) return;
-    first.phase = "saved";
-    this.#watch(first.id);
+    if (this.state.open[0]?.id !== answer.id) return;
+    this.#queue.onSaved();
     await this.#onChange();
   }
 
@@ -258,7 +208,7 @@ export class Conversation {
     const ids = this.current();
     if (ids.length === 0) return;
     if (this.state.open.length === 0) this.state.open = ids.map((id) => ({ id, phase: "started" }));
-    this.#stop(ids);
+    this.#queue.stop(ids);
     await this.#onChange();
   }
 
@@ -277,10 +227,7 @@ export class Conversation {
    */
   async advance(seen?: SeenRun): Promise<boolean> {
     const wasCleared = this.state.turnCount === 0 && this.state.hasRemovedRuns;
-    const checkAfterMs = await this.#advanceAnswers(seen);
-    const { open: [first, next] } = this.state;
-    const isEnding = first !== undefined && first.phase !== "started";
-    this.#watch(isEnding || next !== undefined ? first?.id : undefined);
+    const checkAfterMs = await this.#queue.advance(seen);
     await this.#listing.write(this.#list, context().key[1] ?? "");
     const deletedCount = await this.#deleteRuns();
     const { hasRemovedRuns } = this.state;
@@ -289,7 +236,7 @@ export class Conversation {
     } else if (checkAfterMs < Infinity) await this.#advanceAfter(checkAfterMs);
     else if (wasCleared) context().delete();
     else context().unschedule("advance");
-    return isEnding || hasRemovedRuns;
+    return this.#queue.isEnding || hasRemovedRuns;
   }
 
   /** @param turn The stored turn that has the id of the question. */
@@ -312,8 +259,7 @@ export class Conversation {
     }
     const added = isRegenerated ? turn?.addedMetadata?.question : undefined;
     this.#transcript.ask(message, answerId, added);
-    this.bodies.set(answerId, body);
-    this.state.open.push({ id: answerId, phase: "queued" });
+    this.#queue.add(answerId, body);
     this.state.lastAnswerId = answerId;
     this.#listing.touch(now());
     await this.#onChange();
@@ -330,119 +276,7 @@ export class Conversation {
     for (const id of ids) this.removedRuns.set(id, true);
     this.state.hasRemovedRuns = true;
     if (ids.includes(this.state.lastAnswerId ?? "")) this.state.lastAnswerId = undefined;
-    this.#stop(ids);
-  }
-
-  /**
-   * Closes queued answers, and marks the first answer so that `advance` cancels its run.
-   *
-   * The first answer may have a run even if its phase is `"queued"`: a crash can come between the
-   * start of the run and the write of the phase.
-   */
-  #stop(ids: readonly string[]): void {
-    const [first] = this.state.open;
-    for (const answer of this.state.open.filter(({ id }) => ids.includes(id))) {
-      if (answer === first) answer.phase = "stopping";
-      else this.#close(answer);
-    }
-  }
-
-  #close({ id }: OpenAnswer): void {
-    this.state.open = this.state.open.filter((answer) => answer.id !== id);
-    this.bodies.delete(id);
-  }
-
-  /** Closes ended answers, and starts the next. Returns the longest pause before the next check. */
-  async #advanceAnswers(seen: SeenRun | undefined): Promise<number> {
-    const [first, next] = this.state.open;
-    if (first === undefined) return Infinity;
-    const isNew = first.phase === "queued" && await this.#start(first);
-    const known = isNew ? "running" : seen?.answerId === first.id && seen.state;
-    if (known === "done") {
-      this.#close(first);
-      return await this.#advanceAnswers(undefined);
-    }
-    const isAwaited = first.phase !== "started" || next !== undefined;
-    const pauseMs = isAwaited ? CHECK_AFTER_MS.watched : CHECK_AFTER_MS.idle;
-    if (known === "running" && first.phase !== "stopping") return this.#beforeDeletion(pauseMs);
-    const run = this.#runOf(first.id);
-    const status = await run.status({ lastSteps: next === undefined ? 0 : SEARCHED_STEPS });
-    // A user who sends a new question will not reply to the earlier answer.
-    if (next !== undefined && waitsForUser(status)) first.phase = "stopping";
-    const isStopping = first.phase === "stopping";
-    if (isStopping && !hasEnded(status)) await run.cancel();
-    // A paused run stores the cancel. It ends and saves its text when its code fits again.
-    if (hasEnded(status) || (isStopping && status.paused)) {
-      if (status.state === "failed") {
-        const error = await errorOf(run, status);
-        await this.#markFailed(first.id, { error, failedStep: status.failedStep });
-      }
-      this.#close(first);
-      return await this.#advanceAnswers(undefined);
-    }
-    if (isAwaited) return this.#beforeDeletion(pauseMs);
-    if (waitsForUser(status)) return Infinity; // the answer has begun, so it will be saved
-    return this.#beforeDeletion(Math.max(pauseMs, now() - (status.startedAt ?? 0)));
-  }
-
-  /**
-   * Shortens a pause. A run that fails before it saves tells nobody, and its error has to be read
-   * before `keepMs` deletes it.
-   */
-  #beforeDeletion(pauseMs: number): number {
-    return Math.min(pauseMs, this.#parts.keepMs / 2);
-  }
-
-  /**
-   * Starts the run of an answer, and returns whether this call has made it.
-   *
-   * @param fresh What the run gets, if this call has stored its question. It cannot exist then.
-   */
-  async #start(answer: OpenAnswer, fresh?: Material): Promise<boolean> {
-    const input = await this.#inputOf(answer.id, fresh ?? await this.#materialOf(answer.id));
-    const run = this.#runOf(answer.id);
-    let isNew = false;
-    try {
-      isNew = await (fresh === undefined ? run.start(input) : startNew(run, input));
-      if (!isNew) this.#history.dropPending(); // before a crash, it may have got other messages
-    } catch (error) {
-      if (!isPulsingError(error) || error.retryable || !REFUSALS.includes(error.kind)) throw error;
-      const fields = { workflow: this.#parts.runs.name, error };
-      servicesOf(undefined).logger.warn("the run of an answer has not started", fields);
-      await this.#markFailed(answer.id, { error });
-      // The same cut messages would make the next run too large as well.
-      if (error.kind === "limit-exceeded") this.#history.confirm(answer.id, input.summary);
-      this.#close(answer);
-    }
-    answer.phase = "started";
-    return isNew;
-  }
-
-  async #materialOf(answerId: string): Promise<Material> {
-    const turn = await this.#transcript.find(answerId) as PlacedTurn; // a queued answer has one
-    const [history, body = {}] = await Promise.all([
-      this.#history.readFor(turn, this.#parts.bounds),
-      this.bodies.get(answerId),
-    ]);
-    return { history, body };
-  }
-
-  async #inputOf(answerId: string, { history, body }: Material): Promise<RunInput> {
-    const { messages, summary, cutMessages } = this.#history.plan(answerId, history);
-    const older = await olderHosts(servicesOf(undefined), this.#parts.runs.name);
-    return {
-      uiMessages: older.length > 0
-        ? await withNewestFiles(messages, this.#transcript)
-        : messages.map(withFileNotes),
-      body,
-      ...summary !== undefined && { summary },
-      ...cutMessages.length > 0 && { cutMessages },
-    };
-  }
-
-  async #markFailed(answerId: string, cause: FailureCause): Promise<void> {
-    const turn = await this.#transcript.find(answerId);
-    if (turn !== undefined) this.#transcript.markFailed(turn, failureOf(cause, turn.answer));
+    this.#queue.stop(ids);
   }
 
   /** Deletes some runs of removed answers, but none that is still cleaning up. Returns how many. */
@@ -465,24 +299,15 @@ export class Conversation {
 
   #onChange(): Promise<void> {
     this.#pauses.reset();
-    return this.#advanceAfter(CHECK_AFTER_MS.changed);
+    return this.#advanceAfter(AFTER_CHANGE_MS);
   }
 
   #advanceAfter(afterMs: number): Promise<void> {
     return context().schedule<Conversation>("advance", { afterMs }).advance();
   }
 
-  /** Has `advance` called when the run of an answer has news. `undefined` ends that. */
-  #watch(answerId: string | undefined): void {
-    servicesOf(undefined).service(RunWatchers).watch(this.#parts, [...context().key], answerId);
-  }
-
   get #list(): EntityProxy<ChatList> {
     return this.#parts.lists.at(context().key[0] ?? "");
-  }
-
-  #runOf(answerId: string): AnswerRun {
-    return this.#parts.runs.at([...context().key, answerId]);
   }
 }
 

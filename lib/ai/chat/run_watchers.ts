@@ -1,24 +1,34 @@
 /**
  * Tells a conversation when the run that it waits for has ended, waits for the user, or is paused.
  *
- * A watcher belongs to its node, so it goes on while its conversation sleeps or after that has
- * moved. If the node is lost, the conversation's timer starts another one.
+ * A watcher belongs to its node, so it goes on while its conversation sleeps. If the node is lost,
+ * the conversation's timer starts another one. That timer also renews the watcher, so a watcher
+ * expires after its conversation has moved, was deleted, or has stopped waiting on another replica.
  *
  * @module
  */
 
 import { hasEnded, runEvents } from "../../client/chat/run_events.ts";
-import { startInBackground } from "../../service/run_outside_call.ts";
+import { outsideCalls, startInBackground } from "../../service/run_outside_call.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
+import type { Timer } from "../../world/clock.ts";
 import { isPausedAndCancelled, waitsForUser } from "./answer_run.ts";
 import type { ChatParts } from "./conversation.ts";
 import { retryInterrupted, runSource, systemOf } from "./node_calls.ts";
 
-interface Watcher {
+/** How often a conversation renews its watcher. A watcher expires after twice this time. */
+export const WATCH_AGAIN_MS = 10_000;
+
+/** The answer of a chat whose run is watched. */
+interface Watched {
   readonly parts: ChatParts;
   readonly key: readonly string[];
   readonly answerId: string;
+}
+
+interface Watcher extends Watched {
   readonly ending: AbortController;
+  expiry?: Timer;
 }
 
 /** Each node has one. It has at most one watcher for each chat, which ends with its run. */
@@ -34,19 +44,36 @@ export class RunWatchers {
   watch(parts: ChatParts, key: readonly string[], answerId: string | undefined): void {
     const name = JSON.stringify([parts.runs.name, ...key]);
     const current = this.#watchers.get(name);
-    if (current?.answerId === answerId) return;
-    current?.ending.abort();
-    this.#watchers.delete(name);
+    if (current !== undefined && current.answerId !== answerId) this.#end(name, current);
     if (answerId === undefined) return;
-    const watcher = { parts, key, answerId, ending: new AbortController() };
-    const forget = () => {
-      if (this.#watchers.get(name) === watcher) this.#watchers.delete(name);
-    };
-    this.#watchers.set(name, watcher);
-    startInBackground(() => this.#tell(watcher, forget).catch(forget)); // the timer takes over
+    const watcher = this.#watchers.get(name) ?? this.#begin(name, { parts, key, answerId });
+    const expire = () => this.#end(name, watcher);
+    watcher.expiry?.cancel();
+    watcher.expiry = outsideCalls(() => this.#services.clock.setTimer(expire, 2 * WATCH_AGAIN_MS));
   }
 
-  async #tell({ parts, key, answerId, ending }: Watcher, forget: () => void): Promise<void> {
+  #begin(name: string, watched: Watched): Watcher {
+    const watcher = { ...watched, ending: new AbortController() };
+    this.#watchers.set(name, watcher);
+    startInBackground(async () => {
+      await this.#tell(name, watcher).catch(() => {}); // the conversation's timer takes over
+      this.#end(name, watcher);
+    });
+    return watcher;
+  }
+
+  #end(name: string, watcher: Watcher): void {
+    watcher.ending.abort();
+    watcher.expiry?.cancel();
+    this.#forget(name, watcher);
+  }
+
+  #forget(name: string, watcher: Watcher): void {
+    if (this.#watchers.get(name) === watcher) this.#watchers.delete(name);
+  }
+
+  async #tell(name: string, watcher: Watcher): Promise<void> {
+    const { parts, key, answerId, ending } = watcher;
     const services = this.#services;
     const signal = AbortSignal.any([ending.signal, parts.disposed, services.draining]);
     const run = parts.runs.at([...key, answerId], systemOf(services));
@@ -57,9 +84,9 @@ export class RunWatchers {
       const { progress } = event;
       const isOver = hasEnded(progress);
       if (!isOver && !waitsForUser(progress) && !isPausedAndCancelled(progress)) continue;
-      if (isOver) forget(); // a retry may reopen the run, which then needs a new watcher
+      if (isOver) this.#forget(name, watcher); // after a retry, the run needs a new watcher
       const seen = { answerId, state: progress.state };
-      await retryInterrupted(services, () => conversation.advance(seen));
+      await retryInterrupted(services, () => conversation.advance(seen), signal);
     }
   }
 }

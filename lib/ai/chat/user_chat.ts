@@ -2,12 +2,14 @@
 
 import type { UIMessage } from "ai";
 import { hasEnded } from "../../client/chat/run_events.ts";
+import { hasReplicas } from "../../entity/entity.ts";
 import type { EntityProxy } from "../../entity/entity_types.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { untilAborted } from "../../system/services/waiting.ts";
 import { abortAfter } from "../../world/clock.ts";
 import { randomId } from "../../world/random.ts";
+import { isQueued, type SeenRun } from "./answer_queue.ts";
 import { type AnswerRun, isPausedAndCancelled } from "./answer_run.ts";
 import { CallOrder } from "./call_order.ts";
 import {
@@ -16,11 +18,10 @@ import {
   type ChatParts,
   type Conversation,
   type FoundAnswer,
-  isQueued,
   MAX_OPEN_ANSWERS,
-  type SeenRun,
 } from "./conversation.ts";
 import {
+  asOneWait,
   ignoreOlderHost,
   olderHosts,
   pollWhile,
@@ -157,12 +158,13 @@ export class UserChat {
     answerId: string,
     signal: AbortSignal = this.services.ended,
   ): Promise<FoundAnswer | undefined> {
-    let found: FoundAnswer | undefined;
+    let found = await this.find(answerId, signal);
+    if (!found?.isQueued) return found;
+    const following = asOneWait(this.services, () => this.#whileQueued(answerId, signal));
+    await following.catch(() => {}); // `find` reports an error that lasts
     await pollWhile(this.services, async () => {
       found = await this.find(answerId, signal);
-      if (!found?.isQueued) return false;
-      await this.#whileQueued(answerId, signal).catch(() => {}); // `find` reports what lasts
-      return true;
+      return found?.isQueued === true;
     }, signal);
     return found;
   }
@@ -203,8 +205,12 @@ export class UserChat {
     return asked;
   }
 
-  /** Follows the conversation's state, until an answer has left the queue. */
+  /**
+   * Follows the conversation's state, until an answer has left the queue. Beside replicas it returns
+   * at once, so that the caller polls: `$changes` shows their writes only after seconds.
+   */
   async #whileQueued(answerId: string, signal: AbortSignal): Promise<void> {
+    if (await hasReplicas(this.services, `chat-${this.#access.parts.runs.name}`)) return;
     const conversation = this.#access.parts.conversations.at(this.key, systemOf(this.services));
     await using states = await conversation.$with({ signal }).$changes();
     while (true) {

@@ -11,7 +11,7 @@ import type { ServiceHost } from "../../system/services/service_host.ts";
 import { endsWithin } from "../../world/clock.ts";
 import type { EntityDefinition } from "../entity_types.ts";
 import { hashOf } from "../hash.ts";
-import type { EntityStorage, StoragePlace } from "../storage/entity_storage.ts";
+import type { EntityStorage } from "../storage/entity_storage.ts";
 import {
   claimIn,
   claimText,
@@ -47,7 +47,7 @@ export class KnownStorage {
   /** The strongest claim for a persistent storage that this node has heard. */
   #known: StorageClaim | undefined = undefined;
   #own: StorageClaim | undefined = undefined;
-  #place: StoragePlace | undefined = undefined;
+  #storage: EntityStorage | undefined = undefined;
   /** Whether this node's host has the right storage; `undefined` if the node has no host. */
   #isRight: boolean | undefined = undefined;
   #hasServed = false;
@@ -62,6 +62,11 @@ export class KnownStorage {
   /** What this node's host announces. */
   get metadata(): Metadata {
     return { claim: claimText(this.#own), heard: claimText(this.#known) };
+  }
+
+  /** Whether this node's storage knows of nodes outside of the cluster that use it. */
+  get hasReplicas(): boolean {
+    return this.#storage?.hasReplicas === true;
   }
 
   /** Why this node's host gets no keys, if its storage is the reason. */
@@ -125,7 +130,7 @@ export class KnownStorage {
       generation: 0,
       since: Math.max(clock.wallTime(), (best?.since ?? 0) + 1),
     };
-    this.#place = place;
+    this.#storage = storage;
     this.#own = own;
     if (best === undefined) return;
     if (isSameStorage(own, best)) this.#own = { ...best, disk: own.disk };
@@ -183,7 +188,7 @@ export class KnownStorage {
 
   /** The machine of this node's storage; empty if that is unknown, or does not answer in time. */
   async #machine(): Promise<string> {
-    const place = this.#place;
+    const place = this.#storage?.place;
     if (place?.currentMachine === undefined) return place?.machine ?? "";
     const current = place.currentMachine().catch(() => "");
     return await endsWithin(this.#hosts.services.clock, current, 0.75 * ANSWER_MS) ? current : "";

@@ -152,6 +152,8 @@ export interface EntityStorage {
   readonly place?: StoragePlace | undefined;
   /** The size of the largest item. Without it, a workflow stores no value above 1 000 000 bytes. */
   readonly maxItemBytes?: number;
+  /** Whether nodes outside of this node's cluster use it now. A queued request of a chat then polls. */
+  readonly hasReplicas?: boolean;
   /** Reads a record. It must show every `store` that has finished before, on any node. */
   load(key: string): StoredEntity | undefined | Promise<StoredEntity | undefined>;
   /** A cheaper `load` that returns only the revision, or 0. It runs before most calls. */

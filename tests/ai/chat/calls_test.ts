@@ -3,11 +3,13 @@
 import assert from "node:assert/strict";
 import * as ai from "ai";
 import * as pul from "../../../mod.ts";
+import { chat } from "../../../lib/ai/mod.ts";
 import { SimulatedStorage } from "../../entity/check/simulated_storage.ts";
 import { test } from "../../harness.ts";
 import { Draws } from "../../robustness/simulation/draws.ts";
 import { pause } from "../../workflow/rig.ts";
 import { agent, inputSchema, question, Site } from "./site.ts";
+import { post } from "./storage_rules.ts";
 
 const LINES = { slow: ["one", () => pause(25_000), "two"], pay: [["pay"] as [string]] };
 const TOOLS = { pay: ai.tool({ inputSchema, needsApproval: true, execute: () => "paid" }) };
@@ -16,6 +18,11 @@ const ENTITIES = ["chat-c", "chats-c", "workflow-c"];
 /** A backend whose requests take up to 10 ms. */
 const distant: pul.EntityBackend = (opening) =>
   new SimulatedStorage(new Draws(1, opening.name), 5).backend(opening);
+
+async function sleeping(run: pul.WorkflowContext): Promise<string> {
+  await run.sleep("long", { afterMs: 60_000 });
+  return "late";
+}
 
 /** Returns a list that gets the method of each call that an entity of the chat handles. */
 function recordCalls(site: Site): string[] {
@@ -74,6 +81,37 @@ test("a queued answer begins at once when the earlier one fails or asks its user
     assert.match(await (await site.post(question("next"))).text(), /"delta":"next"/);
     assert.ok(site.cluster.now() - began < 2_700, outcome);
   }
+});
+
+test("no watcher outlives its conversation", async () => {
+  await using site = await Site.start(sleeping);
+  for (const text of ["first", "queued"]) await (await site.post(question(text))).body?.cancel();
+  await pul.entity("chat-c").at(["ann", "1"], { system: site.cluster.at(0).system }).$delete();
+  const calls = recordCalls(site);
+  await site.cluster.advance(90_000);
+  assert.deepEqual(calls.filter((method) => method === "advance"), []);
+});
+
+test("a watcher lasts as long as an answer is queued", async () => {
+  await using site = await Site.start(async (run, { body }) => {
+    if (!body.fails) return "next";
+    await run.sleep("long", { afterMs: 45_000 });
+    throw new Error("failed before it saves");
+  });
+  const began = site.cluster.now();
+  await site.post(question("first"), { fails: true });
+  assert.match(await (await site.post(question("queued"))).text(), /"delta":"next"/);
+  assert.equal(Math.round((site.cluster.now() - began) / 500), 90);
+});
+
+test("a shutdown ends a queued request, and leaves no timer of its watcher", async () => {
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  const chats = chat("c", sleeping, { system, backend: "memory" });
+  await (await post(chats, question("first"))).body?.cancel();
+  const queued = (await post(chats, question("queued"))).text().catch(String);
+  await chats.at("ann", "1").messages();
+  await system.shutdown();
+  assert.match(await queued, /shuts down/);
 });
 
 test("a stream learns without a poll that its run waits for an approval", async () => {

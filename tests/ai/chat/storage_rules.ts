@@ -40,7 +40,7 @@ export async function checkChat(storage: string, statusOfPhoto: 200 | 413): Prom
   assert.deepEqual(await Array.fromAsync(here.workflow.keys()), []);
 }
 
-function post(chats: Chat, message: object): Promise<Response> {
+export function post(chats: Chat, message: object): Promise<Response> {
   const body = JSON.stringify({ id: "1", messages: [message] });
   const init = { method: "POST", headers: { "content-type": "application/json" }, body };
   return chats.fetch(new Request("http://chat.invalid/api/chat", init), { user: "ann" });

@@ -154,6 +154,10 @@ class PostgresStorage implements IndexingStorage {
     this.#sweepSoon(); // a node may have crashed during a sweep
   }
 
+  get hasReplicas(): boolean {
+    return this.#shared.nodes.hasStrangers;
+  }
+
   load(key: string): Promise<StoredEntity | undefined> {
     return this.#records.add(key).then(
       (row) => row && { revision: row.revision, bytes: row.bytes },

@@ -1,0 +1,245 @@
+/**
+ * The open answers of a conversation: starts their runs one at a time, and cancels stopped ones.
+ *
+ * While something waits for a run, `run_watchers.ts` calls the conversation's `advance` when the run
+ * has news, and the conversation's timer is only a safety net.
+ *
+ * @module
+ */
+
+import { hasEnded, SEARCHED_STEPS } from "../../client/chat/run_events.ts";
+import { servicesOf } from "../../entity/entity.ts";
+import type { StoredMap } from "../../entity/stored_collections.ts";
+import { type ErrorKind, isPulsingError } from "../../errors.ts";
+import { context } from "../../system/global.ts";
+import { startNew } from "../../workflow/workflow.ts";
+import type { RunState } from "../../workflow/workflow_types.ts";
+import type { HistoryStart, ReadHistory } from "../history/history_start.ts";
+import type { Transcript } from "../history/transcript.ts";
+import type { PlacedTurn } from "../history/turn.ts";
+import {
+  type AnswerRun,
+  errorOf,
+  type FailureCause,
+  failureOf,
+  waitsForUser,
+} from "./answer_run.ts";
+import type { ChatInput } from "./chat_types.ts";
+import type { ChatParts } from "./conversation.ts";
+import { olderHosts } from "./node_calls.ts";
+import { type RunInput, withFileNotes, withNewestFiles } from "./run_input.ts";
+import { RunWatchers, WATCH_AGAIN_MS } from "./run_watchers.ts";
+
+/** The shortest pause between two checks of a run for whose end nothing waits. */
+const IDLE_MS = 60_000;
+/** The kinds of errors of `start` that fail the answer, since trying again would not help. */
+const REFUSALS: readonly ErrorKind[] = [
+  "limit-exceeded",
+  "not-encodable",
+  "actor-error",
+  "business",
+];
+
+/** The part of a conversation's state that is about its open answers. */
+export interface QueueState {
+  /** The answers that are not known to have ended, oldest first. Only the first can have a run. */
+  open: OpenAnswer[];
+}
+
+/** The state in which the caller of `advance` has just seen a run. It can save a `status`. */
+export interface SeenRun {
+  readonly answerId: string;
+  readonly state: RunState;
+}
+
+interface OpenAnswer {
+  readonly id: string;
+  phase: "queued" | "started" | "stopping" | "saved";
+}
+
+/** What the argument of an answer's run is made from. */
+interface Material {
+  readonly history: ReadHistory;
+  readonly body: ChatInput["body"];
+}
+
+interface Fields {
+  readonly state: QueueState;
+  readonly bodies: StoredMap<ChatInput["body"]>;
+}
+
+/** Keeps the open answers in the fields of a conversation, and makes their runs agree with them. */
+export class AnswerQueue {
+  readonly #fields: Fields;
+  readonly #parts: ChatParts;
+  readonly #transcript: Transcript;
+  readonly #history: HistoryStart;
+
+  constructor(
+    fields: Fields,
+    parts: ChatParts,
+    { transcript, history }: { readonly transcript: Transcript; readonly history: HistoryStart },
+  ) {
+    this.#fields = fields;
+    this.#parts = parts;
+    this.#transcript = transcript;
+    this.#history = history;
+  }
+
+  /** Whether a run has yet to end after a stop or a save. */
+  get isEnding(): boolean {
+    const phase = this.#open[0]?.phase;
+    return phase === "stopping" || phase === "saved";
+  }
+
+  add(answerId: string, body: ChatInput["body"]): void {
+    this.#fields.bodies.set(answerId, body);
+    this.#open.push({ id: answerId, phase: "queued" });
+  }
+
+  /** Starts the only answer, whose question the current call has stored. */
+  async startNew(material: Material): Promise<void> {
+    const [first] = this.#open;
+    if (first !== undefined) await this.#start(first, material);
+  }
+
+  /** Notes that the first answer is stored, so that its run is about to end. */
+  onSaved(): void {
+    const [first] = this.#open;
+    if (first !== undefined) first.phase = "saved";
+    this.#watch();
+  }
+
+  /**
+   * Closes queued answers, and marks the first answer so that {@link advance} cancels its run.
+   *
+   * The first answer may have a run even if its phase is `"queued"`: a crash can come between the
+   * start of the run and the write of the phase.
+   */
+  stop(ids: readonly string[]): void {
+    const [first] = this.#open;
+    for (const answer of this.#open.filter(({ id }) => ids.includes(id))) {
+      if (answer === first) answer.phase = "stopping";
+      else this.#close(answer);
+    }
+  }
+
+  /** Closes ended answers, and starts the next. Returns the longest pause before the next check. */
+  async advance(seen: SeenRun | undefined): Promise<number> {
+    const pauseMs = await this.#advance(seen);
+    this.#watch();
+    // A run that fails before it saves tells nobody, and `keepMs` would delete its error unread.
+    return pauseMs < Infinity ? Math.min(pauseMs, this.#parts.keepMs / 2) : pauseMs;
+  }
+
+  #close({ id }: OpenAnswer): void {
+    this.#fields.state.open = this.#open.filter((answer) => answer.id !== id);
+    this.#fields.bodies.delete(id);
+  }
+
+  async #advance(seen: SeenRun | undefined): Promise<number> {
+    const [first, next] = this.#open;
+    if (first === undefined) return Infinity;
+    const isNew = first.phase === "queued" && await this.#start(first);
+    const known = isNew ? "running" : seen?.answerId === first.id && seen.state;
+    if (known === "done") {
+      this.#close(first);
+      return await this.#advance(undefined);
+    }
+    const pauseMs = this.#isAwaited ? WATCH_AGAIN_MS : IDLE_MS;
+    if (known === "running" && first.phase !== "stopping") return pauseMs;
+    const run = this.#runOf(first.id);
+    const status = await run.status({ lastSteps: next === undefined ? 0 : SEARCHED_STEPS });
+    // A user who sends a new question will not reply to the earlier answer.
+    if (next !== undefined && waitsForUser(status)) first.phase = "stopping";
+    const isStopping = first.phase === "stopping";
+    if (isStopping && !hasEnded(status)) await run.cancel();
+    // A paused run stores the cancel. It ends and saves its text when its code fits again.
+    if (hasEnded(status) || (isStopping && status.paused)) {
+      if (status.state === "failed") {
+        const error = await errorOf(run, status);
+        await this.#markFailed(first.id, { error, failedStep: status.failedStep });
+      }
+      this.#close(first);
+      return await this.#advance(undefined);
+    }
+    if (this.#isAwaited) return pauseMs;
+    if (waitsForUser(status)) return Infinity; // the answer has begun, so it will be saved
+    return Math.max(pauseMs, servicesOf(undefined).clock.wallTime() - (status.startedAt ?? 0));
+  }
+
+  /**
+   * Starts the run of an answer, and returns whether this call has made it.
+   *
+   * @param fresh What the run gets, if this call has stored its question. It cannot exist then.
+   */
+  async #start(answer: OpenAnswer, fresh?: Material): Promise<boolean> {
+    const input = await this.#inputOf(answer.id, fresh ?? await this.#materialOf(answer.id));
+    const run = this.#runOf(answer.id);
+    let isNew = false;
+    try {
+      isNew = await (fresh === undefined ? run.start(input) : startNew(run, input));
+      if (!isNew) this.#history.dropPending(); // before a crash, it may have got other messages
+    } catch (error) {
+      if (!isPulsingError(error) || error.retryable || !REFUSALS.includes(error.kind)) throw error;
+      const fields = { workflow: this.#parts.runs.name, error };
+      servicesOf(undefined).logger.warn("the run of an answer has not started", fields);
+      await this.#markFailed(answer.id, { error });
+      // The same cut messages would make the next run too large as well.
+      if (error.kind === "limit-exceeded") this.#history.confirm(answer.id, input.summary);
+      this.#close(answer);
+    }
+    answer.phase = "started";
+    return isNew;
+  }
+
+  async #materialOf(answerId: string): Promise<Material> {
+    const turn = await this.#transcript.find(answerId) as PlacedTurn; // a queued answer has one
+    const [history, body = {}] = await Promise.all([
+      this.#history.readFor(turn, this.#parts.bounds),
+      this.#fields.bodies.get(answerId),
+    ]);
+    return { history, body };
+  }
+
+  async #inputOf(answerId: string, { history, body }: Material): Promise<RunInput> {
+    const { messages, summary, cutMessages } = this.#history.plan(answerId, history);
+    const older = await olderHosts(servicesOf(undefined), this.#parts.runs.name);
+    return {
+      uiMessages: older.length > 0
+        ? await withNewestFiles(messages, this.#transcript)
+        : messages.map(withFileNotes),
+      body,
+      ...summary !== undefined && { summary },
+      ...cutMessages.length > 0 && { cutMessages },
+    };
+  }
+
+  async #markFailed(answerId: string, cause: FailureCause): Promise<void> {
+    const turn = await this.#transcript.find(answerId);
+    if (turn !== undefined) this.#transcript.markFailed(turn, failureOf(cause, turn.answer));
+  }
+
+  #watch(): void {
+    const answerId = this.#isAwaited ? this.#open[0]?.id : undefined;
+    servicesOf(undefined).service(RunWatchers).watch(this.#parts, [...context().key], answerId);
+  }
+
+  /** Whether something waits for the end of the first answer's run. */
+  get #isAwaited(): boolean {
+    return this.isEnding || this.#open.length > 1;
+  }
+
+  get #open(): OpenAnswer[] {
+    return this.#fields.state.open;
+  }
+
+  #runOf(answerId: string): AnswerRun {
+    return this.#parts.runs.at([...context().key, answerId]);
+  }
+}
+
+/** Whether an answer waits for earlier ones, in a state of its conversation. */
+export function isQueued({ open }: QueueState, answerId: string): boolean {
+  return open.some(({ id, phase }) => id === answerId && phase === "queued");
+}
