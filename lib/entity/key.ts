@@ -11,7 +11,7 @@ export const SLOTS_KEY = "$pulsing:slots";
 
 /**
  * The second argument of a run's `start`, if the caller has just made up the run's id. The host
- * then inserts the run without loading it first. Hosts of 0.4.0 ignore the argument.
+ * then inserts the run with its first attempts, and without a load. Hosts of 0.4.0 ignore it.
  */
 export const NEW_RUN = "new";
 

@@ -251,8 +251,8 @@ function runClass(definition: WorkflowDefinition) {
       this.#keeper?.stop();
       this.#limiter?.stop();
     }
-    start(args: unknown[]) {
-      return this.#keeper.start(args);
+    start(args: unknown[], mark?: unknown) {
+      return this.#keeper.start(args, mark);
     }
     send(name: string, value: unknown, id: string | undefined) {
       return this.#keeper.send(name, value, id);
@@ -365,7 +365,8 @@ export const RAW_STATUS: unique symbol = Symbol.for("pulsing.rawStatus");
 const START_NEW: unique symbol = Symbol.for("pulsing.startNew");
 
 /**
- * Like `run.start`, and a round trip faster, for an id that the caller has just made up.
+ * Like `run.start`, and two round trips faster, for an id that the caller has just made up. The key
+ * is not loaded, and the first attempts are stored with the start.
  *
  * If the run exists after all, the answer is still `false`. But the workflow may then have run up to
  * its first step with these arguments, as it does when two replicas start one run at once.

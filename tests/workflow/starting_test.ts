@@ -5,9 +5,25 @@ import * as pul from "../../mod.ts";
 import { startNew } from "../../lib/workflow/workflow.ts";
 import { test } from "../harness.ts";
 import { CountedStorage } from "./counted_storage.ts";
-import { never, pause, Rig } from "./rig.ts";
+import { never, ONCE, pause, Rig } from "./rig.ts";
 
-test("a run reaches its first steps after one load and one write", async () => {
+test("a process that exits right after start has used up no attempt", async () => {
+  const storage = new CountedStorage();
+  await using rig = await Rig.start((run) => run.step("a", never, ONCE), {
+    backend: storage.backend,
+  });
+  await rig.runs.at("r", { system: rig.cluster.at(1).system }).start();
+  storage.gate = never();
+  rig.cluster.kill(1);
+  await rig.cluster.advance(1_000);
+  storage.gate = undefined;
+  rig.body = (run) => run.step("a", ({ attempt, isRepeat }) => ({ attempt, isRepeat }), ONCE);
+  await rig.cluster.restart(1);
+  await rig.cluster.advance(20_000);
+  assert.deepEqual(await rig.at().result(), { attempt: 1, isRepeat: false });
+});
+
+test("a run with a new id reaches its first steps after one write", async () => {
   const storage = new CountedStorage();
   const seen: string[][] = [];
   const note = () => seen.push(storage.take());
@@ -15,17 +31,9 @@ test("a run reaches its first steps after one load and one write", async () => {
     await new Response("some ticks").text();
     await Promise.all([run.step("a", note), run.step("b", note)]);
   }, { backend: storage.backend });
-  await (await rig.started()).result();
-  assert.deepEqual(seen, [["load", "write"], []]);
-});
-
-test("a run with a new id reaches its first step after one write", async () => {
-  const storage = new CountedStorage();
-  await using rig = await Rig.start((run) => run.step("a", () => storage.take()), {
-    backend: storage.backend,
-  });
   assert.equal(await startNew(rig.at()), true);
-  assert.deepEqual(await rig.at().result(), ["write"]);
+  await rig.at().result();
+  assert.deepEqual(seen, [["write"], []]);
 });
 
 test("the first slot of a run is stored with its first attempt", async () => {
@@ -47,7 +55,7 @@ test("neither start, nor a step, nor a message gets ahead of the first write", a
     await Promise.all([actor.ask(0), run.step("a", () => seen.push("step"))]);
   }, { backend: storage.backend });
   storage.gate = promise;
-  const starting = rig.at().start().then(() => seen.push("start"));
+  const starting = startNew(rig.at()).then(() => seen.push("start"));
   await rig.cluster.advance(1_000);
   assert.deepEqual(seen, []);
   resolve();
@@ -63,7 +71,7 @@ test("start does not wait for code that hangs before its first step", async () =
       await run.step("late", () => {});
     });
     const began = rig.cluster.now();
-    assert.equal(await rig.at().start(), true);
+    assert.equal(await startNew(rig.at()), true);
     assert.ok(rig.cluster.now() - began < 1_000);
     await rig.crash((run) => run.step("late", () => "stored"));
     assert.equal(await rig.at().result(), "stored");
@@ -73,7 +81,7 @@ test("start does not wait for code that hangs before its first step", async () =
 test("a start whose process dies before the first step fails, and can be repeated", async () => {
   await using rig: Rig = await Rig.start(() => rig.crashHere());
   rig.body = (run) => run.step("a", () => "stored");
-  await assert.rejects(rig.at().start());
+  await assert.rejects(startNew(rig.at()));
   await rig.cluster.advance(20_000);
   assert.equal(await rig.at().start(), true);
   assert.equal(await rig.at().result(), "stored");

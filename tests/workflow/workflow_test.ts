@@ -60,7 +60,7 @@ test("each step takes one write, and no step begins before it", async () => {
   const writes: number[] = await count.result();
   assert.deepEqual(writes, writes.map((_, n) => writes[0]! + n));
   assert.ok(
-    writes[0] === 1 && sizes[499]! < sizes[10]! + 16,
+    writes[0]! <= 2 && sizes[499]! < sizes[10]! + 16,
     `${sizes[10]} and ${sizes[499]} bytes`,
   );
 });

@@ -158,15 +158,25 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
 
   /**
    * Starts the first execution of the run, unless the key has moved or the run waits for its first
-   * slot. Stores the run in the current call, whose write also takes the first attempts.
+   * slot. Stores the run in the current call.
    */
   begin(): void {
     if (!this.env.entity.hasMoved && !this.awaitsFirstSlot) {
       const execution = new Execution(this, undefined);
       this.#code = nextCodeState(this.#code, { kind: "begin", execution });
-      this.env.entity.delayWrite(afterFirstTurn());
     }
     this.#storeInCall();
+  }
+
+  /**
+   * Like `begin`, but the write of the current call also takes the first attempts.
+   *
+   * This is not for a user's `start`. A program may exit as soon as that has resolved, and would
+   * use up an attempt of each first step.
+   */
+  beginWithAttempts(): void {
+    this.begin();
+    if (this.#execution !== undefined) this.env.entity.delayWrite(afterFirstTurn());
   }
 
   /**

@@ -30,7 +30,7 @@ export interface Change<Answer = void> {
    * The method of {@link LoadedRun} that continues and stores the run; `undefined` if it is
    * unchanged.
    */
-  readonly next: "begin" | "resume" | "tryAgain" | "tryByForce" | "onTimer" | undefined;
+  readonly next: "beginWithAttempts" | "resume" | "tryAgain" | "tryByForce" | "onTimer" | undefined;
   /** The answer to the call. If it is a promise, the run continues once it has resolved. */
   readonly answer: Answer | Promise<Answer>;
 }
@@ -123,5 +123,5 @@ export function followParent(run: LoadedRun, link: ParentLink): Change {
 export function acceptSlot(run: LoadedRun, ticket: RunTicket): Change<boolean> {
   const isFirst = run.awaitsFirstSlot && run.journal.history.end === undefined;
   run.relations?.slot?.accept(ticket.number);
-  return { next: isFirst ? "begin" : "resume", answer: true };
+  return { next: isFirst ? "beginWithAttempts" : "resume", answer: true };
 }

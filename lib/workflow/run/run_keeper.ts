@@ -10,6 +10,7 @@
 
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { currentEnvelope } from "../../actor/current_call.ts";
+import { NEW_RUN } from "../../entity/key.ts";
 import { attachSideWork, type SideWork } from "../../entity/workflow_support.ts";
 import { isPulsingError } from "../../errors.ts";
 import { checkArgument, list, oneOf } from "../../options.ts";
@@ -108,7 +109,8 @@ export class RunKeeper implements SideWork {
     return this.#foreignLease === "fresh";
   }
 
-  start(args: unknown[]): boolean {
+  /** @param mark `NEW_RUN` if the call comes from `startNew`. */
+  start(args: unknown[], mark: unknown): boolean {
     if (this.fields.state.state !== "not-started") return false;
     const { services, values, label } = this.env;
     const start = {
@@ -116,7 +118,9 @@ export class RunKeeper implements SideWork {
       user: currentEnvelope()?.userJson,
       traceparent: services.observer()?.traceparent,
     };
-    this.#create(start, this.#firstSlot(() => args)).begin();
+    const run = this.#create(start, this.#firstSlot(() => args));
+    if (mark === NEW_RUN) run.beginWithAttempts();
+    else run.begin();
     return true;
   }
 
@@ -494,7 +498,7 @@ export class RunKeeper implements SideWork {
     state.link = link;
     const run = this.#create(command, slot);
     if (isCancel(command.wish)) this.#cancelAtOnce(run);
-    else run.begin();
+    else run.beginWithAttempts();
     return "accepted";
   }
 
