@@ -5,6 +5,7 @@ import * as pul from "../../mod.ts";
 import { MemoryStorage } from "../../lib/entity/storage/memory_storage.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
+import { callRun } from "../../lib/workflow/messages/run_calls.ts";
 import { sleep } from "../../lib/world/clock.ts";
 import { test } from "../harness.ts";
 import { type Body, never, ONCE, pause } from "./rig.ts";
@@ -333,6 +334,24 @@ test("a limiter on another replica does not interrupt a streaming run", async ()
   await there.at("other").start();
   await there.at("other").result();
   await replicas.cluster.advance(1_000);
+  assert.equal(executions, 1);
+});
+
+test("a call that changes nothing does not interrupt a run on another replica", async () => {
+  await using replicas = await Replicas.start();
+  let executions = 0;
+  const [here] = await replicas.run((run) => {
+    executions++;
+    return run.step("work", never, ONCE);
+  });
+  await here.start();
+  await replicas.cluster.advance(100);
+  // As the loser does when two replicas begin an attempt at once.
+  const id = { step: "work#1", nodeId: "loser", token: 1 };
+  const report = { id, since: { itemCount: 0, outputLength: 0 }, items: [] };
+  const call = { to: { workflow: "w", id: "r" }, method: "report", argument: report };
+  assert.deepEqual(await callRun(hostOf(replicas.cluster.at(1).system), call), { kind: "over" });
+  await replicas.cluster.advance(5_000);
   assert.equal(executions, 1);
 });
 

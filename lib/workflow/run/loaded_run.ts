@@ -527,7 +527,7 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
     });
     state.state = plan.state;
     this.#pause.store(state);
-    this.#storeDigest(facts);
+    this.#storeDigest();
     if (state.endedAt !== facts.end?.at) {
       state.endedAt = facts.end?.at;
       if (hasEndedForGood(state)) this.#shrink();
@@ -544,13 +544,14 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
   }
 
   /**
-   * Puts the journal's digest into the summary of a run at rest. A working run keeps it in memory,
-   * since each change of the summary is encoded and wakes the run's readers.
+   * Puts the journal's digest into the summary of a run at rest. A run with a lease keeps it in
+   * memory. Each change of the summary is encoded and wakes the run's readers, and a write would
+   * interrupt another replica that holds the lease.
    */
-  #storeDigest(facts: RunFacts): void {
+  #storeDigest(): void {
     const { fields: { state }, reader } = this.#options;
     const { history } = this.journal;
-    if (isWorking(facts)) {
+    if (this.#lease.stored !== undefined) {
       const digest = smallDigestOf(history);
       if (digest !== undefined) reader.addDigest(digest);
     } else if (state.digest?.length !== history.length) state.digest = smallDigestOf(history);
