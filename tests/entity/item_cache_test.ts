@@ -124,6 +124,16 @@ test("item cache: an instance keeps only its last 16 KiB", async () => {
   assert.equal((await costOf(rig, () => book.look(({ pages }) => pages.slice(-20)))).reads, 1);
 });
 
+test("item cache: an item that is too large to keep hides all its earlier values", async () => {
+  await using rig = await startBooks(1);
+  const book = bookAt(rig, "a");
+  const large = "x".repeat(9_000);
+  for (const value of ["first", "second", large]) {
+    await rig.run(book.run(({ notes }) => notes.set("k", value)));
+    assert.equal(await rig.run(book.look(noteOf)), value);
+  }
+});
+
 test("item cache: a write of more items than fit leaves no outdated one behind", async () => {
   await using rig = await startBooks(1);
   const book = bookAt(rig, "a");

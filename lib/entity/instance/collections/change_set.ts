@@ -6,7 +6,8 @@
 
 import type { ItemChange } from "../../storage/entity_storage.ts";
 
-type PutOrDelete = ItemChange & { kind: "put" | "delete" };
+/** A change of one item. */
+export type PutOrDelete = ItemChange & { kind: "put" | "delete" };
 
 /** The last change of each item of one collection. */
 export type PendingItems = ReadonlyMap<number | string, PutOrDelete>;

@@ -5,28 +5,27 @@
  * stored state, it belongs to the revision that the instance has last written, and ends with the
  * instance. It holds encoded items, so each read decodes a copy of its own.
  *
- * Trimmed items and dropped collections are not removed: no read asks for them again, and later
- * writes push them out.
+ * Writes are far more frequent than reads, so the cache is a short log without an index: a write
+ * appends to it, and a read searches it. Replaced and trimmed items and dropped collections stay in
+ * it until later writes push them out.
  *
  * @module
  */
 
 import type { ItemQuery, StoredItem } from "../../storage/entity_storage.ts";
-import type { ChangeSet } from "./change_set.ts";
+import type { ChangeSet, PutOrDelete } from "./change_set.ts";
 
 /** The size of a full cache. Above it, the items that were written first are forgotten. */
 const MAX_BYTES = 16_384;
 /** A larger item is not kept, since it would push out most others. */
 const MAX_ITEM_BYTES = MAX_BYTES / 2;
-/** The memory that an item takes beside its bytes and its name. */
-const ITEM_OVERHEAD_BYTES = 192;
-/** No more items than this fit, so a large write need not be looked at as a whole. */
-const MAX_ITEMS = Math.floor(MAX_BYTES / ITEM_OVERHEAD_BYTES);
+/** The memory that an item takes beside its bytes and its key. It limits the log to 73 items. */
+const ITEM_OVERHEAD_BYTES = 224;
 
 /** The cache of one instance. */
 export class ItemCache {
-  /** By collection and key, the oldest first. A deleted entry of a map has no bytes. */
-  readonly #items = new Map<string, Uint8Array | undefined>();
+  /** The oldest first, so the last change of an item is the one that holds. */
+  #log: PutOrDelete[] = [];
   #bytes = 0;
 
   /** An estimate of the memory that it takes. */
@@ -36,19 +35,11 @@ export class ItemCache {
 
   /** Takes the changes of a write that is durable. */
   add(changes: ChangeSet): void {
-    const all = changes.toArray();
-    if (all.length > MAX_ITEMS) this.#clear(); // the skipped changes may concern cached items
-    for (const change of all.slice(-MAX_ITEMS)) {
+    for (const change of changes.toArray()) {
       if (change.kind === "trim" || change.kind === "drop") continue;
-      const name = nameOf(change.collection, change.key);
-      const bytes = change.kind === "put" ? change.bytes : undefined;
-      const size = sizeOf(name, bytes);
-      this.#forget(name);
-      if (size > MAX_ITEM_BYTES) continue;
-      this.#items.set(name, bytes);
-      this.#bytes += size;
+      if (sizeOf(change) > MAX_ITEM_BYTES) this.#forget(change);
+      else this.#append(change);
     }
-    if (this.#bytes > MAX_BYTES) this.#shrink();
   }
 
   /** Returns what the storage would answer; `undefined` unless all of that is here. */
@@ -60,10 +51,9 @@ export class ItemCache {
         return items.map((bytes, offset) => ({ key: query.from + offset, bytes }));
       }
       case "entry": {
-        const name = nameOf(query.collection, query.key);
-        if (!this.#items.has(name)) return undefined;
-        const bytes = this.#items.get(name);
-        return bytes === undefined ? [] : [{ key: query.key, bytes }];
+        const change = this.#lastChange(query.collection, query.key);
+        if (change === undefined) return undefined;
+        return change.kind === "put" ? [change] : [];
       }
       case "map":
         return undefined; // the storage may have more keys in the range
@@ -76,36 +66,32 @@ export class ItemCache {
   range(collection: string, from: number, to: number): Uint8Array[] {
     const items: Uint8Array[] = [];
     for (let index = from; index < to; index++) {
-      const bytes = this.#items.get(nameOf(collection, index));
-      if (bytes === undefined) break;
-      items.push(bytes);
+      const change = this.#lastChange(collection, index);
+      if (change?.kind !== "put") break;
+      items.push(change.bytes);
     }
     return items;
   }
 
-  #clear(): void {
-    this.#items.clear();
-    this.#bytes = 0;
+  #lastChange(collection: string, key: number | string): PutOrDelete | undefined {
+    return this.#log.findLast((change) => change.key === key && change.collection === collection);
   }
 
-  #shrink(): void {
-    for (const name of this.#items.keys()) {
-      this.#forget(name);
-      if (this.#bytes <= MAX_BYTES) return;
+  #append(change: PutOrDelete): void {
+    this.#log.push(change);
+    this.#bytes += sizeOf(change);
+    while (this.#bytes > MAX_BYTES) {
+      this.#bytes -= sizeOf(this.#log.shift() as PutOrDelete); // the bytes belong to some change
     }
   }
 
-  #forget(name: string): void {
-    const bytes = this.#items.get(name);
-    if (this.#items.delete(name)) this.#bytes -= sizeOf(name, bytes);
+  #forget({ collection, key }: PutOrDelete): void {
+    this.#log = this.#log.filter((one) => one.key !== key || one.collection !== collection);
+    this.#bytes = this.#log.reduce((sum, one) => sum + sizeOf(one), 0);
   }
 }
 
-/** Names differ, because all ids of collections have the same length. */
-function nameOf(collection: string, key: number | string): string {
-  return collection + key;
-}
-
-function sizeOf(name: string, bytes: Uint8Array | undefined): number {
-  return ITEM_OVERHEAD_BYTES + name.length + (bytes?.length ?? 0);
+function sizeOf(change: PutOrDelete): number {
+  const keyBytes = typeof change.key === "string" ? change.key.length : 0;
+  return ITEM_OVERHEAD_BYTES + keyBytes + (change.kind === "put" ? change.bytes.length : 0);
 }
