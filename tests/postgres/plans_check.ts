@@ -10,9 +10,11 @@ import { PATIENT, storageAt } from "./nodes.ts";
 import { PostgresProcess } from "./server.ts";
 import { serverTest as test, type Storage, Storages } from "./storages.ts";
 
-const ROWS = 100_000;
-/** A scan of any of the large tables, or of one of their indexes, reads more. */
+const ROWS = isLong ? 100_000 : 2_000;
+/** In the long form, a scan of any of the large tables, or of one of their indexes, reads more. */
 const MAX_PAGES = 300;
+/** A step of a plan that returns or discards hundreds of rows. */
+const MANY_ROWS = /(?:actual rows=|Rows Removed by .*: )\d{3}/;
 const CLASS = "workflow-large";
 const collection = "ab".repeat(16);
 
@@ -31,7 +33,10 @@ const EXPLAINING = {
 const MANY = `(SELECT n, '${CLASS}' AS class, convert_to('["t","' || n || '"]', 'UTF8') AS key
   FROM generate_series(1, ${ROWS}) n) many`;
 
-/** Rows like those that the test uses. This changes no catalogue, which would discard the plans. */
+/**
+ * Rows like those that the test uses, and batches both before and behind those that it reads. This
+ * changes no catalogue, which would discard the plans.
+ */
 const FILL = `SET auto_explain.log_min_duration = -1; SET session_replication_role = replica;
   SET search_path = pulsing; SET statement_timeout = 0;
   INSERT INTO entities (class, key, due_at, record) SELECT class, key, 1e12 + n, '' FROM ${MANY};
@@ -43,7 +48,8 @@ const FILL = `SET auto_explain.log_min_duration = -1; SET session_replication_ro
   INSERT INTO changed_runs SELECT class || '2', key, 1 FROM ${MANY};
   INSERT INTO queue_buckets (key, queue, bucket, node, holder, claim)
     SELECT key, key, 0, '', '', 0 FROM ${MANY};
-  INSERT INTO queue_batches SELECT id, -n, 1, '' FROM ${MANY}, (SELECT min(bucket_id) AS id FROM queue_batches) b;
+  INSERT INTO queue_batches SELECT bucket_id, CASE n % 2 WHEN 0 THEN -n ELSE 1e9 + n END, 1, ''
+    FROM ${MANY}, (SELECT DISTINCT bucket_id FROM queue_batches) b;
   INSERT INTO requests (kind, name, target, value, due_at)
     SELECT 'job', 'jobs', n, '{}', now() + interval '1 day' FROM ${MANY};`;
 
@@ -105,7 +111,7 @@ const STATISTICS = {
 };
 
 for (const [state, analyse] of Object.entries(STATISTICS).slice(isLong ? 0 : -1)) {
-  test(`postgres: plans from tables that ${state} read few pages of ${ROWS} rows`, async () => {
+  test(`postgres: plans from tables that ${state} read few of ${ROWS} rows`, async () => {
     await using server = await PostgresProcess.start(EXPLAINING);
     await using storages = new Storages();
     await using system = await pul.actorSystem({ logger: pul.silentLogger });
@@ -137,9 +143,7 @@ for (const [state, analyse] of Object.entries(STATISTICS).slice(isLong ? 0 : -1)
     const plans = late.split("plan:\n").filter((plan) => !plan.includes("SELECT pulsing.put_job"));
     assert.ok(plans.length > 50, `${plans.length} plans`);
     assert.match(late, /entities_pkey on entities e +\(cost=0\.1/, "the plan is for a small table");
-    const costly = plans.filter((plan) =>
-      pagesOf(plan) > MAX_PAGES || /Rows Removed by .*: \d{3}/.test(plan)
-    );
+    const costly = plans.filter((plan) => pagesOf(plan) > MAX_PAGES || MANY_ROWS.test(plan));
     const byQuery = new Map(costly.map((plan) => [plan.slice(0, 150), plan]));
     assert.ok(costly.length === 0, [...byQuery.values()].join("\n"));
   });

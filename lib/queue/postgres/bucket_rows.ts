@@ -152,11 +152,13 @@ export class BucketRows {
    */
   async #list<R extends BatchRow>(span: Span, columns: string): Promise<readonly R[] | undefined> {
     const later = `${this.#batches} WHERE bucket_id = $1 AND end_offset > $5`;
+    // With `min`, a plan that was made for a nearly empty table would read the whole backlog.
+    const next = `SELECT end_offset FROM ${later} ORDER BY end_offset LIMIT 1`;
     const rows = await this.#holder.client.read<R>(this.#statement(
       `SELECT l.* FROM ${this.#buckets} b LEFT JOIN (
         SELECT end_offset AS "end", count${columns},
           sum(octet_length(bytes)) OVER w AS total, row_number() OVER w AS place
-        FROM ${later} AND end_offset <= greatest($6, (SELECT min(end_offset) FROM ${later}))
+        FROM ${later} AND end_offset <= greatest($6, (${next}))
         WINDOW w AS (ORDER BY end_offset ROWS UNBOUNDED PRECEDING)
         ORDER BY end_offset LIMIT ${MAX_BATCHES}
       ) l ON place = 1 OR total <= $7
