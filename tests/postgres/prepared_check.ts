@@ -1,4 +1,4 @@
-/** Prepared statements, directly and behind poolers. A PgBouncer from 1.21 on adds some tests. */
+/** Prepared statements, directly and behind poolers. */
 
 import assert from "node:assert/strict";
 import { PLANNED_ONCE, PostgresClient } from "../../lib/postgres/client.ts";
@@ -6,17 +6,27 @@ import { postgresOptions } from "../../lib/postgres/options.ts";
 import { MAX_PREPARED } from "../../lib/postgres/prepared_statements.ts";
 import type { Statement } from "../../lib/postgres/statement.ts";
 import * as pul from "../../mod.ts";
+import { skip } from "../harness.ts";
 import { Endpoint } from "./endpoint.ts";
-import { canPgBouncerPrepare, PgBouncerProcess, PostgresProcess, type Settings } from "./server.ts";
+import {
+  PgBouncerProcess,
+  PostgresProcess,
+  type Settings,
+  whyNoTrackingPgBouncer,
+} from "./server.ts";
 import { serverTest as test } from "./storages.ts";
 
-const CAN_PREPARE = canPgBouncerPrepare();
+const WHY_NO_TRACKING = whyNoTrackingPgBouncer();
 const TRACKING: Settings = { max_prepared_statements: 200 };
-const NOT_TRACKING: Settings = CAN_PREPARE ? { max_prepared_statements: 0 } : {};
+const NOT_TRACKING: Settings = WHY_NO_TRACKING ? {} : { max_prepared_statements: 0 };
 const TABLE = "CREATE TABLE notes (n int)";
 const INSERT = "INSERT INTO notes (n) VALUES ($1)";
 
 let nodes = 0;
+
+/** A test that needs a PgBouncer that can track prepared statements. */
+const trackingTest: typeof test = (name, body) =>
+  WHY_NO_TRACKING === undefined ? test(name, body) : skip(name, WHY_NO_TRACKING);
 
 /** A client with one connection that repeats nothing after an outage. */
 function clientOf(url: string, others: object = {}): PostgresClient & AsyncDisposable {
@@ -97,7 +107,8 @@ test("postgres: a connection keeps a bounded number of statements, those that it
   await assertNotes(server, 3 * MAX_PREPARED);
 });
 
-for (const way of CAN_PREPARE ? ["directly", "through PgBouncer"] : ["directly"]) {
+for (const way of ["directly", "through PgBouncer"]) {
+  const wayTest = way === "directly" ? test : trackingTest;
   const start = async () => {
     const stack = new AsyncDisposableStack();
     const server = stack.use(await PostgresProcess.start());
@@ -112,21 +123,24 @@ for (const way of CAN_PREPARE ? ["directly", "through PgBouncer"] : ["directly"]
     return { server, client, url: front.url, [Symbol.asyncDispose]: () => stack.disposeAsync() };
   };
 
-  test(`postgres ${way}: statements stay usable after a request has failed before them`, async () => {
-    await using setup = await start();
-    const { client } = setup;
-    const later: Statement = ["SELECT count(*) FROM notes"];
-    for (
-      const failing of ["SELECT 1 / 0", "SELECT FROM missing", "SELECT 1 / (n - n) FROM notes"]
-    ) {
-      await assert.rejects(client.write([[INSERT, -1], [failing], later]), /zero|not exist/);
-      await assert.rejects(client.read([failing]), /zero|not exist/);
-    }
-    assert.deepEqual(await client.read(later), [{ count: 3 }]);
-    assert.equal(await reuses(client), 5);
-  });
+  wayTest(
+    `postgres ${way}: statements stay usable after a request has failed before them`,
+    async () => {
+      await using setup = await start();
+      const { client } = setup;
+      const later: Statement = ["SELECT count(*) FROM notes"];
+      for (
+        const failing of ["SELECT 1 / 0", "SELECT FROM missing", "SELECT 1 / (n - n) FROM notes"]
+      ) {
+        await assert.rejects(client.write([[INSERT, -1], [failing], later]), /zero|not exist/);
+        await assert.rejects(client.read([failing]), /zero|not exist/);
+      }
+      assert.deepEqual(await client.read(later), [{ count: 3 }]);
+      assert.equal(await reuses(client), 5);
+    },
+  );
 
-  test(`postgres ${way}: statements outlive tables that are changed or made again`, async () => {
+  wayTest(`postgres ${way}: statements outlive tables that are changed or made again`, async () => {
     await using setup = await start();
     const { server, client } = setup;
     const last: Statement = ["SELECT * FROM notes ORDER BY n DESC LIMIT 1"];
@@ -140,17 +154,20 @@ for (const way of CAN_PREPARE ? ["directly", "through PgBouncer"] : ["directly"]
     await assertNotes(server, 3);
   });
 
-  test(`postgres ${way}: no call fails or runs twice when a session loses its statements`, async () => {
-    await using setup = await start();
-    const { server, client, url } = setup;
-    if (way !== "directly") await asOtherProgram(url, "DISCARD ALL");
-    await insert(client, 3, 1);
-    // Inside a block, not even a pooler sees it.
-    const forget: Statement = ["DO $$ BEGIN EXECUTE 'DEALLOCATE ALL'; END $$"];
-    await client.write([[INSERT, 4], forget]);
-    await insert(client, 5, 2);
-    await assertNotes(server, 7);
-  });
+  wayTest(
+    `postgres ${way}: no call fails or runs twice when a session loses its statements`,
+    async () => {
+      await using setup = await start();
+      const { server, client, url } = setup;
+      if (way !== "directly") await asOtherProgram(url, "DISCARD ALL");
+      await insert(client, 3, 1);
+      // Inside a block, not even a pooler sees it.
+      const forget: Statement = ["DO $$ BEGIN EXECUTE 'DEALLOCATE ALL'; END $$"];
+      await client.write([[INSERT, 4], forget]);
+      await insert(client, 5, 2);
+      await assertNotes(server, 7);
+    },
+  );
 }
 
 test("postgres: a pooler that does not track statements gets none, and keeps no setting", async () => {
@@ -167,8 +184,9 @@ test("postgres: a pooler that does not track statements gets none, and keeps no 
   assert.doesNotMatch(server.log, /ERROR/);
 });
 
-if (CAN_PREPARE) {
-  test("postgres: clients share the statements that PgBouncer tracks, and it keeps no setting", async () => {
+trackingTest(
+  "postgres: clients share the statements that PgBouncer tracks, and it keeps no setting",
+  async () => {
     await using server = await PostgresProcess.start();
     await using bouncer = await PgBouncerProcess.start(server, TRACKING);
     await server.sql(TABLE);
@@ -183,18 +201,24 @@ if (CAN_PREPARE) {
     const left = "SELECT FROM pg_settings WHERE source = 'session' AND name <> 'application_name'";
     assert.deepEqual(await asOtherProgram(bouncer.url, ...Array(5).fill(left)), Array(5).fill([]));
     assert.doesNotMatch(server.log, /ERROR/);
-  });
+  },
+);
 
-  test("postgres: no call fails when PgBouncer keeps fewer statements than a request has", async () => {
+trackingTest(
+  "postgres: no call fails when PgBouncer keeps fewer statements than a request has",
+  async () => {
     await using server = await PostgresProcess.start();
     await using bouncer = await PgBouncerProcess.start(server, { max_prepared_statements: 1 });
     await server.sql(TABLE);
     await using client = clientOf(bouncer.url);
     await insert(client, 0, 10);
     await assertNotes(server, 10);
-  });
+  },
+);
 
-  test("postgres: no call fails behind a second pooler that does not track statements", async () => {
+trackingTest(
+  "postgres: no call fails behind a second pooler that does not track statements",
+  async () => {
     await using server = await PostgresProcess.start();
     await using inner = await PgBouncerProcess.start(server, TRACKING);
     await using outer = await PgBouncerProcess.start(inner, NOT_TRACKING);
@@ -203,5 +227,5 @@ if (CAN_PREPARE) {
     await using client = clientOf(outer.url);
     await insert(client, 0, 20);
     await assertNotes(server, 20);
-  });
-}
+  },
+);

@@ -41,11 +41,12 @@ export const whyNoPostgres: string | undefined = programs === undefined
 export const whyNoPgBouncer: string | undefined = whyNoPostgres ??
   (bouncers === undefined ? "no PgBouncer is installed, apt-get install pgbouncer" : undefined);
 
-/** Whether the installed PgBouncer has `max_prepared_statements`, which came with 1.21. */
-export function canPgBouncerPrepare(): boolean {
-  if (whyNoPgBouncer !== undefined) return false;
+/** Why there is no PgBouncer with `max_prepared_statements`; `undefined` if there is one. */
+export function whyNoTrackingPgBouncer(): string | undefined {
+  if (whyNoPgBouncer !== undefined) return whyNoPgBouncer;
   const version = execFileSync(`${bouncers}/pgbouncer`, ["--version"], { encoding: "utf8" });
-  return !/^PgBouncer 1\.(1?\d|20)\./.test(version);
+  const isOld = /^PgBouncer 1\.(1?\d|20)\./.test(version);
+  return isOld ? "PgBouncer is older than 1.21, put a newer one first on the PATH" : undefined;
 }
 
 /** Neither program runs as root. */
