@@ -99,20 +99,21 @@ function versionInto(table: string, part: string, version: string): string {
   return `INSERT INTO ${table} VALUES (${part}, ${version}) ON CONFLICT (part) DO UPDATE SET version = ${version}`;
 }
 
-/** Whether the tables have the newest version. It takes one round trip. */
+/** Whether the tables certainly have the newest version. It takes one round trip. */
 async function isCurrent(client: PostgresClient, { part, versions }: Tables): Promise<boolean> {
-  const { schema } = client.options;
+  const { schema, schemaName } = client.options;
+  const query = `SELECT FROM ${schema}.table_versions
+    WHERE part = '${part}' AND version = ${versions(schema).length}`;
+  // The query is passed as a value: the server logs an error for SQL that names a missing table.
+  const sql = `SELECT query_to_xml($2, false, true, '')::text <> '' AS "isCurrent"
+    FROM (${FIND}) found WHERE "hasVersions"`;
   try {
-    const [row] = await client.read([versionIn(`${schema}.table_versions`), part]);
-    return row?.["version"] === versions(schema).length;
+    const [row] = await client.read([sql, bytesOfName(schemaName), query]);
+    return row?.["isCurrent"] === true;
   } catch (error) {
-    if (codeOf(error) === "42P01") return false; // the schema or the table of versions is missing
+    if (codeOf(error).startsWith("42")) return false; // the role may not call the function
     throw error;
   }
-}
-
-function versionIn(table: string): string {
-  return `SELECT version FROM ${table} WHERE part = $1`;
 }
 
 /** The statements that are still to be run. */
@@ -125,7 +126,9 @@ async function missing(
   const versions = tables.versions(schema);
   const table = `${schema}.table_versions`;
   const [found] = await read([FIND, bytesOfName(schemaName)]);
-  const [row] = found?.["hasVersions"] ? await read([versionIn(table), tables.part]) : [];
+  const [row] = found?.["hasVersions"]
+    ? await read([`SELECT version FROM ${table} WHERE part = $1`, tables.part])
+    : [];
   const version = Number(row?.["version"] ?? 0);
   if (version === versions.length) return [];
   if (version > versions.length) {

@@ -36,6 +36,15 @@ test("postgres: a wrong address, password or database is named at once", async (
   await fails(open(`${bouncer.url}?options=-c%20work_mem%3D1MB`), /remove "options"/, false);
 });
 
+test("postgres: the first start in a new schema makes the server log no error", async () => {
+  await using server = await PostgresProcess.start();
+  await using storages = new Storages();
+  await storages.open({ url: server.url, schema: "new" });
+  await assert.rejects(server.sql("SELECT 1 / 0"));
+  await eventually(() => server.log.includes("by zero"));
+  assert.deepEqual(server.log.match(/ERROR.*/g), ["ERROR:  division by zero"]);
+});
+
 test("postgres: sslmode means what it means to libpq", async () => {
   await using server = await PostgresProcess.start();
   const ca = await server.file("ca.pem", LOCALHOST.ca);
@@ -128,6 +137,18 @@ test("postgres: tables of an earlier version are brought up to date", async () =
     await ensureTables(client, { part: "a", versions: () => steps.slice(0, version) });
     assert.deepEqual(await server.sql("TABLE pulsing.table_versions"), [{ part: "a", version }]);
   }
+});
+
+test("postgres: a role can start even if it may not call query_to_xml", async () => {
+  await using server = await PostgresProcess.start();
+  await using storages = new Storages();
+  await server.sql(
+    "CREATE ROLE app LOGIN PASSWORD 'x'",
+    "REVOKE EXECUTE ON FUNCTION query_to_xml FROM PUBLIC",
+  );
+  await server.psql(await inThisProcess({})("sql --role app").text());
+  const storage = await storages.open({ url: urlOf(server.address, "app", "x") });
+  assert.ok(await storage.store("key", record(1), 0));
 });
 
 test("postgres: a role that may not create tables is told so, and works after the printed SQL", async () => {

@@ -1,6 +1,9 @@
 /** The round trips of single operations. With a distant database they are the whole cost. */
 
 import assert from "node:assert/strict";
+import { PostgresClient } from "../../lib/postgres/client.ts";
+import { postgresOptions } from "../../lib/postgres/options.ts";
+import { ensureTables } from "../../lib/postgres/tables.ts";
 import * as pul from "../../mod.ts";
 import { eventually } from "../harness.ts";
 import { Endpoint } from "./endpoint.ts";
@@ -10,6 +13,20 @@ import { serverTest as test } from "./storages.ts";
 
 /** Parts of the requests that a node sends each second, and of those that tidy up. */
 const BACKGROUND = /ORDINALITY|queue_holders|\.nodes|AS "dueAt"|entity_garbage ORDER|\["c",/;
+
+test("postgres: finding that tables are up to date takes 1 round trip", async () => {
+  await using server = await PostgresProcess.start();
+  await using endpoint = await Endpoint.to(server);
+  const options = postgresOptions({ url: endpoint.url, requestTimeoutMs: 120_000 });
+  const node = { nodeId: "node", clock: pul.systemClock, logger: pul.silentLogger };
+  const client = new PostgresClient(options, node);
+  await using _ = { [Symbol.asyncDispose]: () => client.close() };
+  const tables = { part: "a", versions: () => [[]] };
+  await ensureTables(client, tables);
+  endpoint.requests.length = 0;
+  await ensureTables(client, tables);
+  assert.equal(endpoint.requests.length, 1);
+});
 
 test("postgres: reading a list takes 2 round trips, a lone job 3, and a run of one step 5", async () => {
   await using server = await PostgresProcess.start();
