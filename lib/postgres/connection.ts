@@ -2,7 +2,7 @@
 
 import { abortAfter, type Clock, endsWithin, type Timer } from "../world/clock.ts";
 import { cancelStatement, type Driver, loadDriver, logIn, type Wire } from "./driver.ts";
-import { isPassing, isStatementLost, Problem } from "./failure.ts";
+import { FailedProbe, isStatementLost, Problem } from "./failure.ts";
 import type { PoolOptions, Server } from "./options.ts";
 import { nameOf, PreparedStatements, PROBE } from "./prepared_statements.ts";
 import { decoderOf, encodeValue, type Result, type Row, type Statement } from "./statement.ts";
@@ -232,14 +232,14 @@ export class Connection {
     return promise.finally(() => timer.cancel());
   }
 
-  /** Asks whether the pooler tracks prepared statements. One that refuses the question does not. */
+  /** Asks whether the pooler tracks prepared statements. If that fails, the connection ends. */
   async #isTracked(): Promise<boolean> {
     try {
       const [result] = await this.#request(writeProbe, 0);
       return result !== undefined && result.count > 0;
     } catch (error) {
-      if (isPassing(error)) throw error;
-      return false;
+      this.destroy(); // a pooler may hang up right after its error
+      throw error instanceof Problem ? error : new FailedProbe();
     }
   }
 

@@ -32,6 +32,9 @@ export class Problem extends Error {
   }
 }
 
+/** A pooler has failed at the probe for prepared statements, before the request itself was sent. */
+export class FailedProbe extends Error {}
+
 /** What a client throws. {@link postgresFailure} describes it. */
 export class RequestFailure extends Error {
   /** Whether the transaction may have been committed, or may still be. */
@@ -137,6 +140,7 @@ export function isFromProxy(thrown: unknown): boolean {
 /** Whether a request has failed only since it used a prepared statement. It committed nothing. */
 export function isStatementLost(thrown: unknown): boolean {
   const reason = reasonOf(thrown);
+  if (reason instanceof FailedProbe) return true;
   const { routine = asError(reason).message } = propertiesOf(reason);
   return STATEMENT_LOST.test(`${codeOf(reason)} ${routine}`);
 }

@@ -12,6 +12,8 @@ const PREPARED = /(pulsing_[0-9a-f]{32})\0([^\0]{5,})?/g;
 export class Endpoint implements AsyncDisposable {
   /** What new connections get in place of the server: an error of the proxy, or a closed socket. */
   refusal: { code: string; message: string } | "hang up" | undefined;
+  /** Makes it close a connection that sends this text, as a proxy may that cannot handle it. */
+  hangsUpAt: string | undefined;
   /** The round trips so far, apart from logins. Each is what the client has sent, with its SQL. */
   readonly requests: string[] = [];
   readonly #listener = createServer((client) => this.#accept(client));
@@ -80,6 +82,7 @@ export class Endpoint implements AsyncDisposable {
       this.#servers.add(server.on("close", () => this.#servers.delete(server)));
       client.setNoDelay().pipe(server.setNoDelay()).pipe(client);
       client.on("data", (piece: Buffer) => {
+        if (this.hangsUpAt !== undefined && piece.includes(this.hangsUpAt)) client.destroy();
         const statements = this.#statementsIn(piece.toString("latin1", 0, 65_536));
         if (!piece.subarray(-SYNC.length).equals(SYNC)) return;
         this.requests.push(piece.toString("latin1", 0, 4_096) + statements.join());

@@ -184,6 +184,18 @@ test("postgres: a pooler that does not track statements gets none, and keeps no 
   assert.doesNotMatch(server.log, /ERROR/);
 });
 
+test("postgres: no call fails behind a pooler that hangs up at a named statement", async () => {
+  await using server = await PostgresProcess.start();
+  await using bouncer = await PgBouncerProcess.start(server);
+  await using endpoint = await Endpoint.to(bouncer);
+  endpoint.hangsUpAt = "pulsing_";
+  await server.sql(TABLE);
+  await using client = clientOf(endpoint.url);
+  await insert(client, 0, 10);
+  await assertNotes(server, 10);
+  assert.equal(endpoint.requests.length, 11);
+});
+
 trackingTest(
   "postgres: clients share the statements that PgBouncer tracks, and it keeps no setting",
   async () => {
