@@ -1,7 +1,7 @@
 /**
  * How long do users wait if the database is 10 ms away? With a plain route and DBOS beside.
  *
- * A run takes about four minutes.
+ * A run takes about three minutes.
  *
  * @module
  */
