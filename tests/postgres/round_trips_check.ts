@@ -66,6 +66,7 @@ test("postgres: reading a list takes 2 round trips, a lone job 3, and a run of o
   });
 
   const Once = pul.workflow("once", (run) => run.step("step", () => 1), { ...storage, system });
+  await Once.counts(); // waits for the index of runs, whose set-up would be counted
   const run = await roundTrips(async (id) => {
     await Once.at(id).start();
     await Once.at(id).result();
