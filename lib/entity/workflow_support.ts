@@ -51,10 +51,10 @@ export interface EntityInstance {
   readonly isHostLeaving: boolean;
   /** Whether this node is leaving, and no other one can take the key. */
   readonly isLastHost: boolean;
-  /** Whether a host of the class cannot read records of its latest version. */
+  /** Whether a host of the class reads only records of the class's own version. */
   readonly hasOlderHosts: boolean;
-  /** Whether its record has that version. */
-  readonly hasLatestVersion: boolean;
+  /** Whether its record has a later version than its class. */
+  readonly hasRaisedVersion: boolean;
   /** The highest format of journals that all hosts of the class can read. */
   readonly commonJournalFormat: number;
   /** Makes the context for code of this instance. Its messages wait for earlier writes. */
@@ -71,8 +71,8 @@ export interface EntityInstance {
   turn(user: string | undefined, body: () => void): Promise<void>;
   /** In a turn: sets the stored timer that calls a method. `Infinity` removes it. */
   setTimer(method: string, at: number): void;
-  /** In a turn: gives the record the latest version of its class for good. Older hosts refuse it. */
-  useLatestVersion(): void;
+  /** In a turn: gives the record at least this version for good. Older hosts refuse it. */
+  raiseVersion(version: number): void;
   /** In a turn: stores the changes so far, which then stay if the turn fails. */
   save(): Promise<void>;
   /** Delays the next write until a promise resolves. The turns until then share that write. */
@@ -174,12 +174,12 @@ class CellInstance implements EntityInstance {
 
   get hasOlderHosts(): boolean {
     const { owners, definition } = this.#cell.home;
-    return owners.current.some(({ latestVersion }) => latestVersion < definition.latestVersion);
+    return owners.current.some(({ latestVersion }) => latestVersion <= definition.version);
   }
 
-  get hasLatestVersion(): boolean {
+  get hasRaisedVersion(): boolean {
     const { body, home } = this.#cell;
-    return body?.state.version === home.definition.latestVersion;
+    return body !== undefined && body.state.version > home.definition.version;
   }
 
   get commonJournalFormat(): number {
@@ -210,9 +210,9 @@ class CellInstance implements EntityInstance {
     else void entity.schedule<Record<string, () => void>>(method, { at })[method]?.();
   }
 
-  useLatestVersion(): void {
-    const { body, home } = this.#cell;
-    if (body !== undefined) body.state.version = home.definition.latestVersion;
+  raiseVersion(version: number): void {
+    const { body } = this.#cell;
+    if (body !== undefined) body.state.version = Math.max(body.state.version, version);
   }
 
   save(): Promise<void> {

@@ -137,8 +137,8 @@ const CONCURRENCY = {
   total: check("an integer from 1 on", isLimit),
 } satisfies OptionTable<ConcurrencyOptions>;
 
-/** A run has entity version 1 until it stores something that version 0.2.0 would misread. */
-const LATEST_RUN_VERSION = 2;
+/** A run has entity version 1 until a release would misread it; see `journal/journal_format.ts`. */
+const LATEST_RUN_VERSION = 3;
 
 const definitions = new WeakMap<object, WorkflowDefinition>();
 const code = new LateModule(() => import("./node_workflows.ts"), "in simulations too");

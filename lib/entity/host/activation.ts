@@ -85,10 +85,12 @@ export async function load(
   }
 }
 
-/** Whether a record has the latest version of its class, so that its instance must see a delete. */
+/** Whether a record has a later version than its class, so that its instance must see a delete. */
 export async function wakesToDelete(home: EntityHome, key: string): Promise<boolean> {
   try {
-    return (await load(home, key)).content?.version === home.definition.latestVersion;
+    const { version, latestVersion } = home.definition;
+    const stored = (await load(home, key)).content?.version ?? version;
+    return stored > version && stored <= latestVersion;
   } catch (error) {
     if (isPulsingError(error) && error.retryable) throw error;
     return false; // a damaged record can always be deleted

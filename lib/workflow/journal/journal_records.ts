@@ -7,7 +7,7 @@
  *
  * Version 0.2.0 ignores fields and records of steps that it does not know, and mistakes any unknown
  * record of a run for a retry. A run that 0.2.0 would misread is stored with entity version 2,
- * which 0.2.0 refuses to load.
+ * which 0.2.0 refuses to load. `journal_format.ts` does the same for format 3 and version 0.4.0.
  *
  * @module
  */

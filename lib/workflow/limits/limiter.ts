@@ -14,6 +14,7 @@ import {
   type EntityInstance,
   type SideWork,
 } from "../../entity/workflow_support.ts";
+import { RUN_VERSION_SINCE_0_3 } from "../journal/journal_format.ts";
 import { Outbox, RESEND_MS } from "../messages/outbox.ts";
 import { callInBatch, callRun } from "../messages/run_calls.ts";
 import type { WorkflowDefinition } from "../workflow_types.ts";
@@ -112,7 +113,7 @@ export class Limiter implements SideWork {
       const granted = await book.grant(this.#definition.concurrency?.total ?? Infinity);
       const call = currentEnvelope();
       if (call?.isAbandoned) throw call.reason; // the entity would undo the call's changes
-      entity.useLatestVersion();
+      entity.raiseVersion(RUN_VERSION_SINCE_0_3);
       if (book.shares.queued === 0) this.#oldestSince = undefined;
       if (!this.#hasTimer && book.shares.held + book.shares.queued > 0) {
         entity.setTimer(TIMER, entity.services.clock.wallTime() + CHECK_MS);

@@ -37,6 +37,7 @@ import { afterFirstTurn } from "../execution/turns.ts";
 import { smallDigestOf } from "../journal/digest.ts";
 import { History } from "../journal/history.ts";
 import type { Journal } from "../journal/journal.ts";
+import { RUN_VERSION_SINCE_0_3, RUN_VERSION_SINCE_0_5 } from "../journal/journal_format.ts";
 import type { StoredOutput } from "../journal/journal_records.ts";
 import type { Mismatch } from "../mismatches.ts";
 import type { RunEnvironment } from "../run_environment.ts";
@@ -508,7 +509,8 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
     for (const record of journal.records.splice(0)) records.push(record);
     for (const event of journal.output.splice(0)) this.#output.push(event);
     // Version 0.2.0 would treat forgotten steps as done.
-    if (journal.history.generations.size > 0) this.env.entity.useLatestVersion();
+    if (journal.history.generations.size > 0) this.env.entity.raiseVersion(RUN_VERSION_SINCE_0_3);
+    if (journal.hasNewFormat) this.env.entity.raiseVersion(RUN_VERSION_SINCE_0_5);
     const facts = this.#facts;
     const leaseAction = planLease(facts, this.#lease);
     if (leaseAction === "hold") this.#lease.hold();

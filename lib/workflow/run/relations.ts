@@ -8,6 +8,7 @@
 
 import { ChildRuns } from "../children/child_runs.ts";
 import { ParentReport } from "../children/parent_report.ts";
+import { RUN_VERSION_SINCE_0_3 } from "../journal/journal_format.ts";
 import { type Activity, RunSlot } from "../limits/run_slot.ts";
 import { Outbox, RESEND_MS } from "../messages/outbox.ts";
 import type { RunHome } from "../run_home.ts";
@@ -42,7 +43,7 @@ export class Relations {
    */
   store(state: RunSummary, activity: Activity): number {
     const { outbox, parent, slot } = this;
-    this.#home.env.entity.useLatestVersion();
+    this.#home.env.entity.raiseVersion(RUN_VERSION_SINCE_0_3);
     this.children.sendChanges();
     parent?.sendChanges();
     slot?.sendChanges(activity);

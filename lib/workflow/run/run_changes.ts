@@ -17,6 +17,7 @@ import {
   tooManyEvents,
   wrongState,
 } from "../errors.ts";
+import { RUN_VERSION_SINCE_0_3 } from "../journal/journal_format.ts";
 import type { RunTicket } from "../limits/tickets.ts";
 import { TroubledRuns } from "../troubled_runs.ts";
 import type { LoadedRun } from "./loaded_run.ts";
@@ -94,7 +95,7 @@ export function retryRun(run: LoadedRun, mode: ForceMode): Change {
   const later = journal.history.stepsBegunAfter(culprit);
   const { entries, lastDrafts } = journal.history;
   if (mode === "forced") {
-    entity.useLatestVersion(); // version 0.2.0 would treat forgotten steps as done
+    entity.raiseVersion(RUN_VERSION_SINCE_0_3); // version 0.2.0 would treat forgotten steps as done
     for (const step of new Set([...later, ...lastDrafts])) journal.add({ kind: "forgotten", step });
     journal.add({ kind: "retry", isForced: true, ...aborts });
   } else {
@@ -102,7 +103,7 @@ export function retryRun(run: LoadedRun, mode: ForceMode): Change {
     const first = later.find((step) => !canForget || entries.get(step)?.saves === undefined);
     if (first) throw mayBeUndone(label, `step "${first}" has begun after "${culprit}" failed`);
     const drafts = canForget ? lastDrafts : [];
-    if (drafts.length > 0) entity.useLatestVersion();
+    if (drafts.length > 0) entity.raiseVersion(RUN_VERSION_SINCE_0_3);
     for (const step of drafts) journal.add({ kind: "forgotten", step });
     journal.add({ kind: "retry", ...aborts });
   }

@@ -263,7 +263,7 @@ export class RunKeeper implements SideWork {
    * messages to them are delivered.
    */
   beforeDelete(): Promise<void> | undefined {
-    return this.env.entity.hasLatestVersion ? this.#endBeforeDelete() : undefined;
+    return this.env.entity.hasRaisedVersion ? this.#endBeforeDelete() : undefined;
   }
 
   stop(): void {
