@@ -59,9 +59,13 @@ function passagesOf(step: InspectedStep): Passage[] {
     kind === "child"
       ? data("Arguments", hasArguments ? input : undefined, unread?.input)
       : data("Input", input, unread?.input),
-    data(kind === "wait" ? "Event" : "Result", value, unread?.value),
+    data(kind === "wait" ? eventTitle(step) : "Result", value, unread?.value),
     { kind: "stack", title: "Stack", value: stack },
   ];
+}
+
+function eventTitle({ taken }: InspectedStep): string {
+  return taken === undefined ? "Event" : `Event "${taken}"`;
 }
 
 function approvalPassages(wait: InspectedStep, request: InspectedStep): Passage[] {

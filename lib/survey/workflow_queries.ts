@@ -107,9 +107,15 @@ export function stepLabel(step: StepStatus): string {
   return (approvalStepOf(step) ?? step.step).replace(/#1$/, "");
 }
 
-/** Whether a step is a wait that an event of its name would end now. */
-export function isOpenWait(status: RunStatus, { kind, state, name }: StepStatus): boolean {
-  return kind === "wait" && state === "waiting" && status.waitingFor.includes(name);
+/** The names of the events that can end a wait. */
+export function eventsOfWait({ name, names }: StepStatus): readonly string[] {
+  return names ?? [name];
+}
+
+/** Whether a step is a wait that any of its events would end now. */
+export function isOpenWait({ waitingFor }: RunStatus, step: StepStatus): boolean {
+  if (step.kind !== "wait" || step.state !== "waiting") return false;
+  return eventsOfWait(step).every((name) => waitingFor.includes(name));
 }
 
 /** What an open step, sleep or wait is waiting for. */
@@ -117,14 +123,16 @@ export function outlookOf(status: RunStatus, step: StepStatus, now: number): str
   const { kind, state, dueAt, isHeldBack } = step;
   if (state !== "waiting") return undefined;
   if (isHeldBack) return "held back: it takes turns with other steps that died with their process";
-  const hasEvent = status.untaken?.includes(step.name) && !isOpenWait(status, step);
+  const isSent = (name: string) => status.untaken?.includes(name);
+  const hasEvent = eventsOfWait(step).some(isSent) && !isOpenWait(status, step);
   if (kind === "wait" && hasEvent) return "its event has been sent";
   if (approvalStepOf(step) !== undefined) return "waits for an approval";
-  if (dueAt === undefined) return kind === "wait" ? "waits for this event" : undefined;
+  const waiting = `waits for ${step.names ? "one of these events" : "this event"}`;
+  if (dueAt === undefined) return kind === "wait" ? waiting : undefined;
   const verb = {
     step: "next attempt",
     sleep: "ends",
-    wait: "waits for this event, times out",
+    wait: `${waiting}, times out`,
     child: "times out",
   };
   return `${verb[kind]} in ${age(Math.max(0, dueAt - now))}`;

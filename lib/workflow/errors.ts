@@ -73,9 +73,10 @@ export function outOfShutdownTime(workflow: string): Error {
 }
 
 /** The error of a wait or a child whose `timeoutMs` has passed. */
-export function timedOut(label: string, { kind, step, timeoutMs }: Entry): Error {
+export function timedOut(label: string, { kind, step, names, timeoutMs }: Entry): Error {
   const method = kind === "child" ? "child" : "waitFor";
-  return new PulsingTimeoutError(`${method}("${nameOf(step)}") in ${label}`, timeoutMs);
+  const argument = names === undefined ? `"${nameOf(step)}"` : `["${names.join('", "')}"]`;
+  return new PulsingTimeoutError(`${method}(${argument}) in ${label}`, timeoutMs);
 }
 
 export function died(step: string): Error {

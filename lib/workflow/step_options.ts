@@ -12,6 +12,7 @@ import {
   checkOption,
   duration,
   isObject,
+  isText,
   list,
   type OptionTable,
   range,
@@ -47,6 +48,9 @@ import type { SleepOptions, StepContext, StepOptions, WaitForOptions } from "./w
 export const SHORT_PAUSE_MS = 60_000;
 
 const TIME = range("a Date, or milliseconds from 0 on", (ms) => ms >= 0 && ms <= 8.64e15);
+
+/** The most names in the list of one wait. Each record of the wait has them all in its id. */
+const MAX_WAIT_NAMES = 100;
 
 const FORMS = {
   step: "run.step(name, () => work())",
@@ -100,6 +104,8 @@ export interface StepFailure {
 /** The checked options of a sleep or a wait. */
 export interface CheckedWaitOptions {
   readonly dueAt: number;
+  /** The events of a wait that was given a list. */
+  readonly names?: readonly string[];
   readonly signal: AbortSignal | undefined;
 }
 
@@ -175,6 +181,24 @@ export function checkWaitOptions(
 ): CheckedWaitOptions {
   const { timeoutMs, signal } = readOptionBag(`wait "${name}"`, options, WAIT);
   return { dueAt: timeoutMs > MAX_DELAY_MS ? Infinity : now + timeoutMs, signal };
+}
+
+/**
+ * The name of a wait with a list, such as `"approve|reject"`. It is sorted, so that the order of the
+ * list may change between replays. {@link checkWaitNames} refuses a list that is not valid.
+ */
+export function nameOfList(names: readonly unknown[]): string {
+  return [...new Set(names.filter(isText))].sort().join("|");
+}
+
+/** Checks the list of a wait, and drops repeated names. Throws a `TypeError` or `RangeError`. */
+export function checkWaitNames(given: readonly unknown[]): string[] {
+  const names = [...new Set(given)].map((name) => checkName("wait", name));
+  if (names.length <= MAX_WAIT_NAMES) return names;
+  throw new RangeError(
+    `Cannot wait for ${names.length} events: a list has at most ${MAX_WAIT_NAMES} names, use one ` +
+      "name and put the rest into the value",
+  );
 }
 
 /** Checks the workflow and the options of a child. Throws a `TypeError` or `RangeError`. */

@@ -132,11 +132,22 @@ export interface WorkflowContext {
    * Takes the oldest event of this name that `send` has stored, or waits for one.
    *
    * It returns the event's value, if any. A wait that loses a `Promise.race` still takes the next
-   * event, so abort it or await the same promise again.
+   * event, so pass a list to wait for one of several events.
    *
    * @throws {PulsingTimeoutError} No event has come within `timeoutMs`.
    */
   waitFor<T = unknown>(name: string, options?: WaitForOptions): Promise<T>;
+  /**
+   * Takes the oldest event that has one of these names, or waits for one. The other events stay.
+   *
+   * @param names Up to 100 names, in any order.
+   * @returns The name and the value of the event.
+   * @throws {PulsingTimeoutError} No event has come within `timeoutMs`.
+   */
+  waitFor<T = unknown, Name extends string = string>(
+    names: readonly Name[],
+    options?: WaitForOptions,
+  ): Promise<{ name: Name; value: T }>;
   /**
    * Starts a run of a workflow exactly once, and waits for its end. The wait needs no memory.
    *
@@ -455,6 +466,10 @@ export interface StepStatus {
   readonly step: string;
   /** Whether `step`, `sleep`, `waitFor` or `child` has begun this entry. */
   readonly kind: "step" | "sleep" | "wait" | "child";
+  /** The events of a wait with a list. Its `name` joins them, as in `"approve|reject"`. */
+  readonly names?: readonly string[];
+  /** The name of the event that a wait with a list has taken. */
+  readonly taken?: string;
   /** The name of the child's workflow, if this entry is a child. */
   readonly workflow?: string;
   /** The id of the child, if this entry is a child. */

@@ -3,7 +3,7 @@
 import { shownKey } from "../../survey/entity_queries.ts";
 import { tokensText, topSpenders } from "../../survey/run_tokens.ts";
 import { type Branch, causeIn, isChild, linesOf, type RunTree } from "../../survey/run_tree.ts";
-import { isOpenWait, timeTaken } from "../../survey/workflow_queries.ts";
+import { eventsOfWait, isOpenWait, timeTaken } from "../../survey/workflow_queries.ts";
 import type { RunAddress, RunStatus } from "../../workflow/workflow_types.ts";
 import { type Line, quoted, toned } from "./style.ts";
 import { tonedState } from "./workflow_tables.ts";
@@ -43,7 +43,7 @@ export function familyCommands({ parent, failedStep }: RunStatus, tree: RunTree)
 
 /** The command that sends its event, for each open wait among the steps that are shown. */
 export function sendCommands(run: RunAddress, status: RunStatus): Line[] {
-  const events = status.steps.filter((step) => isOpenWait(status, step)).map(({ name }) => name);
+  const events = status.steps.filter((step) => isOpenWait(status, step)).flatMap(eventsOfWait);
   const lines = [...new Set(events)].map((event) => [
     `To answer: ${commandFor(run)} --send ${quoted(event)} --value <json>`,
   ]);

@@ -38,7 +38,10 @@ export function stepAction(scene: Scene, status: RunStatus, step: InspectedStep)
   if (!canSteer || !isOpenWait(status, step)) return false;
   const command = { kind: "send", workflow: place.name, id: place.key, event: step.name } as const;
   const id = `send ${place.name} ${place.key} ${step.step}`;
-  if (step.request === undefined) return eventForm(id, command);
+  if (step.names !== undefined) {
+    return step.names.map((event) => eventForm(`${id} ${event}`, { ...command, event }, event));
+  }
+  if (step.request === undefined) return eventForm(id, command, "Send");
   if (requestOf(step) === undefined) return false;
   return markup`<div class="send" id="${id}">
     ${button("Approve", { ...command, value: true })}${button("Deny", { ...command, value: false })}
@@ -46,10 +49,10 @@ export function stepAction(scene: Scene, status: RunStatus, step: InspectedStep)
 }
 
 /** The value has no default, since it may decide about an approval. */
-function eventForm(id: string, command: SteeringCommand & { kind: "send" }): Html {
+function eventForm(id: string, command: SteeringCommand & { kind: "send" }, label: string): Html {
   return markup`<form class="send" id="${id}"
     data-order="${JSON.stringify(command)}" autocapitalize="off" spellcheck="false">
     <input name="value" aria-label="Value of ${command.event}" placeholder="Value as JSON: true" required>
-    <button class="primary">Send</button>
+    <button class="primary">${label}</button>
   </form>`;
 }

@@ -11,6 +11,7 @@ import { currentEnvelope } from "../../actor/current_call.ts";
 import { Attempt } from "../attempt/attempt.ts";
 import { hostsTooOld, insideStep, MAX_STEPS, quietRejection, tooManySteps } from "../errors.ts";
 import { type Entry, nameOf } from "../journal/history.ts";
+import { requireNewHosts } from "../journal/journal_format.ts";
 import type { Mismatch } from "../mismatches.ts";
 import type { ExecutionHome } from "../run_home.ts";
 import { type CheckedWaitOptions, checkName } from "../step_options.ts";
@@ -87,6 +88,17 @@ export class EntryOpener {
     }
   };
 
+  /** Returns whether all hosts know a feature. If not, it fails the run until a retry. */
+  admits(feature: string): boolean {
+    try {
+      requireNewHosts(this.#home, feature);
+      return true;
+    } catch (error) {
+      this.#target.fail(error);
+      return false;
+    }
+  }
+
   /**
    * Makes an entry pending, and queues its recorded end or whatever will end it.
    *
@@ -100,6 +112,10 @@ export class EntryOpener {
     const entry = this.#entry(pending.id);
     const refusal = entry ? replay.checkKind(entry, kind) : this.#checkNewEntry(kind);
     if (refusal !== undefined) return this.#target.fail(refusal);
+    if ("names" in planned) {
+      if (entry === undefined && !this.admits("waitFor with a list")) return;
+      pending.hasList = true;
+    }
     const { signal } = planned instanceof Step ? planned.code.options : planned;
     if (signal !== undefined) pending.signal = signal;
     if (planned instanceof Step) pending.step = planned;
@@ -138,7 +154,7 @@ export class EntryOpener {
   }
 
   /** Records a sleep or a wait unless the journal has it as open, and watches its time or event. */
-  #openWait(kind: "sleep" | "wait", step: string, { dueAt }: CheckedWaitOptions): void {
+  #openWait(kind: "sleep" | "wait", step: string, { dueAt, names }: CheckedWaitOptions): void {
     const { entries, gate, mistakes } = this.#target;
     const { dueAt: recorded, isSkipped } = this.#entry(step) ?? {};
     const watch = () => this.#watch(step);
@@ -146,10 +162,11 @@ export class EntryOpener {
     // Waits of one name get events in the order of asking, so none may pass a wait that is held.
     if (isRecorded) return gate.isHolding ? gate.hold(watch) : watch();
     if (kind === "wait" && recorded === undefined) {
-      mistakes.checkWait(step, entries.waits.oldest(nameOf(step)));
+      const earlier = (names ?? [nameOf(step)]).map((name) => entries.waits.oldest(name));
+      mistakes.checkWait(step, earlier.find(Boolean));
     }
     gate.hold(() => {
-      this.#home.journal.add({ kind, step, dueAt: recorded ?? dueAt });
+      this.#home.journal.add({ kind, step, dueAt: recorded ?? dueAt, ...(names && { names }) });
       watch();
     });
   }

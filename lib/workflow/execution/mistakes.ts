@@ -47,14 +47,14 @@ export class Mistakes {
   }
 
   /**
-   * Warns of an earlier wait of the same name that seems to have lost a race: an entry of another
+   * Warns of an earlier wait for the same event that seems to have lost a race: an entry of another
    * name was opened in the same turn, and has settled. In other cases, waits of one name are meant
    * to share the events.
    */
   checkWait(step: string, earlier: Entry | undefined): void {
-    const name = nameOf(step);
     const rival = earlier && this.#pending.get(earlier.step);
     if (!rival?.promise.isUsed || rival.signal?.aborted) return;
+    const name = nameOf(rival.id);
     if ((this.#winners.get(rival.turn) ?? name) === name) return;
     this.#home.env.entity.warn(WARNINGS.rivalWait, { step, earlier: rival.id });
   }

@@ -4,8 +4,14 @@
  * @module
  */
 
-import { type Entry, type History, nameOf, type PendingEvent } from "../journal/history.ts";
+import { type Entry, eventsOf, type History, type PendingEvent } from "../journal/history.ts";
 import { PriorityQueue } from "./priority_queue.ts";
+
+/** An entry that is due. `event` is the name of the event that ends it, unless its time has come. */
+export interface DueEntry {
+  readonly entry: Entry;
+  readonly event: string | undefined;
+}
 
 /** The entries that one execution waits for, by their times and by the names of their events. */
 export class OpenWaits {
@@ -30,28 +36,31 @@ export class OpenWaits {
   }
 
   add(entry: Entry, { keepsSlot }: { keepsSlot?: boolean } = {}): void {
-    const { dueAt = Infinity, kind, step } = entry;
+    const { dueAt = Infinity, kind } = entry;
     if (dueAt < Infinity) this.#timed.add(dueAt, entry);
     if (keepsSlot) this.#withSlot.add(entry);
     if (kind !== "wait") return;
-    const name = nameOf(step);
-    this.#byName.set(name, (this.#byName.get(name) ?? new Set()).add(entry));
+    for (const name of eventsOf(entry)) {
+      this.#byName.set(name, (this.#byName.get(name) ?? new Set()).add(entry));
+    }
   }
 
   delete(entry: Entry): void {
     const { dueAt = Infinity, kind } = entry;
-    const name = nameOf(entry.step);
     if (dueAt < Infinity) this.#timed.delete(dueAt, entry);
     this.#withSlot.delete(entry);
-    const waits = kind === "wait" ? this.#byName.get(name) : undefined;
-    if (waits?.delete(entry) && waits.size === 0) this.#byName.delete(name);
+    if (kind !== "wait") return;
+    for (const name of eventsOf(entry)) {
+      const waits = this.#byName.get(name);
+      if (waits?.delete(entry) && waits.size === 0) this.#byName.delete(name);
+    }
   }
 
   /**
    * Removes and returns the entry whose event or due time came first; `undefined` if none is due.
    * An event that arrived before its wait's timeout wins over that timeout.
    */
-  take({ inbox }: History, now: number): { entry: Entry; by: "event" | "time" } | undefined {
+  take({ inbox }: History, now: number): DueEntry | undefined {
     let event: PendingEvent | undefined;
     for (const name of (inbox.size < this.#byName.size ? inbox : this.#byName).keys()) {
       const oldest = this.#byName.has(name) ? inbox.get(name)?.[0] : undefined;
@@ -60,6 +69,6 @@ export class OpenWaits {
     const isDue = this.dueAt <= now && this.dueAt < (event?.at ?? Infinity);
     const entry = isDue ? this.#timed.first : event && this.oldest(event.name);
     if (entry !== undefined) this.delete(entry);
-    return entry && { entry, by: isDue ? "time" : "event" };
+    return entry && { entry, event: isDue ? undefined : event?.name };
   }
 }

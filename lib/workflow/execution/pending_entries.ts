@@ -31,6 +31,8 @@ export interface PendingEntry extends PromiseWithResolvers<unknown> {
   /** The number of the turn in which the workflow asked for the entry. */
   readonly turn: number;
   step?: Step;
+  /** Whether the entry is a wait with a list, whose result has the name of its event. */
+  hasList?: true;
   signal?: AbortSignal;
   onAbort?: () => void;
 }
@@ -121,15 +123,15 @@ export class PendingEntries {
   endNextWait(): void {
     const { journal, env: { services: { clock }, label } } = this.#home;
     while (this.firstReady === undefined) {
-      const { entry, by } = this.waits.take(journal.history, clock.wallTime()) ?? {};
+      const { entry, event } = this.waits.take(journal.history, clock.wallTime()) ?? {};
       const pending = entry && this.#byId.get(entry.step);
       if (entry === undefined || pending === undefined) return;
       if (pending.step !== undefined) this.steps.advance(pending.step);
-      else if (entry.kind !== "sleep" && by === "time") {
+      else if (entry.kind !== "sleep" && event === undefined) {
         this.reject(pending, "failed", timedOut(label, entry));
       } else {
         this.markReady(pending, journal.history.length);
-        journal.add({ kind: "done", step: pending.id });
+        journal.add({ kind: "done", step: pending.id, ...(entry.names && { taken: event }) });
       }
     }
   }

@@ -16,9 +16,11 @@ import {
   type CheckedWaitOptions,
   checkSleepOptions,
   checkStepOptions,
+  checkWaitNames,
   checkWaitOptions,
+  nameOfList,
 } from "../step_options.ts";
-import type { WorkflowContext } from "../workflow_types.ts";
+import type { WaitForOptions, WorkflowContext } from "../workflow_types.ts";
 import { Step } from "./step.ts";
 
 /** A child with its encoded arguments. */
@@ -54,7 +56,13 @@ export function runContext(
         return new Step(home, id, { body, options, inScopes: captureScopes() });
       }),
     sleep: (name, options) => ask("sleep", name, () => checkSleepOptions(name, options, now())),
-    waitFor: (name, options) => ask("wait", name, () => checkWaitOptions(name, options, now())),
+    waitFor: <T>(events: string | readonly string[], options?: WaitForOptions) => {
+      const name = isList(events) ? nameOfList(events) : events;
+      return ask<T>("wait", name, () => {
+        const checked = checkWaitOptions(name, options, now());
+        return isList(events) ? { ...checked, names: checkWaitNames(events) } : checked;
+      });
+    },
     child: (name, workflow, ...[options]) =>
       ask(
         "child",
@@ -62,6 +70,10 @@ export function runContext(
         (id) => planChild(home.env, id, checkChildOptions(name, workflow, options)),
       ),
   };
+}
+
+function isList(events: string | readonly string[]): events is readonly string[] {
+  return Array.isArray(events);
 }
 
 /**

@@ -12,7 +12,7 @@
 import { outsideCalls } from "../../actor/current_call.ts";
 import { afterTicks } from "../../world/after_ticks.ts";
 import { inMicrotask } from "../../world/microtask.ts";
-import type { Entry } from "../journal/history.ts";
+import { type Entry, takenBy } from "../journal/history.ts";
 import type { ExecutionHome } from "../run_home.ts";
 import type { Blame } from "./blame.ts";
 import type { Cancellation } from "./cancellation.ts";
@@ -161,7 +161,7 @@ export class Turns {
   }
 
   /** Gives the workflow the recorded result or error of an entry. Throws if decoding fails. */
-  #settlePromise({ resolve, reject, signal }: PendingEntry, entry: Entry): void {
+  #settlePromise({ resolve, reject, signal, hasList }: PendingEntry, entry: Entry): void {
     const { values } = this.#home.env;
     const { blame } = this.#target;
     if (entry.end?.kind === "aborted" && signal?.aborted) {
@@ -170,7 +170,8 @@ export class Turns {
     }
     if (entry.error === undefined) {
       this.#bytesInARow += entry.value?.length ?? 0;
-      resolve(values.decode(entry.value));
+      const value = values.decode(entry.value);
+      resolve(hasList ? { name: takenBy(entry), value } : value);
       entry.value = undefined; // the next execution reads the journal again
       return;
     }

@@ -8,6 +8,7 @@ import type { Saved } from "../run_control.ts";
 import type { AttemptStatus, StepStatus } from "../workflow_types.ts";
 import { ChildTable } from "./child_table.ts";
 import type { ChildRecord, JournalRecord, StepRecord, StoredError } from "./journal_records.ts";
+import { lackingEvents } from "./lacking_events.ts";
 import type { Tokens } from "./tokens.ts";
 
 /** How many attempts of one step `status` shows. */
@@ -45,6 +46,10 @@ export interface Entry {
   dueAt: number | undefined;
   /** The length of the timeout of a wait or a child, for its error. */
   timeoutMs: number;
+  /** The events of a wait that was given a list. */
+  names: readonly string[] | undefined;
+  /** The name of the event that such a wait has consumed. */
+  taken: string | undefined;
   hasOutput: boolean;
   isSkipped: boolean;
   error: StoredError | undefined;
@@ -148,11 +153,7 @@ export class History {
   get waitingFor(): string[] {
     if (this.end !== undefined || this.openWaits.size === 0) return [];
     const waits = this.openWaits.values().filter((one) => !one.isSkipped);
-    const byName = [...Map.groupBy(waits, ({ step }) => nameOf(step))];
-    const lacking = byName.filter(([name, open]) =>
-      open.length > (this.inbox.get(name)?.length ?? 0)
-    );
-    return lacking.map(([name]) => name);
+    return lackingEvents(waits.map(eventsOf), this.inbox);
   }
 
   describe(entry: Entry): StepStatus {
@@ -168,6 +169,8 @@ export class History {
       state: ended?.kind === "aborted" ? "cancelled" : ended?.kind ?? open,
       attempts,
       ...(error && { error: error.message }),
+      ...(entry.names && { names: [...entry.names] }),
+      ...(entry.taken !== undefined && { taken: entry.taken }),
       ...(entry.isHeldBack && !ended && { isHeldBack: true }),
       startedAt,
       ...(ended ? { endedAt: ended.at } : dueAt !== undefined && dueAt < Infinity && { dueAt }),
@@ -194,6 +197,8 @@ export class History {
       history: [],
       dueAt: undefined,
       timeoutMs: Infinity,
+      names: undefined,
+      taken: undefined,
       hasOutput: false,
       isSkipped: false,
       error: undefined,
@@ -218,6 +223,7 @@ export class History {
       case "sleep":
       case "wait":
         entry.begunIndex = this.length;
+        entry.names = record.names;
         if (entry.dueAt === undefined) entry.timeoutMs = record.dueAt - at;
         entry.dueAt = record.dueAt;
         return;
@@ -276,10 +282,11 @@ export class History {
         if (entry.history.at(-1)?.state === "running") entry.attempts--;
         return endAttempt(entry, "interrupted", at);
       case "done":
+        entry.taken = record.taken;
         entry.valueIndex = entry.kind === "wait"
-          ? this.inbox.get(nameOf(entry.step))?.[0]?.index
+          ? this.inbox.get(takenBy(entry))?.[0]?.index
           : this.length;
-        entry.value = entry.kind === "wait" ? this.#take(nameOf(entry.step)) : record.value;
+        entry.value = entry.kind === "wait" ? this.#take(takenBy(entry)) : record.value;
         entry.tokens ??= record.tokens;
         entry.error = undefined;
         this.children?.update(entry.step, { args: undefined });
@@ -416,6 +423,16 @@ export function hasEffects({ kind }: Pick<Entry, "kind">): boolean {
 /** Returns the name in the id of an entry: `"add"` for `"add#3"`. */
 export function nameOf(step: string): string {
   return step.slice(0, step.lastIndexOf("#"));
+}
+
+/** The names of the events that can end a wait. */
+export function eventsOf({ names, step }: Entry): readonly string[] {
+  return names ?? [nameOf(step)];
+}
+
+/** The name of the event that a finished wait has consumed. */
+export function takenBy({ taken, step }: Entry): string {
+  return taken ?? nameOf(step);
 }
 
 /** Whether a step or a child has begun its work. A cancel or an abort may end it before that. */

@@ -91,7 +91,8 @@ export interface ChildRecord {
 
 /** A record about one step, sleep, wait or child. */
 export type StepRecord =
-  | { readonly kind: "sleep" | "wait"; readonly dueAt: number }
+  /** In format 3, a wait with `names` is for the first of these events. */
+  | { readonly kind: "sleep" | "wait"; readonly dueAt: number; readonly names?: readonly string[] }
   | { readonly kind: "child"; readonly workflow: string; readonly args: Uint8Array }
   /**
    * In format 2: a child's timeout begins, at its start or after a retry. Older hosts ignore this
@@ -134,7 +135,13 @@ export type StepRecord =
   /** A retry has dropped the step. Only in a run of version 2. */
   | { readonly kind: "forgotten" }
   /** The entry has succeeded. A wait has no `value`: it consumes the oldest event of its name. */
-  | { readonly kind: "done"; readonly value?: Uint8Array; readonly tokens?: Tokens }
+  | {
+    readonly kind: "done";
+    readonly value?: Uint8Array;
+    readonly tokens?: Tokens;
+    /** In format 3: the name of the event that a wait with `names` consumes. */
+    readonly taken?: string;
+  }
   /**
    * The entry has failed. With `isVoided`, the output has an event that voids the entry's items.
    */

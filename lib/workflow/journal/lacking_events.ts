@@ -1,0 +1,30 @@
+/**
+ * Finds the events that a run still needs, when some of its open waits have theirs in the inbox.
+ *
+ * @module
+ */
+
+/**
+ * Gives each wait the oldest event that no earlier wait gets, as an execution would. Returns the
+ * names of the waits that get none.
+ *
+ * @param waits The names that each open wait accepts, the oldest wait first.
+ * @param inbox The events by name, the oldest first.
+ */
+export function lackingEvents(
+  waits: Iterable<readonly string[]>,
+  inbox: ReadonlyMap<string, readonly { readonly index: number }[]>,
+): string[] {
+  const lacking = new Set<string>();
+  const givenCounts = new Map<string, number>();
+  const givenOf = (name: string) => givenCounts.get(name) ?? 0;
+  const nextIndexOf = (name: string) => inbox.get(name)?.[givenOf(name)]?.index ?? Infinity;
+  for (const names of waits) {
+    const oldest = names.reduce((one, other) =>
+      nextIndexOf(other) < nextIndexOf(one) ? other : one
+    );
+    if (nextIndexOf(oldest) < Infinity) givenCounts.set(oldest, givenOf(oldest) + 1);
+    else for (const name of names) lacking.add(name);
+  }
+  return [...lacking];
+}
