@@ -88,7 +88,7 @@ export interface DurableOptions<Tools extends ToolSet> {
    *
    * A tool that throws is tried again only with `attempts`, `retryForMs` or `retryAfter`.
    */
-  readonly steps?: { readonly [Name in "model" | keyof NoInfer<Tools>]?: StepOptions };
+  readonly steps?: { readonly [Name in "model" | keyof NoInfer<Tools>]?: Omit<StepOptions, "key"> };
   /** The tools that are not steps. Their `execute` is workflow code, and may use `run`. */
   readonly inWorkflow?: readonly (keyof NoInfer<Tools> & string)[];
   /**

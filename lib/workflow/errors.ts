@@ -17,6 +17,8 @@ export const MAX_INBOX_BYTES = 1_073_741_824;
  * The most characters in the name or the id of an event. An awake run has all event ids in memory.
  */
 export const MAX_EVENT_TEXT = 1_024;
+/** The most steps that a message names. */
+const MAX_NAMED_STEPS = 20;
 
 /**
  * The errors that `result` has thrown for runs that have ended. A step that throws such an error is
@@ -94,10 +96,46 @@ export function killsProcess(label: string, times: number): Error {
   );
 }
 
-/** The error that refuses a retry. `why` names the step that stands in its way. */
-export function mayBeUndone(label: string, why: string): Error {
-  const advice = "it may have undone earlier steps, so check that and use retry({ force: true })";
-  return wrongState("retry", label, `${why}; ${advice}`);
+/**
+ * The error that refuses a retry, because a step began after the failure.
+ *
+ * @param repeated The finished steps that a forced retry would run again.
+ */
+export function mayBeUndone(
+  label: string,
+  { failed, later, repeated }: { failed: Entry; later: string; repeated: readonly string[] },
+): Error {
+  const inChild = failed.kind === "child"
+    ? `, and is forced for the child "${failed.step}" too`
+    : "";
+  const why = `step "${later}" has begun after "${failed.step}" failed; it may have undone ` +
+    "earlier steps, so check that and use retry({ force: true }), which would run " +
+    runAgain(repeated) + inChild;
+  return wrongState("retry", label, why);
+}
+
+/** The error that ends a retried run whose code has left out a step that has run. */
+export function leftOut(label: string, step: string): Error {
+  const why = `step "${step}" has run, and the workflow no longer asks for it before it goes on ` +
+    "(if a deploy has changed the steps, put that behind run.version and retry without force); " +
+    "it may have undone earlier steps, so check that and use retry({ force: true }), which would " +
+    `run ${runAgain([])}`;
+  return wrongState("retry", label, why);
+}
+
+/** Completes "would run …" with finished steps. It names the first ones, and counts the rest. */
+export function runAgain(steps: readonly string[]): string {
+  if (steps.length === 0) return "no finished step again";
+  const names = steps.slice(0, MAX_NAMED_STEPS).map((step) => `"${step}"`).join(", ");
+  const more = steps.length > MAX_NAMED_STEPS ? ` and ${steps.length - MAX_NAMED_STEPS} more` : "";
+  return `the finished ${steps.length === 1 ? "step" : "steps"} ${names}${more} again`;
+}
+
+export function keyIsUsed(name: string, key: string): Error {
+  return new TypeError(
+    `Cannot begin "${name}" with the key ${JSON.stringify(key)}: the run has used that key under ` +
+      "this name before, give each item its own",
+  );
 }
 
 export function needsUpgrade(verb: string, label: string, option = "force"): Error {

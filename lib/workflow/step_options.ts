@@ -9,6 +9,7 @@ import {
   abortSignal,
   anything,
   boolean,
+  check,
   checkOption,
   duration,
   isObject,
@@ -52,6 +53,13 @@ const TIME = range("a Date, or milliseconds from 0 on", (ms) => ms >= 0 && ms <=
 /** The most names in the list of one wait. Each record of the wait has them all in its id. */
 const MAX_WAIT_NAMES = 100;
 
+/** The most characters in a key. Each record of its step has the key. */
+const MAX_KEY_LENGTH = 1_024;
+const KEY = check<string>(
+  `a well-formed text of up to ${MAX_KEY_LENGTH} characters`,
+  (key) => isText(key) && key.length <= MAX_KEY_LENGTH && key.isWellFormed(),
+);
+
 const FORMS = {
   step: "run.step(name, () => work())",
   sleep: "run.sleep(name, { afterMs })",
@@ -60,6 +68,7 @@ const FORMS = {
 };
 
 const STEP = {
+  key: anything, // see `checkKey`
   attempts: ATTEMPTS,
   retryForMs: duration,
   ...RETRY_OPTIONS,
@@ -73,11 +82,11 @@ const WAIT = {
   timeoutMs: withDefault(duration, Infinity),
   signal: abortSignal,
 } satisfies OptionTable<WaitForOptions>;
-const CHILD = { args: withDefault(list, []), ...WAIT };
+const CHILD = { key: anything, args: withDefault(list, []), ...WAIT };
 
 /** The options of a step, with their defaults. */
 export interface CheckedStepOptions
-  extends Required<Omit<StepOptions, "retryAfter" | "retryForMs" | "signal">> {
+  extends Required<Omit<StepOptions, "key" | "retryAfter" | "retryForMs" | "signal">> {
   readonly signal: AbortSignal | undefined;
   readonly retryAfter: StepOptions["retryAfter"];
   readonly retryForMs: number | undefined;
@@ -121,6 +130,11 @@ export interface CheckedChildOptions {
 export function checkName(kind: keyof typeof FORMS, name: unknown): string {
   if (typeof name === "string" && name !== "") return name;
   throw new TypeError(`Cannot begin a ${kind} without a name: call ${FORMS[kind]}`);
+}
+
+/** Returns the option `key` of a step or a child. Throws a `TypeError` if it is no valid key. */
+export function checkKey(kind: keyof typeof FORMS, name: string, key: unknown): string | undefined {
+  return key === undefined ? undefined : checkOption(`${kind} "${name}"`, "key", key, KEY);
 }
 
 /** Checks the function and the options of a step. Throws a `TypeError` or `RangeError`. */

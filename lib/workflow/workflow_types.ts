@@ -120,7 +120,8 @@ export interface WorkflowContext {
    * `result` of a failed or cancelled run. The copy of an error keeps its class name, `message`,
    * `cause`, and own properties that are numbers, booleans or strings of up to 256 characters.
    *
-   * @param name Identifies the step, together with how often this name has occurred in the run.
+   * @param name Identifies the step, together with its `key` or else with how often this name has
+   * occurred in the run.
    * @returns A copy of the result, which must be plain data. Rejects with a copy of the last error.
    */
   step<T>(name: string, body: (step: StepContext) => T, options?: StepOptions): Promise<Awaited<T>>;
@@ -182,6 +183,13 @@ export interface WorkflowContext {
 export interface ChildOptions<Args extends unknown[] = unknown[]> {
   /** The arguments of the child. They may be left out if it needs none. */
   readonly args: Readonly<Args>;
+  /**
+   * The item that the child works on, as for a step. The child's id is then such as
+   * `["r1", "ask#=ann"]`, and has at most 512 bytes like any other.
+   *
+   * @default none: the child is identified by its count
+   */
+  readonly key?: string;
   /**
    * Milliseconds after which the child is cancelled, including the time in which it is queued. The
    * time is fixed when the run first gets here, and begins anew at a `retry`.
@@ -248,6 +256,18 @@ export interface StepContext {
  * @category Workflows
  */
 export interface StepOptions {
+  /**
+   * The item that the step works on, such as a customer's id. It identifies the step instead of the
+   * count of its name, as in `"charge#=ann"`. It has at most 1 024 characters, and a run may use it
+   * only once under a name.
+   *
+   * `retry` gives a failed step with a key fresh attempts, even if the workflow has caught the error
+   * and gone on to other keys. It does not if a step with the same key or with none began after the
+   * failure, since that may be a clean-up.
+   *
+   * @default none: the step is identified by its count
+   */
+  readonly key?: string;
   /**
    * How often the step may run. The first attempt that dies with its process counts. A later
    * attempt that dies counts only if it ran alone.
@@ -462,7 +482,7 @@ export interface RunPause {
 export interface StepStatus {
   /** The name that the workflow has given, such as `"add"`. */
   readonly name: string;
-  /** The name with its count, such as `"add#3"`, as in the output. */
+  /** The name with its count or key, such as `"add#3"` or `"charge#=ann"`, as in the output. */
   readonly step: string;
   /** Whether `step`, `sleep`, `waitFor` or `child` has begun this entry. */
   readonly kind: "step" | "sleep" | "wait" | "child";
@@ -586,13 +606,13 @@ export interface WorkflowRun<Args extends unknown[] = unknown[], Result = unknow
    *
    * The failed step is the one whose error ended the run, directly or as a `cause`. Otherwise it is
    * the last step that failed, if no step, sleep or wait was called afterwards. Without one, the
-   * run is just replayed. Whatever the failure has aborted gets fresh attempts too.
+   * run is just replayed. Whatever the failure has aborted gets fresh attempts too, and so do the
+   * failed steps that have a `key`.
    *
-   * @param options With `force`, the run forgets the steps that began after the failure, and those
-   * that the workflow now leaves out. A paused run continues without the stored steps that its code
-   * leaves out.
+   * @param options With `force`, the run forgets the steps that began after the failure. It also
+   * continues without the stored steps that its code leaves out, which keep their results.
    * @throws {PulsingRuntimeError} Kind `"wrong-state"`: the run has not failed, or has begun other
-   * steps after that failure.
+   * steps after that failure. The message names the finished steps that `force` would run again.
    */
   retry(options?: ForceOptions): Promise<void>;
   /**

@@ -49,25 +49,77 @@ test("a retry runs nothing new while a step that has run is left out", async () 
   }
 });
 
-test("a forced retry forgets the steps after the failure and those left out", async () => {
-  for (const bug of ["step", "code"]) {
-    const shop = new Shop();
-    await using rig = await Rig.start(shop.body);
-    const run = await rig.started(bug);
-    await assert.rejects(run.result());
-    shop.isBroken = false;
-    if (bug === "step") await assert.rejects(run.retry(), { message: /"refund#1".*force/ });
-    await run.retry({ force: true });
-    await run.result();
-    await rig.crash();
-    assert.doesNotMatch(`${await rig.steps()}`, /refund/);
-    assert.deepEqual(await rig.output(), [
-      "charge#1 charge",
-      "refund#1 refund",
-      "refund#1 retry",
-      "ship#1 ship",
-    ]);
-  }
+test("a forced retry forgets the steps that began after the failed step", async () => {
+  const shop = new Shop();
+  await using rig = await Rig.start(shop.body);
+  const run = await rig.started("step");
+  await assert.rejects(run.result());
+  shop.isBroken = false;
+  await assert.rejects(run.retry(), { message: /force.*the finished step "refund#1" again$/ });
+  await run.retry({ force: true });
+  await run.result();
+  await rig.crash();
+  assert.doesNotMatch(`${await rig.steps()}`, /refund/);
+  assert.deepEqual(await rig.output(), [
+    "charge#1 charge",
+    "refund#1 refund",
+    "refund#1 retry",
+    "ship#1 ship",
+  ]);
+});
+
+test("after a bug in the workflow's own code, force goes on without the steps left out", async () => {
+  const shop = new Shop();
+  await using rig = await Rig.start(shop.body);
+  const run = await rig.started("code");
+  await assert.rejects(run.result());
+  shop.isBroken = false;
+  await run.retry({ force: true });
+  await run.result();
+  assert.deepEqual(await rig.steps(), ["charge#1 done 1", "refund#1 done 1", "ship#1 done 1"]);
+});
+
+test("after a fix of the workflow's own code, force runs no finished step again", async () => {
+  const shop = new Shop();
+  const pay: Body = async (run) => {
+    await run.step("address", ({ isRepeat }) => assert.ok(isRepeat), ONCE);
+    await shop.step(run, "pay");
+  };
+  await using rig = await Rig.start(async (run) => {
+    await pay(run);
+    throw new TypeError("bug");
+  }, { version: 1 });
+  const run = await rig.started();
+  await assert.rejects(run.result());
+  await run.retry(); // an earlier failure of a step does not make the payment a clean-up
+  await assert.rejects(run.result(), /bug/);
+  await rig.deploy((run) => shop.step(run, "load").then(() => pay(run)));
+  await run.retry();
+  await assert.rejects(run.result(), /force: true \}\), which would run no finished step again$/);
+  await run.retry({ force: true });
+  await run.result();
+  assert.deepEqual(shop.calls, ["pay", "load"]);
+});
+
+test("the advice to force names 20 finished steps that would run again, and counts the rest", async () => {
+  await using rig = await Rig.start(async (run) => {
+    const error = await run.step("first", fail("down"), ONCE).catch((error) => error);
+    await run.step("second", fail("down"), ONCE).catch(() => {});
+    await Promise.all(Array.from({ length: 23 }, () => run.step("charge", () => {})));
+    throw error;
+  });
+  const run = await rig.started();
+  await assert.rejects(run.result());
+  const named = Array.from({ length: 20 }, (_, n) => `"charge#${n + 1}"`).join(", ");
+  const message = new RegExp(`would run the finished steps ${named} and 3 more again$`);
+  await assert.rejects(run.retry(), { kind: "wrong-state", message });
+});
+
+test("the refusal of an event by a failed run says to retry it first", async () => {
+  await using rig = await Rig.start(fail("bug"));
+  const run = await rig.started();
+  await assert.rejects(run.result());
+  await assert.rejects(run.send("go"), { kind: "wrong-state", message: /call retry\(\) first$/ });
 });
 
 test("a forgotten step that is asked for runs again under a new id", async () => {

@@ -12,9 +12,10 @@ import { Attempt } from "../attempt/attempt.ts";
 import { hostsTooOld, insideStep, MAX_STEPS, quietRejection, tooManySteps } from "../errors.ts";
 import { type Entry, nameOf } from "../journal/history.ts";
 import { requireNewHosts } from "../journal/journal_format.ts";
+import { keyOf } from "../journal/step_keys.ts";
 import type { Mismatch } from "../mismatches.ts";
 import type { ExecutionHome } from "../run_home.ts";
-import { type CheckedWaitOptions, checkName } from "../step_options.ts";
+import { type CheckedWaitOptions, checkKey, checkName } from "../step_options.ts";
 import { WARNINGS } from "../warnings.ts";
 import type { Blame } from "./blame.ts";
 import type { Mistakes } from "./mistakes.ts";
@@ -59,7 +60,12 @@ export class EntryOpener {
     return this.#hasNewChild;
   }
 
-  readonly ask: Ask = <T>(kind: Entry["kind"], name: string, plan: (id: string) => Plan) => {
+  readonly ask: Ask = <T>(
+    kind: Entry["kind"],
+    name: string,
+    plan: (id: string) => Plan,
+    key?: unknown,
+  ) => {
     const outer = currentEnvelope()?.payload;
     if (outer instanceof Attempt) {
       const error = insideStep(kind, name, outer.id.step);
@@ -72,11 +78,11 @@ export class EntryOpener {
     }
     const { entries, replay, blame, mistakes } = this.#target;
     try {
-      const id = replay.nextId(checkName(kind, name));
+      const id = replay.nextId(checkName(kind, name), checkKey(kind, name, key));
       const { promise, resolve, reject } = StepPromise.pending();
       const pending = { id, turn: entries.settledCount, promise, resolve, reject };
       const planned = plan(id);
-      replay.count(name);
+      replay.count(name, id);
       blame.onAsked(planned);
       // Between two turns, only a timer, I/O or other foreign code can have resumed the workflow.
       if (this.#target.isIdle()) this.#home.env.entity.warn(WARNINGS.awaitOutside, { step: id });
@@ -112,6 +118,8 @@ export class EntryOpener {
     const entry = this.#entry(pending.id);
     const refusal = entry ? replay.checkKind(entry, kind) : this.#checkNewEntry(kind);
     if (refusal !== undefined) return this.#target.fail(refusal);
+    const isNewKey = entry === undefined && keyOf(pending.id) !== undefined;
+    if (isNewKey && !this.admits('the option "key"')) return;
     if ("names" in planned) {
       if (entry === undefined && !this.admits("waitFor with a list")) return;
       pending.hasList = true;

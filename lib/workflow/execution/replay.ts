@@ -4,8 +4,9 @@
  * @module
  */
 
-import { changedKind, mayBeUndone } from "../errors.ts";
+import { changedKind, keyIsUsed, leftOut } from "../errors.ts";
 import { type Entry, nameOf } from "../journal/history.ts";
+import { keyedId, keyOf } from "../journal/step_keys.ts";
 import type { ExecutionHome } from "../run_home.ts";
 import { WARNINGS } from "../warnings.ts";
 import {
@@ -23,25 +24,36 @@ export class Replay {
   readonly #home: ExecutionHome;
   /** How often the workflow has asked for each name. */
   readonly #counts = new Map<string, number>();
+  /** The ids with a key that the workflow has asked for. */
+  readonly #keyed = new Set<string>();
   #isOver = false;
 
   constructor(home: ExecutionHome) {
     this.#home = home;
   }
 
-  /** The id of the next entry of a name, such as `"add#3"`. A replay finds the entry by this id. */
-  nextId(name: string): string {
-    return `${name}#${this.#countOf(name) + 1}`;
+  /**
+   * The id of the next entry of a name, such as `"add#3"`. A replay finds the entry by this id.
+   *
+   * @throws {TypeError} The workflow has used the key under this name before.
+   */
+  nextId(name: string, key?: string): string {
+    if (key === undefined) return `${name}#${this.#countOf(name) + 1}`;
+    const id = keyedId(name, key);
+    if (this.#keyed.has(id)) throw keyIsUsed(name, key);
+    return id;
   }
 
-  /** Notes that the workflow has asked for the next entry of a name. */
-  count(name: string): void {
-    this.#counts.set(name, this.#countOf(name) + 1);
+  /** Notes that the workflow has asked for the entry whose id `nextId` has returned for a name. */
+  count(name: string, id: string): void {
+    if (keyOf(id) === undefined) this.#counts.set(name, this.#countOf(name) + 1);
+    else this.#keyed.add(id);
   }
 
   /** The recorded entries that the workflow has not asked for. */
   unasked(): Entry[] {
     return [...this.#home.journal.history.entries.values()].filter(({ step }) => {
+      if (keyOf(step) !== undefined) return !this.#keyed.has(step);
       const name = nameOf(step);
       return Number(step.slice(name.length + 1)) > this.#countOf(name);
     });
@@ -61,7 +73,7 @@ export class Replay {
     this.#isOver = true;
     const refusal = this.#handleUnasked("past-records");
     if (refusal !== undefined) return refusal;
-    const [first] = this.unasked();
+    const first = this.unasked().find(({ isAhead }) => !isAhead);
     if (first !== undefined) this.#home.env.entity.warn(WARNINGS.notAsked, { step: first.step });
     return undefined;
   }
@@ -82,23 +94,12 @@ export class Replay {
    */
   #handleUnasked(moment: ReplayMoment): Error | undefined {
     const { journal, attempts, env } = this.#home;
-    const { retry, cancel, failedIndex } = journal.history;
+    const { retry, cancel } = journal.history;
     const decide = (entry: Entry) =>
-      decideUnasked(entry, {
-        moment,
-        retry,
-        cancel,
-        failedIndex,
-        hasAttempt: attempts.has(entry.step),
-      });
+      decideUnasked(entry, { moment, retry, cancel, hasAttempt: attempts.has(entry.step) });
     const { refuse = [], forget = [], skip = [] } = Object.groupBy(this.unasked(), decide);
     const [refused] = refuse;
-    if (refused !== undefined) {
-      const why =
-        `step "${refused.step}" has run, and the workflow no longer asks for it before it goes on ` +
-        "(if a deploy has changed the steps, put that behind run.version and retry without force)";
-      return mayBeUndone(env.label, why);
-    }
+    if (refused !== undefined) return leftOut(env.label, refused.step);
     for (const { step } of forget) journal.add({ kind: "forgotten", step });
     for (const { step } of skip) journal.add({ kind: "skipped", step });
     return undefined;

@@ -27,7 +27,7 @@ export interface ReplayProgress {
 export type ReplayMoment = "past-records" | "return" | "failure";
 
 /** The circumstances in which a recorded entry was not asked for. */
-export interface UnaskedFacts extends Pick<History, "retry" | "cancel" | "failedIndex"> {
+export interface UnaskedFacts extends Pick<History, "retry" | "cancel"> {
   readonly moment: ReplayMoment;
   /** Whether the entry has a running attempt. */
   readonly hasAttempt: boolean;
@@ -89,16 +89,16 @@ export function isPastRecords(
  * - `"refuse"`: the run fails, since the step may have undone earlier ones.
  */
 export function decideUnasked(
-  entry: Pick<Entry, "kind" | "end" | "isSkipped" | "begunIndex">,
-  { moment, retry, cancel, failedIndex, hasAttempt }: UnaskedFacts,
+  entry: Pick<Entry, "kind" | "end" | "isSkipped" | "isAhead" | "saves">,
+  { moment, retry, cancel, hasAttempt }: UnaskedFacts,
 ): "keep" | "skip" | "forget" | "refuse" {
-  if (entry.isSkipped) return "keep";
+  if (entry.isSkipped || entry.isAhead) return "keep";
   // A running attempt is left to finish, since the workflow may still come to its step.
   if (entry.end === undefined) return moment === "past-records" && !hasAttempt ? "skip" : "keep";
   if (!hasEffects(entry)) return "keep";
   if (moment === "failure") return retry === undefined ? "skip" : "keep";
   if (retry === undefined || cancel !== undefined) return "keep";
   if (retry !== "forced") return "refuse";
-  // A step that began before the failure is not a clean-up. New code may still ask for it.
-  return entry.begunIndex < failedIndex ? "skip" : "forget";
+  // The retry has forgotten the clean-ups of a failed step. New code may still ask for the others.
+  return entry.saves === "draft" ? "forget" : "skip";
 }

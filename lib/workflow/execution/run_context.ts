@@ -32,9 +32,15 @@ export type Plan = Step | CheckedWaitOptions | ChildPlan;
 /**
  * Opens an entry, and returns its promise. If `plan` throws, that promise rejects with the error.
  *
+ * @param key The unchecked option `key` of a step or a child.
  * @typeParam T The type that the user has declared for the result.
  */
-export type Ask = <T>(kind: Entry["kind"], name: string, plan: (id: string) => Plan) => Promise<T>;
+export type Ask = <T>(
+  kind: Entry["kind"],
+  name: string,
+  plan: (id: string) => Plan,
+  key?: unknown,
+) => Promise<T>;
 
 /** Makes the first argument of a workflow's function. `signal` becomes `run.signal`. */
 export function runContext(
@@ -54,7 +60,7 @@ export function runContext(
         const options = checkStepOptions(name, body, given);
         options.watcher?.onAsked(id);
         return new Step(home, id, { body, options, inScopes: captureScopes() });
-      }),
+      }, given?.key),
     sleep: (name, options) => ask("sleep", name, () => checkSleepOptions(name, options, now())),
     waitFor: <T>(events: string | readonly string[], options?: WaitForOptions) => {
       const name = isList(events) ? nameOfList(events) : events;
@@ -68,6 +74,7 @@ export function runContext(
         "child",
         name,
         (id) => planChild(home.env, id, checkChildOptions(name, workflow, options)),
+        options?.key,
       ),
   };
 }

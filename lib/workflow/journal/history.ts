@@ -9,6 +9,7 @@ import type { AttemptStatus, StepStatus } from "../workflow_types.ts";
 import { ChildTable } from "./child_table.ts";
 import type { ChildRecord, JournalRecord, StepRecord, StoredError } from "./journal_records.ts";
 import { lackingEvents } from "./lacking_events.ts";
+import { failedItems, hasBegun, mayUndo } from "./retry_rules.ts";
 import type { Tokens } from "./tokens.ts";
 
 /** How many attempts of one step `status` shows. */
@@ -52,6 +53,11 @@ export interface Entry {
   taken: string | undefined;
   hasOutput: boolean;
   isSkipped: boolean;
+  /**
+   * Whether the entry began after the failure of an item that a retry has reopened. A replay may
+   * reach it only after that item has run again.
+   */
+  isAhead: boolean;
   error: StoredError | undefined;
   value: Uint8Array | undefined;
   /** The index of the record with the entry's value. For a wait, that is the event. */
@@ -91,8 +97,6 @@ export class History {
   retry: "usual" | "forced" | undefined = undefined;
   /** The index of the record of the last retry; 0 if there was none. */
   retryIndex = 0;
-  /** The index of the last failure of a step that a retry has undone; 0 if there was none. */
-  failedIndex = 0;
   /** How often each step was forgotten. */
   readonly generations: Map<string, number> = new Map();
   /** The run's children; `undefined` until it has asked for one. */
@@ -109,13 +113,6 @@ export class History {
     this.length++;
     if ("args" in record) this.valueBytes += record.args.length;
     if ("value" in record) this.valueBytes += record.value?.length ?? 0;
-  }
-
-  /** The steps that began after a given step failed, and so may have undone earlier work. */
-  stepsBegunAfter(failed: string): string[] {
-    const index = this.entries.get(failed)?.end?.index ?? Infinity;
-    const later = this.entries.values().filter((one) => hasBegun(one) && one.begunIndex > index);
-    return [...later.map(({ step }) => step)];
   }
 
   /**
@@ -201,6 +198,7 @@ export class History {
       taken: undefined,
       hasOutput: false,
       isSkipped: false,
+      isAhead: false,
       error: undefined,
       value: undefined,
       valueIndex: undefined,
@@ -350,8 +348,8 @@ export class History {
   }
 
   /**
-   * Reopens the failed step, the steps that failed concurrently with it, and the entries that the
-   * failure has aborted.
+   * Reopens the failed step, the steps that failed concurrently with it, the failed items of a
+   * batch, and the entries that the failure has aborted.
    */
   #retry({ isForced, abortIndex = Infinity }: RecordOf<"retry">): void {
     if (this.cancelled !== undefined) this.#takeCancelBack(this.cancelled.index);
@@ -362,19 +360,24 @@ export class History {
     // A step that began after an abort may have compensated for it.
     const firstAbort = failedIndex ??
       Math.max(abortIndex, steps.findLast(hasBegun)?.begunIndex ?? 0);
+    const items = new Set(failedItems(steps));
+    const firstItem = items.values().reduce((first, { end }) => {
+      return Math.min(first, end?.index ?? first);
+    }, Infinity);
     this.end = undefined;
     this.retry = isForced ? "forced" : "usual";
     this.retryIndex = this.length;
-    this.failedIndex = failedIndex ?? this.failedIndex;
     for (const entry of this.entries.values()) {
       const { step, end } = entry;
       if (end?.kind === "aborted" && end.index >= firstAbort) {
         entry.end = undefined;
         entry.error = undefined;
       }
+      if (entry.begunIndex > firstItem) entry.isAhead = true;
       const isBeside = culprit !== undefined && end?.kind === "failed" &&
         end.index >= lastBegunIndex;
-      const isRenewed = hasEffects(entry) && (entry.end === undefined || isBeside);
+      const isRenewed = hasEffects(entry) &&
+        (entry.end === undefined || isBeside || items.has(entry));
       if (step !== culprit && !isRenewed) continue;
       entry.attempts = 0;
       entry.failures = 0;
@@ -433,15 +436,6 @@ export function eventsOf({ names, step }: Entry): readonly string[] {
 /** The name of the event that a finished wait has consumed. */
 export function takenBy({ taken, step }: Entry): string {
   return taken ?? nameOf(step);
-}
-
-/** Whether a step or a child has begun its work. A cancel or an abort may end it before that. */
-function hasBegun({ kind, history, end }: Entry): boolean {
-  return kind === "child" ? end?.kind !== "cancelled" : history.length > 0;
-}
-
-function mayUndo(entry: Entry): boolean {
-  return entry.saves === undefined && hasBegun(entry);
 }
 
 function endAttempt(

@@ -17,6 +17,7 @@ import type { AttemptId, AttemptOutcome, Receipt, Report } from "../attempt/repo
 import { ended } from "../errors.ts";
 import type { Entry } from "../journal/history.ts";
 import type { StepRecord } from "../journal/journal_records.ts";
+import { withAsciiKey } from "../journal/step_keys.ts";
 import type { Callee } from "../run_control.ts";
 import type { RunHome } from "../run_home.ts";
 import { isInCluster, SHORTEST_LEASE_MS } from "./lease.ts";
@@ -111,7 +112,9 @@ export class OpenAttempts {
     const attempt = new Attempt(this.#home.env, {
       id,
       code,
-      stepId: `${start?.uid}${generation === undefined ? "" : `.${generation}`}/${step}`,
+      stepId: `${start?.uid}${generation === undefined ? "" : `.${generation}`}/${
+        withAsciiKey(step)
+      }`,
       attempt: entry.attempts,
       isRepeat: entry.history.length > 1,
       firstFailedAt: entry.firstFailedAt,

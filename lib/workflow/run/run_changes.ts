@@ -12,14 +12,11 @@ import {
   MAX_EVENT_TEXT,
   MAX_EVENTS,
   MAX_INBOX_BYTES,
-  mayBeUndone,
   tooLongEventText,
   tooManyEvents,
   wrongState,
 } from "../errors.ts";
-import { RUN_VERSION_SINCE_0_3 } from "../journal/journal_format.ts";
 import type { RunTicket } from "../limits/tickets.ts";
-import { TroubledRuns } from "../troubled_runs.ts";
 import type { LoadedRun } from "./loaded_run.ts";
 
 /** Whether `cancel` or `retry` was called with `force`. */
@@ -52,7 +49,8 @@ export function addEvent(
   const { history } = run.journal;
   if (id !== undefined && history.eventIds.has(id)) return UNCHANGED;
   if (history.end !== undefined) {
-    throw wrongState("send to", label, `it has ended as "${history.end.state}"`);
+    const advice = history.end.state === "failed" ? ", call retry() first" : "";
+    throw wrongState("send to", label, `it has ended as "${history.end.state}"${advice}`);
   }
   // Events of other names must not lock out the event that the run waits for.
   const isAwaited = () => !history.inbox.has(name) && history.waitingFor.includes(name);
@@ -80,34 +78,6 @@ export function cancelRun(run: LoadedRun, mode: ForceMode): Change {
   const outcome = { error: cancelled(run.env.label) };
   if (mode === "forced") run.end({ outcome, isForced: true });
   else if (run.awaitsFirstSlot) run.end({ outcome }); // it has nothing to clean up
-  return RESUME;
-}
-
-/**
- * Reopens a failed run or a cancelled child. Throws if a step began after the failure, unless that
- * step only saves a draft or a result, or the retry is forced.
- */
-export function retryRun(run: LoadedRun, mode: ForceMode): Change {
-  const { label, entity } = run.env;
-  const { journal } = run;
-  const { culprit = "", abortIndex } = journal.history.end ?? {};
-  const aborts = abortIndex !== undefined && entity.commonJournalFormat >= 2 && { abortIndex };
-  const later = journal.history.stepsBegunAfter(culprit);
-  const { entries, lastDrafts } = journal.history;
-  if (mode === "forced") {
-    entity.raiseVersion(RUN_VERSION_SINCE_0_3); // version 0.2.0 would treat forgotten steps as done
-    for (const step of new Set([...later, ...lastDrafts])) journal.add({ kind: "forgotten", step });
-    journal.add({ kind: "retry", isForced: true, ...aborts });
-  } else {
-    const canForget = !entity.hasOlderHosts;
-    const first = later.find((step) => !canForget || entries.get(step)?.saves === undefined);
-    if (first) throw mayBeUndone(label, `step "${first}" has begun after "${culprit}" failed`);
-    const drafts = canForget ? lastDrafts : [];
-    if (drafts.length > 0) entity.raiseVersion(RUN_VERSION_SINCE_0_3);
-    for (const step of drafts) journal.add({ kind: "forgotten", step });
-    journal.add({ kind: "retry", ...aborts });
-  }
-  run.env.services.service(TroubledRuns).delete("failed", run.env);
   return RESUME;
 }
 

@@ -56,12 +56,12 @@ import {
   followParent,
   type ForceMode,
   RESUME,
-  retryRun,
   UNCHANGED,
 } from "./run_changes.ts";
 import { type ConditionalChange, meetsCondition } from "./run_condition.ts";
 import { checkStarted, hasEnded, isOpen, pauseOf, type RunFields, TIMER } from "./run_fields.ts";
 import { RunReader } from "./run_reader.ts";
+import { retryRun } from "./run_retries.ts";
 
 /** The fields of a run's first record that come from its caller or parent. */
 type Start = Pick<JournalRecord & { kind: "start" }, "args" | "user" | "traceparent">;

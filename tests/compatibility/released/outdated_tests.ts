@@ -140,7 +140,13 @@ const V0_2_0: readonly OutdatedTests[] = [
   },
 ];
 
+const FORCE_KEEPS_STEPS: OutdatedTests = {
+  reason: "after a bug in the workflow's own code, force keeps the results of the steps left out",
+  tests: ["a forced retry forgets the steps after the failure and those left out"],
+};
+
 const V0_3_0: readonly OutdatedTests[] = [
+  FORCE_KEEPS_STEPS,
   STORAGE_PATH,
   {
     reason: "a batched method may return a matrix",
@@ -161,6 +167,7 @@ const V0_3_0: readonly OutdatedTests[] = [
 ];
 
 const V0_4_0: readonly OutdatedTests[] = [
+  FORCE_KEEPS_STEPS,
   {
     reason: 'a "telemetry" that is given both to durable and to the SDK no longer warns',
     tests: ["telemetry: a run warns of each option of the SDK that bypasses durable"],

@@ -9,9 +9,15 @@ import {
 } from "../../../lib/workflow/execution/replay_rules.ts";
 import { test } from "../../harness.ts";
 
-const OPEN = { kind: "step", end: undefined, isSkipped: false, begunIndex: 1 } as const;
+const OPEN = {
+  kind: "step",
+  end: undefined,
+  isSkipped: false,
+  isAhead: false,
+  saves: undefined,
+} as const;
 const DONE = { ...OPEN, end: { kind: "done", at: 0, index: 2 } } as const;
-const FACTS = { retry: undefined, cancel: undefined, failedIndex: 0, hasAttempt: false };
+const FACTS = { retry: undefined, cancel: undefined, hasAttempt: false };
 const MOMENTS = ["past-records", "return", "failure"] as const;
 
 /** The last column has the decision at each of the moments. */
@@ -21,8 +27,9 @@ const CASES: [string, Parameters<typeof decideUnasked>[0], Partial<UnaskedFacts>
   ["a running step", OPEN, { hasAttempt: true }, "keep, keep, keep"],
   ["a finished step", DONE, {}, "keep, keep, skip"],
   ["a finished step after a retry", DONE, { retry: "usual" }, "refuse, refuse, keep"],
-  ["a finished step after a forced retry", DONE, { retry: "forced" }, "forget, forget, keep"],
-  ["a step from before the failure", DONE, { retry: "forced", failedIndex: 4 }, "skip, skip, keep"],
+  ["a finished step after a forced retry", DONE, { retry: "forced" }, "skip, skip, keep"],
+  ["a draft", { ...DONE, saves: "draft" }, { retry: "forced" }, "forget, forget, keep"],
+  ["a step of a later item", { ...DONE, isAhead: true }, { retry: "usual" }, "keep, keep, keep"],
   ["a finished step after a cancel", DONE, { retry: "usual", cancel: "asked" }, "keep, keep, keep"],
   ["a finished child", { ...DONE, kind: "child" }, { retry: "usual" }, "refuse, refuse, keep"],
   ["a finished sleep", { ...DONE, kind: "sleep" }, { retry: "usual" }, "keep, keep, keep"],
