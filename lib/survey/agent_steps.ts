@@ -9,7 +9,7 @@ import { type Tokens, tokensOf } from "../workflow/journal/tokens.ts";
 import type { StepStatus } from "../workflow/workflow_types.ts";
 
 /** The event of an approval is named after the `stepId` of the step that has asked for it. */
-const APPROVAL_EVENT = /^approval:[^/]+\/(.+:approval#\d+)$/s;
+const APPROVAL_EVENT = /^approval:[^/]+\/(.+:approval#[\d.]+)$/s;
 
 /** The parts of a stream that only frame or repeat its content. */
 const FRAMING = /-(start|end)$|^(tool-input-delta|response-metadata|finish)$/;

@@ -68,12 +68,13 @@ export async function readTree(
   const read = ({ workflow: name, id }: RunAddress) =>
     readOutline(workflow(name).at(id, { system }).$with({ ...options, timeoutMs: READ_MS }));
   let left = MAX_RUNS;
-  const treeOf = async ({ steps, failedStep }: Outline): Promise<RunTree> => {
+  const treeOf = async ({ steps, failedStep, earlierTokens }: Outline): Promise<RunTree> => {
     const children = steps.filter(isChild);
     const shown = chosen(children, failedStep, left);
     left -= shown.size;
     const branches = await Promise.all(children.filter((one) => shown.has(one)).map(branchOf));
-    return treeFrom(steps, branches);
+    const tree = treeFrom(steps, branches);
+    return { ...tree, tokens: sumOfTokens([tree, { tokens: earlierTokens }]) };
   };
   const branchOf = async (entry: ChildEntry): Promise<Branch> => {
     const own = await read(entry).catch(() => undefined);

@@ -82,7 +82,7 @@ export async function inspectRun(
     steps: steps.map((step) => (
       { ...read.get(step.step) ?? step, request: read.get(approvalStepOf(step)) }
     )),
-    tokens: sumOfTokens(outline.steps),
+    tokens: sumOfTokens([...outline.steps, { tokens: outline.earlierTokens }]),
     result,
     unread,
   };

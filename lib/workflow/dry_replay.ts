@@ -20,7 +20,7 @@ import type { Ending } from "./execution/run_end.ts";
 import { Journal } from "./journal/journal.ts";
 import type { JournalRecord, StoredOutput } from "./journal/journal_records.ts";
 import { Values } from "./journal/values.ts";
-import { isOpen, type RunSummary } from "./run/run_fields.ts";
+import { firstIndexOf, isOpen, type RunSummary } from "./run/run_fields.ts";
 import { labelOfRun } from "./run_environment.ts";
 import type { ExecutionEnvironment, ExecutionHome } from "./run_home.ts";
 import type { WorkflowDefinition } from "./workflow_types.ts";
@@ -50,8 +50,9 @@ export async function* replayExport(
     options;
   const lists = ["journal", "emitted"];
   for await (const run of exportedEntities(bytes, { ...options, from, lists })) {
-    if (!isOpen(run.state as RunSummary)) continue; // the export is of a workflow
-    const journal = new Journal(systemClock, 0);
+    const summary = run.state as RunSummary; // the export is of a workflow
+    if (!isOpen(summary)) continue;
+    const journal = new Journal(systemClock, 0, firstIndexOf(summary));
     const [records = [], output = []] = run.items;
     for (const item of records) journal.history.apply(run.codec.decode(item) as JournalRecord);
     const readOutput = (from: number) =>
@@ -85,6 +86,7 @@ async function replay(
     readOutput,
     attempts: { has: isRunning, begin: beyondGate, abort: () => {} },
     end,
+    beginRound: () => finish(undefined),
     onMatch: () => inMicrotask(() => finish(undefined)), // the same turn may still end the run
     pause: ({ message }) => finish(message),
   }, undefined);

@@ -7,7 +7,7 @@
 import { PulsingRuntimeError, PulsingTimeoutError } from "../errors.ts";
 import { type Entry, nameOf } from "./journal/history.ts";
 
-/** The most steps, sleeps and waits of one run. A replay reads them all. */
+/** The most steps, sleeps and waits of one round. A replay reads them all. */
 export const MAX_STEPS = 100_000;
 /** The most events in the inbox of one run, which holds them until a wait consumes them. */
 export const MAX_EVENTS = 1_024;
@@ -46,6 +46,13 @@ export function cancelled(label: string): Error {
 /** The error that aborts the steps that are open when their run ends. */
 export function ended(label: string): Error {
   return new PulsingRuntimeError(`Cannot finish the step: ${label} has ended`, {
+    kind: "cancelled",
+  });
+}
+
+/** The error that aborts the steps that are open at a `continueWith`. */
+export function roundEnded(label: string): Error {
+  return new PulsingRuntimeError(`Cannot finish the step: ${label} has begun a new round`, {
     kind: "cancelled",
   });
 }
@@ -167,7 +174,7 @@ export function changedKind(label: string, { step, kind }: Entry, now: Entry["ki
 export function tooManySteps(label: string): Error {
   return new PulsingRuntimeError(
     `Cannot continue ${label}: it has ${MAX_STEPS} steps, sleeps and waits, let a long loop ` +
-      "start a new run and return",
+      "return run.continueWith()",
     { kind: "limit-exceeded" },
   );
 }

@@ -53,6 +53,11 @@ export interface ExecutionHome {
   pause(mismatch: Mismatch): void;
   /** Records the end of the run, stops its code, aborts its attempts, and writes it. */
   end(ending: Ending): void;
+  /**
+   * Stops the run's code, aborts its attempts, and replaces its journal. The next round runs once
+   * that is written.
+   */
+  beginRound(args: Uint8Array): void;
 }
 
 /** The interface of a loaded run for all its parts: their shared state and their callbacks. */

@@ -12,6 +12,7 @@ type Mistake =
   | "lateEmit"
   | "manySteps"
   | "cancelIgnored"
+  | "continueIgnored"
   | "untaken";
 
 /** The text of each warning. The run and the step are fields of the log entry. */
@@ -25,9 +26,10 @@ export const WARNINGS: Readonly<Record<Mistake, string>> = {
     'race, abort it with its "signal", or use a list of names and "timeoutMs" instead of the race',
   lateEmit: "output is lost because its step has ended: await the code that emits",
   manySteps: "a run has used half of the steps, sleeps and waits that it may have: let a long " +
-    "loop start a new run and return",
+    "loop return run.continueWith()",
   cancelIgnored:
     "a cancelled run asks again for what the cancel has aborted: check run.signal in " +
     "its loop, or end it with cancel({ force: true })",
+  continueIgnored: "a workflow goes on after run.continueWith(): return its result",
   untaken: "a run has ended with events that no waitFor() has taken",
 };

@@ -102,7 +102,10 @@ export interface ConcurrencyOptions<Args extends unknown[] = unknown[]> {
 export interface WorkflowContext {
   /** The key of the run. */
   readonly id: EntityKey;
-  /** The `version` of the host that has started the run, or 1 if it had none. It never changes. */
+  /**
+   * The `version` of the host that has started the run, or 1 if it had none. Only `continueWith`
+   * changes it.
+   */
   readonly version: number;
   /** The user who has started the run. Calls from its steps carry that user. */
   readonly user: unknown;
@@ -172,6 +175,18 @@ export interface WorkflowContext {
     ...options: [] extends Args ? [options?: Partial<ChildOptions<NoInfer<Args>>>]
       : [options: ChildOptions<NoInfer<Args>>]
   ): Promise<Result>;
+  /**
+   * Ends this round of the run, and begins the function anew: `return run.continueWith(memory)`.
+   *
+   * The run keeps its id, its output, its untaken events and the ids of its last 1 024 events. It
+   * drops its stored steps, and gets the `version` of its host. Open steps are aborted and open
+   * children are cancelled, as at a return. A cancelled run ends instead.
+   *
+   * @param args The arguments of the next round. They must be plain data, and their types are not
+   * checked.
+   * @throws {TypeError} It is called inside a step, or in the run of a chat.
+   */
+  continueWith(...args: unknown[]): never;
 }
 
 /**
@@ -430,6 +445,8 @@ export interface RunStatus {
   readonly untaken?: readonly string[];
   /** The index that the next event of the run's output gets. */
   readonly outputLength: number;
+  /** The number of the round after a `continueWith`, from 2. Steps and `args` are of that round. */
+  readonly round?: number;
   /** The run that has started this one as its child. */
   readonly parent?: RunAddress;
   /** When the run was started; absent before that. */

@@ -332,7 +332,7 @@ test("a run ends at its limit of steps, and says how to go on", async () => {
   await Loop.at("r").start();
   await assert.rejects(Loop.at("r").result(), {
     kind: "limit-exceeded",
-    message: /start a new run/,
+    message: /continueWith/,
   });
   assert.match(warnings.join("\n"), /has used half of the steps/);
 }, { tier: "slow" });

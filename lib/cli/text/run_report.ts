@@ -39,18 +39,19 @@ export interface ReportOptions {
 
 /** Errors and the inputs of open approvals are never cut. */
 export function runReport(status: InspectedRun, options: ReportOptions): Line[] {
-  const { paused, steps, stepCount, error, endedAt } = status;
+  const { paused, steps, stepCount, round, error, endedAt } = status;
   const { tree, now } = options;
   const blocked = blockedElsewhere(status, tree).map(stepLabel).join(", ");
   const earlier = blocked && `Waiting or paused, shown with a higher --limit: ${blocked}`;
   const remarks = [pendingCancelOf(status, now), untakenIn(status), earlier];
   const shown = steps.length < stepCount ? `, the last ${steps.length} are shown` : "";
+  const inRound = round === undefined ? "" : ` in round ${round}`;
   const taken = timeTaken(status, now);
   const time = endedAt === undefined ? `, started ${taken} ago` : ` after ${taken}`;
   const total = totalText(tree);
   const spenders = topSpenders(tree).map((one) => `${one.step} ${count(spentBy(one))}`);
   return [
-    [tonedState(status), `${time}; ${counted(stepCount, "step")}${shown}`],
+    [tonedState(status), `${time}; ${counted(stepCount, "step")}${inRound}${shown}`],
     ...error === undefined ? [] : [errorLine(error)],
     ...paused === undefined ? [] : [[toned("bad", pauseText(paused, now))]],
     ...remarks.flatMap((remark) => remark ? [[toned("warn", remark)]] : []),

@@ -50,6 +50,7 @@ export async function runCard(scene: Scene): Promise<Html> {
     canSteer && [retryButtons(scene, outline), cancelButtons(scene, outline)],
     time(outline.startedAt ?? NaN),
     markup`<span>${timeTaken(outline, hostOf(system).clock.wallTime())}</span>`,
+    outline.round !== undefined && markup`<span>Round ${outline.round}</span>`,
     statePill(outline),
   ];
   return card(title, await overview(scene, run, outline), aside);

@@ -41,10 +41,10 @@ export class ParentReport {
   /** Puts the end of the run into the outbox, unless the parent has received it. */
   sendChanges(): void {
     const { link } = this;
-    const { end, entries } = this.#home.journal.history;
+    const { end, entries, earlierTokens } = this.#home.journal.history;
     if (end === undefined || link.isReported || link === this.#sent) return;
     const { state, value, error } = end;
-    const tokens = sumOfTokens(entries.values());
+    const tokens = sumOfTokens([...entries.values(), { tokens: earlierTokens }]);
     const report = { ...childIdOf(link), state, value, error, tokens };
     this.#sent = link;
     this.#outbox.put(TOPIC, async () => {

@@ -23,6 +23,7 @@ import type { ExecutionHome } from "../run_home.ts";
 import { WARNINGS } from "../warnings.ts";
 import { Blame } from "./blame.ts";
 import { Cancellation } from "./cancellation.ts";
+import { Continuation } from "./continuation.ts";
 import { EntryOpener } from "./entry_opener.ts";
 import { ExecutionControl } from "./execution_control.ts";
 import { Mistakes } from "./mistakes.ts";
@@ -196,7 +197,7 @@ export class Execution {
 
   async #run(): Promise<void> {
     if (this.#isStopped) return;
-    const { readArgs, env: { definition: { body }, entity } } = this.#home;
+    const { readArgs, env: { definition: { body } } } = this.#home;
     const mismatch = this.#gate.checkVersion();
     if (mismatch !== undefined) return this.#pause(mismatch);
     const reading = readArgs && this.#readArgs(readArgs);
@@ -208,20 +209,31 @@ export class Execution {
       const args = reading === undefined ? this.#storedArgs() : await reading;
       const { signal } = this.#cancellation;
       const { ask } = this.#opener;
-      const context = runContext(this.#home, { signal, ask, control: this.#control });
+      const continuation = new Continuation(this.#home, (next) => this.#onResult(undefined, next));
+      const { continueWith } = continuation;
+      const context = runContext(this.#home, { signal, continueWith, ask, control: this.#control });
       const value = await runAcrossTurns(this.#envelope, body, context, ...args);
-      if (!this.#passGate({ value })) return;
-      if (this.#turns.isIdle) entity.warn(WARNINGS.awaitOutside);
-      this.#mistakes.checkReturn(this.#entries.steps.fresh);
-      const refusal = this.#replay.onReturn();
-      if (refusal !== undefined) return this.#fail(refusal);
-      this.#onReturn({ outcome: { value } });
+      continuation.checkReturn();
+      this.#onResult(value, undefined);
     } catch (error) {
       if (!this.#passGate({ error })) return;
       const ending = this.#blame.endingFor(error);
       this.#control.onThrown(error, ending.culprit);
       this.#onReturn(ending);
     }
+  }
+
+  /** Handles the function's return value, or else the arguments of `continueWith`. */
+  #onResult(value: unknown, nextArgs: Uint8Array | undefined): void {
+    const { journal, env: { entity } } = this.#home;
+    if (!this.#passGate({ value })) return;
+    if (this.#turns.isIdle) entity.warn(WARNINGS.awaitOutside);
+    this.#mistakes.checkReturn(this.#entries.steps.fresh);
+    const refusal = this.#replay.onReturn();
+    if (refusal !== undefined) return this.#fail(refusal);
+    const continues = nextArgs !== undefined && journal.history.cancel === undefined;
+    if (!continues) this.#onReturn({ outcome: { value } });
+    else if (this.#opener.admits("continueWith")) this.#home.beginRound(nextArgs);
   }
 
   #storedArgs(): unknown[] {

@@ -22,10 +22,11 @@ export class OwnOutput {
    * returned.
    */
   #items: (StoredOutput & { readonly kind: "item" })[] = [];
-  #length = 0;
+  #length: number;
 
   constructor(home: ExecutionHome) {
     this.#home = home;
+    this.#length = home.journal.history.start?.round?.outputLength ?? 0;
   }
 
   onEnded({ step, hasOutput }: Entry): void {

@@ -6,6 +6,7 @@
 
 import { changedKind, keyIsUsed, leftOut } from "../errors.ts";
 import { type Entry, nameOf } from "../journal/history.ts";
+import { countIn, idInRound } from "../journal/rounds.ts";
 import { keyedId, keyOf } from "../journal/step_keys.ts";
 import type { ExecutionHome } from "../run_home.ts";
 import { WARNINGS } from "../warnings.ts";
@@ -38,8 +39,9 @@ export class Replay {
    * @throws {TypeError} The workflow has used the key under this name before.
    */
   nextId(name: string, key?: string): string {
-    if (key === undefined) return `${name}#${this.#countOf(name) + 1}`;
-    const id = keyedId(name, key);
+    const { round } = this.#home.journal.history;
+    if (key === undefined) return idInRound(`${name}#${this.#countOf(name) + 1}`, round);
+    const id = idInRound(keyedId(name, key), round);
     if (this.#keyed.has(id)) throw keyIsUsed(name, key);
     return id;
   }
@@ -54,8 +56,7 @@ export class Replay {
   unasked(): Entry[] {
     return [...this.#home.journal.history.entries.values()].filter(({ step }) => {
       if (keyOf(step) !== undefined) return !this.#keyed.has(step);
-      const name = nameOf(step);
-      return Number(step.slice(name.length + 1)) > this.#countOf(name);
+      return countIn(step) > this.#countOf(nameOf(step));
     });
   }
 

@@ -42,10 +42,16 @@ export type Ask = <T>(
   key?: unknown,
 ) => Promise<T>;
 
-/** Makes the first argument of a workflow's function. `signal` becomes `run.signal`. */
+/** The parts of an execution behind `run`. */
+interface ContextParts extends Pick<WorkflowContext, "signal" | "continueWith"> {
+  readonly ask: Ask;
+  readonly control: RunControl;
+}
+
+/** Makes the first argument of a workflow's function. */
 export function runContext(
   home: ExecutionHome,
-  { signal, ask, control }: { signal: AbortSignal; ask: Ask; control: RunControl },
+  { signal, continueWith, ask, control }: ContextParts,
 ): WorkflowContext & { readonly [CONTROL]: RunControl } {
   const { user } = home.journal.history.start ?? {};
   const now = () => home.env.services.clock.wallTime();
@@ -55,6 +61,7 @@ export function runContext(
     version: home.journal.history.version,
     user: user === undefined ? undefined : JSON.parse(user),
     signal,
+    continueWith,
     step: (name, body, given) =>
       ask("step", name, (id) => {
         const options = checkStepOptions(name, body, given);

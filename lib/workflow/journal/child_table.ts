@@ -1,8 +1,8 @@
 /**
  * The desired and the reported state of each child of a run, according to the run's journal.
  *
- * A child stays here when a forced retry forgets its entry, since the child still has to be
- * cancelled.
+ * A child stays here when a forced retry forgets its entry or `continueWith` drops it, since the
+ * child still has to be cancelled.
  *
  * @module
  */
@@ -13,7 +13,7 @@
  */
 export type DesiredState = "run" | "forceRun" | "cancel" | "forceCancel";
 
-/** One child, as its parent sees it. */
+/** One child, as its parent sees it. The record `leftChild` stores these fields, so they are fixed. */
 export interface Child {
   readonly step: string;
   readonly workflow: string;

@@ -10,7 +10,7 @@ import { ChildTable } from "./child_table.ts";
 import type { ChildRecord, JournalRecord, StepRecord, StoredError } from "./journal_records.ts";
 import { lackingEvents } from "./lacking_events.ts";
 import { failedItems, hasBegun, mayUndo } from "./retry_rules.ts";
-import type { Tokens } from "./tokens.ts";
+import { sumOfTokens, type Tokens } from "./tokens.ts";
 
 /** How many attempts of one step `status` shows. */
 const SHOWN_ATTEMPTS = 20;
@@ -76,7 +76,10 @@ export type PendingEvent = RecordOf<"event"> & { readonly index: number };
 
 /** The state of a run that results from the records that have been applied so far. */
 export class History {
-  length = 0;
+  /** The index of the first record. It is above 0 if the records of earlier rounds are deleted. */
+  readonly firstIndex: number;
+  /** The index that the next record gets. */
+  length: number;
   /** The encoded size of all arguments, results and events, which the workflow's code may hold. */
   valueBytes = 0;
   start: RecordOf<"start"> | undefined = undefined;
@@ -101,11 +104,20 @@ export class History {
   readonly generations: Map<string, number> = new Map();
   /** The run's children; `undefined` until it has asked for one. */
   children: ChildTable | undefined = undefined;
+  /** The tokens that the steps and children of earlier rounds have used. */
+  earlierTokens: Tokens | undefined = undefined;
+
+  constructor(firstIndex = 0) {
+    this.firstIndex = firstIndex;
+    this.length = firstIndex;
+  }
 
   apply(record: JournalRecord): void {
     if (record.kind === "childState") this.#onChildState(record);
     else if ("step" in record) this.#applyToEntry(this.#entryFor(record), record);
-    else if (record.kind === "start") this.start = record;
+    else if (record.kind === "start") this.#start(record);
+    else if (record.kind === "eventIds") record.ids.forEach((id) => this.eventIds.add(id));
+    else if (record.kind === "leftChild") this.#inheritChild(record);
     else if (record.kind === "event") this.#receive({ ...record, index: this.length });
     else if (record.kind === "cancel") this.#cancel(record);
     else if (record.kind === "end") this.#end(record);
@@ -134,11 +146,17 @@ export class History {
    */
   get canTakeCancelBack(): boolean {
     const { cancelled, end, entries, inboxSize } = this;
-    if (cancelled === undefined || end?.isForced || entries.size + inboxSize === 0) return false;
+    const isBlank = entries.size + inboxSize === 0 && this.round === 1;
+    if (cancelled === undefined || end?.isForced || isBlank) return false;
     return !entries.values().some((entry) => entry.begunIndex > cancelled.index && mayUndo(entry));
   }
 
-  /** The version of the workflow under which the run was started. */
+  /** The number of the round, from 1. */
+  get round(): number {
+    return this.start?.round?.number ?? 1;
+  }
+
+  /** The version of the workflow under which the round was started. */
   get version(): number {
     return this.start?.version ?? 1;
   }
@@ -310,11 +328,24 @@ export class History {
     }
   }
 
+  #start(record: RecordOf<"start">): void {
+    this.start = record;
+    this.earlierTokens = record.round?.tokens;
+  }
+
+  #inheritChild({ child }: RecordOf<"leftChild">): void {
+    this.children ??= new ChildTable();
+    this.children.add(child);
+    this.children.update(child.step, child);
+  }
+
   #onChildState({ step, state, tokens }: ChildRecord): void {
     const entry = this.entries.get(step);
     if (entry !== undefined && tokens !== undefined) entry.tokens = tokens;
     const { birth, round } = this.children?.get(step) ?? {};
-    if (birth === round) this.retry = undefined; // something new has begun, as with an attempt
+    if (birth !== undefined && birth < this.firstIndex) {
+      this.earlierTokens = sumOfTokens([{ tokens }, { tokens: this.earlierTokens }]);
+    } else if (birth === round) this.retry = undefined; // something new has begun, as with an attempt
     this.children?.update(step, { phase: state === "started" ? state : "ended" });
   }
 

@@ -17,10 +17,12 @@ import type {
   StepRecord,
   StoredOutput,
 } from "./journal_records.ts";
+import { firstRecordsOfRound } from "./rounds.ts";
 
 /** One run's records and output. */
 export class Journal {
-  readonly history: History = new History();
+  /** The history of the current round. `beginRound` replaces it. */
+  history: History;
   readonly records: JournalRecord[] = [];
   readonly output: StoredOutput[] = [];
   /** The length of the run's output, including what is not written yet. */
@@ -34,7 +36,8 @@ export class Journal {
   hasNewFormat = false;
   readonly #clock: Clock;
 
-  constructor(clock: Clock, outputLength: number) {
+  constructor(clock: Clock, outputLength: number, firstIndex = 0) {
+    this.history = new History(firstIndex);
     this.#clock = clock;
     this.outputLength = outputLength;
   }
@@ -50,6 +53,17 @@ export class Journal {
     }
     this.records.push(dated);
     this.history.apply(dated);
+  }
+
+  /** Begins the next round. The write of its records has to delete those of the round before. */
+  beginRound(args: Uint8Array, version: number | undefined): void {
+    const start = { args, version, outputLength: this.outputLength, now: this.#clock.wallTime() };
+    const records = firstRecordsOfRound(this.history, start);
+    this.history = new History(this.history.length);
+    for (const record of records) {
+      this.records.push(record);
+      this.history.apply(record);
+    }
   }
 
   /** Adds an item that the running attempt of a step has emitted to the output. */

@@ -1,7 +1,7 @@
 /**
  * The stored records of a run's journal and output. Both lists only grow, and every prefix of them
  * is a valid run. Only a chat's run replaces items: at its end, it shrinks its arguments and packs
- * its output.
+ * its output. And a new round drops the records of the round before; see `rounds.ts`.
  *
  * These shapes are a stored format, so the spelling of all kinds and fields is fixed.
  *
@@ -14,6 +14,7 @@
 
 import type { Saved } from "../run_control.ts";
 import type { ChildState } from "../workflow_types.ts";
+import type { Child } from "./child_table.ts";
 import type { ErrorFields } from "./error_fields.ts";
 import type { ErrorStacks } from "./error_stacks.ts";
 import type { Tokens } from "./tokens.ts";
@@ -49,6 +50,8 @@ export type RunRecord =
     readonly traceparent: string | undefined;
     /** The option `version` of the host that has started the run, if it had one. */
     readonly version?: number;
+    /** In format 3, from the second round on. The record then has the time of the run's start. */
+    readonly round?: StoredRound;
   }
   | {
     readonly kind: "event";
@@ -56,6 +59,10 @@ export type RunRecord =
     readonly value: Uint8Array;
     readonly id: string | undefined;
   }
+  /** In format 3: the ids of events that earlier rounds have received, the oldest first. */
+  | { readonly kind: "eventIds"; readonly ids: readonly string[] }
+  /** In format 3: a child of an earlier round that is cancelled, and has not reported its end. */
+  | { readonly kind: "leftChild"; readonly child: Readonly<Child> }
   | { readonly kind: "cancel" }
   | {
     readonly kind: "end";
@@ -76,6 +83,16 @@ export type RunRecord =
     /** In format 2: the `abortIndex` of the end, from which on the retry undoes aborts. */
     readonly abortIndex?: number;
   };
+
+/** What the start of a round says about the rounds before it. */
+export interface StoredRound {
+  /** The number of the round, from 2. */
+  readonly number: number;
+  /** The length of their output. */
+  readonly outputLength: number;
+  /** The tokens that their steps and children have used. */
+  readonly tokens?: Tokens;
+}
 
 /**
  * A record of a state that a child has reported to its parent. Only a run of entity version 2 has
@@ -183,6 +200,8 @@ export function withoutValues(record: JournalRecord): JournalRecord {
   return {
     ...record,
     ..."args" in record && { args: NO_BYTES },
+    ..."child" in record && { child: { ...record.child, args: undefined } },
+    ..."ids" in record && { ids: [] },
     ..."value" in record && { value: NO_BYTES },
     ..."error" in record && record.error && { error: { ...record.error, bytes: NO_BYTES } },
   };

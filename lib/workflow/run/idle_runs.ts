@@ -30,7 +30,7 @@ const LONG_QUEUE_MS = 1_000;
 
 /** A loaded run that has nothing to do. */
 export interface IdleRun {
-  readonly journal: { readonly history: Pick<History, "length" | "valueBytes"> };
+  readonly journal: { readonly history: Pick<History, "firstIndex" | "length" | "valueBytes"> };
   readonly isInLongQueue: boolean;
   /** Unloads the run, unless it has got work by then. */
   evict(): void;
@@ -55,8 +55,8 @@ export class IdleRuns {
    */
   add(run: IdleRun): void {
     const { clock, limits } = this.#services;
-    const { length, valueBytes } = run.journal.history;
-    const bytes = RUN_BYTES + length * RECORD_BYTES + valueBytes;
+    const { firstIndex, length, valueBytes } = run.journal.history;
+    const bytes = RUN_BYTES + (length - firstIndex) * RECORD_BYTES + valueBytes;
     const setTimer = () => clock.setTimer(() => this.#evict(run), LONG_QUEUE_MS);
     this.delete(run);
     this.#runs.set(run, { bytes, timer: run.isInLongQueue ? outsideCalls(setTimer) : undefined });

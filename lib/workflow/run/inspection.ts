@@ -31,6 +31,8 @@ export interface OutlinedStep extends StepStatus {
 /** A run with all of its steps, and without values. */
 export interface Outline extends RunStatus {
   readonly steps: readonly OutlinedStep[];
+  /** The tokens of the rounds before the one that has these steps. */
+  readonly earlierTokens?: Tokens | undefined;
   readonly sizes?: Sizes | undefined;
 }
 
@@ -61,16 +63,18 @@ export function sizeOf(record: JournalRecord): number {
 
 /** @param sizes The result of {@link sizeOf} for each record of the history. */
 export function outlineOf(status: RunStatus, history: History, sizes: readonly number[]): Outline {
+  const { firstIndex, earlierTokens } = history;
   const sizesAt = (input = -1, value = -1) => ({
-    input: sizes[input] ?? 0,
-    value: sizes[value] ?? 0,
+    input: sizes[input - firstIndex] ?? 0,
+    value: sizes[value - firstIndex] ?? 0,
   });
   const steps = status.steps.map((step) => {
     const entry = history.entries.get(step.step) as Entry; // the status is made from this history
     const { model, tokens, inputIndex, valueIndex } = entry;
     return { ...step, model, tokens, sizes: sizesAt(inputIndex, valueIndex) };
   });
-  return { ...status, steps, sizes: sizesAt(0, history.end && history.length - 1) };
+  const own = sizesAt(firstIndex, history.end && history.length - 1);
+  return { ...status, steps, sizes: own, ...(earlierTokens && { earlierTokens }) };
 }
 
 export async function detailsOf(
@@ -80,7 +84,7 @@ export async function detailsOf(
 ): Promise<RunDetails> {
   const chosen = query.steps.map((one) => ({ ...one, entry: history.entries.get(one.step) }));
   const [[args], inputs, values] = await Promise.all([
-    readValues(query.args ? [0] : [], source),
+    readValues(query.args ? [history.firstIndex] : [], source),
     readValues(chosen.map(({ input, entry }) => input ? entry?.inputIndex : undefined), source),
     readValues(chosen.map(({ value, entry }) => value ? entry?.valueIndex : undefined), source),
   ]);

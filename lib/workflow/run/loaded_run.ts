@@ -29,7 +29,7 @@ import { outsideCalls } from "../../actor/current_call.ts";
 import type { SideWork } from "../../entity/workflow_support.ts";
 import { afterMicrotasks } from "../../world/after_microtasks.ts";
 import { inMicrotask } from "../../world/microtask.ts";
-import { cancelled, ended, givenUp, killsProcess } from "../errors.ts";
+import { cancelled, ended, givenUp, killsProcess, roundEnded } from "../errors.ts";
 import { Execution } from "../execution/execution.ts";
 import { MAX_DEAD_REPLAYS, ReplayCrashGuard } from "../execution/replay_crash_guard.ts";
 import { type Ending, endRun } from "../execution/run_end.ts";
@@ -48,7 +48,7 @@ import { Lease } from "./lease.ts";
 import { OpenAttempts } from "./open_attempts.ts";
 import { Pause } from "./pause.ts";
 import { Relations } from "./relations.ts";
-import { hasEndedForGood, type RunFields, TIMER } from "./run_fields.ts";
+import { dropEarlierRounds, hasEndedForGood, type RunFields, TIMER } from "./run_fields.ts";
 import { RunOutput } from "./run_output.ts";
 import type { RunReader } from "./run_reader.ts";
 import {
@@ -229,6 +229,15 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
     void this.write();
   }
 
+  beginRound(args: Uint8Array): void {
+    this.#stopCode();
+    this.#releaseSurvivor();
+    this.attempts.abortAll(() => roundEnded(this.env.label));
+    this.journal.beginRound(args, this.env.definition.version);
+    if (this.#shouldReplay) this.#planReplay();
+    else void this.write();
+  }
+
   onAttemptEnd(step: string): void {
     this.#execution?.onAttemptEnd(step);
   }
@@ -402,7 +411,7 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
 
   /** Reloads the results that the last try has dropped from memory, and resumes the run. */
   async #replayPaused(): Promise<void> {
-    const stored = new History();
+    const stored = new History(this.journal.history.firstIndex);
     try {
       await this.#options.reader.catchUp(stored, (record) => record);
     } catch (error) {
@@ -507,6 +516,7 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
     const { state, journal: records } = this.#options.fields;
     const { journal } = this;
     for (const record of journal.records.splice(0)) records.push(record);
+    dropEarlierRounds(this.#options.fields, journal.history);
     for (const event of journal.output.splice(0)) this.#output.push(event);
     // Version 0.2.0 would treat forgotten steps as done.
     if (journal.history.generations.size > 0) this.env.entity.raiseVersion(RUN_VERSION_SINCE_0_3);

@@ -8,6 +8,7 @@ import type { StoredList } from "../../entity/stored_collections.ts";
 import type { ParentLink } from "../children/child_commands.ts";
 import { wrongState } from "../errors.ts";
 import type { Digest } from "../journal/digest.ts";
+import type { History } from "../journal/history.ts";
 import type { JournalRecord, PackedOutput, StoredOutput } from "../journal/journal_records.ts";
 import type { StoredRunSlot } from "../limits/tickets.ts";
 import type { RunAddress, RunPause, RunState } from "../workflow_types.ts";
@@ -42,6 +43,8 @@ export interface RunSummary {
   slot?: StoredRunSlot;
   /** Whether the run has messages for other entities. It is not deleted before they arrive. */
   hasUnsent?: true | undefined;
+  /** The round after a `continueWith`, and where its records begin. This needs version 3. */
+  round?: { readonly number: number; readonly firstIndex: number };
 }
 
 /** A pause as it is stored. With `isForced`, the next try skips the entries that do not fit. */
@@ -54,6 +57,19 @@ export interface RunFields {
   readonly state: RunSummary;
   readonly journal: StoredList<JournalRecord>;
   readonly emitted: StoredList<StoredOutput | PackedOutput>;
+}
+
+/** The index of the first stored record of a run's journal. */
+export function firstIndexOf({ round }: RunSummary): number {
+  return round?.firstIndex ?? 0;
+}
+
+/** In a turn that stores the first records of a round: deletes those of the round before. */
+export function dropEarlierRounds({ state, journal }: RunFields, history: History): void {
+  const { round: number, firstIndex } = history;
+  if (firstIndex === firstIndexOf(state)) return;
+  state.round = { number, firstIndex };
+  journal.deleteBefore(firstIndex);
 }
 
 export function hasEnded({ state }: RunSummary): boolean {

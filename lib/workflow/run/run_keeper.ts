@@ -59,7 +59,15 @@ import {
   UNCHANGED,
 } from "./run_changes.ts";
 import { type ConditionalChange, meetsCondition } from "./run_condition.ts";
-import { checkStarted, hasEnded, isOpen, pauseOf, type RunFields, TIMER } from "./run_fields.ts";
+import {
+  checkStarted,
+  firstIndexOf,
+  hasEnded,
+  isOpen,
+  pauseOf,
+  type RunFields,
+  TIMER,
+} from "./run_fields.ts";
 import { RunReader } from "./run_reader.ts";
 import { retryRun } from "./run_retries.ts";
 
@@ -351,7 +359,8 @@ export class RunKeeper implements SideWork {
   async #load(verb: string): Promise<LoadedRun> {
     if (this.#run !== undefined) return this.#run;
     checkStarted(this.fields.state, { verb, label: this.env.label });
-    const journal = new Journal(this.env.services.clock, this.fields.emitted.length);
+    const { state, emitted } = this.fields;
+    const journal = new Journal(this.env.services.clock, emitted.length, firstIndexOf(state));
     await this.reader.catchUp(journal.history, (record) => record);
     return this.#loadedRun(journal);
   }

@@ -20,9 +20,30 @@ import {
 import type { RunEnvironment } from "../run_environment.ts";
 import type { OutputEvent, RunStatus, StepStatus } from "../workflow_types.ts";
 import { type DetailQuery, detailsOf, outlineOf, type RunDetails, sizeOf } from "./inspection.ts";
-import { checkStarted, hasEnded, pauseOf, type RunFields, type RunSummary } from "./run_fields.ts";
+import {
+  checkStarted,
+  firstIndexOf,
+  hasEnded,
+  pauseOf,
+  type RunFields,
+  type RunSummary,
+} from "./run_fields.ts";
 import { unpack } from "./run_output.ts";
 import { withValues } from "./status_values.ts";
+
+/**
+ * How often `status` reads a run whose round ends during the read. The last read may lack steps and
+ * values, so that a run of very short rounds still gets an answer.
+ */
+const MAX_READS = 4;
+
+/** The part of a round that `status` has read so far. */
+interface ReadRound {
+  /** The history, without values. */
+  readonly history: History;
+  /** The size of the value in each of its records. */
+  readonly sizes: number[];
+}
 
 /** What a status says about a run as a whole. */
 interface StoredFacts {
@@ -38,10 +59,7 @@ export class RunReader {
   /** The calls of `output` and `result` that are open. */
   readonly streams: Set<Envelope> = new Set();
   readonly #fields: RunFields;
-  /** The history that `status` has read so far, without values. */
-  #stored: History | undefined = undefined;
-  /** The size of the value in each record that `#stored` has read. */
-  readonly #sizes: number[] = [];
+  #stored: ReadRound | undefined = undefined;
   /** The digests of a run that works here, from that of the stored journal to the newest. */
   readonly #digests: Digest[] = [];
 
@@ -55,6 +73,18 @@ export class RunReader {
     detail?: "values" | "outline",
     query?: DetailQuery,
   ): Promise<RunStatus | RunDetails> {
+    for (let reads = 1;; reads++) {
+      const firstIndex = firstIndexOf(this.#fields.state);
+      const status = await this.#readStatus(lastSteps, detail, query);
+      if (firstIndex === firstIndexOf(this.#fields.state) || reads === MAX_READS) return status;
+    }
+  }
+
+  async #readStatus(
+    lastSteps: number | undefined,
+    detail: "values" | "outline" | undefined,
+    query: DetailQuery | undefined,
+  ): Promise<RunStatus | RunDetails> {
     // The summary and the lengths are read before any await, so they belong to one write.
     const { state: summary, journal, emitted } = this.#fields;
     const stored = { summary, outputLength: emitted.length };
@@ -64,10 +94,13 @@ export class RunReader {
       const last = hasError ? await journal.at(digest.length - 1) : undefined;
       return statusOf({ ...stored, digest, end: last?.kind === "end" ? last : undefined }, []);
     }
-    this.#stored ??= new History();
-    const history = this.#stored;
+    const firstIndex = firstIndexOf(summary);
+    if (this.#stored?.history.firstIndex !== firstIndex) {
+      this.#stored = { history: new History(firstIndex), sizes: [] };
+    }
+    const { history, sizes } = this.#stored;
     await this.catchUp(history, (record) => {
-      this.#sizes.push(sizeOf(record));
+      sizes.push(sizeOf(record));
       return withoutValues(record);
     });
     const source = { journal, values: this.env.values };
@@ -76,7 +109,7 @@ export class RunReader {
     const shown = entries.slice(Math.max(0, entries.length - (lastSteps ?? Infinity)));
     const steps = shown.map((entry) => this.#describe(history, entry));
     const status = statusOf({ ...stored, digest: digestOf(history), end: history.end }, steps);
-    if (detail === "outline") return outlineOf(status, history, this.#sizes);
+    if (detail === "outline") return outlineOf(status, history, sizes);
     return detail === "values" ? await withValues(status, history, source) : status;
   }
 
@@ -114,7 +147,10 @@ export class RunReader {
     while ((this.#digests[0]?.length ?? length) < length) this.#digests.shift();
   }
 
-  /** Applies the stored records that a history lacks. Several callers may do so at once. */
+  /**
+   * Applies the stored records that a history lacks, and stops if a new round deletes them. Several
+   * callers may do so at once.
+   */
   async catchUp(
     history: History,
     convert: (record: JournalRecord) => JournalRecord,
@@ -122,6 +158,7 @@ export class RunReader {
     const { journal } = this.#fields;
     let from = history.length;
     for await (const page of this.env.entity.pages(journal, from, journal.length)) {
+      if (firstIndexOf(this.#fields.state) !== history.firstIndex) return;
       for (const record of page.slice(history.length - from)) history.apply(convert(record));
       from += page.length;
     }
@@ -165,7 +202,7 @@ function statusOf(
   { summary, outputLength, digest, end }: StoredFacts,
   steps: StepStatus[],
 ): RunStatus {
-  const { state, startedAt, endedAt, parent } = summary;
+  const { state, startedAt, endedAt, parent, round } = summary;
   const { waitingFor = [], untaken, cancelledAt } = digest;
   const paused = pauseOf(summary);
   return {
@@ -175,6 +212,7 @@ function statusOf(
     waitingFor: [...waitingFor],
     ...(untaken !== undefined && { untaken: [...untaken] }),
     outputLength,
+    ...(round !== undefined && { round: round.number }),
     ...(paused !== undefined && { paused }),
     ...(parent !== undefined && { parent }),
     ...(startedAt !== undefined && { startedAt }),

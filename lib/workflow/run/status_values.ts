@@ -27,12 +27,12 @@ export interface ValueSource {
  */
 export async function withValues(
   status: RunStatus,
-  { start, entries }: History,
+  { start, entries, firstIndex }: History,
   source: ValueSource,
 ): Promise<RunStatus> {
   if (start === undefined) return status;
   const indexes = status.steps.map(({ step }) => entries.get(step)?.valueIndex);
-  const [args, ...found] = await readValues([0, ...indexes], source);
+  const [args, ...found] = await readValues([firstIndex, ...indexes], source);
   return {
     ...status,
     args: args as unknown[], // `start` has checked that

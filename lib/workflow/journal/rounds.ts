@@ -1,0 +1,66 @@
+/**
+ * The records with which `continueWith` begins a new round of a run. All functions here are pure.
+ *
+ * One write appends these records and deletes all earlier ones, so a crash leaves either round
+ * whole. The indexes of the journal and of the output go on counting.
+ *
+ * @module
+ */
+
+import type { History } from "./history.ts";
+import type { JournalRecord } from "./journal_records.ts";
+import { sumOfTokens } from "./tokens.ts";
+
+/** How many ids of events a new round remembers, besides those of the untaken events. */
+const KEPT_EVENT_IDS = 1_024;
+/** With this many ids of the greatest length, a record still fits into every storage. */
+const IDS_PER_RECORD = 128;
+
+/** What a new round does not inherit from the round before. */
+export interface RoundStart {
+  readonly args: Uint8Array;
+  /** The option `version` of the host, if it has one. */
+  readonly version: number | undefined;
+  readonly outputLength: number;
+  readonly now: number;
+}
+
+/** Returns the first records of the round that follows a history. */
+export function firstRecordsOfRound(history: History, next: RoundStart): JournalRecord[] {
+  const { args, version, outputLength, now: at } = next;
+  const start = history.start as NonNullable<History["start"]>; // the run has begun
+  const tokens = sumOfTokens([...history.entries.values(), { tokens: history.earlierTokens }]);
+  const round = { number: history.round + 1, outputLength, ...(tokens && { tokens }) };
+  const events = [...history.inbox.values()].flat().sort((one, other) => one.index - other.index);
+  const ids = keptIds(history.eventIds, new Set(events.map(({ id }) => id)));
+  const records: JournalRecord[] = [{ ...start, args, round, ...(version && { version }) }];
+  for (let from = 0; from < ids.length; from += IDS_PER_RECORD) {
+    records.push({ kind: "eventIds", ids: ids.slice(from, from + IDS_PER_RECORD), at });
+  }
+  for (const { index: _, ...event } of events) records.push(event);
+  for (const child of history.children?.open() ?? []) {
+    records.push({ kind: "leftChild", child: { ...child, wish: "cancel" }, at });
+  }
+  return records;
+}
+
+/**
+ * Puts the round into the id of an entry, so that no id occurs twice in a run: `"add#3"` becomes
+ * `"add#2.3"` in the second round. The ids of the first round stay as they are.
+ */
+export function idInRound(step: string, round: number): string {
+  if (round === 1) return step;
+  const afterName = step.lastIndexOf("#") + 1;
+  return `${step.slice(0, afterName)}${round}.${step.slice(afterName)}`;
+}
+
+/** Returns the count in an id that has one: 3 for `"add#3"` and for `"add#2.3"`. */
+export function countIn(step: string): number {
+  return Number(step.slice(Math.max(step.lastIndexOf("#"), step.lastIndexOf(".")) + 1));
+}
+
+/** The ids that stay, the oldest first. */
+function keptIds(ids: ReadonlySet<string>, untaken: ReadonlySet<string | undefined>): string[] {
+  const firstKept = ids.size - KEPT_EVENT_IDS;
+  return [...ids].filter((id, index) => index >= firstKept || untaken.has(id));
+}
