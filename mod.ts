@@ -156,6 +156,7 @@ export type {
   WorkflowOptions,
   WorkflowRun,
   Workflows,
+  WorkflowSchedule,
 } from "./lib/workflow/workflow_types.ts";
 
 // Several actors of one class behind one proxy.

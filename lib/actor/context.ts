@@ -47,6 +47,13 @@ export interface CellContext<System = unknown> extends EntityContext {
   readonly signal: AbortSignal;
   /** Milliseconds until the caller's deadline; `undefined` without one, or after the answer. */
   readonly deadlineMs: number | undefined;
+  /**
+   * The time for which the running timer of an entity was planned; `undefined` in any other call.
+   *
+   * It stays the same when the timer is late or is retried. If a repeating timer has missed several
+   * times, this is the first of them.
+   */
+  readonly plannedAt?: Date | undefined;
   /** The actor that sent the message; `undefined` when no actor did. */
   readonly caller: ActorRef | undefined;
   /**
@@ -181,6 +188,11 @@ class MessageContext implements CellContext {
     return deadline === 0 || isDone
       ? undefined
       : Math.max(0, deadline - this.#cell.node.clock.now());
+  }
+
+  get plannedAt(): Date | undefined {
+    const { plannedAt } = this.#envelope;
+    return plannedAt === undefined ? undefined : new Date(plannedAt);
   }
 
   get caller(): ActorRef | undefined {

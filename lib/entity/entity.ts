@@ -77,6 +77,8 @@ const OPTIONS = {
 export const LATEST_VERSION: unique symbol = Symbol();
 /** The static field of a workflow's class that has its `EntityDefinition.onRequest`. */
 export const ON_REQUEST: unique symbol = Symbol();
+/** The static field of a workflow's class that has its `EntityDefinition.keepSchedule`. */
+export const KEEP_SCHEDULE: unique symbol = Symbol();
 /** The static field of a workflow's class that has its backend if nothing else names one. */
 export const DEFAULT_BACKEND: unique symbol = Symbol();
 /** The static field of a workflow's class that has its `EntityDefinition.selfChecking`. */
@@ -258,6 +260,7 @@ function define(cls: EntityClass, options: EntityOptions): EntityDefinition {
     isWorkflow: onRequest !== undefined,
     selfChecking: Reflect.get(cls, SELF_CHECKING),
     onRequest,
+    keepSchedule: Reflect.get(cls, KEEP_SCHEDULE),
     hasOwnStorage: (options.backend ?? options.backendOptions ?? options.storagePath) !== undefined,
     declaration: Symbol(),
   };

@@ -8,6 +8,7 @@ import type { StreamCall } from "../actor/classes/stream_call.ts";
 import type { EntityKey } from "../actor/entity_context.ts";
 import type { StoredRequest } from "../contracts/stored_requests.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
+import type { ServiceHost } from "../system/services/service_host.ts";
 import type { EntityManagement } from "./backup/entity_management.ts";
 import type { EntityBackend } from "./storage/entity_storage.ts";
 
@@ -246,6 +247,17 @@ export interface EntityDefinition
   readonly onRequest?:
     | ((request: StoredRequest, system: ActorSystem) => Promise<Error | undefined>)
     | undefined;
+  /** For the class of a workflow with a `schedule`: stores it; see `host/schedule_watch.ts`. */
+  readonly keepSchedule?: ((host: ScheduleHost) => Promise<void>) | undefined;
   /** The methods of its proxies. */
   readonly methods: MethodTable;
+}
+
+/** The host of a workflow with a `schedule`, at one moment. */
+export interface ScheduleHost {
+  readonly services: ServiceHost;
+  /** The highest format of journals that all hosts of the workflow can read. */
+  readonly commonJournalFormat: number;
+  /** Whether this host owns the key of the schedule. */
+  readonly ownsSchedule: boolean;
 }

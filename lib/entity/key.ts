@@ -9,6 +9,12 @@ export const WORKFLOW_PREFIX = "workflow-";
 /** The key of the record in that class which has the slots and the queue of `concurrency`. */
 export const SLOTS_KEY = "$pulsing:slots";
 
+/** The key of the record in that class which has the next time of `schedule`. */
+export const SCHEDULE_KEY = "$pulsing:schedule";
+
+/** The keys of that class which are no runs. */
+export const RESERVED_KEYS: readonly unknown[] = [SLOTS_KEY, SCHEDULE_KEY];
+
 /**
  * The second argument of a run's `start`, if the caller has just made up the run's id. The host
  * then inserts the run with its first attempts, and without a load. Hosts of 0.4.0 ignore it.

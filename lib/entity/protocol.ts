@@ -73,6 +73,8 @@ export interface HostStats extends HostCounters {
   readonly stored: number;
   /** Whether `stored` counts the keys of all nodes. */
   readonly isShared: boolean;
+  /** The next time of a workflow's `schedule`, if this host declares one and has its record. */
+  readonly nextRunAt?: number;
 }
 
 /** The answer to `inspect`. */

@@ -38,7 +38,8 @@ export interface StoredTimer {
   /** Failed runs in a row. */
   readonly failures: number;
   /**
-   * The regular time from which `everyMs` counts, while `dueAt` is off the schedule, as in a retry.
+   * The regular time of the run, while `dueAt` is off the schedule, as in a retry. `everyMs` counts
+   * from it. Version 0.4.0 has stored it only with `everyMs`.
    */
   readonly plannedAt?: number;
   readonly cron?: string;
@@ -107,7 +108,7 @@ export function withTimer(timers: Timers, timer: StoredTimer, setting: Setting):
   }
   const { dueAt, failures } = old;
   const keeping = (plannedAt: number | undefined) => {
-    const isOff = timer.everyMs !== undefined && plannedAt !== undefined;
+    const isOff = plannedAt !== undefined;
     return timers.with(timers.indexOf(old), {
       ...timer,
       dueAt,
@@ -116,7 +117,9 @@ export function withTimer(timers: Timers, timer: StoredTimer, setting: Setting):
     });
   };
   if (isSameSchedule(old, timer, setting)) return keeping(old.plannedAt);
-  if (setting.isInStart && mustKeepTime(old, timers, setting)) return keeping(timer.dueAt);
+  if (setting.isInStart && mustKeepTime(old, timers, setting)) {
+    return keeping(timer.everyMs === undefined ? old.plannedAt : timer.dueAt);
+  }
   return timers.with(timers.indexOf(old), timer);
 }
 
@@ -152,6 +155,12 @@ export function earliest(timers: Timers): StoredTimer | undefined {
   return first;
 }
 
+/** The time for which the next run of a timer was planned. */
+export function plannedTime({ dueAt, plannedAt = dueAt }: StoredTimer): number {
+  // If `onStart` has changed the period of a due timer, `plannedAt` belongs to the run after it.
+  return Math.min(dueAt, plannedAt);
+}
+
 /** Removes a timer that has run, or moves it to its first time after now. */
 export function afterRun(timers: Timers, ran: StoredTimer, now: number): Timers {
   return timers.flatMap((timer) => {
@@ -178,8 +187,8 @@ export function delayed(
 ): Timers {
   return timers.map((timer) => {
     if (!isSameRun(timer, ran)) return timer;
-    const { dueAt, plannedAt = dueAt, everyMs } = timer;
-    return { ...timer, ...retry, ...(everyMs !== undefined && { plannedAt }) };
+    const { dueAt, plannedAt = dueAt } = timer;
+    return { ...timer, ...retry, plannedAt };
   });
 }
 

@@ -26,6 +26,8 @@ import type { StoredList } from "./stored_collections.ts";
 
 export type { RunSearch, SideEnvelope, SideWork };
 export type { IndexedRun, RunQuery } from "./storage/run_index.ts";
+export type { ScheduleHost } from "./entity_types.ts";
+export { loadCron, nextCronTime } from "./cron.ts";
 export { searchPauses } from "./ownership/known_hosts.ts";
 
 /** The latest time that a `Date` can have. */
@@ -183,7 +185,7 @@ class CellInstance implements EntityInstance {
   }
 
   get commonJournalFormat(): number {
-    return Math.min(...this.#cell.home.owners.current.map((host) => host.journalFormat));
+    return this.#cell.home.owners.commonJournalFormat;
   }
 
   envelope(user: string | undefined): Envelope {

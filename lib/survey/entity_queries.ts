@@ -28,6 +28,8 @@ export interface EntityClass {
   readonly asleep: number;
   readonly awakeBytes: number;
   readonly writes: number;
+  /** For a workflow with a `schedule`: its next time, in milliseconds since 1970. */
+  readonly nextRunAt?: number;
 }
 
 /** The classes, by name. Without `isWanted`, all but those that keep the runs of workflows. */
@@ -47,6 +49,7 @@ export function entityClasses(
       );
       const awake = sum(all, ({ awake }) => awake);
       const stored = all[0]?.isShared ? all[0].stored : sum(all, ({ stored }) => stored);
+      const nextRunAt = all.find((host) => host.nextRunAt !== undefined)?.nextRunAt;
       return {
         name: path.slice(HOSTS.length),
         backend: all[0]?.backend ?? "",
@@ -55,6 +58,7 @@ export function entityClasses(
         asleep: Math.max(0, stored - awake),
         awakeBytes: sum(all, ({ awakeBytes }) => awakeBytes),
         writes: sum(all, ({ writes }) => writes),
+        ...(nextRunAt !== undefined && { nextRunAt }),
       };
     }),
   );

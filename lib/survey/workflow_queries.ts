@@ -40,6 +40,8 @@ export interface WorkflowRow {
   readonly awake: number;
   /** The paused runs that the nodes report; see {@link withPausedCounts}. */
   readonly paused?: number;
+  /** The next time of its `schedule`, in milliseconds since 1970. */
+  readonly nextRunAt?: number;
 }
 
 /** A run, a step or an attempt. */
@@ -60,9 +62,19 @@ export async function workflowRows(
   options: CallOptions,
 ): Promise<WorkflowRow[]> {
   const classes = await entityClasses(system, options, (name) => name.startsWith(WORKFLOW_PREFIX));
-  return classes.map(({ name, backend, hosts, awake, asleep }) => (
-    { name: name.slice(WORKFLOW_PREFIX.length), backend, hosts, runs: awake + asleep, awake }
-  ));
+  return classes.map(({ name, backend, hosts, awake, asleep, nextRunAt }) => ({
+    name: name.slice(WORKFLOW_PREFIX.length),
+    backend,
+    hosts,
+    runs: awake + asleep,
+    awake,
+    ...(nextRunAt !== undefined && { nextRunAt }),
+  }));
+}
+
+/** The next time of a workflow's schedule, as the id that its run will have; empty without one. */
+export function nextRunText({ nextRunAt }: WorkflowRow): string {
+  return nextRunAt === undefined ? "" : new Date(nextRunAt).toISOString();
 }
 
 /** Adds to each workflow the number of its paused runs. No storage is read for that. */

@@ -6,7 +6,7 @@
 
 import type { EntityKey } from "../actor/entity_context.ts";
 import type { EntityManagement, KeysOptions } from "../entity/backup/entity_management.ts";
-import { prefixText, SLOTS_KEY } from "../entity/key.ts";
+import { prefixText, RESERVED_KEYS } from "../entity/key.ts";
 import {
   type IndexedRun,
   type RunQuery,
@@ -108,7 +108,7 @@ export async function* runKeys(
   { name, runs, services }: Searched & { readonly runs: EntityManagement },
   { state, ...options }: RunKeysOptions,
 ): AsyncGenerator<EntityKey> {
-  const keys = withoutLimiter(runs.keys(options));
+  const keys = withoutReserved(runs.keys(options));
   if (state === undefined) return yield* keys;
   checkOption("keys", "state", state, STATE);
   const search = runSearch(services, name, options.signal);
@@ -170,6 +170,6 @@ async function* inBatches<T>(items: AsyncIterable<T>): AsyncGenerator<T[]> {
   yield batch;
 }
 
-async function* withoutLimiter(keys: AsyncIterable<EntityKey>): AsyncGenerator<EntityKey> {
-  for await (const key of keys) if (key !== SLOTS_KEY) yield key;
+async function* withoutReserved(keys: AsyncIterable<EntityKey>): AsyncGenerator<EntityKey> {
+  for await (const key of keys) if (!RESERVED_KEYS.includes(key)) yield key;
 }

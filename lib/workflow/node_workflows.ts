@@ -17,7 +17,7 @@
  * `run/` lives and ends with one instance of the run's entity, and `execution/` with one call of
  * the workflow's function. `attempt/` belongs to the node, so a step goes on when its run moves or
  * cannot be stored. `journal/` has the records and their meaning. `children/` and `limits/` tie a
- * run to other entities, through the outbox in `messages/`.
+ * run to other entities, through the outbox in `messages/`. `schedule/` starts runs by the calendar.
  *
  * @module
  */
@@ -27,4 +27,5 @@ export { awaitResult, followOutput, force, repeat, statusWithValues } from "./fo
 export { Limiter } from "./limits/limiter.ts";
 export { RunKeeper } from "./run/run_keeper.ts";
 export { followRun } from "./run/run_progress.ts";
+export { keepSchedule, Scheduler } from "./schedule/scheduler.ts";
 export { deliverToRun } from "./stored_requests.ts";

@@ -14,14 +14,15 @@ import type { StoredRequest } from "../contracts/stored_requests.ts";
 import {
   DEFAULT_BACKEND,
   entity,
+  KEEP_SCHEDULE,
   LATEST_VERSION,
   ON_REQUEST,
   SELF_CHECKING,
   servicesOf,
 } from "../entity/entity.ts";
 import type { KeysOptions } from "../entity/backup/entity_management.ts";
-import type { Entities } from "../entity/entity_types.ts";
-import { NEW_RUN, SLOTS_KEY, WORKFLOW_PREFIX } from "../entity/key.ts";
+import type { Entities, ScheduleHost } from "../entity/entity_types.ts";
+import { NEW_RUN, RESERVED_KEYS, SCHEDULE_KEY, SLOTS_KEY, WORKFLOW_PREFIX } from "../entity/key.ts";
 import { storedList, storedMap } from "../entity/stored_collections.ts";
 import {
   abortSignal,
@@ -42,6 +43,7 @@ import {
   oneOf,
   type OptionTable,
   readOptionBag,
+  required,
   withDefault,
 } from "../options.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
@@ -56,6 +58,7 @@ import type { JournalRecord, PackedOutput, StoredOutput } from "./journal/journa
 import type { ConditionalChange } from "./run/run_condition.ts";
 import type { RunSummary } from "./run/run_fields.ts";
 import type { RunKeeper } from "./run/run_keeper.ts";
+import type { Scheduler, SchedulerState } from "./schedule/scheduler.ts";
 import type {
   ConcurrencyOptions,
   FollowedEvent,
@@ -70,6 +73,7 @@ import type {
   WorkflowOptions,
   WorkflowRun,
   Workflows,
+  WorkflowSchedule,
 } from "./workflow_types.ts";
 
 /** The counts of a workflow without runs. */
@@ -124,6 +128,7 @@ export const WORKFLOW_OPTIONS: OptionTable<WorkflowOptions> & { keepMs: Filled<n
   system: anything,
   keepMs: withDefault(duration, Infinity),
   concurrency: object,
+  schedule: object,
   version: integer(1),
 };
 
@@ -136,6 +141,17 @@ const CONCURRENCY = {
   ),
   total: check("an integer from 1 on", isLimit),
 } satisfies OptionTable<ConcurrencyOptions>;
+
+/** The values of the fields are checked later, by a library that is loaded on demand. */
+const CRON = check<string>(
+  'a cron expression with 5 or 6 fields, such as "0 3 * * *"',
+  (one) => isText(one) && /^(?:@\w+|\S+(?:\s+\S+){4,5})$/.test(one.trim()),
+);
+const TIME_ZONE = check<string>('an IANA time zone, such as "Europe/Oslo"', isTimeZone);
+const SCHEDULE = {
+  cron: required(CRON),
+  timeZone: withDefault(TIME_ZONE, "UTC"),
+} satisfies OptionTable<WorkflowSchedule>;
 
 /** A run has entity version 1 until a release would misread it; see `journal/journal_format.ts`. */
 const LATEST_RUN_VERSION = 3;
@@ -152,7 +168,7 @@ const code = new LateModule(() => import("./node_workflows.ts"), "in simulations
  *
  * @param name The name in the cluster and in the storage: up to 55 of `A-Z a-z 0-9 _ -`.
  * @param body Gets the run, and the arguments of `start`.
- * @param options The version, the storage, how long runs are kept, and how many work at once.
+ * @param options The version, the storage, the schedule, and the limits of the runs.
  * @throws {TypeError | RangeError} The name or an option is wrong.
  * @category Workflows
  *
@@ -194,7 +210,7 @@ export function workflow(name: string, body?: unknown, options?: WorkflowOptions
   if (body === undefined && options === undefined) return workflowsOf(name, runs, undefined);
   checkArgument("body", body, callback);
   const what = `workflow "${name}"`;
-  const { keepMs, version, concurrency: limits, ...storage } = readOptionBag(
+  const { keepMs, version, concurrency: limits, schedule, ...storage } = readOptionBag(
     what,
     options,
     WORKFLOW_OPTIONS,
@@ -205,6 +221,7 @@ export function workflow(name: string, body?: unknown, options?: WorkflowOptions
     keepMs,
     version,
     concurrency: limits && readOptionBag(`the concurrency of ${what}`, limits, CONCURRENCY),
+    schedule: schedule && readOptionBag(`the schedule of ${what}`, schedule, SCHEDULE),
   };
   const cls = runClass(definition);
   const hosted = entity(cls, { ...storage, name: cls.name, readOnly: ["status"] });
@@ -214,6 +231,14 @@ export function workflow(name: string, body?: unknown, options?: WorkflowOptions
   };
   definitions.set(declared, definition);
   return declared;
+}
+
+function isTimeZone(timeZone: unknown): boolean {
+  try {
+    return isText(timeZone) && Boolean(new Intl.DateTimeFormat("en", { timeZone }));
+  } catch {
+    return false;
+  }
 }
 
 /** Returns the code and the options of a workflow that this process has declared. */
@@ -226,22 +251,24 @@ export function definitionOf(declared: object): WorkflowDefinition {
 }
 
 /**
- * Makes the entity class of a workflow's runs and of its limiter. Its fields are stored and other
- * nodes call its methods, so all their names are fixed, such as `obey` and `confirmOrders`.
+ * Makes the entity class of a workflow's runs, its limiter and its scheduler. Its fields are stored
+ * and other nodes call its methods, so all their names are fixed, such as `obey` and `confirmOrders`.
  */
 function runClass(definition: WorkflowDefinition) {
   class Run {
-    state: RunSummary = { state: "not-started" };
+    state: RunSummary & SchedulerState = { state: "not-started" };
     journal = storedList<JournalRecord>();
     emitted = storedList<StoredOutput | PackedOutput>();
     tickets = storedMap<unknown>();
     #keeper!: RunKeeper;
     #limiter!: Limiter;
+    #scheduler!: Scheduler;
 
     onStart() {
-      const start = ({ Limiter, RunKeeper }: NonNullable<typeof code.loaded>) => {
-        const isLimiter = currentEnvelope()?.cell?.entity?.key === SLOTS_KEY;
-        if (isLimiter) this.#limiter = new Limiter(this.tickets, definition);
+      const start = ({ Limiter, RunKeeper, Scheduler }: NonNullable<typeof code.loaded>) => {
+        const key = currentEnvelope()?.cell?.entity?.key;
+        if (key === SLOTS_KEY) this.#limiter = new Limiter(this.tickets, definition);
+        else if (key === SCHEDULE_KEY) this.#scheduler = new Scheduler(this, definition);
         else this.#keeper = new RunKeeper(this, definition);
       };
       // An asynchronous `onStart` costs an extra read of the storage.
@@ -253,6 +280,12 @@ function runClass(definition: WorkflowDefinition) {
     }
     start(args: unknown[], mark?: unknown) {
       return this.#keeper.start(args, mark);
+    }
+    startPlanned(plannedAt: number) {
+      return this.#keeper.start([], undefined, plannedAt);
+    }
+    followSchedule() {
+      return this.#scheduler.follow();
     }
     send(name: string, value: unknown, id: string | undefined) {
       return this.#keeper.send(name, value, id);
@@ -316,11 +349,14 @@ function runClass(definition: WorkflowDefinition) {
   }
   const onRequest = async (request: StoredRequest, system: ActorSystem) =>
     (await code.load()).deliverToRun(request, (id) => workflow(definition.name).at(id, { system }));
+  const keepSchedule = async (host: ScheduleHost) =>
+    await (await code.load()).keepSchedule(definition.name, host);
   return Object.defineProperties(Run, {
     name: { value: WORKFLOW_PREFIX + definition.name },
     [LATEST_VERSION]: { value: LATEST_RUN_VERSION },
     [DEFAULT_BACKEND]: { value: "sqlite" },
     [ON_REQUEST]: { value: onRequest },
+    [KEEP_SCHEDULE]: { value: definition.schedule && keepSchedule },
     [SELF_CHECKING]: { value: new Set(["changeTickets", "grant"]) },
   });
 }
@@ -333,7 +369,9 @@ function workflowsOf(
   return {
     name,
     at(id, options) {
-      if (id === SLOTS_KEY) throw new TypeError(`Cannot use the id "${id}": it is reserved`);
+      if (RESERVED_KEYS.includes(id)) {
+        throw new TypeError(`Cannot use the id "${id}": it is reserved`);
+      }
       const services = () => servicesOf(options?.system, home);
       const proxy = runs.at(id, options).$any() as RunProxy; // an untyped proxy has every method
       return handleOf({ proxy, services, options: {} });

@@ -52,6 +52,34 @@ export interface WorkflowOptions<Args extends unknown[] = unknown[]> extends
    * @default no limit
    */
   readonly concurrency?: ConcurrencyOptions<Args>;
+  /**
+   * Starts one run, without arguments, for each time of a cron expression.
+   *
+   * @default none, which also removes the schedule of an earlier deploy
+   */
+  readonly schedule?: WorkflowSchedule;
+}
+
+/**
+ * When a workflow starts by itself. The id of each run is its planned time as ISO text.
+ *
+ * Runs may overlap. After a downtime, only the latest missed time runs. A new or changed schedule
+ * catches nothing up.
+ *
+ * @category Workflows
+ */
+export interface WorkflowSchedule {
+  /**
+   * A cron expression, such as `"0 9 * * MON-FRI"`: minute, hour, day, month and day of the week.
+   * A sixth field in front is the second.
+   */
+  readonly cron: string;
+  /**
+   * The IANA time zone of `cron`, such as `"Europe/Oslo"`.
+   *
+   * @default "UTC"
+   */
+  readonly timeZone?: string;
 }
 
 /**
@@ -107,6 +135,8 @@ export interface WorkflowContext {
    * changes it.
    */
   readonly version: number;
+  /** The time for which the `schedule` has started the run; `undefined` for any other run. */
+  readonly plannedAt?: Date | undefined;
   /** The user who has started the run. Calls from its steps carry that user. */
   readonly user: unknown;
   /**
@@ -760,4 +790,5 @@ export interface WorkflowDefinition {
   readonly keepMs: number;
   readonly version: number | undefined;
   readonly concurrency: ConcurrencyOptions | undefined;
+  readonly schedule: Required<WorkflowSchedule> | undefined;
 }

@@ -259,3 +259,19 @@ test("pulsing workflow --retry and --cancel say whether a run stays paused", asy
   assert.deepEqual(await run("a --retry").values(), [{ retried: "a" }]);
   assert.equal((await runs.at("a").status()).paused, undefined);
 });
+
+test("pulsing workflow shows the next time of a schedule", async () => {
+  await using system = await node();
+  const options = { system, backend: "memory" } as const;
+  pul.workflow("plain", () => {}, options);
+  pul.workflow("yearly", () => {}, { ...options, schedule: { cron: "0 0 1 1 *" } });
+  const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });
+  const newYear = Date.UTC(new Date().getUTCFullYear() + 1, 0, 1);
+  await eventually(async () => {
+    const [[plain, yearly]] = await pulsing("workflow").values();
+    return yearly?.nextRunAt === newYear && plain.nextRunAt === undefined;
+  });
+  const text = pulsing("workflow --text");
+  await text.code;
+  assert.match(text.stdout, /NEXT RUN\n.*\nyearly .* \d{4}-01-01T00:00:00\.000Z$/m);
+});

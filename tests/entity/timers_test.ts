@@ -324,3 +324,35 @@ test("entity timer: a wrong cron timer is reported, and replaces nothing", async
     })),
   );
 });
+
+test("entity timer: plannedAt is its planned time, also in a retry, and the first missed one when it is late", async () => {
+  const HOUR = 3_600_000;
+  const start = Date.UTC(2000, 0, 1);
+  const seen: Record<string, number[]> = { once: [], every: [], cron: [] };
+  class Planned extends Box {
+    async onStart() {
+      assert.equal(pul.context().plannedAt, undefined);
+      await pul.context().schedule<Planned>("cron", { cron: "0 * * * *" }).note("cron");
+    }
+    note(name: string) {
+      const count = seen[name]!.push((pul.context().plannedAt!.getTime() - start) / HOUR);
+      if (count <= 2) throw new Error("as planned");
+    }
+  }
+  await using rig = await Rig.start(1, { idleMs: 100 }, Planned);
+  await rig.run(
+    rig.at("a").run(code(async () => {
+      assert.equal(pul.context().plannedAt, undefined);
+      const at = start + HOUR;
+      await pul.context().schedule<Planned>("once", { at }).note("once");
+      await pul.context().schedule<Planned>("every", { at, everyMs: HOUR }).note("every");
+    })),
+  );
+  await rig.cluster.skip(1.5 * HOUR);
+  rig.cluster.kill(0);
+  await rig.cluster.skip(3 * HOUR);
+  await rig.cluster.restart(0);
+  rig.host(0);
+  await rig.cluster.skip(HOUR);
+  assert.deepEqual(seen, { once: [1, 1, 1], every: [1, 1, 1, 2, 5], cron: [1, 1, 1, 2, 5] });
+});

@@ -266,6 +266,7 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/workflow/messages",
   ],
   "lib/workflow/limits": ["lib/workflow/journal", "lib/workflow/attempt", "lib/workflow/messages"],
+  "lib/workflow/schedule": ["lib/workflow/journal", "lib/workflow/messages"], // planned runs
   // one call of the workflow
   "lib/workflow/execution": [
     "lib/workflow/journal",

@@ -232,6 +232,11 @@ export class Envelope {
     return false;
   }
 
+  /** For the run of a stored timer: its planned time, in milliseconds since 1970. */
+  get plannedAt(): number | undefined {
+    return undefined;
+  }
+
   /** Runs a callback once the sender awaits the answer, or at once if it may already be waiting. */
   whenAwaited(callback: () => void): void {
     callback();

@@ -45,8 +45,11 @@ const HISTORY_CHARACTERS = 200_000;
 
 const PATH = check<string>('a path that begins with "/"', (one) => isText(one) && one[0] === "/");
 
+/** A run of a chat needs a question, so no schedule can start one. */
+const { schedule: _schedule, ...RUN_OPTIONS } = WORKFLOW_OPTIONS;
+
 const OPTIONS = {
-  ...WORKFLOW_OPTIONS,
+  ...RUN_OPTIONS,
   keepMs: withDefault(duration, 7 * 24 * 3_600_000),
   path: withDefault(PATH, "/api/chat"),
   maxHistory: withDefault(integer(0), 50),

@@ -61,7 +61,7 @@ export interface ChatCut {
 }
 
 /** The options of `chat`. Its messages are kept in the storage of its workflow. */
-export interface ChatOptions extends WorkflowOptions<[ChatInput]> {
+export interface ChatOptions extends Omit<WorkflowOptions<[ChatInput]>, "schedule"> {
   /**
    * The path under which `fetch` serves the chats, as in the URL of the requests that it gets.
    *

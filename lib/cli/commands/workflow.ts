@@ -47,7 +47,7 @@ export const workflow: Command = {
   usage: "[name] [id]",
   summary: "List, show, answer, retry, cancel or delete the runs of a workflow",
   details:
-    "Without a name, lists the workflows. With one, lists its runs, the newest first; with an id, shows that run with its arguments, steps, results and errors, and for an agent what its model has said, and its tokens. An id is a word, or a JSON list of strings. Without an id, --retry, --cancel and --delete work on all runs that match --state, --prefix, --paused and --older-than. They need at least one of these filters, print the count, and ask before they begin.",
+    "Without a name, lists the workflows, and the next run of each schedule. With one, lists its runs, the newest first; with an id, shows that run with its arguments, steps, results and errors, and for an agent what its model has said, and its tokens. An id is a word, or a JSON list of strings. Without an id, --retry, --cancel and --delete work on all runs that match --state, --prefix, --paused and --older-than. They need at least one of these filters, print the count, and ask before they begin.",
   flags: {
     state: { value: "a,b", help: `Only the runs in these states: ${RUN_STATES.join(", ")}` },
     paused: { help: "Only the runs that do not fit their code; a list has the reasons" },

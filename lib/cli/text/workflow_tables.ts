@@ -4,6 +4,7 @@ import { shownKey } from "../../survey/entity_queries.ts";
 import { age } from "../../survey/number_formats.ts";
 import { RUN_STATES } from "../../survey/run_lists.ts";
 import {
+  nextRunText,
   pauseText,
   RUN_TONES,
   shownState,
@@ -26,8 +27,12 @@ const WORKFLOW_COLUMNS: readonly Column<WorkflowRow>[] = [
   figure("IN MEMORY", 3, ({ awake }) => awake),
 ];
 
+const NEXT_RUN: Column<WorkflowRow> = { title: "NEXT RUN", rank: 1, cell: nextRunText };
+
 export function workflowTable(rows: readonly WorkflowRow[], width: number): Line[] {
-  return rows.length > 0 ? table(WORKFLOW_COLUMNS, rows, width) : [["No workflows."]];
+  if (rows.length === 0) return [["No workflows."]];
+  const hasSchedule = rows.some(({ nextRunAt }) => nextRunAt !== undefined);
+  return table(hasSchedule ? [...WORKFLOW_COLUMNS, NEXT_RUN] : WORKFLOW_COLUMNS, rows, width);
 }
 
 /** A paused run has its reason below it, which is never cut. */

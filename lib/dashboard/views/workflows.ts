@@ -1,6 +1,11 @@
 /** Workflows, their runs by state, and the timeline of one run. */
 
-import { withPausedCounts, type WorkflowRow, workflowRows } from "../../survey/workflow_queries.ts";
+import {
+  nextRunText,
+  withPausedCounts,
+  type WorkflowRow,
+  workflowRows,
+} from "../../survey/workflow_queries.ts";
 import { markup } from "../page/html.ts";
 import { card, type Column, figure, link, table, toned } from "../page/parts.ts";
 import type { View } from "../view.ts";
@@ -16,6 +21,8 @@ const COLUMNS: readonly Column<WorkflowRow>[] = [
   figure("In memory", ({ awake }) => awake, { kind: "minor" }),
 ];
 
+const NEXT_RUN: Column<WorkflowRow> = { title: "Next run", cell: nextRunText };
+
 export const workflows: View = {
   // A list reads storages, and the values of a step may be large.
   survey: ({ name, key, step }) => name && key && !step ? {} : { minIntervalMs: 10_000 },
@@ -24,7 +31,9 @@ export const workflows: View = {
     if (place.name && place.key) return await runCard(scene);
     const rows = withPausedCounts(await workflowRows(system, { timeoutMs }), scene.snapshot);
     const name = (place.name ? rows.find((one) => one.name === place.name) : rows[0])?.name;
-    const list = card("Workflows", table(COLUMNS, rows, "No node hosts a workflow."));
+    const hasSchedule = rows.some(({ nextRunAt }) => nextRunAt !== undefined);
+    const columns = hasSchedule ? [...COLUMNS, NEXT_RUN] : COLUMNS;
+    const list = card("Workflows", table(columns, rows, "No node hosts a workflow."));
     return markup`${list}${name !== undefined && await runsCard(scene, name)}`;
   },
 };

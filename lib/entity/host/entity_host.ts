@@ -32,6 +32,7 @@ import { takeProbe } from "./probes.ts";
 import { maxMovedBytes, RecordMover } from "./record_mover.ts";
 import { RunIndexer } from "../runs/run_indexer.ts";
 import { KeySlot } from "./key_slot.ts";
+import { ScheduleWatch } from "./schedule_watch.ts";
 import { ChangeWatchers } from "./change_watchers.ts";
 
 /** The time between two scans for due timers. */
@@ -77,6 +78,7 @@ export class EntityHost implements EntityHome, BackupHost {
   /** Called when this host alone cannot reach the storage. */
   onOutage: (() => void) | undefined = undefined;
   readonly #alarms = new Alarms(this);
+  readonly #schedule = new ScheduleWatch(this);
   readonly #closed = new AbortController();
   readonly #warnings: RateLimitedWarnings;
   readonly #warnedOnce = new Set<string>();
@@ -344,6 +346,7 @@ export class EntityHost implements EntityHome, BackupHost {
     this.#tick = clock.setTimer(() => this.#onTick(), TICK_MS);
     if (this.#alarms.unansweredScans >= MAX_UNANSWERED_SCANS) void this.#probeStorage();
     void this.#alarms.scan();
+    this.#schedule.onTick();
     this.watchers.sweep();
     this.mover?.sweep();
     this.keysToFence.clear();

@@ -14,7 +14,7 @@ import { runtimeActor } from "../../system/services/runtime_actor_marks.ts";
 import { LateModule } from "../../world/late_module.ts";
 import { takeAddress } from "../call_address.ts";
 import { malformedKey } from "../errors.ts";
-import { isKeyText, keyText, SLOTS_KEY, WORKFLOW_PREFIX } from "../key.ts";
+import { isKeyText, keyText, RESERVED_KEYS, SCHEDULE_KEY, WORKFLOW_PREFIX } from "../key.ts";
 import { readOnlyText } from "../ownership/known_hosts.ts";
 import type {
   HandoverStatus,
@@ -30,7 +30,7 @@ import type {
 } from "../protocol.ts";
 import { FORMAT } from "../storage/record_codec.ts";
 import type { RunQuery } from "../storage/run_index.ts";
-import { describeTimer } from "../timer_schedule.ts";
+import { describeTimer, plannedTime } from "../timer_schedule.ts";
 import type { Imported, KeysRequest, Step } from "../backup/transfer.ts";
 import { load } from "./activation.ts";
 import { Cursors } from "../backup/cursors.ts";
@@ -125,13 +125,29 @@ class HostActor {
     return { ...this.counters, ...numbers, backend: this.#backend, isShared: mover === undefined };
   }
 
-  /** The limiter of a workflow is stored among its runs, but is none of them. */
-  async #runNumbers(): Promise<Pick<HostStats, "awake" | "stored">> {
+  /** The reserved keys of a workflow are stored among its runs, but are none of them. */
+  async #runNumbers(): Promise<Pick<HostStats, "awake" | "stored" | "nextRunAt">> {
     const { storage, indexer, slots, awake } = this.#host;
-    const limiter = keyText(SLOTS_KEY);
-    const stored = await indexer?.size() ??
-      await storage.count() - (await storage.load(limiter) ? 1 : 0);
-    return { stored, awake: awake.size - (slots.get(limiter)?.cell ? 1 : 0) };
+    const reserved = RESERVED_KEYS.map(keyText);
+    const countStored = async () => {
+      const records = await Promise.all(reserved.map(async (key) => await storage.load(key)));
+      return await storage.count() - records.filter((record) => record !== undefined).length;
+    };
+    const stored = await indexer?.size() ?? await countStored();
+    const nextRunAt = await this.#nextRunAt();
+    return {
+      stored,
+      awake: awake.size - reserved.filter((key) => slots.get(key)?.cell).length,
+      ...(nextRunAt !== undefined && { nextRunAt }),
+    };
+  }
+
+  /** The timer of a schedule that is no longer declared stays until it is due, and does not count. */
+  async #nextRunAt(): Promise<number | undefined> {
+    if (this.#host.definition.keepSchedule === undefined) return undefined;
+    const { content } = await load(this.#host, keyText(SCHEDULE_KEY));
+    const timer = content?.timers[0];
+    return timer && plannedTime(timer);
   }
 
   awakeKeys(limit = 100): EntityKey[] {

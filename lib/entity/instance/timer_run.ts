@@ -8,7 +8,14 @@ import { LocalAsk } from "../../actor/calls/local_ask.ts";
 import { TraceChain } from "../../actor/calls/trace_chain.ts";
 import { loadCron } from "../cron.ts";
 import { isOwnConflict } from "../errors.ts";
-import { afterRun, delayed, earliest, retryDelayMs, type StoredTimer } from "../timer_schedule.ts";
+import {
+  afterRun,
+  delayed,
+  earliest,
+  plannedTime,
+  retryDelayMs,
+  type StoredTimer,
+} from "../timer_schedule.ts";
 import type { EntityCell } from "./entity_cell.ts";
 import type { TurnEnd } from "./transactions.ts";
 import type { WorkingState } from "./working_state.ts";
@@ -27,6 +34,10 @@ export class TimerCall extends LocalAsk {
 
   override get isLoggedBySender(): boolean {
     return true;
+  }
+
+  override get plannedAt(): number | undefined {
+    return this.timer && plannedTime(this.timer);
   }
 
   /** Fills in method, arguments and user, so that interceptors see a timer as they see a call. */

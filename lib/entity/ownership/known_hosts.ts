@@ -67,6 +67,11 @@ export class KnownHosts {
     return this.#others;
   }
 
+  /** The highest format of journals that all hosts can read. */
+  get commonJournalFormat(): number {
+    return Math.min(...this.current.map((host) => host.journalFormat));
+  }
+
   /** The owner of a key; `undefined` if no node hosts the class. */
   of(key: string): KnownHost | undefined {
     return ownerAmong(this.current, key);

@@ -1,6 +1,6 @@
 /** `StoredTimers`: lets long times pass by jumping from one stored timer to the next. */
 
-import { WORKFLOW_PREFIX } from "../../entity/key.ts";
+import { keyText, SCHEDULE_KEY, WORKFLOW_PREFIX } from "../../entity/key.ts";
 import { checkSpan, type ManualClock } from "./manual_clock.ts";
 
 /** The clock does not jump when a timer is this close. A running step always has such a timer. */
@@ -35,10 +35,14 @@ export class StoredTimers {
     }
   }
 
-  /** Jumps to the next timer if a workflow has one that is far away, and tells whether it did. */
+  /**
+   * Jumps to the next timer if a run has one that is far away, and tells whether it did. A schedule
+   * does not count: it never ends, so a call that hangs would never be reported.
+   */
   jumpForWorkflow(): boolean {
     const now = this.#clock.wallTime();
     const isSleeping = this.#dueAt.entries()
+      .filter(([entity]) => !entity.endsWith(keyText(SCHEDULE_KEY)))
       .some(([entity, at]) => entity.startsWith(WORKFLOW_PREFIX) && at > now);
     return isSleeping && this.#jump(Infinity);
   }

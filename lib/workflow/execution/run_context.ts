@@ -53,12 +53,13 @@ export function runContext(
   home: ExecutionHome,
   { signal, continueWith, ask, control }: ContextParts,
 ): WorkflowContext & { readonly [CONTROL]: RunControl } {
-  const { user } = home.journal.history.start ?? {};
+  const { user, plannedAt } = home.journal.history.start ?? {};
   const now = () => home.env.services.clock.wallTime();
   return {
     [CONTROL]: control,
     id: home.env.entity.key,
     version: home.journal.history.version,
+    plannedAt: plannedAt === undefined ? undefined : new Date(plannedAt),
     user: user === undefined ? undefined : JSON.parse(user),
     signal,
     continueWith,

@@ -52,6 +52,8 @@ export type RunRecord =
     readonly version?: number;
     /** In format 3, from the second round on. The record then has the time of the run's start. */
     readonly round?: StoredRound;
+    /** In format 3: the time for which the workflow's schedule has started the run. */
+    readonly plannedAt?: number;
   }
   | {
     readonly kind: "event";

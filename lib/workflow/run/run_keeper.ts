@@ -71,8 +71,8 @@ import {
 import { RunReader } from "./run_reader.ts";
 import { retryRun } from "./run_retries.ts";
 
-/** The fields of a run's first record that come from its caller or parent. */
-type Start = Pick<JournalRecord & { kind: "start" }, "args" | "user" | "traceparent">;
+/** The fields of a run's first record that come from its caller, parent or schedule. */
+type Start = Pick<JournalRecord & { kind: "start" }, "args" | "user" | "traceparent" | "plannedAt">;
 
 /** Serves one run in one instance of its entity, from `onStart` until `onStop`. */
 export class RunKeeper implements SideWork {
@@ -118,13 +118,14 @@ export class RunKeeper implements SideWork {
   }
 
   /** @param mark `NEW_RUN` if the call comes from `startNew`. */
-  start(args: unknown[], mark: unknown): boolean {
+  start(args: unknown[], mark: unknown, plannedAt?: number): boolean {
     if (this.fields.state.state !== "not-started") return false;
     const { services, values, label } = this.env;
     const start = {
       args: values.encode(checkArgument("args", args, list), `the arguments of ${label}`),
       user: currentEnvelope()?.userJson,
       traceparent: services.observer()?.traceparent,
+      ...(plannedAt !== undefined && { plannedAt }),
     };
     const run = this.#create(start, this.#firstSlot(() => args));
     if (mark === NEW_RUN) run.beginWithAttempts();
@@ -389,12 +390,15 @@ export class RunKeeper implements SideWork {
   }
 
   /** Creates the run in memory, with a journal that has only the start record. */
-  #create({ args, user, traceparent }: Start, slot: StoredRunSlot | undefined): LoadedRun {
+  #create(start: Start, slot: StoredRunSlot | undefined): LoadedRun {
+    const { args, user, traceparent, plannedAt } = start;
     const { state } = this.fields;
     const { services, workflow, definition: { version } } = this.env;
     const journal = new Journal(services.clock, 0);
     const uid = randomId(services.random);
-    journal.add({ kind: "start", uid, args, user, traceparent, ...(version && { version }) });
+    const optional = { ...(version && { version }), ...(plannedAt !== undefined && { plannedAt }) };
+    journal.add({ kind: "start", uid, args, user, traceparent, ...optional });
+    journal.hasNewFormat = plannedAt !== undefined;
     state.startedAt = services.clock.wallTime();
     if (slot !== undefined) state.slot = slot;
     services.observer()?.countRun({ kind: "run", workflow, state: "started", durationMs: 0 });

@@ -17,9 +17,8 @@
 
 import process from "node:process";
 import { readArguments, runTool, UsageError } from "../../tools/command_line.ts";
-import { LARGE_SCENARIOS } from "./large_scenarios.ts";
 import { runScenario, type Scenario, seedsOf } from "./scenario.ts";
-import { SCENARIOS } from "./scenarios.ts";
+import { LONG_SCENARIOS, SCENARIOS } from "./scenarios.ts";
 
 const HELP = `Runs the scenarios of the simulation over many seeds.
 
@@ -27,7 +26,7 @@ const HELP = `Runs the scenarios of the simulation over many seeds.
                      them that --list shows, one at least
   --first S          the first seed (default 1)
   --scenario "name"  only this one, also as a line of --list; may be given several times
-  --short            leaves out the four scenarios with a hundred nodes or a thousand states
+  --short            leaves out the five scenarios with a hundred nodes, a thousand states or a year
   --list             names the scenarios: what each promises, and its share of the seeds
   --report           measures the promises of the cluster and prints them as a table; takes minutes
   -h, --help         this text
@@ -122,7 +121,7 @@ function inSeconds(ms: number): string {
 
 function readCommand(args: readonly string[]): Command {
   const { seeds, first, scenario, short, list, report, help } = parse(args);
-  const all = SCENARIOS.filter((one) => !short || !LARGE_SCENARIOS.includes(one));
+  const all = SCENARIOS.filter((one) => !short || !LONG_SCENARIOS.includes(one));
   return {
     seeds: readCount("seeds", seeds ?? "20"),
     first: readCount("first", first ?? "1"),

@@ -11,9 +11,13 @@ import { POOL_SCENARIOS } from "./pool_scenarios.ts";
 import { QUEUE_SCENARIOS } from "./queue_scenarios.ts";
 import { RATE_LIMIT_SCENARIOS } from "./rate_limit_scenarios.ts";
 import type { Scenario } from "./scenario.ts";
+import { SCHEDULE_SCENARIOS } from "./schedule_scenarios.ts";
 import { TOPIC_SCENARIOS } from "./topic_scenarios.ts";
 import { UPGRADE_SCENARIOS } from "./upgrade_scenarios.ts";
 import { WORKFLOW_SCENARIOS } from "./workflow_scenarios.ts";
+
+/** Those of which one seed takes seconds. */
+export const LONG_SCENARIOS: readonly Scenario[] = [...SCHEDULE_SCENARIOS, ...LARGE_SCENARIOS];
 
 export const SCENARIOS: readonly Scenario[] = [
   ...NETWORK_SCENARIOS,
@@ -28,5 +32,5 @@ export const SCENARIOS: readonly Scenario[] = [
   ...TOPIC_SCENARIOS,
   ...ENTITY_SCENARIOS,
   ...WORKFLOW_SCENARIOS,
-  ...LARGE_SCENARIOS,
+  ...LONG_SCENARIOS,
 ];

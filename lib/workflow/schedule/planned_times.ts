@@ -1,0 +1,78 @@
+/**
+ * Decides which run a schedule starts, and when it starts the next. All times are milliseconds since
+ * 1970. `loadCron` must have finished.
+ *
+ * @module
+ */
+
+import { nextCronTime } from "../../entity/workflow_support.ts";
+import type { WorkflowSchedule } from "../workflow_types.ts";
+
+/** A planned time that is less late than this has not been missed: a deploy may be delaying it. */
+const ON_TIME_MS = 60_000;
+
+/** A schedule as it is stored. The names of its fields are fixed. */
+export interface StoredSchedule extends Required<WorkflowSchedule> {
+  /** The first planned time whose run has not been started. */
+  readonly nextAt: number;
+}
+
+/** What a host does with its schedule now. */
+export interface SchedulePlan {
+  /** The planned time of the run to start, if one is due. */
+  readonly plannedAt: number | undefined;
+  /** What to store once that run has started. */
+  readonly schedule: StoredSchedule;
+}
+
+/**
+ * Compares the stored schedule with the declared one. Of several due times, only the latest runs.
+ *
+ * @throws {RangeError} The cron expression or its time zone is invalid, or it never matches.
+ */
+export function planSchedule(
+  declared: Required<WorkflowSchedule>,
+  stored: StoredSchedule | undefined,
+  now: number,
+): SchedulePlan {
+  const firstAt = firstOpenTime(declared, stored, now);
+  if (firstAt > now) return { plannedAt: undefined, schedule: { ...declared, nextAt: firstAt } };
+  const plannedAt = latestTime(declared, firstAt, now);
+  return { plannedAt, schedule: { ...declared, nextAt: timeAfter(declared, plannedAt) } };
+}
+
+/**
+ * The first time that still needs a run. A new or changed schedule begins now, but a deploy must not
+ * lose a time that has just come and that both declarations have.
+ */
+function firstOpenTime(
+  declared: Required<WorkflowSchedule>,
+  stored: StoredSchedule | undefined,
+  now: number,
+): number {
+  if (stored === undefined) return timeAfter(declared, now);
+  const { cron, timeZone, nextAt } = stored;
+  if (cron === declared.cron && timeZone === declared.timeZone) return nextAt;
+  const hasJustCome = nextAt <= now && now < nextAt + ON_TIME_MS;
+  if (hasJustCome && timeAfter(declared, nextAt - 1) === nextAt) return nextAt;
+  return timeAfter(declared, now);
+}
+
+/** The latest time up to `now`. It bisects, since a long downtime may have missed millions. */
+function latestTime(schedule: Required<WorkflowSchedule>, firstAt: number, now: number): number {
+  let latest = firstAt;
+  let bound = now; // no time lies between this one and now
+  while (timeAfter(schedule, latest) <= now) {
+    const middle = Math.floor((latest + bound) / 2);
+    const found = timeAfter(schedule, middle);
+    if (found <= now) latest = found;
+    else bound = middle;
+  }
+  return latest;
+}
+
+function timeAfter({ cron, timeZone }: Required<WorkflowSchedule>, after: number): number {
+  const time = nextCronTime(cron, timeZone, after);
+  if (time !== undefined) return time;
+  throw new RangeError(`Cannot use cron "${cron}": it matches no date`);
+}

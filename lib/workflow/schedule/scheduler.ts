@@ -1,0 +1,80 @@
+/**
+ * The entity that starts the runs of a workflow's `schedule`.
+ *
+ * It is an entity of the runs' class under a reserved key, with one stored timer. That timer and
+ * the hosts call the same method, which follows the declaration of the key's owner. So the host of
+ * a workflow without a schedule does nothing, until a timer that is left over removes itself.
+ *
+ * @module
+ */
+
+import { SCHEDULE_KEY } from "../../entity/key.ts";
+import {
+  attachSideWork,
+  type EntityInstance,
+  loadCron,
+  type ScheduleHost,
+  type SideWork,
+} from "../../entity/workflow_support.ts";
+import { requireNewHosts } from "../journal/journal_format.ts";
+import { callRun } from "../messages/run_calls.ts";
+import type { WorkflowDefinition } from "../workflow_types.ts";
+import { planSchedule, type StoredSchedule } from "./planned_times.ts";
+
+/** The name of the stored timer, and of its method. Both are stored, so the name is fixed. */
+const TIMER = "followSchedule";
+const FEATURE = 'the option "schedule"';
+
+/** The part of the entity's state that only the scheduler has. */
+export interface SchedulerState {
+  schedule?: StoredSchedule;
+}
+
+/** Keeps the schedule of one workflow, from `onStart` of its entity until `onStop`. */
+export class Scheduler implements SideWork {
+  readonly isBusy = false;
+  readonly #entity: EntityInstance;
+  readonly #fields: { readonly state: SchedulerState };
+  readonly #definition: WorkflowDefinition;
+
+  constructor(fields: { readonly state: SchedulerState }, definition: WorkflowDefinition) {
+    this.#entity = attachSideWork(this);
+    this.#fields = fields;
+    this.#definition = definition;
+  }
+
+  /**
+   * Starts the run that is due, and stores the next time. It writes nothing if neither has changed.
+   *
+   * After a crash between the two, the start is repeated, and the run's id makes that harmless.
+   */
+  async follow(): Promise<void> {
+    const entity = this.#entity;
+    const { name: workflow, schedule: declared } = this.#definition;
+    if (declared === undefined) return entity.delete();
+    requireNewHosts({ env: { workflow, entity } }, FEATURE);
+    await loadCron();
+    const now = entity.services.clock.wallTime();
+    const { plannedAt, schedule } = planSchedule(declared, this.#fields.state.schedule, now);
+    if (plannedAt !== undefined) {
+      const to = { workflow, id: new Date(plannedAt).toISOString() };
+      await callRun(entity.services, { to, method: "startPlanned", argument: plannedAt });
+    }
+    this.#fields.state.schedule = schedule;
+    entity.setTimer(TIMER, schedule.nextAt);
+  }
+
+  finish(): undefined {}
+}
+
+/**
+ * Lets the scheduler follow the declaration, if this host owns it.
+ *
+ * @throws Kind `"unsupported"` beside an older host, whichever host owns the scheduler.
+ */
+export async function keepSchedule(workflow: string, host: ScheduleHost): Promise<void> {
+  requireNewHosts({ env: { workflow, entity: host } }, FEATURE);
+  if (!host.ownsSchedule) return;
+  const to = { workflow, id: SCHEDULE_KEY };
+  await callRun(host.services, { to, method: TIMER, argument: undefined });
+}

@@ -1,0 +1,294 @@
+/** Workflows that start by the calendar. The simulated clock begins on 1 January 2000 at 00:00. */
+
+import assert from "node:assert/strict";
+import * as pul from "../../mod.ts";
+import { chat } from "../../lib/ai/mod.ts";
+import { MemoryStorage } from "../../lib/entity/storage/memory_storage.ts";
+import { workflowRows } from "../../lib/survey/workflow_queries.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
+import { TestCluster } from "../../lib/testing/mod.ts";
+import { NO_RUNS } from "../../lib/workflow/workflow.ts";
+import { test } from "../harness.ts";
+import { type Body, DAY } from "./rig.ts";
+
+const MINUTE = 60_000;
+const HOUR = 60 * MINUTE;
+const AT_3 = { cron: "0 3 * * *" };
+const AT_4 = { cron: "0 4 * * *" };
+
+/** Such as `"2000-01-02T03:00:00.000Z"` for `iso(2, "03:00")`. */
+const iso = (day: number, time: string) => `2000-01-0${day}T${time}:00.000Z`;
+
+/** Hosts of one workflow on one storage. Each declares the schedule that is set when it starts. */
+class Hosts implements AsyncDisposable {
+  cluster!: TestCluster;
+  schedule: pul.WorkflowSchedule | undefined;
+  /** The id of each run that has executed its first step. */
+  readonly started: unknown[] = [];
+  readonly warnings: string[] = [];
+  readonly runs: pul.Workflows = pul.workflow("w");
+  writes = 0;
+  /** Called after each write, before its answer. */
+  onWrite: (key: string) => void = () => {};
+  readonly #records = new MemoryStorage();
+
+  static async start(
+    schedule: pul.WorkflowSchedule | undefined,
+    { size = 1, body, areReplicas }: { size?: number; body?: Body; areReplicas?: boolean } = {},
+  ): Promise<Hosts> {
+    const hosts = new Hosts();
+    hosts.schedule = schedule;
+    const warn = (message: string, fields?: pul.LogFields) => {
+      if (fields?.entity ?? fields?.actor) hosts.warnings.push(`${message}: ${fields?.error}`);
+    };
+    let isApart = false;
+    hosts.cluster = await TestCluster.start(size, {
+      logger: { ...pul.silentLogger, warn },
+      configure: (options) => isApart ? { ...options, seeds: [] } : options,
+      onStart: ({ system }) => hosts.declare(system, body),
+    });
+    if (areReplicas) {
+      isApart = true;
+      hosts.cluster.partition(...hosts.cluster.nodes.map(({ index }) => [index]));
+    }
+    await hosts.cluster.advance(areReplicas ? 40_000 : 2_000);
+    return hosts;
+  }
+
+  get system(): pul.ActorSystem {
+    return this.cluster.nodes.find(({ state }) => state === "running")!.system;
+  }
+
+  declare(system: pul.ActorSystem, body?: Body): void {
+    pul.workflow("w", async (run, ...args) => {
+      await run.step("note", () => this.started.push(run.id));
+      return await body?.(run, ...args);
+    }, { system, backend: () => this.#open(), ...(this.schedule && { schedule: this.schedule }) });
+  }
+
+  async deploy(schedule: pul.WorkflowSchedule | undefined, index = 0): Promise<void> {
+    this.schedule = schedule;
+    await this.cluster.stop(index);
+    await this.cluster.restart(index);
+    await this.cluster.advance(2_000);
+  }
+
+  async skipTo(time: string): Promise<void> {
+    await this.cluster.skip(Date.parse(time) - hostOf(this.system).clock.wallTime());
+  }
+
+  async outage(ms: number): Promise<void> {
+    this.cluster.kill(0);
+    await this.cluster.skip(ms);
+    await this.cluster.restart(0);
+    await this.cluster.advance(5_000);
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.cluster[Symbol.asyncDispose]();
+  }
+
+  #open(): pul.EntityStorage {
+    const records = this.#records;
+    const written = <R>(key: string, answer: R) => {
+      this.writes++;
+      this.onWrite(key);
+      return answer;
+    };
+    return {
+      id: "shared",
+      load: (key) => records.load(key),
+      keys: (...query) => records.keys(...query),
+      readItems: (key, query) => records.readItems(key, query),
+      store: (key, ...write) => written(key, records.store(key, ...write)),
+      commit: (key, ...write) => written(key, records.commit(key, ...write)),
+      delete: (key, ...write) => written(key, records.delete(key, ...write)),
+      due: (until) => records.due(until),
+      count: () => records.count(),
+      close() {},
+    };
+  }
+}
+
+test("a schedule starts one run without arguments for each planned time, which is its id and its plannedAt", async () => {
+  const body: Body = (run, ...args) => [run.plannedAt, args, run.user];
+  await using hosts = await Hosts.start({ ...AT_3, timeZone: "Asia/Tokyo" }, { size: 3, body });
+  await hosts.cluster.skip(3 * DAY);
+  assert.deepEqual(hosts.started, [1, 2, 3].map((day) => iso(day, "18:00")));
+  const run = hosts.runs.at(iso(2, "18:00"), { system: hosts.system });
+  assert.deepEqual(await run.result(), [new Date(iso(2, "18:00")), [], undefined]);
+  assert.deepEqual(hosts.warnings, []);
+});
+
+test("plannedAt is undefined in a run that no schedule has started, whatever its id", async () => {
+  await using hosts = await Hosts.start(AT_3, { body: (run) => run.plannedAt });
+  const run = hosts.runs.at(iso(1, "03:00"), { system: hosts.system });
+  await run.start();
+  await hosts.cluster.skip(DAY);
+  assert.equal(await run.result(), undefined);
+  assert.deepEqual(hosts.started, [iso(1, "03:00")]);
+});
+
+test("scheduled runs may overlap, and keep their plannedAt in a replay", async () => {
+  const body: Body = (run) => run.waitFor("go").then(() => run.plannedAt?.toISOString());
+  await using hosts = await Hosts.start(AT_3, { body });
+  await hosts.cluster.skip(2 * DAY);
+  assert.deepEqual(await hosts.runs.counts({ system: hosts.system }), { ...NO_RUNS, waiting: 2 });
+  await hosts.outage(MINUTE);
+  const run = hosts.runs.at(iso(1, "03:00"), { system: hosts.system });
+  await run.send("go");
+  assert.equal(await run.result(), iso(1, "03:00"));
+});
+
+test("a scheduled run keeps its plannedAt in later rounds", async () => {
+  const body: Body = (run, round = 1) => round < 3 ? run.continueWith(round + 1) : run.plannedAt;
+  await using hosts = await Hosts.start(AT_3, { body });
+  await hosts.cluster.skip(DAY);
+  const run = hosts.runs.at(iso(1, "03:00"), { system: hosts.system });
+  assert.deepEqual(await run.result(), new Date(iso(1, "03:00")));
+});
+
+test("after a downtime the latest missed time of a schedule runs, once", async () => {
+  await using hosts = await Hosts.start(AT_3);
+  await hosts.outage(3 * DAY + 5 * HOUR);
+  assert.deepEqual(hosts.started, [iso(4, "03:00")]);
+  await hosts.outage(HOUR);
+  await hosts.cluster.skip(DAY);
+  assert.deepEqual(hosts.started, [iso(4, "03:00"), iso(5, "03:00")]);
+});
+
+test("a crash between the start of a planned run and the write of the next time starts no second run", async () => {
+  await using hosts = await Hosts.start(AT_3, { body: (run) => run.plannedAt });
+  hosts.onWrite = (key) => {
+    if (key.includes(iso(1, "03:00"))) hosts.cluster.kill(0);
+  };
+  await hosts.cluster.skip(4 * HOUR);
+  assert.equal(hosts.cluster.at(0).state, "killed");
+  hosts.onWrite = () => {};
+  await hosts.cluster.restart(0);
+  await hosts.cluster.skip(DAY);
+  assert.deepEqual(hosts.started, [iso(1, "03:00"), iso(2, "03:00")]);
+});
+
+test("a schedule is set, changed and removed by the declaration alone", async () => {
+  await using hosts = await Hosts.start(undefined);
+  const nextRun = async () => {
+    const [row] = await hosts.cluster.run(workflowRows(hosts.system, {}));
+    return row?.nextRunAt && new Date(row.nextRunAt).toISOString();
+  };
+  assert.deepEqual([hosts.writes, await nextRun()], [0, undefined]);
+  await hosts.deploy(AT_4);
+  assert.equal(await nextRun(), iso(1, "04:00"));
+  await hosts.cluster.skip(DAY);
+  await hosts.deploy(AT_3);
+  assert.equal(await nextRun(), iso(2, "03:00"));
+  await hosts.cluster.skip(DAY);
+  await hosts.deploy({ ...AT_3, timeZone: "Europe/Berlin" });
+  await hosts.cluster.skip(DAY);
+  await hosts.deploy(undefined);
+  assert.equal(await nextRun(), undefined);
+  await hosts.cluster.skip(2 * DAY);
+  assert.deepEqual(hosts.started, [iso(1, "04:00"), iso(2, "03:00"), iso(3, "02:00")]);
+  const keys = await Array.fromAsync(pul.entity("workflow-w").keys({ system: hosts.system }));
+  assert.deepEqual([keys, hosts.warnings], [hosts.started, []]);
+});
+
+test("a schedule that is declared again in a running process takes effect", async () => {
+  await using hosts = await Hosts.start(AT_4);
+  hosts.schedule = AT_3;
+  hosts.declare(hosts.system);
+  await hosts.cluster.skip(DAY);
+  assert.deepEqual(hosts.started, [iso(1, "03:00")]);
+});
+
+test("a new or changed schedule catches nothing up", async () => {
+  await using hosts = await Hosts.start(undefined);
+  hosts.schedule = AT_3;
+  await hosts.outage(5 * HOUR);
+  hosts.schedule = { cron: "0 3,4 * * *" };
+  await hosts.outage(DAY);
+  assert.deepEqual(hosts.started, []);
+  await hosts.cluster.skip(DAY);
+  assert.deepEqual(hosts.started, [iso(3, "03:00"), iso(3, "04:00")]);
+});
+
+test("a deploy at a time that both schedules have does not lose that time", async () => {
+  await using hosts = await Hosts.start(AT_3);
+  await hosts.skipTo(iso(1, "02:59"));
+  hosts.schedule = { cron: "0 3,15 * * *" };
+  await hosts.outage(MINUTE + 10_000);
+  assert.deepEqual(hosts.started, [iso(1, "03:00")]);
+});
+
+for (const kind of ["members", "replicas"]) {
+  test(`a minute after the last old host has left, the new schedule holds (${kind})`, async () => {
+    const OFTEN = { cron: "*/10 * * * * *" };
+    const SHIFTED = { cron: "5,15,25,35,45,55 * * * * *" };
+    await using hosts = await Hosts.start(undefined, { size: 2, areReplicas: kind === "replicas" });
+    // Node 0 is deployed to first. Node 1 then stays for a while, and just leaves.
+    for (const [schedule, digit] of [[OFTEN, "0"], [SHIFTED, "5"], [undefined]] as const) {
+      await hosts.deploy(schedule);
+      await hosts.cluster.advance(65_000);
+      await hosts.cluster.stop(1);
+      await hosts.cluster.advance(MINUTE);
+      hosts.started.length = 0;
+      await hosts.cluster.advance(20_000);
+      const lastDigits = hosts.started.map((id) => String(id).at(18));
+      assert.deepEqual(lastDigits, digit === undefined ? [] : [digit, digit]);
+      await hosts.cluster.restart(1);
+    }
+  });
+}
+
+test("replicas with one schedule start each planned run once", async () => {
+  await using hosts = await Hosts.start(AT_3, { size: 3, areReplicas: true });
+  await hosts.cluster.skip(3 * DAY);
+  assert.deepEqual(hosts.started, [1, 2, 3].map((day) => iso(day, "03:00")));
+});
+
+test("a schedule writes nothing between its times, and is no run", async () => {
+  await using hosts = await Hosts.start(AT_3);
+  await hosts.cluster.advance(2 * MINUTE);
+  await hosts.deploy(AT_3);
+  assert.equal(hosts.writes, 1);
+  const { runs, system } = hosts;
+  assert.deepEqual(await Array.fromAsync(runs.keys({ system })), []);
+  assert.deepEqual(await Array.fromAsync(runs.list({ system })), []);
+  assert.deepEqual(await runs.counts({ system }), NO_RUNS);
+  const [row] = await hosts.cluster.run(workflowRows(system, {}));
+  assert.deepEqual([row?.runs, row?.awake], [0, 0]);
+  assert.throws(() => runs.at("$pulsing:schedule"), /it is reserved/);
+});
+
+test("scheduled runs keep to the limits of their workflow", async () => {
+  await using cluster = await TestCluster.start(1, { storage: "sqlite:./data" });
+  const { system } = cluster.at(0);
+  const concurrency = { perKey: () => 0 };
+  const runs = pul.workflow("w", () => {}, {
+    system,
+    concurrency,
+    schedule: { cron: "* * * * *" },
+  });
+  await cluster.advance(2 * MINUTE + 5_000);
+  assert.deepEqual(await runs.counts(), { ...NO_RUNS, queued: 2 });
+});
+
+test("a schedule does not keep a simulation from reporting a call that hangs", async () => {
+  await using hosts = await Hosts.start(AT_3, { body: (run) => run.waitFor("never") });
+  const run = hosts.runs.at("r", { system: hosts.system });
+  await run.start();
+  await assert.rejects(run.result(), /the test still waits/);
+});
+
+test("a malformed schedule is refused at once, and a wrong field of its cron is logged", async () => {
+  const declare = (schedule: unknown) => () =>
+    pul.workflow("w", () => {}, { schedule: schedule as pul.WorkflowSchedule });
+  assert.throws(declare("0 3 * * *"), /"schedule"/);
+  assert.throws(declare({}), /"cron"/);
+  assert.throws(declare({ cron: "0 3 * *" }), /5 or 6 fields/);
+  assert.throws(declare({ ...AT_3, timeZone: "Berlin" }), /IANA time zone/);
+  assert.throws(declare({ ...AT_3, everyMs: 1 }), /"everyMs"/);
+  assert.throws(() => chat("c", () => "", { schedule: AT_3 } as object), /"schedule"/);
+  await using hosts = await Hosts.start({ cron: "0 25 * * *" });
+  assert.match(hosts.warnings.join("\n"), /cannot be applied: .*Cannot use cron "0 25 \* \* \*"/);
+});
