@@ -137,6 +137,7 @@ export type {
   ForceOptions,
   ListedState,
   OutputEvent,
+  RetryOptions,
   RunAddress,
   RunCounts,
   RunFilter,

@@ -68,9 +68,12 @@ export function clientRun(host: CallHost, name: string, options: ClientCallOptio
     start: asking("start"),
     send: asking("send"),
     status: asking("status"),
-    // Operations of their own, so that no gateway ignores `force`.
+    // Operations of their own, so that no gateway ignores `force` or `from`.
     cancel: (given) => asking(given?.force === true ? "forceCancel" : "cancel")(),
-    retry: (given) => asking(given?.force === true ? "forceRetry" : "retry")(),
+    retry: (given) =>
+      given?.from === undefined
+        ? asking(given?.force === true ? "forceRetry" : "retry")()
+        : asking("retryFrom")(given),
     output<T>(given?: { readonly from?: number }) {
       let rest = given;
       const open = () => begin("output", [rest]);

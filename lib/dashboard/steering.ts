@@ -38,6 +38,8 @@ interface RunCommand {
   /** The run's id, as the page shows it. */
   readonly id: string;
   readonly force: boolean;
+  /** The step from which a retry goes on. */
+  readonly from?: string;
 }
 
 interface EventCommand extends Pick<RunCommand, "workflow" | "id"> {
@@ -106,7 +108,7 @@ async function changeRun(system: ActorSystem, command: RunCommand): Promise<stri
     timeoutMs: TIMEOUT_MS,
     signal: hostOf(system).ended,
   };
-  if (kind === "retryRun") return await retryRun(system, run);
+  if (kind === "retryRun") return await retryRun(system, { ...run, from: command.from });
   const paused = await cancelRun(system, run);
   return `Cancelled run "${id}".${paused ? ` ${CANCEL_IS_KEPT}` : ""}`;
 }

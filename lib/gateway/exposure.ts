@@ -39,6 +39,7 @@ export type WorkflowOperation =
   | "list"
   | "cancel"
   | "retry"
+  | "retryFrom"
   | "forceCancel"
   | "forceRetry";
 
@@ -92,6 +93,7 @@ const OPERATIONS = {
     "list",
     "cancel",
     "retry",
+    "retryFrom",
     "forceCancel",
     "forceRetry",
   ],

@@ -36,6 +36,8 @@ export const CANCEL_IS_KEPT =
 /** A run, and how it is called. */
 export interface SteeredRun extends RunAddress {
   readonly force: boolean;
+  /** The step from which a retry goes on. */
+  readonly from?: string | undefined;
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
 }
@@ -44,7 +46,7 @@ export interface SteeredRun extends RunAddress {
 export type Verb = ConditionalChange["verb"];
 
 /** A change of many runs, and the filter that has listed them. */
-export interface BulkChange extends Omit<SteeredRun, "id" | "signal"> {
+export interface BulkChange extends Omit<SteeredRun, "id" | "from" | "signal"> {
   readonly verb: Verb;
   readonly filter: { readonly state: readonly RunState[]; readonly paused?: true | undefined };
 }
@@ -63,7 +65,7 @@ export async function retryRun(system: ActorSystem, run: SteeredRun): Promise<st
     const { error } = await handleOf(system, run).status({ lastSteps: 0 });
     return `Run "${id}" has failed: ${error}`;
   }
-  if (before.state !== "failed" && hasEnded(summary)) {
+  if (before.endedAt === undefined && hasEnded(summary)) {
     return `Run "${id}" has ended as "${summary.state}".`;
   }
   if (pause === undefined) return `Run "${id}" continues.`;
@@ -147,7 +149,8 @@ async function steer(
   run: SteeredRun,
   method: "retry" | "cancel",
 ): Promise<RunSummary> {
-  await handleOf(system, run)[method]({ force: run.force });
+  const { force, from } = run;
+  await handleOf(system, run)[method]({ force, ...(from !== undefined && { from }) });
   return await afterReplay(system, run);
 }
 

@@ -32,7 +32,7 @@ export interface InspectedStep extends Omit<OutlinedStep, "sizes">, StepDetails 
 }
 
 /** A run with some of its steps, and with its result if it is done. */
-export interface InspectedRun extends Omit<Outline, "sizes">, RunDetails {
+export interface InspectedRun extends Omit<Outline, "sizes" | "forcedRetry">, RunDetails {
   readonly steps: readonly InspectedStep[];
   readonly result?: unknown;
   readonly tokens?: Tokens | undefined;
@@ -47,6 +47,8 @@ export interface Inspection {
   readonly steps?: readonly OutlinedStep[];
   /** Whose values are read however large they are. */
   readonly whole?: readonly ("run" | "steps")[];
+  /** Whether each step tells what a retry from it would run again. */
+  readonly retries?: boolean;
 }
 
 /** A run on a node of version 0.2.0 has no values, but has its result. */
@@ -54,8 +56,8 @@ export async function inspectRun(
   run: WorkflowRun,
   options: Inspection = {},
 ): Promise<InspectedRun> {
-  const { sizes, ...outline } = options.outline ?? await readOutline(run);
-  const { steps = outline.steps, whole = [] } = options;
+  const { sizes, forcedRetry: _, ...outline } = options.outline ?? await readOutline(run);
+  const { steps = outline.steps, whole = [], retries = false } = options;
   if (outline.state === "not-started") return outline;
   const ids = new Set(steps.flatMap((step) => [step.step, approvalStepOf(step)]));
   const unreadOf = budget();
@@ -66,6 +68,7 @@ export async function inspectRun(
   ));
   const query = {
     args: !unread?.input,
+    retries,
     steps: planned.map(({ step, unread }) => ({
       step,
       input: !unread?.input,
@@ -115,9 +118,17 @@ function withDetails(
 ): Map<string | undefined, InspectedStep> {
   const byId = new Map(details.map((one) => [one.step, one]));
   return new Map(steps.map((step) => {
-    const { input, value, stack } = byId.get(step.step) ?? {};
+    const { input, value, stack, retryFrom } = byId.get(step.step) ?? {};
     const answer = modelAnswerIn(value);
     const { model = answer?.model, tokens = answer?.tokens } = step;
-    return [step.step, { ...step, model, tokens, input, value, stack }];
+    return [step.step, {
+      ...step,
+      model,
+      tokens,
+      input,
+      value,
+      stack,
+      ...(retryFrom && { retryFrom }),
+    }];
   }));
 }

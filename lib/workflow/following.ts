@@ -20,7 +20,9 @@ import { NodeAttempts } from "./attempt/node_attempts.ts";
 import { finalErrors, needsUpgrade, outputChanged } from "./errors.ts";
 import { withFields } from "./journal/error_fields.ts";
 import type { Outcome } from "./execution/run_end.ts";
-import type { FollowedEvent, OutputEvent, RunStatus } from "./workflow_types.ts";
+import { lacksNewHosts } from "./journal/journal_format.ts";
+import { RETRY_FROM } from "./run/run_retries.ts";
+import type { FollowedEvent, OutputEvent, RetryOptions, RunStatus } from "./workflow_types.ts";
 
 /** How long `cancel`, `delete` and `status` are repeated if the caller has set no timeout. */
 const REPEAT_MS = 60_000;
@@ -46,6 +48,7 @@ type RunMethod =
   | "retry"
   | "forceCancel"
   | "forceRetry"
+  | "retryFrom"
   | "$delete";
 
 /** The proxy of a run's entity. */
@@ -65,6 +68,7 @@ interface EventMark {
 
 /** How a handle reaches its run. */
 export interface RunAccess {
+  readonly workflow: string;
   /** The proxy of the run's entity, with `options` applied already. */
   readonly proxy: RunProxy;
   readonly options: CallOptions;
@@ -143,6 +147,18 @@ export async function force(proxy: RunProxy, verb: "cancel" | "retry"): Promise<
     await (verb === "cancel" ? proxy.forceCancel() : proxy.forceRetry());
   } catch (error) {
     throw isPulsingError(error, "method-not-found") ? needsUpgrade(verb, "the run") : error;
+  }
+}
+
+/** Retries a run from a step. The run's entity has a separate method for this too. */
+export async function retryFrom(
+  { workflow, proxy }: RunAccess,
+  options: Required<RetryOptions>,
+): Promise<void> {
+  try {
+    await proxy.retryFrom(options);
+  } catch (error) {
+    throw isPulsingError(error, "method-not-found") ? lacksNewHosts(workflow, RETRY_FROM) : error;
   }
 }
 

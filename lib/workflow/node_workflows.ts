@@ -23,7 +23,14 @@
  */
 
 export { countRuns, listRuns, runKeys } from "./finding.ts";
-export { awaitResult, followOutput, force, repeat, statusWithValues } from "./following.ts";
+export {
+  awaitResult,
+  followOutput,
+  force,
+  repeat,
+  retryFrom,
+  statusWithValues,
+} from "./following.ts";
 export { Limiter } from "./limits/limiter.ts";
 export { RunKeeper } from "./run/run_keeper.ts";
 export { followRun } from "./run/run_progress.ts";

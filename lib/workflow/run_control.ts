@@ -115,6 +115,13 @@ export interface RunControl {
    * @returns Never resolves, unless a forced retry has overridden the refusal for that step.
    */
   refuseResult(why: string, advice: string): Promise<void>;
+  /**
+   * Lets a retry repeat the step that has just settled, if the workflow throws because of its result.
+   *
+   * @param fitOf Says how well an error or one of its causes fits that result; 0 if not at all. The
+   * step with the best fit is blamed, or the last of those.
+   */
+  suspectResult(fitOf: (error: unknown) => number): void;
   /** Ends the run with an error. Never resolves. */
   fail(error: Error): Promise<never>;
   /**
@@ -156,6 +163,7 @@ export interface RunControl {
 /** The control of a context that a test has written by hand. It has no run to stop. */
 const WITHOUT_RUN: RunControl = {
   refuseResult: () => Promise.resolve(),
+  suspectResult: () => {},
   fail: (error) => Promise.reject(error),
   stepsWithOutput: () => [],
   takeOutput: () => Promise.resolve([]),

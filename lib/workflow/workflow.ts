@@ -65,6 +65,7 @@ import type {
   ForceOptions,
   ListedState,
   OutputEvent,
+  RetryOptions,
   RunCounts,
   RunFilter,
   Workflow,
@@ -302,6 +303,9 @@ function runClass(definition: WorkflowDefinition) {
     forceRetry() {
       return this.#keeper.retry("forced");
     }
+    retryFrom({ from, force }: { from: string; force: boolean }) {
+      return this.#keeper.retryFrom(from, force ? "forced" : "usual");
+    }
     changeIf(change: ConditionalChange) {
       return this.#keeper.changeIf(change);
     }
@@ -374,7 +378,7 @@ function workflowsOf(
       }
       const services = () => servicesOf(options?.system, home);
       const proxy = runs.at(id, options).$any() as RunProxy; // an untyped proxy has every method
-      return handleOf({ proxy, services, options: {} });
+      return handleOf({ workflow: name, proxy, services, options: {} });
     },
     async *keys(options = {}) {
       const services = servicesOf(options.system, home);
@@ -508,11 +512,13 @@ function handleOf(access: RunAccess): Handle {
       });
     },
     async cancel(options) {
-      const { force } = readForce("cancel", options);
+      const { force } = readIfPlain("cancel", options, { force: boolean });
       await callRepeatedly("cancel", (run) => change(run, "cancel", force));
     },
     async retry(options) {
-      await change(proxy, "retry", readForce("retry", options).force);
+      const { force, from } = readIfPlain("retry", options, { force: boolean, from: nonEmptyText });
+      if (from === undefined) await change(proxy, "retry", force);
+      else await (code.loaded ?? await code.load()).retryFrom(access, { from, force: !!force });
     },
     async $delete() {
       await callRepeatedly("$delete", (run) => run.$delete());
@@ -526,10 +532,15 @@ function handleOf(access: RunAccess): Handle {
 }
 
 /**
- * Reads the option `force`. Ignores any argument but a plain object, such as the event in
- * `button.onclick = run.cancel`.
+ * Reads the options of `cancel` or `retry`. Ignores any argument but a plain object, such as the
+ * event in `button.onclick = run.cancel`.
  */
-function readForce(verb: string, options: ForceOptions | undefined): ForceOptions {
-  const isPlain = typeof options === "object" && options?.constructor === Object;
-  return isPlain ? readOptionBag(verb, options, { force: boolean }) : {};
+function readIfPlain(
+  verb: string,
+  options: RetryOptions | undefined,
+  table: OptionTable<ForceOptions> | OptionTable<RetryOptions>,
+): RetryOptions {
+  if (typeof options !== "object" || options?.constructor !== Object) return {};
+  readOptionBag(verb, options, table);
+  return options;
 }

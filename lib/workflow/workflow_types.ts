@@ -382,6 +382,26 @@ export interface ForceOptions {
 }
 
 /**
+ * Options of `retry`.
+ *
+ * @category Workflows
+ */
+export interface RetryOptions extends ForceOptions {
+  /**
+   * The id of a step, such as `"model#3"`, to run again with each one that began after it had ended.
+   * They get new `stepId`s. It may also be the id of a sleep, a wait or a child.
+   *
+   * The run may be failed or done. If other finished steps would run again, the retry needs `force`.
+   * The waits among them take their events again, but approvals are asked for anew.
+   *
+   * A child refuses, since its parent has its outcome. So does the done run of a chat's answer.
+   *
+   * @default the step whose failure has ended the run
+   */
+  readonly from?: string;
+}
+
+/**
  * When a sleep ends. Give either `afterMs` or `at`.
  *
  * @category Workflows
@@ -485,7 +505,10 @@ export interface RunStatus {
   readonly cancelledAt?: number;
   /** When the run has ended; absent before that, and again after `retry`. */
   readonly endedAt?: number;
-  /** The step or child whose failure has ended the run, such as `"ask#3"`. */
+  /**
+   * The step or child whose failure has ended the run, such as `"ask#3"`. A model's step counts if
+   * its answer has failed the schema of `output`.
+   */
   readonly failedStep?: string;
   /** The message of the error with which the run has ended. */
   readonly error?: string;
@@ -657,11 +680,12 @@ export interface WorkflowRun<Args extends unknown[] = unknown[], Result = unknow
    * failed steps that have a `key`.
    *
    * @param options With `force`, the run forgets the steps that began after the failure. It also
-   * continues without the stored steps that its code leaves out, which keep their results.
+   * continues without the stored steps that its code leaves out, which keep their results. With
+   * `from`, it goes back to an earlier step.
    * @throws {PulsingRuntimeError} Kind `"wrong-state"`: the run has not failed, or has begun other
    * steps after that failure. The message names the finished steps that `force` would run again.
    */
-  retry(options?: ForceOptions): Promise<void>;
+  retry(options?: RetryOptions): Promise<void>;
   /**
    * Deletes the run in any state. Its steps are aborted, its children cancelled, and no `finally`
    * runs.

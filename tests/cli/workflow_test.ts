@@ -275,3 +275,21 @@ test("pulsing workflow shows the next time of a schedule", async () => {
   await text.code;
   assert.match(text.stdout, /NEXT RUN\n.*\nyearly .* \d{4}-01-01T00:00:00\.000Z$/m);
 });
+
+test("pulsing workflow --retry --from runs a step again, and lists what needs --force", async () => {
+  await using system = await node();
+  const { bank, refunds, pulsing } = await refundsOn(system);
+  const run = (words: string) => pulsing(`workflow refund ${words}`);
+  bank.isOpen = true;
+  await refunds.at("a").send("approval", true);
+  await refunds.at("a").result();
+  assert.deepEqual(await run("a --retry --from pay#1").values(), [{ retried: "a" }]);
+  await refunds.at("a").result();
+  assert.match((await run("a --retry --from approval#1").error(1)).message, /"pay#1" again/);
+  bank.isOpen = false;
+  await run("a --retry --from approval#1 --force").values();
+  await assert.rejects(refunds.at("a").result(), /closed/);
+  for (const words of ["a --from pay#1", "--retry --state failed --yes --from pay#1"]) {
+    assert.match((await run(words).error(2)).message, /--from/);
+  }
+});

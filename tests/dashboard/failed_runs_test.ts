@@ -5,7 +5,7 @@ import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
 import { test } from "../harness.ts";
 import { DAY, fail, Rig } from "../workflow/rig.ts";
-import { viewerOf } from "./viewer.ts";
+import { unescaped, viewerOf } from "./viewer.ts";
 
 test("the overview counts a failed run until it is retried, deleted or a day old", async () => {
   let isBroken = true;
@@ -42,4 +42,36 @@ test("pulsing status names failed runs, and still exits with 0", async () => {
   assert.equal(await command.code, 0);
   assert.match(command.stdout, /^Failed runs: workflow w\n {2}1 run within a day. Error: a bug/m);
   assert.ok(!command.stdout.includes("\x1b"));
+});
+
+test("each step of an ended run has a button to retry from it, which names what runs again", async () => {
+  const calls: string[] = [];
+  await using rig = await Rig.start(async (run) => {
+    const error = await run.step("ship", () => assert.ok(calls.length > 0), { attempts: 1 })
+      .catch((error) => error);
+    await run.step("mail", () => calls.push("mail"));
+    if (error) throw error;
+    await run.waitFor("go");
+  });
+  const viewer = viewerOf(rig.cluster);
+  const page = "view=workflows&name=w&key=r";
+  const questions = async () =>
+    [...(await viewer.html(page)).matchAll(/data-question="([^"]+)"/g)].map(([, text]) =>
+      unescaped(`${text}`).replace(/^.*?\? ?/, "")
+    );
+  const run = await rig.started();
+  await assert.rejects(run.result());
+  assert.deepEqual(await questions(), [
+    'That would run the finished step "mail#1" again.',
+    'That would also run the finished step "mail#1" again.',
+    "",
+  ]);
+  assert.equal(await viewer.press(page, "Retry from here"), 'Run "r" continues.');
+  await rig.until("waiting");
+  assert.deepEqual(calls, ["mail", "mail"]);
+  assert.doesNotMatch(await viewer.text(page), /Retry from here/);
+  await run.send("go");
+  await run.result();
+  await rig.cluster.advance(5_000);
+  assert.match(await viewer.text(page), /Retry from here/);
 });

@@ -131,6 +131,38 @@ test("gateway: force needs its own operation to be exposed, and allow sees that 
   }
 });
 
+test("gateway: a retry from a step needs retryFrom, and with force forceRetry too", async () => {
+  const from = { from: "word#1" };
+  const routes = ["retry", "forceRetry"] as const;
+  await using closed = await startEcho({ workflows: { echo: routes } });
+  for (const route of routes) {
+    assert.equal(await closed.call(`r/${route}`, [from]), "403 forbidden");
+  }
+  assert.equal(await closed.call("r/retryFrom", [from]), "404 actor-not-found");
+  await using unforced = await startEcho({ workflows: { echo: ["retryFrom"] } });
+  assert.equal(await unforced.call("r/retryFrom", [{ ...from, force: true }]), "403 forbidden");
+  for (const args of [[], [{ from: 7 }], [{ ...from, force: "yes" }]]) {
+    assert.equal(await unforced.call("r/retryFrom", args), "400 invalid-message");
+  }
+
+  const asked: string[] = [];
+  await using site = await startEcho({
+    workflows: { echo: ["retryFrom", "forceRetry"] },
+    allow: ({ method }) => asked.push(method) > 0,
+  });
+  await site.Echo.at("r").start();
+  for (const word of ["hello", "end"]) await site.Echo.at("r").send("word", word);
+  await site.Echo.at("r").result();
+  await using client = await connect(site.url);
+  const run = client.workflow("echo").at("r");
+  await assert.rejects(run.retry(from), { kind: "wrong-state", message: /finished step/ });
+  await run.retry({ ...from, force: true });
+  assert.deepEqual(asked, ["retryFrom", "retryFrom", "forceRetry"]);
+  await site.Echo.at("r").result();
+  const output = await Array.fromAsync(site.Echo.at("r").output());
+  assert.ok(output.some(({ kind }) => kind === "retry"));
+});
+
 test("gateway: each refusal of a run has its status, and its errors stay hidden", async () => {
   await using site = await startEcho();
   for (const word of ["end", "fail", "refuse", "wait"]) await site.Echo.at(word).start(word);

@@ -48,6 +48,7 @@ import {
   outputFor,
 } from "./model_output.ts";
 import { PLAIN_AFTER_REFUSAL } from "./plain_history.ts";
+import { blameIfRejected } from "./rejected_answers.ts";
 import { type RunStreams, trackStream } from "./streamed_calls.ts";
 
 /** The rules that a chat has for the calls of its models. */
@@ -143,6 +144,7 @@ async function responseTo(request: ModelRequest, plan: StepPlan, ask: Ask): Prom
     return await responseTo(request, plan, ask); // a forced retry passes over that step
   }
   const { calls, ...answer } = stored;
+  if (request.responseFormat?.type === "json") blameIfRejected(control, contentOf(answer));
   verdicts.follow(contentOf(answer), calls);
   const mismatch = verdicts.findMismatch(activeTools(request));
   if (mismatch !== undefined) {

@@ -32,7 +32,7 @@ interface Found extends Invocation {
 const ACTIONS = {
   send: { run: send, words: 2, flags: ["send", "value", "event-id"] },
   cancel: { run: cancel, words: 2, flags: ["cancel", "force", "yes"] },
-  retry: { run: retry, words: 2, flags: ["retry", "force", "yes"] },
+  retry: { run: retry, words: 2, flags: ["retry", "from", "force", "yes"] },
   delete: { run: remove, words: 2, flags: ["delete", "yes"] },
   counts: { run: count, words: 1, flags: ["counts", "prefix"] },
   show: { run: show, words: 2, flags: ["limit", "full"] },
@@ -73,9 +73,14 @@ export const workflow: Command = {
       help:
         "Continue a failed run at its failed step, or try a paused run now; exits with 1 if it stays paused",
     },
+    from: {
+      value: "step",
+      help:
+        "With --retry and an id: run this step of a failed or done run again, with all that began after it; needs --force if other finished steps would run again, and lists them",
+    },
     force: {
       help:
-        "With --cancel: skip the clean-up. With --retry: go on without the recorded steps that prevent the retry or keep the run paused; their work may be done again",
+        "With --cancel: skip the clean-up. With --retry: go on without the recorded steps that prevent the retry or keep the run paused; a retry without it lists the finished steps that would run again",
     },
     delete: { help: "Delete the run; its catch and finally blocks do not run" },
     yes: { help: "Retry, cancel or delete all runs that match without asking" },
@@ -89,6 +94,7 @@ export const workflow: Command = {
     "Send a run the event that it waits for":
       "workflow refund order-7 --send approval --value true",
     "Try the failed step of a run again": "workflow refund order-7 --retry",
+    "Run an earlier step of a run again": "workflow refund order-7 --retry --from 'model#3'",
     "Retry all runs that have failed": "workflow refund --retry --state failed",
     "Delete old runs from a script": "workflow refund --delete --older-than 30d --yes",
   },
@@ -128,6 +134,9 @@ function actionOf(invocation: Invocation): Action<Found>["run"] {
   const verb = BULK_VERBS.find((one) => args.has(one));
   if (verb === undefined || words.length !== 1) {
     return chooseAction<Found>(ACTIONS, invocation, nouns).run;
+  }
+  if (args.has("from")) {
+    throw new CommandError("usage", "Cannot use --from without a run id: add one");
   }
   const request = bulkRequest(verb, invocation);
   const run = (found: Found) => runBulk({ ...found, ...request });
@@ -205,7 +214,10 @@ async function cancel(found: Found): Promise<void> {
 async function retry(found: Found): Promise<void> {
   const { id, output } = found;
   await statusOf(found);
-  const outcome = await retryRun(found.system, steered(found));
+  const outcome = await retryRun(found.system, {
+    ...steered(found),
+    from: found.args.text("from"),
+  });
   await output.result({ retried: parseKey(id) }, () => [[outcome]]);
 }
 

@@ -1,7 +1,7 @@
 /** The buttons of a run, and those that answer its waits. */
 
 import { requestOf } from "../../survey/run_passages.ts";
-import type { InspectedStep } from "../../survey/run_values.ts";
+import type { InspectedStep, Outline } from "../../survey/run_values.ts";
 import { isOpenWait } from "../../survey/workflow_queries.ts";
 import type { RunStatus } from "../../workflow/workflow_types.ts";
 import { type Html, markup, type Part } from "../page/html.ts";
@@ -9,16 +9,32 @@ import { button } from "../page/parts.ts";
 import type { SteeringCommand } from "../steering.ts";
 import type { Scene } from "../view.ts";
 
-export function retryButtons({ place }: Scene, { state, paused }: RunStatus): Html[] {
+export function retryButtons({ place }: Scene, { state, paused, forcedRetry }: Outline): Html[] {
   if (state !== "failed" && !paused) return [];
   const run = { workflow: place.name, id: place.key };
   const question = paused
     ? "Continue without the recorded steps that the code does not ask for? A renamed step runs again, and code that throws fails the run."
-    : "Retry, and forget the steps that ran after the failure? They may run again.";
+    : `Retry, and forget the steps that ran after the failure? ${
+      forcedRetry ? `That would run ${forcedRetry.text}.` : "They may run again."
+    }`;
   return [
     button("Retry", { kind: "retryRun", ...run, force: false }),
     button("Force retry", { kind: "retryRun", ...run, force: true }, question),
   ];
+}
+
+/** The retry is forced only if its question has named finished steps that would run again. */
+export function retryFromButton({ place }: Scene, step: InspectedStep): Part {
+  const { step: from, retryFrom } = step;
+  if (retryFrom === undefined) return false;
+  const force = retryFrom.count > 0;
+  const more = force ? ` That would also run ${retryFrom.text}.` : "";
+  const command = { kind: "retryRun", workflow: place.name, id: place.key, from, force } as const;
+  return button(
+    "Retry from here",
+    command,
+    `Run "${from}" again, with all that followed it?${more}`,
+  );
 }
 
 /** A forced cancel is offered only when the usual one has not ended the run. */

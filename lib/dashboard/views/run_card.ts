@@ -64,7 +64,8 @@ async function overview(scene: Scene, run: WorkflowRun, outline: Outline): Promi
   const from = Math.max(0, chosen < stepCount ? chosen : stepCount - PAGE_STEPS);
   const tree = await readTree(system, outline, { timeoutMs });
   const steps = outline.steps.slice(from, from + PAGE_STEPS);
-  const status = await inspectRun(run, { outline: { ...outline, steps: tree.steps }, steps });
+  const shown = { outline: { ...outline, steps: tree.steps }, steps, retries: scene.canSteer };
+  const status = await inspectRun(run, shown);
   const now = hostOf(system).clock.wallTime();
   const own = foldedPassages(passagesOfRun(status), placeOfStep(place, OWN_VALUES));
   const blocked = blockedElsewhere(status, tree).map((one) =>

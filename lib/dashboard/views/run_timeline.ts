@@ -17,7 +17,7 @@ import { type Html, markup, type Part } from "../page/html.ts";
 import { toned } from "../page/parts.ts";
 import { placeOfStep } from "../place.ts";
 import type { Scene } from "../view.ts";
-import { stepAction } from "./run_buttons.ts";
+import { retryFromButton, stepAction } from "./run_buttons.ts";
 import { descendants, linkToRun } from "./run_family.ts";
 import { statePill } from "./run_list.ts";
 import { foldedPassages } from "./run_passages.ts";
@@ -52,7 +52,7 @@ export function timeline(
       stepAction(scene, status, step),
     ];
     return markup`<div class="stage" id="stage ${step.step}">
-      <span class="name">${heading(step)}</span>
+      <span class="name">${heading(step)}${retryFromButton(scene, step)}</span>
       <span>${statePill(branch ?? step)}</span>
       <svg role="img" aria-label="${stepLabel(step)} on the timeline">${bars(step, axis, now)}</svg>
       <span class="number">${timeTaken(step, now)}</span>

@@ -17,8 +17,10 @@ import {
   check,
   checkArgument,
   integer,
+  isText,
   nonEmptyText,
   readOptions,
+  required,
 } from "../../options.ts";
 import { propertiesOf } from "../../properties.ts";
 import { followRun } from "../../workflow/workflow.ts";
@@ -43,6 +45,9 @@ const STATUS_OPTIONS = {
 /** With `progress`, the stream also tells what the run waits for, as `chatTransport` needs it. */
 const OUTPUT_OPTIONS = { from: integer(0), progress: boolean };
 
+const RETRIES = ["retry", "forceRetry", "retryFrom"];
+const RETRY_FROM_OPTIONS = { from: required(nonEmptyText), force: boolean };
+
 /** Whether a call lasts as long as a run. */
 export function followsRun({ kind, method }: Target): boolean {
   return kind === "workflow" && (method === "output" || method === "result");
@@ -54,22 +59,30 @@ export function firstIndexOf([options]: readonly unknown[]): number {
   return typeof from === "number" ? from : 0;
 }
 
-/** The operations that a call needs. The progress in an output is a part of the run's status. */
+/**
+ * The operations that a call needs. The progress in an output is a part of the run's status. With
+ * `force` or `from`, a cancel or a retry is another operation.
+ */
 export function operationsOf(method: string, args: readonly unknown[]): string[] {
-  return method === "output" && hasProgress(args)
-    ? [method, "status"]
-    : [operationOf(method, args)];
+  if (method === "output" && hasProgress(args)) return [method, "status"];
+  if (method === "cancel" && isForced(method, args)) return ["forceCancel"];
+  if (!RETRIES.includes(method)) return [method];
+  const forced = isForced(method, args) ? ["forceRetry"] : [];
+  if (hasFrom(method, args)) return ["retryFrom", ...forced];
+  return forced.length > 0 ? forced : [method];
 }
 
 function hasProgress([options]: readonly unknown[]): boolean {
   return propertiesOf(options)["progress"] === true;
 }
 
-/** The operation that a call amounts to. With `force`, a cancel or a retry is another operation. */
-function operationOf(method: string, [options]: readonly unknown[]): string {
-  if (propertiesOf(options)["force"] !== true) return method;
-  if (method === "cancel") return "forceCancel";
-  return method === "retry" ? "forceRetry" : method;
+function isForced(method: string, [options]: readonly unknown[]): boolean {
+  return method.startsWith("force") || propertiesOf(options)["force"] === true;
+}
+
+function hasFrom(method: string, [options]: readonly unknown[]): boolean {
+  const isGiven = RETRIES.includes(method) && propertiesOf(options)["from"] !== undefined;
+  return isGiven || method === "retryFrom";
 }
 
 /** @throws {HttpError} 400: the arguments do not fit the operation. */
@@ -77,6 +90,7 @@ export function checkRunArguments(method: string, args: unknown[]): unknown[] {
   try {
     if (method === "output") readOptions("output", propertiesOf(args[0]), OUTPUT_OPTIONS);
     if (method === "status") readOptions("status", propertiesOf(args[0]), STATUS_OPTIONS);
+    if (hasFrom(method, args)) readOptions("retry", propertiesOf(args[0]), RETRY_FROM_OPTIONS);
     if (method === "list") return [checkedFilter(args[0])];
     if (method === "send") {
       checkArgument("name", args[0], nonEmptyText);
@@ -105,9 +119,10 @@ export function callRun(
     if (method === "status") return await run.status(propertiesOf(args[0]));
     if (method === "output") return await outputOf(run, args);
     if (method === "result") return await resultOf(run);
-    const force = operationOf(method, args).startsWith("force");
-    const isCancel = method === "cancel" || method === "forceCancel";
-    return await (isCancel ? run.cancel({ force }) : run.retry({ force }));
+    const force = isForced(method, args);
+    if (!RETRIES.includes(method)) return await run.cancel({ force });
+    const { from } = propertiesOf(args[0]);
+    return await run.retry({ force, ...(isText(from) && { from }) });
   }).catch((error) => Promise.reject(refusalOf(error) ?? error));
 }
 

@@ -19,6 +19,8 @@ export class Blame {
   readonly #abortReasons = new WeakSet<object>();
   /** Maps each error that the workflow has received to the id of the entry that ended with it. */
   readonly #origins = new WeakMap<object, string>();
+  /** The steps whose results may make the workflow throw, with how well an error fits each. */
+  readonly #results = new Map<string, (error: unknown) => number>();
   /** The step or child that failed last, if the workflow has asked for no entry since. */
   #lastFailure: string | undefined = undefined;
   /** The journal index of the first abort that the workflow has made since its last result. */
@@ -54,10 +56,24 @@ export class Blame {
     if (entry.end?.kind === "failed" && hasEffects(entry)) this.#lastFailure = entry.step;
   }
 
+  suspectResult(step: string, fitOf: (error: unknown) => number): void {
+    this.#results.set(step, fitOf);
+  }
+
   endingFor(error: unknown): Ending {
-    const origins = causeChain(error).map((one) => this.#origins.get(one));
-    const culprit = origins.find(Boolean) ?? this.#lastFailure;
+    const causes = causeChain(error);
+    const origins = causes.map((one) => this.#origins.get(one));
+    const culprit = origins.find(Boolean) ?? this.#rejectedResult(causes) ?? this.#lastFailure;
     return { outcome: { error }, culprit, abortIndex: this.#abortIndex };
+  }
+
+  #rejectedResult(causes: readonly unknown[]): string | undefined {
+    let best: { step?: string; fit: number } = { fit: 1 };
+    for (const [step, fitOf] of this.#results) {
+      const fit = Math.max(...causes.map(fitOf));
+      if (fit >= best.fit) best = { step, fit };
+    }
+    return best.step;
   }
 }
 

@@ -67,6 +67,11 @@ export class ExecutionControl implements RunControl {
     this.takeOutput = target.takeOutput;
   }
 
+  suspectResult(fitOf: (error: unknown) => number): void {
+    const { blame, gate } = this.#target;
+    if (gate.lastSettled !== undefined) blame.suspectResult(gate.lastSettled.step, fitOf);
+  }
+
   stepsWithOutput(): string[] {
     return [...this.#target.output.steps];
   }

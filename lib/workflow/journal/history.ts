@@ -275,6 +275,7 @@ export class History {
         entry.group = undefined;
         return;
       case "forgotten":
+        if (record.returnsEvent) this.#returnEventOf(entry);
         this.entries.delete(entry.step);
         this.openWaits.delete(entry);
         this.children?.update(entry.step, { wish: "cancel" });
@@ -303,7 +304,8 @@ export class History {
           ? this.inbox.get(takenBy(entry))?.[0]?.index
           : this.length;
         entry.value = entry.kind === "wait" ? this.#take(takenBy(entry)) : record.value;
-        entry.tokens ??= record.tokens;
+        // A step is done twice if the workflow has rejected its result.
+        if (record.tokens !== undefined) entry.tokens = sumOfTokens([entry, record]);
         entry.error = undefined;
         this.children?.update(entry.step, { args: undefined });
         entry.end = { kind: "done", at, index: this.length };
@@ -352,10 +354,16 @@ export class History {
   #receive(event: PendingEvent): void {
     const events = this.inbox.get(event.name);
     if (events === undefined) this.inbox.set(event.name, [event]);
-    else events.push(event);
+    else events.splice(events.findLastIndex(({ index }) => index < event.index) + 1, 0, event);
     this.inboxSize++;
     this.inboxBytes += event.value.length;
     if (event.id !== undefined) this.eventIds.add(event.id);
+  }
+
+  /** No execution has dropped the value yet, since a retry loads the journal anew. */
+  #returnEventOf(wait: Entry): void {
+    const { value = new Uint8Array(), valueIndex: index = 0, startedAt: at } = wait;
+    this.#receive({ kind: "event", name: takenBy(wait), value, id: undefined, at, index });
   }
 
   #take(name: string): Uint8Array | undefined {
@@ -382,16 +390,17 @@ export class History {
    * Reopens the failed step, the steps that failed concurrently with it, the failed items of a
    * batch, and the entries that the failure has aborted.
    */
-  #retry({ isForced, abortIndex = Infinity }: RecordOf<"retry">): void {
+  #retry({ isForced, abortIndex = Infinity, rewound }: RecordOf<"retry">): void {
     if (this.cancelled !== undefined) this.#takeCancelBack(this.cancelled.index);
-    const culprit = this.end?.culprit;
+    const { culprit } = rewound ?? this.end ?? {};
     const failedIndex = this.entries.get(culprit ?? "")?.end?.index;
     const steps = [...this.entries.values()].filter(hasEffects);
     const lastBegunIndex = steps.at(-1)?.begunIndex ?? -1;
     // A step that began after an abort may have compensated for it.
-    const firstAbort = failedIndex ??
-      Math.max(abortIndex, steps.findLast(hasBegun)?.begunIndex ?? 0);
-    const items = new Set(failedItems(steps));
+    const firstAbort = rewound
+      ? Math.min(abortIndex, failedIndex ?? Infinity)
+      : failedIndex ?? Math.max(abortIndex, steps.findLast(hasBegun)?.begunIndex ?? 0);
+    const items = new Set(rewound ? [] : failedItems(steps));
     const firstItem = items.values().reduce((first, { end }) => {
       return Math.min(first, end?.index ?? first);
     }, Infinity);
@@ -414,6 +423,7 @@ export class History {
       entry.failures = 0;
       entry.firstFailedAt = undefined;
       entry.deaths = 0;
+      entry.valueIndex = undefined;
       entry.end = undefined;
       entry.dueAt = undefined;
       entry.error = undefined;

@@ -42,12 +42,15 @@ export function hasOnlyNewHosts({ entity }: FeatureUser["env"]): boolean {
  * @throws Kind `"unsupported"`: the workflow has an older host. Nothing has changed then.
  */
 export function requireNewHosts({ env, journal }: FeatureUser, feature: string): void {
-  if (!hasOnlyNewHosts(env)) {
-    throw new PulsingRuntimeError(
-      `Cannot use ${feature} in workflow "${env.workflow}": upgrade all its hosts to version 0.5.0 ` +
-        "of this package",
-      { kind: "unsupported" },
-    );
-  }
+  if (!hasOnlyNewHosts(env)) throw lacksNewHosts(env.workflow, feature);
   if (journal !== undefined) journal.hasNewFormat = true;
+}
+
+/** The error of {@link requireNewHosts}, also for a call that an older host does not know. */
+export function lacksNewHosts(workflow: string, feature: string): Error {
+  return new PulsingRuntimeError(
+    `Cannot use ${feature} in workflow "${workflow}": upgrade all its hosts to version 0.5.0 of ` +
+      "this package",
+    { kind: "unsupported" },
+  );
 }

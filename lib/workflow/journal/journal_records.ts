@@ -71,7 +71,10 @@ export type RunRecord =
     readonly state: "done" | "failed" | "cancelled";
     readonly value?: Uint8Array;
     readonly error?: StoredError;
-    /** The step whose failure `retry` undoes. The name is stored, and so is fixed. */
+    /**
+     * The step whose failure `retry` undoes, or whose result the workflow has rejected. The name is
+     * stored, and so is fixed.
+     */
     readonly culprit?: string | undefined;
     /** The index of the first abort that the workflow made as it threw. */
     readonly abortIndex?: number;
@@ -84,6 +87,11 @@ export type RunRecord =
     readonly isForced?: true;
     /** In format 2: the `abortIndex` of the end, from which on the retry undoes aborts. */
     readonly abortIndex?: number;
+    /**
+     * In format 3: the retry is from a step, which is forgotten with all that followed it. Of the
+     * other failures, it undoes only that of this `culprit`, with those beside it.
+     */
+    readonly rewound?: { readonly culprit?: string };
   };
 
 /** What the start of a round says about the rounds before it. */
@@ -151,8 +159,11 @@ export type StepRecord =
   | { readonly kind: "interrupted" }
   /** A replay has gone on without the entry, since the code has changed. */
   | { readonly kind: "skipped" }
-  /** A retry has dropped the step. Only in a run of version 2. */
-  | { readonly kind: "forgotten" }
+  /**
+   * A retry has dropped the step. Only in a run of version 2. In format 3, a wait with
+   * `returnsEvent` puts its event back into the inbox.
+   */
+  | { readonly kind: "forgotten"; readonly returnsEvent?: true }
   /** The entry has succeeded. A wait has no `value`: it consumes the oldest event of its name. */
   | {
     readonly kind: "done";

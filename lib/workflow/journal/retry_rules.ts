@@ -7,7 +7,7 @@
  * @module
  */
 
-import type { Entry } from "./history.ts";
+import type { Entry, History } from "./history.ts";
 import { keyOf } from "./step_keys.ts";
 
 /** Whether a step or a child has begun its work. A cancel or an abort may end it before that. */
@@ -20,14 +20,18 @@ export function mayUndo(entry: Entry): boolean {
   return entry.saves === undefined && hasBegun(entry);
 }
 
-/** The steps and children that began after a failure, except those of other items. */
-export function followersOf(failed: Entry, entries: Iterable<Entry>): Entry[] {
-  const failedIndex = failed.end?.index ?? Infinity;
+/**
+ * The steps and children that began after the failure that has ended a run, except those of other
+ * items. A forced retry forgets them.
+ */
+export function cleanUpsOf({ entries, end }: History): Entry[] {
+  const failed = entries.get(end?.culprit ?? "");
+  if (failed?.end === undefined) return [];
+  const { index } = failed.end;
   const key = keyOf(failed.step);
   const isOfOtherItem = ({ step }: Entry) => key !== undefined && (keyOf(step) ?? key) !== key;
-  return [...entries].filter((one) =>
-    one.begunIndex > failedIndex && hasBegun(one) && !isOfOtherItem(one)
-  );
+  const later = entries.values().filter((one) => one.begunIndex > index && hasBegun(one));
+  return [...later.filter((one) => !isOfOtherItem(one))];
 }
 
 /** The failed steps and children that have a key, and that no possible clean-up has followed. */
@@ -46,4 +50,25 @@ export function failedItems(entries: readonly Entry[]): Entry[] {
 export function repeatedOf(forgotten: readonly Entry[]): string[] {
   const finished = forgotten.filter((one) => one.end?.kind === "done" && hasBegun(one));
   return finished.filter(({ saves }) => saves !== "draft").map(({ step }) => step);
+}
+
+/**
+ * The entries that a retry from an entry forgets: that one, and those that began after its end. With
+ * the wait for an approval goes the step that has asked for it, so that it asks again.
+ */
+export function forgottenFrom(from: Entry, history: History): Entry[] {
+  const endIndex = from.end?.index ?? Infinity;
+  const later = [from, ...history.entries.values().filter((one) => one.begunIndex > endIndex)];
+  return [...new Set(later.flatMap((one) => [askerOf(one, history) ?? one, one]))];
+}
+
+/** The finished steps that a retry from an entry would run again, besides that entry. */
+export function repeatedAfter(from: Entry, history: History): string[] {
+  return repeatedOf(forgottenFrom(from, history).filter((one) => one !== from));
+}
+
+/** The step that has asked for an approval, if the entry waits for one. `durable` names that event. */
+export function askerOf({ kind, step }: Entry, { start, entries }: History): Entry | undefined {
+  if (kind !== "wait" || !step.startsWith(`approval:${start?.uid}`)) return undefined;
+  return entries.get(step.slice(step.indexOf("/") + 1, step.lastIndexOf("#")));
 }

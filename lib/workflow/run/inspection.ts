@@ -8,8 +8,10 @@
  * @module
  */
 
+import { runAgain } from "../errors.ts";
 import type { Entry, History } from "../journal/history.ts";
 import type { JournalRecord, StoredError } from "../journal/journal_records.ts";
+import { cleanUpsOf, repeatedAfter, repeatedOf } from "../journal/retry_rules.ts";
 import type { Tokens } from "../journal/tokens.ts";
 import type { RunStatus, StepStatus } from "../workflow_types.ts";
 import { payloadOf, readValues, type ValueSource } from "./status_values.ts";
@@ -19,6 +21,12 @@ const NO_FRAMES =
 
 /** The stored sizes in bytes of the input and the result of a step or a run. */
 export type Sizes = Readonly<Record<"input" | "value", number>>;
+
+/** The finished steps that a retry would run again. `text` completes "would run …". */
+export interface Repetition {
+  readonly count: number;
+  readonly text: string;
+}
 
 /** A step without its values. */
 export interface OutlinedStep extends StepStatus {
@@ -31,6 +39,8 @@ export interface OutlinedStep extends StepStatus {
 /** A run with all of its steps, and without values. */
 export interface Outline extends RunStatus {
   readonly steps: readonly OutlinedStep[];
+  /** For a failed run: the finished steps that a forced retry would run again. */
+  readonly forcedRetry?: Repetition | undefined;
   /** The tokens of the rounds before the one that has these steps. */
   readonly earlierTokens?: Tokens | undefined;
   readonly sizes?: Sizes | undefined;
@@ -39,6 +49,8 @@ export interface Outline extends RunStatus {
 /** Chooses the values to read. */
 export interface DetailQuery {
   readonly args: boolean;
+  /** Whether the steps get their `retryFrom`. */
+  readonly retries?: boolean;
   readonly steps: readonly { step: string; input: boolean; value: boolean }[];
 }
 
@@ -48,6 +60,8 @@ export interface StepDetails {
   /** The input of a tool, or the arguments of a child. */
   readonly input?: unknown;
   readonly value?: unknown;
+  /** What else a retry from this step would run again. Absent if the run allows no such retry. */
+  readonly retryFrom?: Repetition;
   readonly stack?: string | undefined;
 }
 
@@ -74,7 +88,10 @@ export function outlineOf(status: RunStatus, history: History, sizes: readonly n
     return { ...step, model, tokens, sizes: sizesAt(inputIndex, valueIndex) };
   });
   const own = sizesAt(firstIndex, history.end && history.length - 1);
-  return { ...status, steps, sizes: own, ...(earlierTokens && { earlierTokens }) };
+  const forcedRetry = status.state === "failed"
+    ? repetitionOf(repeatedOf(cleanUpsOf(history)))
+    : undefined;
+  return { ...status, steps, forcedRetry, sizes: own, ...(earlierTokens && { earlierTokens }) };
 }
 
 export async function detailsOf(
@@ -93,10 +110,18 @@ export async function detailsOf(
     ...(Array.isArray(args) && { args }),
     ...(start?.user !== undefined && { user: JSON.parse(start.user) }),
     stack: stackOf(end?.error),
-    steps: chosen.map(({ step, entry }, at) => (
-      { step, input: inputs[at], value: values[at], stack: stackOf(entry?.error) }
-    )),
+    steps: chosen.map(({ step, entry }, at) => ({
+      step,
+      input: inputs[at],
+      value: values[at],
+      stack: stackOf(entry?.error),
+      ...(query.retries && entry && { retryFrom: repetitionOf(repeatedAfter(entry, history)) }),
+    })),
   };
+}
+
+function repetitionOf(steps: readonly string[]): Repetition {
+  return { count: steps.length, text: runAgain(steps) };
 }
 
 function stackOf(error: StoredError | undefined): string | undefined {

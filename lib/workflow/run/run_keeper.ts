@@ -69,7 +69,7 @@ import {
   TIMER,
 } from "./run_fields.ts";
 import { RunReader } from "./run_reader.ts";
-import { retryRun } from "./run_retries.ts";
+import { obstacleToRetryFrom, retryRun, retryRunFrom } from "./run_retries.ts";
 
 /** The fields of a run's first record that come from its caller, parent or schedule. */
 type Start = Pick<JournalRecord & { kind: "start" }, "args" | "user" | "traceparent" | "plannedAt">;
@@ -216,6 +216,14 @@ export class RunKeeper implements SideWork {
     }
     if (hasContinued) return Promise.resolve(); // the run's own timer has beaten the caller
     return Promise.reject(wrongState("retry", this.env.label, `it is "${state}", not "failed"`));
+  }
+
+  /** Reopens a failed or done run at one of its steps. */
+  retryFrom(step: string, mode: ForceMode): Promise<void> {
+    const obstacle = obstacleToRetryFrom(this.env, this.fields.state);
+    if (obstacle) return Promise.reject(wrongState("retry", this.env.label, obstacle));
+    this.#run?.unload(); // its history has dropped the values that the replay needs
+    return this.#change("retry", (run) => retryRunFrom(run, step, mode));
   }
 
   /** Checks a condition and changes the run in one turn. Returns whether the condition was met. */

@@ -29,6 +29,7 @@ import {
   type RunSummary,
 } from "./run_fields.ts";
 import { unpack } from "./run_output.ts";
+import { obstacleToRetryFrom } from "./run_retries.ts";
 import { withValues } from "./status_values.ts";
 
 /**
@@ -104,7 +105,10 @@ export class RunReader {
       return withoutValues(record);
     });
     const source = { journal, values: this.env.values };
-    if (query !== undefined) return await detailsOf(query, history, source);
+    if (query !== undefined) {
+      const retries = query.retries === true && !obstacleToRetryFrom(this.env, summary);
+      return await detailsOf({ ...query, retries }, history, source);
+    }
     const entries = [...history.entries.values()];
     const shown = entries.slice(Math.max(0, entries.length - (lastSteps ?? Infinity)));
     const steps = shown.map((entry) => this.#describe(history, entry));

@@ -4,12 +4,25 @@
  * @module
  */
 
-import { mayBeUndone } from "../errors.ts";
-import { RUN_VERSION_SINCE_0_3 } from "../journal/journal_format.ts";
-import { followersOf, repeatedOf } from "../journal/retry_rules.ts";
+import { mayBeUndone, runAgain, wrongState } from "../errors.ts";
+import type { Entry, History } from "../journal/history.ts";
+import { requireNewHosts, RUN_VERSION_SINCE_0_3 } from "../journal/journal_format.ts";
+import {
+  askerOf,
+  cleanUpsOf,
+  forgottenFrom,
+  repeatedAfter,
+  repeatedOf,
+} from "../journal/retry_rules.ts";
+import type { RunEnvironment } from "../run_environment.ts";
 import { TroubledRuns } from "../troubled_runs.ts";
 import type { LoadedRun } from "./loaded_run.ts";
 import { type Change, type ForceMode, RESUME } from "./run_changes.ts";
+import type { RunSummary } from "./run_fields.ts";
+import { hasArgumentRules } from "./stored_arguments.ts";
+
+/** How errors name a retry from a step. */
+export const RETRY_FROM = 'the option "from" of retry';
 
 /**
  * Reopens a failed run or a cancelled child. Throws if a step may have cleaned up after the failure,
@@ -20,14 +33,15 @@ export function retryRun(run: LoadedRun, mode: ForceMode): Change {
   const { journal } = run;
   const { entries, end, lastDrafts } = journal.history;
   const failed = entries.get(end?.culprit ?? "");
-  const followers = failed === undefined ? [] : followersOf(failed, entries.values());
+  const cleanUps = cleanUpsOf(journal.history);
   const canForget = mode === "forced" || !entity.hasOlderHosts;
-  const later = followers.find(({ saves }) => !canForget || saves === undefined);
+  const later = cleanUps.find(({ saves }) => !canForget || saves === undefined);
   if (mode === "usual" && failed !== undefined && later !== undefined) {
-    throw mayBeUndone(label, { failed, later: later.step, repeated: repeatedOf(followers) });
+    throw mayBeUndone(label, { failed, later: later.step, repeated: repeatedOf(cleanUps) });
   }
-  const cleanUps = mode === "forced" ? followers.map(({ step }) => step) : [];
-  const forgotten = new Set(canForget ? [...cleanUps, ...lastDrafts] : []);
+  // If the workflow has rejected a step's result, what it has saved of that result is outdated.
+  const outdated = mode === "forced" || failed?.end?.kind === "done" ? cleanUps : [];
+  const forgotten = new Set(canForget ? [...outdated.map(({ step }) => step), ...lastDrafts] : []);
   // Version 0.2.0 would treat forgotten steps as done.
   if (mode === "forced" || forgotten.size > 0) entity.raiseVersion(RUN_VERSION_SINCE_0_3);
   for (const step of forgotten) journal.add({ kind: "forgotten", step });
@@ -37,6 +51,77 @@ export function retryRun(run: LoadedRun, mode: ForceMode): Change {
     ...(mode === "forced" && { isForced: true }),
     ...(abortIndex !== undefined && { abortIndex }),
   });
-  run.env.services.service(TroubledRuns).delete("failed", run.env);
+  return resumed(run);
+}
+
+/** Says why a run cannot be retried from any of its steps; `undefined` if it can. */
+export function obstacleToRetryFrom(
+  env: RunEnvironment,
+  { state, parent, link }: RunSummary,
+): string | undefined {
+  if (state !== "failed" && state !== "done") return `it is "${state}", not "failed" or "done"`;
+  // A report that is not confirmed yet may have arrived all the same.
+  if (parent !== undefined) {
+    return `it is a child whose parent has its outcome, retry the parent from "${link?.step}"`;
+  }
+  if (state === "done" && hasArgumentRules(env)) {
+    return "it is a finished answer of a chat and has dropped its history, regenerate the answer";
+  }
+  return undefined;
+}
+
+/**
+ * Reopens a failed or done run at one of its entries. Throws if other finished steps would run
+ * again, unless the retry is forced.
+ */
+export function retryRunFrom(run: LoadedRun, step: string, mode: ForceMode): Change {
+  const { journal, env: { label } } = run;
+  const { history } = journal;
+  const from = history.entries.get(step);
+  if (from === undefined) {
+    throw wrongState("retry", label, `it has no step "${step}", use an id that status() shows`);
+  }
+  const repeated = repeatedAfter(from, history);
+  if (mode === "usual" && repeated.length > 0) {
+    const why = `going on from "${step}" would run ${runAgain(repeated)}; check that and add ` +
+      "force: true";
+    throw wrongState("retry", label, why);
+  }
+  requireNewHosts(run, RETRY_FROM);
+  const culprit = culpritBeside(from, history);
+  const abortIndex = from.end?.index ?? history.length;
+  const drafts = history.lastDrafts;
+  for (const record of forgottenFrom(from, history).map((one) => forgetting(one, history))) {
+    journal.add(record);
+  }
+  for (const step of drafts) {
+    if (history.entries.has(step)) journal.add({ kind: "forgotten", step });
+  }
+  journal.add({
+    kind: "retry",
+    abortIndex,
+    rewound: history.entries.has(culprit) ? { culprit } : {},
+  });
+  return resumed(run);
+}
+
+/**
+ * The step that has failed the run, unless it failed before an entry began: that entry may be its
+ * clean-up. `""` if there is none.
+ */
+function culpritBeside(from: Entry, { entries, end }: History): string {
+  const failed = entries.get(end?.culprit ?? "");
+  return failed?.end !== undefined && failed.end.index > from.begunIndex ? failed.step : "";
+}
+
+/** The event of an approval is not given back, since the approval gets a new id. */
+function forgetting(entry: Entry, history: History) {
+  const hasEvent = entry.kind === "wait" && entry.end?.kind === "done";
+  const returnsEvent = hasEvent && askerOf(entry, history) === undefined;
+  return { kind: "forgotten", step: entry.step, ...(returnsEvent && { returnsEvent }) } as const;
+}
+
+function resumed({ env }: LoadedRun): Change {
+  env.services.service(TroubledRuns).delete("failed", env);
   return RESUME;
 }

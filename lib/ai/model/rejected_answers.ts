@@ -1,0 +1,39 @@
+/**
+ * Traces an error of the SDK's `output` back to the answer that has caused it.
+ *
+ * The SDK parses an answer after the model's step has stored it as a success. A retry has to repeat
+ * that step, or it would parse the same answer again.
+ *
+ * @module
+ */
+
+import { propertiesOf } from "../../properties.ts";
+import type { RunControl } from "../../workflow/run_control.ts";
+import type { Generated, ModelPart } from "../model_parts.ts";
+
+/** Blames the model's step that has just settled, if the SDK rejects its structured answer. */
+export function blameIfRejected(
+  control: RunControl,
+  content: readonly (ModelPart | Generated["content"][number])[],
+): void {
+  const callsTool = content.some((part) => part.type === "tool-call" && !part.providerExecuted);
+  if (callsTool) return; // the loop goes on, or the user's `stopWhen` has ended it
+  control.suspectResult(fitOf(content.map(textOf).join("")));
+}
+
+/**
+ * The error for an answer that does not fit has its text, unless a middleware has changed that. An
+ * answer that was cut off before its text gives no output at all.
+ */
+function fitOf(answer: string): (error: unknown) => number {
+  return (error) => {
+    const { name, text } = propertiesOf(error);
+    if (name === "AI_NoObjectGeneratedError") return text === answer ? 2 : 1;
+    return name === "AI_NoOutputGeneratedError" && answer === "" ? 1 : 0;
+  };
+}
+
+function textOf(part: ModelPart | Generated["content"][number]): string {
+  if (part.type === "text") return part.text;
+  return part.type === "text-delta" ? part.delta : "";
+}
