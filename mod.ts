@@ -129,6 +129,7 @@ export type {
 
 // Async functions that survive their process.
 export { workflow } from "./lib/workflow/workflow.ts";
+export { rateLimit, type RateLimitOptions } from "./lib/workflow/rate_limit.ts";
 export type {
   AttemptStatus,
   ChildOptions,
@@ -150,6 +151,7 @@ export type {
   SleepOptions,
   StepContext,
   StepOptions,
+  StepRateLimit,
   StepStatus,
   WaitForOptions,
   Workflow,

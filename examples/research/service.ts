@@ -20,8 +20,11 @@ const search = tool({
   execute: ({ query }) => `The library of this example is empty, and has nothing on "${query}".`,
 });
 
-/** The agents outlast an outage of the provider of up to six hours. */
-const steps = { model: { retryForMs: 6 * 3_600_000 } };
+/** All tenants and nodes share the provider's limits. Put those of your account here. */
+const rateLimit = pul.rateLimit("model", { count: 500, tokens: 200_000, perMs: 60_000 });
+
+/** The agents also outlast an outage of the provider of up to six hours. */
+const steps = { model: { rateLimit, retryForMs: 6 * 3_600_000 } };
 
 export const Researcher = pul.workflow("researcher", async (run, question: string) => {
   const agent = new ToolLoopAgent({

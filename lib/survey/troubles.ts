@@ -30,7 +30,7 @@ export interface Trouble {
   /** The kind of problem, such as `"Hot actor"`. */
   readonly title: string;
   readonly tone: "bad" | "warn";
-  /** Who has it: `actor.method`, a queue, a workflow, or the address of a node. */
+  /** Who has it: `actor.method`, a queue, a workflow, a rate limit, or the address of a node. */
   readonly subject: string;
   /** The figures that show it. */
   readonly text: string;
@@ -40,7 +40,7 @@ export interface Trouble {
   readonly lead:
     | { readonly kind: "log" }
     | { readonly kind: "actor" | "running" | "step"; readonly actor: string }
-    | { readonly kind: "paused" | "failed"; readonly workflow: string }
+    | { readonly kind: "paused" | "failed" | "limited"; readonly workflow: string }
     | { readonly kind: "jobs"; readonly queue: string; readonly group: string };
 }
 
@@ -61,6 +61,7 @@ export function troublesIn(snapshot: Snapshot, now: number): Trouble[] {
     ...failedJobs(snapshot),
     ...failedRuns(snapshot),
     ...pausedRuns(snapshot),
+    ...limitedSteps(snapshot, now),
     ...longRunning(snapshot),
   ].map((one) => ({ ...one, text: one.text.replace(/\s+/g, " ") })); // errors may have many lines
 }
@@ -208,6 +209,26 @@ function pausedRuns(snapshot: Snapshot): Trouble[] {
     text: `${counted(runs, "run")}. ${runs > 1 ? "One of them: " : ""}${error}`,
     lead: { kind: "paused", workflow: name },
   }));
+}
+
+function limitedSteps({ nodes }: Snapshot, now: number): Trouble[] {
+  const limits = nodes.flatMap(({ findings }) => findings?.rateLimits ?? []);
+  return limits.sort((one, other) => other.waiting - one.waiting).map((limit) => {
+    const { name, waiting, workflow, tokens, perMs, heldUntil = now } = limit;
+    const andTokens = tokens === undefined ? "" : ` and ${counted(tokens, "token")}`;
+    const sentences = [
+      `${counted(waiting, "step")} in line.`,
+      `It allows ${counted(limit.count, "attempt")}${andTokens} in ${age(perMs)}.`,
+      heldUntil > now && `A 429 holds it back for ${age(heldUntil - now)}.`,
+    ];
+    return {
+      title: "Waiting steps",
+      tone: "warn",
+      subject: `rate limit ${name}`,
+      text: sentences.filter(Boolean).join(" "),
+      lead: { kind: "limited", workflow },
+    };
+  });
 }
 
 /** Lists long-running work. The same work on several nodes is one entry, for its oldest case. */

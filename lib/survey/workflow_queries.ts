@@ -132,8 +132,9 @@ export function isOpenWait({ waitingFor }: RunStatus, step: StepStatus): boolean
 
 /** What an open step, sleep or wait is waiting for. */
 export function outlookOf(status: RunStatus, step: StepStatus, now: number): string | undefined {
-  const { kind, state, dueAt, isHeldBack } = step;
+  const { kind, state, dueAt, isHeldBack, rateLimit } = step;
   if (state !== "waiting") return undefined;
+  if (rateLimit !== undefined) return `waits for the rate limit ${rateLimit}`;
   if (isHeldBack) return "held back: it takes turns with other steps that died with their process";
   const isSent = (name: string) => status.untaken?.includes(name);
   const hasEvent = eventsOfWait(step).some(isSent) && !isOpenWait(status, step);

@@ -437,6 +437,23 @@ export interface NodeReport extends ServiceFigures {
   }[];
   /** The same for the runs that have failed on the node within a day, except by a business error. */
   readonly failedRuns?: NodeReport["pausedRuns"];
+  /** The rate limits that this node keeps and that steps wait for; absent if there are none. */
+  readonly rateLimits?: readonly {
+    /** The name of the limit. */
+    readonly name: string;
+    /** How many steps are in its line. A cancelled step counts until its turn. */
+    readonly waiting: number;
+    /** The workflow of the step that has joined the line last. */
+    readonly workflow: string;
+    /** The option of this name. */
+    readonly count: number;
+    /** The option of this name; absent without it. */
+    readonly tokens?: number;
+    /** The option of this name. */
+    readonly perMs: number;
+    /** The wall time until which a 429 holds the limit back; absent if none does. */
+    readonly heldUntil?: number;
+  }[];
   /** Empty unless the query asks for them. */
   readonly links: readonly LinkReport[];
   /** The longest-running work that matches the query, the oldest first. */

@@ -35,6 +35,7 @@ const INERT = {
   isForced: false,
   write: () => Promise.resolve(),
   writeSoon: beyondGate,
+  wakeStep: beyondGate,
   onReplayed: beyondGate,
 } satisfies Partial<ExecutionHome>;
 

@@ -18,6 +18,7 @@
  * the workflow's function. `attempt/` belongs to the node, so a step goes on when its run moves or
  * cannot be stored. `journal/` has the records and their meaning. `children/` and `limits/` tie a
  * run to other entities, through the outbox in `messages/`. `schedule/` starts runs by the calendar.
+ * `rates/` makes steps wait for a rate limit.
  *
  * @module
  */

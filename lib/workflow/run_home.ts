@@ -42,6 +42,8 @@ export interface ExecutionHome {
   writeSoon(): void;
   /** Reads the output from an index on. Never rejects: a failure stops the run here. */
   readOutput(from: number): Promise<StoredOutput[]>;
+  /** Lets the execution advance a step again, because its rate limit has answered or called it. */
+  wakeStep(step: string): void;
   /** Tells the run that its replay is over, and that the process has survived it. */
   onReplayed(): void;
   /** Tells the run that its code fits its journal. */

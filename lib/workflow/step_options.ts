@@ -31,6 +31,7 @@ import {
   retryDelay,
 } from "../service/retry_policy.ts";
 import { finalErrors } from "./errors.ts";
+import { IS_RATE_LIMIT } from "./rates/rate_messages.ts";
 import {
   type Callee,
   CALLS,
@@ -71,6 +72,7 @@ const STEP = {
   key: anything, // see `checkKey`
   attempts: ATTEMPTS,
   retryForMs: duration,
+  rateLimit: check("what rateLimit() returns", (one) => isObject(one) && IS_RATE_LIMIT in one),
   ...RETRY_OPTIONS,
   cancellable: withDefault(boolean, true),
   signal: abortSignal,
@@ -86,10 +88,13 @@ const CHILD = { key: anything, args: withDefault(list, []), ...WAIT };
 
 /** The options of a step, with their defaults. */
 export interface CheckedStepOptions
-  extends Required<Omit<StepOptions, "key" | "retryAfter" | "retryForMs" | "signal">> {
+  extends
+    Required<Omit<StepOptions, "key" | "retryAfter" | "retryForMs" | "rateLimit" | "signal">> {
   readonly signal: AbortSignal | undefined;
   readonly retryAfter: StepOptions["retryAfter"];
   readonly retryForMs: number | undefined;
+  /** The name of the step's rate limit. */
+  readonly rateLimit: string | undefined;
   /**
    * Whether the run keeps its slot in short pauses, so that a queued run does not start and fail in
    * the same outage.
@@ -156,6 +161,7 @@ export function checkStepOptions(
     timeoutMs,
     retryAfter,
     retryForMs,
+    rateLimit: read.rateLimit?.name,
     cancellable,
     signal,
     keepsSlot,

@@ -55,6 +55,7 @@ import type { ChildCommand, ChildEnd } from "./children/child_commands.ts";
 import type { Limiter } from "./limits/limiter.ts";
 import type { RunTicket, RunTicketChange } from "./limits/tickets.ts";
 import type { JournalRecord, PackedOutput, StoredOutput } from "./journal/journal_records.ts";
+import type { StepCall } from "./rates/rate_messages.ts";
 import type { ConditionalChange } from "./run/run_condition.ts";
 import type { RunSummary } from "./run/run_fields.ts";
 import type { RunKeeper } from "./run/run_keeper.ts";
@@ -327,6 +328,9 @@ function runClass(definition: WorkflowDefinition) {
     }
     grant(ticket: RunTicket) {
       return this.#keeper.grant(ticket);
+    }
+    callSteps(calls: StepCall[]) {
+      return this.#keeper.callSteps(calls);
     }
     changeTickets(changes: RunTicketChange[]) {
       return this.#limiter.change(changes);

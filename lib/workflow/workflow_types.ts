@@ -296,6 +296,17 @@ export interface StepContext {
 }
 
 /**
+ * A limit for the attempts of steps, from `rateLimit`. Disposing of it ends this process's part in
+ * keeping the limit.
+ *
+ * @category Workflows
+ */
+export interface StepRateLimit extends AsyncDisposable {
+  /** The name by which the limit holds across workflows and nodes. */
+  readonly name: string;
+}
+
+/**
  * How a step is repeated when it fails. A `PulsingBusinessError` is final at once.
  *
  * @category Workflows
@@ -330,6 +341,11 @@ export interface StepOptions {
    * @default none: `attempts` bounds all failures
    */
   readonly retryForMs?: number;
+  /**
+   * The limit that each attempt waits for, as `pul.rateLimit` has returned it. The wait counts
+   * neither as an attempt nor toward `timeoutMs`, and the run needs no slot for it.
+   */
+  readonly rateLimit?: StepRateLimit;
   /**
    * The delay after the first failed attempt, in milliseconds. It doubles with each further one,
    * and up to a quarter is added at random.
@@ -577,6 +593,8 @@ export interface StepStatus {
    * Present while the step waits for its turn, because it has died with its process more than once.
    */
   readonly isHeldBack?: true;
+  /** The name of the rate limit for which the step waits. Such a step has no `dueAt`. */
+  readonly rateLimit?: string;
   /** When the entry first began. */
   readonly startedAt: number;
   /** When the entry or its run has ended; absent before that. */

@@ -201,6 +201,27 @@ test("pulsing workflow shows the tree of a run, and leads to the child that has 
   );
 });
 
+test("pulsing status and pulsing workflow show the steps that wait for a rate limit", async () => {
+  await using system = await node();
+  const stored = { system, backend: "memory" } as const;
+  const rateLimit = pul.rateLimit("api", { count: 1, tokens: 500, perMs: 3_600_000, ...stored });
+  const ask = (run: pul.WorkflowContext) => run.step("ask", () => {}, { rateLimit });
+  const runs = pul.workflow("limited", (run) => Promise.all([run, run, run].map(ask)), stored);
+  await runs.at("r").start();
+  await eventually(async () => (await runs.at("r").status()).steps.length === 3);
+  const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });
+  const texts = {
+    "status":
+      /^Waiting steps: rate limit api\n {2}2 steps in line. It allows 1 attempt and 500 tokens in 60m.$/m,
+    "workflow limited r": /^ask#3 .*waiting[^]*waits for the rate limit api/m,
+  };
+  for (const [words, expected] of Object.entries(texts)) {
+    const command = pulsing(`${words} --text`);
+    assert.equal(await command.code, 0);
+    assert.match(command.stdout, expected);
+  }
+});
+
 test("pulsing status and pulsing workflow show paused runs, with the reason escaped", async () => {
   await using system = await node();
   const { runs, start, pause } = declareOrders(system);

@@ -258,8 +258,10 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/entity/instance/collections",
   ],
   "lib/workflow/journal": [], // the records of a run
-  "lib/workflow/attempt": ["lib/workflow/journal"], // a running step on its node
   "lib/workflow/messages": [], // messages between runs
+  "lib/workflow/rates": ["lib/workflow/journal", "lib/workflow/messages"], // rate limits of steps
+  // a running step on its node
+  "lib/workflow/attempt": ["lib/workflow/journal", "lib/workflow/rates"],
   "lib/workflow/children": [
     "lib/workflow/journal",
     "lib/workflow/attempt",
@@ -272,11 +274,13 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/workflow/journal",
     "lib/workflow/attempt",
     "lib/workflow/children",
+    "lib/workflow/rates",
   ],
   // one run on its owner
   "lib/workflow/run": [
     ...["lib/workflow/journal", "lib/workflow/attempt", "lib/workflow/messages"],
     ...["lib/workflow/children", "lib/workflow/limits", "lib/workflow/execution"],
+    "lib/workflow/rates",
   ],
   "lib/topic/broker": [],
   "lib/topic/session": ["lib/topic/broker"], // a node's connection to the broker

@@ -49,7 +49,16 @@ function unlessShorter(asked: Pause, options: StepOptions, attempt: number): Pau
  * Returns `"never"` for a final error, and otherwise the pause that the server asks for, if any.
  */
 export function retryAfterOf(error: unknown): Pause {
-  if (isFinal(error)) return "never";
+  return isFinal(error) ? "never" : askedPauseOf(error);
+}
+
+/** Returns the pause that a 429 asks for, if any. A middleware may have wrapped the error. */
+export function holdMsOf(error: unknown): number | undefined {
+  const refusal = causeChain(error).find((one) => asCallError(one).statusCode === 429);
+  return refusal === undefined ? undefined : askedPauseOf(refusal);
+}
+
+function askedPauseOf(error: unknown): number | undefined {
   const { responseHeaders, cause } = asCallError(error);
   const headers = new Headers(responseHeaders ?? asCallError(cause).responseHeaders);
   const asked = headers.get("retry-after") ?? "";

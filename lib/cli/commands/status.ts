@@ -32,7 +32,7 @@ export const status: Command = {
   usage: "",
   summary: "List the members and their health",
   details:
-    "Also lists what needs attention: nodes that died within a day, blocked event loops, hot and failing actors, failed jobs, failed and paused runs, and work that has run for over 30 s. Exits with 1 if a member is suspect, does not answer, or is dead and not replaced by a node at the same address.",
+    "Also lists what needs attention: nodes that died within a day, blocked event loops, hot and failing actors, failed jobs, failed and paused runs, steps that wait for a rate limit, and work that has run for over 30 s. Exits with 1 if a member is suspect, does not answer, or is dead and not replaced by a node at the same address.",
   flags: { expect: { value: "n", help: "Exit with 1 only if fewer than n members are alive" } },
   examples: {
     "Look at a cluster": "status --seed 10.0.0.1:7700",

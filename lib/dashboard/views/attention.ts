@@ -34,6 +34,7 @@ export function attention({ snapshot, system, place }: Scene): Part {
 function placeOf(lead: Trouble["lead"]): Partial<Place> {
   if (lead.kind === "log") return { view: "log" };
   if (lead.kind === "jobs") return { view: "queues", name: lead.queue, key: lead.group };
+  if (lead.kind === "limited") return { view: "workflows", name: lead.workflow, state: "running" };
   if ("workflow" in lead) return { view: "workflows", name: lead.workflow, state: lead.kind };
   const run = lead.kind === "step" && placeOfRun(lead.actor);
   return run || { view: lead.kind === "actor" ? "actor" : "calls", name: lead.actor };

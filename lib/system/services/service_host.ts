@@ -62,7 +62,7 @@ export type ShutdownTask = (timeoutMs: number) => Promise<unknown> | undefined;
 /** Reads figures from memory, for each report and each scrape. */
 export type ReadFigures = () =>
   & Partial<ServiceFigures>
-  & Pick<NodeReport, "models" | "downServers" | "pausedRuns" | "failedRuns">
+  & Pick<NodeReport, "models" | "downServers" | "pausedRuns" | "failedRuns" | "rateLimits">
   & {
     readonly workflows?: readonly SlotFigures[];
   };
@@ -78,6 +78,9 @@ export interface SlotFigures {
 
 /** The paused or the failed runs of one workflow. */
 export type RunFigures = NonNullable<NodeReport["pausedRuns"]>[number];
+
+/** A rate limit that steps wait for. */
+export type RateLimitFigures = NonNullable<NodeReport["rateLimits"]>[number];
 
 /** A job or a step at one moment, for the list of what is running. */
 export interface RunningWork {

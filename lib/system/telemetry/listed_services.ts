@@ -13,7 +13,10 @@ const DEFAULT_NAMES = 200;
 /** An upper bound for the bytes that the figures of one name take in a message. */
 const FIGURE_BYTES = 96;
 
-type OptionalFigures = Pick<NodeReport, "models" | "downServers" | "pausedRuns" | "failedRuns">;
+type OptionalFigures = Pick<
+  NodeReport,
+  "models" | "downServers" | "pausedRuns" | "failedRuns" | "rateLimits"
+>;
 
 interface Named {
   readonly name: string;
@@ -60,6 +63,7 @@ export function listServices(
   const down = (all.downServers ?? []).filter((one) => one.models.includes(service));
   const paused = matching(all.pausedRuns ?? []).filter(({ runs }) => runs > 0);
   const failed = matching(all.failedRuns ?? []).filter(({ runs }) => runs > 0);
+  const rateLimits = matching(all.rateLimits ?? []);
   return {
     ...listed,
     omitted,
@@ -67,6 +71,7 @@ export function listServices(
     ...down.length > 0 && { downServers: fitting(down, maxBytes) },
     ...paused.length > 0 && { pausedRuns: fitting(paused, maxBytes) },
     ...failed.length > 0 && { failedRuns: fitting(failed, maxBytes) },
+    ...rateLimits.length > 0 && { rateLimits: fitting(rateLimits, maxBytes) },
   };
 }
 

@@ -1,7 +1,12 @@
 /** Adds up what the buckets, brokers and entity hosts of a node report. */
 
 import type { DownServer, ModelFigures, ServiceFigures } from "../node_report.ts";
-import type { ReadFigures, RunFigures, SlotFigures } from "../services/service_host.ts";
+import type {
+  RateLimitFigures,
+  ReadFigures,
+  RunFigures,
+  SlotFigures,
+} from "../services/service_host.ts";
 
 interface Named {
   readonly name: string;
@@ -14,6 +19,7 @@ export interface AllFigures extends ServiceFigures {
   readonly workflows: readonly SlotFigures[];
   readonly pausedRuns: readonly RunFigures[];
   readonly failedRuns: readonly RunFigures[];
+  readonly rateLimits: readonly RateLimitFigures[];
 }
 
 /** Reads all sources. The result has one entry for each name, in the order of first appearance. */
@@ -32,6 +38,7 @@ export function readFigures(sources: Iterable<ReadFigures>): AllFigures {
     workflows: byName(all.flatMap(({ workflows = [] }) => workflows)).map(sum),
     pausedRuns: all.flatMap(({ pausedRuns = [] }) => pausedRuns),
     failedRuns: all.flatMap(({ failedRuns = [] }) => failedRuns),
+    rateLimits: all.flatMap(({ rateLimits = [] }) => rateLimits),
     models: byName(all.flatMap(({ models = [] }) => models)).map((parts) => ({
       ...sum(parts),
       servers: parts.flatMap(({ servers }) => servers),

@@ -19,6 +19,7 @@ import { randomFraction } from "../../world/random.ts";
 import { givenUp, lateEmit, quietRejection } from "../errors.ts";
 import { nameOf } from "../journal/history.ts";
 import { type Tokens, tokensOf } from "../journal/tokens.ts";
+import type { RatePermit } from "../rates/rate_permit.ts";
 import type { RunEnvironment } from "../run_environment.ts";
 import { type CheckedStepOptions, delayAfter } from "../step_options.ts";
 import { WARNINGS } from "../warnings.ts";
@@ -38,6 +39,7 @@ export interface StepCode {
 export interface AttemptPlan extends Pick<StepContext, "stepId" | "attempt" | "isRepeat"> {
   readonly id: AttemptId;
   readonly code: StepCode;
+  readonly permit: RatePermit | undefined;
   /** The wall time of the step's first failure, if it had one. */
   readonly firstFailedAt: number | undefined;
   readonly outputLength: number;
@@ -119,7 +121,10 @@ export class Attempt {
   onReceipt(receipt: Receipt): void {
     if (receipt.kind === "over") return this.#close(receipt.reason);
     this.#items.onStored(receipt);
-    if (this.#beganAt === undefined && this.#outcome === undefined) void this.#call();
+    if (this.#beganAt !== undefined || this.#outcome !== undefined) return;
+    // After a slow write, the window of the rate limit would not cover this start.
+    if (this.#plan.permit?.isValid === false) this.interrupt(givenUp(this.env.label));
+    else void this.#call();
   }
 
   /**
@@ -167,6 +172,7 @@ export class Attempt {
     const { body, inScopes, options: { timeoutMs } } = this.#plan.code;
     const { envelope, id: { step } } = this;
     this.#beganAt = clock.now();
+    this.#plan.permit?.use();
     if (timeoutMs < Infinity) {
       const late = () => this.#fail(new PulsingTimeoutError(step, timeoutMs));
       this.#timeout = clock.setTimer(late, timeoutMs);
@@ -194,7 +200,7 @@ export class Attempt {
     work?.end();
   }
 
-  /** Adds the tokens of a model's answer to the metrics, and returns them. */
+  /** Adds the tokens of a model's answer to the metrics and the rate limit, and returns them. */
   #countTokens(result: unknown): Tokens | undefined {
     const { callee } = this.#plan.code.options;
     if (callee?.kind !== "model") return undefined;
@@ -203,7 +209,16 @@ export class Attempt {
     const tokens = tokensOf(callee.usageOf(result));
     if (tokens === undefined) return undefined;
     services.observer()?.countRun({ kind: "tokens", workflow, model, provider, ...tokens });
+    this.#plan.permit?.client.addTokens(tokens.input + tokens.output);
     return tokens;
+  }
+
+  /** Tells the rate limit if a model has refused the request, and has asked for a pause. */
+  #holdLimit(error: unknown): void {
+    const { permit, code: { options: { callee } } } = this.#plan;
+    if (permit === undefined || callee?.kind !== "model") return;
+    const holdMs = callee.holdMsOf(error);
+    if (holdMs !== undefined) permit.client.hold(holdMs);
   }
 
   #fail(error: unknown): void {
@@ -220,6 +235,7 @@ export class Attempt {
       (error) => entity.warn('"retryAfter" of a step has failed', { ...fields, error }),
     );
     if (kind !== "business") entity.warn("a step has failed", { ...fields, error });
+    this.#holdLimit(error);
     const stored = values.encodeError(error);
     if (delayMs === "never") this.#finish({ kind: "failed", error: stored });
     else this.#finish({ kind: "backoff", error: stored, dueAt: now + delayMs });
@@ -247,6 +263,7 @@ export class Attempt {
     this.#outcome = outcome;
     this.env.services.running.delete(this);
     this.#timeout?.cancel();
+    this.#plan.permit?.end();
     this.#items.release();
     this.envelope.done();
     this.listener.onOutcome(outcome);

@@ -124,6 +124,9 @@ export class EntryOpener {
       if (entry === undefined && !this.admits("waitFor with a list")) return;
       pending.hasList = true;
     }
+    if (planned instanceof Step && planned.needsLine && !this.admits('the option "rateLimit"')) {
+      return;
+    }
     const { signal } = planned instanceof Step ? planned.code.options : planned;
     if (signal !== undefined) pending.signal = signal;
     if (planned instanceof Step) pending.step = planned;

@@ -135,6 +135,13 @@ export class Execution {
     this.wake();
   }
 
+  /** Advances a step again, because its rate limit has answered or called it. */
+  wakeStep(id: string): void {
+    const step = this.#entries.byId.get(id)?.step;
+    if (step !== undefined) this.#entries.steps.wake(step);
+    this.wake();
+  }
+
   /** Queues a child that has ended. A child that is opened later finds that end recorded. */
   onChildEnd(id: string): void {
     this.#entries.onChildEnd(id);

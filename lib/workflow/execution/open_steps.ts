@@ -3,6 +3,7 @@
  *
  * A step is _fresh_ until a turn advances it. It is then _active_, or _postponed_ if the run lets
  * no step begin yet. After an attempt, a step has ended, pauses in `OpenWaits`, or is fresh again.
+ * A step in the line of a rate limit pauses there too.
  *
  * @module
  */
@@ -18,16 +19,22 @@ type StepEndListener = (id: string, endIndex: number) => void;
 /** The fresh, postponed and active steps of one execution. */
 export class OpenSteps {
   readonly #home: ExecutionHome;
-  readonly #waits: Pick<OpenWaits, "add">;
+  readonly #waits: Pick<OpenWaits, "add" | "delete">;
   readonly #onEnd: StepEndListener;
   #fresh: Step[] = [];
   /** The steps that would have begun, and wait for `ExecutionHome.mayBegin`. */
   #postponed: Step[] = [];
-  /** The steps that have an attempt, or wait for their round as suspects. */
+  /** The steps that have an attempt, ask a rate limit, or wait for their round as suspects. */
   readonly #active = new Set<Step>();
+  /** The steps that pause in the line of a rate limit. */
+  #limited: Set<Step> | undefined = undefined;
   #hasEndedSuspect = false;
 
-  constructor(home: ExecutionHome, waits: Pick<OpenWaits, "add">, onEnd: StepEndListener) {
+  constructor(
+    home: ExecutionHome,
+    waits: Pick<OpenWaits, "add" | "delete">,
+    onEnd: StepEndListener,
+  ) {
     this.#home = home;
     this.#waits = waits;
     this.#onEnd = onEnd;
@@ -66,6 +73,7 @@ export class OpenSteps {
 
   /** Begins the next attempt of a step if that is possible, and queues the step accordingly. */
   advance(step: Step): void {
+    this.#limited?.delete(step);
     if (this.#entry(step.id)?.end !== undefined) return; // its signal or the cancel has ended it
     const phase = step.advance();
     if (phase === "active") this.#active.add(step);
@@ -78,9 +86,17 @@ export class OpenSteps {
     if (this.#active.delete(step)) this.#onRest(step);
   }
 
+  /** Makes a step fresh because its rate limit has answered or called it. */
+  wake(step: Step): void {
+    const isPaused = this.#limited?.delete(step);
+    if (isPaused) this.#waits.delete(this.#entry(step.id) as Entry); // it has recorded its place
+    if (isPaused || this.#active.delete(step)) this.#fresh.push(step);
+  }
+
   /** Aborts the attempt of a step whose end the caller has recorded. */
   abort(step: Step, reason: unknown): void {
     this.#active.delete(step);
+    this.#limited?.delete(step);
     step.release();
     this.#home.attempts.abort(step.id, reason);
   }
@@ -92,19 +108,20 @@ export class OpenSteps {
     return hasEnded;
   }
 
-  /** Withdraws the steps that wait for their round as suspects. Running attempts go on. */
+  /** Withdraws the steps from the suspects and from rate limits. Running attempts go on. */
   release(): void {
-    for (const step of this.#active) step.release();
+    for (const step of [...this.#active, ...this.#fresh, ...this.#postponed]) step.release();
   }
 
   /** Queues a step without an attempt: for its result, its backoff or its next attempt. */
   #onRest(step: Step): void {
-    const entry = this.#entry(step.id) as Entry; // a step rests only after an attempt
+    const entry = this.#entry(step.id) as Entry; // a step rests only after a record
     if (entry.end !== undefined) {
       this.#onEnd(step.id, entry.end.index);
       if (entry.deaths > 0) this.#hasEndedSuspect = true;
     } else if (entry.dueAt !== undefined) {
       this.#waits.add(entry, { keepsSlot: step.keepsSlot(entry) });
+      if (entry.limited !== undefined) this.#limited = (this.#limited ?? new Set<Step>()).add(step);
     } else this.#fresh.push(step);
   }
 

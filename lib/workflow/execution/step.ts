@@ -8,6 +8,7 @@
 import type { Attempt, StepCode } from "../attempt/attempt.ts";
 import { died } from "../errors.ts";
 import type { Entry } from "../journal/history.ts";
+import { StepTurn } from "../rates/step_turn.ts";
 import type { ExecutionHome } from "../run_home.ts";
 import { SHORT_PAUSE_MS } from "../step_options.ts";
 import { Suspects } from "./suspects.ts";
@@ -15,7 +16,7 @@ import { Suspects } from "./suspects.ts";
 /**
  * The state of a step after {@link Step.advance}.
  *
- * - `"active"`: the step has an attempt, or waits for its turn as a suspect.
+ * - `"active"`: the step has an attempt, asks its rate limit, or waits for its turn as a suspect.
  * - `"resting"`: the step has ended, or has to be advanced again at the time in its entry.
  * - `"ready"`: the step would begin, and has to be advanced again once the run lets steps begin.
  */
@@ -27,6 +28,8 @@ export class Step {
   readonly id: string;
   readonly code: StepCode;
   readonly #home: ExecutionHome;
+  /** Absent without a rate limit. */
+  readonly #turn: StepTurn | undefined;
   /**
    * Withdraws the step from `Suspects`. It is set only while the step waits for its round there.
    */
@@ -36,6 +39,15 @@ export class Step {
     this.#home = home;
     this.id = id;
     this.code = code;
+    const { rateLimit } = code.options;
+    this.#turn = rateLimit === undefined ? undefined : new StepTurn(home, { step: id, rateLimit });
+  }
+
+  /** Whether the step has a rate limit, and has neither ended, nor an attempt, nor a place. */
+  get needsLine(): boolean {
+    if (this.#turn === undefined || this.#home.attempts.has(this.id)) return false;
+    const { end, limited } = this.#home.journal.history.entries.get(this.id) ?? {};
+    return end === undefined && limited === undefined;
   }
 
   /** Begins the next attempt, unless it is too early or none is left. */
@@ -52,19 +64,22 @@ export class Step {
     }
     if (entry?.dueAt !== undefined && entry.dueAt > services.clock.wallTime()) return "resting";
     if (!this.#home.mayBegin) return "ready";
-    if (entry?.deaths && lastState !== "failed") this.#beginAsSuspect(entry);
-    else this.#home.attempts.begin(this.id, this.code, undefined);
+    if (this.#turn?.hasPermit === false) this.#turn.ask();
+    else if (entry?.deaths && lastState !== "failed") this.#beginAsSuspect(entry);
+    else this.#home.attempts.begin(this.id, this.code, undefined, this.#turn?.take());
     return "active";
   }
 
-  /** Gives up the step's place among the waiting suspects. */
+  /** Gives up the step's place among the waiting suspects, and what it has of a rate limit. */
   release(): void {
+    this.#turn?.release();
     this.#leaveSuspects?.();
     this.#leaveSuspects = undefined;
   }
 
   /** Whether the run keeps its slot during the pause that follows the step's last attempt. */
-  keepsSlot({ dueAt = Infinity, history }: Entry): boolean {
+  keepsSlot({ dueAt = Infinity, history, limited }: Entry): boolean {
+    if (limited !== undefined) return false;
     const pauseMs = dueAt - (history.at(-1)?.endedAt ?? 0);
     return this.code.options.keepsSlot && Math.floor(pauseMs) <= SHORT_PAUSE_MS;
   }
@@ -87,7 +102,7 @@ export class Step {
       begin: (group) => {
         if (!this.#home.mayBegin) return;
         this.#leaveSuspects = undefined;
-        attempt = attempts.begin(step, this.code, group);
+        attempt = attempts.begin(step, this.code, group, this.#turn?.take());
         // The next suspect may kill the process, so this attempt's end has to be stored first.
         attempt.whenClosed(() => leave());
       },

@@ -40,6 +40,8 @@ export interface Entry {
   group: number | undefined;
   saves: Saved | undefined;
   isHeldBack: boolean;
+  /** Set while the step waits for a rate limit. */
+  limited: LimitedWait | undefined;
   history: AttemptStatus[];
   /**
    * When a sleep, timeout or backoff ends; `undefined` otherwise, and where `retry` has reset it.
@@ -67,6 +69,14 @@ export interface Entry {
   model: string | undefined;
   tokens: Tokens | undefined;
   end: { readonly kind: EndKind; readonly at: number; readonly index: number } | undefined;
+}
+
+/** The wait of a step for a rate limit, since a wall time. */
+interface LimitedWait {
+  readonly rateLimit: string;
+  readonly place: number;
+  readonly since: number;
+  readonly isCalled: boolean;
 }
 
 type EndKind = "done" | "failed" | "aborted" | "cancelled";
@@ -172,7 +182,8 @@ export class History {
   }
 
   describe(entry: Entry): StepStatus {
-    const { step, kind, startedAt, attempts, history, dueAt, error, end, isSkipped } = entry;
+    const { step, kind, startedAt, attempts, history, limited, error, end, isSkipped } = entry;
+    const dueAt = limited === undefined ? entry.dueAt : undefined;
     const isRunning = history.at(-1)?.state === "running";
     const activity = isRunning ? "running" : "waiting";
     const open = isSkipped ? "cancelled" : activity;
@@ -187,6 +198,7 @@ export class History {
       ...(entry.names && { names: [...entry.names] }),
       ...(entry.taken !== undefined && { taken: entry.taken }),
       ...(entry.isHeldBack && !ended && { isHeldBack: true }),
+      ...(limited && !ended && { rateLimit: limited.rateLimit }),
       startedAt,
       ...(ended ? { endedAt: ended.at } : dueAt !== undefined && dueAt < Infinity && { dueAt }),
       history,
@@ -209,6 +221,7 @@ export class History {
       group: undefined,
       saves: undefined,
       isHeldBack: false,
+      limited: undefined,
       history: [],
       dueAt: undefined,
       timeoutMs: Infinity,
@@ -235,6 +248,11 @@ export class History {
     // A child ends whether the workflow has asked for it or not.
     entry.isSkipped = record.kind === "skipped" || (entry.isSkipped && entry.kind === "child");
     entry.isHeldBack = record.kind === "held";
+    const { limited } = entry;
+    if (limited !== undefined) {
+      entry.limited = undefined;
+      entry.dueAt = undefined;
+    }
     switch (record.kind) {
       case "sleep":
       case "wait":
@@ -269,6 +287,15 @@ export class History {
         entry.dueAt = undefined;
         return;
       }
+      case "limited": {
+        const { rateLimit, place } = record;
+        entry.limited = { rateLimit, place, since: limited?.since ?? at, isCalled: false };
+        entry.dueAt = record.dueAt;
+        return;
+      }
+      case "called":
+        entry.limited = limited && { ...limited, isCalled: true };
+        return;
       case "held":
         return;
       case "joined":

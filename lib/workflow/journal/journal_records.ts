@@ -147,6 +147,15 @@ export type StepRecord =
      */
     readonly input?: Uint8Array;
   }
+  /** In format 3: the step has a place in the line of a rate limit, and asks again at `dueAt`. */
+  | {
+    readonly kind: "limited";
+    readonly rateLimit: string;
+    readonly place: number;
+    readonly dueAt: number;
+  }
+  /** In format 3: it is the step's turn under its rate limit. */
+  | { readonly kind: "called" }
   /** A suspect waits for its turn. */
   | { readonly kind: "held" }
   /** Another suspect has joined the running attempt, which began alone. */

@@ -242,6 +242,10 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
     this.#execution?.onAttemptEnd(step);
   }
 
+  wakeStep(step: string): void {
+    this.#execution?.wakeStep(step);
+  }
+
   onChildEnd(step: string): void {
     this.#execution?.onChildEnd(step);
   }

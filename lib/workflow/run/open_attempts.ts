@@ -18,6 +18,7 @@ import { ended } from "../errors.ts";
 import type { Entry } from "../journal/history.ts";
 import type { StepRecord } from "../journal/journal_records.ts";
 import { withAsciiKey } from "../journal/step_keys.ts";
+import type { RatePermit } from "../rates/rate_permit.ts";
 import type { Callee } from "../run_control.ts";
 import type { RunHome } from "../run_home.ts";
 import { isInCluster, SHORTEST_LEASE_MS } from "./lease.ts";
@@ -96,8 +97,9 @@ export class OpenAttempts {
    * Adds an attempt on this node. Its function is called once the attempt is stored.
    *
    * @param group The size of its group of suspects, if that is known.
+   * @param permit The permit of its rate limit, which the attempt ends.
    */
-  begin(step: string, code: StepCode, group: number | undefined): Attempt {
+  begin(step: string, code: StepCode, group: number | undefined, permit?: RatePermit): Attempt {
     const { journal } = this.#home;
     const { services } = this.#home.env;
     const { entries, start, generations } = journal.history;
@@ -112,6 +114,7 @@ export class OpenAttempts {
     const attempt = new Attempt(this.#home.env, {
       id,
       code,
+      permit,
       stepId: `${start?.uid}${generation === undefined ? "" : `.${generation}`}/${
         withAsciiKey(step)
       }`,

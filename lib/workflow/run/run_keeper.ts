@@ -43,6 +43,7 @@ import type { JournalRecord } from "../journal/journal_records.ts";
 import { keyOfRun } from "../limits/concurrency.ts";
 import type { RunTicket, StoredRunSlot } from "../limits/tickets.ts";
 import { callInBatch } from "../messages/run_calls.ts";
+import type { CallAnswer, StepCall } from "../rates/rate_messages.ts";
 import { type RunEnvironment, runEnvironment } from "../run_environment.ts";
 import type { WorkflowDefinition } from "../workflow_types.ts";
 import { foreignLease, type StoredLease } from "./lease.ts";
@@ -51,6 +52,7 @@ import { LoadedRun } from "./loaded_run.ts";
 import {
   acceptSlot,
   addEvent,
+  callSteps,
   cancelRun,
   type Change,
   followParent,
@@ -195,6 +197,12 @@ export class RunKeeper implements SideWork {
       if (!hasTicket || slot.phase === "held") return { ...UNCHANGED, answer: hasTicket };
       return acceptSlot(run, ticket);
     });
+  }
+
+  /** Tells steps that it is their turn under a rate limit. */
+  callSteps(calls: readonly StepCall[]): Promise<CallAnswer[]> {
+    if (!isOpen(this.fields.state)) return Promise.resolve(calls.map(() => "gone"));
+    return this.#change("continue", (run) => callSteps(run, calls));
   }
 
   send(name: string, value: unknown, id: string | undefined): Promise<void> {

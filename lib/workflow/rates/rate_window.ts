@@ -1,0 +1,120 @@
+/**
+ * Decides how many attempts may start under a rate limit. All times are wall times.
+ *
+ * A provider counts a request when it arrives, and the limit cannot see that moment. So the window
+ * counts each start at the latest time at which its request may arrive. For a new permit, that is
+ * the end of its validity plus the travel time. The node's report then moves the start to the
+ * present.
+ *
+ * @module
+ */
+
+import { PERMIT_MS, type RateBatch, type RateGrant } from "./rate_messages.ts";
+
+/** Times are rounded up to this fraction of the window, which bounds the stored list. */
+const GRAINS = 128;
+/** The part of the window that a request may take to reach its provider. */
+const TRAVEL_SHARE = 0.05;
+const MAX_TRAVEL_MS = 3_000;
+
+/** The checked options of a limit. */
+export interface RateRule {
+  readonly name: string;
+  readonly count: number;
+  readonly tokens: number;
+  readonly perMs: number;
+}
+
+/** The starts and tokens that count at one time. */
+interface Usage {
+  readonly at: number;
+  starts: number;
+  tokens: number;
+}
+
+/** The stored form of a window. The names of its fields are fixed. */
+export interface StoredWindow {
+  usage: Usage[];
+  /** The end of the pause that a provider has asked for. */
+  heldUntil: number;
+}
+
+/** The window of a limit at one moment. */
+export class RateWindow {
+  readonly now: number;
+  readonly #rule: RateRule;
+  readonly #usage = new Map<number, Usage>();
+  #heldUntil: number;
+  #starts = 0;
+  #tokens = 0;
+
+  constructor(rule: RateRule, stored: StoredWindow, now: number) {
+    this.now = now;
+    this.#rule = rule;
+    this.#heldUntil = stored.heldUntil;
+    for (const usage of stored.usage) if (this.#endOf(usage) > now) this.#add(usage);
+  }
+
+  /** How many attempts may start now. */
+  get room(): number {
+    const { count, tokens } = this.#rule;
+    const isClosed = this.#heldUntil > this.now || this.#tokens > tokens;
+    return isClosed ? 0 : Math.max(0, count - this.#starts);
+  }
+
+  /** The next time at which the room may grow without a report; `Infinity` if there is none. */
+  get nextChangeAt(): number {
+    if (this.#heldUntil > this.now) return this.#heldUntil;
+    return Math.min(...this.#usage.values().map((usage) => this.#endOf(usage)));
+  }
+
+  get stored(): StoredWindow {
+    return { usage: [...this.#usage.values()], heldUntil: this.#heldUntil };
+  }
+
+  /** Counts one start. The caller has checked that there is room. */
+  grant(): RateGrant {
+    const travelMs = Math.min(MAX_TRAVEL_MS, TRAVEL_SHARE * this.#rule.perMs);
+    const countedAt = this.#rounded(this.now + PERMIT_MS + travelMs);
+    this.#add({ at: countedAt, starts: 1, tokens: 0 });
+    return { kind: "permit", countedAt, travelMs };
+  }
+
+  /** Applies the reports of a node. */
+  apply({ used, unused, tokens, holdMs }: Omit<RateBatch, "asks">): void {
+    const at = this.#rounded(this.now);
+    for (const countedAt of unused) this.#removeStart(countedAt);
+    for (const countedAt of used) {
+      if (countedAt > at && this.#removeStart(countedAt)) this.#add({ at, starts: 1, tokens: 0 });
+    }
+    if (tokens > 0) this.#add({ at, starts: 0, tokens });
+    if (holdMs > 0) this.#heldUntil = Math.max(this.#heldUntil, this.now + holdMs);
+  }
+
+  #add({ at, starts, tokens }: Usage): void {
+    const usage = this.#usage.get(at) ?? { at, starts: 0, tokens: 0 };
+    usage.starts += starts;
+    usage.tokens += tokens;
+    this.#starts += starts;
+    this.#tokens += tokens;
+    if (usage.starts + usage.tokens > 0) this.#usage.set(at, usage);
+    else this.#usage.delete(at);
+  }
+
+  /** Returns whether the window still had a start at that time. */
+  #removeStart(at: number): boolean {
+    if (!this.#usage.get(at)?.starts) return false;
+    this.#add({ at, starts: -1, tokens: 0 });
+    return true;
+  }
+
+  /** The first time at which a usage no longer counts. A window includes both of its ends. */
+  #endOf({ at }: Usage): number {
+    return at + this.#rule.perMs + 1;
+  }
+
+  #rounded(time: number): number {
+    const grainMs = Math.ceil(this.#rule.perMs / GRAINS);
+    return Math.ceil(time / grainMs) * grainMs;
+  }
+}

@@ -1,0 +1,87 @@
+/**
+ * The side of a run under a rate limit: a step asks for its permit, records its place in the line,
+ * and is called when it is its turn.
+ *
+ * @module
+ */
+
+import type { Entry } from "../journal/history.ts";
+import type { ExecutionHome } from "../run_home.ts";
+import { RateClients } from "./rate_client.ts";
+import { CALL_MS, type CallAnswer, type StepCall } from "./rate_messages.ts";
+import type { RatePermit } from "./rate_permit.ts";
+
+/** Gets the permits for the attempts of one pending step. */
+export class StepTurn {
+  readonly #home: ExecutionHome;
+  readonly #step: string;
+  readonly #rateLimit: string;
+  #permit: RatePermit | undefined = undefined;
+  /** Withdraws the request that is on its way, if there is one. */
+  #withdraw: (() => void) | undefined = undefined;
+
+  constructor(home: ExecutionHome, { step, rateLimit }: Omit<StepCall, "place">) {
+    this.#home = home;
+    this.#step = step;
+    this.#rateLimit = rateLimit;
+  }
+
+  get hasPermit(): boolean {
+    return this.#permit?.isValid === true;
+  }
+
+  /** Asks the limit. The step is woken when it has a permit, or has recorded its place. */
+  ask(): void {
+    this.release();
+    const { services, workflow, entity } = this.#home.env;
+    const { limited } = this.#entry ?? {};
+    const { place, isCalled = false } = limited?.rateLimit === this.#rateLimit ? limited : {};
+    const waiter = { run: { workflow, id: entity.key }, step: this.#step };
+    this.#withdraw = services.service(RateClients).of(this.#rateLimit).ask({
+      ask: { waiter, place, isCalled },
+      onAnswer: (answer) => {
+        if (typeof answer === "number") this.#recordPlace(answer);
+        else this.#permit = answer;
+        this.#home.wakeStep(this.#step);
+      },
+    });
+  }
+
+  /** Hands the permit to the attempt that begins. */
+  take(): RatePermit | undefined {
+    const permit = this.#permit;
+    this.#permit = undefined;
+    return permit;
+  }
+
+  /** Withdraws the request, and gives back a permit that no attempt has taken. */
+  release(): void {
+    this.#withdraw?.();
+    this.take()?.end();
+  }
+
+  /**
+   * Records that the step waits. A call can be lost with a limit's storage, so the step also has a
+   * time to ask again. The pauses double, so a long wait adds few records.
+   */
+  #recordPlace(place: number): void {
+    const { journal, env } = this.#home;
+    const now = env.services.clock.wallTime();
+    const dueAt = now + Math.max(CALL_MS, now - (this.#entry?.limited?.since ?? now));
+    journal.hasNewFormat = true;
+    journal.add({ kind: "limited", step: this.#step, rateLimit: this.#rateLimit, place, dueAt });
+  }
+
+  get #entry(): Entry | undefined {
+    return this.#home.journal.history.entries.get(this.#step);
+  }
+}
+
+/** Decides how an open run answers the call for one of its steps. */
+export function answerToCall(entry: Entry | undefined, call: StepCall, now: number): CallAnswer {
+  const { end, isSkipped, history, limited, dueAt = now } = entry ?? {};
+  if (end !== undefined || isSkipped || history?.at(-1)?.state === "running") return "gone";
+  if (limited?.rateLimit !== call.rateLimit) return "later";
+  if (limited.place !== call.place) return "gone";
+  return dueAt > now ? "coming" : "later";
+}
