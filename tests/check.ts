@@ -90,6 +90,10 @@ const CHECKS: NamedCommands = {
   browser: checks("e2e/browser/", "the client, the live page and the timeline in Chromium"),
   agent: checks("e2e/agent/agent", "the agent example in Chromium, with MCP and Python"),
   research: checks("e2e/agent/research", "the research example on two nodes that are killed"),
+  frameworks: checks(
+    "e2e/frameworks/",
+    "the examples for the OpenAI Agents SDK, LangGraph and MCP",
+  ),
   cli: checks("cli/", "the command line as processes, in a pipe and in tmux"),
   models: checks("e2e/models/", "real llama.cpp servers, and the chat example's model"),
   codex: checks("e2e/codex/", "the real Codex CLI against a router"),

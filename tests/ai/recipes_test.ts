@@ -7,10 +7,8 @@ import process from "node:process";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { createMCPClient } from "@ai-sdk/mcp";
 import { Experimental_StdioMCPTransport as Stdio } from "@ai-sdk/mcp/mcp-stdio";
-import * as agents from "@openai/agents";
 import * as ai from "ai";
 import { MockLanguageModelV4 } from "ai/test";
-import OpenAI from "openai";
 import { z } from "zod";
 import * as pul from "../../mod.ts";
 import { chat, durable, readAnswer } from "../../lib/ai/mod.ts";
@@ -18,13 +16,11 @@ import { TestCluster } from "../../lib/testing/mod.ts";
 import { eventually, test } from "../harness.ts";
 import { ROOT } from "../tools/source_file.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
-import { DAY, never } from "../workflow/rig.ts";
+import { DAY } from "../workflow/rig.ts";
 import { scripted } from "./script.ts";
 
 const PAGES = ["docs/agent_recipes.md", "docs/chat.md", "docs/jobs.md"]
   .map((path) => readFileSync(ROOT + path, "utf8")).join("\n").replaceAll("\r\n", "\n");
-
-agents.setTracingDisabled(true);
 
 /**
  * The block that has `words`, as a function that returns the block's export. It gets its imports and
@@ -198,42 +194,6 @@ test("the recipe for a mock model passes for a right tool, and fails for a wrong
 
   await runWith((given) => given);
   await assert.rejects(runWith((given) => ({ ...given, execute: () => "Refused" })), /Refused/);
-});
-
-test("the recipe for @openai/agents goes on after a crash, and stops at a cancel", async () => {
-  let requests = 0;
-  const fetch = (_url: unknown, init?: RequestInit) => {
-    requests++;
-    const { role, content } = JSON.parse(String(init?.body)).messages.at(-1);
-    const call = { id: "1", type: "function", function: { name: "look", arguments: "{}" } };
-    const message = role === "tool" ? { content: `It is ${content}` } : { tool_calls: [call] };
-    const choices = [{ message: { role: "assistant", ...message } }];
-    return Promise.resolve(Response.json({ id: "1", choices }));
-  };
-  const model = new agents.OpenAIChatCompletionsModel(new OpenAI({ apiKey: "none", fetch }), "m");
-  let looks = 0;
-  const execute = () => ++looks === 2 ? "sunny" : never();
-  const tools = [agents.tool({ name: "look", description: "", parameters: z.object({}), execute })];
-  const { Agent, Runner, Usage } = agents;
-  const declare = await recipe("@openai/agents", { model, tools, Agent, Runner, Usage });
-  await using cluster = await TestCluster.start(2, {
-    logger: pul.silentLogger,
-    onStart: ({ index, system }) => index === 1 && declare(system),
-  });
-  await cluster.advance(1_000);
-  const runOf = (id: string) => pul.workflow("support").at(id, { system: cluster.at(0).system });
-
-  await runOf("crashed").start("The weather?");
-  await cluster.until(() => looks === 1);
-  cluster.kill(1);
-  await cluster.restart(1);
-  assert.deepEqual([await runOf("crashed").result(), requests], ["It is sunny", 2]);
-
-  await runOf("cancelled").start("The weather?");
-  await cluster.until(() => looks === 3);
-  await runOf("cancelled").cancel();
-  await assert.rejects(runOf("cancelled").result());
-  assert.deepEqual([(await runOf("cancelled").status()).state, requests], ["cancelled", 3]);
 });
 
 test("the recipe for a nightly run starts one run each night, also after a restart", async () => {
