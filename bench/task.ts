@@ -31,6 +31,7 @@ const BENCHES: NamedCommands = {
   disk: script("bench/slow_disk/run.ts", "what writes to SQLite on a slow disk cost other actors"),
   growth: script("bench/entity_growth.ts", "appends, wakes and backups at a million messages"),
   workflows: script("bench/workflows/run.ts", "steps, output and memory, beside Restate and DBOS"),
+  rounds: script("bench/rounds.ts", "the first and the last round of a run with 100 000 events"),
   answers: script("bench/answers/run.ts", "streamed answers, beside the plain AI SDK and DBOS"),
   distant: script("bench/distant/run.ts", "a database 10 ms away, beside a plain route and DBOS"),
   "run-page": script("bench/run_page.ts", "opening a large run on the live page"),
