@@ -104,3 +104,13 @@ test("the key of a chat's concurrency sees which files a run has", async () => {
   await site.handle.send("a", { files: [photo()] });
   assert.deepEqual(types, ["file"]);
 });
+
+test("the run of a chat cannot continue in a new round, since its arguments are its question", async () => {
+  const answer = agent();
+  await using site = await Site.start((run, input) => {
+    assert.throws(() => run.continueWith(input), /a chat's run gives one answer/);
+    return answer(run, input);
+  });
+  await site.handle.send("a");
+  assert.equal(answer.requests.length, 1);
+});

@@ -19,6 +19,7 @@ import {
   versionOldRuns,
 } from "./deploys.ts";
 import { forceRuns, handOver, openExport, openStored } from "./durable_checks.ts";
+import { refuseNewFeatures } from "./new_features.ts";
 import { findOldRuns } from "./old_runs.ts";
 import { refuseTeams } from "./team_refusals.ts";
 import { importTeams, openTeams, shareTeams } from "./team_upgrades.ts";
@@ -56,6 +57,7 @@ export type CheckName =
   | "handBackChats"
   | "rollBackChats"
   | "packOutputs"
+  | "newFeatures"
   | "paused"
   | "retried";
 
@@ -212,6 +214,10 @@ function chatChecks(release: Release): Checks {
     packOutputs: [
       `today packs no output beside ${release}, which fails on one that was packed before`,
       (storage) => packOutputs(release, storage),
+    ],
+    newFeatures: [
+      `new features of runs ask for an upgrade beside ${release}, which refuses a run that has used one`,
+      refuseNewFeatures,
     ],
     handBackChats: [
       `today shares chats and their approvals with ${release}, and hands them over`,

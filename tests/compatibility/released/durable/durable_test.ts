@@ -9,7 +9,16 @@ import { ALL_CHECKS, backendTests, type CheckChoice } from "./backend_tests.ts";
 const ON_SQLITE: CheckChoice = isLong ? ALL_CHECKS : {
   "0.2.0": ["crash", "queues"],
   "0.3.0": ["storedTeams", "versions", "replay"],
-  "0.4.0": ["handOver", "exports", "finding", "storedChats", "rollBackChats", "paused", "retried"],
+  "0.4.0": [
+    "handOver",
+    "exports",
+    "finding",
+    "storedChats",
+    "rollBackChats",
+    "paused",
+    "retried",
+    "newFeatures",
+  ],
 };
 const SHARING = ["handOver", "handBack", "shareJobs", "finding"] as const;
 const SHARING_TEAMS = [...SHARING, "handOverTeams", "handBackTeams"] as const;

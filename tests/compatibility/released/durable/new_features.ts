@@ -1,0 +1,68 @@
+/**
+ * Checks the features of journal format 3 beside a host of 0.4.0, after it, and after a rollback.
+ * All features share one cluster.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import * as pul from "../../../../mod.ts";
+import { eventually } from "../../../harness.ts";
+import { startNode } from "../node_process.ts";
+import { startSystem } from "../package.ts";
+import type { Storage } from "../stateful_host.ts";
+import type { start } from "./new_features_host.ts";
+
+const PROGRAM = new URL("./new_features_host.ts", import.meta.url);
+
+/** What a run does after its first step, by the words with which a refusal names the feature. */
+const FEATURES: Record<string, (run: pul.WorkflowContext) => unknown> = {
+  "waitFor with a list": async (run) => (await run.waitFor(["early", "other"])).value,
+  "continueWith": (run) => run.continueWith(),
+};
+
+/** 0.4.0 begins the runs. They meet the features beside it, go on without it, and then it returns. */
+export async function refuseNewFeatures(storage: Storage): Promise<void> {
+  await using old = await startNode<typeof start>("0.4.0", PROGRAM, storage);
+  const ids = Object.keys(FEATURES).map((feature) =>
+    Array.from({ length: 20 }, (_, index) => `${feature}/${index}`)
+  );
+  await old.host.begin(ids.flat());
+
+  await using system = await startSystem({ seeds: [old.addr] });
+  const Order = pul.workflow("order", async (run, feature?: string) => {
+    if (feature === undefined) return await run.waitFor("early"); // the second round
+    await run.step("charge", () => assert.fail("0.4.0 has run this step"), { attempts: 1 });
+    await run.waitFor("go");
+    return await FEATURES[feature]!(run);
+  }, { ...storage, system, version: 1 });
+  await old.host.awaitHost(system.nodeId);
+  const refused = [];
+  for (const candidates of ids) refused.push(await firstRefused(Order, candidates));
+
+  await old.host.leave();
+  for (const id of refused) {
+    await eventually(async () => {
+      await Order.at(id).retry();
+      return await Order.at(id).result() === "kept";
+    });
+  }
+  await system.shutdown();
+
+  await old.host.rejoin();
+  for (const id of refused) await assert.rejects(old.host.stateOf(id), /has version 3/);
+}
+
+/** Lets runs go on until one is refused. Those that 0.4.0 owns run its own code, and end. */
+async function firstRefused(runs: Pick<pul.Workflows, "at">, ids: string[]): Promise<string> {
+  for (const id of ids) {
+    await runs.at(id).send("go");
+    const error = await runs.at(id).result().then(() => {}, (error) => error);
+    if (error === undefined) continue;
+    assert.equal(error.kind, "unsupported");
+    assert.ok(error.message.startsWith(`Cannot use ${id.split("/")[0]} in`), error.message);
+    assert.match(error.message, /upgrade all its hosts/);
+    return id;
+  }
+  assert.fail("0.4.0 owns all runs");
+}
