@@ -125,3 +125,24 @@ test("a chat's answer can be retried from a step while it is failed, but not onc
     message: /finished answer of a chat/,
   });
 });
+
+test("a page's stream ends at output that it cannot take back, and a reload has the answer", async () => {
+  const release = Promise.withResolvers<void>();
+  const turns: Line[][] = [[["look"]], ["partial", failing(400)]];
+  const { model } = scripted((turn) => turns[turn]!);
+  const tools = { look: ai.tool({ inputSchema, execute: () => "found" }) };
+  await using site = await Site.start((run, { messages }) =>
+    ai.streamText({ ...durable(run, { model, tools }), messages, stopWhen: ai.isStepCount(5) })
+  );
+  await (await site.post(question("q", "ask"))).text();
+  const [, answer] = await site.handle.messages();
+  const run = site.chat.workflow.at(["ann", "1", answer!.id]);
+  turns[0] = [() => release.promise, "mended"];
+  await run.retry({ from: "model#1", force: true });
+  await site.cluster.advance(1_000);
+  const response = await site.fetch("/1/stream");
+  assert.match(await site.cluster.run(response.text()), /"error".*reload the page/);
+  release.resolve();
+  await run.result();
+  assert.deepEqual(await site.lines(), ["ask", "mended"]);
+});
