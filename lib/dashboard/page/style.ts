@@ -148,7 +148,8 @@ h3 { padding: 4px 0; color: var(--muted); font-size: 12px; font-weight: 500; }
   gap: 0 14px; padding: 8px var(--pad); border-top: 1px solid var(--line); font-size: 13px; }
 .stage { content-visibility: auto; contain-intrinsic-height: auto 70px; } /* a page has hundreds */
 .stage .name { font-weight: 550; overflow-wrap: anywhere; }
-.stage .name button { float: right; padding: 0 8px; font-size: 12px; font-weight: 400; color: var(--muted); }
+.stage:has(> button) .name { grid-area: 1 / 1; padding-right: 120px; }
+.stage > button { grid-area: 1 / 1; justify-self: end; padding: 0 8px; font-size: 12px; color: var(--muted); }
 .stage p { margin-top: 4px; max-height: 9em; overflow: auto; overflow-wrap: anywhere; }
 .tokens { grid-column: 3 / -1; align-self: start; margin-top: 4px; font-size: 12px; }
 .passages:not(:empty) { padding: 0 var(--pad) 14px; font-size: 13px; }

@@ -52,12 +52,13 @@ export function timeline(
       stepAction(scene, status, step),
     ];
     return markup`<div class="stage" id="stage ${step.step}">
-      <span class="name">${heading(step)}${retryFromButton(scene, step)}</span>
+      <span class="name">${heading(step)}</span>
       <span>${statePill(branch ?? step)}</span>
       <svg role="img" aria-label="${stepLabel(step)} on the timeline">${bars(step, axis, now)}</svg>
       <span class="number">${timeTaken(step, now)}</span>
       <div class="said">${content}</div>
       ${step.tokens && toned("tokens dim", `Tokens: ${tokensText(step.tokens)}`)}
+      ${retryFromButton(scene, step)}
     </div>`;
   });
   return markup`<div class="timeline" id="timeline">${rows}${
