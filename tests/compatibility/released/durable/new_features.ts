@@ -18,6 +18,7 @@ const PROGRAM = new URL("./new_features_host.ts", import.meta.url);
 /** What a run does after its first step, by the words with which a refusal names the feature. */
 const FEATURES: Record<string, (run: pul.WorkflowContext) => unknown> = {
   "waitFor with a list": async (run) => (await run.waitFor(["early", "other"])).value,
+  'the option "key"': (run) => run.step("ship", () => "kept", { key: "tea" }),
   "continueWith": (run) => run.continueWith(),
 };
 
@@ -27,18 +28,20 @@ export async function refuseNewFeatures(storage: Storage): Promise<void> {
   const ids = Object.keys(FEATURES).map((feature) =>
     Array.from({ length: 20 }, (_, index) => `${feature}/${index}`)
   );
-  await old.host.begin(ids.flat());
+  const ending = Array.from({ length: 20 }, (_, index) => `ending/${index}`);
+  await old.host.begin([...ids.flat(), ...ending]);
 
   await using system = await startSystem({ seeds: [old.addr] });
   const Order = pul.workflow("order", async (run, feature?: string) => {
     if (feature === undefined) return await run.waitFor("early"); // the second round
     await run.step("charge", () => assert.fail("0.4.0 has run this step"), { attempts: 1 });
     await run.waitFor("go");
-    return await FEATURES[feature]!(run);
+    return feature === "ending" ? "today" : await FEATURES[feature]!(run);
   }, { ...storage, system, version: 1 });
   await old.host.awaitHost(system.nodeId);
   const refused = [];
   for (const candidates of ids) refused.push(await firstRefused(Order, candidates));
+  const rewound = await refuseRetryFrom(Order, ending);
 
   await old.host.leave();
   for (const id of refused) {
@@ -47,10 +50,16 @@ export async function refuseNewFeatures(storage: Storage): Promise<void> {
       return await Order.at(id).result() === "kept";
     });
   }
+  await eventually(async () => {
+    await Order.at(rewound).retry({ from: "go#1" });
+    return await Order.at(rewound).result() === "today";
+  });
   await system.shutdown();
 
   await old.host.rejoin();
-  for (const id of refused) await assert.rejects(old.host.stateOf(id), /has version 3/);
+  for (const id of [...refused, rewound]) {
+    await assert.rejects(old.host.stateOf(id), /has version 3/);
+  }
 }
 
 /** Lets runs go on until one is refused. Those that 0.4.0 owns run its own code, and end. */
@@ -65,4 +74,19 @@ async function firstRefused(runs: Pick<pul.Workflows, "at">, ids: string[]): Pro
     return id;
   }
   assert.fail("0.4.0 owns all runs");
+}
+
+/** Ends runs until each host has refused a retry from a step. Returns a run that 0.4.0 has ended. */
+async function refuseRetryFrom(runs: Pick<pul.Workflows, "at">, ids: string[]): Promise<string> {
+  const byResult = new Map<unknown, string>();
+  for (const id of ids) {
+    await runs.at(id).send("go");
+    byResult.set(await runs.at(id).result(), id);
+    await assert.rejects(runs.at(id).retry({ from: "go#1" }), {
+      kind: "unsupported",
+      message: /^Cannot use the option "from" of retry in workflow "order": upgrade all its hosts/,
+    });
+    if (byResult.size === 2) return byResult.get(undefined)!;
+  }
+  assert.fail("one host owns all runs");
 }
