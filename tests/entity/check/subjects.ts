@@ -2,6 +2,7 @@
 
 import * as pul from "../../../mod.ts";
 import type { Draws } from "../../robustness/simulation/draws.ts";
+import { errands } from "../../workflow/check/errands/errands.ts";
 import { teams } from "../../workflow/check/teams.ts";
 import { traceInFile } from "../../workflow/check/trace.ts";
 import { trips } from "../../workflow/check/trips.ts";
@@ -39,5 +40,9 @@ export const JOURNALS: Subject = {
 /** What real processes host: both classes, or workflows if there is a file for their trace. */
 export function subjectsOf(tracePath: string | undefined): Subject[] {
   if (tracePath === undefined) return [LEDGERS, JOURNALS];
-  return [trips(traceInFile(tracePath)), teams(traceInFile(`${tracePath}-teams`))];
+  return [
+    trips(traceInFile(tracePath)),
+    teams(traceInFile(`${tracePath}-teams`)),
+    errands(traceInFile(`${tracePath}-errands`)),
+  ];
 }

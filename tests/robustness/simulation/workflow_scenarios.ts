@@ -1,6 +1,8 @@
 /** Workflows whose nodes crash, freeze, join, leave and lose sight of each other. */
 
 import assert from "node:assert/strict";
+import { ERRAND_CASES } from "../../workflow/check/errands/errand_rules.ts";
+import { errands } from "../../workflow/check/errands/errands.ts";
 import { DEPLOY_CASES, UNCHANGED_CASES } from "../../workflow/check/programs/cases.ts";
 import { underDeploys } from "../../workflow/check/programs/deploys.ts";
 import { underUnchangedCode } from "../../workflow/check/programs/unchanged_code.ts";
@@ -26,6 +28,16 @@ export const WORKFLOW_SCENARIOS: readonly Scenario[] = [
       "slot leaks, and every queued run gets its turn",
     async run(trial) {
       assert.deepEqual((await underFaults(trial, teams(traceInMemory()))).slice(0, 5), []);
+    },
+  },
+  {
+    name: "keys, lists, rounds and retries under faults",
+    promise: "no finished step runs again unless a retry named it, and no event is lost or taken " +
+      "twice",
+    cases: ERRAND_CASES,
+    async run(trial) {
+      const subject = errands(traceInMemory(), (name) => trial.reach(name));
+      assert.deepEqual((await underFaults(trial, subject)).slice(0, 5), []);
     },
   },
   {

@@ -160,7 +160,7 @@ function handleOf({ id }: Run, system: pul.ActorSystem): Handle {
 }
 
 /** Gives a reader some time. It is no failure if that is not enough. */
-async function read(
+export async function read(
   system: pul.ActorSystem,
   ms: number,
   reader: (signal: AbortSignal) => Promise<unknown>,
