@@ -1,7 +1,7 @@
 /**
  * The examples for the OpenAI Agents SDK and LangGraph, with their real packages, across `kill -9`.
  *
- * The long form adds Bun, and the commands of the examples' README.
+ * The short form has only the first on Deno. The long form also asks for an approval in a terminal.
  *
  * @module
  */
@@ -30,7 +30,7 @@ const EXPECTED_LINE = /a workflow has failed .*has expired/;
 addSourceChecks("the examples of frameworks", EXAMPLE);
 
 for (const runtime of isLong ? ["deno", "bun"] as const : ["deno"] as const) {
-  for (const { example, workflow, cases } of EXAMPLES) {
+  for (const { example, workflow, cases } of isLong ? EXAMPLES : [EXAMPLES[0]]) {
     const name = `${example} on ${runtime}`;
     const check = groupWith({ name, timeoutMs: 300_000 }, async (stack) => {
       await denoIn(EXAMPLE)("install");

@@ -1,7 +1,7 @@
 /**
  * The example that serves an actor as MCP tools, with the real clients of MCP and of the AI SDK.
  *
- * The long form adds Bun.
+ * Only the long form has these checks.
  *
  * @module
  */
@@ -28,7 +28,7 @@ interface Stage {
 
 const TITLES = ["plan", "write", "test", "ship"];
 
-for (const runtime of isLong ? ["deno", "bun"] as const : ["deno"] as const) {
+for (const runtime of isLong ? ["deno", "bun"] as const : []) {
   const check = groupWith({ name: `mcp on ${runtime}` }, async (stack): Promise<Stage> => {
     await denoIn(EXAMPLE)("install");
     const node = await startExample(stack, runtime, "mcp");
