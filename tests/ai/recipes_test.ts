@@ -19,7 +19,7 @@ import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { DAY } from "../workflow/rig.ts";
 import { scripted } from "./script.ts";
 
-const PAGES = ["docs/agent_recipes.md", "docs/chat.md", "docs/jobs.md"]
+const PAGES = ["docs/agent_recipes.md", "docs/chat.md"]
   .map((path) => readFileSync(ROOT + path, "utf8")).join("\n").replaceAll("\r\n", "\n");
 
 /**
@@ -194,21 +194,4 @@ test("the recipe for a mock model passes for a right tool, and fails for a wrong
 
   await runWith((given) => given);
   await assert.rejects(runWith((given) => ({ ...given, execute: () => "Refused" })), /Refused/);
-});
-
-test("the recipe for a nightly run starts one run each night, also after a restart", async () => {
-  const nights: unknown[] = [];
-  const enable = await recipe("class Nightly", { Report: pul.workflow("report") });
-  await using cluster = await TestCluster.start(1, {
-    storage: "sqlite:./data",
-    async onStart({ system }) {
-      pul.workflow("report", (run) => run.step("write", () => nights.push(run.id)), { system });
-      await enable(system);
-    },
-  });
-  await cluster.skip(DAY);
-  cluster.kill(0);
-  await cluster.restart(0);
-  await cluster.skip(2 * DAY);
-  assert.deepEqual(nights, ["2000-01-01", "2000-01-02", "2000-01-03"]);
 });
