@@ -47,6 +47,7 @@ import type {
 } from "./entity_types.ts";
 import { type CallRouter, type EntityCall, EntityTarget } from "./entity_target.ts";
 import { checkClassName, HOST_PREFIX, keyText } from "./key.ts";
+import { QUIET } from "./protocol.ts";
 import { claimName, releaseName } from "./minified_names.ts";
 import type { EntityManagement } from "./backup/entity_management.ts";
 import { managementOf } from "./backup/management.ts";
@@ -211,6 +212,19 @@ export async function hostsWithout(
 export async function hasReplicas(services: ServiceHost, className: string): Promise<boolean> {
   const { owners } = (code.loaded ?? await code.load()).routerOf(services, className);
   return owners.storage.hasReplicas;
+}
+
+/**
+ * Like `$changes`, but the owner of the key polls its storage only beside known replicas. So a write
+ * of an unknown replica is seen only when the owner writes or the hosts change.
+ */
+export async function quietChanges<State>(
+  services: ServiceHost,
+  { className, key, signal }: { className: string; key: EntityKey; signal: AbortSignal },
+): Promise<AsyncIterable<State>> {
+  const router = (code.loaded ?? await code.load()).routerOf(services, className);
+  const call = { key: keyText(key), method: CHANGES, payload: QUIET, options: { signal } };
+  return await router.ask({ ...call, onRefused: undefined }) as AsyncIterable<State>; // as stored
 }
 
 /** Returns the router of a class, or a stand-in that holds calls until the code is loaded. */

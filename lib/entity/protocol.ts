@@ -22,6 +22,14 @@ export const PROBE = "$probe";
 /** The longest time for which `watch` waits for a change. */
 export const WATCH_MS = 5_000;
 
+/**
+ * Marks a reader of `$changes` for which the host does not poll the storage: as the payload of that
+ * call, and as the last argument of `watch`. A host before version 0.5.0 ignores it.
+ */
+export const QUIET = "quiet";
+/** The longest time for which `watch` lets a quiet reader wait. */
+export const QUIET_WATCH_MS = 60_000;
+
 /** The answer to `watch`. */
 export interface Watched {
   readonly revision: number;

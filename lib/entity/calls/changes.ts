@@ -19,7 +19,7 @@ import { sleep } from "../../world/clock.ts";
 import type { EntityCall } from "../entity_target.ts";
 import { labelOf } from "../errors.ts";
 import { type KnownHosts, searchPauses } from "../ownership/known_hosts.ts";
-import { WATCH_MS, type Watched } from "../protocol.ts";
+import { QUIET, QUIET_WATCH_MS, WATCH_MS, type Watched } from "../protocol.ts";
 import { isSameBytes, type RecordCodec } from "../storage/record_codec.ts";
 import type { ActorTarget } from "../../actor/actor_ref.ts";
 
@@ -31,8 +31,9 @@ const DONE: Step = { done: true, value: undefined };
 export function openChanges(
   owners: KnownHosts,
   codec: RecordCodec,
-  { key, options, onRefused }: Pick<EntityCall, "key" | "options" | "onRefused">,
+  call: Omit<EntityCall, "method">,
 ): Promise<unknown> {
+  const { key, options, onRefused } = call;
   const { clock, nodeId } = owners.services;
   const target = { path: undefined, actorId: labelOf(owners.name, key), nodeId };
   const wait = {
@@ -43,7 +44,7 @@ export function openChanges(
     from: currentEnvelope(),
   };
   return withCallOptions(wait, (deadline) => {
-    const changes = new Changes(owners, codec, key, options);
+    const changes = new Changes(owners, codec, call);
     const reply = changes.open(deadline).then(() => new ReplyStream(changes), (error) => {
       return refused(error, isPulsingError(error) && error.retryable ? onRefused : undefined);
     });
@@ -58,6 +59,7 @@ class Changes implements StreamSource<unknown> {
   readonly #owners: KnownHosts;
   readonly #codec: RecordCodec;
   readonly #key: string;
+  readonly #isQuiet: boolean;
   readonly #cancelled = new AbortController();
   readonly #options: CallOptions & { readonly signal: AbortSignal };
   /** Carries the user of the call that opened the stream, but not its deadline. */
@@ -71,15 +73,16 @@ class Changes implements StreamSource<unknown> {
   constructor(
     owners: KnownHosts,
     codec: RecordCodec,
-    key: string,
-    options: CallOptions | undefined,
+    { key, payload, options }: Pick<EntityCall, "key" | "payload" | "options">,
   ) {
     this.#owners = owners;
     this.#codec = codec;
     this.#key = key;
+    this.#isQuiet = payload === QUIET;
     this.#sender.sentDuring(currentEnvelope());
     const signal = AbortSignal.any([this.#cancelled.signal, owners.services.draining]);
-    this.#options = { ...options, timeoutMs: 2 * WATCH_MS, signal };
+    const timeoutMs = WATCH_MS + (this.#isQuiet ? QUIET_WATCH_MS : WATCH_MS);
+    this.#options = { ...options, timeoutMs, signal };
   }
 
   async open(deadline: number): Promise<void> {
@@ -142,7 +145,8 @@ class Changes implements StreamSource<unknown> {
     const target = this.#owners.of(this.#key)?.target;
     if (target !== this.#target) this.#revision = -1; // in memory, revisions may restart
     this.#target = target;
-    const ask = () => target?.ask("watch", [this.#key, this.#revision], this.#options);
+    const args = [this.#key, this.#revision, ...this.#isQuiet ? [QUIET] : []];
+    const ask = () => target?.ask("watch", args, this.#options);
     return runAcrossTurns(this.#sender, ask) as Promise<Watched> | undefined; // see `HostActor`
   }
 }

@@ -64,7 +64,7 @@ export class Router implements CallRouter, LaneRouter {
     const options = node.withTimeout?.({ path: undefined, className: undefined }, given) ?? given;
     if (method === CHANGES) {
       this.#codec ??= new RecordCodec(refs);
-      return openChanges(this.owners, this.#codec, { key, options, onRefused });
+      return openChanges(this.owners, this.#codec, { key, payload, options, onRefused });
     }
     if (method === DELETE) this.owners.requireUpgraded("deletes");
     if (method === PROBE && Array.isArray(payload) && typeof payload[0] === "object") {

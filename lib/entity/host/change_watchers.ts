@@ -5,24 +5,37 @@ import { READ_ATTRIBUTE } from "../../actor/classes/methods.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import { notHere } from "../errors.ts";
 import { mayLackFields } from "../instance/new_fields.ts";
-import { WATCH_MS, type Watched } from "../protocol.ts";
+import { QUIET_WATCH_MS, WATCH_MS, type Watched } from "../protocol.ts";
 import { InitialStateCall, load } from "./activation.ts";
 import type { EntityHost } from "./entity_host.ts";
 
-/** The readers of one key. They share one read of the storage for each {@link WATCH_MS}. */
+/** One call of `watch`. */
+export interface Watch {
+  /** -1 for a new reader, which always gets a state that was read after its call. */
+  readonly seen: number;
+  /** Whether the reader relies on this host to see each write, unless it knows of replicas. */
+  readonly isQuiet: boolean;
+  readonly signal: AbortSignal;
+}
+
+/**
+ * The readers of one key. They share one read of the storage for each {@link WATCH_MS}. Quiet ones
+ * need a read only after the hosts have changed.
+ */
 interface WatchedKey {
   readonly readers: Set<Reader>;
   /** The last state that was read or stored here. */
   latest: Watched | undefined;
-  /** Until this time, `latest` is used without reading the storage. */
+  /** Until this time, `latest` is used without reading the storage. `-Infinity` if it is void. */
   freshUntil: number;
-  /** How often the key was deleted, or has gone back to a lower revision. */
+  /** How often `latest` was declared void. */
   resets: number;
   /** The read of the storage that is in progress. */
   reading: Promise<Watched> | undefined;
 }
 
 interface Reader {
+  readonly isQuiet: boolean;
   /** Answers the reader if the revision of the key differs from the one that it has seen. */
   check(): void;
   /** Answers the reader that nothing has changed. */
@@ -39,19 +52,16 @@ export class ChangeWatchers {
     this.#host = host;
   }
 
-  /**
-   * Resolves when the revision of a key differs from `seen`, or after {@link WATCH_MS}.
-   *
-   * @param seen -1 for a new reader, which always gets a state that was read after its call.
-   */
-  async watch(key: string, seen: number, signal: AbortSignal): Promise<Watched> {
+  /** Resolves when the revision of a key differs from `seen`, or when the wait has lasted long. */
+  async watch(key: string, watch: Watch): Promise<Watched> {
     const { services: { node }, definition: { name }, handover } = this.#host;
     // Each reader counts as a running call of the host. Half the limit is left for other calls.
     if (this.#count >= node.limits.runningCalls / 2) throw tooManyReaders(name);
     this.#count++;
     try {
       if (!await handover.untilFree(key)) throw notHere(name, node.nodeId);
-      return seen < 0 ? await this.#read(key) : await this.#next(key, seen, signal);
+      if (watch.seen < 0) return await this.#read(key);
+      return await this.#next(key, { ...watch, isQuiet: watch.isQuiet && this.#isOnlyWriter });
     } finally {
       this.#count--;
     }
@@ -81,9 +91,31 @@ export class ChangeWatchers {
       this.#keys.delete(key);
       for (const reader of readers) reader.release();
     }
+    if (!this.#isOnlyWriter) this.#releaseQuiet();
   }
 
-  async #next(key: string, seen: number, signal: AbortSignal): Promise<Watched> {
+  /** Lets quiet readers see what another host has stored, such as the other side of a partition. */
+  onOwnersChanged(): void {
+    for (const entry of this.#keys.values()) {
+      entry.resets++;
+      entry.freshUntil = -Infinity;
+    }
+    this.sweep();
+    this.#releaseQuiet();
+  }
+
+  #releaseQuiet(): void {
+    for (const { readers } of this.#keys.values()) {
+      for (const reader of readers) if (reader.isQuiet) reader.release();
+    }
+  }
+
+  get #isOnlyWriter(): boolean {
+    return !this.#host.owners.storage.hasReplicas && !this.#host.isLeaving;
+  }
+
+  async #next(key: string, watch: Watch): Promise<Watched> {
+    const { seen, isQuiet, signal } = watch;
     const entry = this.#keys.get(key) ??
       {
         readers: new Set(),
@@ -97,12 +129,14 @@ export class ChangeWatchers {
       if (latest.revision !== seen) resolve(latest);
     };
     const reader = {
+      isQuiet,
       check: () => {
-        this.#latest(key, entry, seen).then(answer, reject);
+        this.#latest(key, entry, watch).then(answer, reject);
       },
       release: () => resolve({ revision: seen }),
     };
-    const timer = this.#host.services.clock.setTimer(reader.release, WATCH_MS);
+    const waitMs = isQuiet ? QUIET_WATCH_MS : WATCH_MS;
+    const timer = this.#host.services.clock.setTimer(reader.release, waitMs);
     this.#keys.set(key, entry);
     entry.readers.add(reader);
     signal.addEventListener("abort", reader.release);
@@ -123,10 +157,10 @@ export class ChangeWatchers {
    * cached revision below `seen` is either outdated or belongs to a key that was deleted since, so
    * it is read again.
    */
-  async #latest(key: string, entry: WatchedKey, seen: number): Promise<Watched> {
+  async #latest(key: string, entry: WatchedKey, { seen, isQuiet }: Watch): Promise<Watched> {
     const cached = () => {
       const { latest, freshUntil } = entry;
-      const isFresh = this.#host.services.clock.now() < freshUntil;
+      const isFresh = freshUntil > (isQuiet ? -Infinity : this.#host.services.clock.now());
       return isFresh && latest !== undefined && latest.revision >= seen ? latest : undefined;
     };
     if (cached() === undefined && entry.reading !== undefined) await entry.reading;

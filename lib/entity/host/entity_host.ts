@@ -273,7 +273,7 @@ export class EntityHost implements EntityHome, BackupHost {
     this.handover.restart();
     this.#alarms.onOwnersChanged();
     for (const slot of this.slots.values()) if (!owners.isOwn(slot.key)) slot.retire();
-    this.watchers.sweep();
+    this.watchers.onOwnersChanged();
     this.mover?.move();
   }
 

@@ -16,17 +16,18 @@ import { takeAddress } from "../call_address.ts";
 import { malformedKey } from "../errors.ts";
 import { isKeyText, keyText, RESERVED_KEYS, SCHEDULE_KEY, WORKFLOW_PREFIX } from "../key.ts";
 import { readOnlyText } from "../ownership/known_hosts.ts";
-import type {
-  HandoverStatus,
-  HostCounters,
-  HostStats,
-  InspectedEntity,
-  ItemPage,
-  ItemRequest,
-  MovedItem,
-  MovedRecord,
-  Shipment,
-  Watched,
+import {
+  type HandoverStatus,
+  type HostCounters,
+  type HostStats,
+  type InspectedEntity,
+  type ItemPage,
+  type ItemRequest,
+  type MovedItem,
+  type MovedRecord,
+  QUIET,
+  type Shipment,
+  type Watched,
 } from "../protocol.ts";
 import { FORMAT } from "../storage/record_codec.ts";
 import type { RunQuery } from "../storage/run_index.ts";
@@ -186,9 +187,14 @@ class HostActor {
     return await itemPage(this.#host, keyText(key), request);
   }
 
-  async watch(key: string, seen: number): Promise<Watched> {
+  async watch(key: string, seen: number, mode?: typeof QUIET): Promise<Watched> {
     if (!isKeyText(key)) throw malformedKey();
-    return await this.#host.watchers.watch(key, Number(seen), currentContext().signal);
+    const { signal } = currentContext();
+    return await this.#host.watchers.watch(key, {
+      seen: Number(seen),
+      isQuiet: mode === QUIET,
+      signal,
+    });
   }
 
   async listKeys(request: KeysRequest): Promise<Step<unknown>> {
