@@ -3,7 +3,9 @@
 import { isCollectionIterator } from "../world/is_collection_iterator.ts";
 import { refuseClones, showAs } from "./inspect_hooks.ts";
 
-const UNCLONEABLE = Symbol("a stream of an actor, which only messages to actors can carry");
+const UNCLONEABLE = /* @__PURE__ */ Symbol(
+  "a stream of an actor, which only messages to actors can carry",
+);
 
 /**
  * The source of the items of a {@link ReplyStream}.
@@ -82,6 +84,8 @@ export class ReplyStream<T> implements AsyncIterable<T>, AsyncDisposable {
   constructor(source: StreamSource<T>) {
     this.#source = source;
     refuseClones(this, UNCLONEABLE);
+    // At the top level, this would keep the class in each bundle of the client.
+    if (!(Symbol.toStringTag in this)) showAs(ReplyStream.prototype, "ReplyStream");
   }
 
   /** The source of the items; for code that extends the runtime. */
@@ -176,8 +180,6 @@ export class ReplyStream<T> implements AsyncIterable<T>, AsyncDisposable {
     return source.stream;
   }
 }
-
-showAs(ReplyStream.prototype, "ReplyStream");
 
 const STREAM_METHODS = [
   "next",

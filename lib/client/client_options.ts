@@ -102,9 +102,11 @@ export interface ClientReadOptions extends ClientCallOptions {
 
 /** The checks of {@link ConnectOptions}. */
 export const CONNECT_OPTIONS: OptionTable<ConnectOptions> = {
-  token: secret(check("a text or a function", (v) => text.accepts(v) || callback.accepts(v))),
-  transport: oneOf("auto", "websocket", "http"),
-  credentials: oneOf("omit", "same-origin", "include"),
+  token: /* @__PURE__ */ secret(
+    /* @__PURE__ */ check("a text or a function", (v) => text.accepts(v) || callback.accepts(v)),
+  ),
+  transport: /* @__PURE__ */ oneOf("auto", "websocket", "http"),
+  credentials: /* @__PURE__ */ oneOf("omit", "same-origin", "include"),
   connectTimeoutMs: duration,
   reconnectMs: duration,
   onState: callback,
@@ -119,7 +121,9 @@ const CALL_OPTIONS: OptionTable<ClientCallOptions> = {
 };
 
 /** The checks of {@link ClientReadOptions}. */
-export const READ_OPTIONS: OptionTable<ClientReadOptions> = { ...CALL_OPTIONS, onGap: callback };
+export const READ_OPTIONS: OptionTable<ClientReadOptions> = /* @__PURE__ */ Object.assign({
+  onGap: callback,
+}, CALL_OPTIONS);
 
 /** @throws {TypeError | RangeError} An option is unknown or has a wrong value. */
 export function checkCallOptions(options: ClientCallOptions = {}): ClientCallOptions {

@@ -58,7 +58,9 @@ const STREAM = Symbol("stream");
 type Reply = Promise<unknown> & { [CALL]: Call; [STREAM]?: ReplyStream<unknown> };
 
 /** The client does not know which methods return streams, so each promise also acts as a stream. */
-const STREAM_METHODS = streamMethods((reply: Reply) => reply[STREAM] ??= streamOf(reply[CALL]));
+const STREAM_METHODS = /* @__PURE__ */ streamMethods((reply: Reply) =>
+  reply[STREAM] ??= streamOf(reply[CALL])
+);
 
 /** Makes the proxy of a name. */
 export function clientProxy(

@@ -11,10 +11,7 @@ const SHORT_STRING = 24;
  * A reusable array of character codes for each short length. Appending characters instead would
  * create a string for each one.
  */
-const CODES = Array.from(
-  { length: SHORT_STRING + 1 },
-  (_, length) => Array.from({ length }, () => 0),
-);
+const CODES = /* @__PURE__ */ codeArrays();
 
 /** The size of the cache for keys of objects, which are often the same in many messages. */
 const KEY_SLOTS = 256;
@@ -24,12 +21,12 @@ const MAX_CACHED_KEY = 24;
 const SLOT_BYTES = 1 + MAX_CACHED_KEY;
 
 /** The cached keys of all readers. */
-const keys: string[] = new Array(KEY_SLOTS).fill("");
+const keys: string[] = /* @__PURE__ */ new Array(KEY_SLOTS).fill("");
 /** Each key as it was read, with its head. Bytes compare faster than the characters of a string. */
 const keyBytes = new Uint8Array(KEY_SLOTS * SLOT_BYTES);
 
 /** Keeps a leading U+FEFF: it is part of the string, not a byte order mark. */
-const textDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
+const textDecoder = /* @__PURE__ */ new TextDecoder("utf-8", { ignoreBOM: true });
 
 /**
  * Reads a part of an array from its beginning to its end.
@@ -204,4 +201,8 @@ function textOf(codes: number[]): string {
     default:
       return fromCharCode.apply(undefined, codes);
   }
+}
+
+function codeArrays(): number[][] {
+  return Array.from({ length: SHORT_STRING + 1 }, (_, length) => Array.from({ length }, () => 0));
 }

@@ -132,22 +132,26 @@ export interface ViewClass {
  * 0 is an `ArrayBuffer` without a view, so the class there is never used. A `Uint8Array` that is
  * part of the body is written as `bin` of MessagePack instead.
  */
-export const VIEWS: readonly ViewClass[] = [
-  DataView,
-  DataView,
-  Uint8Array,
-  Int8Array,
-  Uint8ClampedArray,
-  Int16Array,
-  Uint16Array,
-  Int32Array,
-  Uint32Array,
-  Float32Array,
-  Float64Array,
-  BigInt64Array,
-  BigUint64Array,
-  ...typeof Float16Array === "function" ? [Float16Array] : [], // older browsers lack it
-];
+export const VIEWS: readonly ViewClass[] = /* @__PURE__ */ viewClasses();
+
+function viewClasses(): ViewClass[] {
+  return [
+    DataView,
+    DataView,
+    Uint8Array,
+    Int8Array,
+    Uint8ClampedArray,
+    Int16Array,
+    Uint16Array,
+    Int32Array,
+    Uint32Array,
+    Float32Array,
+    Float64Array,
+    BigInt64Array,
+    BigUint64Array,
+    ...typeof Float16Array === "function" ? [Float16Array] : [], // older browsers lack it
+  ];
+}
 
 /** The longest bigint, in bytes with its sign; the runtimes do not support much longer ones. */
 export const MAX_BIGINT_BYTES = 1_048_576;

@@ -54,7 +54,7 @@ const MAX_OUT_OF_BAND = 4_096;
 const NO_BUFFERS: readonly Uint8Array[] = Object.freeze([]);
 
 /** The writer while no value is being encoded. */
-const NO_WRITER = new ByteWriter();
+const NO_WRITER = /* @__PURE__ */ new ByteWriter();
 
 /** Writes values to a {@link ByteWriter}; it can be used for any number of them, one at a time. */
 export class Encoder {

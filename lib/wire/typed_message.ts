@@ -222,4 +222,4 @@ function loadedCodec(): MessageCodec {
 }
 
 const textEncoder = new TextEncoder();
-const textDecoder = new TextDecoder("utf-8", { fatal: true });
+const textDecoder = /* @__PURE__ */ new TextDecoder("utf-8", { fatal: true });

@@ -1,7 +1,7 @@
 /** What to send in place of an object whose data cannot be read from outside. */
 
 /** The advice for classes that users try to send, by the name that the runtimes give them. */
-const ADVICE: Readonly<Record<string, string>> = Object.assign(Object.create(null), {
+const ADVICE: Readonly<Record<string, string>> = {
   AbortController: "pass its signal with $with({ signal })",
   AbortSignal: "pass it with $with({ signal })",
   ActorPool: "send its $members(), or make the pool where it is used",
@@ -20,12 +20,13 @@ const ADVICE: Readonly<Record<string, string>> = Object.assign(Object.create(nul
   WeakRef: "send what it refers to",
   WeakSet: "send a Set",
   WritableStream: "send a ReadableStream, or return one",
-});
+};
 
 /** What to do with an object that has no properties of its own. */
 export function adviceFor(value: object): string {
   const name = Object.prototype.toString.call(value).slice("[object ".length, -1);
   if (name.startsWith("Temporal.")) return "send it as a text: String(value)";
   if (/^(?:String|Number|Boolean|BigInt)$/.test(name)) return "send the result of its valueOf()";
-  return ADVICE[name] ?? "send the data in it instead";
+  const advice = Object.hasOwn(ADVICE, name) ? ADVICE[name] : undefined;
+  return advice ?? "send the data in it instead";
 }

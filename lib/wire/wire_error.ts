@@ -63,7 +63,7 @@ const MAX_STACK = 10_000;
 type Fields = Partial<Record<keyof ErrorRecord, unknown>>;
 type Rebuild = (message: string, options: PulsingErrorOptions, fields: Fields) => PulsingError;
 
-const REBUILD: Readonly<Record<ErrorClassName, Rebuild>> = nullPrototype({
+const REBUILD: Readonly<Record<ErrorClassName, Rebuild>> = /* @__PURE__ */ nullPrototype({
   PulsingError: (message, options) => new PulsingError(message, options),
   PulsingRuntimeError: (message, options) => new PulsingRuntimeError(message, options),
   PulsingActorError: (message, options, { errorName }) =>
@@ -81,14 +81,15 @@ const REBUILD: Readonly<Record<ErrorClassName, Rebuild>> = nullPrototype({
     new PulsingUnsupportedError(textOf(operation)),
 });
 
-const BUILT_IN: Readonly<Record<string, new (message: string) => Error>> = nullPrototype({
-  EvalError,
-  RangeError,
-  ReferenceError,
-  SyntaxError,
-  TypeError,
-  URIError,
-});
+const BUILT_IN: Readonly<Record<string, new (message: string) => Error>> =
+  /* @__PURE__ */ nullPrototype({
+    EvalError,
+    RangeError,
+    ReferenceError,
+    SyntaxError,
+    TypeError,
+    URIError,
+  });
 
 /**
  * Makes the record of an error, or of any other value that was thrown.

@@ -41,9 +41,9 @@ export interface ZeroCopyRules {
 }
 
 /** The default rules. */
-export const LOCAL_RULES: ZeroCopyRules = Object.freeze({
+export const LOCAL_RULES: ZeroCopyRules = /* @__PURE__ */ Object.freeze({
   mode: "auto",
-  context: Object.freeze({ distance: "local" }),
+  context: /* @__PURE__ */ Object.freeze({ distance: "local" }),
 });
 
 /**

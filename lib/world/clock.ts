@@ -54,26 +54,23 @@ export function machineOf(
 /** The longest delay of `setTimeout`; with a longer one it fires at once. */
 const LONGEST_TIMEOUT_MS = 2 ** 31 - 1;
 
+/** The part of a clock that a page in a browser needs. */
+export type Timers = Pick<Clock, "now" | "setTimer">;
+
+export const systemTimers: Timers = { now, setTimer };
+
 /**
  * The clock of the machine.
  *
  * @category Systems
  */
-export const systemClock: Clock = {
-  now: () => performance.now(),
-  wallTime: () => Date.now(),
-  setTimer(callback, delayMs) {
-    if (delayMs > LONGEST_TIMEOUT_MS) return setLongTimer(callback, delayMs);
-    // A deadline can pass before its timer is set. The runtimes warn about negative delays.
-    const handle = setTimeout(callback, Math.max(0, delayMs));
-    return { cancel: () => clearTimeout(handle) };
-  },
-  defer: deferCallback,
-};
+export const systemClock: Clock = { now, wallTime, setTimer, defer: deferCallback };
 
 /** The clock of the machine, with short timers that do not keep the process alive. */
 export const backgroundClock: Clock = {
-  ...systemClock,
+  now,
+  wallTime,
+  defer: deferCallback,
   setTimer(callback, delayMs) {
     const handle = setTimeout(callback, Math.min(Math.max(0, delayMs), LONGEST_TIMEOUT_MS));
     const { unref } = propertiesOf(handle); // in a browser the handle is a number
@@ -81,6 +78,21 @@ export const backgroundClock: Clock = {
     return { cancel: () => clearTimeout(handle) };
   },
 };
+
+function now(): number {
+  return performance.now();
+}
+
+function wallTime(): number {
+  return Date.now();
+}
+
+function setTimer(callback: () => void, delayMs: number): Timer {
+  if (delayMs > LONGEST_TIMEOUT_MS) return setLongTimer(callback, delayMs);
+  // A deadline can pass before its timer is set. The runtimes warn about negative delays.
+  const handle = setTimeout(callback, Math.max(0, delayMs));
+  return { cancel: () => clearTimeout(handle) };
+}
 
 /** A chain of timers, each short enough for `setTimeout`. */
 function setLongTimer(callback: () => void, delayMs: number): Timer {
@@ -125,7 +137,7 @@ export function endsWithin(
  * @param signal Ends the wait early.
  * @throws The signal's reason, if it aborts first.
  */
-export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Promise<void> {
+export function sleep(clock: Timers, delayMs: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
     if (signal?.aborted) return reject(signal.reason);
     const onAbort = () => {

@@ -23,7 +23,7 @@ const QUIET_TURNS = 3;
 
 // A test's fake timers must not hold up calls, or leave a pause without its end.
 const { setImmediate: realImmediate } = globalThis;
-const realNow = performance.now.bind(performance);
+const realNow = /* @__PURE__ */ performance.now.bind(performance);
 
 /** Turns of the event loop that follow each other, perhaps without a poll. */
 class Chain {
@@ -64,9 +64,11 @@ class Chain {
 let chain: Chain | undefined;
 
 /** Runs a callback in a later turn of the event loop. Callbacks keep their order. */
-export const deferCallback: (callback: () => void) => void = "Deno" in globalThis
-  ? deferInChain
-  : deferAtOnce;
+export const deferCallback: (callback: () => void) => void = /* @__PURE__ */ deferOfRuntime();
+
+function deferOfRuntime(): (callback: () => void) => void {
+  return "Deno" in globalThis ? deferInChain : deferAtOnce;
+}
 
 function deferInChain(callback: () => void): void {
   chain ??= new Chain();

@@ -9,9 +9,7 @@ const ITERATOR: unknown = Object.getPrototypeOf(Object.getPrototypeOf([].values(
  * The prototype of the iterators that `map`, `filter` and similar helpers return. Old browsers lack
  * it.
  */
-const HELPER: unknown = "map" in [].values()
-  ? Object.getPrototypeOf([].values().map(String))
-  : undefined;
+const HELPER: unknown = /* @__PURE__ */ helperPrototype();
 
 /**
  * Whether a value is an iterator of a `Map`, a `Set`, a list, a text or the like.
@@ -26,4 +24,8 @@ export function isCollectionIterator(value: object): value is IteratorObject<unk
   if (prototype === HELPER) return true;
   return Object.getPrototypeOf(prototype) === ITERATOR &&
     Object.hasOwn(prototype, Symbol.toStringTag) && !("return" in value);
+}
+
+function helperPrototype(): unknown {
+  return "map" in [].values() ? Object.getPrototypeOf([].values().map(String)) : undefined;
 }

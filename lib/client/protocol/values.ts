@@ -21,9 +21,12 @@ import { malformed } from "../../wire/malformed.ts";
 /** Gives a stream in the arguments its id. */
 export type DetachUpload = (stream: object) => number;
 
-const sharedWriter = new ByteWriter();
-const sharedEncoder = new Encoder(CODEC_LIMITS, hooksOf());
-const sharedDecoder = new Decoder(CODEC_LIMITS, hooksOf(undefined, { read: addFields }));
+const sharedWriter = /* @__PURE__ */ new ByteWriter();
+const sharedEncoder = /* @__PURE__ */ new Encoder(CODEC_LIMITS, /* @__PURE__ */ hooksOf());
+const sharedDecoder = /* @__PURE__ */ new Decoder(
+  CODEC_LIMITS,
+  /* @__PURE__ */ hooksOf(undefined, { read: addFields }),
+);
 let answerEncoder: Encoder | undefined;
 let depth = 0;
 
