@@ -2,8 +2,8 @@
  * Calls actors from browser tabs, service workers and other programs that are not nodes.
  *
  * {@link connect} reaches a gateway of `@pulsing/core/gateway`. Its proxies have the types, streams,
- * signals, deadlines and errors of those on a node. The module has no dependencies and uses only web
- * APIs.
+ * signals, deadlines and errors of those on a node. {@link openChat} connects the AI SDK's `useChat`
+ * to a `chat`. The module has no dependencies and uses only web APIs.
  *
  * @module
  */
@@ -29,6 +29,15 @@ export {
   chatTransport,
   type ChatTransportOptions,
 } from "./chat/chat_transport.ts";
+export { openChat } from "./chat/open_chat.ts";
+export type {
+  ChatConnection,
+  ChatPageState,
+  ChatToolCall,
+  OpenChatInit,
+  OpenChatOptions,
+  SdkChat,
+} from "./chat/open_chat_types.ts";
 export type { OutputEvent, RunFilter, RunRow, RunStatus } from "../workflow/workflow_types.ts";
 export type { ReplyStream } from "../actor/reply_stream.ts";
 export {

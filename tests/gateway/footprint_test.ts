@@ -30,6 +30,17 @@ mixedTest("the client has no dependencies, and at most 21.2 kB minified and gzip
   assert.ok(length > 5_000 && length <= 21_200, `${length} bytes`);
 });
 
+// A call at the top level of a module stays in every bundle, unless it is marked as pure.
+mixedTest(
+  "openChat adds at most 5 kB to a page that has the AI SDK, minified and gzipped",
+  async () => {
+    const sizeOf = async (name: string) =>
+      gzipSync(await bundle(`tests/e2e/browser/${name}.ts`)).length;
+    const added = await sizeOf("open_chat") - await sizeOf("sdk_chat");
+    assert.ok(added > 1_000 && added <= 5_000, `${added} bytes`);
+  },
+);
+
 mixedTest(
   "the main entry point reaches Hono and the gateway only through the live page, which it loads late",
   () => {

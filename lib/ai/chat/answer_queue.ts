@@ -44,6 +44,7 @@ const REFUSALS: readonly ErrorKind[] = [
 export interface QueueState {
   /** The answers that are not known to have ended, oldest first. Only the first can have a run. */
   open: OpenAnswer[];
+  lastAnswerId?: string | undefined;
 }
 
 /** The state in which the caller of `advance` has just seen a run. It can save a `status`. */
@@ -237,6 +238,12 @@ export class AnswerQueue {
   #runOf(answerId: string): AnswerRun {
     return this.#parts.runs.at([...context().key, answerId]);
   }
+}
+
+/** Returns the ids of the open answers, or else of the last one: a retry may have reopened it. */
+export function currentAnswers({ open, lastAnswerId }: QueueState): string[] {
+  if (open.length > 0) return open.map(({ id }) => id);
+  return lastAnswerId === undefined ? [] : [lastAnswerId];
 }
 
 /** Whether an answer waits for earlier ones, in a state of its conversation. */

@@ -29,6 +29,11 @@ export function waitsForUser({ state, waitingFor, steps }: RunProgress): boolean
   return state === "waiting" && waitingFor.some(isEventOfUser);
 }
 
+/** Returns a text that differs between any two waits of a run. */
+export function waitMark({ state, outputLength, waitingFor }: RunProgress): string | undefined {
+  return state === "waiting" ? [outputLength, ...waitingFor].join(" ") : undefined;
+}
+
 /** Whether an event comes from the client: a decision, or the output of a client's tool. */
 export function isEventOfUser(name: string): boolean {
   return name.startsWith(approvalEvent("")) || name.startsWith(outputEvent(""));

@@ -28,7 +28,8 @@ import { ChatList } from "./chat_list.ts";
 import type { Chat, ChatAnswer, ChatInput, ChatOptions } from "./chat_types.ts";
 import { type ChatParts, Conversation } from "./conversation.ts";
 import { CHAT_ID, USER } from "./posted_message.ts";
-import { refusal, serve } from "./routes.ts";
+import { refusal } from "./responses.ts";
+import { serve } from "./routes.ts";
 import { inputRules, seeingFiles } from "./run_input.ts";
 import { UserChat } from "./user_chat.ts";
 
@@ -123,7 +124,7 @@ export function chat(
   const conversations = entity(onDisk(OwnConversation), {
     ...storage,
     name: `chat-${name}`,
-    readOnly: ["messages", "find", "current", "question", "fileUrls"],
+    readOnly: ["messages", "page", "find", "current", "question", "fileUrls"],
   });
   const bounds: HistoryBounds = {
     messages: maxHistory,

@@ -4,6 +4,7 @@ import { withdrawAnswered } from "../../client/chat/answer_stream.ts";
 import { hasEnded, runEvents } from "../../client/chat/run_events.ts";
 import { type Chunk, ShownChunks } from "../../client/chat/shown_chunks.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
+import { isWorthRepeating } from "../../failed_calls.ts";
 import type {
   OutputEvent,
   RunProgress,
@@ -12,7 +13,7 @@ import type {
 } from "../../workflow/workflow_types.ts";
 import { isChunk } from "../answer/answer_chunks.ts";
 import { NO_RESULT } from "../answer/answer_message.ts";
-import { type AnswerRun, failureText, isPausedAndCancelled } from "./answer_run.ts";
+import { type AnswerRun, failureText, isPausedAndCancelled, waitMark } from "./answer_run.ts";
 import { retryInterrupted, runSource } from "./node_calls.ts";
 import { ClientCalls } from "./client_calls.ts";
 import type { Accepted } from "./conversation.ts";
@@ -37,12 +38,19 @@ interface Continued {
   readonly sent: readonly Chunk[];
 }
 
+/** The answer that a stream reads. */
+interface Streamed extends Accepted {
+  /** Whether the client is a page of `openChat`, which gets cursors and reconnects by itself. */
+  readonly isForPage?: boolean;
+}
+
 /** The chunks of one response to a client. */
 export class ClientStream {
   readonly #chat: UserChat;
   readonly #answerId: string;
   /** Whether the answer has only just been started, so that nothing of it has to be looked up. */
   readonly #isStarted: boolean;
+  readonly #isForPage: boolean;
   readonly #run: AnswerRun;
   readonly #reading = new AbortController();
   readonly #shown = new ShownChunks();
@@ -50,10 +58,11 @@ export class ClientStream {
   #finish: Chunk = { type: "finish", finishReason: "stop" };
   #continued: Continued | undefined;
 
-  constructor(chat: UserChat, { answerId, isStarted = false }: Accepted) {
+  constructor(chat: UserChat, { answerId, isStarted = false, isForPage = false }: Streamed) {
     this.#chat = chat;
     this.#answerId = answerId;
     this.#isStarted = isStarted;
+    this.#isForPage = isForPage;
     this.#run = chat.runOf(answerId).$with({ signal: this.#reading.signal });
   }
 
@@ -146,6 +155,7 @@ export class ClientStream {
     if (event.kind !== "item") return this.#shown.read(event);
     if (!await isChunk(event.value)) return [];
     const chunk = event.value as Chunk; // checked above
+    if (chunk["transient"] && this.#isForPage) return [{ ...chunk, index: event.index }];
     if (chunk.type === "finish") this.#finish = { ...this.#finish, ...chunk };
     return chunk.type === "finish" ? [] : this.#shown.read(event);
   }
@@ -170,7 +180,8 @@ export class ClientStream {
   #lastChunks(progress: RunProgress): Chunk[] | undefined {
     if (isPausedAndCancelled(progress)) return this.#stopped();
     const awaited = this.#calls.handOver(progress, this.#shown);
-    return awaited && [...awaited, FINISH_FOR_NOW];
+    const cursor = this.#isForPage && { waitMark: waitMark(progress) };
+    return awaited && [...awaited, { ...FINISH_FOR_NOW, ...cursor }];
   }
 
   async #ending(state: RunState): Promise<Chunk[]> {
@@ -181,6 +192,7 @@ export class ClientStream {
       return [...closing, { type: "error", errorText }];
     }
     if (state !== "done") return this.#stopped();
+    if (this.#isForPage) return [...closing, this.#finish]; // it posts only its own replies
     const endsWithCall = [...lastStep, ...closing].some(({ type, providerExecuted }) =>
       type.startsWith("tool-output-") && !providerExecuted
     );
@@ -209,9 +221,11 @@ export class ClientStream {
   }
 
   async #afterFailure(error: unknown): Promise<Chunk[]> {
+    const { logger, draining } = this.#chat.services;
+    // A page of `openChat` continues a stream that ends without `finish`.
+    if (this.#isForPage && (draining.aborted || isWorthRepeating(error, "chat.route"))) return [];
     const status = await this.#status().catch(() => undefined);
     if (status?.state === "not-started") return this.#stopped();
-    const { logger, draining } = this.#chat.services;
     // A client reconnects after a broken stream, as after a crash.
     if (draining.aborted) throw new PulsingRuntimeError(BROKEN_OFF, { kind: "shutdown" });
     logger.warn("the stream of an answer has failed", { error });

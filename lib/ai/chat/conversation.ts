@@ -12,6 +12,7 @@
  */
 
 import type { UIMessage } from "ai";
+import type { MessagePage } from "../../client/chat/page_protocol.ts";
 import { entity, servicesOf } from "../../entity/entity.ts";
 import type { Entities, EntityProxy } from "../../entity/entity_types.ts";
 import { WORKFLOW_PREFIX } from "../../entity/key.ts";
@@ -20,12 +21,19 @@ import { context } from "../../system/global.ts";
 import type { Workflows } from "../../workflow/workflow_types.ts";
 import { Backoff } from "../../world/backoff.ts";
 import { randomId } from "../../world/random.ts";
+import { type Edits, firstEditedSince, versionOf } from "../history/edits.ts";
 import type { HistoryBounds } from "../history/history.ts";
 import { type CutState, HistoryStart } from "../history/history_start.ts";
 import { Transcript } from "../history/transcript.ts";
 import type { Origin, PlacedTurn, Turn } from "../history/turn.ts";
 import { isSameData } from "../plain_data.ts";
-import { AnswerQueue, isQueued, type QueueState, type SeenRun } from "./answer_queue.ts";
+import {
+  AnswerQueue,
+  currentAnswers,
+  isQueued,
+  type QueueState,
+  type SeenRun,
+} from "./answer_queue.ts";
 import type { ChatList } from "./chat_list.ts";
 import type { ChatInput } from "./chat_types.ts";
 import { Listing, type ListingState } from "./listing.ts";
@@ -37,6 +45,8 @@ export const MAX_OPEN_ANSWERS = 16;
 const DELETED_AT_ONCE = 64;
 /** When the timer calls `advance` after a change. The caller of the change usually comes first. */
 const AFTER_CHANGE_MS = 1_000;
+/** How many stops are kept for requests that have yet to arrive, and how long in an empty chat. */
+const EARLY_STOPS = { count: 4, keepMs: 300_000 };
 /** The pauses before a run that cannot be deleted yet is tried again. */
 const DELETION_PAUSE_MS = { first: 20, longest: 10_000 };
 
@@ -60,22 +70,33 @@ export interface Accepted {
 }
 
 /** The answer to a question, or why the question was refused. */
-export type Asked = Accepted | { readonly refusal: "full" | "id-of-answer" | "passed" };
+export type Asked = Accepted | { readonly refusal: Refusal };
+
+export type Refusal = "full" | "id-of-answer" | "passed" | "outdated";
+
+/** Which messages a page of `openChat` asks for. Without either field, it gets the newest. */
+export interface PageQuery {
+  readonly since?: number | undefined;
+  readonly before?: string | undefined;
+}
 
 /** An answer as it is stored. While it is queued, it has no run. */
 export interface FoundAnswer extends Pick<Turn, "answer" | "failure"> {
   readonly isQueued: boolean;
 }
 
-interface State extends CutState, ListingState, QueueState {
+/** The `state` of a conversation. */
+export interface ConversationState extends CutState, ListingState, QueueState {
   turnCount: number;
-  lastAnswerId?: string | undefined;
+  edits?: Edits;
   hasRemovedRuns: boolean;
+  /** The answers that were stopped before their questions had arrived. */
+  stoppedIds?: string[];
 }
 
 /** The chat with the key `[user, chatId]`. Each of its calls is safe to repeat. */
 export class Conversation {
-  state: State = { turnCount: 0, open: [], hasRemovedRuns: false };
+  state: ConversationState = { turnCount: 0, open: [], hasRemovedRuns: false };
   turns: StoredMap<Turn> = storedMap();
   positions: StoredMap<number> = storedMap();
   files: StoredMap<string[]> = storedMap();
@@ -83,7 +104,10 @@ export class Conversation {
   bodies: StoredMap<ChatInput["body"]> = storedMap();
   /** The ids of the removed answers whose runs have yet to be deleted. */
   removedRuns: StoredMap<true> = storedMap();
-  readonly #transcript = new Transcript(this, () => randomId(servicesOf(undefined).random));
+  readonly #transcript = new Transcript(this, {
+    newId: () => randomId(servicesOf(undefined).random),
+    now,
+  });
   readonly #history = new HistoryStart(this, this.#transcript);
   readonly #listing = new Listing(this, this.#transcript);
   readonly #pauses = new Backoff(DELETION_PAUSE_MS.first, DELETION_PAUSE_MS.longest);
@@ -96,8 +120,19 @@ export class Conversation {
     this.#queue = new AnswerQueue(this, parts, sources);
   }
 
-  messages(before: string | undefined): Promise<UIMessage[]> {
-    return this.#transcript.page(before);
+  async messages(before: string | undefined): Promise<UIMessage[]> {
+    return (await this.#transcript.page(before)).messages;
+  }
+
+  /** Returns the messages that have changed since a version, or those before a message. */
+  async page({ since, before }: PageQuery): Promise<MessagePage<UIMessage>> {
+    const { edits = [], turnCount } = this.state;
+    const version = versionOf(edits);
+    const edited = since === undefined ? 0 : Math.min(firstEditedSince(edits, since), turnCount);
+    const { messages, start } = await this.#transcript.page(before, edited);
+    const previousId = await this.#transcript.lastIdBefore(start);
+    const keptId = start === edited ? previousId : undefined;
+    return { version, messages, keptId, hasEarlier: previousId !== undefined };
   }
 
   async question(id: string): Promise<UIMessage | undefined> {
@@ -117,13 +152,8 @@ export class Conversation {
     return { answer: turn.answer, failure: turn.failure, isQueued: wasQueued };
   }
 
-  /**
-   * Returns the ids of the open answers, or else of the last answer: a retry may have reopened it.
-   */
   current(): string[] {
-    const { open, lastAnswerId } = this.state;
-    if (open.length > 0) return open.map(({ id }) => id);
-    return lastAnswerId === undefined ? [] : [lastAnswerId];
+    return currentAnswers(this.state);
   }
 
   /** Stores a new, edited or repeated question. If it needs a new answer, that gets `answerId`. */
@@ -139,10 +169,12 @@ export class Conversation {
     const { open, turnCount } = this.state;
     const mayStart = open.length === 0 && !question.isRegenerated;
     // These reads share a round trip. Only an edit or a repeated request finds a turn.
-    const [turn, history] = await Promise.all([
+    const [turn, history, isIdUsed] = await Promise.all([
       this.#transcript.find(question.message.id),
       mayStart ? this.#history.read(turnCount, question.message, this.#parts.bounds) : undefined,
+      question.request !== undefined && this.#isUsed(answerId),
     ]);
+    if (isIdUsed && turn?.answer.id !== answerId) return { refusal: "outdated" };
     const asked = await this.#add(question, answerId, turn);
     if (!isQueued(this.state, answerId)) return asked;
     await context().save(); // unlike a failure of what follows, this one is the caller's
@@ -205,11 +237,23 @@ export class Conversation {
   }
 
   async stop(): Promise<void> {
-    const ids = this.current();
-    if (ids.length === 0) return;
-    if (this.state.open.length === 0) this.state.open = ids.map((id) => ({ id, phase: "started" }));
-    this.#queue.stop(ids);
-    await this.#onChange();
+    await this.#stop(this.current());
+  }
+
+  /** Stops some answers, also those whose questions have yet to arrive. Returns whether any has. */
+  async stopAnswers(ids: string[]): Promise<boolean> {
+    const { state } = this;
+    const areStored = await Promise.all(ids.map((id) => this.positions.has(id)));
+    const early = ids.filter((_, index) => !areStored[index]);
+    state.stoppedIds = [...new Set([...state.stoppedIds ?? [], ...early])].slice(
+      -EARLY_STOPS.count,
+    );
+    if (state.turnCount === 0 && !state.hasRemovedRuns) {
+      state.hasRemovedRuns = true; // so that `advance` deletes the entity if no question arrives
+      await this.#advanceAfter(EARLY_STOPS.keepMs);
+    }
+    await this.#stop(this.current().filter((id) => ids.includes(id)));
+    return early.length < ids.length;
   }
 
   /** Removes all messages. The entity deletes itself after their runs. */
@@ -241,29 +285,59 @@ export class Conversation {
 
   /** @param turn The stored turn that has the id of the question. */
   async #add(
-    { message, body, isRegenerated }: Question,
+    question: Question,
     answerId: string,
     turn: PlacedTurn | undefined,
   ): Promise<Asked> {
+    const { message, body, isRegenerated, request } = question;
     if (turn === undefined) {
+      if (request?.seen.includes(message.id)) return { refusal: "outdated" }; // it was removed
       if (this.state.open.length >= MAX_OPEN_ANSWERS) return { refusal: "full" };
     } else {
-      if (turn.answer.id === message.id) return { refusal: "id-of-answer" };
-      const isRepeated = isRegenerated
-        ? turn.answer.id === answerId
-        : isSameData((await this.#transcript.withFiles(turn.question)).parts, message.parts);
-      if (isRepeated && !turn.answer.isAbsent) return { answerId: turn.answer.id };
-      // An appended question gets its first answer, but only an edit may remove later messages.
-      if (isRepeated && turn.position < this.state.turnCount - 1) return { refusal: "passed" };
+      const instead = await this.#insteadOfReplacing(turn, question, answerId);
+      if (instead !== undefined) return instead;
       await this.#removeFrom(turn.position);
     }
     const added = isRegenerated ? turn?.addedMetadata?.question : undefined;
     this.#transcript.ask(message, answerId, added);
-    this.#queue.add(answerId, body);
+    if (!this.state.stoppedIds?.includes(answerId)) this.#queue.add(answerId, body);
     this.state.lastAnswerId = answerId;
     this.#listing.touch(now());
     await this.#onChange();
     return { answerId };
+  }
+
+  /** Returns the outcome of a question that is stored already, unless it may replace its turn. */
+  async #insteadOfReplacing(
+    turn: PlacedTurn,
+    { message, isRegenerated, request }: Question,
+    answerId: string,
+  ): Promise<Asked | undefined> {
+    if (turn.answer.id === message.id) return { refusal: "id-of-answer" };
+    if (turn.answer.id === answerId) return { answerId };
+    if (request !== undefined) {
+      const hasSeenAll = await this.#transcript.endsAllIn(turn.position, new Set(request.seen));
+      return hasSeenAll ? undefined : { refusal: "outdated" };
+    }
+    // The SDK's own transport has no ids for requests, so an unchanged edit counts as a repetition.
+    if (isRegenerated) return undefined;
+    const stored = await this.#transcript.withFiles(turn.question);
+    if (!isSameData(stored.parts, message.parts)) return undefined;
+    if (!turn.answer.isAbsent) return { answerId: turn.answer.id };
+    // An appended question gets its first answer, but only an edit may remove later messages.
+    return turn.position < this.state.turnCount - 1 ? { refusal: "passed" } : undefined;
+  }
+
+  /** Whether a message or a run has an id. */
+  async #isUsed(id: string): Promise<boolean> {
+    return (await Promise.all([this.positions.has(id), this.removedRuns.has(id)])).includes(true);
+  }
+
+  async #stop(ids: readonly string[]): Promise<void> {
+    if (ids.length === 0) return;
+    if (this.state.open.length === 0) this.state.open = ids.map((id) => ({ id, phase: "started" }));
+    this.#queue.stop(ids);
+    await this.#onChange();
   }
 
   async #removeFrom(position: number): Promise<void> {

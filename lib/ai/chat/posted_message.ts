@@ -2,6 +2,7 @@
 
 import type { FileUIPart, TextUIPart, UIMessage } from "ai";
 import { approvalEvent } from "../../client/chat/answer_stream.ts";
+import type { PageRequest } from "../../client/chat/page_protocol.ts";
 import type { Chunk } from "../../client/chat/shown_chunks.ts";
 import { badRequest, HttpError } from "../../http/http_error.ts";
 import { boolean, type Check, check, isObject, isText, list, oneOf, text } from "../../options.ts";
@@ -16,6 +17,10 @@ export const CHAT_ID: Check<string> = check(
   `${MESSAGE_ID.expected}, other than "." and ".."`, // no URL can name those
   (id) => MESSAGE_ID.accepts(id) && id !== "." && id !== "..",
 );
+/** The id of an answer, which a page of `openChat` chooses. It has the form of those of the server. */
+const ANSWER_ID = check<string>("32 hexadecimal digits", (id) => {
+  return isText(id) && /^[0-9a-f]{32}$/.test(id);
+});
 export const TITLE: Check<string> = check(
   "a text of at most 1000 characters that is not blank",
   (one) => isText(one) && one.length <= 1_000 && one.trim() !== "",
@@ -54,6 +59,8 @@ export const DATA_URL: Check<string> = check(
 export interface Question extends Pick<ChatInput, "body"> {
   readonly message: UIMessage;
   readonly isRegenerated: boolean;
+  /** Present if a page of `openChat` asks. */
+  readonly request?: PageRequest | undefined;
 }
 
 /** A message of the user before {@link readQuestion} has checked its content. */
@@ -83,6 +90,8 @@ export interface Continuation {
   /** How many rounds of the SDK's loop the client has: its parts of the type `step-start`. */
   readonly roundCount: number;
   readonly replies: readonly Reply[];
+  /** Whether the client is a page of `openChat`. */
+  readonly isFromPage: boolean;
 }
 
 /** The body of a `POST`. */
@@ -99,7 +108,12 @@ export type Posted =
  * values.
  */
 export function readPosted(json: unknown): Posted {
-  const { id, messages, trigger, messageId: continued, ...body } = field("the body", json, RECORD);
+  const { id, messages, trigger, messageId: continued, ...others } = field(
+    "the body",
+    json,
+    RECORD,
+  );
+  const { pulsingRequest, ...body } = others;
   const chatId = field('"id"', id, CHAT_ID);
   field('"trigger"', trigger ?? "submit-message", TRIGGER);
   const last = field('the last of "messages"', field('"messages"', messages, LIST).at(-1), RECORD);
@@ -114,7 +128,10 @@ export function readPosted(json: unknown): Posted {
       ..."metadata" in last && { metadata: last["metadata"] },
     };
     const isRegenerated = trigger === "regenerate-message";
-    return { kind: "question", chatId, message, body, isRegenerated };
+    const request = pulsingRequest === undefined
+      ? undefined
+      : readRequest(pulsingRequest, messageId);
+    return { kind: "question", chatId, message, body, isRegenerated, request };
   }
   if (trigger === "regenerate-message") {
     throw badRequest("only the answer to a question can be regenerated");
@@ -126,7 +143,17 @@ export function readPosted(json: unknown): Posted {
   const isStart = (part: Record<string, unknown>) => part["type"] === "step-start";
   const roundCount = records.filter(isStart).length;
   const replies = records.slice(records.findLastIndex(isStart) + 1).flatMap(repliesOf);
-  return { kind: "continuation", chatId, answerId: messageId, roundCount, replies };
+  const isFromPage = pulsingRequest !== undefined;
+  return { kind: "continuation", chatId, answerId: messageId, roundCount, replies, isFromPage };
+}
+
+function readRequest(given: unknown, questionId: string): PageRequest {
+  const fields = field('"pulsingRequest"', given, RECORD);
+  const answerId = field('"answerId"', fields["answerId"], ANSWER_ID);
+  if (answerId === questionId) throw badRequest("a question and its answer need different ids");
+  const ids = field('"seen"', fields["seen"], LIST);
+  checkAdded(ids);
+  return { answerId, seen: ids.map((id) => field('an id in "seen"', id, MESSAGE_ID)) };
 }
 
 /**

@@ -1,6 +1,6 @@
-/** The HTTP routes of a chat, as the SDK's `DefaultChatTransport` calls them. */
+/** The HTTP routes of a chat, which `openChat` and the SDK's `DefaultChatTransport` call. */
 
-import { UI_MESSAGE_STREAM_HEADERS, type UIMessage } from "ai";
+import type { UIMessage } from "ai";
 import { isPulsingError } from "../../errors.ts";
 import {
   badRequest,
@@ -13,11 +13,12 @@ import {
 import { readPlainJson } from "../../http/request_body.ts";
 import { checkOption, integer } from "../../options.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
-import type { Timer } from "../../world/clock.ts";
-import type { ChatParts } from "./conversation.ts";
+import { ChatFeeds } from "./chat_feeds.ts";
+import { type ChatParts, MAX_OPEN_ANSWERS } from "./conversation.ts";
 import { toJson } from "../history/json.ts";
 import { isSameData } from "../plain_data.ts";
-import { asOneWait, retryInterrupted, systemOf } from "./node_calls.ts";
+import { retryInterrupted, systemOf } from "./node_calls.ts";
+import { viewOf } from "./page_view.ts";
 import { ClientStream, FINISH_FOR_GOOD } from "./client_stream.ts";
 import {
   CHAT_ID,
@@ -30,18 +31,11 @@ import {
   TITLE,
   USER,
 } from "./posted_message.ts";
+import { events, json, noContent, oneEvent, refusal } from "./responses.ts";
 import { UserChat } from "./user_chat.ts";
 
 /** The time for a request's body. It is long enough for photos on a slow connection. */
 const BODY_TIMEOUT_MS = 120_000;
-/** A silent stream gets a comment this often. `Bun.serve` closes it after 10 silent seconds. */
-const KEEP_ALIVE_MS = 5_000;
-
-/**
- * Two users have the same URLs, so no cache may keep a response. Compression would hold back text.
- */
-const HEADERS = { "cache-control": "no-store, no-transform", "x-content-type-options": "nosniff" };
-const STREAM_HEADERS = { ...UI_MESSAGE_STREAM_HEADERS, ...HEADERS };
 
 const SEND_LESS = "use smaller files, and send only the last message with " +
   "new DefaultChatTransport({ prepareSendMessagesRequest: " +
@@ -82,25 +76,21 @@ export async function serve(request: Request, user: unknown, site: Site): Promis
   }
 }
 
-/**
- * Makes the response for an error. It is plain text, which `useChat` uses as its error's message.
- */
-export function refusal({ status, message, headers }: HttpError): Response {
-  const type = { "content-type": "text/plain; charset=utf-8" };
-  return new Response(message, { status, headers: { ...HEADERS, ...type, ...headers } });
-}
-
 function handlersOf(visit: Visit): Handlers {
   const { pathname, searchParams: query } = new URL(visit.request.url);
   const base = visit.path.replace(/\/$/, "");
-  const match = /^(?:\/([^/]+)(\/stream)?)?\/?$/.exec(pathname.slice(base.length));
+  const match = /^(?:\/([^/]+)(?:\/(stream|changes|messages))?)?\/?$/.exec(
+    pathname.slice(base.length),
+  );
   if (!pathname.startsWith(base) || match === null) {
     throw notFound(pathname, `it is no route of a chat whose "path" is "${visit.path}"`);
   }
-  const [, encodedId, stream] = match;
+  const [, encodedId, part] = match;
   if (encodedId === undefined) return { GET: () => list(visit, query), POST: () => post(visit) };
   const chat = chatOf(visit, field("the id of a chat", decoded(encodedId), CHAT_ID));
-  if (stream) return { GET: () => resume(chat), DELETE: () => chat.stop().then(noContent) };
+  if (part === "stream") return { GET: () => resume(chat), DELETE: () => stop(chat, query) };
+  if (part === "changes") return { GET: () => visit.services.service(ChatFeeds).open(chat) };
+  if (part === "messages") return { GET: () => view(chat, query) };
   return {
     GET: () => chat.messages(beforeOf(query)).then(json),
     DELETE: () => chat.delete().then(noContent),
@@ -119,21 +109,20 @@ async function list({ parts, services, user }: Visit, query: URLSearchParams): P
 async function post(visit: Visit): Promise<Response> {
   const posted = readPosted(await bodyOf(visit));
   const chat = chatOf(visit, posted.chatId);
-  if (posted.kind === "outdated") {
-    return new Response(`data: ${toJson(FINISH_FOR_GOOD)}\n\ndata: [DONE]\n\n`, {
-      headers: STREAM_HEADERS,
-    });
-  }
+  if (posted.kind === "outdated") return oneEvent(FINISH_FOR_GOOD);
   if (posted.kind === "question") {
-    const { body, isRegenerated } = posted;
+    const { body, isRegenerated, request } = posted;
     const message = await questionOf(posted.message, chat);
-    const accepted = await chat.ask({ message, body, isRegenerated });
-    return events(new ClientStream(chat, accepted), chat.services);
+    const accepted = await chat.ask({ message, body, isRegenerated, request });
+    const isForPage = request !== undefined;
+    return events(new ClientStream(chat, { ...accepted, isForPage }), chat.services);
   }
-  if (await chat.find(posted.answerId) === undefined) {
+  const { answerId, isFromPage: isForPage } = posted;
+  if (await chat.find(answerId) === undefined) {
+    if (isForPage) return oneEvent(FINISH_FOR_GOOD); // another tab has removed it
     throw badRequest('the chat has no such answer, and a new message must have the role "user"');
   }
-  const stream = new ClientStream(chat, { answerId: posted.answerId });
+  const stream = new ClientStream(chat, { answerId, isForPage });
   await stream.continueWith(posted);
   return events(stream, chat.services);
 }
@@ -153,6 +142,21 @@ async function rename(chat: UserChat, visit: Visit): Promise<Response> {
   const { title } = field("the body", await bodyOf(visit), RECORD);
   if (await chat.rename(field('"title"', title, TITLE))) return noContent();
   throw notFound(chat.key[1], "the chat has no message yet");
+}
+
+async function view(chat: UserChat, query: URLSearchParams): Promise<Response> {
+  await chat.requireUpgraded("load");
+  const before = beforeOf(query);
+  if (before !== undefined) return json(await chat.page({ before }));
+  const given = query.get("since");
+  const since = given === null ? undefined : field('"since"', Number(given), integer(0));
+  return json(await viewOf(chat, since));
+}
+
+async function stop(chat: UserChat, query: URLSearchParams): Promise<Response> {
+  const ids = query.getAll("answer").map((id) => field('"answer"', id, MESSAGE_ID));
+  await (ids.length === 0 ? chat.stop() : chat.stopAnswers(ids.slice(0, 2 * MAX_OPEN_ANSWERS)));
+  return noContent();
 }
 
 async function resume(chat: UserChat): Promise<Response> {
@@ -209,42 +213,4 @@ function httpErrorOf(error: unknown): HttpError {
   }
   if (kind !== "limit-exceeded") return toHttpError(error);
   return new HttpError(413, kind, "Cannot store the message: it has too many bytes");
-}
-
-function json(value: unknown): Response {
-  const headers = { ...HEADERS, "content-type": "application/json" };
-  return new Response(toJson(value), { headers });
-}
-
-function noContent(): Response {
-  return new Response(null, { status: 204, headers: HEADERS });
-}
-
-/** Sends a stream as server-sent events, with one write for each batch. */
-function events(stream: ClientStream, services: ServiceHost): Response {
-  const batches = stream.read();
-  const encoder = new TextEncoder();
-  let keepAlive: Timer | undefined;
-  const body = new ReadableStream<Uint8Array>({
-    async pull(controller) {
-      const write = (text: string) => controller.enqueue(encoder.encode(text));
-      const commentLater = () => {
-        keepAlive = services.clock.setTimer(() => {
-          write(": keep-alive\n\n");
-          commentLater();
-        }, KEEP_ALIVE_MS);
-      };
-      commentLater();
-      const next = asOneWait(services, () => batches.next());
-      const { done, value: chunks } = await next.finally(() => keepAlive?.cancel());
-      const lines = done ? ["[DONE]"] : chunks.map(toJson);
-      write(lines.map((line) => `data: ${line}\n\n`).join("") || ":\n\n");
-      if (done) controller.close();
-    },
-    cancel() {
-      keepAlive?.cancel();
-      stream.close();
-    },
-  }, { highWaterMark: 0 });
-  return new Response(body, { headers: STREAM_HEADERS });
 }

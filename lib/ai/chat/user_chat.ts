@@ -1,10 +1,12 @@
 /** One chat of one user, as a route or a program calls it. */
 
 import type { UIMessage } from "ai";
+import type { MessagePage } from "../../client/chat/page_protocol.ts";
 import { hasEnded } from "../../client/chat/run_events.ts";
 import { hasReplicas } from "../../entity/entity.ts";
 import type { EntityProxy } from "../../entity/entity_types.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
+import { HttpError } from "../../http/http_error.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { untilAborted } from "../../system/services/waiting.ts";
 import { abortAfter } from "../../world/clock.ts";
@@ -19,6 +21,7 @@ import {
   type Conversation,
   type FoundAnswer,
   MAX_OPEN_ANSWERS,
+  type PageQuery,
 } from "./conversation.ts";
 import {
   asOneWait,
@@ -45,6 +48,8 @@ const REFUSALS = {
   "id-of-answer": { kind: "invalid-message", why: "its id is that of an answer" },
   "passed": { kind: "invalid-message", why: "it is stored already, and other messages follow it" },
 } as const;
+const OUTDATED =
+  "Cannot replace the message: the chat has changed in another tab or on another device";
 
 type Call<T> = (conversation: EntityProxy<Conversation>) => Promise<T>;
 
@@ -64,6 +69,10 @@ export class UserChat {
     this.#access = access;
   }
 
+  get parts(): ChatParts {
+    return this.#access.parts;
+  }
+
   get services(): ServiceHost {
     return this.#access.services();
   }
@@ -79,6 +88,10 @@ export class UserChat {
     return this.#call((conversation) => conversation.messages(before));
   }
 
+  page(query: PageQuery): Promise<MessagePage<UIMessage>> {
+    return this.#call((conversation) => conversation.page(query));
+  }
+
   /** Returns a stored message of the user. */
   question(id: string): Promise<UIMessage | undefined> {
     return this.#call((conversation) => conversation.question(id)).catch(ignoreOlderHost);
@@ -90,12 +103,12 @@ export class UserChat {
   }
 
   /**
-   * Makes a change that version 0.4.0 does not know, and brings the user's list up to date.
+   * Admits a feature that version 0.4.0 does not know.
    *
    * @param verb Completes "Cannot … the chat".
    * @throws {PulsingRuntimeError} Kind `"unsupported"`: such a node hosts the chat.
    */
-  async change<T>(verb: string, call: Call<T>): Promise<T> {
+  async requireUpgraded(verb: string): Promise<void> {
     const older = await olderHosts(this.services, this.#access.parts.runs.name);
     if (older.length > 0) {
       throw new PulsingRuntimeError(
@@ -104,6 +117,11 @@ export class UserChat {
         { kind: "unsupported" },
       );
     }
+  }
+
+  /** Makes a change that needs upgraded hosts, and brings the user's list up to date. */
+  async change<T>(verb: string, call: Call<T>): Promise<T> {
+    await this.requireUpgraded(verb);
     const result = await this.#call(call);
     await this.#advanceNow();
     return result;
@@ -124,6 +142,12 @@ export class UserChat {
     await this.#settle();
   }
 
+  /** Stops some answers, also those whose questions are still on the way. */
+  async stopAnswers(ids: string[]): Promise<void> {
+    await this.requireUpgraded("stop");
+    if (await this.#call((conversation) => conversation.stopAnswers(ids))) await this.#settle();
+  }
+
   async delete(): Promise<void> {
     await this.#call((conversation) => conversation.clear());
     await this.#settle();
@@ -133,8 +157,10 @@ export class UserChat {
    * Stores a question, and starts its answer unless another one is open.
    *
    * @throws {PulsingRuntimeError} Kind `"mailbox-full"` or `"invalid-message"`. Nothing was stored.
+   * @throws {HttpError} 409: a page of `openChat` has not seen all that its request would remove.
    */
   async ask(question: Question): Promise<Accepted> {
+    if (question.request !== undefined) await this.requireUpgraded("write to");
     return await this.#begin(await this.#call(this.#storing(question)));
   }
 
@@ -188,7 +214,7 @@ export class UserChat {
   }
 
   #storing(question: Question): Call<Asked> {
-    const answerId = randomId(this.services.random);
+    const answerId = question.request?.answerId ?? randomId(this.services.random);
     return async (conversation) =>
       await conversation.submit(question, answerId).catch(ignoreOlderHost) ??
         await conversation.ask(question, answerId);
@@ -196,6 +222,7 @@ export class UserChat {
 
   async #begin(asked: Asked): Promise<Accepted> {
     if ("refusal" in asked) {
+      if (asked.refusal === "outdated") throw new HttpError(409, "wrong-state", OUTDATED);
       const { kind, why } = REFUSALS[asked.refusal];
       throw new PulsingRuntimeError(`Cannot add the message: ${why}`, { kind });
     }

@@ -2,6 +2,7 @@
 
 import type { UIMessage } from "ai";
 import type { StoredMap } from "../../entity/stored_collections.ts";
+import { type Edits, withEdit } from "./edits.ts";
 import { hasFiles, urlsOf, withUrlLengths, withUrls } from "./file_parts.ts";
 import { countValues, sizeOf } from "./json.ts";
 import { withoutModelOutputs } from "./model_outputs.ts";
@@ -22,7 +23,7 @@ const PAGE = { turns: 50, characters: 8_000_000, values: 100_000 };
 
 /** The fields of the entity that has a transcript. */
 export interface TranscriptFields {
-  readonly state: { turnCount: number };
+  readonly state: { turnCount: number; edits?: Edits };
   /** The turns by their positions, the newest first. A list could not drop its end for an edit. */
   readonly turns: StoredMap<Turn>;
   /** The position of the turn of each message, by the message's id. */
@@ -33,14 +34,26 @@ export interface TranscriptFields {
   readonly files: StoredMap<string[]>;
 }
 
+/** The messages of the turns from a position on, up to some later turn. */
+export interface Page {
+  readonly messages: UIMessage[];
+  readonly start: number;
+}
+
+/** Where new ids and the wall time come from. */
+interface Sources {
+  newId(): string;
+  now(): number;
+}
+
 /** Reads and changes the messages in the fields of an entity. */
 export class Transcript {
   readonly #fields: TranscriptFields;
-  readonly #newId: () => string;
+  readonly #sources: Sources;
 
-  constructor(fields: TranscriptFields, newId: () => string) {
+  constructor(fields: TranscriptFields, sources: Sources) {
     this.#fields = fields;
-    this.#newId = newId;
+    this.#sources = sources;
   }
 
   /** Finds the turn of a question or of an answer. */
@@ -74,28 +87,50 @@ export class Transcript {
     return 0;
   }
 
+  /** Returns the id of the last message before a turn. */
+  async lastIdBefore(position: number): Promise<string | undefined> {
+    for (let next = position - 1; next >= 0; next--) {
+      const turn = await this.at(next);
+      const last = turn && messagesOf(turn).at(-1);
+      if (last !== undefined) return last.id;
+    }
+    return undefined;
+  }
+
+  /** Whether each turn from a position on ends with one of some messages. */
+  async endsAllIn(position: number, ids: ReadonlySet<string>): Promise<boolean> {
+    for await (const turn of this.between(position, this.#fields.state.turnCount)) {
+      if (!ids.has(messagesOf(turn).at(-1)?.id ?? "")) return false;
+    }
+    return true;
+  }
+
   /**
    * Returns a page of the newest messages, or of those before a message. An unknown id gives none.
+   *
+   * @param start The position of the oldest turn that is wanted.
    */
-  async page(before: string | undefined): Promise<UIMessage[]> {
+  async page(before: string | undefined, start = 0): Promise<Page> {
     let end = this.#fields.state.turnCount;
     if (before !== undefined) {
       const turn = await this.find(before);
-      if (turn === undefined) return [];
+      if (turn === undefined) return { messages: [], start };
       end = turn.answer.id === before ? turn.position + 1 : turn.position;
     }
     const page: UIMessage[] = [];
     const room = { ...PAGE };
-    for await (const turn of this.between(0, end)) {
+    for await (const turn of this.between(start, end)) {
       const stored = messagesOf(turn).filter(({ id }) => id !== before);
       const messages = await Promise.all(stored.map((message) => this.withFiles(message)));
       page.unshift(...messages.map(withoutModelOutputs));
       room.turns--;
       room.characters -= sizeOf(messages);
       room.values -= countValues(messages);
-      if (Object.values(room).some((left) => left <= 0)) break;
+      if (Object.values(room).some((left) => left <= 0)) {
+        return { messages: page, start: turn.position };
+      }
     }
-    return page;
+    return { messages: page, start };
   }
 
   /** Gives the files of a stored message their URLs back. */
@@ -171,17 +206,24 @@ export class Transcript {
       if (!turn.isAppended) answerIds.push(turn.answer.id);
     }
     state.turnCount = position;
+    this.#onEdit(position);
     return answerIds;
   }
 
   #emptyTurn(position: number): PlacedTurn {
     const filler = (role: UIMessage["role"]) =>
-      this.#register({ id: this.#newId(), role, parts: [], isAbsent: true }, position);
+      this.#register({ id: this.#sources.newId(), role, parts: [], isAbsent: true }, position);
     return { position, question: filler("user"), answer: filler("assistant"), isAppended: true };
   }
 
   #store({ position, ...turn }: PlacedTurn): void {
     this.#fields.turns.set(newestFirst(position), turn);
+    this.#onEdit(position);
+  }
+
+  #onEdit(position: number): void {
+    const { state } = this.#fields;
+    state.edits = withEdit(state.edits ?? [], position, this.#sources.now());
   }
 
   /** Stores the position and the files of a new message, and returns it as its turn has it. */

@@ -68,6 +68,7 @@ export class ShownChunks {
     const chunk = chunkOf(event.value, step);
     if (chunk.type === "reset-step") return this.#resetModelCall(step);
     if (chunk.type === "start" || chunk.type === "message-metadata") return [chunk]; // no parts
+    if (chunk["transient"]) return [chunk]; // no part either, and a rewrite must not repeat it
     const isFirst = !this.#begun.has(step);
     this.#begun.add(step);
     if (chunk.type === "start-step" && isFirst) {

@@ -1,4 +1,4 @@
-/** All of the client but `chatTransport`, as a bundler keeps it for a page without a chat. */
+/** All of the client but its functions for chats, as a bundler keeps it for a page without a chat. */
 
 export {
   connect,

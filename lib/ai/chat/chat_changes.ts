@@ -1,0 +1,72 @@
+/**
+ * Follows the stored states of a conversation and of its current answer's run. Neither has to be
+ * awake, and no storage is read while both stay the same.
+ *
+ * @module
+ */
+
+import type { ChatChange } from "../../client/chat/page_protocol.ts";
+import { quietChanges } from "../../entity/entity.ts";
+import { WORKFLOW_PREFIX } from "../../entity/key.ts";
+import { hasEndedForGood, pauseOf, type RunSummary } from "../../workflow/run/run_fields.ts";
+import { versionOf } from "../history/edits.ts";
+import { currentAnswers } from "./answer_queue.ts";
+import type { ConversationState } from "./conversation.ts";
+import type { UserChat } from "./user_chat.ts";
+
+/** Who is told of the changes, and until when. */
+export interface ChangeListener {
+  readonly signal: AbortSignal;
+  /** Gets the current state first. It may get the same state again. */
+  onChange(change: ChatChange): void;
+  /** Gets the error after which no more changes come. */
+  onError(error: unknown): void;
+}
+
+export function followChat(chat: UserChat, { signal, onChange, onError }: ChangeListener): void {
+  const { services, parts: { runs } } = chat;
+  let version = 0;
+  let answer: ChatChange["answer"];
+  /** The answer whose run is followed, and what ends that. */
+  let followed: { readonly id: string; readonly ending: AbortController } | undefined;
+
+  async function followConversation(): Promise<void> {
+    const entity = { className: `chat-${runs.name}`, key: chat.key, signal };
+    for await (const state of await quietChanges<ConversationState>(services, entity)) {
+      version = versionOf(state.edits ?? []);
+      const [id] = currentAnswers(state);
+      if (id !== followed?.id) turnTo(id);
+      if (answer?.id === id) onChange({ version, answer }); // else the run's first state tells
+    }
+  }
+
+  function turnTo(id: string | undefined): void {
+    followed?.ending.abort();
+    followed = undefined;
+    answer = undefined;
+    if (id === undefined) return;
+    const ending = new AbortController();
+    followed = { id, ending };
+    followRun(id, AbortSignal.any([signal, ending.signal])).catch((error) => {
+      if (!ending.signal.aborted) onError(error);
+    });
+  }
+
+  async function followRun(id: string, signal: AbortSignal): Promise<void> {
+    const entity = { className: WORKFLOW_PREFIX + runs.name, key: [...chat.key, id], signal };
+    for await (const run of await quietChanges<RunSummary>(services, entity)) {
+      if (signal.aborted) return;
+      answer = answerOf(id, run);
+      onChange({ version, answer });
+      if (hasEndedForGood(run)) return;
+    }
+  }
+
+  followConversation().catch(onError);
+}
+
+function answerOf(id: string, run: RunSummary): ChatChange["answer"] {
+  const { state, digest } = run;
+  const recordCount = state === "running" ? undefined : digest?.length;
+  return { id, state, isPaused: pauseOf(run) !== undefined, recordCount };
+}

@@ -1,0 +1,142 @@
+/**
+ * The open feeds of a node: responses that tell a page of `openChat` when its chat has changed.
+ *
+ * A feed never ends by itself, and an app's server waits for its responses before it shuts the
+ * system down. So all feeds also end when the process gets a SIGTERM.
+ *
+ * @module
+ */
+
+import { isWorthRepeating } from "../../failed_calls.ts";
+import { HttpError } from "../../http/http_error.ts";
+import { outsideCalls } from "../../service/run_outside_call.ts";
+import type { ServiceHost } from "../../system/services/service_host.ts";
+import { machineOf, type Timer } from "../../world/clock.ts";
+import { beforeTermination } from "../../world/termination.ts";
+import { followChat } from "./chat_changes.ts";
+import { eventOf, KEEP_ALIVE, KEEP_ALIVE_MS, STREAM_HEADERS } from "./responses.ts";
+import type { UserChat } from "./user_chat.ts";
+
+/** The most open feeds of one user on one node. A hidden tab has none. */
+export const MAX_FEEDS = 64;
+/** A feed ends when this many writes are unread. Its page reconnects, if it is still there. */
+const MAX_UNREAD = 32;
+/** How long new feeds are refused after a SIGTERM, in case the program goes on. */
+const CLOSED_MS = 60_000;
+
+/** Each node has one. All its feeds share one timer for their keep-alives. */
+export class ChatFeeds {
+  readonly #services: ServiceHost;
+  readonly #byUser = new Map<string, Set<Feed>>();
+  #keepAlive: Timer | undefined;
+  #lastWork: Disposable | undefined;
+  #closedUntil = -Infinity;
+
+  constructor(services: ServiceHost) {
+    this.#services = services;
+    services.draining.addEventListener("abort", () => this.#endAll());
+  }
+
+  /** @throws {HttpError} 429: the user has too many feeds. 503: the node shuts down. */
+  async open(chat: UserChat): Promise<Response> {
+    await chat.requireUpgraded("follow");
+    const { clock, draining } = this.#services;
+    if (draining.aborted || chat.parts.disposed.aborted || clock.now() < this.#closedUntil) {
+      throw new HttpError(503, "shutdown", "Cannot follow the chat: the server shuts down");
+    }
+    const [user] = chat.key;
+    const feeds = this.#byUser.get(user) ?? new Set();
+    if (feeds.size >= MAX_FEEDS) {
+      const message = `Cannot follow the chat: ${MAX_FEEDS} other pages are open, close some`;
+      throw new HttpError(429, "limit-exceeded", message);
+    }
+    if (this.#byUser.size === 0) this.#begin();
+    const feed: Feed = outsideCalls(() => new Feed(chat, () => this.#remove(user, feed)));
+    feeds.add(feed);
+    this.#byUser.set(user, feeds);
+    return new Response(feed.body, { headers: STREAM_HEADERS });
+  }
+
+  #begin(): void {
+    const { clock } = this.#services;
+    this.#keepAliveLater();
+    if (machineOf(clock) !== undefined) return;
+    const run = () => {
+      this.#closedUntil = clock.now() + CLOSED_MS;
+      this.#endAll();
+      return Promise.resolve();
+    };
+    this.#lastWork = beforeTermination({ signals: ["SIGTERM"], run });
+  }
+
+  #remove(user: string, feed: Feed): void {
+    const feeds = this.#byUser.get(user);
+    feeds?.delete(feed);
+    if (feeds?.size === 0) this.#byUser.delete(user);
+    if (this.#byUser.size > 0) return;
+    this.#keepAlive?.cancel();
+    this.#lastWork?.[Symbol.dispose]();
+  }
+
+  #keepAliveLater(): void {
+    const send = () => {
+      this.#keepAliveLater();
+      for (const feed of this.#all()) feed.write(KEEP_ALIVE);
+    };
+    this.#keepAlive = outsideCalls(() => this.#services.clock.setTimer(send, KEEP_ALIVE_MS));
+  }
+
+  #endAll(): void {
+    for (const feed of this.#all()) feed.end();
+  }
+
+  #all(): Feed[] {
+    return [...this.#byUser.values()].flatMap((feeds) => [...feeds]);
+  }
+}
+
+/** The body of one response. */
+class Feed {
+  readonly body: ReadableStream<Uint8Array>;
+  readonly #ending = new AbortController();
+  #controller: ReadableStreamDefaultController<Uint8Array> | undefined;
+  #lastEvent = "";
+
+  constructor(chat: UserChat, onEnd: () => void) {
+    const { signal } = this.#ending;
+    this.body = new ReadableStream({
+      start: (controller) => {
+        this.#controller = controller;
+      },
+      cancel: () => this.#ending.abort(),
+    }, { highWaterMark: MAX_UNREAD });
+    signal.addEventListener("abort", onEnd);
+    chat.parts.disposed.addEventListener("abort", () => this.end(), { signal });
+    followChat(chat, {
+      signal,
+      onChange: (change) => this.#tell(eventOf(change)),
+      onError: (error) => {
+        const isExpected = signal.aborted || isWorthRepeating(error, "chat.route");
+        if (!isExpected) chat.services.logger.warn("the feed of a chat has failed", { error });
+        this.end();
+      },
+    });
+  }
+
+  write(text: string): void {
+    if (this.#ending.signal.aborted) return;
+    if (this.#controller?.desiredSize === 0) this.end();
+    else this.#controller?.enqueue(new TextEncoder().encode(text));
+  }
+
+  end(): void {
+    if (this.#ending.signal.aborted) return;
+    this.#ending.abort();
+    this.#controller?.close();
+  }
+
+  #tell(event: string): void {
+    if (event !== this.#lastEvent) this.write(event);
+    this.#lastEvent = event;
+  }
+}

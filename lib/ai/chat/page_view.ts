@@ -1,0 +1,36 @@
+/** What a page of `openChat` loads to catch up: changed messages, and the state of the answer. */
+
+import type { UIMessage } from "ai";
+import type { AnswerState, ChatView } from "../../client/chat/page_protocol.ts";
+import { hasEnded } from "../../client/chat/run_events.ts";
+import { errorOf, failureText, isPausedAndCancelled, waitMark } from "./answer_run.ts";
+import { retryInterrupted } from "./node_calls.ts";
+import type { UserChat } from "./user_chat.ts";
+
+/** @param since The version that the page has. Without one, it gets the newest messages. */
+export async function viewOf(
+  chat: UserChat,
+  since: number | undefined,
+): Promise<ChatView<UIMessage>> {
+  let answer: AnswerState | undefined;
+  for (const id of await chat.currentAnswers()) {
+    answer = await retryInterrupted(chat.services, () => stateOf(chat, id));
+    if (answer.isOpen) break;
+  }
+  // The messages are read last, so that an answer which has ended has its parts.
+  return { ...await chat.page({ since }), answer };
+}
+
+async function stateOf(chat: UserChat, id: string): Promise<AnswerState> {
+  const run = chat.runOf(id);
+  const status = await run.status({ lastSteps: 0 });
+  if (status.state === "not-started") {
+    const found = await chat.find(id);
+    return { id, isOpen: found?.isQueued === true, failure: found?.failure };
+  }
+  if (status.state === "failed") {
+    return { id, isOpen: false, failure: failureText(await errorOf(run, status)) };
+  }
+  if (hasEnded(status) || isPausedAndCancelled(status)) return { id, isOpen: false };
+  return { id, isOpen: true, isPaused: status.paused !== undefined, waitMark: waitMark(status) };
+}

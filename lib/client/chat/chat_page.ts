@@ -1,0 +1,331 @@
+/**
+ * Keeps the SDK's chat object in step with the server.
+ *
+ * Each event of the feed, and the end of each stream, makes the page catch up: it loads the changed
+ * messages and the state of the answer, shows them, and reads that answer if it is open. It never
+ * does so during a stream, since the SDK then writes the messages.
+ *
+ * @module
+ */
+
+import { propertiesOf } from "../../properties.ts";
+import { sleep, type Timers } from "../../world/clock.ts";
+import type { Random } from "../../world/random.ts";
+import { ChatServer } from "./chat_server.ts";
+import type { ChatMessage } from "./chat_transport.ts";
+import { KnownMessages } from "./known_messages.ts";
+import type {
+  ChatConnection,
+  ChatPageState,
+  OpenChatInit,
+  OpenChatOptions,
+  SdkChat,
+} from "./open_chat_types.ts";
+import type { PageAnswer } from "./page_answer.ts";
+import type { AnswerState, ChatChange, ChatView, MessagePage } from "./page_protocol.ts";
+import { PageTransport } from "./page_transport.ts";
+
+/** The pause after a refusal. It may pass, as when the user signs in again. */
+const AFTER_REFUSAL_MS = 10_000;
+
+/** The world of a page. */
+export interface PageWorld {
+  readonly clock: Timers;
+  readonly random: Random;
+  /** The `document`, in a browser. */
+  readonly tab?: EventTarget & { readonly hidden: boolean } | undefined;
+}
+
+/** The arguments of `addToolApprovalResponse` and of `addToolOutput`. */
+interface SdkReply {
+  readonly id?: string;
+  readonly toolCallId?: string;
+  readonly state?: string;
+}
+
+export class ChatPage<Chat extends SdkChat> {
+  readonly chat: Chat & ChatConnection;
+  readonly #world: PageWorld;
+  readonly #path: string;
+  readonly #onState: OpenChatOptions["onState"];
+  readonly #server: ChatServer;
+  readonly #known: KnownMessages;
+  readonly #transport: PageTransport;
+  /** The methods of the SDK that {@link chat} replaces. */
+  readonly #sdk: Omit<SdkChat, "messages" | "status">;
+  #state: ChatPageState = {
+    isLoaded: false,
+    isOffline: false,
+    isPaused: false,
+    hasEarlier: false,
+    error: undefined,
+  };
+  /** Aborts when the page is disconnected. Absent before the first `connect`. */
+  #connection: AbortController | undefined;
+  #feed: AbortController | undefined;
+  /** Whether the page has yet to catch up for the first time since `connect`. */
+  #isLoading = false;
+  #isBehind = false;
+  #isCatchingUp = false;
+  /** Whether a stream has failed, and nothing has changed since. Reading again would loop. */
+  #isStuck = false;
+  #stopCount = 0;
+
+  constructor(
+    create: (init: OpenChatInit) => Chat,
+    options: OpenChatOptions<Chat["messages"][number]>,
+    world: PageWorld,
+  ) {
+    const { api: _api, headers: _headers, body: _body, fetch: _fetch, onState, ...init } = options;
+    const { id } = options;
+    this.#world = world;
+    this.#path = `/${encodeURIComponent(id)}`;
+    this.#onState = onState;
+    const onAttempt = (isReached: boolean) => this.#tell({ isOffline: !isReached });
+    const server = new ChatServer(options, { ...world, onAttempt });
+    const known = new KnownMessages(options.messages ?? []);
+    const wants = (answer: PageAnswer) => this.#wants(answer);
+    this.#server = server;
+    this.#known = known;
+    this.#transport = new PageTransport({ id, server, known, random: world.random, wants });
+    const chat = create({ ...init, ...this.#hooks(options), transport: this.#transport });
+    replaceInsteadOfRepeating(chat);
+    this.#sdk = { ...chat };
+    this.chat = Object.assign(chat, this.#methods());
+  }
+
+  #hooks({ onToolCall, onError, onFinish }: OpenChatOptions<Chat["messages"][number]>): object {
+    return {
+      sendAutomaticallyWhen: () => {
+        const lastId = this.chat.messages.at(-1)?.id;
+        return this.#transport.answers.some(({ id, hasReplies }) => id === lastId && hasReplies);
+      },
+      onToolCall: (call: Parameters<NonNullable<typeof onToolCall>>[0]) => {
+        const { toolCallId } = call.toolCall;
+        if (this.#answerWith(toolCallId)?.announce(toolCallId)) return onToolCall?.(call);
+      },
+      onError: (error: Error) => {
+        this.#tell({ error });
+        onError?.(error);
+      },
+      onFinish: (end: Parameters<NonNullable<typeof onFinish>>[0]) => {
+        this.#isStuck = end.isError && this.#state.error?.status === undefined;
+        if (!end.isError) this.#tell({ error: undefined });
+        this.#catchUpSoon();
+        onFinish?.(end);
+      },
+    };
+  }
+
+  #methods(): ChatConnection & Partial<SdkChat> & { addToolResult: unknown } {
+    const addToolOutput = (reply: SdkReply) => {
+      const state = reply.state ?? "output-available";
+      this.#reply(reply.toolCallId, { ...reply, state, options: undefined });
+      return this.#sdk.addToolOutput(reply as never); // the caller has the SDK's type
+    };
+    return {
+      connect: () => this.#connect(),
+      loadEarlier: () => this.#loadEarlier().catch((error) => this.#showError(error)),
+      stop: () => this.#stop(),
+      resumeStream: () => this.#catchUp(),
+      clearError: () => this.#clearError(),
+      addToolOutput,
+      addToolResult: addToolOutput,
+      addToolApprovalResponse: (reply: SdkReply) => {
+        const approval = { ...reply, options: undefined };
+        this.#reply(reply.id, { state: "approval-responded", approval });
+        return this.#sdk.addToolApprovalResponse(reply as never); // as above
+      },
+    };
+  }
+
+  #connect(): () => void {
+    this.#connection?.abort();
+    const connection = new AbortController();
+    const { signal } = connection;
+    const onVisibility = () => this.#onVisibility();
+    this.#connection = connection;
+    this.#isLoading = true;
+    this.#world.tab?.addEventListener("visibilitychange", onVisibility, { signal });
+    signal.addEventListener("abort", onVisibility);
+    onVisibility();
+    void this.#catchUp();
+    return () => connection.abort();
+  }
+
+  /** Holds a feed exactly while the page is connected and visible. */
+  #onVisibility(): void {
+    this.#feed?.abort();
+    this.#transport.endUnwanted();
+    if (!this.#isConnected || this.#world.tab?.hidden) return;
+    const feed = new AbortController();
+    this.#feed = feed;
+    void this.#despiteRefusals(() => this.#readFeed(feed.signal), feed.signal);
+  }
+
+  async #readFeed(signal: AbortSignal): Promise<never> {
+    const pause = this.#server.pauses(signal);
+    const request = { path: `${this.#path}/changes`, signal };
+    while (true) {
+      for await (const { answer } of this.#server.events<ChatChange>(request)) {
+        if (this.#isBusy) this.#tell({ isPaused: answer?.isPaused === true });
+        this.#isStuck = false;
+        void this.#catchUp();
+      }
+      await pause();
+    }
+  }
+
+  /** The SDK calls its hooks before it has left a stream, or has begun the next. */
+  #catchUpSoon(): void {
+    this.#world.clock.setTimer(() => this.#catchUp(), 0);
+  }
+
+  async #catchUp(): Promise<void> {
+    this.#isBehind = true;
+    if (this.#isCatchingUp) return;
+    this.#isCatchingUp = true;
+    while (this.#isBehind && this.#connection?.signal.aborted === false && !this.#isBusy) {
+      const { signal } = this.#connection;
+      this.#isBehind = false;
+      await this.#despiteRefusals(() => this.#load(signal), signal);
+    }
+    this.#isCatchingUp = false;
+  }
+
+  async #load(signal: AbortSignal): Promise<void> {
+    const { version } = this.#known;
+    const { streamCount } = this.#transport;
+    const path = `${this.#path}/messages${version === undefined ? "" : `?since=${version}`}`;
+    const view = await this.#server.call<ChatView<ChatMessage>>({ path, signal });
+    const isCurrent = !this.#isBusy && this.#transport.streamCount === streamCount;
+    if (isCurrent && this.#known.update(view)) this.#show(view.answer);
+    else this.#isBehind = true;
+  }
+
+  #show(state: AnswerState | undefined): void {
+    const open = state?.isOpen ? this.#transport.answer(state.id) : undefined;
+    if (open === undefined) this.#transport.forgetAnswers();
+    else open.mayRunTools ||= this.#isLoading;
+    this.#isLoading = false;
+    this.chat.messages = this.#known.toShow(this.chat.messages, open?.id);
+    const { hasEarlier } = this.#known;
+    this.#tell({ isLoaded: true, isPaused: state?.isPaused === true, hasEarlier });
+    if (open !== undefined && this.#isStuck) return;
+    if (!this.#transport.wasRefused) {
+      if (state?.failure === undefined) this.#clearError();
+      else this.#showError(new Error(state.failure));
+    }
+    if (open === undefined || !this.#wants(open)) return;
+    const isShown = state?.waitMark !== undefined && state.waitMark === open.waitMark;
+    if (!isShown || open.hasReplies) this.#resume(open);
+  }
+
+  async #loadEarlier(): Promise<void> {
+    const { oldestId, version, hasEarlier } = this.#known;
+    if (oldestId === undefined || !hasEarlier) return;
+    const path = `${this.#path}/messages?before=${encodeURIComponent(oldestId)}`;
+    const page = await this.#server.call<MessagePage<ChatMessage>>({ path });
+    if (this.#known.oldestId !== oldestId) return; // another call was first, or they were replaced
+    if (this.#known.version !== version) return await this.#loadEarlier();
+    this.#known.prepend(page);
+    this.chat.messages = [...page.messages, ...this.chat.messages];
+    this.#tell({ hasEarlier: page.hasEarlier });
+  }
+
+  /** Stops the page at once, and then the answers that it knows. A later one is not affected. */
+  async #stop(): Promise<void> {
+    const query = this.#transport.answers.map(({ id }) => `answer=${encodeURIComponent(id)}`);
+    const request = { path: `${this.#path}/stream?${query.join("&")}`, method: "DELETE" };
+    this.#stopCount++;
+    const stopping = this.#sdk.stop();
+    this.#transport.endAll();
+    try {
+      await Promise.all([stopping, query.length > 0 && this.#server.call(request)]);
+    } catch (error) {
+      this.#showError(error);
+    }
+    this.#stopCount--;
+    await this.#catchUp();
+  }
+
+  #reply(id: unknown, part: object): void {
+    this.#answerWith(id)?.reply(part);
+    this.#catchUpSoon();
+  }
+
+  /** Repeats work that is refused, and shows the error meanwhile. */
+  async #despiteRefusals(work: () => Promise<void>, signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      try {
+        return await work();
+      } catch (error) {
+        if (signal.aborted) return;
+        this.#known.version = undefined; // the server may have gone back to an older version
+        this.#showError(error);
+      }
+      await sleep(this.#world.clock, AFTER_REFUSAL_MS, signal).catch(() => {});
+    }
+  }
+
+  /** The SDK sets its `error` only for a request of its own, so this makes one that fails. */
+  #showError(cause: unknown): void {
+    const error = cause instanceof Error
+      ? cause
+      : new Error("Cannot use the chat: see cause", { cause });
+    if (error.message === this.#state.error?.message) return;
+    if (this.#isBusy) this.#tell({ error });
+    else this.#resume(error);
+  }
+
+  #clearError(): void {
+    this.#sdk.clearError();
+    this.#tell({ error: undefined });
+  }
+
+  #resume(resumed: PageAnswer | Error): void {
+    this.#transport.resumed = resumed;
+    void this.#sdk.resumeStream();
+  }
+
+  #tell(change: Partial<ChatPageState>): void {
+    const state = this.#state;
+    if (Object.entries(change).every(([name, value]) => Reflect.get(state, name) === value)) return;
+    this.#state = { ...state, ...change };
+    this.#onState?.(this.#state);
+  }
+
+  #answerWith(id: unknown): PageAnswer | undefined {
+    return this.#transport.answers.findLast((answer) => answer.has(id));
+  }
+
+  /** A page that was never connected reads its own answers too. */
+  #wants({ isOwn }: PageAnswer): boolean {
+    return !this.#connection?.signal.aborted && (isOwn || !this.#world.tab?.hidden);
+  }
+
+  get #isConnected(): boolean {
+    return this.#connection?.signal.aborted === false;
+  }
+
+  get #isBusy(): boolean {
+    const { status } = this.chat;
+    if (status === "submitted" || status === "streaming") return true;
+    return this.#transport.isStreaming || this.#stopCount > 0;
+  }
+}
+
+/**
+ * `ai` 7.0.118, which `@ai-sdk/svelte` brings, adds a streamed answer again with each chunk if
+ * another message follows it. This makes its state replace that answer, as later versions do.
+ */
+function replaceInsteadOfRepeating(chat: SdkChat): void {
+  const state = propertiesOf(propertiesOf(chat)["state"]);
+  const { pushMessage, replaceMessage } = state;
+  if (typeof pushMessage !== "function" || typeof replaceMessage !== "function") return;
+  Reflect.set(state, "pushMessage", (message: ChatMessage) => {
+    const index = chat.messages.findLastIndex(({ id }) => id === message.id);
+    if (index < 0) pushMessage.call(state, message);
+    else replaceMessage.call(state, index, message);
+  });
+}

@@ -1,0 +1,169 @@
+/** The requests of a page to the routes of its chat. They notice a lost or silent connection. */
+
+import { Backoff } from "../../world/backoff.ts";
+import { sleep, type Timers } from "../../world/clock.ts";
+import type { Random } from "../../world/random.ts";
+import type { OpenChatOptions } from "./open_chat_types.ts";
+
+/** A connection counts as lost after this time without a byte. The server writes every 5 s. */
+const SILENCE_MS = 12_000;
+/** The slowest upload for which a request is given time. */
+const UPLOAD_BYTES_PER_MS = 10;
+const PAUSE_MS = { first: 250, longest: 5_000 };
+
+/** One request. */
+export interface ServerRequest {
+  /** What follows the option `api` in its URL. */
+  readonly path: string;
+  readonly method?: string;
+  readonly headers?: HeadersInit | undefined;
+  /** The fields to post, beside those of the option `body`. */
+  readonly json?: object;
+  readonly signal?: AbortSignal | undefined;
+}
+
+interface Surroundings {
+  readonly clock: Timers;
+  readonly random: Random;
+  /** Is told whether the server has answered an attempt. */
+  onAttempt(isReached: boolean): void;
+}
+
+type Options = Pick<OpenChatOptions, "api" | "headers" | "body" | "fetch">;
+
+/** A refused request throws an error with its `status`. */
+export class ChatServer {
+  readonly #options: Options;
+  readonly #around: Surroundings;
+
+  constructor(options: Options, around: Surroundings) {
+    this.#options = options;
+    this.#around = around;
+  }
+
+  /** Returns a function that pauses before another attempt, for longer while attempts fail. */
+  pauses(signal: AbortSignal | undefined): () => Promise<void> {
+    const { clock, random } = this.#around;
+    const backoff = new Backoff(PAUSE_MS.first, PAUSE_MS.longest, { random, share: 0.5 });
+    let attemptAt = clock.now();
+    return async () => {
+      if (clock.now() - attemptAt > PAUSE_MS.longest) backoff.reset();
+      await sleep(clock, backoff.next(), signal);
+      attemptAt = clock.now();
+    };
+  }
+
+  /** Repeats a request until its whole response has arrived, and returns the JSON of that. */
+  async call<T>(request: ServerRequest): Promise<T> {
+    const pause = this.pauses(request.signal);
+    while (true) {
+      let text = "";
+      for await (const piece of this.#attempt(request, "application/json")) {
+        if (piece === undefined) return JSON.parse(text || "null");
+        text += piece;
+      }
+      await pause();
+    }
+  }
+
+  /** Yields the server-sent events of one attempt. It ends without an error if the attempt fails. */
+  async *events<T>(request: ServerRequest): AsyncGenerator<T> {
+    let rest = "";
+    for await (const piece of this.#attempt(request, "text/event-stream")) {
+      const lines = (piece ?? "").split("\n");
+      lines[0] = rest + lines[0];
+      rest = lines.pop() ?? "";
+      for (const line of lines) if (line.startsWith("data: {")) yield JSON.parse(line.slice(6));
+    }
+  }
+
+  /** Yields the text of a response in pieces, and then `undefined` if it is complete. */
+  async *#attempt(request: ServerRequest, type: string): AsyncGenerator<string | undefined> {
+    const { clock, onAttempt } = this.#around;
+    const { api = "/api/chat", fetch = globalThis.fetch } = this.#options;
+    const { signal } = request;
+    const url = api.replace(/\/$/, "") + request.path;
+    const init = await this.#initOf(request);
+    signal?.throwIfAborted();
+    const ending = new AbortController();
+    const end = () => ending.abort();
+    signal?.addEventListener("abort", end);
+
+    /** Returns `undefined` if the work fails, takes too long or is aborted. */
+    function watched<T>(work: () => Promise<T>, limitMs = SILENCE_MS): Promise<T | undefined> {
+      return new Promise((resolve) => {
+        const timer = clock.setTimer(end, limitMs);
+        const settle = (value?: T) => {
+          timer.cancel();
+          ending.signal.onabort = null;
+          resolve(value);
+        };
+        ending.signal.onabort = () => settle();
+        if (ending.signal.aborted) settle();
+        else Promise.resolve().then(work).then(settle, () => settle());
+      });
+    }
+
+    let reader: ReadableStreamDefaultReader<Uint8Array> | undefined;
+    let isReached = false;
+    try {
+      const limitMs = SILENCE_MS + (init.body?.length ?? 0) / UPLOAD_BYTES_PER_MS;
+      const response = await watched(() => fetch(url, { ...init, signal: ending.signal }), limitMs);
+      if (response === undefined || isPassing(response.status)) return;
+      if (!isOfType(response, type)) {
+        isReached = true;
+        onAttempt(true);
+        throw refusalOf(response, url, await watched(() => response.text()));
+      }
+      const body = (response.body ?? new Blob().stream()).getReader();
+      reader = body;
+      const decoder = new TextDecoder();
+      while (true) {
+        const read = await watched(() => body.read());
+        if (read === undefined) return;
+        isReached ||= !read.done || type === "application/json";
+        if (isReached) onAttempt(true);
+        if (read.done) return yield undefined;
+        yield decoder.decode(read.value, { stream: true });
+      }
+    } finally {
+      signal?.removeEventListener("abort", end);
+      reader?.cancel().catch(() => {});
+      end();
+      if (!isReached && !signal?.aborted) onAttempt(false);
+    }
+  }
+
+  async #initOf(request: ServerRequest): Promise<RequestInit & { body?: string }> {
+    const { method = "GET", json } = request;
+    const headers = new Headers(await resolved(this.#options.headers));
+    new Headers(request.headers).forEach((value, name) => headers.set(name, value));
+    if (json !== undefined) headers.set("content-type", "application/json");
+    const fields = json && { ...await resolved(this.#options.body), ...json };
+    // An app's own `fetch` often spreads the headers, which needs a plain object.
+    const init = { method, headers: Object.fromEntries(headers) };
+    return fields ? { ...init, body: JSON.stringify(fields) } : init;
+  }
+}
+
+function resolved<T>(given: T | (() => T | PromiseLike<T>)): T | PromiseLike<T> {
+  return given instanceof Function ? given() : given;
+}
+
+/** Whether a status comes from a proxy without a server, or from a server that cannot work now. */
+function isPassing(status: number): boolean {
+  return status === 408 || status > 501;
+}
+
+function isOfType({ ok, status, headers }: Response, type: string): boolean {
+  return status === 204 || (ok && `${headers.get("content-type")}`.startsWith(type));
+}
+
+/** A page of HTML comes from a proxy, a sign-in or a wrong `api`, and makes no message. */
+function refusalOf({ ok, status }: Response, url: string, text: string | undefined): Error {
+  const isMessage = !ok && text && !text.trimStart().startsWith("<");
+  const message = isMessage
+    ? text
+    : `Cannot use the chat: "${url}" gives a response that is not its own (${status})`;
+  return Object.assign(new Error(message), { status });
+}

@@ -1,0 +1,137 @@
+/** One answer as a page knows it: reads it over as many connections as it takes, and replies to it. */
+
+import type { ChatServer } from "./chat_server.ts";
+import type { Chunk } from "./shown_chunks.ts";
+
+/** How a stream of an answer begins. */
+export interface Reading {
+  /** The fields of each request: the chat's id, and those of the app. */
+  readonly fields: object;
+  readonly headers?: HeadersInit | undefined;
+  /** The fields that ask for the answer. They are posted until the server has confirmed them. */
+  readonly question?: object;
+  /** How many rounds of the SDK's loop the message has: its parts of the type `step-start`. */
+  readonly roundCount: number;
+  readonly signal: AbortSignal;
+  /** Is called when the server has the question and the replies. */
+  onDelivered(): void;
+}
+
+export class PageAnswer {
+  readonly id: string;
+  /** Whether this page has asked for the answer, or has replied to it. */
+  isOwn = false;
+  mayRunTools = false;
+  /** The mark of the wait up to which the page shows the answer. */
+  waitMark: unknown;
+  #isAsking = false;
+  /** The decisions and outputs that the server has not confirmed, as parts of a message. */
+  readonly #replies = new Set<object>();
+  /** The round in which each call of a tool or approval was last seen, by its id. */
+  readonly #rounds = new Map<unknown, number>();
+  readonly #announced = new Set<string>();
+  /** The index of the last transient chunk that the page has got. */
+  #transientIndex = -1;
+  #attempt: AbortController | undefined;
+
+  constructor(id: string) {
+    this.id = id;
+  }
+
+  get hasReplies(): boolean {
+    return this.#replies.size > 0;
+  }
+
+  /** Whether the server has all that the user has sent. */
+  get isDelivered(): boolean {
+    return !this.#isAsking && !this.hasReplies;
+  }
+
+  /** Whether the answer has a call of a tool or an approval with an id. */
+  has(id: unknown): boolean {
+    return this.#rounds.has(id);
+  }
+
+  /** Whether `onToolCall` gets a call now. A continued stream announces open calls again. */
+  announce(toolCallId: string): boolean {
+    const name = `${this.#rounds.get(toolCallId)} ${toolCallId}`;
+    if (!this.mayRunTools || this.#announced.has(name)) return false;
+    this.#announced.add(name);
+    return true;
+  }
+
+  /** Adds a decision or an output. An open stream reconnects to send it. */
+  reply(part: object): void {
+    this.isOwn = true;
+    this.mayRunTools = true;
+    this.#replies.add(part);
+    this.#attempt?.abort();
+  }
+
+  dropReplies(): void {
+    this.#replies.clear();
+  }
+
+  /** Yields the chunks that the page lacks, up to a `finish` or an `error`. */
+  async *read(server: ChatServer, reading: Reading): AsyncGenerator<Chunk> {
+    const { fields, headers, signal } = reading;
+    let { question, roundCount } = reading;
+    // At `start`, the SDK empties a resumed message. So that chunk waits for the stored ones.
+    let start: Chunk | undefined;
+    const pause = server.pauses(signal);
+    this.waitMark = undefined;
+    this.#isAsking = question !== undefined;
+    while (true) {
+      const attempt = new AbortController();
+      const abort = () => attempt.abort();
+      signal.throwIfAborted();
+      signal.addEventListener("abort", abort);
+      this.#attempt = attempt;
+      const replies = [...this.#replies];
+      const json = { ...fields, ...question ?? this.#continuation(roundCount, replies) };
+      const request = { path: "", method: "POST", headers, json, signal: attempt.signal };
+      let isConfirmed = false;
+      try {
+        for await (const chunk of server.events<Chunk>(request)) {
+          if (!isConfirmed) {
+            isConfirmed = true;
+            this.#isAsking = false;
+            for (const reply of replies) this.#replies.delete(reply);
+            reading.onDelivered();
+            start = question === undefined && chunk.type === "start" ? chunk : undefined;
+            question = undefined;
+            if (start !== undefined) continue;
+          }
+          if (start !== undefined) yield start;
+          start = undefined;
+          if (chunk.type === "start-step") roundCount++;
+          yield* this.#take(chunk, roundCount);
+          if (chunk.type === "finish" || chunk.type === "error") return;
+        }
+      } catch (error) {
+        if (!attempt.signal.aborted) throw error;
+      } finally {
+        signal.removeEventListener("abort", abort);
+      }
+      if (!attempt.signal.aborted) await pause();
+    }
+  }
+
+  /** The server answers this with `reset-step`, and the chunks from the last round on. */
+  #continuation(roundCount: number, replies: readonly object[]): object {
+    const starts = Array.from({ length: roundCount }, () => ({ type: "step-start" }));
+    const message = { id: this.id, role: "assistant", parts: [...starts, ...replies] };
+    return { messages: [message], pulsingRequest: {} };
+  }
+
+  /** Notes what a chunk tells, and returns it unless the page has it already. */
+  #take(chunk: Chunk, roundCount: number): Chunk[] {
+    this.#rounds.set(chunk.approvalId ?? chunk["toolCallId"], roundCount);
+    if (chunk.type === "finish") this.waitMark = chunk["waitMark"];
+    if (!chunk["transient"]) return [chunk];
+    const { index, ...transient } = chunk;
+    if (Number(index) <= this.#transientIndex) return [];
+    this.#transientIndex = Number(index);
+    return [transient];
+  }
+}
