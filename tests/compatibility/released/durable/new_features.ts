@@ -31,17 +31,25 @@ export async function refuseNewFeatures(storage: Storage): Promise<void> {
   const ending = Array.from({ length: 20 }, (_, index) => `ending/${index}`);
   await old.host.begin([...ids.flat(), ...ending]);
 
-  await using system = await startSystem({ seeds: [old.addr] });
+  const errors: string[] = [];
+  const warn = (_: string, fields?: pul.LogFields) => void errors.push(`${fields?.error}`);
+  const logger = { ...pul.silentLogger, warn };
+  await using system = await startSystem({ seeds: [old.addr], logger });
+  const planned: string[] = [];
   const Order = pul.workflow("order", async (run, feature?: string) => {
+    if (run.plannedAt) return await run.step("note", () => planned.push(`${run.id}`));
     if (feature === undefined) return await run.waitFor("early"); // the second round
     await run.step("charge", () => assert.fail("0.4.0 has run this step"), { attempts: 1 });
     await run.waitFor("go");
     return feature === "ending" ? "today" : await FEATURES[feature]!(run);
-  }, { ...storage, system, version: 1 });
+  }, { ...storage, system, version: 1, schedule: { cron: "* * * * * *" } });
   await old.host.awaitHost(system.nodeId);
   const refused = [];
   for (const candidates of ids) refused.push(await firstRefused(Order, candidates));
   const rewound = await refuseRetryFrom(Order, ending);
+  const refusal = 'Cannot use the option "schedule" in workflow "order": upgrade all its hosts';
+  await eventually(() => errors.some((error) => error.includes(refusal)));
+  assert.equal(planned.length, 0);
 
   await old.host.leave();
   for (const id of refused) {
@@ -54,12 +62,14 @@ export async function refuseNewFeatures(storage: Storage): Promise<void> {
     await Order.at(rewound).retry({ from: "go#1" });
     return await Order.at(rewound).result() === "today";
   });
+  await eventually(() => planned.length > 0);
   await system.shutdown();
 
   await old.host.rejoin();
-  for (const id of [...refused, rewound]) {
+  for (const id of [...refused, rewound, planned[0]!]) {
     await assert.rejects(old.host.stateOf(id), /has version 3/);
   }
+  await old.host.deleteSchedule();
 }
 
 /** Lets runs go on until one is refused. Those that 0.4.0 owns run its own code, and end. */

@@ -44,6 +44,15 @@ export class OldHost {
     return (await this.#runs.at(id).status({ lastSteps: 0 })).state;
   }
 
+  /** Waits until the timer of a schedule has failed here, and then deletes it as the manual says. */
+  async deleteSchedule(): Promise<void> {
+    const host = (await this.system.resolve("system/entities/workflow-order")).asAny();
+    const id = "$pulsing:schedule";
+    await eventually(async () => (await host.inspect(id)).timers[0].failures > 0);
+    await this.#runs.at(id).$delete();
+    await eventually(async () => await host.inspect(id) === undefined);
+  }
+
   leave(): Promise<void> {
     return this.system.shutdown();
   }
