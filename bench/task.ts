@@ -36,6 +36,7 @@ const BENCHES: NamedCommands = {
   distant: script("bench/distant/run.ts", "a database 10 ms away, beside a plain route and DBOS"),
   "run-page": script("bench/run_page.ts", "opening a large run on the live page"),
   chats: script("bench/chats.ts", "an answer at 10 000 messages, and at 10 000 chats"),
+  pages: script("bench/pages.ts", "the server's CPU for 1 000 open pages of quiet chats"),
   runs: script("bench/finding/run.ts", "list, counts and the live page at a million runs"),
   router: script("bench/router/run.ts", "the choice of a model server, beside vllm-router"),
   python: script("bench/python/run.ts", "an actor in Python beside FastAPI, and batching"),

@@ -30,6 +30,7 @@ export interface Candidates {
 /** Folders and files of stress tests, and of tests that start many processes or threads. */
 export const SLOW: readonly string[] = [
   "tests/actor/throws_test.ts",
+  "tests/ai/chat/feed_signal_test.ts",
   "tests/ai/parity/parity_test.ts",
   "tests/ai/providers/changes_test.ts",
   "tests/bootstrap/gcs_client_test.ts",

@@ -10,8 +10,8 @@ import { linesOf, type Site } from "./site.ts";
 const STEP_MS = 50;
 
 /** The `Chat` of a framework, without the framework. */
-class PlainChat extends ai.AbstractChat<ai.UIMessage> {
-  constructor({ messages = [], ...init }: ai.ChatInit<ai.UIMessage>, onMessages: () => void) {
+export class PlainChat extends ai.AbstractChat<ai.UIMessage> {
+  constructor({ messages = [], ...init }: ai.ChatInit<ai.UIMessage>, onMessages?: () => void) {
     const state: ai.ChatState<ai.UIMessage> = {
       status: "ready",
       error: undefined,
@@ -20,7 +20,7 @@ class PlainChat extends ai.AbstractChat<ai.UIMessage> {
       },
       set messages(all) {
         messages = all;
-        onMessages();
+        onMessages?.();
       },
       pushMessage: (message) => state.messages = [...messages, structuredClone(message)],
       popMessage: () => state.messages = messages.slice(0, -1),
