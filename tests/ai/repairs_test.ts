@@ -126,7 +126,7 @@ test("a chat's answer can be retried from a step while it is failed, but not onc
   });
 });
 
-test("a page's stream ends at output that it cannot take back, and a reload has the answer", async () => {
+test("after a retry from an earlier model call, a page shows the answer without the forgotten steps", async () => {
   const release = Promise.withResolvers<void>();
   const turns: Line[][] = [[["look"]], ["partial", failing(400)]];
   const { model } = scripted((turn) => turns[turn]!);
@@ -140,9 +140,11 @@ test("a page's stream ends at output that it cannot take back, and a reload has 
   turns[0] = [() => release.promise, "mended"];
   await run.retry({ from: "model#1", force: true });
   await site.cluster.advance(1_000);
-  const response = await site.fetch("/1/stream");
-  assert.match(await site.cluster.run(response.text()), /"error".*reload the page/);
+  const page = await site.open();
+  const resumed = page.resumeStream();
+  await site.cluster.advance(1_000);
   release.resolve();
-  await run.result();
+  await site.cluster.run(resumed);
+  assert.deepEqual([page.lines, page.error], [["ask", "mended"], undefined]);
   assert.deepEqual(await site.lines(), ["ask", "mended"]);
 });

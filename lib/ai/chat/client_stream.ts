@@ -17,6 +17,7 @@ import { type AnswerRun, failureText, isPausedAndCancelled, waitMark } from "./a
 import { retryInterrupted, runSource } from "./node_calls.ts";
 import { ClientCalls } from "./client_calls.ts";
 import type { Accepted } from "./conversation.ts";
+import { withoutForgotten } from "./forgotten_output.ts";
 import { checkAdded, type Continuation, MAX_REPLY_VALUES } from "./posted_message.ts";
 import type { UserChat } from "./user_chat.ts";
 
@@ -123,17 +124,17 @@ export class ClientStream {
     const events = runEvents(runSource(this.#chat.services, this.#run, reading), 0);
     // What the run has emitted since a client's replies is new output, and comes after them.
     const storedCount = this.#continued?.status.outputLength ?? Infinity;
-    let stored: Chunk[][] | undefined = [];
+    let stored: OutputEvent[] | undefined = [];
     let state: RunState = "not-started";
     for await (const event of events) {
       if (stored !== undefined) {
         if (event.kind !== "progress" && event.index < storedCount) {
-          stored.push(await this.#chunksOf(event));
+          stored.push(event);
           continue;
         }
         const hasRun = event.kind !== "progress" || event.progress.state !== "not-started";
         if (!hasRun) return yield await this.#withoutRun();
-        yield this.#calls.pass(this.#missingChunks(stored.flat()));
+        yield this.#calls.pass(this.#missingChunks(await this.#storedChunks(stored)));
         if (messageMetadata !== undefined) yield [{ type: "message-metadata", messageMetadata }];
         stored = undefined;
       }
@@ -148,6 +149,12 @@ export class ClientStream {
       if (last !== undefined) return yield last;
     }
     yield await this.#ending(state);
+  }
+
+  async #storedChunks(events: readonly OutputEvent[]): Promise<Chunk[]> {
+    const chunks: Chunk[][] = [];
+    for (const event of withoutForgotten(events)) chunks.push(await this.#chunksOf(event));
+    return chunks.flat();
   }
 
   /** Converts an event. Skips a value that is no chunk, and holds a `finish` back until the end. */
