@@ -103,6 +103,7 @@ export const QUICK_ONLY_ON_DENO: readonly string[] = [
   "tests/cli/workflow_test.ts",
   "tests/dashboard/agent_runs_test.ts",
   "tests/dashboard/paused_runs_test.ts",
+  "tests/dashboard/rounds_test.ts",
   "tests/entity/managing_test.ts",
   "tests/entity/timers_test.ts",
   "tests/openai/upstream/dialects_test.ts",
@@ -117,6 +118,8 @@ export const QUICK_ONLY_ON_DENO: readonly string[] = [
   "tests/workflow/outages_test.ts",
   "tests/workflow/pausing_test.ts",
   "tests/workflow/replicas_test.ts",
+  "tests/workflow/round_relations_test.ts",
+  "tests/workflow/rounds_test.ts",
   "tests/workflow/warnings_test.ts",
 ];
 

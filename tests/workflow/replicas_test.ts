@@ -397,3 +397,28 @@ test("replicas repeat no method of an entity, but each may run its timer", async
   await assert.rejects(watched.next(), { kind: "not-owner" });
   assert.ok(replicas.warnings.includes("an entity has ended because it cannot store"));
 });
+
+test("replicas share a run in rounds: no event is lost, and each status shows one round", async () => {
+  await using replicas = await Replicas.start();
+  const runs = await replicas.run(async (run, taken: number[]) => {
+    const values = [await run.waitFor<number>("add"), await run.waitFor<number>("add")];
+    await run.step("note", ({ emit }) => emit(values));
+    const all = [...taken, ...values];
+    return all.length === 24 ? all : run.continueWith(all);
+  });
+  replicas.pageMs = 5;
+  await runs[0].start([]);
+  const followed = Array.fromAsync(runs[2].output());
+  for (const value of upTo(24)) {
+    const reading = runs[(value + 1) % 3]!.status({ values: true });
+    await runs[value % 3]!.send("add", value, { id: `${value}` });
+    const { round = 1, args, steps } = await reading;
+    assert.deepEqual(args, [upTo(2 * (round - 1))]);
+    assert.ok(steps.every(({ step }) => round === 1 || step.includes(`#${round}.`)));
+  }
+  assert.deepEqual(await runs[1].result(), upTo(24));
+  assert.deepEqual(
+    (await followed).flatMap((event) => "value" in event ? event.value : []),
+    upTo(24),
+  );
+});

@@ -1,4 +1,4 @@
-/** `continueWith` beside children, limits, keys and exports, and what a round costs. */
+/** `continueWith` beside children, limits, retries and exports, and what a round costs. */
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
@@ -6,6 +6,7 @@ import { checkReplay, TestCluster } from "../../lib/testing/mod.ts";
 import { test } from "../harness.ts";
 import { CountedStorage } from "./counted_storage.ts";
 import { handleEvents, type RoundCost } from "./metered_rounds.ts";
+import { RateRig } from "./rate_rig.ts";
 import { type Body, ONCE, pause, Rig } from "./rig.ts";
 import { Kid, stateOf, Team } from "./team.ts";
 
@@ -131,6 +132,40 @@ test("each round may use a key again, under a new stepId, and a retry repeats on
   await run.result();
   assert.equal(stepIds.length, 4);
   assert.equal(new Set(stepIds).size, 4);
+});
+
+test("a retry from a step reaches only the last round, and gives a list its carried event back", async () => {
+  let answer = "wrong";
+  await using rig = await Rig.start(async (run, isLater: boolean) => {
+    const said = await run.step("model", () => answer);
+    if (!isLater) return await run.waitFor("next").then(() => run.continueWith(true));
+    return [said, await run.waitFor(["approve", "reject"])];
+  }, { version: 1 });
+  const run = await rig.started(false);
+  await run.send("reject", "ann");
+  await run.send("approve", "bob");
+  await run.send("next");
+  await run.result();
+  answer = "right";
+  await assert.rejects(run.retry({ from: "model#1" }), /no step "model#1"/);
+  await run.retry({ from: "model#2.1" });
+  assert.deepEqual(await run.result(), ["right", { name: "reject", value: "ann" }]);
+});
+
+test("a step that waits for a rate limit at continueWith leaves the line to the next round", async () => {
+  const starts: number[] = [];
+  await using rig = await RateRig.start(async (run, rateLimit) => {
+    const call = () => run.step("call", () => void starts.push(Date.now()), { rateLimit });
+    await call();
+    if (starts.length === 2) return;
+    await Promise.race([call(), run.sleep("patience", { afterMs: 1_000 })]);
+    return run.continueWith();
+  }, { limit: { count: 1, perMs: 10_000 } });
+  const run = await rig.started();
+  await run.result();
+  const gapMs = starts[1]! - starts[0]!;
+  assert.equal((await run.status()).round, 2);
+  assert.ok(gapMs >= 10_000 && gapMs < 12_000, `${gapMs} ms`);
 });
 
 test("a run in a later round is exported, checked by checkReplay, and continues after an import", async () => {

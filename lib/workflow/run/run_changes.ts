@@ -16,6 +16,7 @@ import {
   tooManyEvents,
   wrongState,
 } from "../errors.ts";
+import { roundIn } from "../journal/rounds.ts";
 import type { RunTicket } from "../limits/tickets.ts";
 import type { CallAnswer, StepCall } from "../rates/rate_messages.ts";
 import { answerToCall } from "../rates/step_turn.ts";
@@ -104,6 +105,7 @@ export function callSteps(run: LoadedRun, calls: readonly StepCall[]): Change<Ca
   const { journal, env } = run;
   const answer = calls.map((call) => {
     const { step } = call;
+    if (roundIn(step) < journal.history.round) return "gone";
     const one = answerToCall(
       journal.history.entries.get(step),
       call,
