@@ -39,19 +39,24 @@ for (const crashes of isLong ? [0, 5] : [1]) {
       return (await new ai.ToolLoopAgent(settings).generate({ prompt: "Look" })).text;
     }, { limit, hosts: 3 });
     const runs = await rig.startAll(agents);
+    const skipTo = async (requests: number) => {
+      for (let minute = 0; minute < agents && provider.accepted.length < requests; minute++) {
+        await rig.cluster.skip(MINUTE);
+      }
+    };
     for (let crash = 0; crash < crashes; crash++) {
-      // Each crash meets permits whose requests are on their way.
-      const requests = 20 * (1 + 10 * crash) + 5;
-      await rig.cluster.until(() => provider.accepted.length >= requests, {
-        withinMs: 20 * MINUTE,
-      });
+      await skipTo(400 * crash);
+      // The crash meets permits whose requests are on their way.
+      const requests = provider.accepted.length + 5;
+      await rig.cluster.until(() => provider.accepted.length >= requests, { withinMs: 2 * MINUTE });
       await rig.restart("kill", await rig.keeper());
     }
+    await skipTo(2 * agents);
     for (const run of runs) assert.equal(await run.result(), "Done");
     assert.equal(provider.refused, 0);
     const windows = Math.ceil(provider.accepted.length / 20);
     assert.ok(provider.spanMs < windows * 1.1 * MINUTE, `it took ${provider.spanMs} ms`);
-  });
+  }, { timeoutMs: repetitions({ short: 3, long: 20 }) * MINUTE });
 }
 
 test("no step starts while the model steps of the window have reported more input and output tokens", async () => {

@@ -170,6 +170,34 @@ test("cancelled, deleted and aborted steps give their turns to the next one at o
   assert.deepEqual(starts.minutes, [0, 1]);
 });
 
+test("a step that its run has left behind in an earlier round gives up its turn at once", async () => {
+  const starts = new Starts();
+  await using rig = await RateRig.start(async (run, limit, isRenewed) => {
+    if (run.id !== "rounds") return await starts.step(run, limit);
+    if (isRenewed) return await run.waitFor("end");
+    await Promise.race([starts.step(run, limit), run.sleep("patience", { afterMs: 500 })]);
+    return run.continueWith(true);
+  }, { limit: ONE_A_MINUTE });
+  for (const id of ["first", "rounds", "last"]) await rig.started(id);
+  await rig.at("last").result();
+  assert.deepEqual(starts.names, ["first", "last"]);
+  assert.deepEqual(starts.minutes, [0, 1]);
+});
+
+test("steps that wait longer than their pause between two requests keep their order", async () => {
+  const starts = new Starts();
+  await using rig = await RateRig.start((run, limit) => starts.step(run, limit), {
+    limit: { count: 1, perMs: 6 * MINUTE },
+  });
+  const runs = await rig.startAll(3);
+  await rig.cluster.skip(4 * MINUTE);
+  runs.push(await rig.started("3"));
+  await rig.cluster.skip(15 * MINUTE);
+  await Promise.all(runs.map((run) => run.result()));
+  assert.deepEqual(starts.names, ["0", "1", "2", "3"]);
+  assert.deepEqual(starts.minutes, [0, 6, 12, 18]);
+});
+
 test("a step that waited when its run failed runs after a retry", async () => {
   const starts = new Starts();
   let isDown = true;

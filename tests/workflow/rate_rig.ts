@@ -6,7 +6,7 @@ import { readFigures } from "../../lib/system/telemetry/service_totals.ts";
 import { TestCluster, type TestClusterOptions } from "../../lib/testing/mod.ts";
 import { pause } from "./rig.ts";
 
-type Body = (run: pul.WorkflowContext, limit: pul.StepRateLimit) => unknown;
+type Body = (run: pul.WorkflowContext, limit: pul.StepRateLimit, ...args: unknown[]) => unknown;
 
 interface RateRigOptions extends Pick<pul.WorkflowOptions, "concurrency" | "backend"> {
   readonly limit: pul.RateLimitOptions;
@@ -37,7 +37,10 @@ export class RateRig implements AsyncDisposable {
       onStart({ index, system }) {
         if (index === 0) return;
         const api = pul.rateLimit("api", { ...rig.limit, system });
-        pul.workflow("w", (run) => body(run, api), { ...limits, system });
+        pul.workflow("w", (run, ...args: unknown[]) => body(run, api, ...args), {
+          ...limits,
+          system,
+        });
         pul.workflow("other", (run) => body(run, api), { system });
       },
       ...cluster,

@@ -19,6 +19,7 @@ import {
   type RateAnswer,
   type RateAsk,
   type RateBatch,
+  type Waiter,
 } from "./rate_messages.ts";
 import { RatePermit } from "./rate_permit.ts";
 
@@ -57,7 +58,8 @@ export class RateClient {
   readonly #services: ServiceHost;
   readonly #name: string;
   readonly #warnings: RateLimitedWarnings;
-  readonly #asks = new Set<OpenAsk>();
+  /** The requests without an answer, by {@link keyOf} their steps. */
+  readonly #asks = new Map<string, OpenAsk>();
   readonly #reported: Record<"used" | "unused", number[]> = { used: [], unused: [] };
   #tokens = 0;
   /** The end of a pause that the limit does not know yet, on the node's clock. */
@@ -74,9 +76,14 @@ export class RateClient {
 
   /** Asks for a permit, and returns a function that withdraws the request. */
   ask(open: OpenAsk): () => void {
-    this.#asks.add(open);
+    this.#asks.set(keyOf(open.ask.waiter), open);
     this.#sendSoon();
-    return () => this.#asks.delete(open);
+    return () => this.#remove(open);
+  }
+
+  /** Whether a step of this node waits for an answer. */
+  isAsking(waiter: Waiter): boolean {
+    return this.#asks.has(keyOf(waiter));
   }
 
   /** Notes an attempt that has started, until its permit has ended. */
@@ -111,6 +118,12 @@ export class RateClient {
   get #hasReports(): boolean {
     const { used, unused } = this.#reported;
     return used.length + unused.length + this.#tokens > 0 || this.#heldUntil !== undefined;
+  }
+
+  /** Returns whether the request was still open. A replay may have asked anew for its step. */
+  #remove(open: OpenAsk): boolean {
+    const key = keyOf(open.ask.waiter);
+    return this.#asks.get(key) === open && this.#asks.delete(key);
   }
 
   #sendSoon(): void {
@@ -163,7 +176,7 @@ export class RateClient {
       const given = answer.kind === "wait"
         ? answer.place
         : new RatePermit(answer, { client: this, clock, askedAt: sentAt });
-      if (this.#asks.delete(open)) open.onAnswer(given);
+      if (this.#remove(open)) open.onAnswer(given);
       else if (given instanceof RatePermit) given.end();
     }
   }
@@ -178,4 +191,8 @@ export function callLimit<Answer>(
   const target = { className: RATE_LIMIT_PREFIX + name, key: RATE_LIMIT_KEY };
   // The caller knows the answer of its method.
   return callEntity(services, { ...target, method, args: [argument] }) as Promise<Answer>;
+}
+
+function keyOf({ run, step }: Waiter): string {
+  return JSON.stringify([run.workflow, run.id, step]);
 }

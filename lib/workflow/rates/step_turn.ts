@@ -77,11 +77,21 @@ export class StepTurn {
   }
 }
 
-/** Decides how an open run answers the call for one of its steps. */
-export function answerToCall(entry: Entry | undefined, call: StepCall, now: number): CallAnswer {
-  const { end, isSkipped, history, limited, dueAt = now } = entry ?? {};
-  if (end !== undefined || isSkipped || history?.at(-1)?.state === "running") return "gone";
-  if (limited?.rateLimit !== call.rateLimit) return "later";
-  if (limited.place !== call.place) return "gone";
-  return dueAt > now ? "coming" : "later";
+/**
+ * Answers the call for a step of an open run, and ends the step's wait.
+ *
+ * @param isElsewhere Whether another replica works on the run, whose requests are not known here.
+ */
+export function takeCall(home: ExecutionHome, call: StepCall, isElsewhere: boolean): CallAnswer {
+  const { journal, env: { services, workflow, entity } } = home;
+  const { step, rateLimit, place } = call;
+  const waiter = { run: { workflow, id: entity.key }, step };
+  if (services.service(RateClients).of(rateLimit).isAsking(waiter)) return "later";
+  const { limited } = journal.history.entries.get(step) ?? {};
+  const hasPlace = limited?.rateLimit === rateLimit && limited.place === place;
+  if (!hasPlace) return isElsewhere ? "later" : "gone";
+  if (limited.isCalled) return "coming";
+  home.wakeStep(step); // before the record removes the time by which its wait is found
+  journal.add({ kind: "called", step });
+  return "coming";
 }

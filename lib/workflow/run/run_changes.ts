@@ -16,10 +16,7 @@ import {
   tooManyEvents,
   wrongState,
 } from "../errors.ts";
-import { roundIn } from "../journal/rounds.ts";
 import type { RunTicket } from "../limits/tickets.ts";
-import type { CallAnswer, StepCall } from "../rates/rate_messages.ts";
-import { answerToCall } from "../rates/step_turn.ts";
 import type { LoadedRun } from "./loaded_run.ts";
 
 /** Whether `cancel` or `retry` was called with `force`. */
@@ -98,23 +95,4 @@ export function acceptSlot(run: LoadedRun, ticket: RunTicket): Change<boolean> {
   const isFirst = run.awaitsFirstSlot && run.journal.history.end === undefined;
   run.relations?.slot?.accept(ticket.number);
   return { next: isFirst ? "beginWithAttempts" : "resume", answer: true };
-}
-
-/** Ends the waits of the steps that a rate limit calls. They then ask it for their permits. */
-export function callSteps(run: LoadedRun, calls: readonly StepCall[]): Change<CallAnswer[]> {
-  const { journal, env } = run;
-  const answer = calls.map((call) => {
-    const { step } = call;
-    if (roundIn(step) < journal.history.round) return "gone";
-    const one = answerToCall(
-      journal.history.entries.get(step),
-      call,
-      env.services.clock.wallTime(),
-    );
-    if (one !== "coming") return one;
-    run.wakeStep(step); // before the record removes the time by which its wait is found
-    journal.add({ kind: "called", step });
-    return one;
-  });
-  return { next: answer.includes("coming") ? "resume" : undefined, answer };
 }

@@ -44,6 +44,7 @@ import { keyOfRun } from "../limits/concurrency.ts";
 import type { RunTicket, StoredRunSlot } from "../limits/tickets.ts";
 import { callInBatch } from "../messages/run_calls.ts";
 import type { CallAnswer, StepCall } from "../rates/rate_messages.ts";
+import { takeCall } from "../rates/step_turn.ts";
 import { type RunEnvironment, runEnvironment } from "../run_environment.ts";
 import type { WorkflowDefinition } from "../workflow_types.ts";
 import { foreignLease, type StoredLease } from "./lease.ts";
@@ -52,7 +53,6 @@ import { LoadedRun } from "./loaded_run.ts";
 import {
   acceptSlot,
   addEvent,
-  callSteps,
   cancelRun,
   type Change,
   followParent,
@@ -202,7 +202,10 @@ export class RunKeeper implements SideWork {
   /** Tells steps that it is their turn under a rate limit. */
   callSteps(calls: readonly StepCall[]): Promise<CallAnswer[]> {
     if (!isOpen(this.fields.state)) return Promise.resolve(calls.map(() => "gone"));
-    return this.#change("continue", (run) => callSteps(run, calls));
+    return this.#change("continue", (run) => {
+      const answer = calls.map((call) => takeCall(run, call, this.#foreignLease !== "none"));
+      return { next: answer.includes("coming") ? "resume" : undefined, answer };
+    });
   }
 
   send(name: string, value: unknown, id: string | undefined): Promise<void> {

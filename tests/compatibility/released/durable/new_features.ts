@@ -16,10 +16,11 @@ import type { start } from "./new_features_host.ts";
 const PROGRAM = new URL("./new_features_host.ts", import.meta.url);
 
 /** What a run does after its first step, by the words with which a refusal names the feature. */
-const FEATURES: Record<string, (run: pul.WorkflowContext) => unknown> = {
+const FEATURES: Record<string, (run: pul.WorkflowContext, limit: pul.StepRateLimit) => unknown> = {
   "waitFor with a list": async (run) => (await run.waitFor(["early", "other"])).value,
   'the option "key"': (run) => run.step("ship", () => "kept", { key: "tea" }),
   "continueWith": (run) => run.continueWith(),
+  'the option "rateLimit"': (run, rateLimit) => run.step("ask", () => "kept", { rateLimit }),
 };
 
 /** 0.4.0 begins the runs. They meet the features beside it, go on without it, and then it returns. */
@@ -36,12 +37,13 @@ export async function refuseNewFeatures(storage: Storage): Promise<void> {
   const logger = { ...pul.silentLogger, warn };
   await using system = await startSystem({ seeds: [old.addr], logger });
   const planned: string[] = [];
+  const limit = pul.rateLimit("api", { count: 10, perMs: 1_000, ...storage, system });
   const Order = pul.workflow("order", async (run, feature?: string) => {
     if (run.plannedAt) return await run.step("note", () => planned.push(`${run.id}`));
     if (feature === undefined) return await run.waitFor("early"); // the second round
     await run.step("charge", () => assert.fail("0.4.0 has run this step"), { attempts: 1 });
     await run.waitFor("go");
-    return feature === "ending" ? "today" : await FEATURES[feature]!(run);
+    return feature === "ending" ? "today" : await FEATURES[feature]!(run, limit);
   }, { ...storage, system, version: 1, schedule: { cron: "* * * * * *" } });
   await old.host.awaitHost(system.nodeId);
   const refused = [];
