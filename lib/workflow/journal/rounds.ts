@@ -54,11 +54,6 @@ export function idInRound(step: string, round: number): string {
   return `${step.slice(0, afterName)}${round}.${step.slice(afterName)}`;
 }
 
-/** Returns the round in the id of an entry. */
-export function roundIn(step: string): number {
-  return Number(/#(\d+)\.[^#]*$/.exec(step)?.[1] ?? 1);
-}
-
 /** Returns the count in an id that has one: 3 for `"add#3"` and for `"add#2.3"`. */
 export function countIn(step: string): number {
   return Number(step.slice(Math.max(step.lastIndexOf("#"), step.lastIndexOf(".")) + 1));
