@@ -42,6 +42,8 @@ export interface OpenerTarget {
   pause(mismatch: Mismatch): void;
   /** Ends the run with an error that the workflow cannot catch. */
   fail(error: unknown): void;
+  /** Like `fail`, but pauses the run if the replay has missed a recorded entry. */
+  failUnlessMissed(error: unknown): void;
 }
 
 /** Opens the entries of one execution. */
@@ -94,13 +96,16 @@ export class EntryOpener {
     }
   };
 
-  /** Returns whether all hosts know a feature. If not, it fails the run until a retry. */
+  /**
+   * Returns whether all hosts know a feature. If not, it fails the run until a retry. Code that does
+   * not fit its journal pauses instead, since the retry would repeat a step that it has renamed.
+   */
   admits(feature: string): boolean {
     try {
       requireNewHosts(this.#home, feature);
       return true;
     } catch (error) {
-      this.#target.fail(error);
+      this.#target.failUnlessMissed(error);
       return false;
     }
   }

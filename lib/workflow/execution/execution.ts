@@ -160,6 +160,7 @@ export class Execution {
       onLateCode: () => this.#onLateCode?.(),
       pause: (mismatch) => this.#pause(mismatch),
       fail: (error) => this.#fail(error),
+      failUnlessMissed: (error) => this.#failUnlessMissed(error),
     });
   }
 
@@ -195,7 +196,7 @@ export class Execution {
         return this.#isStopped ? neverSettled() : Promise.resolve();
       },
       fail: (error) => {
-        if (this.#passGate({ error })) this.#fail(error);
+        this.#failUnlessMissed(error);
         return neverSettled();
       },
       takeOutput: (steps) => this.#takeOutput(steps),
@@ -291,6 +292,10 @@ export class Execution {
   /** Ends the run with an error that the workflow cannot catch. */
   #fail(error: unknown): void {
     this.#end({ outcome: { error } });
+  }
+
+  #failUnlessMissed(error: unknown): void {
+    if (this.#passGate({ error })) this.#fail(error);
   }
 
   #end(ending: Ending): void {

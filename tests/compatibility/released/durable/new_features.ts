@@ -30,7 +30,8 @@ export async function refuseNewFeatures(storage: Storage): Promise<void> {
     Array.from({ length: 20 }, (_, index) => `${feature}/${index}`)
   );
   const ending = Array.from({ length: 20 }, (_, index) => `ending/${index}`);
-  await old.host.begin([...ids.flat(), ...ending]);
+  const renamed = Array.from({ length: 20 }, (_, index) => `renamed/${index}`);
+  await old.host.begin([...ids.flat(), ...ending, ...renamed]);
 
   const errors: string[] = [];
   const warn = (_: string, fields?: pul.LogFields) => void errors.push(`${fields?.error}`);
@@ -41,7 +42,8 @@ export async function refuseNewFeatures(storage: Storage): Promise<void> {
   const Order = pul.workflow("order", async (run, feature?: string) => {
     if (run.plannedAt) return await run.step("note", () => planned.push(`${run.id}`));
     if (feature === undefined) return await run.waitFor("early"); // the second round
-    await run.step("charge", () => assert.fail("0.4.0 has run this step"), { attempts: 1 });
+    const options = { attempts: 1, ...(feature === "renamed" && { key: "ann" }) };
+    await run.step("charge", () => assert.fail("0.4.0 has run this step"), options);
     await run.waitFor("go");
     return feature === "ending" ? "today" : await FEATURES[feature]!(run, limit);
   }, { ...storage, system, version: 1, schedule: { cron: "* * * * * *" } });
@@ -49,6 +51,7 @@ export async function refuseNewFeatures(storage: Storage): Promise<void> {
   const refused = [];
   for (const candidates of ids) refused.push(await firstRefused(Order, candidates));
   const rewound = await refuseRetryFrom(Order, ending);
+  const paused = await firstPaused(Order, renamed);
   const refusal = 'Cannot use the option "schedule" in workflow "order": upgrade all its hosts';
   await eventually(() => errors.some((error) => error.includes(refusal)));
   assert.equal(planned.length, 0);
@@ -63,6 +66,11 @@ export async function refuseNewFeatures(storage: Storage): Promise<void> {
   await eventually(async () => {
     await Order.at(rewound).retry({ from: "go#1" });
     return await Order.at(rewound).result() === "today";
+  });
+  await eventually(async () => {
+    await Order.at(paused).retry();
+    const status = await Order.at(paused).status();
+    return status.paused?.error.includes('calls "charge#=ann" without reaching') === true;
   });
   await eventually(() => planned.length > 0);
   await system.shutdown();
@@ -83,6 +91,22 @@ async function firstRefused(runs: Pick<pul.Workflows, "at">, ids: string[]): Pro
     assert.equal(error.kind, "unsupported");
     assert.ok(error.message.startsWith(`Cannot use ${id.split("/")[0]} in`), error.message);
     assert.match(error.message, /upgrade all its hosts/);
+    return id;
+  }
+  assert.fail("0.4.0 owns all runs");
+}
+
+/** A key on a finished step pauses the run. If it failed, a retry would run that step again. */
+async function firstPaused(runs: Pick<pul.Workflows, "at">, ids: string[]): Promise<string> {
+  for (const id of ids) {
+    await runs.at(id).send("go");
+    await eventually(async () => {
+      const { paused, endedAt } = await runs.at(id).status();
+      return (paused ?? endedAt) !== undefined;
+    });
+    const { state, error } = await runs.at(id).status();
+    if (state === "done") continue;
+    assert.equal(state, "waiting", error);
     return id;
   }
   assert.fail("0.4.0 owns all runs");
