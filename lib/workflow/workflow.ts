@@ -43,7 +43,6 @@ import {
   oneOf,
   type OptionTable,
   readOptionBag,
-  required,
   withDefault,
 } from "../options.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
@@ -60,6 +59,7 @@ import type { ConditionalChange } from "./run/run_condition.ts";
 import type { RunSummary } from "./run/run_fields.ts";
 import type { RunKeeper } from "./run/run_keeper.ts";
 import type { Scheduler, SchedulerState } from "./schedule/scheduler.ts";
+import { readSchedule } from "./schedule_option.ts";
 import type {
   ConcurrencyOptions,
   FollowedEvent,
@@ -75,7 +75,6 @@ import type {
   WorkflowOptions,
   WorkflowRun,
   Workflows,
-  WorkflowSchedule,
 } from "./workflow_types.ts";
 
 /** The counts of a workflow without runs. */
@@ -143,17 +142,6 @@ const CONCURRENCY = {
   ),
   total: check("an integer from 1 on", isLimit),
 } satisfies OptionTable<ConcurrencyOptions>;
-
-/** The values of the fields are checked later, by a library that is loaded on demand. */
-const CRON = check<string>(
-  'a cron expression with 5 or 6 fields, such as "0 3 * * *"',
-  (one) => isText(one) && /^(?:@\w+|\S+(?:\s+\S+){4,5})$/.test(one.trim()),
-);
-const TIME_ZONE = check<string>('an IANA time zone, such as "Europe/Oslo"', isTimeZone);
-const SCHEDULE = {
-  cron: required(CRON),
-  timeZone: withDefault(TIME_ZONE, "UTC"),
-} satisfies OptionTable<WorkflowSchedule>;
 
 /** A run has entity version 1 until a release would misread it; see `journal/journal_format.ts`. */
 const LATEST_RUN_VERSION = 3;
@@ -223,7 +211,7 @@ export function workflow(name: string, body?: unknown, options?: WorkflowOptions
     keepMs,
     version,
     concurrency: limits && readOptionBag(`the concurrency of ${what}`, limits, CONCURRENCY),
-    schedule: schedule && readOptionBag(`the schedule of ${what}`, schedule, SCHEDULE),
+    schedule: schedule && readSchedule(what, schedule),
   };
   const cls = runClass(definition);
   const hosted = entity(cls, { ...storage, name: cls.name, readOnly: ["status"] });
@@ -233,14 +221,6 @@ export function workflow(name: string, body?: unknown, options?: WorkflowOptions
   };
   definitions.set(declared, definition);
   return declared;
-}
-
-function isTimeZone(timeZone: unknown): boolean {
-  try {
-    return isText(timeZone) && Boolean(new Intl.DateTimeFormat("en", { timeZone }));
-  } catch {
-    return false;
-  }
 }
 
 /** Returns the code and the options of a workflow that this process has declared. */

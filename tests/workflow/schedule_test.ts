@@ -280,15 +280,19 @@ test("a schedule does not keep a simulation from reporting a call that hangs", a
   await assert.rejects(run.result(), /the test still waits/);
 });
 
-test("a malformed schedule is refused at once, and a wrong field of its cron is logged", async () => {
+test("a malformed schedule is refused at once, and a date that never comes is logged", async () => {
   const declare = (schedule: unknown) => () =>
     pul.workflow("w", () => {}, { schedule: schedule as pul.WorkflowSchedule });
   assert.throws(declare("0 3 * * *"), /"schedule"/);
   assert.throws(declare({}), /"cron"/);
   assert.throws(declare({ cron: "0 3 * *" }), /5 or 6 fields/);
+  assert.throws(declare({ cron: "0 25 * * *" }), {
+    name: "RangeError",
+    message: /^Cannot use cron "0 25 \* \* \*" for workflow "w": its hour is "25", expected/,
+  });
   assert.throws(declare({ ...AT_3, timeZone: "Berlin" }), /IANA time zone/);
   assert.throws(declare({ ...AT_3, everyMs: 1 }), /"everyMs"/);
   assert.throws(() => chat("c", () => "", { schedule: AT_3 } as object), /"schedule"/);
-  await using hosts = await Hosts.start({ cron: "0 25 * * *" });
-  assert.match(hosts.warnings.join("\n"), /cannot be applied: .*Cannot use cron "0 25 \* \* \*"/);
+  await using hosts = await Hosts.start({ cron: "0 3 30 2 *" });
+  assert.match(hosts.warnings.join("\n"), /cannot be applied: .*it matches no date/);
 });
