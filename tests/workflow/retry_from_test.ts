@@ -157,6 +157,33 @@ test("a child refuses a retry from a step, and its parent can start it anew", as
   assert.equal(calls.stepIds.size, 2);
 });
 
+test("a retry from a step needs force to start a failed child anew, with its finished steps", async () => {
+  const calls = new Calls();
+  await using rig: Rig = await Rig.start(async (run, isChild?: true) => {
+    await calls.step(run, isChild ? "charge" : "plan");
+    if (isChild) await run.step("ship", fail("no stock"), ONCE);
+    else await run.child("order", rig.runs, { args: [true] });
+  });
+  const run = await rig.started();
+  await assert.rejects(run.result(), /no stock/);
+  await assert.rejects(run.retry({ from: "plan#1" }), /"order#1" again; check that/);
+  await run.retry({ from: "plan#1", force: true });
+  await assert.rejects(run.result(), /no stock/);
+  assert.deepEqual(calls.names, ["plan", "charge", "plan", "charge"]);
+});
+
+test("the advice to force names a failed child that would start anew", async () => {
+  await using rig: Rig = await Rig.start(async (run, isChild?: true) => {
+    if (isChild) await run.step("refund", () => {});
+    await run.step("ship", fail("down"), ONCE).finally(async () => {
+      if (!isChild) await run.child("undo", rig.runs, { args: [true] }).catch(() => {});
+    });
+  });
+  const run = await rig.started();
+  await assert.rejects(run.result());
+  await assert.rejects(run.retry(), /would run the finished step "undo#1" again$/);
+});
+
 test("a retry from a step needs a failed or done run that has the step", async () => {
   await using rig = await Rig.start((run) => run.waitFor("go"));
   const retry = (id: string, from: string) => rig.at(id).retry({ from, force: true });

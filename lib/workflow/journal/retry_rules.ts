@@ -46,10 +46,15 @@ export function failedItems(entries: readonly Entry[]): Entry[] {
   });
 }
 
-/** The ids of those forgotten entries whose finished work would be done again. A draft is no work. */
+/** The ids of those forgotten entries whose finished work would be done again. */
 export function repeatedOf(forgotten: readonly Entry[]): string[] {
-  const finished = forgotten.filter((one) => one.end?.kind === "done" && hasBegun(one));
-  return finished.filter(({ saves }) => saves !== "draft").map(({ step }) => step);
+  return forgotten.filter(hasFinishedWork).map(({ step }) => step);
+}
+
+/** A draft is no work. A child that is not done may still have finished steps of its own. */
+function hasFinishedWork(entry: Entry): boolean {
+  if (!hasBegun(entry) || entry.saves === "draft") return false;
+  return entry.kind === "child" || entry.end?.kind === "done";
 }
 
 /**

@@ -60,7 +60,8 @@ export function obstacleToRetryFrom(
   { state, parent, link }: RunSummary,
 ): string | undefined {
   if (state !== "failed" && state !== "done") return `it is "${state}", not "failed" or "done"`;
-  // A report that is not confirmed yet may have arrived all the same.
+  // A child reports as it ends, and a report that is not confirmed may have arrived all the same.
+  // Only a parent that has ended ignores it, and that parent's cancel may still be on its way.
   if (parent !== undefined) {
     return `it is a child whose parent has its outcome, retry the parent from "${link?.step}"`;
   }
@@ -90,28 +91,23 @@ export function retryRunFrom(run: LoadedRun, step: string, mode: ForceMode): Cha
   requireNewHosts(run, RETRY_FROM);
   const culprit = culpritBeside(from, history);
   const abortIndex = from.end?.index ?? history.length;
-  const drafts = history.lastDrafts;
-  for (const record of forgottenFrom(from, history).map((one) => forgetting(one, history))) {
-    journal.add(record);
-  }
-  for (const step of drafts) {
-    if (history.entries.has(step)) journal.add({ kind: "forgotten", step });
-  }
-  journal.add({
-    kind: "retry",
-    abortIndex,
-    rewound: history.entries.has(culprit) ? { culprit } : {},
-  });
+  const drafts = history.lastDrafts.flatMap((draft) => history.entries.get(draft) ?? []);
+  const forgotten = new Set([...forgottenFrom(from, history), ...drafts]);
+  const rewound = culprit === undefined || forgotten.has(culprit) ? {} : { culprit: culprit.step };
+  // Each record changes the history, so all are made before the first is added.
+  const records = [...forgotten].map((entry) => forgetting(entry, history));
+  for (const record of records) journal.add(record);
+  journal.add({ kind: "retry", abortIndex, rewound });
   return resumed(run);
 }
 
 /**
  * The step that has failed the run, unless it failed before an entry began: that entry may be its
- * clean-up. `""` if there is none.
+ * clean-up.
  */
-function culpritBeside(from: Entry, { entries, end }: History): string {
+function culpritBeside(from: Entry, { entries, end }: History): Entry | undefined {
   const failed = entries.get(end?.culprit ?? "");
-  return failed?.end !== undefined && failed.end.index > from.begunIndex ? failed.step : "";
+  return failed?.end !== undefined && failed.end.index > from.begunIndex ? failed : undefined;
 }
 
 /** The event of an approval is not given back, since the approval gets a new id. */
