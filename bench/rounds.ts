@@ -9,6 +9,7 @@
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
+import { MemoryStorage } from "../lib/entity/storage/memory_storage.ts";
 import { openSqliteStorage } from "../lib/entity/storage/sqlite/storage.ts";
 import * as pul from "../mod.ts";
 import { collect } from "../tests/robustness/leak/collector.ts";
@@ -20,18 +21,22 @@ import { outputOn, requestedRuntimes } from "./runtimes.ts";
 
 const HELP = `deno task bench rounds
 
-One run on SQLite handles events in rounds of 100, with a step for each event. Each event has an id,
+One run handles events in rounds of 100, with a step for each event. Each event has an id,
 and is sent when the one before has been handled. The run remembers 1 024 ids from round 11 on.
 
   --rounds N   how many rounds; 1000 when absent
+  --backend B  sqlite or memory; sqlite when absent
   --runtime R  deno or bun; both when absent`;
 
 const OPTIONS = {
   rounds: { type: "string", default: "1000" },
+  backend: { type: "string", default: "sqlite" },
   runtime: { type: "string" },
   here: { type: "boolean" },
   help: { type: "boolean", short: "h" },
 } as const;
+
+const BACKENDS = { sqlite: openSqliteStorage, memory: () => new MemoryStorage() };
 
 const EVENTS_PER_ROUND = 100;
 /** A single round is noisy, so this many early and late ones are compared too. */
@@ -46,22 +51,26 @@ interface Round extends RoundCost {
 }
 
 await runTool(async (args) => {
-  const { rounds, runtime, here, help } = readArguments(args, OPTIONS);
+  const { rounds, backend, runtime, here, help } = readArguments(args, OPTIONS);
   const count = Number(rounds);
   if (!Number.isInteger(count) || count < 3 * WINDOW) {
     throw new UsageError(`Cannot use --rounds: expected an integer from ${3 * WINDOW} on`);
   }
+  if (backend !== "sqlite" && backend !== "memory") {
+    throw new UsageError(`Cannot use the backend "${backend}": expected "sqlite" or "memory"`);
+  }
+  const passedOn = ["--here", "--rounds", rounds, "--backend", backend];
   if (help) console.log(HELP);
-  else if (here) report(await measure(count));
+  else if (here) report(await measure(count, BACKENDS[backend]));
   else {
     for (const one of requestedRuntimes(runtime)) {
-      console.log(`${one}\n${await outputOn(one, "./rounds.ts", ["--here", "--rounds", rounds])}`);
+      console.log(`${one}\n${await outputOn(one, "./rounds.ts", passedOn)}`);
     }
   }
   return 0;
 });
 
-async function measure(count: number): Promise<Round[]> {
+async function measure(count: number, backend: pul.EntityBackend): Promise<Round[]> {
   await using folder = await temporaryFolder();
   await using system = await pul.actorSystem();
   const rounds: Round[] = [];
@@ -76,7 +85,7 @@ async function measure(count: number): Promise<Round[]> {
     rounds.push({ ...cost, ms, cpuMs: (user + system) / 1_000, heapBytes, fileBytes });
     began = { at: performance.now(), cpu: process.cpuUsage() };
   };
-  const place = { system, backend: openSqliteStorage, storagePath: folder.path };
+  const place = { system, backend, storagePath: folder.path };
   await handleEvents({ ...place, rounds: count, eventsPerRound: EVENTS_PER_ROUND, onRound });
   return rounds;
 }
@@ -106,7 +115,7 @@ function rowOf(rounds: readonly Round[]): Record<string, number> {
     writes: middle("writes"),
     reads: middle("reads"),
     "KB written": Math.round(middle("writtenBytes") / 1_000),
-    "records kept": middle("records"),
+    "most records": middle("records"),
     "file KB": Math.round(fileBytes / 1_000),
     "heap MB": Math.round(heapBytes / 100_000) / 10,
     "CPU ms": Math.round(middle("cpuMs")),

@@ -9,7 +9,7 @@ export interface RoundCost {
   /** The loads of the record, the checks of its revision, and the reads of items. */
   reads: number;
   writtenBytes: number;
-  /** The records that the journal has at the end of the round. */
+  /** The most records that were stored at once. */
   records: number;
 }
 
@@ -64,11 +64,12 @@ export async function handleEvents(plan: RoundPlan): Promise<void> {
 
 class Meter {
   #cost: RoundCost = { writes: 0, reads: 0, writtenBytes: 0, records: 0 };
-  #records = 0;
+  /** The indexes of the stored records. The run has no output. */
+  readonly #stored = new Set<number | string>();
 
   /** The cost since the last call. */
   take(): RoundCost {
-    const cost = { ...this.#cost, records: this.#records };
+    const cost = this.#cost;
     this.#cost = { writes: 0, reads: 0, writtenBytes: 0, records: 0 };
     return cost;
   }
@@ -94,10 +95,13 @@ class Meter {
     this.#cost.writes++;
     this.#cost.writtenBytes += record.length;
     for (const change of changes) {
-      if (change.kind === "trim") this.#records -= change.to - change.from;
+      if (change.kind === "trim") {
+        for (let index = change.from; index < change.to; index++) this.#stored.delete(index);
+      }
       if (change.kind !== "put") continue;
-      this.#records++;
+      this.#stored.add(change.key);
       this.#cost.writtenBytes += change.bytes.length;
     }
+    this.#cost.records = Math.max(this.#cost.records, this.#stored.size);
   }
 }

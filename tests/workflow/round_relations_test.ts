@@ -215,6 +215,6 @@ test("the last round of a run costs the storage what its first did, besides the 
   const [first, last] = [costs[0]!, costs.at(-1)!];
   const shown = JSON.stringify({ first, last });
   assert.ok(last.writes <= first.writes + 1 && last.reads <= first.reads, shown);
-  assert.ok(last.records <= first.records + 1, shown);
+  assert.ok(first.records >= 40 && last.records <= first.records + 2, shown);
   assert.ok(last.writtenBytes <= 1.3 * first.writtenBytes, shown);
 });
