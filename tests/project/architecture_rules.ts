@@ -361,7 +361,7 @@ const LOADED_LATE: Readonly<Record<string, RegExp>> = {
   "mod.ts": /^lib\/(?:(?:queue|topic)\/system_\w+|(?:python|dashboard)\/\w+)\.ts$/,
   "lib/entity":
     /^lib\/(?:(?:entity\/storage\/)?(?:sqlite|nats|postgres)\/\w+|entity\/(?:node_entities|workflow_support))\.ts$/,
-  "lib/workflow": /^lib\/workflow\/(?!workflow(?:_types)?\.ts$)/,
+  "lib/workflow": /^lib\/workflow\/(?!(?:workflow|workflow_types|schedule_option)\.ts$)/,
   "lib/link": /^lib\/link\/handshake\/passphrase\.ts$/,
   "lib/openai":
     /^lib\/(?:openai\/upstream\/(?:server_(?:watch|events|dialect)|forwarded_dialect|model_server|offer)|world\/direct_request)\.ts$/,
