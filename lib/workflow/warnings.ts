@@ -23,7 +23,7 @@ export const WARNINGS: Readonly<Record<Mistake, string>> = {
   notAsked: "a replay has not asked for a recorded step: unless its code has changed, move " +
     "times, random numbers and reads into steps",
   rivalWait: "an earlier wait of this name is open and takes the next event: if it has lost a " +
-    'race, abort it with its "signal", or use a list of names and "timeoutMs" instead of the race',
+    'race, abort it with its "signal", or use "timeoutMs" instead of the race',
   lateEmit: "output is lost because its step has ended: await the code that emits",
   manySteps: "a run has used half of the steps, sleeps and waits that it may have: let a long " +
     "loop return run.continueWith()",

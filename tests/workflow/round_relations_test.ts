@@ -74,7 +74,7 @@ test("a child that continues reports only its last result, and a retry of its pa
     parent: (run) =>
       Promise.all([
         run.child("ask", Kid, { args: [1] }),
-        run.step("send", () => pause(1_000).then(() => assert.ok(!isDown)), ONCE),
+        run.step("send", () => pause(1_000).then(() => assert.ok(!isDown, "down")), ONCE),
       ]),
     kid: async (run, round: number) => {
       if (round === 2) return await run.waitFor("answer");
@@ -116,7 +116,7 @@ test("each round may use a key again, under a new stepId, and a retry repeats on
   await using rig = await Rig.start(async (run, round: number) => {
     const charges = ["ann", "2.=ann"].map((key) =>
       run.step("charge", ({ stepId }) => {
-        assert.ok(round === 1 || key !== "ann" || !isDeclined);
+        assert.ok(round === 1 || key !== "ann" || !isDeclined, "declined");
         stepIds.push(stepId);
       }, { ...ONCE, key })
     );
