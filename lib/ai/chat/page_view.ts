@@ -32,5 +32,7 @@ async function stateOf(chat: UserChat, id: string): Promise<AnswerState> {
     return { id, isOpen: false, failure: failureText(await errorOf(run, status)) };
   }
   if (hasEnded(status) || isPausedAndCancelled(status)) return { id, isOpen: false };
+  // The run of a removed answer may still be cleaning up, but it has no stream.
+  if (await chat.find(id) === undefined) return { id, isOpen: false };
   return { id, isOpen: true, isPaused: status.paused !== undefined, waitMark: waitMark(status) };
 }

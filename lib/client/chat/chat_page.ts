@@ -8,12 +8,12 @@
  * @module
  */
 
-import { propertiesOf } from "../../properties.ts";
 import { sleep, type Timers } from "../../world/clock.ts";
 import type { Random } from "../../world/random.ts";
 import { ChatServer } from "./chat_server.ts";
 import type { ChatMessage } from "./chat_transport.ts";
 import { KnownMessages } from "./known_messages.ts";
+import { replaceInsteadOfRepeating } from "./older_sdk.ts";
 import type {
   ChatConnection,
   ChatPageState,
@@ -25,7 +25,7 @@ import type { PageAnswer } from "./page_answer.ts";
 import type { AnswerState, ChatChange, ChatView, MessagePage } from "./page_protocol.ts";
 import { PageTransport } from "./page_transport.ts";
 
-/** The pause after a refusal. It may pass, as when the user signs in again. */
+/** The pause after a refusal or a failed stream. Its cause may pass, as when the user signs in again. */
 const AFTER_REFUSAL_MS = 10_000;
 
 /** The world of a page. */
@@ -52,7 +52,7 @@ export class ChatPage<Chat extends SdkChat> {
   readonly #known: KnownMessages;
   readonly #transport: PageTransport;
   /** The methods of the SDK that {@link chat} replaces. */
-  readonly #sdk: Omit<SdkChat, "messages" | "status">;
+  readonly #sdk: Omit<SdkChat, "messages" | "status" | "error">;
   #state: ChatPageState = {
     isLoaded: false,
     isOffline: false,
@@ -67,8 +67,8 @@ export class ChatPage<Chat extends SdkChat> {
   #isLoading = false;
   #isBehind = false;
   #isCatchingUp = false;
-  /** Whether a stream has failed, and nothing has changed since. Reading again would loop. */
-  #isStuck = false;
+  /** The answers of the page when its last stream failed. Reading one again at once would loop. */
+  #failed: readonly PageAnswer[] = [];
   #stopCount = 0;
 
   constructor(
@@ -84,10 +84,16 @@ export class ChatPage<Chat extends SdkChat> {
     const onAttempt = (isReached: boolean) => this.#tell({ isOffline: !isReached });
     const server = new ChatServer(options, { ...world, onAttempt });
     const known = new KnownMessages(options.messages ?? []);
-    const wants = (answer: PageAnswer) => this.#wants(answer);
     this.#server = server;
     this.#known = known;
-    this.#transport = new PageTransport({ id, server, known, random: world.random, wants });
+    this.#transport = new PageTransport({
+      id,
+      server,
+      known,
+      random: world.random,
+      wants: (answer) => this.#wants(answer),
+      onOpen: () => this.#tell({ error: undefined }),
+    });
     const chat = create({ ...init, ...this.#hooks(options), transport: this.#transport });
     replaceInsteadOfRepeating(chat);
     this.#sdk = { ...chat };
@@ -109,8 +115,7 @@ export class ChatPage<Chat extends SdkChat> {
         onError?.(error);
       },
       onFinish: (end: Parameters<NonNullable<typeof onFinish>>[0]) => {
-        this.#isStuck = end.isError && this.#state.error?.status === undefined;
-        if (!end.isError) this.#tell({ error: undefined });
+        this.#failed = end.isError ? this.#transport.answers : [];
         this.#catchUpSoon();
         onFinish?.(end);
       },
@@ -157,7 +162,7 @@ export class ChatPage<Chat extends SdkChat> {
   #onVisibility(): void {
     this.#feed?.abort();
     this.#transport.endUnwanted();
-    if (!this.#isConnected || this.#world.tab?.hidden) return;
+    if (this.#connection?.signal.aborted || this.#world.tab?.hidden) return;
     const feed = new AbortController();
     this.#feed = feed;
     void this.#despiteRefusals(() => this.#readFeed(feed.signal), feed.signal);
@@ -169,7 +174,6 @@ export class ChatPage<Chat extends SdkChat> {
     while (true) {
       for await (const { answer } of this.#server.events<ChatChange>(request)) {
         if (this.#isBusy) this.#tell({ isPaused: answer?.isPaused === true });
-        this.#isStuck = false;
         void this.#catchUp();
       }
       await pause();
@@ -199,26 +203,34 @@ export class ChatPage<Chat extends SdkChat> {
     const path = `${this.#path}/messages${version === undefined ? "" : `?since=${version}`}`;
     const view = await this.#server.call<ChatView<ChatMessage>>({ path, signal });
     const isCurrent = !this.#isBusy && this.#transport.streamCount === streamCount;
-    if (isCurrent && this.#known.update(view)) this.#show(view.answer);
-    else this.#isBehind = true;
+    if (isCurrent && this.#known.update(view)) {
+      const open = this.#show(view.answer);
+      if (!this.#failed.some((answer) => answer === open)) return this.#follow(open, view.answer);
+      await this.#pause(signal);
+    }
+    this.#isBehind = true;
   }
 
-  #show(state: AnswerState | undefined): void {
+  /** Shows the known messages, and returns the answer that is open. */
+  #show(state: AnswerState | undefined): PageAnswer | undefined {
     const open = state?.isOpen ? this.#transport.answer(state.id) : undefined;
-    if (open === undefined) this.#transport.forgetAnswers();
+    if (open === undefined) this.#transport.answers = [];
     else open.mayRunTools ||= this.#isLoading;
     this.#isLoading = false;
     this.chat.messages = this.#known.toShow(this.chat.messages, open?.id);
     const { hasEarlier } = this.#known;
     this.#tell({ isLoaded: true, isPaused: state?.isPaused === true, hasEarlier });
-    if (open !== undefined && this.#isStuck) return;
-    if (!this.#transport.wasRefused) {
-      if (state?.failure === undefined) this.#clearError();
-      else this.#showError(new Error(state.failure));
-    }
-    if (open === undefined || !this.#wants(open)) return;
-    const isShown = state?.waitMark !== undefined && state.waitMark === open.waitMark;
-    if (!isShown || open.hasReplies) this.#resume(open);
+    return open;
+  }
+
+  /** Reads the open answer unless the page shows all of it, or else shows the chat's error. */
+  #follow(open: PageAnswer | undefined, state: AnswerState | undefined): void {
+    const isShown = state?.waitMark !== undefined && state.waitMark === open?.waitMark;
+    const { refusal } = this.#transport;
+    if (open && this.#wants(open) && (!isShown || open.hasReplies)) this.#resume(open);
+    else if (refusal !== undefined) this.#showError(refusal);
+    else if (state?.failure !== undefined) this.#showError(new Error(state.failure));
+    else this.#clearError();
   }
 
   async #loadEarlier(): Promise<void> {
@@ -264,8 +276,13 @@ export class ChatPage<Chat extends SdkChat> {
         this.#known.version = undefined; // the server may have gone back to an older version
         this.#showError(error);
       }
-      await sleep(this.#world.clock, AFTER_REFUSAL_MS, signal).catch(() => {});
+      await this.#pause(signal);
     }
+  }
+
+  #pause(signal: AbortSignal): Promise<void> {
+    this.#failed = [];
+    return sleep(this.#world.clock, AFTER_REFUSAL_MS, signal).catch(() => {});
   }
 
   /** The SDK sets its `error` only for a request of its own, so this makes one that fails. */
@@ -273,12 +290,12 @@ export class ChatPage<Chat extends SdkChat> {
     const error = cause instanceof Error
       ? cause
       : new Error("Cannot use the chat: see cause", { cause });
-    if (error.message === this.#state.error?.message) return;
     if (this.#isBusy) this.#tell({ error });
-    else this.#resume(error);
+    else if (error.message !== this.chat.error?.message) this.#resume(error);
   }
 
   #clearError(): void {
+    this.#transport.refusal = undefined;
     this.#sdk.clearError();
     this.#tell({ error: undefined });
   }
@@ -304,28 +321,9 @@ export class ChatPage<Chat extends SdkChat> {
     return !this.#connection?.signal.aborted && (isOwn || !this.#world.tab?.hidden);
   }
 
-  get #isConnected(): boolean {
-    return this.#connection?.signal.aborted === false;
-  }
-
   get #isBusy(): boolean {
     const { status } = this.chat;
     if (status === "submitted" || status === "streaming") return true;
     return this.#transport.isStreaming || this.#stopCount > 0;
   }
-}
-
-/**
- * `ai` 7.0.118, which `@ai-sdk/svelte` brings, adds a streamed answer again with each chunk if
- * another message follows it. This makes its state replace that answer, as later versions do.
- */
-function replaceInsteadOfRepeating(chat: SdkChat): void {
-  const state = propertiesOf(propertiesOf(chat)["state"]);
-  const { pushMessage, replaceMessage } = state;
-  if (typeof pushMessage !== "function" || typeof replaceMessage !== "function") return;
-  Reflect.set(state, "pushMessage", (message: ChatMessage) => {
-    const index = chat.messages.findLastIndex(({ id }) => id === message.id);
-    if (index < 0) pushMessage.call(state, message);
-    else replaceMessage.call(state, index, message);
-  });
 }

@@ -1,15 +1,16 @@
 /** The requests of a page to the routes of its chat. They notice a lost or silent connection. */
 
-import { Backoff } from "../../world/backoff.ts";
+import { backoffMs } from "../../world/backoff.ts";
 import { sleep, type Timers } from "../../world/clock.ts";
-import type { Random } from "../../world/random.ts";
+import { type Random, randomFraction } from "../../world/random.ts";
 import type { OpenChatOptions } from "./open_chat_types.ts";
 
 /** A connection counts as lost after this time without a byte. The server writes every 5 s. */
 const SILENCE_MS = 12_000;
 /** The slowest upload for which a request is given time. */
 const UPLOAD_BYTES_PER_MS = 10;
-const PAUSE_MS = { first: 250, longest: 5_000 };
+const FIRST_PAUSE_MS = 250;
+const LONGEST_PAUSE_MS = 5_000;
 
 /** One request. */
 export interface ServerRequest {
@@ -44,11 +45,12 @@ export class ChatServer {
   /** Returns a function that pauses before another attempt, for longer while attempts fail. */
   pauses(signal: AbortSignal | undefined): () => Promise<void> {
     const { clock, random } = this.#around;
-    const backoff = new Backoff(PAUSE_MS.first, PAUSE_MS.longest, { random, share: 0.5 });
+    let failures = 0;
     let attemptAt = clock.now();
     return async () => {
-      if (clock.now() - attemptAt > PAUSE_MS.longest) backoff.reset();
-      await sleep(clock, backoff.next(), signal);
+      if (clock.now() - attemptAt > LONGEST_PAUSE_MS) failures = 0;
+      const pauseMs = backoffMs(FIRST_PAUSE_MS, LONGEST_PAUSE_MS, failures++);
+      await sleep(clock, pauseMs * (1 - randomFraction(random) / 2), signal);
       attemptAt = clock.now();
     };
   }

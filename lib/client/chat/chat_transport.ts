@@ -5,9 +5,10 @@ import { anything, callback, checkOptions, oneOf, type OptionTable } from "../..
 import { propertiesOf } from "../../properties.ts";
 import { systemClock } from "../../world/clock.ts";
 import { warnOnConsole } from "../../world/console_warning.ts";
-import { randomId, systemRandom } from "../../world/random.ts";
+import { systemRandom } from "../../world/random.ts";
 import type { ClientEntities } from "../client_proxy.ts";
 import type { ClientRun } from "../client_run.ts";
+import { newAnswerId } from "./answer_id.ts";
 import {
   answerChunks,
   approvalEvent,
@@ -170,7 +171,7 @@ class Answers {
       cancel(this.#runs.at([chatId, before.id]));
     }
     const input = this.#options.input ? await this.#options.input(request) : messages.at(-1);
-    const answer = this.#open(chatId, randomId(systemRandom));
+    const answer = this.#open(chatId, newAnswerId(systemRandom));
     await retryLostCall(systemClock, () => answer.run.start(input));
     return this.#stream(answer, [], abortSignal);
   }

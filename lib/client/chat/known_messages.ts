@@ -7,11 +7,11 @@ export class KnownMessages {
   /** The version of the copy; `undefined` if all has to be loaded. */
   version: number | undefined;
   hasEarlier = false;
+  /** A new question that the server has refused or not confirmed. The page keeps showing it. */
+  unsent: ChatMessage | undefined;
   #stored: readonly ChatMessage[];
   /** The ids of the answers that the page has asked for since, and of their confirmed questions. */
   #postedIds: string[] = [];
-  /** A new question that the server has refused or not confirmed. The page keeps showing it. */
-  #unsent: ChatMessage | undefined;
 
   constructor(messages: readonly ChatMessage[]) {
     this.#stored = [...messages];
@@ -26,14 +26,14 @@ export class KnownMessages {
     const ids = [...this.#stored.map(({ id }) => id), ...this.#postedIds];
     const index = ids.indexOf(question.id);
     const seen = index < 0 ? this.#postedIds : ids.slice(index);
-    this.#unsent = index < 0 ? question : undefined;
+    this.unsent = index < 0 ? question : undefined;
     this.#postedIds = [...this.#postedIds, answerId];
     return seen;
   }
 
   /** Notes that the server has stored a question. */
   confirm(questionId: string, answerId: string): void {
-    if (this.#unsent?.id === questionId) this.#unsent = undefined;
+    if (this.unsent?.id === questionId) this.unsent = undefined;
     const index = this.#postedIds.indexOf(answerId);
     if (index >= 0) this.#postedIds = this.#postedIds.toSpliced(index, 0, questionId);
   }
@@ -48,8 +48,8 @@ export class KnownMessages {
     this.version = version;
     if (keptCount === 0) this.hasEarlier = hasEarlier;
     this.#stored = [...this.#stored.slice(0, keptCount), ...messages];
-    if (messages.some(({ id }) => id === this.#unsent?.id)) this.#unsent = undefined;
-    this.#postedIds = this.#unsent === undefined ? [] : this.#postedIds.slice(-1);
+    if (messages.some(({ id }) => id === this.unsent?.id)) this.unsent = undefined;
+    this.#postedIds = this.unsent === undefined ? [] : this.#postedIds.slice(-1);
     return true;
   }
 
@@ -62,6 +62,6 @@ export class KnownMessages {
   toShow(shown: readonly ChatMessage[], openId: string | undefined): ChatMessage[] {
     const open = shown.findLast(({ id }) => id === openId);
     const messages = this.#stored.map((message) => message.id === open?.id ? open : message);
-    return this.#unsent === undefined ? messages : [...messages, this.#unsent];
+    return this.unsent === undefined ? messages : [...messages, this.unsent];
   }
 }

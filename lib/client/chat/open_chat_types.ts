@@ -12,6 +12,8 @@ export interface SdkChat {
   messages: ChatMessage[];
   /** `"submitted"`, `"streaming"`, `"ready"` or `"error"`. */
   readonly status: string;
+  /** The error of the status `"error"`. */
+  readonly error: Error | undefined;
   /** Ends the request that is open. */
   stop(): Promise<void>;
   /** Reads the stream that the transport reconnects to. */

@@ -8,8 +8,6 @@ export interface Reading {
   /** The fields of each request: the chat's id, and those of the app. */
   readonly fields: object;
   readonly headers?: HeadersInit | undefined;
-  /** The fields that ask for the answer. They are posted until the server has confirmed them. */
-  readonly question?: object;
   /** How many rounds of the SDK's loop the message has: its parts of the type `step-start`. */
   readonly roundCount: number;
   readonly signal: AbortSignal;
@@ -24,7 +22,8 @@ export class PageAnswer {
   mayRunTools = false;
   /** The mark of the wait up to which the page shows the answer. */
   waitMark: unknown;
-  #isAsking = false;
+  /** The fields that ask for the answer. They are posted until the server has confirmed them. */
+  question: object | undefined;
   /** The decisions and outputs that the server has not confirmed, as parts of a message. */
   readonly #replies = new Set<object>();
   /** The round in which each call of a tool or approval was last seen, by its id. */
@@ -44,7 +43,7 @@ export class PageAnswer {
 
   /** Whether the server has all that the user has sent. */
   get isDelivered(): boolean {
-    return !this.#isAsking && !this.hasReplies;
+    return this.question === undefined && !this.hasReplies;
   }
 
   /** Whether the answer has a call of a tool or an approval with an id. */
@@ -75,18 +74,18 @@ export class PageAnswer {
   /** Yields the chunks that the page lacks, up to a `finish` or an `error`. */
   async *read(server: ChatServer, reading: Reading): AsyncGenerator<Chunk> {
     const { fields, headers, signal } = reading;
-    let { question, roundCount } = reading;
+    let { roundCount } = reading;
     // At `start`, the SDK empties a resumed message. So that chunk waits for the stored ones.
     let start: Chunk | undefined;
     const pause = server.pauses(signal);
     this.waitMark = undefined;
-    this.#isAsking = question !== undefined;
     while (true) {
       const attempt = new AbortController();
       const abort = () => attempt.abort();
       signal.throwIfAborted();
       signal.addEventListener("abort", abort);
       this.#attempt = attempt;
+      const { question } = this;
       const replies = [...this.#replies];
       const json = { ...fields, ...question ?? this.#continuation(roundCount, replies) };
       const request = { path: "", method: "POST", headers, json, signal: attempt.signal };
@@ -95,11 +94,10 @@ export class PageAnswer {
         for await (const chunk of server.events<Chunk>(request)) {
           if (!isConfirmed) {
             isConfirmed = true;
-            this.#isAsking = false;
+            this.question = undefined;
             for (const reply of replies) this.#replies.delete(reply);
             reading.onDelivered();
             start = question === undefined && chunk.type === "start" ? chunk : undefined;
-            question = undefined;
             if (start !== undefined) continue;
           }
           if (start !== undefined) yield start;

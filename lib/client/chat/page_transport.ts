@@ -1,6 +1,7 @@
 /** The transport of a page: turns the SDK's requests into streams of answers, and ends them. */
 
-import { type Random, randomId } from "../../world/random.ts";
+import type { Random } from "../../world/random.ts";
+import { newAnswerId } from "./answer_id.ts";
 import type { ChatServer } from "./chat_server.ts";
 import type { ChatRequest, ChatTransport } from "./chat_transport.ts";
 import type { KnownMessages } from "./known_messages.ts";
@@ -14,9 +15,10 @@ interface Page {
   readonly random: Random;
   /** Whether the page wants to go on reading an answer. */
   wants(answer: PageAnswer): boolean;
+  /** Is called when a stream is opened. */
+  onOpen(): void;
 }
 
-type Start = Pick<Reading, "question" | "roundCount"> & { readonly questionId?: string };
 type SdkRequest = Partial<ChatRequest> & Pick<Reading, "headers">;
 
 export class PageTransport implements ChatTransport {
@@ -25,13 +27,15 @@ export class PageTransport implements ChatTransport {
   resumed: PageAnswer | Error | undefined;
   /** How many streams were opened. */
   streamCount = 0;
-  /** Whether the last stream has failed before the server had its question. */
-  wasRefused = false;
+  /** Why the server has not taken the last question. */
+  refusal: unknown;
+  /** The answers that may be open, oldest first. The page empties this once none is. */
+  answers: readonly PageAnswer[] = [];
   readonly #page: Page;
-  /** The answers that may be open, by their ids. */
-  readonly #answers = new Map<string, PageAnswer>();
   /** The open streams: what ends each, and its answer. */
   readonly #streams = new Map<AbortController, PageAnswer>();
+  /** Resolves when the last stream has reached the server, or has ended. The next one waits for it. */
+  #delivery: Promise<void> | undefined;
 
   constructor(page: Page) {
     this.#page = page;
@@ -41,19 +45,12 @@ export class PageTransport implements ChatTransport {
     return this.#streams.size > 0;
   }
 
-  get answers(): PageAnswer[] {
-    return [...this.#answers.values()];
-  }
-
   answer(id: string): PageAnswer {
-    const answer = this.#answers.get(id) ?? new PageAnswer(id);
-    this.#answers.set(id, answer);
+    const known = this.answers.find((answer) => answer.id === id);
+    if (known !== undefined) return known;
+    const answer = new PageAnswer(id);
+    this.answers = [...this.answers, answer];
     return answer;
-  }
-
-  /** Forgets all answers, once none is open. */
-  forgetAnswers(): void {
-    this.#answers.clear();
   }
 
   sendMessages(request: ChatRequest): Promise<ReadableStream<never>> {
@@ -62,20 +59,20 @@ export class PageTransport implements ChatTransport {
     if (message === undefined) return Promise.reject(new TypeError("Cannot send: no message"));
     if (message.role === "assistant" && trigger === "submit-message") {
       const roundCount = message.parts.filter(({ type }) => type === "step-start").length;
-      return this.#open(this.answer(message.id), { roundCount }, request);
+      return this.#open(this.answer(message.id), request, roundCount);
     }
-    const answer = this.answer(randomId(this.#page.random));
+    const answer = this.answer(newAnswerId(this.#page.random));
     answer.isOwn = true;
     answer.mayRunTools = true;
     const pulsingRequest = { answerId: answer.id, seen: this.#page.known.ask(message, answer.id) };
-    const question = { trigger, messages: [message], pulsingRequest };
-    return this.#open(answer, { question, questionId: message.id, roundCount: 0 }, request);
+    answer.question = { trigger, messages: [message], pulsingRequest };
+    return this.#open(answer, request, 0, message.id);
   }
 
   reconnectToStream(request: SdkRequest): Promise<ReadableStream<never> | null> {
     const { resumed } = this;
     this.resumed = undefined;
-    if (resumed instanceof PageAnswer) return this.#open(resumed, { roundCount: 0 }, request);
+    if (resumed instanceof PageAnswer) return this.#open(resumed, request, 0);
     return resumed === undefined ? Promise.resolve(null) : Promise.reject(resumed);
   }
 
@@ -92,34 +89,46 @@ export class PageTransport implements ChatTransport {
     for (const ending of this.#streams.keys()) ending.abort();
   }
 
-  #open(answer: PageAnswer, start: Start, request: SdkRequest): Promise<ReadableStream<never>> {
-    const { id, server, known } = this.#page;
+  /** @param questionId The id of the question that the stream posts, if it posts one. */
+  #open(
+    answer: PageAnswer,
+    request: SdkRequest,
+    roundCount: number,
+    questionId?: string,
+  ): Promise<ReadableStream<never>> {
+    const { id, server, known, onOpen } = this.#page;
     const ending = new AbortController();
     const end = () => ending.abort();
+    const earlier = this.#delivery;
+    const delivery = Promise.withResolvers<void>();
+    this.#delivery = delivery.promise;
     this.streamCount++;
-    this.wasRefused = false;
+    if (questionId !== undefined || known.unsent === undefined) this.refusal = undefined;
     this.#streams.set(ending, answer);
-    ending.signal.addEventListener("abort", () => this.#streams.delete(ending));
+    ending.signal.addEventListener("abort", () => {
+      this.#streams.delete(ending);
+      answer.question = undefined;
+      delivery.resolve();
+    });
     request.abortSignal?.addEventListener("abort", end);
-    let { questionId } = start;
+    onOpen();
     const chunks = answer.read(server, {
-      ...start,
+      roundCount,
       fields: { ...request.body, id },
       headers: request.headers,
       signal: ending.signal,
       onDelivered: () => {
         if (questionId !== undefined) known.confirm(questionId, answer.id);
         questionId = undefined;
+        delivery.resolve();
         this.endUnwanted();
       },
     });
-    const onRefused = () => {
-      this.wasRefused = true;
-    };
     const stream = new ReadableStream<unknown>({
-      async pull(controller) {
+      start: () => earlier,
+      pull: async (controller) => {
         const next = await chunks.next().catch((error) => {
-          if (questionId !== undefined && !ending.signal.aborted) onRefused();
+          if (answer.question !== undefined) this.refusal = error;
           end();
           throw error;
         });

@@ -5,7 +5,7 @@ import * as ai from "ai";
 import * as pul from "../../../mod.ts";
 import { test } from "../../harness.ts";
 import { never, pause } from "../../workflow/rig.ts";
-import { agent, inputSchema, promptOf, Site } from "./site.ts";
+import { agent, inputSchema, promptOf, question, Site } from "./site.ts";
 import { Browser } from "./tab.ts";
 
 const wait = () => pause(1_000);
@@ -70,6 +70,30 @@ test("a page says that it is offline, and delivers its question later", async ()
   assert.deepEqual([tab.state.isOffline, tab.lines], [false, ["a", "re a"]]);
 });
 
+test("questions that are sent offline arrive in their order, also after a disconnect", async () => {
+  await using browser = new Browser(await Site.start(agent()));
+  const tab = await browser.open();
+  const { gate } = tab;
+  tab.gate = lost;
+  await tab.send("a", 4_000);
+  await tab.send("b", 50);
+  tab.disconnect();
+  tab.gate = gate;
+  await browser.advance(6_000);
+  assert.deepEqual(await browser.site.lines(), ["a", "re a", "b", "re b"]);
+});
+
+test("a regeneration is delivered even if the page disconnects in the same task", async () => {
+  const answer = agent();
+  await using browser = new Browser(await Site.start(answer));
+  const tab = await browser.open();
+  await tab.send("a");
+  void tab.chat.regenerate();
+  tab.disconnect();
+  await browser.advance(500);
+  assert.equal(answer.requests.length, 2);
+});
+
 test("an answer goes on in the page after a crash of its node", async () => {
   await using browser = new Browser(await Site.start(agent({ a: ["one ", wait, "two"] })));
   const tab = await browser.open();
@@ -88,7 +112,7 @@ test("stop ends the answer on the server, keeps its text, and does not read it a
   await browser.advance(1_000);
   assert.deepEqual([tab.lines, tab.chat.status], [["a", "one"], "ready"]);
   assert.deepEqual(await browser.site.runStates(), ["cancelled"]);
-  assert.equal(tab.requests.filter((one) => one === "POST").length, 1);
+  assert.equal(tab.postCount, 1);
 });
 
 test("a stop that overtakes its question counts, and leaves a later question alone", async () => {
@@ -151,7 +175,7 @@ test("each decision is sent at once, and a page that waits for one posts nothing
   await using browser = new Browser(await Site.start(agent({ a: [["pay"], ["pay"]] }, { pay })));
   const tab = await browser.open();
   await tab.send("a", 7_000);
-  assert.equal(tab.requests.filter((one) => one === "POST").length, 1);
+  assert.equal(tab.postCount, 1);
   const [first, second] = tab.asked;
   void tab.chat.addToolApprovalResponse({ id: first!, approved: true });
   await browser.advance(500);
@@ -247,4 +271,19 @@ test("the options headers and body reach the server with each attempt", async ()
   void tab.chat.sendMessage({ text: "a" }, { body: { b: 2 } });
   await browser.advance(1_000);
   assert.deepEqual(bodies, [{ a: 1, b: 2 }]);
+});
+
+test("a page asks in a browser that has neither toHex nor Buffer", async () => {
+  await using browser = new Browser(await Site.start(agent()));
+  const tab = await browser.open();
+  const lacking = [[Uint8Array.prototype, "toHex"], [globalThis, "Buffer"]] as const;
+  const restorers = lacking.map(([owner, name]) => {
+    const property = Object.getOwnPropertyDescriptor(owner, name);
+    Reflect.deleteProperty(owner, name);
+    return () => property && Object.defineProperty(owner, name, property);
+  });
+  void tab.chat.sendMessage(question("a"));
+  for (const restore of restorers) restore();
+  await browser.advance(500);
+  assert.deepEqual(tab.lines, ["a", "re a"]);
 });

@@ -116,6 +116,10 @@ export class Tab extends EventTarget {
     return this.#responses.size;
   }
 
+  get postCount(): number {
+    return this.requests.filter((one) => one === "POST").length;
+  }
+
   /** The ids of the approvals that the page asks for. */
   get asked(): string[] {
     const parts = this.chat.messages.flatMap(({ parts }) => parts).map(Object);

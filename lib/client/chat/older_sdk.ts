@@ -1,0 +1,20 @@
+/** What `openChat` does for the older versions of the AI SDK that some frameworks bring. */
+
+import { propertiesOf } from "../../properties.ts";
+import type { ChatMessage } from "./chat_transport.ts";
+import type { SdkChat } from "./open_chat_types.ts";
+
+/**
+ * `ai` 7.0.118, which `@ai-sdk/svelte` brings, adds a streamed answer again with each chunk if
+ * another message follows it. This makes its state replace that answer, as later versions do.
+ */
+export function replaceInsteadOfRepeating(chat: SdkChat): void {
+  const state = propertiesOf(propertiesOf(chat)["state"]);
+  const { pushMessage, replaceMessage } = state;
+  if (typeof pushMessage !== "function" || typeof replaceMessage !== "function") return;
+  Reflect.set(state, "pushMessage", (message: ChatMessage) => {
+    const index = chat.messages.findLastIndex(({ id }) => id === message.id);
+    if (index < 0) pushMessage.call(state, message);
+    else replaceMessage.call(state, index, message);
+  });
+}
