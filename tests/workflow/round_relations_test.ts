@@ -7,7 +7,7 @@ import { test } from "../harness.ts";
 import { CountedStorage } from "./counted_storage.ts";
 import { handleEvents, type RoundCost } from "./metered_rounds.ts";
 import { RateRig } from "./rate_rig.ts";
-import { type Body, ONCE, pause, Rig } from "./rig.ts";
+import { type Body, fail, ONCE, pause, Rig } from "./rig.ts";
 import { Kid, stateOf, Team } from "./team.ts";
 
 /** Leaves a child open in the first round, and awaits another in the second. */
@@ -74,7 +74,7 @@ test("a child that continues reports only its last result, and a retry of its pa
     parent: (run) =>
       Promise.all([
         run.child("ask", Kid, { args: [1] }),
-        run.step("send", () => pause(1_000).then(() => assert.ok(!isDown, "down")), ONCE),
+        run.step("send", () => pause(1_000).then(() => isDown ? fail("down")() : undefined), ONCE),
       ]),
     kid: async (run, round: number) => {
       if (round === 2) return await run.waitFor("answer");
@@ -116,12 +116,12 @@ test("each round may use a key again, under a new stepId, and a retry repeats on
   await using rig = await Rig.start(async (run, round: number) => {
     const charges = ["ann", "2.=ann"].map((key) =>
       run.step("charge", ({ stepId }) => {
-        assert.ok(round === 1 || key !== "ann" || !isDeclined, "declined");
+        if (round === 2 && key === "ann" && isDeclined) throw new Error("declined");
         stepIds.push(stepId);
       }, { ...ONCE, key })
     );
     const outcomes = await Promise.allSettled(charges);
-    assert.ok(outcomes.every(({ status }) => status === "fulfilled"), "declined");
+    if (outcomes.some(({ status }) => status === "rejected")) throw new Error("one was declined");
     if (round === 1) return run.continueWith(2);
   }, { version: 1 });
   const run = await rig.started(1);
