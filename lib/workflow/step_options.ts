@@ -69,8 +69,8 @@ const FORMS = {
 };
 
 const STEP = {
-  key: anything, // see `checkKey`
   attempts: ATTEMPTS,
+  key: anything, // see `checkKey`
   retryForMs: duration,
   rateLimit: check("what rateLimit() returns", (one) => isObject(one) && IS_RATE_LIMIT in one),
   ...RETRY_OPTIONS,
