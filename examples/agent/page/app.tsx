@@ -1,6 +1,6 @@
 /** The page: the user's chats, and the one whose id follows the `#` of the address. */
 
-import { generateId, type UIMessage } from "ai";
+import { generateId } from "ai";
 import { useEffect, useState, useSyncExternalStore } from "react";
 import { createRoot } from "react-dom/client";
 import * as api from "./api.ts";
@@ -11,33 +11,29 @@ const TIME = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle
 function App() {
   const id = useSyncExternalStore(onHashChange, () => location.hash.slice(1));
   const [chats, setChats] = useState<api.ChatRow[]>([]);
-  const [loaded, setLoaded] = useState<{ id: string; messages: UIMessage[] }>();
   const [error, setError] = useState<Error>();
 
   useEffect(() => {
-    if (id === "") return location.replace(`#${generateId()}`);
-    let isOpen = true;
-    api.loadMessages(id).then((messages) => isOpen && setLoaded({ id, messages }), setError);
-    return () => {
-      isOpen = false;
-      setLoaded(undefined);
-      setError(undefined);
-    };
+    if (id === "") location.replace(`#${generateId()}`);
+    setError(undefined);
   }, [id]);
 
+  /** After a failure the list stays as it is. The conversation shows what is wrong. */
   function loadChats() {
-    api.listChats().then(setChats, setError);
+    api.listChats().then(setChats, () => {});
   }
 
   async function rename(chat: api.ChatRow) {
     const title = prompt("Rename this chat", chat.title)?.trim();
     if (!title) return;
+    setError(undefined);
     await api.renameChat(chat.id, title);
     loadChats();
   }
 
   async function remove(chatId: string) {
     if (!confirm("Delete this chat?")) return;
+    setError(undefined);
     await api.deleteChat(chatId);
     if (chatId === id) location.replace("#");
     loadChats();
@@ -79,15 +75,7 @@ function App() {
       </nav>
       <section>
         {error && <p role="alert">{error.message}</p>}
-        {loaded?.id === id && (
-          <Conversation
-            key={id}
-            id={id}
-            stored={loaded.messages}
-            onChange={loadChats}
-            onError={setError}
-          />
-        )}
+        {id !== "" && <Conversation key={id} id={id} onChange={loadChats} />}
       </section>
     </>
   );

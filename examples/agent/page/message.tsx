@@ -13,6 +13,7 @@ interface AnswerProps {
   /** A new message stops an answer that waits, so only the last one can go on. */
   isLast: boolean;
   isBusy: boolean;
+  isPaused?: boolean;
   onDecide(decision: { id: string; approved: boolean }): void;
 }
 
@@ -27,9 +28,7 @@ export function Question({ message, isBusy, onEdit }: QuestionProps) {
   const files = message.parts.filter(ai.isFileUIPart);
 
   function save(form: FormData) {
-    const text = String(form.get("text"));
-    // The server takes an unchanged message for a repeated request, and keeps what follows it.
-    if (text !== textOf(message)) onEdit({ messageId: message.id, text, files });
+    onEdit({ messageId: message.id, text: String(form.get("text")), files });
     setIsEditing(false);
   }
 
@@ -102,11 +101,12 @@ function ToolCall({ part, answer }: { part: ToolPart; answer: AnswerProps }) {
   );
 }
 
-function labelOf({ state }: ToolPart, { isLast, isBusy }: AnswerProps) {
+function labelOf({ state }: ToolPart, { isLast, isBusy, isPaused }: AnswerProps) {
   if (state === "output-available") return "Done";
   if (state === "output-denied") return "Denied";
   if (state === "output-error" || !isLast) return "No result";
   if (state === "approval-requested") return "Needs your approval";
+  if (isPaused) return "Paused";
   if (isBusy) return "Running…";
   return state === "approval-responded" ? "Decided" : "No result";
 }

@@ -51,12 +51,8 @@ export async function finishCount(model: ModelServer, page: Page): Promise<void>
   assert.equal(await page.evaluate("mostCopies"), 1, "a text was shown twice");
 }
 
-/** Reloads the page, and waits until it has read the stream that it resumes. */
+/** Reloads the page, and waits until it has its messages and streams none. */
 export async function reload(page: Page): Promise<void> {
   await page.reload();
-  await page.waitForFunction(
-    `performance.getEntries().some(({ name }) => name.endsWith("/stream"))`,
-  );
-  await page.evaluate("new Promise((resolve) => requestIdleCallback(() => resolve()))");
   await ready(page);
 }

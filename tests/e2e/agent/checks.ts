@@ -60,8 +60,10 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     stage.model.release();
     await ready(page);
     assert.equal(await lastAnswer(page).textContent(), read);
-    const stored = await (await request(stage, "ann", "GET", `/${chatIdOf(page)}`)).json();
-    assert.equal(stored.at(-1).parts.at(-1).text, read);
+    await eventually(async () => {
+      const stored = await (await request(stage, "ann", "GET", `/${chatIdOf(page)}`)).json();
+      return stored.at(-1).parts.at(-1)?.text === read;
+    }, PATIENT);
     await assertSameAfterReload(page);
   },
 
@@ -102,7 +104,7 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     await queue("count 2");
     await tab.reload();
     await tab.getByText(" 8 9 10").waitFor();
-    await queue("count 3"); // the tab learns of these two only when it catches up
+    await queue("count 3");
     await queue("count 4");
     stage.model.release();
     await tab.locator(".assistant p").nth(3).getByText(/ 1 2 3 4$/).waitFor();
@@ -139,12 +141,14 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     await ready(page);
     await stage.kill(...stage.nodes.keys());
     await page.getByText("Approve").click();
+    await page.getByText("Reconnecting…").waitFor();
     await stage.start("built-in script");
     await lastAnswer(page).getByText("was printed").waitFor();
     await ready(page);
     const texts = await lastAnswer(page).locator("p").allTextContents();
     assert.deepEqual(texts.map((text) => text.slice(0, 9)), ["My script", "The tool "]);
     assert.equal(emails(stage, "bob").length, 1);
+    assert.equal(await page.getByRole("status").count(), 0);
     await assertSameAfterReload(page);
     assert.equal(await page.locator("article").count(), 20);
   },
