@@ -88,6 +88,7 @@ const CHECKS: NamedCommands = {
   operations: checks("e2e/operations/", "OTLP, a real Prometheus, and a rolling update"),
   python: checks("python/", "ruff, mypy, the oldest and newest Python, pip, uv and a real model"),
   browser: checks("e2e/browser/", "the client, the live page and the timeline in Chromium"),
+  chat: checks("e2e/chat/", "the manual's chat pages in Chromium, behind nginx and under faults"),
   agent: checks("e2e/agent/agent", "the agent example in Chromium, with MCP and Python"),
   research: checks("e2e/agent/research", "the research example on two nodes that are killed"),
   frameworks: checks(

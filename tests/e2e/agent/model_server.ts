@@ -6,9 +6,17 @@ import { scriptedModel } from "../../../examples/agent/scripted_model.ts";
 const WORDS_BEFORE_HOLD = 30;
 const WORD_MS = 5;
 
+/** One call of the model. */
+export interface ModelCall {
+  /** The number of the node that has called. */
+  readonly node: number;
+  /** The texts of the user in its prompt. */
+  readonly questions: string[];
+  isAborted: boolean;
+}
+
 export class ModelServer implements AsyncDisposable {
-  /** For each call of the model, the number of its node and whether it was aborted. */
-  readonly calls: { readonly node: number; isAborted: boolean }[] = [];
+  readonly calls: ModelCall[] = [];
   readonly #server = Deno.serve(
     { hostname: "127.0.0.1", port: 0, onListen() {} },
     (request) => this.#answer(request),
@@ -35,9 +43,10 @@ export class ModelServer implements AsyncDisposable {
   }
 
   async #answer(request: Request): Promise<Response> {
-    const call = { node: parseInt(new URL(request.url).pathname.slice(1)), isAborted: false };
-    this.calls.push(call);
+    const node = parseInt(new URL(request.url).pathname.slice(1));
     const text = await request.text();
+    const call = { node, questions: questionsIn(text), isAborted: false };
+    this.calls.push(call);
     const isTooLong = text.includes("overflow") || /bulky.*bulky/.test(text);
     if (isTooLong) return refusal(400, "it exceeds the available context size");
     if (text.includes("forbidden")) return refusal(401, "wrong key sk-secret");
@@ -59,6 +68,11 @@ export class ModelServer implements AsyncDisposable {
     });
     return new Response(body, { headers: { "content-type": "text/event-stream" } });
   }
+}
+
+function questionsIn(request: string): string[] {
+  const messages: { role: string; content: unknown }[] = JSON.parse(request).messages ?? [];
+  return messages.filter(({ role }) => role === "user").map(({ content }) => String(content));
 }
 
 function refusal(status: number, message: string): Response {

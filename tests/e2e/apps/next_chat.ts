@@ -1,5 +1,5 @@
 /**
- * The chat of docs/apps.md in a production build of Next.js, with `useChat` in Chromium.
+ * The chat of docs/apps.md in a production build of Next.js, with the page of docs/chat.md in Chromium.
  *
  * @module
  */
@@ -18,6 +18,7 @@ import {
 } from "../agent/chat_page.ts";
 import { ModelServer } from "../agent/model_server.ts";
 import { assertNoPageErrors, sharedBrowser } from "../browser/shared_browser.ts";
+import { CONVERSATION } from "../chat/manual.ts";
 import type { App } from "./app.ts";
 import { filesOf } from "./page.ts";
 
@@ -27,6 +28,7 @@ function ownFiles(modelUrl: string) {
     "app/layout.tsx": `export default function Layout({ children }: { children: React.ReactNode }) {
       return <html><body>{children}</body></html>;
     }`,
+    "app/chat/[id]/conversation.tsx": CONVERSATION,
     "auth.ts": `import { cookies } from "next/headers";
       export const currentUser = async () => (await cookies()).get("user")?.value;`,
     "model.ts": `import { createOpenAICompatible } from "@ai-sdk/openai-compatible";
