@@ -216,7 +216,7 @@ export async function hasReplicas(services: ServiceHost, className: string): Pro
 
 /**
  * Like `$changes`, but the owner of the key polls its storage only beside known replicas. So a write
- * of an unknown replica is seen only when the owner writes or the hosts change.
+ * of an unknown replica is seen only when the owner loads or writes, or the hosts change.
  */
 export async function quietChanges<State>(
   services: ServiceHost,

@@ -9,6 +9,9 @@ import { QUIET_WATCH_MS, WATCH_MS, type Watched } from "../protocol.ts";
 import { InitialStateCall, load } from "./activation.ts";
 import type { EntityHost } from "./entity_host.ts";
 
+/** How long a former owner is expected to go on writing. Quiet readers poll during this time. */
+const AFTER_MOVE_MS = 15_000;
+
 /** One call of `watch`. */
 export interface Watch {
   /** -1 for a new reader, which always gets a state that was read after its call. */
@@ -20,7 +23,7 @@ export interface Watch {
 
 /**
  * The readers of one key. They share one read of the storage for each {@link WATCH_MS}. Quiet ones
- * need a read only after the hosts have changed.
+ * need reads only after the hosts have changed, or after a write has failed.
  */
 interface WatchedKey {
   readonly readers: Set<Reader>;
@@ -47,6 +50,7 @@ export class ChangeWatchers {
   readonly #host: EntityHost;
   readonly #keys = new Map<string, WatchedKey>();
   #count = 0;
+  #othersWriteUntil = -Infinity;
 
   constructor(host: EntityHost) {
     this.#host = host;
@@ -71,47 +75,47 @@ export class ChangeWatchers {
     const entry = this.#keys.get(key);
     if (entry === undefined) return;
     // Either the answer of the storage was late, or another program has deleted the record.
-    if (watched.revision <= (entry.latest?.revision ?? 0)) return this.onDeleted(key);
+    if (watched.revision <= (entry.latest?.revision ?? 0)) return this.readAgain(key);
     entry.latest = watched;
     for (const reader of entry.readers) reader.check();
   }
 
-  onDeleted(key: string): void {
+  /** Reads a key again if an instance has loaded another revision than its readers know. */
+  onLoaded(key: string, revision: number | undefined): void {
+    if (this.#keys.get(key)?.latest?.revision !== revision) this.readAgain(key);
+  }
+
+  /** Declares the last state of a key void: its record was deleted, or may have changed unseen. */
+  readAgain(key: string): void {
     const entry = this.#keys.get(key);
     if (entry === undefined) return;
-    entry.resets++;
-    entry.freshUntil = -Infinity;
+    makeVoid(entry);
     for (const reader of entry.readers) reader.check();
   }
 
   /** Releases the readers of keys that have moved, and forgets keys without readers. */
   sweep(): void {
+    const mustPoll = !this.#isOnlyWriter;
     for (const [key, { readers }] of this.#keys) {
-      if (readers.size > 0 && this.#host.owners.isOwn(key)) continue;
-      this.#keys.delete(key);
-      for (const reader of readers) reader.release();
+      const isKept = readers.size > 0 && this.#host.owners.isOwn(key);
+      if (!isKept) this.#keys.delete(key);
+      for (const reader of readers) if (!isKept || (reader.isQuiet && mustPoll)) reader.release();
     }
-    if (!this.#isOnlyWriter) this.#releaseQuiet();
   }
 
-  /** Lets quiet readers see what another host has stored, such as the other side of a partition. */
+  /**
+   * Lets quiet readers see what another host has stored, such as the other side of a partition.
+   * After a freeze of this node, only that other host may have seen the owners change.
+   */
   onOwnersChanged(): void {
-    for (const entry of this.#keys.values()) {
-      entry.resets++;
-      entry.freshUntil = -Infinity;
-    }
+    this.#othersWriteUntil = this.#host.services.clock.now() + AFTER_MOVE_MS;
+    for (const entry of this.#keys.values()) makeVoid(entry);
     this.sweep();
-    this.#releaseQuiet();
-  }
-
-  #releaseQuiet(): void {
-    for (const { readers } of this.#keys.values()) {
-      for (const reader of readers) if (reader.isQuiet) reader.release();
-    }
   }
 
   get #isOnlyWriter(): boolean {
-    return !this.#host.owners.storage.hasReplicas && !this.#host.isLeaving;
+    const { owners, isLeaving, services: { clock } } = this.#host;
+    return !owners.storage.hasReplicas && !isLeaving && clock.now() >= this.#othersWriteUntil;
   }
 
   async #next(key: string, watch: Watch): Promise<Watched> {
@@ -208,6 +212,11 @@ export class ChangeWatchers {
     slot.post(call);
     return { revision, state: host.codec.encode(await call.reply) };
   }
+}
+
+function makeVoid(entry: WatchedKey): void {
+  entry.resets++;
+  entry.freshUntil = -Infinity;
 }
 
 function tooManyReaders(name: string): PulsingRuntimeError {

@@ -211,6 +211,7 @@ export class EntityHost implements EntityHome, BackupHost {
 
   onAwake(slot: KeySlot): void {
     if (this.isLeaving) slot.cell?.onMoved();
+    this.watchers.onLoaded(slot.key, slot.cell?.writer.revision);
     this.counts.wakes++;
     if (this.counts.wakes === 1) this.#checkFields(slot.cell?.body?.shown ?? {});
     this.awake.add(slot, slot.cell?.body?.state.stored.state.length ?? 0);
@@ -244,12 +245,13 @@ export class EntityHost implements EntityHome, BackupHost {
     slot?.renew();
     this.onRecordGone?.(key);
     if (version === this.definition.version) this.watchers.onStored(key, { revision, state });
+    else this.watchers.readAgain(key);
   }
 
   onDeleted(key: string): void {
     this.counts.writes++;
     this.#alarms.update(key, undefined);
-    this.watchers.onDeleted(key);
+    this.watchers.readAgain(key);
     this.onRecordGone?.(key);
   }
 

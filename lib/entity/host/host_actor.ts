@@ -239,8 +239,9 @@ class HostActor {
   }
 
   handover(asker?: NodeId): HandoverStatus {
-    const { owners, slots, mover, handover } = this.#host;
+    const { owners, slots, mover, handover, watchers } = this.#host;
     this.#host.followOwners();
+    watchers.onOwnersChanged();
     if (typeof asker === "string") handover.onAsked(asker);
     const kept = [...slots.keys(), ...mover?.withheld ?? []];
     const busy = kept.filter((key) => !owners.isOwn(key)).slice(0, MAX_BUSY_KEYS);

@@ -175,6 +175,7 @@ export class KeySlot implements CellSlot, Runnable {
   }
 
   onFailure(error: Error): void {
+    this.home.watchers.readAgain(this.key); // the failed write may be stored, or another host's
     const isConflict = isPulsingError(error, "not-owner");
     if (isConflict) this.home.counts.conflicts++;
     if (isConflict && this.cell?.writer.revision === 0) {

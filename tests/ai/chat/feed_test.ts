@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as ai from "ai";
-import type * as pul from "../../../mod.ts";
+import * as pul from "../../../mod.ts";
 import { MAX_FEEDS } from "../../../lib/ai/chat/chat_feeds.ts";
 import {
   type Edits,
@@ -10,6 +10,7 @@ import {
   versionOf,
   withEdit,
 } from "../../../lib/ai/history/edits.ts";
+import { quietChanges, servicesOf } from "../../../lib/entity/entity.ts";
 import { SimulatedStorage } from "../../entity/check/simulated_storage.ts";
 import { test } from "../../harness.ts";
 import { Draws } from "../../robustness/simulation/draws.ts";
@@ -81,6 +82,56 @@ test("a feed goes on when the node of its chat leaves or dies", async () => {
   for (const id of ids) await site.chat.at("ann", id).append([reply("news")]);
   await browser.advance(500);
   for (const { lines } of browser.tabs) assert.deepEqual(lines, ["news"]);
+});
+
+test("a page on a node that was frozen sees what the others have stored meanwhile", async () => {
+  const site = await Site.start(agent(), { nodes: 2, backend: sharedBackend().backend });
+  await using browser = new Browser(site);
+  const ids = ["1", "2", "3", "4"];
+  for (const id of ids) await browser.open({ id });
+  await site.cluster.advance(30_000);
+  site.cluster.freeze(0);
+  await site.cluster.advance(20_000);
+  for (const id of ids) await site.chats[1]!.at("ann", id).append([reply("news")]);
+  await site.cluster.advance(2_000);
+  site.cluster.thaw(0);
+  await site.cluster.advance(10_000);
+  await browser.advance(500);
+  assert.deepEqual(browser.tabs.flatMap(({ lines }) => lines), ids.map(() => "news"));
+});
+
+test("a quiet reader sees a write whose confirmation was lost", async () => {
+  const storage = new SimulatedStorage(new Draws(1, "feed"), 1, ({ store }) => ({
+    async store(...write) {
+      await store(...write);
+      throw new Error("connection reset");
+    },
+  }));
+  await using site = await Site.start(agent());
+  class Counter {
+    state = { count: 0 };
+    add(): void {
+      this.state.count++;
+    }
+  }
+  const { system } = site.cluster.at(0);
+  const counters = pul.entity(Counter, { name: "counter", backend: storage.backend, system });
+  const counts: number[] = [];
+  const ending = new AbortController();
+  const entity = { className: "counter", key: "a", signal: ending.signal };
+  const reading = (async () => {
+    for await (
+      const { count } of await quietChanges<Counter["state"]>(servicesOf(system), entity)
+    ) {
+      counts.push(count);
+    }
+  })().catch(() => {});
+  await site.cluster.advance(30_000);
+  await assert.rejects(counters.at("a").add());
+  await site.cluster.advance(1_000);
+  ending.abort();
+  await reading;
+  assert.deepEqual(counts, [0, 1]);
 });
 
 test("a feed sends no text of a message, and ends at a shutdown without delaying it", async () => {
