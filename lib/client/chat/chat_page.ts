@@ -67,8 +67,8 @@ export class ChatPage<Chat extends SdkChat> {
   #isLoading = false;
   #isBehind = false;
   #isCatchingUp = false;
-  /** The answers of the page when its last stream failed. Reading one again at once would loop. */
-  #failed: readonly PageAnswer[] = [];
+  /** The answer whose stream has just failed. Reading it again at once would loop. */
+  #failed: PageAnswer | undefined;
   #stopCount = 0;
 
   constructor(
@@ -115,7 +115,7 @@ export class ChatPage<Chat extends SdkChat> {
         onError?.(error);
       },
       onFinish: (end: Parameters<NonNullable<typeof onFinish>>[0]) => {
-        this.#failed = end.isError ? this.#transport.answers : [];
+        this.#failed = end.isError ? this.#transport.latest : undefined;
         this.#catchUpSoon();
         onFinish?.(end);
       },
@@ -205,7 +205,7 @@ export class ChatPage<Chat extends SdkChat> {
     const isCurrent = !this.#isBusy && this.#transport.streamCount === streamCount;
     if (isCurrent && this.#known.update(view)) {
       const open = this.#show(view.answer);
-      if (!this.#failed.some((answer) => answer === open)) return this.#follow(open, view.answer);
+      if (open === undefined || open !== this.#failed) return this.#follow(open, view.answer);
       await this.#pause(signal);
     }
     this.#isBehind = true;
@@ -217,7 +217,10 @@ export class ChatPage<Chat extends SdkChat> {
     if (open === undefined) this.#transport.answers = [];
     else open.mayRunTools ||= this.#isLoading;
     this.#isLoading = false;
-    this.chat.messages = this.#known.toShow(this.chat.messages, open?.id);
+    const { messages } = this.chat;
+    // The SDK has removed the answer for an edit that was then refused or stopped.
+    if (open && !messages.some(({ id }) => id === open.id)) open.waitMark = undefined;
+    this.chat.messages = this.#known.toShow(messages, open?.id);
     const { hasEarlier } = this.#known;
     this.#tell({ isLoaded: true, isPaused: state?.isPaused === true, hasEarlier });
     return open;
@@ -281,7 +284,7 @@ export class ChatPage<Chat extends SdkChat> {
   }
 
   #pause(signal: AbortSignal): Promise<void> {
-    this.#failed = [];
+    this.#failed = undefined;
     return sleep(this.#world.clock, AFTER_REFUSAL_MS, signal).catch(() => {});
   }
 

@@ -27,10 +27,12 @@ export class PageTransport implements ChatTransport {
   resumed: PageAnswer | Error | undefined;
   /** How many streams were opened. */
   streamCount = 0;
+  /** The answer of the stream that was opened last. */
+  latest: PageAnswer | undefined;
   /** Why the server has not taken the last question. */
   refusal: unknown;
   /** The answers that may be open, oldest first. The page empties this once none is. */
-  answers: readonly PageAnswer[] = [];
+  answers: PageAnswer[] = [];
   readonly #page: Page;
   /** The open streams: what ends each, and its answer. */
   readonly #streams = new Map<AbortController, PageAnswer>();
@@ -49,7 +51,7 @@ export class PageTransport implements ChatTransport {
     const known = this.answers.find((answer) => answer.id === id);
     if (known !== undefined) return known;
     const answer = new PageAnswer(id);
-    this.answers = [...this.answers, answer];
+    this.answers.push(answer);
     return answer;
   }
 
@@ -103,6 +105,7 @@ export class PageTransport implements ChatTransport {
     const delivery = Promise.withResolvers<void>();
     this.#delivery = delivery.promise;
     this.streamCount++;
+    this.latest = answer;
     if (questionId !== undefined || known.unsent === undefined) this.refusal = undefined;
     this.#streams.set(ending, answer);
     ending.signal.addEventListener("abort", () => {

@@ -5,7 +5,7 @@ import * as ai from "ai";
 import * as pul from "../../../mod.ts";
 import { test } from "../../harness.ts";
 import { never, pause } from "../../workflow/rig.ts";
-import { agent, inputSchema, Site } from "./site.ts";
+import { agent, inputSchema, reply, Site } from "./site.ts";
 import { Browser, type Tab } from "./tab.ts";
 
 const wait = () => pause(1_000);
@@ -91,4 +91,17 @@ test("a page does not read a removed answer whose run is still cleaning up", asy
   await browser.advance(1_000);
   assert.deepEqual([other.lines, other.postCount], [[], 1]);
   await browser.advance(3_000);
+});
+
+test("after a refused edit, a page shows an open answer again at once", async () => {
+  await using browser = new Browser(await Site.start(agent({ a: [["pay"]] }, { pay })));
+  const tab = await browser.open();
+  await tab.send("a");
+  tab.setHidden(true);
+  await browser.site.handle.append([reply("b")]);
+  void tab.chat.regenerate();
+  await browser.advance(500);
+  tab.setHidden(false);
+  await browser.advance(500);
+  assert.deepEqual(tab.lines, ["a", "pay approval-requested", "b"]);
 });

@@ -143,12 +143,14 @@ export class Tab extends EventTarget {
     for (const cut of [...this.#responses]) cut(how);
   }
 
-  async #fetch(url: string, { signal: _, ...init }: RequestInit): Promise<Response> {
+  async #fetch(url: string, { signal, ...init }: RequestInit): Promise<Response> {
     const request = new Request(url, init);
     this.requests.push(`${request.method} ${url.replace(/.*\/api\/chat|\?.*/g, "")}`.trim());
     const send = () =>
       this.#browser.site.chats[this.node]!.fetch(new Request(url, init), this.#who);
     const response = await this.gate(request, send);
+    if (signal?.aborted) await response.body?.cancel();
+    signal?.throwIfAborted();
     return response.body ? new Response(this.#passOn(response.body), response) : response;
   }
 
