@@ -57,6 +57,7 @@ export async function shareChats(from: Version, to: Version, storage: Storage): 
   await goOn(next, "beside", beside);
   const today = from === "today" ? first : next;
   await assert.rejects(today.host.change("guest", "append", [reply("hi")]), /version 0\.5\.0/);
+  await refusePages(today);
   await first.host.leave();
   await goOn(next, "after", after);
 
@@ -183,6 +184,26 @@ async function goOn(node: Node, group: string, stored: unknown): Promise<void> {
   const [, held] = await hurrier.get("/1");
   await node.host.resume([`${group}-hurrier`, "1", held.id]);
   await hurrier.expect("hold", "re hold", "next", "re next!");
+}
+
+/** Beside a release, the requests of `openChat` get 501 and change nothing. */
+async function refusePages(today: Node): Promise<void> {
+  const visitor = new Visitor(today, "after-hurrier");
+  const [held, answer] = await visitor.get("/1");
+  const pulsingRequest = { answerId: "a".repeat(32), seen: [held.id, answer.id] };
+  const body = JSON.stringify({ id: "1", messages: [question(held.id, "edit")], pulsingRequest });
+  const requests: [string, RequestInit?][] = [
+    ["/1/changes"],
+    ["/1/messages"],
+    [`/1/stream?answer=${answer.id}`, { method: "DELETE" }],
+    ["", { method: "POST", body }],
+  ];
+  for (const [path, init] of requests) {
+    const response = await visitor.fetch(path, init);
+    assert.equal(response.status, 501, path);
+    assert.match(await response.text(), /is being upgraded/);
+  }
+  await visitor.expect("hold", "", "next", "");
 }
 
 /** The failed answer still has its error, the model gets the whole history, and the list follows. */
