@@ -30,7 +30,8 @@ import {
 } from "./answer_run.ts";
 import { readAppended } from "./appended_messages.ts";
 import type { ChatApproval, ChatDecision, ChatHandle, ChatSendOptions } from "./chat_types.ts";
-import type { Accepted, FoundAnswer } from "./conversation.ts";
+import type { Accepted } from "./admission.ts";
+import type { FoundAnswer } from "./conversation.ts";
 import { pollWhile, retryInterrupted } from "./node_calls.ts";
 import {
   checkAdded,

@@ -16,7 +16,7 @@ import { NO_RESULT } from "../answer/answer_message.ts";
 import { type AnswerRun, failureText, isPausedAndCancelled, waitMark } from "./answer_run.ts";
 import { retryInterrupted, runSource } from "./node_calls.ts";
 import { ClientCalls } from "./client_calls.ts";
-import type { Accepted } from "./conversation.ts";
+import type { Accepted } from "./admission.ts";
 import { withoutForgotten } from "./forgotten_output.ts";
 import { checkAdded, type Continuation, MAX_REPLY_VALUES } from "./posted_message.ts";
 import type { UserChat } from "./user_chat.ts";

@@ -25,8 +25,8 @@ import { type Edits, firstEditedSince, versionOf } from "../history/edits.ts";
 import type { HistoryBounds } from "../history/history.ts";
 import { type CutState, HistoryStart } from "../history/history_start.ts";
 import { Transcript } from "../history/transcript.ts";
-import type { Origin, PlacedTurn, Turn } from "../history/turn.ts";
-import { isSameData } from "../plain_data.ts";
+import type { Origin, Turn } from "../history/turn.ts";
+import { type Arrival, type Asked, insteadOfStoring } from "./admission.ts";
 import {
   AnswerQueue,
   currentAnswers,
@@ -39,8 +39,6 @@ import type { ChatInput } from "./chat_types.ts";
 import { Listing, type ListingState } from "./listing.ts";
 import type { Question } from "./posted_message.ts";
 
-/** The most answers of a chat that are running or queued. */
-export const MAX_OPEN_ANSWERS = 16;
 /** How many runs one `advance` deletes. The chat's other calls have to wait meanwhile. */
 const DELETED_AT_ONCE = 64;
 /** When the timer calls `advance` after a change. The caller of the change usually comes first. */
@@ -61,18 +59,6 @@ export interface ChatParts {
   readonly disposed: AbortSignal;
   isAllowedUrl(url: URL, user: string): Promise<boolean>;
 }
-
-/** A question that is stored. */
-export interface Accepted {
-  readonly answerId: string;
-  /** Whether the call that has stored the question has also taken its answer out of the queue. */
-  readonly isStarted?: boolean;
-}
-
-/** The answer to a question, or why the question was refused. */
-export type Asked = Accepted | { readonly refusal: Refusal };
-
-export type Refusal = "full" | "id-of-answer" | "passed" | "outdated";
 
 /** Which messages a page of `openChat` asks for. Without either field, it gets the newest. */
 export interface PageQuery {
@@ -158,7 +144,8 @@ export class Conversation {
 
   /** Stores a new, edited or repeated question. If it needs a new answer, that gets `answerId`. */
   async ask(question: Question, answerId: string): Promise<Asked> {
-    return await this.#add(question, answerId, await this.#transcript.find(question.message.id));
+    const turn = await this.#transcript.find(question.message.id);
+    return await this.#add({ question, answerId, turn });
   }
 
   /**
@@ -175,7 +162,7 @@ export class Conversation {
       question.request !== undefined && this.#isUsed(answerId),
     ]);
     if (isIdUsed && turn?.answer.id !== answerId) return { refusal: "outdated" };
-    const asked = await this.#add(question, answerId, turn);
+    const asked = await this.#add({ question, answerId, turn });
     if (!isQueued(this.state, answerId)) return asked;
     await context().save(); // unlike a failure of what follows, this one is the caller's
     try {
@@ -245,9 +232,8 @@ export class Conversation {
     const { state } = this;
     const areStored = await Promise.all(ids.map((id) => this.positions.has(id)));
     const early = ids.filter((_, index) => !areStored[index]);
-    state.stoppedIds = [...new Set([...state.stoppedIds ?? [], ...early])].slice(
-      -EARLY_STOPS.count,
-    );
+    const stopped = new Set([...state.stoppedIds ?? [], ...early]);
+    state.stoppedIds = [...stopped].slice(-EARLY_STOPS.count);
     if (state.turnCount === 0 && !state.hasRemovedRuns) {
       state.hasRemovedRuns = true; // so that `advance` deletes the entity if no question arrives
       await this.#advanceAfter(EARLY_STOPS.keepMs);
@@ -283,21 +269,11 @@ export class Conversation {
     return this.#queue.isEnding || hasRemovedRuns;
   }
 
-  /** @param turn The stored turn that has the id of the question. */
-  async #add(
-    question: Question,
-    answerId: string,
-    turn: PlacedTurn | undefined,
-  ): Promise<Asked> {
-    const { message, body, isRegenerated, request } = question;
-    if (turn === undefined) {
-      if (request?.seen.includes(message.id)) return { refusal: "outdated" }; // it was removed
-      if (this.state.open.length >= MAX_OPEN_ANSWERS) return { refusal: "full" };
-    } else {
-      const instead = await this.#insteadOfReplacing(turn, question, answerId);
-      if (instead !== undefined) return instead;
-      await this.#removeFrom(turn.position);
-    }
+  async #add(arrival: Arrival): Promise<Asked> {
+    const instead = await insteadOfStoring(arrival, this.state, this.#transcript);
+    if (instead !== undefined) return instead;
+    const { question: { message, body, isRegenerated }, answerId, turn } = arrival;
+    if (turn !== undefined) await this.#removeFrom(turn.position);
     const added = isRegenerated ? turn?.addedMetadata?.question : undefined;
     this.#transcript.ask(message, answerId, added);
     if (!this.state.stoppedIds?.includes(answerId)) this.#queue.add(answerId, body);
@@ -305,27 +281,6 @@ export class Conversation {
     this.#listing.touch(now());
     await this.#onChange();
     return { answerId };
-  }
-
-  /** Returns the outcome of a question that is stored already, unless it may replace its turn. */
-  async #insteadOfReplacing(
-    turn: PlacedTurn,
-    { message, isRegenerated, request }: Question,
-    answerId: string,
-  ): Promise<Asked | undefined> {
-    if (turn.answer.id === message.id) return { refusal: "id-of-answer" };
-    if (turn.answer.id === answerId) return { answerId };
-    if (request !== undefined) {
-      const hasSeenAll = await this.#transcript.endsAllIn(turn.position, new Set(request.seen));
-      return hasSeenAll ? undefined : { refusal: "outdated" };
-    }
-    // The SDK's own transport has no ids for requests, so an unchanged edit counts as a repetition.
-    if (isRegenerated) return undefined;
-    const stored = await this.#transcript.withFiles(turn.question);
-    if (!isSameData(stored.parts, message.parts)) return undefined;
-    if (!turn.answer.isAbsent) return { answerId: turn.answer.id };
-    // An appended question gets its first answer, but only an edit may remove later messages.
-    return turn.position < this.state.turnCount - 1 ? { refusal: "passed" } : undefined;
   }
 
   /** Whether a message or a run has an id. */

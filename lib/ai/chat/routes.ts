@@ -13,8 +13,9 @@ import {
 import { readPlainJson } from "../../http/request_body.ts";
 import { checkOption, integer } from "../../options.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
+import { MAX_OPEN_ANSWERS } from "./admission.ts";
 import { ChatFeeds } from "./chat_feeds.ts";
-import { type ChatParts, MAX_OPEN_ANSWERS } from "./conversation.ts";
+import type { ChatParts } from "./conversation.ts";
 import { toJson } from "../history/json.ts";
 import { isSameData } from "../plain_data.ts";
 import { retryInterrupted, systemOf } from "./node_calls.ts";
@@ -155,7 +156,7 @@ async function view(chat: UserChat, query: URLSearchParams): Promise<Response> {
 
 async function stop(chat: UserChat, query: URLSearchParams): Promise<Response> {
   const ids = query.getAll("answer").map((id) => field('"answer"', id, MESSAGE_ID));
-  await (ids.length === 0 ? chat.stop() : chat.stopAnswers(ids.slice(0, 2 * MAX_OPEN_ANSWERS)));
+  await (ids.length === 0 ? chat.stop() : chat.stopAnswers(ids.slice(-2 * MAX_OPEN_ANSWERS)));
   return noContent();
 }
 

@@ -11,18 +11,11 @@ import type { ServiceHost } from "../../system/services/service_host.ts";
 import { untilAborted } from "../../system/services/waiting.ts";
 import { abortAfter } from "../../world/clock.ts";
 import { randomId } from "../../world/random.ts";
+import { type Accepted, type Asked, MAX_OPEN_ANSWERS } from "./admission.ts";
 import { isQueued, type SeenRun } from "./answer_queue.ts";
 import { type AnswerRun, isPausedAndCancelled } from "./answer_run.ts";
 import { CallOrder } from "./call_order.ts";
-import {
-  type Accepted,
-  type Asked,
-  type ChatParts,
-  type Conversation,
-  type FoundAnswer,
-  MAX_OPEN_ANSWERS,
-  type PageQuery,
-} from "./conversation.ts";
+import type { ChatParts, Conversation, FoundAnswer, PageQuery } from "./conversation.ts";
 import {
   asOneWait,
   ignoreOlderHost,

@@ -61,8 +61,9 @@ test("a page of messages loads only the turns that it returns", async () => {
       }
     };
     const fields = { state: { turnCount: 50 }, turns: { entries } };
-    const page = await new Transcript(fields as never, () => "").page(undefined);
-    assert.deepEqual([page.length, loaded], [6, 3]);
+    const transcript = new Transcript(fields as never, { newId: () => "", now: () => 0 });
+    const { messages } = await transcript.page(undefined);
+    assert.deepEqual([messages.length, loaded], [6, 3]);
   }
 });
 

@@ -134,6 +134,15 @@ test("a stop that overtakes its question counts, and leaves a later question alo
   assert.equal(answer.requests.length, 1);
 });
 
+test("a stop that names very many answers reaches the newest", async () => {
+  await using browser = new Browser(await Site.start(agent({ a: ["one", never] })));
+  const tab = await browser.open();
+  await tab.send("a");
+  const ids = [...Array(40).keys(), tab.chat.lastMessage!.id];
+  await browser.site.fetch(`/1/stream?answer=${ids.join("&answer=")}`, { method: "DELETE" });
+  assert.deepEqual(await browser.site.runStates(), ["cancelled"]);
+});
+
 test("a stop whose question never arrives leaves nothing stored", async () => {
   await using site = await Site.start(agent());
   await site.fetch("/1/stream?answer=x", { method: "DELETE" });
