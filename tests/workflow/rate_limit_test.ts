@@ -135,6 +135,41 @@ test("a step whose run gets its slot late neither blocks the line nor exceeds th
   assert.deepEqual(starts.names, ["a", "b", "late"]);
 });
 
+test("a step gets its turn although both its slots and its limit are always busy", async () => {
+  const starts = new Starts();
+  await using rig = await RateRig.start(async (run, limit) => {
+    if (run.id === "late") return await starts.step(run, limit);
+    if (run.id !== "flood") return await run.step("hog", () => pause(7_300));
+    const branch = async () => {
+      for (let count = 0; count < 15; count++) await starts.step(run, limit);
+    };
+    await Promise.all([branch(), branch()]);
+  }, { limit: { count: 1, perMs: 1_000 }, concurrency: { total: 1 } });
+  const flood = await rig.started("flood", "other");
+  await rig.cluster.until(() => starts.names.length > 0);
+  const runs = [flood, await rig.started("late"), ...await rig.startAll(5)];
+  await Promise.all(runs.map((run) => run.result()));
+  assert.ok(starts.names.indexOf("late") < 12, `${starts.names.indexOf("late")} went before it`);
+});
+
+test("a step that has missed its turn keeps its slot for at most five minutes", async () => {
+  const starts = new Starts();
+  await using rig = await RateRig.start((run, limit) => {
+    if (run.id === "hog") return run.step("hog", () => pause(2 * MINUTE));
+    return run.id === "free" ? run.step("call", () => {}) : starts.step(run, limit);
+  }, { limit: { count: 1, perMs: 20 * MINUTE }, concurrency: { total: 1 } });
+  await rig.started("a");
+  await rig.started("late");
+  await rig.cluster.advance(1_000);
+  await rig.started("b", "other");
+  await rig.cluster.skip(19.5 * MINUTE);
+  await (await rig.started("hog")).result();
+  const free = await rig.started("free");
+  await rig.cluster.skip(6 * MINUTE);
+  assert.equal((await free.status()).state, "done");
+  assert.deepEqual(starts.names, ["a", "b"]);
+});
+
 test("the status of a waiting step names its limit", async () => {
   const starts = new Starts();
   await using rig = await RateRig.start((run, limit) => starts.step(run, limit), {

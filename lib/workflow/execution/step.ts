@@ -79,7 +79,7 @@ export class Step {
 
   /** Whether the run keeps its slot during the pause that follows the step's last attempt. */
   keepsSlot({ dueAt = Infinity, history, limited }: Entry): boolean {
-    if (limited !== undefined) return false;
+    if (limited !== undefined) return limited.keepsSlot;
     const pauseMs = dueAt - (history.at(-1)?.endedAt ?? 0);
     return this.code.options.keepsSlot && Math.floor(pauseMs) <= SHORT_PAUSE_MS;
   }

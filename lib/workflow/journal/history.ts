@@ -76,6 +76,7 @@ interface LimitedWait {
   readonly rateLimit: string;
   readonly place: number;
   readonly since: number;
+  readonly keepsSlot: boolean;
   readonly isCalled: boolean;
 }
 
@@ -288,8 +289,9 @@ export class History {
         return;
       }
       case "limited": {
-        const { rateLimit, place } = record;
-        entry.limited = { rateLimit, place, since: limited?.since ?? at, isCalled: false };
+        const { rateLimit, place, keepsSlot = false } = record;
+        const since = limited?.since ?? at;
+        entry.limited = { rateLimit, place, since, keepsSlot, isCalled: false };
         entry.dueAt = record.dueAt;
         return;
       }

@@ -153,6 +153,8 @@ export type StepRecord =
     readonly rateLimit: string;
     readonly place: number;
     readonly dueAt: number;
+    /** Whether the run keeps its slot meanwhile, because the step has missed a turn. */
+    readonly keepsSlot?: true;
   }
   /** In format 3: it is the step's turn under its rate limit. */
   | { readonly kind: "called" }

@@ -19,6 +19,7 @@ import {
   type RateAnswer,
   type RateAsk,
   type RateBatch,
+  type RatePlace,
   type Waiter,
 } from "./rate_messages.ts";
 import { RatePermit } from "./rate_permit.ts";
@@ -34,7 +35,7 @@ const MAX_REPORT_FAILURES = 16;
 /** A request without an answer. `onAnswer` gets a permit, or a place in the line. */
 export interface OpenAsk {
   readonly ask: RateAsk;
-  onAnswer(answer: RatePermit | number): void;
+  onAnswer(answer: RatePermit | RatePlace): void;
 }
 
 /** The clients of one node, by the names of their limits. */
@@ -174,7 +175,7 @@ export class RateClient {
     for (const [index, answer] of answers.entries()) {
       const open = asks[index] as OpenAsk; // each request has one answer
       const given = answer.kind === "wait"
-        ? answer.place
+        ? answer
         : new RatePermit(answer, { client: this, clock, askedAt: sentAt });
       if (this.#remove(open)) open.onAnswer(given);
       else if (given instanceof RatePermit) given.end();

@@ -146,11 +146,13 @@ export class RateKeeper implements SideWork {
     const ahead = hasTurn || ask.isCalled ? 0 : state.waiting + state.turns.length;
     if (window.room > ahead) return window.grant();
     const place = ask.place ?? this.#newPlace(window.now);
-    if (ask.place !== undefined && await line.has(keyOf(place))) return { kind: "wait", place };
-    line.set(keyOf(place), ask.waiter);
-    state.waiting++;
-    state.lastWorkflow = ask.waiter.run.workflow;
-    return { kind: "wait", place };
+    const isInLine = ask.place !== undefined && await line.has(keyOf(place));
+    if (!isInLine) {
+      line.set(keyOf(place), ask.waiter);
+      state.waiting++;
+      state.lastWorkflow = ask.waiter.run.workflow;
+    }
+    return { kind: "wait", place, isLate: ask.isCalled && !hasTurn };
   }
 
   /** Places grow with the time, so they stay in order even if a limit in memory is lost. */

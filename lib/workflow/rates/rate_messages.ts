@@ -69,8 +69,16 @@ export interface RateGrant {
   readonly travelMs: number;
 }
 
+/** Lets a step wait in the line. */
+export interface RatePlace {
+  readonly kind: "wait";
+  readonly place: number;
+  /** Whether the step was called, and has come after its room had gone to others. */
+  readonly isLate: boolean;
+}
+
 /** The answer to a {@link RateAsk}. */
-export type RateAnswer = RateGrant | { readonly kind: "wait"; readonly place: number };
+export type RateAnswer = RateGrant | RatePlace;
 
 /** Tells a run that it is the turn of one of its steps. */
 export interface StepCall {

@@ -8,8 +8,8 @@
 import type { Entry } from "../journal/history.ts";
 import type { ExecutionHome } from "../run_home.ts";
 import { RateClients } from "./rate_client.ts";
-import { CALL_MS, type CallAnswer, type StepCall } from "./rate_messages.ts";
-import type { RatePermit } from "./rate_permit.ts";
+import { CALL_MS, type CallAnswer, type RatePlace, type StepCall } from "./rate_messages.ts";
+import { RatePermit } from "./rate_permit.ts";
 
 /** Gets the permits for the attempts of one pending step. */
 export class StepTurn {
@@ -40,8 +40,8 @@ export class StepTurn {
     this.#withdraw = services.service(RateClients).of(this.#rateLimit).ask({
       ask: { waiter, place, isCalled },
       onAnswer: (answer) => {
-        if (typeof answer === "number") this.#recordPlace(answer);
-        else this.#permit = answer;
+        if (answer instanceof RatePermit) this.#permit = answer;
+        else this.#recordPlace(answer);
         this.#home.wakeStep(this.#step);
       },
     });
@@ -63,13 +63,23 @@ export class StepTurn {
   /**
    * Records that the step waits. A call can be lost with a limit's storage, so the step also has a
    * time to ask again. The pauses double, so a long wait adds few records.
+   *
+   * A step that was late keeps its slot for the shortest such pause. If it had to queue for a slot
+   * again, it could miss every turn.
    */
-  #recordPlace(place: number): void {
+  #recordPlace({ place, isLate }: RatePlace): void {
     const { journal, env } = this.#home;
     const now = env.services.clock.wallTime();
-    const dueAt = now + Math.max(CALL_MS, now - (this.#entry?.limited?.since ?? now));
+    const waitedMs = now - (this.#entry?.limited?.since ?? now);
     journal.hasNewFormat = true;
-    journal.add({ kind: "limited", step: this.#step, rateLimit: this.#rateLimit, place, dueAt });
+    journal.add({
+      kind: "limited",
+      step: this.#step,
+      rateLimit: this.#rateLimit,
+      place,
+      dueAt: now + (isLate ? CALL_MS : Math.max(CALL_MS, waitedMs)),
+      ...(isLate && { keepsSlot: true }),
+    });
   }
 
   get #entry(): Entry | undefined {
