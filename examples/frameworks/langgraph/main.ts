@@ -11,9 +11,9 @@ import { apiKey, baseURL, modelName } from "../settings.ts";
 import { start } from "../terminal.ts";
 import { runGraph, step } from "./durable.ts";
 
-const refund = tool((input) => {
+const refund = tool((input, { toolCall }) => {
   if (input.dollars > 100 && interrupt(input) !== true) return "The refund was not approved.";
-  return step("refund", (attempt) => pay(input, attempt), { key: input.order });
+  return step("refund", (attempt) => pay(input, attempt), { key: toolCall?.id });
 }, {
   name: "refund",
   description: "Pays money back to the customer",

@@ -87,6 +87,16 @@ function commonCases(): Cases {
         assert.notEqual(first?.idempotencyKey, other?.idempotencyKey);
       },
     },
+    "two refunds for one order are both paid": {
+      async before({ run, order }) {
+        await run.start(`Refund $40 for order ${order} and $5 for order ${order}`);
+        await run.result();
+      },
+      async after({ run, order, server }) {
+        assert.match(String(await run.result()), /^Refunded \$40 .* Refunded \$5 /);
+        assert.equal(server.requests("bank", order).length, 2);
+      },
+    },
     "a cancel ends a run that waits for an approval": {
       async before({ run, order }) {
         await run.start(`Refund $400 for order ${order}`);
