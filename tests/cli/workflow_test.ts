@@ -145,6 +145,18 @@ test("pulsing workflow refuses flags that would be ignored", async () => {
   for (const words of wrong) await inThisProcess()(`workflow ${words}`).error(2);
 });
 
+test("the report of a run names the failed steps that its table leaves out", () => {
+  const steps = Array.from({ length: 23 }, (_, at): pul.StepStatus => {
+    const ended = { state: "failed", startedAt: 0, endedAt: 1, attempts: 1, history: [] } as const;
+    return { ...ended, name: "charge", step: `charge#=${at}`, kind: "step" };
+  });
+  const run = { state: "failed", stepCount: 23, waitingFor: [], outputLength: 0 } as const;
+  const tree = { steps, branches: [], omitted: [], tokens: undefined, uncounted: 0 };
+  const options = { tree, now: 1_000, width: 40, isFull: false };
+  const [, remark = []] = runReport({ ...run, steps: steps.slice(-1) }, options);
+  assert.match(remark.map(textOf).join(""), /^Failed, .*: charge#=0, .*#=19 and 2 more$/);
+});
+
 test("the report of a run has each error whole and once, and says what the run waits for", () => {
   const error = "The bank does not answer, and this message is wider than the window";
   const attempt = { nodeId: "n", startedAt: 0, endedAt: 5, state: "failed", error } as const;

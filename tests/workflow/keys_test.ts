@@ -120,6 +120,14 @@ test("a plain retry gives each failed keyed step fresh attempts, and keeps the f
   }
 });
 
+test("a retry from a failed item advises a plain retry, and not force", async () => {
+  const billing = new Billing();
+  await using rig = await Rig.start(billing.body, { version: 1 });
+  const run = await billing.fail(rig);
+  await assert.rejects(run.retry({ from: "charge#=bob" }), /again; retry without "from"/);
+  await assert.rejects(run.retry({ from: "charge#=ann" }), /again; check that and add force/);
+});
+
 test("a crash in the retry of a batch repeats no finished item, and pauses nothing", async () => {
   const charged: string[] = [];
   await using rig: Rig = await Rig.start(async (run) => {

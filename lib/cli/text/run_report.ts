@@ -26,6 +26,9 @@ import { spanColumns, tonedState } from "./workflow_tables.ts";
 const MAX_VALUE_LENGTH = 200;
 const MAX_TEXT_LENGTH = 2_000;
 
+/** The most failed steps that are named above the table. */
+const MAX_NAMED_STEPS = 20;
+
 const INDENT = "  ";
 
 /** How a run is shown. */
@@ -43,7 +46,12 @@ export function runReport(status: InspectedRun, options: ReportOptions): Line[] 
   const { tree, now } = options;
   const blocked = blockedElsewhere(status, tree).map(stepLabel).join(", ");
   const earlier = blocked && `Waiting or paused, shown with a higher --limit: ${blocked}`;
-  const remarks = [pendingCancelOf(status, now), untakenIn(status), earlier];
+  const remarks = [
+    pendingCancelOf(status, now),
+    untakenIn(status),
+    earlier,
+    failedEarlier(status, tree),
+  ];
   const shown = steps.length < stepCount ? `, the last ${steps.length} are shown` : "";
   const inRound = round === undefined ? "" : ` in round ${round}`;
   const taken = timeTaken(status, now);
@@ -60,6 +68,18 @@ export function runReport(status: InspectedRun, options: ReportOptions): Line[] 
     ...spenders.length === 0 ? [] : [[`Most tokens: ${spenders.join(", ")}`]],
     ...steps.length === 0 ? [] : [[], ...stepLines(status, options)],
   ];
+}
+
+/** Names the failed steps that the table leaves out, such as the declined items of a long loop. */
+function failedEarlier({ steps }: InspectedRun, tree: RunTree): string | undefined {
+  const shown = new Set(steps.map(({ step }) => step));
+  const failed = tree.steps.filter(({ step, state }) => state === "failed" && !shown.has(step));
+  if (failed.length === 0) return undefined;
+  const names = failed.slice(0, MAX_NAMED_STEPS).map(({ step }) => step).join(", ");
+  const more = failed.length > MAX_NAMED_STEPS
+    ? ` and ${failed.length - MAX_NAMED_STEPS} more`
+    : "";
+  return `Failed, shown with a higher --limit: ${names}${more}`;
 }
 
 function stepLines(status: InspectedRun, options: ReportOptions): Line[] {

@@ -10,6 +10,7 @@ import { requireNewHosts, RUN_VERSION_SINCE_0_3 } from "../journal/journal_forma
 import {
   askerOf,
   cleanUpsOf,
+  failedItems,
   forgottenFrom,
   repeatedAfter,
   repeatedOf,
@@ -84,8 +85,12 @@ export function retryRunFrom(run: LoadedRun, step: string, mode: ForceMode): Cha
   }
   const repeated = repeatedAfter(from, history);
   if (mode === "usual" && repeated.length > 0) {
-    const why = `going on from "${step}" would run ${runAgain(repeated)}; check that and add ` +
-      "force: true";
+    const isFailedItem = history.end?.state === "failed" &&
+      failedItems([...history.entries.values()]).includes(from);
+    const advice = isFailedItem
+      ? 'retry without "from", which repeats only the failed items'
+      : "check that and add force: true";
+    const why = `going on from "${step}" would run ${runAgain(repeated)}; ${advice}`;
     throw wrongState("retry", label, why);
   }
   requireNewHosts(run, RETRY_FROM);
