@@ -63,8 +63,8 @@ export class ChatPage<Chat extends SdkChat> {
   /** Aborts when the page is disconnected. Absent before the first `connect`. */
   #connection: AbortController | undefined;
   #feed: AbortController | undefined;
-  /** Whether the page has yet to catch up for the first time since `connect`. */
-  #isLoading = false;
+  /** Whether an answer has been open ever since `connect`. The tab that asked may then be gone. */
+  #hasLoadedInAnswer = false;
   #isBehind = false;
   #isCatchingUp = false;
   /** The answer whose stream has just failed. Reading it again at once would loop. */
@@ -150,7 +150,7 @@ export class ChatPage<Chat extends SdkChat> {
     const { signal } = connection;
     const onVisibility = () => this.#onVisibility();
     this.#connection = connection;
-    this.#isLoading = true;
+    this.#hasLoadedInAnswer = true;
     this.#world.tab?.addEventListener("visibilitychange", onVisibility, { signal });
     signal.addEventListener("abort", onVisibility);
     onVisibility();
@@ -214,9 +214,9 @@ export class ChatPage<Chat extends SdkChat> {
   /** Shows the known messages, and returns the answer that is open. */
   #show(state: AnswerState | undefined): PageAnswer | undefined {
     const open = state?.isOpen ? this.#transport.answer(state.id) : undefined;
+    this.#hasLoadedInAnswer &&= open !== undefined;
     if (open === undefined) this.#transport.answers = [];
-    else open.mayRunTools ||= this.#isLoading;
-    this.#isLoading = false;
+    else open.mayRunTools ||= this.#hasLoadedInAnswer;
     const { messages } = this.chat;
     // The SDK has removed the answer for an edit that was then refused or stopped.
     if (open && !messages.some(({ id }) => id === open.id)) open.waitMark = undefined;

@@ -206,6 +206,18 @@ test("a decision is sent during a stream", async () => {
   assert.deepEqual((await browser.open()).asked, []);
 });
 
+test("a tab that is reloaded during an answer runs the tools of the queued one too", async () => {
+  const answer = agent({ a: [wait, "late"], b: [["where"]] }, { where });
+  await using browser = new Browser(await Site.start(answer));
+  const closed = await browser.open();
+  for (const text of ["a", "b"]) await closed.send(text, 200);
+  closed.disconnect();
+  const calls: unknown[] = [];
+  await browser.open({ onToolCall: ({ toolCall }) => void calls.push(toolCall.toolName) });
+  await browser.advance(1_500);
+  assert.deepEqual(calls, ["where"]);
+});
+
 test("a tool of the page runs once in the tab that asked, or in one that loads meanwhile", async () => {
   await using browser = new Browser(
     await Site.start(agent({ a: [["where"], ["where"]] }, { where })),
