@@ -461,3 +461,24 @@ test("readAnswer: the page shows that the approval of a sub-agent has timed out"
   await assertAsShown(await run.result(), run);
   assert.deepEqual(await pageOf(run), ["ask output-available", "pay output-error", "Done."]);
 });
+
+test("the answer of a later round has only its own text, also in a replay", async () => {
+  let requests = 0;
+  const { model } = scripted(() => {
+    requests++;
+    return [`Answer ${requests}`];
+  });
+  await using rig = await Rig.start(async (run, earlier: string[] = []) => {
+    const result = ai.streamText({ ...durable(run, { model }), prompt: "Hi" });
+    const answers = [...earlier, ...outline(await readAnswer(run, result))];
+    if (earlier.length === 0) return run.continueWith(answers);
+    await run.waitFor("end");
+    return answers;
+  }, { version: 1 });
+  const run = await rig.started();
+  await rig.until("waiting");
+  await assertReplayable(rig);
+  await rig.crash();
+  await run.send("end");
+  assert.deepEqual(await run.result(), ["Answer 1", "Answer 2"]);
+});
