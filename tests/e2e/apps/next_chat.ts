@@ -73,7 +73,7 @@ export async function assertChats(app: App): Promise<void> {
   await eventually(() => model.calls.at(-1)!.isAborted, PATIENT);
   await ready(page);
   await reload(page);
-  assert.equal(await lastAnswer(page).textContent(), read);
+  await eventually(async () => await lastAnswer(page).textContent() === read, PATIENT);
 
   const chats = async () => (await context.request.get("/api/chat")).json();
   assert.equal((await chats())[0].id, "one");

@@ -35,6 +35,11 @@ const SHORT: Plan = {
 
 const whyNot = whyNoChromium ?? whyNoPostgres ?? await whyNo("nginx", "-v");
 const sharedPages = shared(buildPages);
+const sharedContext = shared(async () => {
+  const context = await (await sharedBrowser()).newContext();
+  await context.newPage(); // it keeps the window open, which costs more than a scenario
+  return context;
+});
 
 addSite({ runtime: "deno", form: "a cluster" });
 if (isLong) {
@@ -54,7 +59,7 @@ function only(...titles: string[]): Scenarios {
 function addSite(hosting: Hosting): void {
   const name = `${hosting.form} on ${hosting.runtime}`;
   const check = groupWith({ name, whyNot }, async (stack) => {
-    const [{ built }] = await Promise.all([sharedPages(), sharedBrowser()]);
+    const [{ built }] = await Promise.all([sharedPages(), sharedContext()]);
     return await Site.open(stack, hosting, built);
   });
   for (const framework of ["react", "vue", "svelte"] as const) {
@@ -65,8 +70,7 @@ function addSite(hosting: Hosting): void {
 }
 
 async function play(scenario: Scenarios[string], site: Site, framework: Framework): Promise<void> {
-  const browser = await sharedBrowser();
-  await using visit = new Visit(site, await browser.newContext(), framework);
+  await using visit = new Visit(site, await sharedContext(), framework);
   try {
     await visit.signIn();
     await scenario(visit, await visit.open());

@@ -6,7 +6,7 @@
 
 import assert from "node:assert/strict";
 import { isTextUIPart, type UIMessage } from "ai";
-import type { BrowserContext } from "playwright-core";
+import type { BrowserContext, Page } from "playwright-core";
 import type { ModelCall } from "../agent/model_server.ts";
 import { Network } from "./network.ts";
 import type { Site } from "./site.ts";
@@ -25,20 +25,12 @@ export class Visit implements AsyncDisposable {
   readonly #firstCall: number;
   readonly #firstLine: number;
 
-  /** Takes over the context. */
   constructor(site: Site, context: BrowserContext, framework: Framework) {
     this.site = site;
     this.#context = context;
     this.#framework = framework;
     this.#firstCall = site.model.calls.length;
     this.#firstLine = site.lines.length;
-    context.setDefaultTimeout(PATIENCE.timeoutMs);
-    context.on("weberror", (event) => this.#errors.push(`${event.error().stack}`));
-    context.on("console", (line) => {
-      const isComplaint = ["error", "warning"].includes(line.type());
-      const isOfNetwork = line.text().startsWith("Failed to load resource");
-      if (isComplaint && !isOfNetwork) this.#errors.push(line.text());
-    });
   }
 
   get calls(): ModelCall[] {
@@ -67,6 +59,8 @@ export class Visit implements AsyncDisposable {
   async open(): Promise<Tab> {
     const tab = new Tab(await this.#context.newPage(), await Network.open(this.site.port));
     this.#tabs.push(tab);
+    this.#collectErrors(tab.page);
+    tab.page.setDefaultTimeout(PATIENCE.timeoutMs);
     await tab.page.addInitScript(RECORD_STATES);
     await tab.page.goto(`${tab.network.url}/${this.#framework}.html#${this.#id}`);
     await tab.page.locator("main:not([data-status=loading])").waitFor({ state: "attached" });
@@ -111,7 +105,18 @@ export class Visit implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.site.model.release();
-    await this.#context.close();
-    for (const { network } of this.#tabs) await network[Symbol.asyncDispose]();
+    for (const { page, network } of this.#tabs) {
+      await page.close();
+      await network[Symbol.asyncDispose]();
+    }
+  }
+
+  #collectErrors(page: Page): void {
+    page.on("pageerror", (error) => this.#errors.push(`${error.stack}`));
+    page.on("console", (line) => {
+      const isComplaint = ["error", "warning"].includes(line.type());
+      const isOfNetwork = line.text().startsWith("Failed to load resource");
+      if (isComplaint && !isOfNetwork) this.#errors.push(line.text());
+    });
   }
 }
