@@ -151,9 +151,11 @@ class EntityRun {
     // A killed node owns its keys until it is declared dead, and they cannot be inspected.
     const isSuspect = ({ status }: pul.Member) => status === "suspect";
     await cluster.until(() => !cluster.systems.some((system) => system.members().some(isSuspect)));
+    // The faults may have hit every call so far. The healed cluster then has to answer one.
+    const hasAnswered = () =>
+      callers.calls.filter(({ ended }) => ended !== undefined).length > callers.failures.length;
+    if (!hasAnswered()) await cluster.until(hasAnswered);
     await cluster.run(Promise.all(cluster.systems.map((system) => callers.stop(system))));
-    const ended = callers.calls.filter(({ ended }) => ended !== undefined);
-    assert.ok(ended.length > callers.failures.length, "no call was answered or refused");
     // Timers that met a failing storage wait for their backoff.
     for (let looks = 1;; looks++) {
       await trial.wait(5_000);
