@@ -52,8 +52,8 @@ export interface AnyClientProxy {
 /** Names that JavaScript, UI frameworks and test tools look up on any object. */
 const NOT_A_METHOD = /^(?:[_$@\d]|(?:then|toJSON|prototype|asymmetricMatch)$)/;
 
-const CALL = Symbol("call");
-const STREAM = Symbol("stream");
+const CALL = /* @__PURE__ */ Symbol("call");
+const STREAM = /* @__PURE__ */ Symbol("stream");
 
 type Reply = Promise<unknown> & { [CALL]: Call; [STREAM]?: ReplyStream<unknown> };
 

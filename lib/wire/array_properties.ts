@@ -8,7 +8,7 @@
  */
 const MAX_CHECKED_NUMBERS = 16;
 
-const NO_NAMES: readonly string[] = Object.freeze([]);
+const NO_NAMES: readonly string[] = /* @__PURE__ */ Object.freeze([]);
 
 /** The named properties of a regular expression match. */
 const MATCH_NAMES = ["index", "input", "groups", "indices"] as const;

@@ -23,7 +23,7 @@ const SLOT_BYTES = 1 + MAX_CACHED_KEY;
 /** The cached keys of all readers. */
 const keys: string[] = /* @__PURE__ */ new Array(KEY_SLOTS).fill("");
 /** Each key as it was read, with its head. Bytes compare faster than the characters of a string. */
-const keyBytes = new Uint8Array(KEY_SLOTS * SLOT_BYTES);
+const keyBytes = /* @__PURE__ */ new Uint8Array(KEY_SLOTS * SLOT_BYTES);
 
 /** Keeps a leading U+FEFF: it is part of the string, not a byte order mark. */
 const textDecoder = /* @__PURE__ */ new TextDecoder("utf-8", { ignoreBOM: true });

@@ -347,7 +347,7 @@ export class Decoder {
   }
 }
 
-const NO_BUFFERS: readonly Uint8Array[] = Object.freeze([]);
+const NO_BUFFERS: readonly Uint8Array[] = /* @__PURE__ */ Object.freeze([]);
 
 function toRegExp(source: unknown, flags: unknown): RegExp {
   if (typeof source !== "string" || typeof flags !== "string") {

@@ -51,7 +51,7 @@ const MAX_BIGINT_DIGITS = 2 * MAX_BIGINT_BYTES - 2;
  */
 const MAX_OUT_OF_BAND = 4_096;
 
-const NO_BUFFERS: readonly Uint8Array[] = Object.freeze([]);
+const NO_BUFFERS: readonly Uint8Array[] = /* @__PURE__ */ Object.freeze([]);
 
 /** The writer while no value is being encoded. */
 const NO_WRITER = /* @__PURE__ */ new ByteWriter();

@@ -3,7 +3,7 @@
  */
 
 /** The prototype that all iterators of the language have in common. */
-const ITERATOR: unknown = Object.getPrototypeOf(Object.getPrototypeOf([].values()));
+const ITERATOR: unknown = /* @__PURE__ */ iteratorPrototype();
 
 /**
  * The prototype of the iterators that `map`, `filter` and similar helpers return. Old browsers lack
@@ -24,6 +24,10 @@ export function isCollectionIterator(value: object): value is IteratorObject<unk
   if (prototype === HELPER) return true;
   return Object.getPrototypeOf(prototype) === ITERATOR &&
     Object.hasOwn(prototype, Symbol.toStringTag) && !("return" in value);
+}
+
+function iteratorPrototype(): unknown {
+  return Object.getPrototypeOf(Object.getPrototypeOf([].values()));
 }
 
 function helperPrototype(): unknown {

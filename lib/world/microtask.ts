@@ -4,7 +4,7 @@
  * @module
  */
 
-const SETTLED: Promise<void> = Promise.resolve();
+const SETTLED: Promise<void> = /* @__PURE__ */ Promise.resolve();
 
 let splits = 0;
 

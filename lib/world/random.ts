@@ -23,8 +23,8 @@ export interface Random {
 
 const POOL_WORDS = 1024;
 /** Shared by all calls of {@link randomId}, which are synchronous. */
-const idBytes: Uint8Array = new Uint8Array(16);
-const idWords: DataView = new DataView(idBytes.buffer);
+const idBytes: Uint8Array = /* @__PURE__ */ new Uint8Array(16);
+const idWords: DataView = /* @__PURE__ */ new DataView(idBytes.buffer);
 
 /**
  * Cryptographic random numbers of the machine, fetched in blocks of 4 KiB.
