@@ -38,10 +38,8 @@ import { UserChat } from "./user_chat.ts";
 /** The time for a request's body. It is long enough for photos on a slow connection. */
 const BODY_TIMEOUT_MS = 120_000;
 
-const SEND_LESS = "use smaller files, and send only the last message with " +
-  "new DefaultChatTransport({ prepareSendMessagesRequest: " +
-  "({ id, messages, trigger, messageId, body }) => " +
-  "({ body: { ...body, id, trigger, messageId, messages: messages.slice(-1) } }) })";
+const SEND_LESS = "use smaller files, or if the page posts all its messages, send only the last " +
+  "one with openChat or prepareSendMessagesRequest";
 
 /** What the routes of one chat agent need. */
 export interface Site {
@@ -70,7 +68,8 @@ export async function serve(request: Request, user: unknown, site: Site): Promis
     return await handler();
   } catch (error) {
     const failure = httpErrorOf(error);
-    if (failure.status >= 500) {
+    // Each open page reconnects while its node shuts down.
+    if (failure.status >= 500 && failure.body.kind !== "shutdown") {
       site.services.logger.error("a request of a chat has failed", { error });
     }
     return refusal(failure);

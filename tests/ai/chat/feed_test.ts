@@ -146,6 +146,13 @@ test("a feed sends no text of a message, and ends at a shutdown without delaying
   assert.doesNotMatch(await text, /secret/);
 });
 
+test("a page that reconnects to a closing chat gets 503, and no error is logged", async () => {
+  await using site = await Site.start(agent());
+  await site.chat[Symbol.asyncDispose]();
+  assert.equal((await site.fetch("/1/changes")).status, 503);
+  assert.deepEqual(site.warnings, []);
+});
+
 test("a user's feeds are bounded, and one that is closed or not read makes room", async () => {
   await using site = await Site.start(agent());
   const feeds = await Promise.all(
