@@ -17,7 +17,7 @@ export interface ServerRequest {
   /** What follows the option `api` in its URL. */
   readonly path: string;
   readonly method?: string;
-  readonly headers?: HeadersInit | undefined;
+  readonly headers?: RequestInit["headers"];
   /** The fields to post, beside those of the option `body`. */
   readonly json?: object;
   readonly signal?: AbortSignal | undefined;

@@ -88,7 +88,9 @@ export interface OpenChatOptions<Message extends ChatMessage = ChatMessage> {
    */
   readonly api?: string;
   /** The headers of each request. A function is called for each attempt. */
-  readonly headers?: HeadersInit | (() => HeadersInit | PromiseLike<HeadersInit>);
+  readonly headers?:
+    | RequestInit["headers"]
+    | (() => RequestInit["headers"] | PromiseLike<RequestInit["headers"]>);
   /** More fields for each `POST`. The server's function gets them as `body`. */
   readonly body?: object | (() => object | PromiseLike<object>);
   /** Replaces the global `fetch`. */

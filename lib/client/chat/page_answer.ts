@@ -7,7 +7,7 @@ import type { Chunk } from "./shown_chunks.ts";
 export interface Reading {
   /** The fields of each request: the chat's id, and those of the app. */
   readonly fields: object;
-  readonly headers?: HeadersInit | undefined;
+  readonly headers?: RequestInit["headers"];
   /** How many rounds of the SDK's loop the message has: its parts of the type `step-start`. */
   readonly roundCount: number;
   readonly signal: AbortSignal;
