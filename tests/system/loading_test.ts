@@ -18,11 +18,11 @@ const USED: Readonly<Record<string, string>> = {
 /**
  * The modules of each part, and what of {@link USED} loads them, if anything does.
  *
- * The functions that `mod.ts` exports are always there. The classes of collections come with all
- * entities, because a constructor makes them and cannot wait.
+ * The functions that `mod.ts` exports are always there, with the checks of their options. The classes
+ * of collections come with all entities, because a constructor makes them and cannot wait.
  */
 const PARTS: readonly (readonly [modules: RegExp, loadedBy?: string])[] = [
-  [/^lib\/workflow\/(?!workflow\.ts)/],
+  [/^lib\/workflow\/(?!(?:workflow|schedule_option|rate_limit|rates\/rate_messages)\.ts)/],
   [/^lib\/(?:\w+\/)*(?:postgres|sqlite|nats)\//],
   [/^lib\/(?:python\/|actor\/cell\/batch_body|system\/python_class)/],
   [/^lib\/system\/options\/default_storage\.ts/],
