@@ -106,7 +106,7 @@ export class ChatServer {
       });
     }
 
-    let reader: ReadableStreamDefaultReader<Uint8Array> | undefined;
+    let reader: { cancel(): Promise<void> } | undefined;
     let isReached = false;
     try {
       const limitMs = SILENCE_MS + (init.body?.length ?? 0) / UPLOAD_BYTES_PER_MS;

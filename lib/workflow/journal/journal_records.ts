@@ -181,7 +181,7 @@ export type StepRecord =
     readonly value?: Uint8Array;
     readonly tokens?: Tokens;
     /** In format 3: the name of the event that a wait with `names` consumes. */
-    readonly taken?: string;
+    readonly taken?: string | undefined;
   }
   /**
    * The entry has failed. With `isVoided`, the output has an event that voids the entry's items.
