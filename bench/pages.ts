@@ -1,7 +1,7 @@
 /**
  * What do open pages cost a server while their chats are quiet?
  *
- * A run takes about five minutes.
+ * A run takes about eight minutes.
  *
  * @module
  */
@@ -26,8 +26,11 @@ answer waits for an approval. It prints the server's share of a core without pag
   --runtime  that of the server; both when absent`;
 
 const ASKING_AT_ONCE = 10;
-/** The long phase includes one renewal of each page's watch. */
-const PHASE_MS = { short: 15_000, long: 65_000 };
+const WITHOUT_PAGES_MS = 15_000;
+/** The entities of the answers go to sleep after a minute, with or without open pages. */
+const WINDING_DOWN_MS = 65_000;
+/** Each page's watch is renewed twice in this time. */
+const QUIET_MS = 120_000;
 
 await runTool(async (args) => {
   const { pages = "1000", runtime, help } = readArguments(args, {
@@ -57,7 +60,7 @@ async function measure(runtime: Runtime, pageCount: number): Promise<void> {
     onLine: (line, stream) => stream === "stdout" ? port.resolve(line) : console.error(line),
   });
   const origin = `http://127.0.0.1:${await port.promise}`;
-  const without = await shareOfCore(origin, PHASE_MS.short);
+  const without = await shareOfCore(origin, WITHOUT_PAGES_MS);
 
   console.error(`  opening ${pageCount} pages`);
   using connections = new DisposableStack();
@@ -81,12 +84,12 @@ async function measure(runtime: Runtime, pageCount: number): Promise<void> {
     }
   }));
 
-  await setTimeout(PHASE_MS.short);
+  const windingDown = await shareOfCore(origin, WINDING_DOWN_MS);
   requestCount = 0;
-  const share = await shareOfCore(origin, PHASE_MS.long);
+  const share = await shareOfCore(origin, QUIET_MS);
   console.log(
-    `${runtime}: ${without} of a core without pages, ${share} with ${pageCount}, ` +
-      `which made ${requestCount} requests in ${PHASE_MS.long / 1_000} s`,
+    `${runtime}: ${without} of a core without pages, ${windingDown} in the minute after their ` +
+      `answers, and then ${share} with ${pageCount} pages, which made ${requestCount} requests`,
   );
 }
 
