@@ -128,7 +128,7 @@ test("postgres: what is deleted, dropped or trimmed gives its space back", async
   const large = { bytes: randomBytes(1e6), dueAt: undefined, changes: puts };
   const [a, b, c] = await Promise.all(["a", "b", "c"].map((key) => storage.commit(key, large, 0)));
   const size = async () => {
-    await server.psql("VACUUM pulsing.entities, pulsing.entity_items");
+    await server.vacuum("pulsing.entities", "pulsing.entity_items");
     const sql =
       "SELECT pg_table_size('pulsing.entities') + pg_table_size('pulsing.entity_items') AS n";
     return Number((await server.sql(sql))[0]?.["n"]);

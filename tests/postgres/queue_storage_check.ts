@@ -120,7 +120,7 @@ test("deleted records give their space back", async ({ open, server }) => {
     for (let n = 0; n < 300; n++) await storage.append({ count: 1, bytes: noise(60_000) });
   };
   const size = async () => {
-    await server.psql("VACUUM pulsing.queue_batches");
+    await server.vacuum("pulsing.queue_batches");
     const sql = "SELECT pg_total_relation_size('pulsing.queue_batches') AS size";
     return Number((await server.sql(sql))[0]?.["size"]);
   };

@@ -220,6 +220,16 @@ export class PostgresProcess extends Listener {
     await run(`${programs}/psql`, "-Xq", "-v", "ON_ERROR_STOP=1", "-f", file, this.url);
   }
 
+  /**
+   * Vacuums tables, so that their files shrink once no snapshot needs the deleted rows.
+   *
+   * A vacuum skips a page that the server is just writing. By default, later ones leave the pointers
+   * of so few dead rows in place, and a file is never cut before a page that has one.
+   */
+  async vacuum(...tables: string[]): Promise<void> {
+    await this.psql(`VACUUM (INDEX_CLEANUP ON) ${tables.join()}`);
+  }
+
   /** Ends the connections of all clients, as an administrator would. */
   async endSessions(): Promise<void> {
     await this.sql(`SELECT pg_terminate_backend(pid) FROM pg_stat_activity
