@@ -102,7 +102,8 @@ export interface ChatOptions extends Omit<WorkflowOptions<[ChatInput]>, "schedul
    *
    * If it throws, or its text is blank or above 100 000 characters, the earlier summary stays. Of a
    * very long cut, as after an import, it gets the last `maxHistoryCharacters`, but at least
-   * 200 000.
+   * 200 000. The same holds after an edit has dropped the summary, so a very long chat then forgets
+   * its oldest messages.
    */
   readonly summarize?: (run: WorkflowContext, cut: ChatCut) => string | PromiseLike<string>;
   /**
@@ -186,6 +187,10 @@ export interface ChatHandle<Message extends UIMessage = UIMessage> {
    *
    * Messages whose ids are stored are skipped. They are stored 100 at a time, so repeat a call that
    * has failed. A tool call without a result is stored as failed, and never runs.
+   *
+   * It keeps a message's `id`, `role`, `parts` and `metadata`. A message of the assistant counts as
+   * the answer to an appended question right before it. `messages` does not mark refused questions,
+   * so leave out those with an empty answer when you copy a chat.
    *
    * @throws {TypeError} A message is malformed. Nothing was stored.
    */
