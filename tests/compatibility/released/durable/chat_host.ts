@@ -14,9 +14,15 @@ import type { Storage } from "../stateful_host.ts";
 
 const { chat, durable } = await entry<typeof agents>("ai");
 
+/** The entity classes of the chat. */
+const CLASSES = ["chat-support", "chats-support", "workflow-support"];
+
 /** What tests let the node do, besides its routes. */
 export interface ChatHost {
   readonly system: ActorSystem;
+  nodeId(): string;
+  /** Waits until this node knows that another one hosts the chats and their runs too. */
+  awaitHost(nodeId: string): Promise<void>;
   /** The models and tools that this process has called, each after the name of its user. */
   calls(): string[];
   /** Lets the answer to the question "hold" go on. */
@@ -43,6 +49,12 @@ export async function start(storage: Storage, seeds: string[]): Promise<ChatHost
   });
   return {
     system,
+    nodeId: () => system.nodeId,
+    async awaitHost(nodeId) {
+      for (const name of CLASSES) {
+        await system.resolve(`system/entities/${name}`, { nodeId, timeoutMs: 60_000 });
+      }
+    },
     calls: () => calls,
     async resume(runId) {
       await support.workflow.at(runId).send("go");

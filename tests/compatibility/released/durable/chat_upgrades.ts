@@ -51,6 +51,7 @@ export async function shareChats(from: Version, to: Version, storage: Storage): 
   const beside = await begin(first, "beside");
   const after = await begin(first, "after");
   await using next = await startNode<typeof start>(to, PROGRAM, storage, [first.addr]);
+  await first.host.awaitHost(await next.host.nodeId());
   await approveAcross(first, next);
   await approveAcross(next, first);
   await Promise.all([talkAcross(first, next), talkAcross(next, first)]);
@@ -100,6 +101,7 @@ export async function packOutputs(release: Version, storage: Storage): Promise<v
   await using today = await startNode<typeof start>("today", PROGRAM, storage, []);
   const packed = await answerOf(today, "early");
   await using old = await startNode<typeof start>(release, PROGRAM, storage, [today.addr]);
+  await today.host.awaitHost(await old.host.nodeId());
   const unpacked = [];
   for (let count = 0; count < 8; count++) unpacked.push(await answerOf(today, `user${count}`));
   await today.host.leave();
