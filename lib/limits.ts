@@ -245,6 +245,9 @@ export interface Limits {
   /**
    * Time for a handshake, in milliseconds. After it the connection is closed.
    *
+   * A connection has this time for its first bytes, and the same again for its handshake or HTTP
+   * request. Only connections to the `http` handler stay open after an answer.
+   *
    * @default 5_000
    */
   readonly handshakeTimeoutMs: number;

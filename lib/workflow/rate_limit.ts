@@ -72,7 +72,11 @@ const code = new LateModule(() => import("./rates/rate_keeper.ts"), "in simulati
  *
  * The limit holds by its name across the workflows and nodes of a cluster, also over a restart.
  * Steps wait for it in order, and waiting costs no attempt and no slot. Declare it once in each
- * process, beside the workflows that use it. `docs/workflows.md` has the details.
+ * process, beside the workflows that use it. A second declaration replaces the first, as in a hot
+ * reload. `docs/workflows.md` has the details.
+ *
+ * An attempt costs the limit one commit before it starts, and up to two for its reports. It shares
+ * them with the other attempts of its node.
  *
  * @param name The name in the cluster and in the storage: up to 50 of `A-Z a-z 0-9 _ -`.
  * @param options How many attempts and tokens fit into which time, and the storage.

@@ -10,7 +10,9 @@
  *            own; it follows the certificate of the node
  * ```
  *
- * `pkijs` builds the certificates. It does not support Ed25519, so WebCrypto signs them.
+ * `pkijs` builds the certificates. It does not support Ed25519, so WebCrypto signs them. It
+ * adds 0.02 s to the first link. `@peculiar/x509` has the nicer API, but takes twice as long to
+ * load.
  *
  * @module
  */
