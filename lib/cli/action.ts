@@ -2,6 +2,7 @@
 
 import type { Invocation } from "./command.ts";
 import { CommandError } from "./exit_codes.ts";
+import { needsRunningApp } from "./storage_flag.ts";
 
 /** One action, with the number of words and the flags that it takes. */
 export interface Action<Found> {
@@ -10,6 +11,8 @@ export interface Action<Found> {
   readonly flags: readonly string[];
   /** Completes "when you …", if the name of the action does not. */
   readonly verb?: string;
+  /** Whether it only reads, and so works with `--storage`. */
+  readonly isReading?: true;
 }
 
 /**
@@ -26,6 +29,7 @@ export function chooseAction<Found>(
   const usual = words.length === 2 ? "show" : "list";
   const [name, action] = Object.entries(actions).find(([name]) => args.has(name)) ??
     [usual, actions[usual]];
+  if (args.has("storage") && !action.isReading) throw needsRunningApp(name);
   const given = Object.values(actions).flatMap(({ flags }) => flags).filter((one) => args.has(one));
   const stray = given.find((flag) => !action.flags.includes(flag));
   if (stray !== undefined) {

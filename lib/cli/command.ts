@@ -1,10 +1,38 @@
 /** The contract of a command. */
 
+import type { StorageOptions } from "../contracts/storage_options.ts";
+import type { StoredNames } from "../offline/storage_reader.ts";
 import type { Arguments, Flags } from "./arguments.ts";
 import type { Outcome } from "./exit_codes.ts";
 import type { Output } from "./output.ts";
 import type { Terminal } from "./terminal.ts";
 import type { Visitor } from "../system/visitor.ts";
+
+/** What a command does with the storage of `--storage`. */
+export type StorageUse =
+  /** The system serves these classes and queues, and cannot change them. */
+  | {
+    readonly kind: "read";
+    readonly classes?: (stored: StoredNames) => readonly string[];
+    readonly queues?: (stored: StoredNames) => readonly string[];
+  }
+  /** It is the system's `storage`, and no class or queue is open. `"create"` allows an empty one. */
+  | { readonly kind: "write" | "create" };
+
+/** A visitor of a cluster, or with `--storage` a lone system in the command's process. */
+export interface CommandVisitor extends Visitor {
+  /** Set with `--storage`. The options may contain a password. */
+  readonly stored?: { readonly storage: StorageOptions; readonly names: StoredNames };
+}
+
+/** Corrects rows that count the command's own system as a host. */
+export function withoutHosts<Row extends { readonly backend: string; readonly hosts: number }>(
+  rows: readonly Row[],
+  { stored }: CommandVisitor,
+): readonly Row[] {
+  const backend = stored?.storage.backend;
+  return backend === undefined ? rows : rows.map((row) => ({ ...row, backend, hosts: 0 }));
+}
 
 /** What a command runs with. */
 export interface Invocation {
@@ -15,8 +43,12 @@ export interface Invocation {
   readonly output: Output;
   /** How long to wait for an answer of the runtime. */
   readonly timeoutMs: number;
-  /** Links to the cluster. The command disposes the visitor. */
-  visit(): Promise<Visitor>;
+  /**
+   * Links to the cluster. The command disposes the visitor.
+   *
+   * @param use Needed by a command that has the `STORAGE_FLAG`.
+   */
+  visit(use?: StorageUse): Promise<CommandVisitor>;
 }
 
 /** One command, with its help. */

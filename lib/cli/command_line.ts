@@ -3,8 +3,8 @@
 import "../../mod.ts"; // installs the transports, queues and topics
 import { isPulsingError } from "../errors.ts";
 import { checkRuntime } from "../world/runtime.ts";
-import { Arguments, tokensOf } from "./arguments.ts";
-import type { Command } from "./command.ts";
+import { Arguments, misused, tokensOf } from "./arguments.ts";
+import type { Command, StorageUse } from "./command.ts";
 import { COMMANDS } from "./commands/all_commands.ts";
 import {
   COMMON_FLAGS,
@@ -22,6 +22,7 @@ import {
 } from "./exit_codes.ts";
 import { helpOf, overview } from "./help.ts";
 import { Output } from "./output.ts";
+import { STORAGE_FLAG } from "./storage_flag.ts";
 import type { Terminal } from "./terminal.ts";
 import { VERSION } from "./version.ts";
 import { visit } from "../system/visitor.ts";
@@ -37,7 +38,9 @@ export async function runCommandLine(
   given: readonly string[],
   terminal: Terminal,
 ): Promise<number> {
-  const tokens = tokensOf(given, COMMON_FLAGS);
+  // Every command knows the value of `--storage`, so that no error shows it as a word.
+  const known = { ...COMMON_FLAGS, ...STORAGE_FLAG };
+  const tokens = tokensOf(given, known);
   const has = (flag: string) => tokens.some(({ name }) => name === flag);
   const [first = "help", second] = tokens.filter(({ name }) => !name).map(({ value }) => value);
   const name = first === "help" ? second : first;
@@ -46,7 +49,7 @@ export async function runCommandLine(
   try {
     // After `--passphrase`, the unknown name may be the secret. `Arguments` refuses that flag.
     if (name !== undefined && !command && !has("passphrase")) throw unknownCommand(name);
-    const args = new Arguments(given, { ...COMMON_FLAGS, ...command?.flags });
+    const args = new Arguments(given, { ...known, ...command?.flags });
     if (has("version")) {
       await output.lines([[VERSION]]);
       return EXIT.ok;
@@ -75,10 +78,16 @@ async function run(
   checkRuntime();
   const words = args.words.slice(1);
   checkWords(command, words.length);
+  if (args.has("storage") && command.flags["storage"] === undefined) throw needsNode(command);
+  const given = { args, terminal, timeoutMs: args.durationMs("timeout", DEFAULT_TIMEOUT_MS) };
   return await command.run({
-    ...{ args, words, terminal, output },
-    timeoutMs: args.durationMs("timeout", DEFAULT_TIMEOUT_MS),
-    visit: async () => await visit(await visitorOptions(args, terminal), terminal.signal),
+    ...{ ...given, words, output },
+    async visit(use: StorageUse = { kind: "read" }) {
+      if (!args.has("storage")) {
+        return await visit(await visitorOptions(args, terminal), terminal.signal);
+      }
+      return await (await import("./stored_visit.ts")).visitStorage(given, use);
+    },
   }) ?? "ok";
 }
 
@@ -87,6 +96,12 @@ function checkWords({ name, usage }: Command, count: number): void {
   const max = usage.includes("…") ? Infinity : usage.split(/[<[]/).length - 1;
   if (count >= min && count <= max) return;
   throw new CommandError("usage", `Cannot run "${name}": expected ${usage || "no arguments"}`);
+}
+
+function needsNode({ name }: Command): CommandError {
+  if (name === "run") return misused("storage", "a node takes its storage from PULSING_STORAGE");
+  const able = COMMANDS.filter(({ flags }) => flags["storage"]).map((one) => one.name).join(", ");
+  return misused("storage", `"${name}" does not work on stored data, only these do: ${able}`);
 }
 
 function unknownCommand(name: string): CommandError {

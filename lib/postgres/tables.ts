@@ -54,6 +54,25 @@ export async function ensureTables(client: PostgresClient, tables: Tables): Prom
 }
 
 /**
+ * Whether a schema has the tables. It changes nothing.
+ *
+ * @throws {Problem} They have another version.
+ */
+export async function hasTables(client: PostgresClient, tables: Tables): Promise<boolean> {
+  const { schema, schemaName } = client.options;
+  const [found] = await client.read([FIND, bytesOfName(schemaName)]);
+  if (!found?.["hasVersions"]) return false;
+  const sql = `SELECT version FROM ${schema}.table_versions WHERE part = $1`;
+  const [row] = await client.read<{ version: number }>([sql, tables.part]);
+  if (row === undefined) return false;
+  if (row.version === tables.versions(schema).length) return true;
+  throw new Problem(
+    "final",
+    `has version ${row.version} of the tables of ${tables.part}, use the release that the app uses`,
+  );
+}
+
+/**
  * Makes a script that brings all parts to their newest version. It may be run on a database in any
  * state, also while nodes use it.
  *

@@ -31,6 +31,11 @@ const builtIn: Readonly<Record<typeof BUILT_IN[number], () => Backend | Promise<
   postgres: async () => (await loadPostgres()).openPostgresBucket,
 };
 
+/** What opens all buckets of one system in place of their backends, as for a reader of a storage. */
+export class BackendStandIn {
+  open: Backend | undefined = undefined;
+}
+
 /**
  * Finds a backend.
  *

@@ -27,6 +27,28 @@ export function openDatabase(path: string): DatabaseSync {
   return new DatabaseSync(path);
 }
 
+/**
+ * Opens a database that exists, for reading, so that its folder is unchanged after it is closed.
+ *
+ * Only a connection that could write removes the "-wal" and "-shm" files that it has made. But it
+ * would also merge a "-wal" file that a crash has left.
+ */
+export function openToRead(path: string): DatabaseSync {
+  const database = new DatabaseSync(path, { readOnly: statOf(`${path}-wal`) !== undefined });
+  database.exec("PRAGMA query_only = ON");
+  return database;
+}
+
+/** The names in a folder; none if the path is no folder. */
+export function entriesOf(folder: string): string[] {
+  try {
+    return readdirSync(folder);
+  } catch (error) {
+    if (["ENOENT", "ENOTDIR"].includes(String(propertiesOf(error)["code"]))) return [];
+    throw error;
+  }
+}
+
 /** The status of a file; `undefined` if there is no such file. */
 export function statOf(path: string): FileFacts | undefined {
   // Commits look at several files, and on Deno `node:fs` takes four times as long for that.

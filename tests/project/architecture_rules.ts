@@ -105,6 +105,10 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/http",
     "lib/cluster/policies/cache_aware.ts",
   ],
+  "lib/offline": [
+    ...["lib", "lib/world", "lib/system", "lib/nats", "lib/postgres", "lib/sqlite"],
+    ...["lib/queue", "lib/entity", "lib/workflow/workflow.ts"],
+  ],
   "lib/survey": [
     ...["lib", "lib/world", "lib/actor", "lib/system"],
     ...[
@@ -128,8 +132,8 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/entity/storage/postgres/run_tables.ts",
     "lib/link/handshake/labels.ts",
     "lib/wire/node_url.ts",
-    ...["lib/entity/entity.ts", "lib/entity/backup/entity_management.ts"],
-    ...["lib", "lib/world", "lib/actor", "lib/system", "lib/survey"],
+    ...["lib/entity/entity.ts", "lib/entity/key.ts", "lib/entity/backup/entity_management.ts"],
+    ...["lib", "lib/world", "lib/actor", "lib/system", "lib/survey", "lib/offline"],
     ...[
       "lib/cluster/membership/member.ts",
       "lib/dashboard/own_port.ts",

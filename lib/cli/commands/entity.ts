@@ -10,6 +10,7 @@ import type {
   KeysOptions,
   TransferProgress,
 } from "../../entity/backup/entity_management.ts";
+import { WORKFLOW_PREFIX } from "../../entity/key.ts";
 import { asError } from "../../errors.ts";
 import {
   type EntityClass,
@@ -26,10 +27,11 @@ import { preview } from "../../survey/plain_value.ts";
 import { collectionsOf, collectionSummary, PAGE_ITEMS } from "../../survey/stored_items.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { type Action, chooseAction } from "../action.ts";
-import type { Command, Invocation } from "../command.ts";
+import { type Command, type Invocation, withoutHosts } from "../command.ts";
 import { CommandError } from "../exit_codes.ts";
 import { openInput, writeWhole } from "../machine/files.ts";
 import { Progress } from "../progress.ts";
+import { notInStorage, STORAGE_FLAG } from "../storage_flag.ts";
 import { figure } from "../text/cluster_tables.ts";
 import { quoted } from "../text/style.ts";
 import { type Column, table } from "../text/table.ts";
@@ -54,11 +56,17 @@ interface Found extends Invocation {
 
 const ACTIONS = {
   delete: { run: remove, words: 2, flags: ["delete"] },
-  export: { run: exportTo, words: 1, flags: ["export", "prefix"] },
+  export: { run: exportTo, words: 1, flags: ["export", "prefix"], isReading: true },
   import: { run: importFrom, words: 1, flags: ["import", "replace", "from"] },
-  items: { run: showItems, words: 2, flags: ["items", "after", "limit"], verb: "read items" },
-  show: { run: show, words: 2, flags: [] },
-  list: { run: list, words: 1, flags: ["prefix", "limit"] },
+  items: {
+    run: showItems,
+    words: 2,
+    flags: ["items", "after", "limit"],
+    verb: "read items",
+    isReading: true,
+  },
+  show: { run: show, words: 2, flags: [], isReading: true },
+  list: { run: list, words: 1, flags: ["prefix", "limit"], isReading: true },
 } satisfies Record<string, Action<Found>>;
 
 export const entity: Command = {
@@ -83,6 +91,7 @@ export const entity: Command = {
       value: "class",
       help: "With --import: the class that was exported, if its name differs",
     },
+    ...STORAGE_FLAG,
   },
   examples: {
     "List the keys of one tenant": "entity Chat --prefix acme",
@@ -90,16 +99,20 @@ export const entity: Command = {
     "Read the newest items of a stored list": "entity Chat ann --items messages",
     "Delete an entity": "entity Chat ann --delete",
     "Make a backup": "entity Chat --export chat.backup",
+    "Make one while the app is down": "entity Chat --export chat.backup --storage sqlite:./data",
     "Restore it": "entity Chat --import chat.backup --replace",
     "Back up the runs of the workflow order": "entity workflow-order --export order.backup",
   },
   async run(invocation) {
     const { words: [name, key = ""], output, terminal: { signal }, timeoutMs, visit } = invocation;
     const action = chooseAction<Found>(ACTIONS, invocation, ["a class", "key"]);
-    await using visitor = await visit();
+    await using visitor = await visit({
+      kind: "read",
+      classes: ({ classes }) => wanted(classes, name),
+    });
     const { system } = visitor;
     if (name === undefined) {
-      const classes = await entityClasses(system, { timeoutMs, signal });
+      const classes = withoutHosts(await entityClasses(system, { timeoutMs, signal }), visitor);
       return await output.result(
         classes,
         (width) => classes.length > 0 ? table(COLUMNS, classes, width) : [["No entities."]],
@@ -110,6 +123,13 @@ export const entity: Command = {
     await action.run({ ...invocation, name, key, system, entities });
   },
 };
+
+/** The stored classes that the command reads. */
+function wanted(classes: readonly string[], name: string | undefined): readonly string[] {
+  if (name === undefined) return classes.filter((one) => !one.startsWith(WORKFLOW_PREFIX));
+  if (classes.includes(name)) return [name];
+  throw notInStorage("entities of", name, classes);
+}
 
 /**
  * The keys to export. An export has one prefix, so plain text stands for the array keys only if no

@@ -1,5 +1,6 @@
 /** `pulsing workflow` */
 
+import { WORKFLOW_PREFIX } from "../../entity/key.ts";
 import { parseKey } from "../../survey/entity_queries.ts";
 import { countPaused, RUN_STATES, runCounts, runRows } from "../../survey/run_lists.ts";
 import { CANCEL_IS_KEPT, cancelRun, retryRun, type SteeredRun } from "../../survey/run_steering.ts";
@@ -11,9 +12,10 @@ import type { ActorSystem } from "../../system/actor_system.ts";
 import { workflow as workflowNamed } from "../../workflow/workflow.ts";
 import type { RunStatus, WorkflowRun } from "../../workflow/workflow_types.ts";
 import { type Action, chooseAction } from "../action.ts";
-import type { Command, Invocation } from "../command.ts";
+import { type Command, type Invocation, withoutHosts } from "../command.ts";
 import { CommandError } from "../exit_codes.ts";
 import { wholeValuesOf } from "../input_values.ts";
+import { needsRunningApp, notInStorage, STORAGE_FLAG } from "../storage_flag.ts";
 import { familyCommands, sendCommands } from "../text/run_family.ts";
 import { runReport } from "../text/run_report.ts";
 import { countTable, runTable, workflowTable } from "../text/workflow_tables.ts";
@@ -34,9 +36,9 @@ const ACTIONS = {
   cancel: { run: cancel, words: 2, flags: ["cancel", "force", "yes"] },
   retry: { run: retry, words: 2, flags: ["retry", "from", "force", "yes"] },
   delete: { run: remove, words: 2, flags: ["delete", "yes"] },
-  counts: { run: count, words: 1, flags: ["counts", "prefix"] },
-  show: { run: show, words: 2, flags: ["limit", "full"] },
-  list: { run: list, words: 1, flags: [...FILTERS, "limit"] },
+  counts: { run: count, words: 1, flags: ["counts", "prefix"], isReading: true },
+  show: { run: show, words: 2, flags: ["limit", "full"], isReading: true },
+  list: { run: list, words: 1, flags: [...FILTERS, "limit"], isReading: true },
 } satisfies Record<string, Action<Found>>;
 
 /** Without an id, these actions work on all runs that match. */
@@ -84,12 +86,14 @@ export const workflow: Command = {
     },
     delete: { help: "Delete the run; its catch and finally blocks do not run" },
     yes: { help: "Retry, cancel or delete all runs that match without asking" },
+    ...STORAGE_FLAG,
   },
   examples: {
     "Find the runs that have failed": "workflow refund --state failed",
     "See which runs a deploy has paused, and why": "workflow refund --paused",
     "Count the runs of one tenant": "workflow refund --counts --prefix acme",
     "See the steps of one run": "workflow refund order-7",
+    "See them while the app is down": "workflow refund order-7 --storage sqlite:./data",
     "See a run whose id includes a tenant": `workflow refund '["acme","order-7"]'`,
     "Send a run the event that it waits for":
       "workflow refund order-7 --send approval --value true",
@@ -107,7 +111,10 @@ export const workflow: Command = {
     if (invocation.args.has("send") && !invocation.args.has("value")) {
       throw new CommandError("usage", "Cannot use --send alone: add --value, such as true or null");
     }
-    await using visitor = await visit();
+    await using visitor = await visit({
+      kind: "read",
+      classes: ({ classes }) => wanted(classes, name),
+    });
     const { system } = visitor;
     if (name === undefined) {
       const [workflows, snapshot] = await Promise.all([
@@ -115,7 +122,7 @@ export const workflow: Command = {
         new Survey(system, { timeoutMs, signal }).complete(),
       ]);
       const rows = await Promise.all(
-        withPausedCounts(workflows, snapshot).map(async (row) => (
+        withPausedCounts(withoutHosts(workflows, visitor), snapshot).map(async (row) => (
           { ...row, paused: await countPaused(system, row.name, signal) ?? row.paused ?? 0 }
         )),
       );
@@ -127,6 +134,14 @@ export const workflow: Command = {
   },
 };
 
+/** The stored classes of all workflows, since a run may have children in any of them. */
+function wanted(classes: readonly string[], name: string | undefined): readonly string[] {
+  const ofRuns = classes.filter((one) => one.startsWith(WORKFLOW_PREFIX));
+  const names = ofRuns.map((one) => one.slice(WORKFLOW_PREFIX.length));
+  if (name === undefined || names.includes(name)) return ofRuns;
+  throw notInStorage("workflow", name, names);
+}
+
 /** Checks the flags before the command connects. An empty id is an id, and never means all runs. */
 function actionOf(invocation: Invocation): Action<Found>["run"] {
   const { args, words } = invocation;
@@ -135,6 +150,7 @@ function actionOf(invocation: Invocation): Action<Found>["run"] {
   if (verb === undefined || words.length !== 1) {
     return chooseAction<Found>(ACTIONS, invocation, nouns).run;
   }
+  if (args.has("storage")) throw needsRunningApp(verb);
   if (args.has("from")) {
     throw new CommandError("usage", "Cannot use --from without a run id: add one");
   }

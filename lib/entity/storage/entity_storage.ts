@@ -296,6 +296,12 @@ export interface EntityOpening {
   readonly logger: Logger;
 }
 
+/** What the built-in backends also understand. This is no part of the contract of custom ones. */
+export interface InternalOpening extends EntityOpening {
+  /** The class exists, and is only read: nothing is created, upgraded, announced or tidied up. */
+  readonly isReadOnly?: true;
+}
+
 /**
  * Opens the storage of a class on one node. After a failure it is called again, with backoff.
  *

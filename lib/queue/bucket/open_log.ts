@@ -3,7 +3,7 @@
 import { randomId } from "../../world/random.ts";
 import { isGone } from "../../service/key_owners.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
-import { backendNamed, probeOf } from "../backend_loading.ts";
+import { backendNamed, BackendStandIn, probeOf } from "../backend_loading.ts";
 import { registeredBackend } from "../backends.ts";
 import { BucketLog, isVolatile, LASTING } from "../bucket_log.ts";
 import { type BucketName, STATE_SUFFIX } from "../bucket_name.ts";
@@ -40,7 +40,7 @@ export async function openLog(
   { definition: given, former, onUnreachable }: LogRequest,
 ): Promise<OpenBucket> {
   const { random, limits: { maxMessageBytes } } = host;
-  const open = await backendNamed(given.backend);
+  const open = host.service(BackendStandIn).open ?? await backendNamed(given.backend);
   const isLone = host.nodeOptions !== undefined && host.nodeOptions.addr === undefined;
   const opening = { ...await openingOf(host, name, given), onUnreachable, isLone };
   const { areOptionsBorrowed = false, backendOptions } = opening;

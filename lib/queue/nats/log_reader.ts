@@ -9,13 +9,16 @@ import type { SubjectWriter } from "./subject_writer.ts";
 /** How many positions at which reads ended are remembered. */
 const MAX_PLACES = 1_024;
 
+/** The stream of a bucket, and its last message. */
+type Log = Pick<SubjectWriter, "stream" | "last">;
+
 /** Reads from any replica, and asks the leader before it skips an offset. */
 export class LogReader {
-  readonly #log: SubjectWriter;
+  readonly #log: Log;
   /** The sequence number at which to continue, for offsets at which a read has ended. */
   readonly #places = new Map<number, number>();
 
-  constructor(log: SubjectWriter) {
+  constructor(log: Log) {
     this.#log = log;
   }
 

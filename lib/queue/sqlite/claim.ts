@@ -97,7 +97,10 @@ function holderOf(database: Database): Holder | undefined {
 }
 
 /** Checks that the file is new, or one of this package. Other files are not changed. */
-function checkFormat({ path, database }: BucketFiles, opening: BucketOpening): void {
+export function checkFormat(
+  { path, database }: Pick<BucketFiles, "path" | "database">,
+  opening: BucketOpening,
+): void {
   const numberOf = (query: string) => Object.values(database.prepare(query).get() ?? {})[0];
   if (numberOf("SELECT count(*) FROM sqlite_schema") === 0) return;
   const isOurs = numberOf("PRAGMA application_id") === APPLICATION_ID;

@@ -22,7 +22,7 @@ import { hasNoResponders, problemOf, wasTurnedAway } from "../../../nats/failure
 import { findOrCreate, NatsStream, notCurrent } from "../../../nats/stream.ts";
 import { type MessageKind, StreamSizeLimit } from "../../../nats/stream_size_limit.ts";
 import { sleep } from "../../../world/clock.ts";
-import type { EntityOpening } from "../entity_storage.ts";
+import type { EntityOpening, InternalOpening } from "../entity_storage.ts";
 import { AccountRoom } from "./account_room.ts";
 import { configOf, type EntityStreamPlan, flawOf } from "./bucket.ts";
 import { requestSubjects } from "./subject_listing.ts";
@@ -89,8 +89,12 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
   static async open(
     client: NatsClient,
     plan: EntityStreamPlan,
-    opening: EntityOpening,
+    opening: InternalOpening,
   ): Promise<EntityStream> {
+    if (opening.isReadOnly) {
+      const { config } = await client.run(() => client.manager.streams.info(plan.name));
+      return new EntityStream(client, plan, config, opening);
+    }
     const { config } = await client.run(() => findOrCreate(client, configOf(plan)));
     const stream = new EntityStream(client, plan, config, opening);
     const flaw = flawOf(plan, config);

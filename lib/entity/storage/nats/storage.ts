@@ -31,6 +31,7 @@ import type {
   EntityOpening,
   EntityRecord,
   EntityStorage,
+  InternalOpening,
   ItemChange,
   ItemQuery,
   StoragePlace,
@@ -74,7 +75,7 @@ class NatsStorage implements EntityStorage {
   readonly id: string;
   /** A stream has no lasting identity, so only the servers that have it show that it is a copy. */
   readonly place: StoragePlace = { disk: "stream", currentMachine: () => this.#servers() };
-  readonly #opening: EntityOpening;
+  readonly #opening: InternalOpening;
   readonly #client: NatsClient;
   readonly #stream: EntityStream;
   readonly #records: Records;
@@ -304,6 +305,7 @@ class NatsStorage implements EntityStorage {
   async #updateIndex(): Promise<void> {
     const { index } = this.#records;
     await index.update();
+    if (this.#opening.isReadOnly) return;
     const found = index.unfinished.entries().filter(([, marker]) => !this.#swept.has(marker));
     const sweeps = found.take(MAX_SWEPT).map(([key, marker]) => this.#sweep(key, marker));
     await Promise.all(sweeps.map((sweep) => this.#tidy(sweep)));

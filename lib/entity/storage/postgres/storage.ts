@@ -26,6 +26,7 @@ import type {
   EntityBackend,
   EntityOpening,
   EntityRecord,
+  InternalOpening,
   ItemChange,
   ItemQuery,
   StoragePlace,
@@ -65,12 +66,12 @@ const MAX_VALUE_BYTES = 128 * 1_048_576;
 const CONCURRENCY = 2;
 
 /** Makes the tables if they are missing. */
-export const openPostgresStorage: EntityBackend = async (opening) => {
+export const openPostgresStorage: EntityBackend = async (opening: InternalOpening) => {
   const client = new PostgresClient(postgresOptions(opening.backendOptions), opening, PLANNED_ONCE);
   const { schema, address } = client.options;
   const shared = SharedSchema.join(client.options, opening);
   try {
-    await ensureTables(client, ENTITY_TABLES);
+    if (!opening.isReadOnly) await ensureTables(client, ENTITY_TABLES);
     // A restored dump has the same id but another table OID. A promoted standby keeps both.
     const [row] = await client.read<{ id: string; disk: string }>([
       `SELECT id, current_database() || tableoid AS disk FROM ${schema}.entity_storage`,
@@ -78,7 +79,7 @@ export const openPostgresStorage: EntityBackend = async (opening) => {
     if (row === undefined) {
       throw new Problem("final", `has no row in ${schema}.entity_storage, restore it`);
     }
-    await Promise.all([shared.prepare(), continueRevisions(client)]);
+    if (!opening.isReadOnly) await Promise.all([shared.prepare(), continueRevisions(client)]);
     return new PostgresStorage(opening, { client, shared }, row.id, placeOf(client, row.disk));
   } catch (error) {
     await Promise.all([shared.leave(), client.close()]);
@@ -122,7 +123,7 @@ class PostgresStorage implements IndexingStorage {
   #closing: Promise<void> | undefined = undefined;
 
   constructor(
-    opening: EntityOpening,
+    opening: InternalOpening,
     { client, shared }: { client: PostgresClient; shared: SharedSchema },
     id: string,
     place: StoragePlace,
@@ -151,7 +152,7 @@ class PostgresStorage implements IndexingStorage {
       run: (writes, since) =>
         commitWrites(client, this.#target, writes, randomId(opening.random), since),
     });
-    this.#sweepSoon(); // a node may have crashed during a sweep
+    if (!opening.isReadOnly) this.#sweepSoon(); // a node may have crashed during a sweep
   }
 
   get hasReplicas(): boolean {

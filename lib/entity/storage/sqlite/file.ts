@@ -19,12 +19,12 @@ import {
   statementsOf,
 } from "../../../sqlite/connection.ts";
 import { kernelId } from "../../../sqlite/file_locks.ts";
-import { storedName } from "../../../sqlite/files.ts";
+import { openToRead, storedName } from "../../../sqlite/files.ts";
 import { openGuarded } from "../../../sqlite/guarded_connection.ts";
 import { inTransaction } from "../../../sqlite/transaction.ts";
 import { machineOf } from "../../../world/clock.ts";
 import { randomId } from "../../../world/random.ts";
-import type { EntityOpening, StoragePlace } from "../entity_storage.ts";
+import type { EntityOpening, InternalOpening, StoragePlace } from "../entity_storage.ts";
 
 /** An open file. */
 export type Database = DatabaseSync;
@@ -71,8 +71,9 @@ export function pathOf({ storagePath = "entity_storage", name }: EntityOpening):
  *
  * @returns The connection, and the random id that the file got when it was created.
  */
-export function openFile(opening: EntityOpening): { file: Connection; id: string } {
+export function openFile(opening: InternalOpening): { file: Connection; id: string } {
   const path = pathOf(opening);
+  if (opening.isReadOnly) return readFile(path, opening);
   const simulated = machineOf(opening.clock)?.storage;
   let id = "";
   const setUp = (database: Database) => {
@@ -89,10 +90,37 @@ export function openFile(opening: EntityOpening): { file: Connection; id: string
   }
   const database = simulated.openDatabase(path, () => new DatabaseSync(":memory:"));
   setUp(database);
+  return { file: unguarded(database), id };
+}
+
+function readFile(path: string, opening: EntityOpening): { file: Connection; id: string } {
+  const database = openToRead(path);
+  try {
+    return { file: unguarded(database), id: idOf(database, opening) ?? "" };
+  } catch (error) {
+    database.close();
+    throw error;
+  }
+}
+
+function unguarded(database: Database): Connection {
   const sql = statementsOf(database);
   const close = () => database.close();
   const none = () => undefined;
-  return { file: { database, sql, close, check: none, confirm: none, makeDurable: none }, id };
+  return { database, sql, close, check: none, confirm: none, makeDurable: none };
+}
+
+/** Whether a file is certainly no file of entities: it is empty, or another program's database. */
+export function isForeign(path: string): boolean {
+  let database: Database | undefined;
+  try {
+    database = openToRead(path);
+    return database.prepare("PRAGMA application_id").get()?.["application_id"] !== APPLICATION_ID;
+  } catch {
+    return false; // whoever opens it gets the error
+  } finally {
+    database?.close();
+  }
 }
 
 /** Whether the file has version 2. Another process may raise it at any time. */

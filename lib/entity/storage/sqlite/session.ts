@@ -17,7 +17,7 @@ import { isBusy, sqliteFailure } from "../../../sqlite/errors.ts";
 import { inTransaction } from "../../../sqlite/transaction.ts";
 import { machineOf, sleep, type Timer } from "../../../world/clock.ts";
 import { RateLimitedWarnings } from "../../../world/rate_limited_warnings.ts";
-import type { EntityOpening } from "../entity_storage.ts";
+import type { EntityOpening, InternalOpening } from "../entity_storage.ts";
 import { pathOf } from "./file.ts";
 import { StrayCopies } from "../../../sqlite/stray_copies.ts";
 import { WriteCounter } from "./write_counter.ts";
@@ -46,7 +46,7 @@ interface Write {
 export class Session {
   readonly #opening: EntityOpening;
   readonly #file: Connection;
-  /** Simulated nodes have no real file. */
+  /** Simulated nodes have no real file, and a reader does not tidy it up. */
   readonly #counter: WriteCounter | undefined;
   readonly #strays: StrayCopies | undefined;
   readonly #warnings: RateLimitedWarnings;
@@ -63,11 +63,12 @@ export class Session {
   #erasing: Promise<void> | undefined = undefined;
   #isClosed = false;
 
-  constructor(opening: EntityOpening, file: Connection) {
+  constructor(opening: InternalOpening, file: Connection) {
     this.#opening = opening;
     this.#file = file;
     this.#warnings = new RateLimitedWarnings(opening.clock, opening.logger);
-    this.#counter = machineOf(opening.clock) ? undefined : new WriteCounter(pathOf(opening));
+    const isPassive = machineOf(opening.clock) !== undefined || opening.isReadOnly;
+    this.#counter = isPassive ? undefined : new WriteCounter(pathOf(opening));
     this.#strays = this.#counter && new StrayCopies(opening.clock, {
       emptyLog: () => this.#emptyLog(),
       rebuild: () => this.#tidy(() => rebuildIfSmall(this.#file.database)),

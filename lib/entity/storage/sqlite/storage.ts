@@ -11,6 +11,7 @@ import type {
   EntityBackend,
   EntityOpening,
   EntityRecord,
+  InternalOpening,
   ItemChange,
   ItemQuery,
   StoragePlace,
@@ -66,16 +67,17 @@ class SqliteStorage implements IndexingStorage {
   /** The last transaction that is known to have the tables of items. */
   #extendedIn = 0;
 
-  constructor(opening: EntityOpening, file: Connection, id: string) {
+  constructor(opening: InternalOpening, file: Connection, id: string) {
     this.id = id;
-    this.place = machineOf(opening.clock) ? undefined : placeOf(pathOf(opening));
+    const { isReadOnly, clock } = opening;
+    this.place = isReadOnly || machineOf(clock) ? undefined : placeOf(pathOf(opening));
     this.#opening = opening;
-    this.#clock = opening.clock;
+    this.#clock = clock;
     this.#file = file;
     const wasInterrupted = isExtended(file) && hasGarbage(file);
     this.#session = new Session(opening, file);
     this.runIndex = new SqliteRunIndex(file, this.#session);
-    if (wasInterrupted) this.#sweepSoon();
+    if (wasInterrupted && !isReadOnly) this.#sweepSoon();
   }
 
   load(key: string): StoredEntity | undefined | Promise<StoredEntity | undefined> {

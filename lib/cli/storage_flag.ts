@@ -1,0 +1,69 @@
+/** Reads `--storage`. No error shows its value, which may contain a password. */
+
+import type { StorageOptions } from "../contracts/storage_options.ts";
+import { asError } from "../errors.ts";
+import { readStorage } from "../system/options/default_storage.ts";
+import { type Environment, settingOf } from "../world/environment.ts";
+import { type Arguments, type Flags, misused } from "./arguments.ts";
+import { CommandError } from "./exit_codes.ts";
+
+/** How many names an error lists. */
+const MAX_NAMED = 20;
+
+/** The flag of each command that works without a node. */
+export const STORAGE_FLAG: Flags = {
+  storage: {
+    value: "url",
+    help: 'Use this storage instead of a running node; "env" takes the URL from PULSING_STORAGE, ' +
+      'and "env:NAME" from another variable',
+  },
+};
+
+/** The flags that choose a cluster. */
+const OF_CLUSTERS = ["seed", "discovery", "head", "cluster", "passphrase-file", "transport"];
+
+/** The storage that the flag names: a URL, or the option `storage` as JSON. It opens nothing. */
+export async function storageIn(
+  args: Arguments,
+  environment: Environment,
+): Promise<StorageOptions> {
+  const other = OF_CLUSTERS.find((flag) => args.has(flag));
+  if (other !== undefined) throw misused("storage", `it uses no cluster, leave out --${other}`);
+  const text = textIn(args.text("storage") ?? "", environment);
+  const storage = await readStorage(text.startsWith("{") ? objectIn(text) : text).catch((error) => {
+    throw misused("storage", asError(error).message.replace(/^Cannot use "storage".*?: /, ""));
+  });
+  if (storage.backend !== "memory") return storage;
+  throw misused("storage", 'only a running node has the data of "memory", name one with --seed');
+}
+
+/** The error for an action that only a node can carry out. */
+export function needsRunningApp(flag: string): Error {
+  const why = flag === "follow" ? "waits for new records" : "changes data";
+  return misused(flag, `it ${why}, which needs a running node: leave out --storage`);
+}
+
+/** The error for a name that the storage lacks. */
+export function notInStorage(what: string, name: string, stored: readonly string[]): Error {
+  const known = stored.slice(0, MAX_NAMED).join(", ") + (stored.length > MAX_NAMED ? ", …" : "");
+  return new CommandError(
+    "not-found",
+    `Cannot find ${what} "${name}": the storage has ${known || "none"}`,
+  );
+}
+
+function textIn(given: string, environment: Environment): string {
+  const [isVariable, name = "PULSING_STORAGE"] = /^env(?::(\w+))?$/.exec(given) ?? [];
+  if (!isVariable) return given.trim();
+  const text = settingOf(environment, name);
+  if (text === "") throw misused("storage", `${name} is not set`);
+  return text;
+}
+
+function objectIn(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    throw misused("storage", "it is not valid JSON");
+  }
+}

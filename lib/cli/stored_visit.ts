@@ -1,0 +1,64 @@
+/** `--storage`: gives a command a system of its own on a storage, instead of a visit to a cluster. */
+
+import type { StorageOptions } from "../contracts/storage_options.ts";
+import { serveClass, serveQueue } from "../offline/read_only_system.ts";
+import { type StoredNames, storedNames } from "../offline/storage_reader.ts";
+import { findClass } from "../survey/entity_queries.ts";
+import { ActorSystem } from "../system/actor_system.ts";
+import { defaultTransport } from "../system/options/named_transports.ts";
+import { hostOf } from "../system/services/service_host.ts";
+import { untilAborted } from "../system/services/waiting.ts";
+import { consoleLogger } from "../world/logger.ts";
+import type { CommandVisitor, Invocation, StorageUse } from "./command.ts";
+import { CommandError } from "./exit_codes.ts";
+import { storageIn } from "./storage_flag.ts";
+
+type Given = Pick<Invocation, "args" | "terminal" | "timeoutMs">;
+
+/** @throws {CommandError} The storage holds nothing, unless the command may create it. */
+export async function visitStorage(given: Given, use: StorageUse): Promise<CommandVisitor> {
+  const { args, terminal: { clock, environment, signal } } = given;
+  const storage = await storageIn(args, environment);
+  const logger = consoleLogger(args.has("verbose") ? "debug" : "silent");
+  const options = { clock, environment, logger, telemetry: false, shutdownOnSignal: false };
+  // The names come first, since a system may create something in its own `storage`.
+  let system = await ActorSystem.start(options, defaultTransport);
+  try {
+    const names = await untilAborted(storedNames(storage, hostOf(system)), signal);
+    if (use.kind !== "create" && Object.values(names).flat().length === 0) throw isEmpty(storage);
+    if (use.kind === "read") {
+      await untilAborted(serve(system, { storage, names }, use, given), signal);
+    } else {
+      await system.shutdown();
+      system = await ActorSystem.start({ ...options, storage }, defaultTransport);
+    }
+    const shutDown = () => system.shutdown();
+    return {
+      system,
+      stored: { storage, names },
+      failure: () => undefined,
+      [Symbol.asyncDispose]: shutDown,
+    };
+  } catch (error) {
+    await system.shutdown();
+    throw error;
+  }
+}
+
+async function serve(
+  system: ActorSystem,
+  { storage, names }: { storage: StorageOptions; names: StoredNames },
+  { classes, queues }: StorageUse & { kind: "read" },
+  { timeoutMs, terminal: { signal } }: Given,
+): Promise<void> {
+  for (const name of classes?.(names) ?? []) {
+    await serveClass(system, storage, name);
+    await findClass(system, name, { waitMs: timeoutMs, signal });
+  }
+  for (const name of queues?.(names) ?? []) await serveQueue(system, storage, name);
+}
+
+function isEmpty({ backend, storagePath = "." }: StorageOptions): CommandError {
+  const place = backend === "sqlite" ? `the folder "${storagePath}"` : `the ${backend} storage`;
+  return new CommandError("not-found", `Cannot find any data in ${place}: check --storage`);
+}

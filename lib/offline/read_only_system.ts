@@ -1,0 +1,47 @@
+/**
+ * Serves what a storage holds from a system of this process, without the code of the app.
+ *
+ * The system has no `storage` of its own. It gets each class and queue through a storage that cannot
+ * write and lists no timers, so nothing runs and nothing changes.
+ *
+ * @module
+ */
+
+import type { StorageOptions } from "../contracts/storage_options.ts";
+import { entity } from "../entity/entity.ts";
+import { WORKFLOW_PREFIX } from "../entity/key.ts";
+import { openReadOnlyStorage } from "../entity/storage/read_only_storage.ts";
+import { BackendStandIn } from "../queue/backend_loading.ts";
+import type { ActorSystem } from "../system/actor_system.ts";
+import { hostOf } from "../system/services/service_host.ts";
+import { workflow } from "../workflow/workflow.ts";
+import { openReadOnlyBucket } from "./read_only_bucket.ts";
+import { readerOf } from "./storage_reader.ts";
+
+/** Hosts a stored class until the system ends. Its host appears shortly afterwards. */
+export async function serveClass(
+  system: ActorSystem,
+  storage: StorageOptions,
+  name: string,
+): Promise<void> {
+  const { nodeId, clock, random, logger } = hostOf(system);
+  const opened = await openReadOnlyStorage(storage, { name, nodeId, clock, random, logger });
+  const options = { system, backend: () => opened };
+  if (!name.startsWith(WORKFLOW_PREFIX)) entity(class {}, { ...options, name });
+  else workflow(name.slice(WORKFLOW_PREFIX.length), withoutCode, options);
+}
+
+/** Opens all buckets of a stored queue until the system ends. */
+export async function serveQueue(
+  system: ActorSystem,
+  storage: StorageOptions,
+  name: string,
+): Promise<void> {
+  const reader = await readerOf(storage);
+  hostOf(system).service(BackendStandIn).open = (opening) => openReadOnlyBucket(reader, opening);
+  await system.queue.stats(name, storage);
+}
+
+function withoutCode(): never {
+  throw new Error("Cannot execute the run: this process lacks the code of its workflow");
+}

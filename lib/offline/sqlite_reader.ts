@@ -1,0 +1,123 @@
+/** The `StorageReader` of SQLite: a class is a file, and a queue is a folder of files. */
+
+import type { DatabaseSync } from "node:sqlite";
+import type { StorageOptions } from "../contracts/storage_options.ts";
+import { isForeign } from "../entity/storage/sqlite/file.ts";
+import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
+import { safeName } from "../queue/bucket_file_path.ts";
+import { isIntact, SqliteBatches } from "../queue/sqlite/batches.ts";
+import { afterOthers, explained } from "../queue/sqlite/bucket_storage.ts";
+import { checkFormat } from "../queue/sqlite/claim.ts";
+import { SqliteGroups } from "../queue/sqlite/groups.ts";
+import { folderOf } from "../queue/sqlite/storage.ts";
+import type { BucketOpening, ReadLimits, StoredBatch } from "../queue/storage.ts";
+import { storageError } from "../queue/storage_error.ts";
+import { sqliteFailure } from "../sqlite/errors.ts";
+import { entriesOf, openToRead, statOf, storedName } from "../sqlite/files.ts";
+import { type BucketView, fromSafeNames, type StoredNames } from "./storage_reader.ts";
+
+/** No opening has this epoch, so the statements that write would do nothing. */
+const NO_EPOCH = -1;
+
+export const logsJobs = false;
+
+export function names({ storagePath }: StorageOptions): Promise<StoredNames> {
+  const classFolder = storagePath ?? "entity_storage";
+  const queueFolder = folderOf(storagePath);
+  try {
+    const classes = entriesOf(classFolder).flatMap((file) => {
+      const name = /^\+?([\w-]{1,64})\.sqlite$/.exec(file)?.[1];
+      return name === undefined || isForeign(`${classFolder}/${file}`) ? [] : [name];
+    });
+    const queues = entriesOf(queueFolder)
+      .filter((name) => entriesOf(`${queueFolder}/${name}`).includes("bucket_0.sqlite"))
+      .map((name) => name.replace(/^\+/, ""));
+    return Promise.resolve({ classes, ...fromSafeNames(queues) });
+  } catch (cause) {
+    const { state, ...failure } = sqliteFailure(queueFolder, cause);
+    const message = `Cannot list the storage: ${state}`;
+    return Promise.reject(new PulsingRuntimeError(message, { ...failure, cause }));
+  }
+}
+
+export async function viewBucket(opening: BucketOpening): Promise<BucketView | undefined> {
+  const { queue, bucketId, clock } = opening;
+  const folder = folderOf(opening.storagePath);
+  const path = `${folder}/${storedName(folder, safeName(queue))}/bucket_${bucketId}.sqlite`;
+  const open = () => {
+    const database = openToRead(path);
+    try {
+      return viewOf(database, path, opening);
+    } catch (error) {
+      database.close();
+      throw error;
+    }
+  };
+  try {
+    return statOf(path) && await afterOthers(clock, open);
+  } catch (error) {
+    throw explained("read", opening, path, error);
+  }
+}
+
+/** Its transaction ends at once. While one is open, the owner cannot empty its log. */
+function viewOf(
+  database: DatabaseSync,
+  path: string,
+  opening: BucketOpening,
+): BucketView | undefined {
+  database.exec("BEGIN");
+  checkFormat({ path, database }, opening);
+  const has = (table: string) =>
+    database.prepare("SELECT 1 FROM sqlite_schema WHERE name = ?").get(table) !== undefined;
+  if (!has("batches")) {
+    database.close();
+    return undefined;
+  }
+  const batches = new SqliteBatches(database, NO_EPOCH);
+  const last = batches.find(Number.MAX_SAFE_INTEGER);
+  const end = last === undefined ? batches.start : last.offset + (isIntact(last) ? last.count : 0);
+  const commits = new SqliteGroups(database, NO_EPOCH).all();
+  const state = has("state") ? database.prepare("SELECT key, value FROM state").all() : [];
+  database.exec("COMMIT");
+  return {
+    start: batches.start,
+    end,
+    commits,
+    rows: state.map(({ key, value }) => [String(key), String(value)]),
+    read(offset, limits) {
+      try {
+        return readBatches(batches, { from: offset, to: end, limits }, opening);
+      } catch (error) {
+        throw isPulsingError(error) ? error : explained("read", opening, path, error);
+      }
+    },
+    close: () => database.close(),
+  };
+}
+
+function readBatches(
+  batches: SqliteBatches,
+  { from, to, limits }: { from: number; to: number; limits: ReadLimits },
+  opening: BucketOpening,
+): StoredBatch[] {
+  const found: StoredBatch[] = [];
+  let bytes = 0;
+  let next = from;
+  while (next < to && (found.length === 0 || next - from < limits.records)) {
+    const batch = batches.find(next);
+    if (batch === undefined || batch.offset + batch.count <= next) {
+      next = batches.nextAfter(next) ?? to;
+      continue;
+    }
+    bytes += batch.bytes.length;
+    if (found.length > 0 && (bytes > limits.bytes || !isIntact(batch))) break;
+    if (!isIntact(batch)) {
+      const state = `the batch at offset ${batch.offset} is damaged`;
+      throw storageError("read", opening, { kind: "storage-corrupt", retryable: false, state });
+    }
+    found.push(batch);
+    next = batch.offset + batch.count;
+  }
+  return found;
+}

@@ -1,0 +1,63 @@
+/** Reads a storage past the nodes that may be using it: it takes no claim, and writes nothing. */
+
+import type { StorageOptions } from "../contracts/storage_options.ts";
+import type { BucketOpening, BucketStorage } from "../queue/storage.ts";
+import type { ServiceHost } from "../system/services/service_host.ts";
+import { loadOutsideCalls } from "../world/async_scope.ts";
+
+/** A bucket as it was when it was opened. Records that are deleted later are skipped. */
+export interface BucketView extends Pick<BucketStorage, "end" | "read" | "close"> {
+  readonly start: number;
+  readonly commits: ReadonlyMap<string, number>;
+  /** The state of its jobs, unless the backend logs it. */
+  readonly rows?: Iterable<readonly [key: string, value: string]>;
+}
+
+/** What a storage holds, each list in order. */
+export interface StoredNames {
+  /** The entity classes, including those of workflows, chats and rate limits. */
+  readonly classes: readonly string[];
+  /** The queues, without the logs of their jobs. */
+  readonly queues: readonly string[];
+  /** The `safeName` of each other queue. SQLite and NATS keep only a hash of an unusual name. */
+  readonly hashedQueues: readonly string[];
+}
+
+/** One backend. Its functions reject with kind `"storage-failed"` if the storage cannot be read. */
+export interface StorageReader {
+  /** Whether the state of a bucket's jobs is in a second bucket. */
+  readonly logsJobs: boolean;
+  /** The names, in any order. A missing folder or schema has none. */
+  names(storage: StorageOptions, host: ServiceHost): Promise<StoredNames>;
+  /** Resolves with `undefined` if there is no such bucket. */
+  viewBucket(opening: BucketOpening): Promise<BucketView | undefined>;
+}
+
+/** @throws {TypeError} The backend is `"memory"`. */
+export async function readerOf({ backend }: StorageOptions): Promise<StorageReader> {
+  if (backend === "sqlite") return await loadOutsideCalls(() => import("./sqlite_reader.ts"));
+  if (backend === "postgres") return await loadOutsideCalls(() => import("./postgres_reader.ts"));
+  if (backend === "nats") return await loadOutsideCalls(() => import("./nats_reader.ts"));
+  throw new TypeError(`Cannot read the storage "${backend}": only its own process has its data`);
+}
+
+/** Lists the classes and queues of a storage. It creates nothing, and nodes may be running. */
+export async function storedNames(
+  storage: StorageOptions,
+  host: ServiceHost,
+): Promise<StoredNames> {
+  const { classes, queues, hashedQueues } = await (await readerOf(storage)).names(storage, host);
+  return {
+    classes: classes.toSorted(),
+    queues: queues.toSorted(),
+    hashedQueues: hashedQueues.toSorted(),
+  };
+}
+
+/** Sorts the results of `safeName` into those that are the name itself, and the others. */
+export function fromSafeNames(names: readonly string[]): Omit<StoredNames, "classes"> {
+  return {
+    queues: names.filter((name) => !name.includes(".")),
+    hashedQueues: names.filter((name) => name.includes(".")),
+  };
+}
