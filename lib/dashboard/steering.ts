@@ -12,7 +12,7 @@ import { badRequest, HttpError } from "../http/http_error.ts";
 import { checkShape } from "../http/shape_check.ts";
 import { isText } from "../options.ts";
 import { propertiesOf } from "../properties.ts";
-import { approvalStepOf } from "../survey/agent_steps.ts";
+import { approvalStepOf, problemOfDecision } from "../survey/agent_steps.ts";
 import { cancelRunning } from "../survey/causes.ts";
 import { parseKey } from "../survey/entity_queries.ts";
 import { counted } from "../survey/number_formats.ts";
@@ -116,6 +116,8 @@ async function changeRun(system: ActorSystem, command: RunCommand): Promise<stri
 /** A run keeps an event that it does not wait for, so a second click would answer a later wait. */
 async function sendEvent(system: ActorSystem, command: EventCommand): Promise<string> {
   const { id, event, value } = command;
+  const problem = problemOfDecision(event, value);
+  if (problem !== undefined) throw new Error(problem);
   const run = runOf(system, command);
   const { waitingFor } = await run.status({ lastSteps: 0 });
   if (!waitingFor.includes(event)) {

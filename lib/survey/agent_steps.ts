@@ -60,6 +60,18 @@ export function approvalStepOf(
   return kind === "wait" ? APPROVAL_EVENT.exec(name)?.[1] : undefined;
 }
 
+/**
+ * Says what is wrong with a value that an operator sends, if the event is that of an approval. The
+ * run would take any value that is not a decision as a denial, for good.
+ */
+export function problemOfDecision(event: string, value: unknown): string | undefined {
+  const isDecision = typeof value === "boolean" ||
+    typeof propertiesOf(value)["approved"] === "boolean";
+  if (isDecision || !APPROVAL_EVENT.test(event)) return undefined;
+  return `Cannot answer the approval with ${JSON.stringify(value)}: expected true, false or ` +
+    '{"approved": false, "reason": "…"}';
+}
+
 /** The text of the message that a run of `chat` answers. */
 export function questionIn(args: readonly unknown[] | undefined): string | undefined {
   const { uiMessages } = propertiesOf(args?.[0]);

@@ -64,9 +64,30 @@ test("an agent's run reads as a conversation, and its approval has buttons", asy
   assert.match(text, /ask:output done .* Result "The carrier has lost it."/);
   assert.match(text, /sendMail:approval wait waiting .* Input { "to": "ann@.*Friday." } waits/);
   assert.doesNotMatch(text, /approval done/);
+  const [event] = (await cluster.run(run.status())).waitingFor;
+  const mistyped = { kind: "send", workflow: "support", id: "r", event, value: "true" };
+  assert.match(await viewer.steer(mistyped), /^Cannot answer the approval with "true"/);
   assert.equal(await viewer.press(place, "Approve"), "Approved the call.");
   await cluster.run(run.result());
   assert.match(await viewer.text(place), /Answer true .* Result "sent"/);
+});
+
+test("pulsing workflow answers an approval only with a decision", async () => {
+  await using system = await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
+  const run = declareSupport(system).at("r");
+  await run.start("Where is it?");
+  await eventually(async () => (await run.status()).waitingFor.length > 0);
+  const { waitingFor } = await run.status();
+  const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });
+  const send = (event: string | undefined, value: string) =>
+    pulsing(`workflow support r --send ${event} --value ${value}`);
+  for (const value of ["True", "yes", "1", "null", '{"approve":true}', '{"approved":"true"}']) {
+    assert.match((await send(waitingFor[0], value).error(2)).message, /expected true, false or/);
+  }
+  await send("approval:of-the-manager", "True").values();
+  assert.deepEqual((await run.status()).waitingFor, waitingFor);
+  await send(waitingFor[0], '{"approved":true}').values();
+  await run.result();
 });
 
 test("pulsing workflow shows the conversation, and the metrics have its tokens", async () => {

@@ -1,6 +1,7 @@
 /** `pulsing workflow` */
 
 import { WORKFLOW_PREFIX } from "../../entity/key.ts";
+import { problemOfDecision } from "../../survey/agent_steps.ts";
 import { parseKey } from "../../survey/entity_queries.ts";
 import { countPaused, RUN_STATES, runCounts, runRows } from "../../survey/run_lists.ts";
 import { CANCEL_IS_KEPT, cancelRun, retryRun, type SteeredRun } from "../../survey/run_steering.ts";
@@ -205,6 +206,8 @@ async function send(found: Found): Promise<void> {
   const event = args.text("send") ?? "";
   const eventId = args.text("event-id");
   const [value] = await wholeValuesOf(args.all("value"), terminal);
+  const problem = problemOfDecision(event, value);
+  if (problem !== undefined) throw new CommandError("usage", problem);
   const { waitingFor } = await statusOf(found);
   await runOf(found).send(event, value, eventId === undefined ? {} : { id: eventId });
   await output.result({ sent: event }, () => [[`Sent "${event}" to "${id}".`]]);
