@@ -24,7 +24,7 @@ export interface QueueStorageOptions {
    * Files and PostgreSQL drop records only if `maxBytes` is set, and a NATS server drops none.
    *
    * @default what the queue has already, else "sqlite" with a `storagePath`, else the `storage` of
-   * the system unless `backendOptions` are set, else "memory"
+   * the system if its backend knows all `backendOptions`, else "memory"
    */
   readonly backend?: string;
   /**
@@ -53,6 +53,9 @@ export interface QueueStorageOptions {
    * `"nats"` also knows `servers`, `user` and `pass` or `token`, `tls`, `prefix`, `replicas`,
    * and the timeouts and client options that `docs/reference/nats.md` lists. `"postgres"` knows
    * `url`, `schema`, and the others of `docs/reference/postgres.md`.
+   *
+   * Without a `backend`, they are added to those of the system's `storage`, unless they have a `url`
+   * or `servers`.
    *
    * A node uses the options that it has passed itself, or else those that come with a bucket, which
    * lack functions. Options that lead to another schema, database or prefix than the cluster has for

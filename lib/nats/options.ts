@@ -63,6 +63,9 @@ const OPTIONS = {
   ...CLIENT_OPTIONS,
 };
 
+/** The names of all options. */
+export const OPTION_NAMES: readonly string[] = Object.keys(OPTIONS);
+
 /** The client gives up on a silent server after 4 to 6 s, and never stops reconnecting. */
 const CLIENT_DEFAULTS: NodeConnectionOptions = {
   pingInterval: 2_000,

@@ -42,6 +42,9 @@ const OPTIONS = {
   retryForMs: withDefault(integer(0), 20_000),
 };
 
+/** The names of all options. */
+export const OPTION_NAMES: readonly string[] = Object.keys(OPTIONS);
+
 const PEM = secret(nonEmptyText);
 const TLS_OPTIONS = { ca: PEM, cert: PEM, key: PEM };
 

@@ -94,14 +94,31 @@ export async function isSameAddress(
 /** What a new queue gets of the option `storage` of a system; `undefined` without the option. */
 export async function queueStorageOf(host: ServiceHost): Promise<QueueDefinition | undefined> {
   if (host.storage === undefined) return undefined;
-  return await withStorageFolder({ ...withPlainOptions(host.storage), hasSystemStorage: true });
+  return await withStorageFolder(
+    { ...withPlainOptions(host.storage), hasSystemStorage: true },
+    host,
+  );
+}
+
+/** Whether a built-in backend has an option of each name. */
+export async function knowsOptions(backend: string, options: BackendOptions): Promise<boolean> {
+  const names = ["maxBytes"];
+  if (backend === "nats") {
+    names.push(...(await loadOutsideCalls(() => import("../nats/options.ts"))).OPTION_NAMES);
+  } else if (backend === "postgres") {
+    names.push(...(await loadOutsideCalls(() => import("../postgres/options.ts"))).OPTION_NAMES);
+  }
+  return Object.keys(options).every((name) => names.includes(name));
 }
 
 /** Makes the folder of a queue in files absolute: each node may run in a different folder. */
-export async function withStorageFolder(requested: QueueDefinition): Promise<QueueDefinition> {
+export async function withStorageFolder(
+  requested: QueueDefinition,
+  { logger }: ServiceHost,
+): Promise<QueueDefinition> {
   if (requested.backend !== "sqlite") return requested;
-  const { folderOf } = await loadSqlite();
-  const storagePath = folderOf(requested.storagePath);
+  const { checkedFolderOf } = await loadSqlite();
+  const storagePath = checkedFolderOf(requested.storagePath, logger);
   return {
     ...requested,
     storagePath,

@@ -152,7 +152,10 @@ export class ActorSystem implements AsyncDisposable {
   ): Promise<ActorSystem> {
     const resolved = { ...resolveOptions(options) };
     if (options.storage !== undefined) {
-      resolved.storage = await (await storageCode.load()).readStorage(options.storage);
+      resolved.storage = await (await storageCode.load()).readStorage(
+        options.storage,
+        resolved.logger,
+      );
     }
     const { transport: named = transport() } = resolved;
     const chosen = typeof named === "string" ? namedTransport(named) : named;
@@ -196,6 +199,19 @@ export class ActorSystem implements AsyncDisposable {
    */
   members(): readonly Member[] {
     return this.#cluster.members();
+  }
+
+  /**
+   * Whether this node wants new work: what its `/ready` answers, for an app with its own server.
+   *
+   * It is `false` until the storages of the declared entities and workflows have been reached once,
+   * and again from the start of a shutdown. A later outage of the storage does not change it.
+   *
+   * @throws {PulsingRuntimeError} Kind `"unsupported"` in a worker thread.
+   */
+  isReady(): boolean {
+    this.#threads.refuseInWorker("tell whether it is ready");
+    return this.#lifecycle.isReady;
   }
 
   /** All public names that this node knows, with the actors that have them. */

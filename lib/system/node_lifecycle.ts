@@ -112,6 +112,11 @@ export class NodeLifecycle {
     this.#lastWork?.[Symbol.dispose]();
   }
 
+  /** Whether the node wants new work. */
+  get isReady(): boolean {
+    return this.#reportedReadiness() === "ready";
+  }
+
   #reportedReadiness(): Readiness {
     const isOpening = this.#readiness === "ready" && this.#parts.services.isOpeningStorage;
     return isOpening ? "opening storage" : this.#readiness;

@@ -74,6 +74,29 @@ test("a node opens buckets with the password function of its own storage", async
   assert.equal(await maker.make("of a thread"), "postgres");
 });
 
+test("the backendOptions of a queue are added to those of the storage", async ({ server }) => {
+  await using nats = await startNats();
+  const login = { url: urlOf(server.address, "postgres", ""), password: () => PASSWORD };
+  const storages = {
+    postgres: { backend: "postgres", backendOptions: login },
+    nats: natsUrl(nats),
+  } as const;
+  const options = { ...SPREAD, backendOptions: { maxBytes: 1e7, retryForMs: 60_000 } };
+  for (const [backend, storage] of Object.entries(storages)) {
+    await using one = await startSystem({ storage });
+    await using other = await startSystem({ storage, seeds: [one.addr!] });
+    assert.equal(await backendOfQueue(one, "q", options), backend);
+    assert.equal(await backendOfQueue(other, "q", options), backend);
+    assert.equal(await backendOfQueue(other, "q"), backend);
+  }
+  await using system = await startSystem({ storage: storages.postgres });
+  const withoutLogin = system.queue.write("own", {
+    backendOptions: { url: login.url },
+    signal: AbortSignal.timeout(20_000),
+  });
+  await assert.rejects(withoutLogin, { kind: "storage-failed" });
+}, WHY_NOT);
+
 test("a queue stays on its server when a node with another storage takes it over", async () => {
   await using first = await startNats();
   await using second = await startNats();

@@ -1,14 +1,14 @@
 /** The option `storage`, as far as it needs no server. */
 
 import assert from "node:assert/strict";
-import { existsSync, readdirSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { inspect } from "node:util";
 import { readStorage } from "../../lib/system/options/default_storage.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
-import { test } from "../harness.ts";
+import { eventually, test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { backendOfQueue, expectProgramRuns, QueueMaker, Tally } from "./storage_program.ts";
 
@@ -114,7 +114,6 @@ test("storage: what names a storage of its own takes nothing from the system's",
   await pul.workflow("own", () => {}, { system, backend: "memory" }).at("a").start();
   assert.equal(await backendOfQueue(system, "a", { storagePath }), "sqlite");
   assert.equal(await backendOfQueue(system, "b", { backend: "memory" }), "memory");
-  assert.equal(await backendOfQueue(system, "c", { backendOptions: { maxBytes: 1e6 } }), "memory");
   assert.deepEqual(readdirSync(folder.path), ["own"]);
 });
 
@@ -144,4 +143,71 @@ test("storage: an open queue keeps its backend, also if two nodes create it at o
     assert.equal((await backends(`race ${index}`)).size, 1);
   }
   assert.ok(!existsSync("simulated"));
+});
+
+test("storage: a new queue takes it, if its backend knows the queue's backendOptions", async () => {
+  await using folder = await temporaryFolder();
+  await using system = await pul.actorSystem({ storage: `sqlite:${folder.path}` });
+  const backendOptions = { maxBytes: 1e6 };
+  assert.equal(await backendOfQueue(system, "limited", { backendOptions }), "sqlite");
+  assert.equal(await backendOfQueue(system, "empty", { backendOptions: {} }), "sqlite");
+  await system.queue.work("worked", () => {}, { backendOptions });
+  assert.equal(await backendOfQueue(system, "worked"), "sqlite");
+  await backendOfQueue(system, "existing", { backend: "memory" });
+  assert.equal(await backendOfQueue(system, "existing", { backendOptions }), "memory");
+  await assert.rejects(system.queue.write("other", { backendOptions: { schema: "a" } }), TypeError);
+  assert.deepEqual(readdirSync(folder.path).sort(), ["empty", "limited", "worked"]);
+});
+
+test("storage: a path that would make another folder than was meant is refused", async () => {
+  const refused = {
+    "~/data": /only a shell/,
+    '"./my data"': /quotes/,
+    "'data'": /quotes/,
+    "./data?mode=rwc": /no parameters/,
+    "data.db;Version=3": /no parameters/,
+    "file:./data": /like a URL/,
+    "postgresql://u:hunter2@a/db": /like a URL, write a plain path$/,
+    "$HOME/data": /variables/,
+    "/srv/${APP}/data": /variables/,
+    "%APPDATA%\\data": /variables/,
+    "./data # for tests": /comment/,
+  };
+  for (const [storagePath, message] of Object.entries(refused)) {
+    await assert.rejects(readStorage(`sqlite:${storagePath}`), { name: "TypeError", message });
+    await assert.rejects(readStorage({ storagePath }), { name: "TypeError", message });
+  }
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  for (const storagePath of ["~/data", ":memory:", " data"]) {
+    const message = /Cannot use the folder of "storagePath"/;
+    await assert.rejects(system.queue.write("q", { storagePath }), { message });
+    await using tallies = pul.entity(Tally, { system, storagePath });
+    await assert.rejects(tallies.at("a").add(), { message });
+    assert.ok(!existsSync(storagePath));
+  }
+});
+
+test("storage: such a folder that exists stays in use, with one warning", async () => {
+  await using folder = await temporaryFolder();
+  const path = join(folder.path, "data;mode=rwc");
+  mkdirSync(path);
+  const warnings: string[] = [];
+  const logger = { ...pul.silentLogger, warn: (message: string) => void warnings.push(message) };
+  await using system = await pul.actorSystem({ storage: `sqlite:${path}`, logger });
+  await pul.entity(Tally, { system }).at("a").add();
+  await backendOfQueue(system, "q");
+  assert.ok(existsSync(join(path, "Tally.sqlite")) && existsSync(join(path, "q")));
+  assert.equal(warnings.filter((message) => message.includes("stays in use")).length, 1);
+});
+
+test("storage: a node is ready from when it has reached it until its shutdown begins", async () => {
+  await using folder = await temporaryFolder();
+  await using system = await pul.actorSystem({ storage: `sqlite:${folder.path}` });
+  assert.equal(system.isReady(), true);
+  pul.entity(Tally, { system });
+  assert.equal(system.isReady(), false);
+  await eventually(() => system.isReady());
+  const ended = system.shutdown();
+  assert.equal(system.isReady(), false);
+  await ended;
 });

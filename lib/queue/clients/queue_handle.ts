@@ -5,7 +5,7 @@ import type { QueueRetention, QueueWaitOptions } from "../../contracts/queue_opt
 import type { QueueStats } from "../../contracts/queues.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { WAIT_OPTIONS } from "../../system/services/waiting.ts";
-import { queueStorageOf, withStorageFolder } from "../backend_loading.ts";
+import { hasServer, knowsOptions, queueStorageOf, withStorageFolder } from "../backend_loading.ts";
 import { NodeBuckets } from "../bucket/node_buckets.ts";
 import { BucketClient, type FoundBucket, type KnownQueue } from "./bucket_client.ts";
 import {
@@ -44,9 +44,9 @@ export class QueueHandle implements KnownQueue {
     queue: string,
     { requested, signal }: { requested: QueueDefinition; signal: AbortSignal | undefined },
   ): Promise<QueueHandle> {
-    const handle = new QueueHandle(host, queue, await withStorageFolder(requested));
+    const handle = new QueueHandle(host, queue, await withStorageFolder(requested, host));
     const mayHaveStorage = host.storage !== undefined || host.cluster.isVisitor;
-    if (mayHaveStorage && (requested.backend ?? requested.backendOptions) === undefined) {
+    if (mayHaveStorage && requested.backend === undefined) {
       await handle.#fallBackOnStorage(signal);
     }
     await handle.open(signal);
@@ -158,11 +158,27 @@ export class QueueHandle implements KnownQueue {
     const storage = this.#host.cluster.isVisitor
       ? await this.#storageOfMembers(probe.bucket(0), existing, signal)
       : await queueStorageOf(this.#host);
+    const { backendOptions = {} } = this.#definition;
+    if (!await knowsOptions(storage?.backend ?? "memory", backendOptions)) return;
     this.fallback = existing.backend === undefined ? storage ?? {} : existing;
+    if (this.fallback.hasSystemStorage && this.fallback.backend === storage?.backend) {
+      this.#addOptionsOf(this.#host.cluster.isVisitor ? storage : this.#host.storage);
+    }
     // Memory would refuse "always", and code that asks for it must run in tests too.
     if (storage?.backend === "memory") {
       this.#definition = { ...this.#definition, durability: "flush" };
     }
+  }
+
+  /** Completes the requested `backendOptions`. Those that name a server get no other login. */
+  #addOptionsOf(storage: QueueDefinition | undefined): void {
+    const own = this.#requested?.backendOptions;
+    if (own === undefined || !hasServer(storage?.backend)) return;
+    if ((own["url"] ?? own["servers"]) !== undefined) return;
+    const given = Object.entries(own).filter(([, value]) => value !== undefined);
+    const backendOptions = { ...storage?.backendOptions, ...Object.fromEntries(given) };
+    this.#requested = { ...this.#requested, backendOptions };
+    this.#definition = withPlainOptions(this.#definition, backendOptions);
   }
 
   /** The storage of the node that owns a bucket, or else that of the visitor. */

@@ -13,6 +13,8 @@
 
 import { isPulsingError } from "../../errors.ts";
 import { machineOf } from "../../world/clock.ts";
+import { checkFolderPath } from "../../world/folder_path.ts";
+import type { Logger } from "../../world/logger.ts";
 import { integer, readOptions } from "../../options.ts";
 import { storedName } from "../../sqlite/files.ts";
 import { safeName } from "../bucket_file_path.ts";
@@ -56,6 +58,12 @@ export const openSqliteBucket: Backend = async (opening) => {
 /** The absolute path of a queue's folder, for all nodes: they may run in different folders. */
 export function folderOf(storagePath: string = DEFAULT_FOLDER): string {
   return absolutePath(storagePath);
+}
+
+/** Like {@link folderOf}, for a path as the user has written it; see {@link checkFolderPath}. */
+export function checkedFolderOf(storagePath: string | undefined, logger: Logger): string {
+  checkFolderPath('"storagePath"', storagePath, logger);
+  return folderOf(storagePath);
 }
 
 /** Tries to open a bucket once. Closes its files if that fails. */

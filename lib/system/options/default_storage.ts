@@ -11,7 +11,9 @@ import {
   readOptions,
   secret,
 } from "../../options.ts";
+import { checkFolderPath } from "../../world/folder_path.ts";
 import { LateModule } from "../../world/late_module.ts";
+import { type Logger, silentLogger } from "../../world/logger.ts";
 import { isPostgresUrl } from "./discovery_options.ts";
 
 const OPTIONS = {
@@ -32,9 +34,13 @@ const postgres = new LateModule(() => import("../../postgres/options.ts"));
  *
  * @throws {TypeError | RangeError} The value is wrong, or one of its `backendOptions` is.
  */
-export async function readStorage(given: unknown): Promise<StorageOptions> {
+export async function readStorage(
+  given: unknown,
+  logger: Logger = silentLogger,
+): Promise<StorageOptions> {
   const storage = isObject(given) ? fromObject(given) : fromText(isText(given) ? given.trim() : "");
   const { backend, backendOptions = {} } = storage;
+  checkFolderPath('"storage" or PULSING_STORAGE', storage.storagePath, logger);
   if (backend === "nats") (await nats.load()).natsOptions(backendOptions);
   if (backend === "postgres") (await postgres.load()).postgresOptions(backendOptions);
   return storage;

@@ -6,6 +6,7 @@
 
 import type { Connection } from "../../../sqlite/connection.ts";
 import { type Clock, endsWithin, machineOf } from "../../../world/clock.ts";
+import { checkFolderPath } from "../../../world/folder_path.ts";
 import type {
   DueEntity,
   EntityBackend,
@@ -41,8 +42,9 @@ const UPDATE_RECORD =
   "UPDATE entities SET revision = revision + 1, record = ? WHERE due_at IS ? AND key = ? AND revision = ?";
 
 /** Opens the file of a class. */
-export const openSqliteStorage: EntityBackend = (opening) =>
-  retryWhileLocked("open", opening, () => {
+export const openSqliteStorage: EntityBackend = async (opening) => {
+  checkFolderPath('"storagePath"', opening.storagePath, opening.logger);
+  return await retryWhileLocked("open", opening, () => {
     const { file, id } = openFile(opening);
     try {
       return new SqliteStorage(opening, file, id);
@@ -51,6 +53,7 @@ export const openSqliteStorage: EntityBackend = (opening) =>
       throw error;
     }
   });
+};
 
 class SqliteStorage implements IndexingStorage {
   readonly id: string;
