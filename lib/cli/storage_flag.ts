@@ -5,6 +5,7 @@ import { asError } from "../errors.ts";
 import { readStorage } from "../system/options/default_storage.ts";
 import { type Environment, settingOf } from "../world/environment.ts";
 import { type Arguments, type Flags, misused } from "./arguments.ts";
+import type { CommandVisitor } from "./command.ts";
 import { CommandError } from "./exit_codes.ts";
 
 /** How many names an error lists. */
@@ -50,6 +51,15 @@ export function notInStorage(what: string, name: string, stored: readonly string
     "not-found",
     `Cannot find ${what} "${name}": the storage has ${known || "none"}`,
   );
+}
+
+/** Names the stored queues that a list lacks; `undefined` if it is complete. */
+export function hashedQueuesNote({ stored }: CommandVisitor): string | undefined {
+  const hashed = stored?.names.hashedQueues ?? [];
+  if (hashed.length === 0) return undefined;
+  const names = hashed.map((name) => `"${name.split(".")[0]}"`).join(", ");
+  return `Not listed, because only a hash of the name is stored: the queues like ${names}. ` +
+    'Run "pulsing queue" with the exact name.';
 }
 
 function textIn(given: string, environment: Environment): string {

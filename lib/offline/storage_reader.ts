@@ -1,6 +1,7 @@
 /** Reads a storage past the nodes that may be using it: it takes no claim, and writes nothing. */
 
 import type { StorageOptions } from "../contracts/storage_options.ts";
+import { safeName } from "../queue/bucket_file_path.ts";
 import type { BucketOpening, BucketStorage } from "../queue/storage.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import { loadOutsideCalls } from "../world/async_scope.ts";
@@ -52,6 +53,11 @@ export async function storedNames(
     queues: queues.toSorted(),
     hashedQueues: hashedQueues.toSorted(),
   };
+}
+
+/** Whether a queue is among the stored ones. */
+export function hasQueue({ queues, hashedQueues }: StoredNames, name: string): boolean {
+  return queues.includes(name) || hashedQueues.includes(safeName(name));
 }
 
 /** Sorts the results of `safeName` into those that are the name itself, and the others. */

@@ -53,6 +53,12 @@ export interface RunOverview {
   readonly isCutShort?: true;
 }
 
+/** All runs of a workflow, by their records. */
+export interface RunTally {
+  readonly counts: RunCounts;
+  readonly paused: number;
+}
+
 /** The runs, the newest first. */
 export async function* runRows(
   system: ActorSystem,
@@ -83,6 +89,21 @@ export async function runCounts(
   const search = runSearch(hostOf(system), name, signal);
   const parts = parsePrefixes(prefix).map((one) => search.counts(prefixText(one)));
   return total(await Promise.all(parts));
+}
+
+/** Reads every run once, however long that takes. It is for a storage whose index cannot be used. */
+export async function tallyRuns(
+  system: ActorSystem,
+  name: string,
+  signal: AbortSignal,
+): Promise<RunTally> {
+  const all = new NewestRuns(queryOf({ limit: 0 }));
+  let paused = 0;
+  for await (const batch of runSearch(hostOf(system), name, signal).scan("")) {
+    all.add(batch);
+    paused += batch.filter(isPaused).length;
+  }
+  return { counts: total([all.counts]), paused };
 }
 
 /** Answers within `timeoutMs`. Without an index, it shows what it could read in that time. */

@@ -176,7 +176,8 @@ function about(row: ActorRow, method?: string): Pick<Trouble, "subject" | "addr"
   return { subject, addr: row.addr, lead: { kind: "actor", actor } };
 }
 
-function failedJobs({ queues, warnings }: Snapshot): Trouble[] {
+/** The groups that have dead letters. */
+export function failedJobs({ queues, warnings }: Snapshot): Trouble[] {
   const rows = groupRows(queues)
     .flatMap(({ queue, group }) =>
       group?.failed ? [[queue.name, group.name, group.failed] as const] : []

@@ -2,6 +2,7 @@
 
 import type { QueueDeadLetters } from "../../contracts/jobs.ts";
 import type { QueueRecord, QueueStats } from "../../contracts/queues.ts";
+import { hasQueue, type StoredNames } from "../../offline/storage_reader.ts";
 import { compareText } from "../../survey/actor_rows.ts";
 import { ago, counted } from "../../survey/number_formats.ts";
 import { allNames, mayHaveQueue, omittedIn } from "../../survey/queue_queries.ts";
@@ -11,6 +12,7 @@ import type { ActorSystem } from "../../system/actor_system.ts";
 import { within } from "../../system/services/waiting.ts";
 import type { Command, Invocation } from "../command.ts";
 import { CommandError } from "../exit_codes.ts";
+import { hashedQueuesNote, needsRunningApp, notInStorage, STORAGE_FLAG } from "../storage_flag.ts";
 import { figure, queueTable } from "../text/cluster_tables.ts";
 import { type Column, table } from "../text/table.ts";
 import { valuesOf } from "../input_values.ts";
@@ -33,6 +35,9 @@ const ACTIONS: Readonly<Record<string, (found: Found) => Promise<void>>> = {
   retry,
 };
 
+/** The actions that work with `--storage`. */
+const READING = ["read", "failed"];
+
 export const queue: Command = {
   name: "queue",
   usage: "[name]",
@@ -47,12 +52,14 @@ export const queue: Command = {
     failed: { help: "List the jobs that have used up their attempts, the newest first" },
     retry: { value: "job", help: "Run a failed job again" },
     group: { value: "name", help: "The group of workers, for --failed and --retry" },
+    ...STORAGE_FLAG,
   },
   examples: {
     "See how far behind the workers are": "queue emails",
     "Look at ten records": "queue emails --read --limit 10",
     "Put a record": `queue emails --put '{"id": "ann"}'`,
     "See why jobs have failed": "queue emails --failed",
+    "See that while the app is down": "queue emails --failed --storage env",
   },
   async run(invocation) {
     const { args, words: [name], output, terminal: { signal }, timeoutMs, visit } = invocation;
@@ -62,7 +69,9 @@ export const queue: Command = {
       const advice = other === undefined ? "name a queue" : "choose one";
       throw new CommandError("usage", `Cannot use --${flags.join(" and --")}: ${advice}`);
     }
-    await using visitor = await visit();
+    const live = flags.find((flag) => !READING.includes(flag));
+    if (live !== undefined && args.has("storage")) throw needsRunningApp(live);
+    await using visitor = await visit({ kind: "read", queues: (names) => wanted(names, name) });
     const { system } = visitor;
     const snapshot = await new Survey(system, { query: allNames(name), timeoutMs, signal })
       .complete();
@@ -70,6 +79,7 @@ export const queue: Command = {
     if (name === undefined) {
       const { queues } = snapshot;
       output.note(omittedIn(snapshot, ["queues", "groups"]));
+      output.note(hashedQueuesNote(visitor));
       return await output.result(
         queues,
         (width) => queues.length > 0 ? queueTable(queues, width) : [["No queues."]],
@@ -79,6 +89,13 @@ export const queue: Command = {
     await (action ?? describe)({ ...invocation, system, snapshot, stats });
   },
 };
+
+/** The stored queues that the command reads. */
+function wanted(names: StoredNames, name: string | undefined): readonly string[] {
+  if (name === undefined) return names.queues;
+  if (hasQueue(names, name)) return [name];
+  throw notInStorage("queue", name, [...names.queues, ...names.hashedQueues]);
+}
 
 async function statsOf(
   name: string,
@@ -93,9 +110,10 @@ async function statsOf(
   throw new CommandError("not-found", `Cannot find queue "${name}": no node has opened it`);
 }
 
-async function describe({ stats, snapshot: { nodes }, output }: Found): Promise<void> {
+async function describe({ stats, snapshot: { nodes }, args, output }: Found): Promise<void> {
   const { queue: name, backend, bucketColumn, records } = stats;
   const buckets = Object.values(stats.buckets).map(({ nodeId, end }, bucketId) => {
+    if (args.has("storage")) return { bucketId, end, nodeId: undefined, addr: undefined };
     return { bucketId, end, nodeId, addr: nodes.find((node) => node.nodeId === nodeId)?.addr };
   });
   const groups = Object.entries(stats.groups).sort(([one], [other]) => compareText(one, other))
@@ -109,7 +127,7 @@ async function describe({ stats, snapshot: { nodes }, output }: Found): Promise<
   const columns: Column<typeof buckets[number]>[] = [
     { title: "BUCKET", rank: 0, cell: ({ bucketId }) => String(bucketId) },
     figure("NEXT OFFSET", 0, ({ end }) => end, String),
-    { title: "OWNER", rank: 1, cell: ({ addr, nodeId }) => addr ?? nodeId },
+    { title: "OWNER", rank: 1, cell: ({ addr, nodeId }) => addr ?? nodeId ?? "–" },
     { title: "BACKEND", rank: 2, cell: () => backend },
   ];
   await output.result({ name, backend, bucketColumn, records, groups, buckets }, (width) => [

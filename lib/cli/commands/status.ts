@@ -7,10 +7,12 @@ import { Survey } from "../../survey/survey.ts";
 import { TROUBLE_QUERY, troublesIn, uncheckedIn } from "../../survey/troubles.ts";
 import { sleep } from "../../world/clock.ts";
 import type { Command } from "../command.ts";
+import { STORAGE_FLAG } from "../storage_flag.ts";
 import { alarm, headline, NODE_COLUMNS } from "../text/cluster_tables.ts";
 import { cut, toned, wrap } from "../text/style.ts";
 import { type Column, table } from "../text/table.ts";
 import { attentionLines } from "../text/trouble_lines.ts";
+import { storedStatus } from "./stored_status.ts";
 
 /** How long the nodes measure their calls. */
 const MEASURE_MS = 600;
@@ -32,14 +34,20 @@ export const status: Command = {
   usage: "",
   summary: "List the members and their health",
   details:
-    "Also lists what needs attention: nodes that died within a day, blocked event loops, hot and failing actors, failed jobs, failed and paused runs, steps that wait for a rate limit, and work that has run for over 30 s. Exits with 1 if a member is suspect, does not answer, or is dead and not replaced by a node at the same address.",
-  flags: { expect: { value: "n", help: "Exit with 1 only if fewer than n members are alive" } },
+    "Also lists what needs attention: nodes that died within a day, blocked event loops, hot and failing actors, failed jobs, failed and paused runs, steps that wait for a rate limit, and work that has run for over 30 s. Exits with 1 if a member is suspect, does not answer, or is dead and not replaced by a node at the same address. With --storage, counts the stored entities, runs and jobs instead.",
+  flags: {
+    expect: { value: "n", help: "Exit with 1 only if fewer than n members are alive" },
+    ...STORAGE_FLAG,
+  },
   examples: {
     "Look at a cluster": "status --seed 10.0.0.1:7700",
     "Stop a deployment unless three nodes are alive": "status --expect 3 || exit",
+    "See what is left to do while the app is down": "status --storage env",
     "Print all addresses": "status | jq -r '.nodes[].addr'",
   },
-  async run({ args, output, terminal: { clock, signal }, timeoutMs, visit }) {
+  async run(invocation) {
+    const { args, output, terminal: { clock, signal }, timeoutMs, visit } = invocation;
+    if (args.has("storage")) return await storedStatus(invocation);
     const expected = args.integer("expect", 0);
     await using visitor = await visit();
     const query = expected > 0 ? {} : TROUBLE_QUERY;

@@ -3,7 +3,7 @@
 import { WORKFLOW_PREFIX } from "../../entity/key.ts";
 import { problemOfDecision } from "../../survey/agent_steps.ts";
 import { parseKey } from "../../survey/entity_queries.ts";
-import { countPaused, RUN_STATES, runCounts, runRows } from "../../survey/run_lists.ts";
+import { countPaused, RUN_STATES, runCounts, runRows, tallyRuns } from "../../survey/run_lists.ts";
 import { CANCEL_IS_KEPT, cancelRun, retryRun, type SteeredRun } from "../../survey/run_steering.ts";
 import { readTree } from "../../survey/run_tree.ts";
 import { inspectRun, readOutline } from "../../survey/run_values.ts";
@@ -122,9 +122,14 @@ export const workflow: Command = {
         workflowRows(system, { timeoutMs, signal }),
         new Survey(system, { timeoutMs, signal }).complete(),
       ]);
+      // With `--storage`, no node reports a number in case counting takes too long.
+      const pausedOf = async (name: string) =>
+        visitor.stored
+          ? (await tallyRuns(system, name, signal)).paused
+          : await countPaused(system, name, signal);
       const rows = await Promise.all(
         withPausedCounts(withoutHosts(workflows, visitor), snapshot).map(async (row) => (
-          { ...row, paused: await countPaused(system, row.name, signal) ?? row.paused ?? 0 }
+          { ...row, paused: await pausedOf(row.name) ?? row.paused ?? 0 }
         )),
       );
       return await output.result(rows, (width) => workflowTable(rows, width));

@@ -1,0 +1,68 @@
+/** `pulsing status --storage`: what a storage holds, and what of it needs attention. */
+
+import { WORKFLOW_PREFIX } from "../../entity/key.ts";
+import { entityClasses } from "../../survey/entity_queries.ts";
+import { counted, sum } from "../../survey/number_formats.ts";
+import { allNames } from "../../survey/queue_queries.ts";
+import { RUN_STATES, type RunTally, tallyRuns } from "../../survey/run_lists.ts";
+import { Survey } from "../../survey/survey.ts";
+import { failedJobs, type Trouble } from "../../survey/troubles.ts";
+import { misused } from "../arguments.ts";
+import type { Invocation } from "../command.ts";
+import { hashedQueuesNote } from "../storage_flag.ts";
+import { figure, queueTable } from "../text/cluster_tables.ts";
+import { type Column, table } from "../text/table.ts";
+import { attentionLines } from "../text/trouble_lines.ts";
+
+type WorkflowRow = RunTally & { readonly name: string };
+
+const WORKFLOW_COLUMNS: readonly Column<WorkflowRow>[] = [
+  { title: "WORKFLOW", rank: 0, cell: ({ name }) => name },
+  ...RUN_STATES.map((state) =>
+    figure<WorkflowRow>(state.toUpperCase(), 1, ({ counts }) => counts[state])
+  ),
+];
+
+export async function storedStatus(invocation: Invocation): Promise<void> {
+  const { args, output, terminal: { signal }, timeoutMs, visit } = invocation;
+  if (args.has("expect")) throw misused("expect", "it counts running nodes, leave out --storage");
+  await using visitor = await visit({
+    kind: "read",
+    classes: ({ classes }) => classes,
+    queues: ({ queues }) => queues,
+  });
+  const { system, stored } = visitor;
+  const classes = await entityClasses(system, { timeoutMs, signal });
+  const entities = classes.map(({ name, asleep }) => ({ name, keys: asleep }));
+  const workflows: WorkflowRow[] = [];
+  for (const one of stored?.names.classes.filter((one) => one.startsWith(WORKFLOW_PREFIX)) ?? []) {
+    const name = one.slice(WORKFLOW_PREFIX.length);
+    workflows.push({ name, ...await tallyRuns(system, name, signal) });
+  }
+  const snapshot = await new Survey(system, { query: allNames(), timeoutMs, signal }).complete();
+  const { queues } = snapshot;
+  const troubles = [...failedJobs(snapshot), ...workflows.flatMap(troublesOf)];
+  const backend = stored?.storage.backend;
+  const keys = sum(entities, ({ keys }) => keys);
+  await output.result({ backend, entities, workflows, queues, troubles }, (width) => [
+    [`Stored in ${backend}, no node was asked. Entities: ${counted(keys, "key")}.`],
+    ...workflows.length > 0 ? [[], ...table(WORKFLOW_COLUMNS, workflows, width)] : [],
+    ...queues.length > 0 ? [[], ...queueTable(queues, width)] : [],
+    ...troubles.length > 0 ? [[], ...attentionLines(troubles)] : [],
+  ]);
+  output.note(hashedQueuesNote(visitor));
+}
+
+function troublesOf({ name, counts: { failed }, paused }: WorkflowRow): Trouble[] {
+  const kinds = [
+    { title: "Failed runs", kind: "failed", runs: failed },
+    { title: "Paused runs", kind: "paused", runs: paused },
+  ] as const;
+  return kinds.filter(({ runs }) => runs > 0).map(({ title, kind, runs }) => ({
+    title,
+    tone: "bad",
+    subject: `workflow ${name}`,
+    text: counted(runs, "run"),
+    lead: { kind, workflow: name },
+  }));
+}
