@@ -25,7 +25,14 @@ export type ChatAnswer =
   | string
   | ChatDelta;
 
-/** An actor that answers `/v1/embeddings`. */
+/**
+ * An actor that answers `/v1/embeddings`.
+ *
+ * In Python, a second positional parameter gets the options if it is named `options`, has no
+ * default, or defaults to a dict or `None`. Other settings keep their defaults. So does one that
+ * defaults to `None`, if it is annotated as `bool`, `int`, `float` or `str`, with or without
+ * `| None`.
+ */
 export interface EmbeddingModel {
   /** Returns one vector for each text, in the same order. It may run on two instances. */
   embed(texts: readonly string[], options: EmbedOptions): Embeddings | Promise<Embeddings>;
