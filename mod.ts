@@ -47,7 +47,8 @@ import { setNamedTransports } from "./lib/system/options/named_transports.ts";
 import { setDashboardLoader } from "./lib/system/dashboard_variable.ts";
 import { setPythonLoader } from "./lib/system/placement/placed_class.ts";
 import { setDiscoveryLoader } from "./lib/system/options/discovery_options.ts";
-import { setServiceLoaders } from "./lib/system/services/lazy_services.ts";
+import { LateModule } from "./lib/world/late_module.ts";
+import { setHoldRecordLoader, setServiceLoaders } from "./lib/system/services/lazy_services.ts";
 import { tcp } from "./transports/tcp.ts";
 import { websocket } from "./transports/websocket.ts";
 
@@ -57,6 +58,11 @@ setServiceLoaders(
   async () => (await loadOutsideCalls(() => import("./lib/queue/system_queues.ts"))).queuesOf,
   async () => (await loadOutsideCalls(() => import("./lib/topic/system_topics.ts"))).topicsOf,
 );
+const holdRecord = new LateModule(
+  () => import("./lib/entity/storage/hold_record.ts"),
+  "in simulations too",
+);
+setHoldRecordLoader(async (host, storage) => (await holdRecord.load()).holdRecordIn(host, storage));
 setDiscoveryLoader(async (discovery, cluster) => {
   const code = await loadOutsideCalls(() => import("./lib/bootstrap/discovery.ts"));
   return code.databaseMeetingPoint(discovery, cluster);
@@ -440,6 +446,11 @@ export {
   type ZeroCopyOptions,
 } from "./lib/wire/zero_copy.ts";
 export type { BufferLayout, DType } from "./lib/wire/tensor_layout.ts";
+
+// Holding work.
+export type { Hold, HoldOptions } from "./lib/contracts/holds.ts";
+export type { HoldChange } from "./lib/system/holds/hold_list.ts";
+export type { HoldAnswer } from "./lib/system/holds/node_holds.ts";
 
 // Storage backends for queues.
 export type { RequestHandler, StoredRequest } from "./lib/contracts/stored_requests.ts";

@@ -33,6 +33,8 @@ export interface WorkerSettings {
   readonly address: string | undefined;
   /** Whether the node uses its cluster without being a member. */
   readonly isVisitor: boolean;
+  /** Whether the process has `PULSING_HOLD`. */
+  readonly isHeld?: boolean;
   readonly limits: Limits;
   readonly isolate: "reference" | "clone";
   readonly zeroCopy: "auto" | "off" | "force";

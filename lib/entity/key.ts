@@ -15,6 +15,9 @@ export const SCHEDULE_KEY = "$pulsing:schedule";
 /** The keys of that class which are no runs. */
 export const RESERVED_KEYS: readonly unknown[] = [SLOTS_KEY, SCHEDULE_KEY];
 
+/** The name under which a storage has the holds. It is no class of the app, and has no host. */
+export const HOLDS_CLASS = "pulsing-holds";
+
 /**
  * The second argument of a run's `start`, if the caller has just made up the run's id. The host
  * then inserts the run with its first attempts, and without a load. Hosts of 0.4.0 ignore it.

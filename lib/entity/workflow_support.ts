@@ -51,6 +51,8 @@ export interface EntityInstance {
   readonly isDeleted: boolean;
   /** Whether this node shuts down, or has disposed of the class. */
   readonly isHostLeaving: boolean;
+  /** Whether a hold concerns the class. Its timers are stored, but do not fire. */
+  readonly isHeld: boolean;
   /** Whether this node is leaving, and no other one can take the key. */
   readonly isLastHost: boolean;
   /** Whether a host of the class reads only records of the class's own version. */
@@ -167,6 +169,10 @@ class CellInstance implements EntityInstance {
 
   get isHostLeaving(): boolean {
     return this.#cell.home.isLeaving;
+  }
+
+  get isHeld(): boolean {
+    return this.#cell.home.isHeld;
   }
 
   get isLastHost(): boolean {

@@ -13,6 +13,7 @@ import { endModeOf, type StopOptions } from "../actor/stop_options.ts";
 import { type ActorId, isId, lookupPath, type NodeId } from "../address.ts";
 import type { Member } from "../cluster/membership/member.ts";
 import { PulsingRuntimeError } from "../errors.ts";
+import type { HoldOptions } from "../contracts/holds.ts";
 import type { Queues } from "../contracts/queues.ts";
 import type { Topics } from "../contracts/topics.ts";
 import type { Transport } from "../contracts/transport.ts";
@@ -22,7 +23,7 @@ import { SystemBuilder } from "./builders/system_builder.ts";
 import type { LocalNode } from "./node/local_node.ts";
 import { checkMountOptions, MountedActors, type MountOptions } from "./mounted_actors.ts";
 import { NodeLifecycle } from "./node_lifecycle.ts";
-import { NodeParts } from "./node_parts.ts";
+import { holdCode, NodeParts } from "./node_parts.ts";
 import type { InitOptions } from "./options/init_options.ts";
 import { resolveOptions } from "./options/init_option_checks.ts";
 import type { SystemOptions } from "./options/system_options.ts";
@@ -480,6 +481,48 @@ export class ActorSystem implements AsyncDisposable {
    */
   use(interceptor: Interceptor): Disposable {
     return this.#node.intercept(interceptor);
+  }
+
+  /**
+   * Keeps steps, jobs, timers and schedules from starting, on every node, until `resume`.
+   *
+   * What runs already may finish. Calls of entities, `start`, `send` and `put` are stored as usual.
+   * The hold is kept in the `storage`, so it outlasts restarts.
+   *
+   * @param options A workflow or a queue. Without either, all work is held.
+   * @returns Resolves when every node knows the hold. That takes 5 s if there can be replicas or
+   * visitors.
+   * @throws {PulsingRuntimeError} Kind `"unsupported"`: a member is older than 0.5.0, and nothing
+   * is held. After any other error some nodes may have the hold, so call it again.
+   *
+   * @example A job waits for the end of a hold
+   * ```ts
+   * import * as pul from "@pulsing/core";
+   *
+   * await using system = await pul.actorSystem();
+   * const sent = Promise.withResolvers<void>();
+   * await system.queue.work("emails", () => sent.resolve());
+   * await system.hold({ queue: "emails" });
+   * await (await system.queue.write("emails")).put({ to: "ann" });
+   * await system.resume();
+   * await sent.promise;
+   * ```
+   */
+  async hold(options: HoldOptions = {}): Promise<void> {
+    this.#checkRunning();
+    await (await holdCode.load()).hold(this.#parts.services, options);
+  }
+
+  /**
+   * Lifts stored holds, but never `PULSING_HOLD`. Members go on at once, and replicas within 5 s.
+   *
+   * @param options A workflow or a queue. Without either, all holds are lifted.
+   * @throws {PulsingRuntimeError} Kind `"wrong-state"`: the options name a workflow or a queue
+   * while all work is held.
+   */
+  async resume(options: HoldOptions = {}): Promise<void> {
+    this.#checkRunning();
+    await (await holdCode.load()).resume(this.#parts.services, options);
   }
 
   /**

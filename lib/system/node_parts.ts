@@ -35,6 +35,12 @@ const monitorCode = new LateModule(
   "in simulations too",
 );
 
+/** The code of `hold` and `resume`. */
+export const holdCode: LateModule<typeof import("./holds/holding.ts")> = new LateModule(
+  () => import("./holds/holding.ts"),
+  "in simulations too",
+);
+
 /** What a node is made from. */
 export interface NodePlan<N extends Network> {
   readonly options: SystemOptions;
@@ -75,8 +81,19 @@ export class NodeParts<N extends Network = Network> {
     const members = () => this.cluster.members();
     const end: ObservedNode["end"] = (actorId, mode) => this.ending.endOwn(actorId, mode);
     const names = new NameKeeper(node, () => this.cluster);
+    const changeHolds: ObservedNode["changeHolds"] = async (change) =>
+      await (await holdCode.load()).changeOwnHolds(this.services, change);
     // The uptime begins here.
-    this.#observed = observe({ node, spawning, threads, members, monitor, end, names });
+    this.#observed = observe({
+      node,
+      spawning,
+      threads,
+      members,
+      monitor,
+      end,
+      names,
+      changeHolds,
+    });
     const watches = new RemoteWatches({
       links: () => this.links,
       standing: (nodeId) => this.cluster.standing(nodeId),
@@ -97,7 +114,7 @@ export class NodeParts<N extends Network = Network> {
     const { random, logger, storage } = options;
     const nodeEvents = (signal: AbortSignal) => this.resolver.nodeEvents(signal);
     const parts = { system, node, refs, cluster, random, logger, storage, nodeOptions, nodeEvents };
-    const host = new ServiceHost(parts);
+    const host = new ServiceHost({ ...parts, isHeld: options.isHeld });
     this.services = host;
     const resolver = new Resolver(node, refs, cluster, (id) => threads.has(id));
     this.resolver = resolver;

@@ -8,6 +8,8 @@ import { currentEnvelope } from "../actor/current_call.ts";
 import { type EndMode, endModeOf, type StopOptions } from "../actor/stop_options.ts";
 import { type ActorId, lookupPath, type NodeId } from "../address.ts";
 import type { Member } from "../cluster/membership/member.ts";
+import type { HoldChange } from "./holds/hold_list.ts";
+import type { HoldAnswer } from "./holds/node_holds.ts";
 import type { LocalNode } from "./node/local_node.ts";
 import { runtimeActor } from "./services/runtime_actor_marks.ts";
 import type { Spawning } from "./spawning.ts";
@@ -52,6 +54,8 @@ export interface ObservedNode {
   nameState(name: string): NameState;
   /** Yields when it has the node's lock for a name, and holds that until the signal aborts. */
   lockName(name: string, signal: AbortSignal): AsyncGenerator<void>;
+  /** Adds or lifts holds on the node. */
+  changeHolds(change: HoldChange): Promise<HoldAnswer>;
 }
 
 /**
@@ -226,6 +230,15 @@ export class SystemActor {
     const call = currentEnvelope() as Envelope; // only the actor's cell calls its methods
     yield* this.#node.lockName(name, call.signal);
   }
+
+  /**
+   * Adds or lifts holds on this node and in its storage. `system.hold` calls it on every member.
+   *
+   * @param change What to hold or to resume.
+   */
+  async changeHolds(change: HoldChange): Promise<HoldAnswer> {
+    return await this.#node.changeHolds(change);
+  }
 }
 
 runtimeActor(SystemActor);
@@ -237,13 +250,14 @@ export interface ObservedParts {
   readonly threads: OtherThreads;
   readonly names: NameKeeper;
   readonly end: ObservedNode["end"];
+  readonly changeHolds: ObservedNode["changeHolds"];
   monitor(): Promise<{ report(query: ReportQuery): NodeReport; cancel(id: string): boolean }>;
   members(): readonly Member[];
 }
 
 /** Makes what the system actor needs of its node. The uptime begins with this call. */
 export function observe(
-  { node, spawning, threads, members, monitor, end, names }: ObservedParts,
+  { node, spawning, threads, members, monitor, end, names, changeHolds }: ObservedParts,
 ): ObservedNode {
   const { nodeId, clock } = node;
   const startedAt = clock.now();
@@ -272,6 +286,7 @@ export function observe(
     members,
     has: async (actorId) => node.cellWithId(actorId) !== undefined || await threads.has(actorId),
     end,
+    changeHolds,
     nameState: (name) => names.stateOf(name),
     lockName: (name, signal) => names.lock(name, signal),
     report: async (query) => (await monitor()).report(query),

@@ -40,6 +40,8 @@ export interface SimulatedStorage {
    * @returns A connection with the members of {@link SqliteDatabase}, and no others.
    */
   openDatabase<D extends SqliteDatabase>(path: string, create: () => D): D;
+  /** Whether a database exists. */
+  hasDatabase(path: string): boolean;
   /** Deletes a database. Its open connections fail from then on. */
   removeDatabase(path: string): void;
   /** Takes a lock until it is disposed or the node ends; `undefined` if the lock is held. */

@@ -210,7 +210,9 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   ],
   // the `ServiceHost`
   "lib/system/services": ["lib/system/options/system_options.ts", "lib/system/node"],
+  "lib/system/holds": ["lib/system/services"], // what must not start, loaded on demand
   "lib/system/telemetry": [
+    "lib/system/holds",
     "lib/system/node",
     "lib/system/services",
     "lib/system/placement/pool_membership.ts",

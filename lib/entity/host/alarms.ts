@@ -7,6 +7,8 @@
  * Due timers wait there too while `MAX_ALARMS` are ringing. A timer makes room early only if the code
  * of its class holds it up. If the storage or the node is slow, more wakes would only take memory.
  *
+ * Under a hold no alarm is set and none rings, so the timers wait in the storage.
+ *
  * @module
  */
 
@@ -47,8 +49,14 @@ export class Alarms {
     this.#host = host;
   }
 
+  /** How many timers are running, or wait for their entity. */
+  get ringing(): number {
+    return this.#ringing.size;
+  }
+
   /** Sets alarms for the stored timers that are due soon. Never rejects. */
   async scan(): Promise<void> {
+    if (this.#host.isHeld) return;
     this.unansweredScans++;
     if (this.#isScanning || this.#isClosed) return;
     const { storage, services: { node } } = this.#host;
@@ -57,7 +65,7 @@ export class Alarms {
     try {
       for await (const { key, dueAt } of storage.due(node.clock.wallTime() + HORIZON_MS)) {
         if (!this.#set.has(key)) this.#arm(key, dueAt);
-        if (this.#isBehind || this.#isClosed) break;
+        if (this.#isBehind || this.#isClosed || this.#host.isHeld) break;
       }
       this.unansweredScans = 0;
     } catch (error) {
@@ -90,7 +98,7 @@ export class Alarms {
     this.#set.delete(key);
     if (dueAt === undefined || this.#isClosed || this.#ringing.has(key)) return;
     const delayMs = Math.max(dueAt, this.#backoffs.get(key)?.until ?? 0) - clock.wallTime();
-    if (delayMs > HORIZON_MS || !owners.isOwn(key)) return;
+    if (delayMs > HORIZON_MS || this.#host.isHeld || !owners.isOwn(key)) return;
     if (this.#isFull()) {
       this.#isBehind = true;
       return;
@@ -120,7 +128,7 @@ export class Alarms {
 
   async #ring(key: string): Promise<void> {
     this.#set.delete(key);
-    if (!this.#host.owners.isOwn(key)) return;
+    if (!this.#host.owners.isOwn(key) || this.#host.isHeld) return;
     const slot = this.#host.slotOf(key);
     const call = new TimerCall(this.#ownedSince);
     this.#ringing.add(key);

@@ -3,8 +3,10 @@
 import { waitingActors } from "../../actor/calls/ask_cycle.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { deadLetterOf } from "../../actor/dead_letters.ts";
+import type { HoldOptions } from "../../contracts/holds.ts";
 import type { PulsingRuntimeError } from "../../errors.ts";
 import { isAloneInOutage, type StorageProbes } from "../../service/lone_outage.ts";
+import { NodeHolds } from "../../system/holds/node_holds.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { Timer } from "../../world/clock.ts";
 import type { LogFields } from "../../world/logger.ts";
@@ -12,7 +14,7 @@ import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
 import type { EntityDefinition } from "../entity_types.ts";
 import { type CallAddress, RefusedAddresses } from "../call_address.ts";
 import type { CallRouter } from "../entity_target.ts";
-import { isKeyText, keyText } from "../key.ts";
+import { isKeyText, keyText, WORKFLOW_PREFIX } from "../key.ts";
 import { labelOf, malformedKey, notHere, stillAt } from "../errors.ts";
 import type { EntityHome } from "../instance/entity_cell.ts";
 import { ListField } from "../instance/collections/list_field.ts";
@@ -83,6 +85,9 @@ export class EntityHost implements EntityHome, BackupHost {
   readonly #warnings: RateLimitedWarnings;
   readonly #warnedOnce = new Set<string>();
   readonly #refused = new RefusedAddresses();
+  readonly #nodeHolds: NodeHolds;
+  /** What a hold has to concern to stop this class. */
+  readonly #work: HoldOptions;
   #seenOwners: readonly KnownHost[] = [];
   #tick: Timer | undefined = undefined;
   #sweepAt: number;
@@ -109,6 +114,14 @@ export class EntityHost implements EntityHome, BackupHost {
     this.indexer = RunIndexer.of(this);
     this.#sweepAt = node.clock.now() + FIRST_SWEEP_MS;
     this.#warnings = new RateLimitedWarnings(node.clock, services.logger);
+    this.#nodeHolds = services.service(NodeHolds);
+    const { name, isWorkflow } = definition;
+    this.#work = isWorkflow ? { workflow: name.slice(WORKFLOW_PREFIX.length) } : {};
+  }
+
+  /** Whether a hold keeps the timers of this class, and the steps of its runs, from starting. */
+  get isHeld(): boolean {
+    return this.#nodeHolds.holds(this.#work);
   }
 
   get closed(): AbortSignal {
@@ -121,6 +134,8 @@ export class EntityHost implements EntityHome, BackupHost {
       "abort",
       this.services.cluster.onChange(() => this.followOwners()),
     );
+    this.#nodeHolds.onChange(() => this.#onHoldsChanged(), this.closed);
+    this.#nodeHolds.addRunning(() => this.#alarms.ringing, this.closed);
     this.followOwners();
     void this.handover.open();
     this.#onTick();
@@ -305,6 +320,12 @@ export class EntityHost implements EntityHome, BackupHost {
       this.followOwners();
     }
     await Promise.all(this.slots.values().map((slot) => slot.settled()));
+  }
+
+  #onHoldsChanged(): void {
+    if (this.isHeld) return;
+    void this.#alarms.scan();
+    for (const { cell } of this.slots.values()) cell?.sideWork?.onHoldLifted?.();
   }
 
   #checkFields(instance: object): void {

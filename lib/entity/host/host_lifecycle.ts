@@ -9,6 +9,7 @@
 
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
+import { NodeHolds } from "../../system/holds/node_holds.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { EntityFigures } from "../../system/node_report.ts";
 import { runInBackground } from "../../service/run_outside_call.ts";
@@ -59,6 +60,10 @@ export class HostLifecycle {
     this.#notReady = definition.backend === "memory" ? undefined : services.addOpeningStorage();
     const kept = earlier === undefined || earlier.#closing ? undefined : earlier.#memory;
     this.#memory = definition.backend === "memory" ? kept ?? new MemoryStorage() : undefined;
+    const holds = services.service(NodeHolds);
+    // Without the option `storage`, the holds are kept beside the workflows of the default folder.
+    const isInDefaultFolder = definition.backend === "sqlite" && !definition.storagePath;
+    if (isInDefaultFolder && services.storage === undefined) holds.keepIn({ backend: "sqlite" });
     router.owners.exit(); // no later call may run the earlier class
     const ended = earlier?.close();
     this.#started = runInBackground(() => this.#start(ended));
@@ -166,6 +171,8 @@ export class HostLifecycle {
         }
         if (storage) await this.#router.owners.storage.prepare(this.definition, storage);
         this.#router.owners.failure = undefined;
+        const reading = this.#services.service(NodeHolds).untilRead();
+        if (reading !== undefined) await reading;
         return storage;
       } catch (thrown) {
         const error = storageFailed("open", `"${name}"`, thrown);

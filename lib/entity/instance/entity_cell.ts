@@ -44,6 +44,8 @@ export interface EntityHome {
   readonly keysToFence: Map<string, string | undefined>;
   /** Whether the node shuts down, or has disposed of the class. */
   readonly isLeaving: boolean;
+  /** Whether a hold keeps the timers of the class from running. */
+  readonly isHeld: boolean;
   /** Waits for the side work that has outlived its instances, when the host leaves. */
   finishSideWork: (() => Promise<void>) | undefined;
   /** Is told each key whose record is deleted or replaced by an import. */

@@ -29,6 +29,8 @@ export interface SideWork {
    * @returns Resolves when it is no longer busy, and never rejects; `undefined` if it is not busy.
    */
   finish(): Promise<void> | undefined;
+  /** Is called when the holds have changed, and none concerns the class. */
+  onHoldLifted?(): void;
   /**
    * Runs in the turn of `$delete`, and refuses it by throwing.
    *

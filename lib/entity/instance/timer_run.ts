@@ -20,7 +20,7 @@ import type { EntityCell } from "./entity_cell.ts";
 import type { TurnEnd } from "./transactions.ts";
 import type { WorkingState } from "./working_state.ts";
 
-/** Asks an entity to run its earliest timer, if that is due. */
+/** Asks an entity to run its earliest timer, if that is due and no hold has come since. */
 export class TimerCall extends LocalAsk {
   /** When the owners last changed. A timer that was due before may have killed its process. */
   readonly ownedSince: number;
@@ -41,9 +41,9 @@ export class TimerCall extends LocalAsk {
   }
 
   /** Fills in method, arguments and user, so that interceptors see a timer as they see a call. */
-  prepare({ node, home: { codec } }: EntityCell, { timers }: WorkingState): void {
+  prepare({ node, home: { codec, isHeld } }: EntityCell, { timers }: WorkingState): void {
     const timer = earliest(timers);
-    if (timer === undefined || timer.dueAt > node.clock.wallTime()) return;
+    if (isHeld || timer === undefined || timer.dueAt > node.clock.wallTime()) return;
     this.timer = timer;
     this.method = timer.method;
     this.payload = codec.decode(timer.args);

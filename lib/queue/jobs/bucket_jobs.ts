@@ -2,6 +2,7 @@
 
 import { isPulsingError } from "../../errors.ts";
 import { MAX_FETCHED_BYTES, MAX_JOB_STATE_BYTES } from "../../fixed_limits.ts";
+import { NodeHolds } from "../../system/holds/node_holds.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { Timer } from "../../world/clock.ts";
 import type { BucketLog } from "../bucket_log.ts";
@@ -207,6 +208,7 @@ export class BucketJobs implements Disposable {
   }
 
   async #open(store: JobStore, group: string): Promise<GroupJobs> {
+    await this.#host.service(NodeHolds).untilRead(); // else a first `take` might find no jobs
     const jobs = new GroupJobs(store, group, this.#host);
     const committed = await store.storage.committed(group);
     if (committed === 0) await store.storage.commit(group, 0);

@@ -5,10 +5,14 @@
  * does not end them, and no clocks of two machines are compared. A new owner of the bucket gives
  * every stored lease its full time, unless its holder has certainly ended; see `lone_owner.ts`.
  *
+ * Under a stored hold the bucket has no jobs for anyone, so it also stops a visitor that has just
+ * started, or is too old to know of holds.
+ *
  * @module
  */
 
 import type { Timer } from "../../world/clock.ts";
+import { NodeHolds } from "../../system/holds/node_holds.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import {
   jobIdOf,
@@ -35,6 +39,9 @@ const LONGEST_SLEEP_MS = 60_000;
  */
 const RECEIPT_DIGITS = 3;
 
+/** A request with these limits gets only the jobs of an answer that was lost. */
+const NO_NEW_JOBS = { limit: 0, ahead: 0 };
+
 /** The jobs of a group. `take` and `report` run within `BucketLog.use`. */
 export class GroupJobs implements Disposable {
   readonly ledger: GroupLedger;
@@ -47,25 +54,29 @@ export class GroupJobs implements Disposable {
   readonly #watchers = new Map<string, { isTold: boolean }>();
   #ticker: Timer | undefined = undefined;
   #alarm: Timer | undefined = undefined;
-  #isEnded = false;
+  readonly #holds: NodeHolds;
+  readonly #ended = new AbortController();
 
   constructor(store: JobStore, group: string, host: ServiceHost) {
     this.ledger = new GroupLedger(store, group);
     this.limiter = new StartLimiter(store, this.ledger.rows, host);
     this.#store = store;
     this.#host = host;
+    this.#holds = host.service(NodeHolds);
+    this.#holds.onChange(() => this.changed(), this.#ended.signal);
+    this.#holds.addRunning(() => this.ledger.leases.size, this.#ended.signal);
   }
 
   /** Yields at once whether there are jobs, then `true` whenever there are some again. */
   async *watch(holder: string, signal: AbortSignal): AsyncGenerator<boolean, void> {
     const { log } = this.#store;
-    const watcher = { isTold: this.ledger.hasMore };
+    const watcher = { isTold: this.#hasJobs };
     this.#watchers.set(holder, watcher);
     try {
       this.changed();
       yield watcher.isTold;
       while (!signal.aborted && log.isOpen) {
-        if (watcher.isTold || !this.ledger.hasMore) await log.newRecords.wait(signal);
+        if (watcher.isTold || !this.#hasJobs) await log.newRecords.wait(signal);
         else {
           watcher.isTold = true;
           yield true;
@@ -82,11 +93,11 @@ export class GroupJobs implements Disposable {
     const { holder, serial, report } = request;
     const step = await ledger.begin();
     const stored = report && await this.#addReport(step, report);
-    const jobs = await ledger.take(step, request);
+    const jobs = await ledger.take(step, this.#isHeld ? { ...request, ...NO_NEW_JOBS } : request);
     if (report !== undefined || jobs.length > 0 || ledger.hasMore) await ledger.finish(step);
     // The request may be a repetition.
     for (const { offset } of jobs) this.#renew(holder, [offset, serial]);
-    const { hasMore } = ledger;
+    const hasMore = this.#hasJobs;
     const watcher = this.#watchers.get(holder);
     if (watcher !== undefined) watcher.isTold = hasMore;
     this.changed();
@@ -118,7 +129,7 @@ export class GroupJobs implements Disposable {
 
   /** Sets the timers and wakes idle workers, after a step of the ledger. */
   changed(): void {
-    if (this.#isEnded) return;
+    if (this.#ended.signal.aborted) return;
     const { clock } = this.#host;
     const { leases, dueAt } = this.ledger;
     if (leases.size > 0) {
@@ -132,13 +143,21 @@ export class GroupJobs implements Disposable {
       this.#alarm = clock.setTimer(() => this.changed(), Math.min(waitMs, LONGEST_SLEEP_MS));
     }
     const isAnyIdle = [...this.#watchers.values()].some(({ isTold }) => !isTold);
-    if (isAnyIdle && this.ledger.hasMore) this.#store.log.newRecords.notify();
+    if (isAnyIdle && this.#hasJobs) this.#store.log.newRecords.notify();
   }
 
   [Symbol.dispose](): void {
-    this.#isEnded = true;
+    this.#ended.abort();
     this.#ticker?.cancel();
     this.#alarm?.cancel();
+  }
+
+  get #isHeld(): boolean {
+    return this.#holds.holdsEverywhere(this.#store.name);
+  }
+
+  get #hasJobs(): boolean {
+    return this.ledger.hasMore && !this.#isHeld;
   }
 
   /** @returns A function that makes the answer, once the step is stored. */
@@ -205,7 +224,7 @@ export class GroupJobs implements Disposable {
       this.#silences.set(lease, ticks + 1);
       if (ticks * TICK_MS > lease.leaseMs) expired.push(lease);
     }
-    if (this.#isEnded) return;
+    if (this.#ended.signal.aborted) return;
     if (expired.length === 0) return await this.ledger.commit();
     await this.#end(expired);
   }

@@ -3,6 +3,7 @@
 import { effectOfFailedCall } from "../../failed_calls.ts";
 import type { QueueRetention } from "../../contracts/queue_options.ts";
 import { startInBackground } from "../../service/run_outside_call.ts";
+import { NodeHolds } from "../../system/holds/node_holds.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { sleep } from "../../world/clock.ts";
 import type { BucketLog } from "../bucket_log.ts";
@@ -31,7 +32,7 @@ export interface SweptBucket {
   onIdle(): Promise<unknown>;
 }
 
-/** Sweeps until the signal aborts. A retention without rules sets no timer. */
+/** Sweeps until the signal aborts, but not under a hold. A retention without rules sets no timer. */
 export function startSweeper(
   bucket: SweptBucket,
   retention: QueueRetention,
@@ -41,6 +42,7 @@ export function startSweeper(
   const { name, log, host: { clock, logger } } = bucket;
   const expired = new ExpiredRecords(log, retention);
   let trimmed = 0; // may be within a batch, which then stays
+  const holds = bucket.host.service(NodeHolds);
   const sweep = async () => {
     const now = Math.floor(clock.wallTime());
     await removeIdle(bucket, retention, now);
@@ -53,8 +55,9 @@ export function startSweeper(
   startInBackground(async () => {
     for (let isFailing = false; !signal.aborted;) {
       try {
-        await sleep(clock, expired.isBehind && !isFailing ? 0 : intervalOf(retention), signal);
-        await sweep();
+        const isBehind = expired.isBehind && !isFailing && !holds.holds(name);
+        await sleep(clock, isBehind ? 0 : intervalOf(retention), signal);
+        if (!holds.holds(name)) await sweep();
         isFailing = false;
       } catch (error) {
         if (signal.aborted) return;

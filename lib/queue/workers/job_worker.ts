@@ -3,6 +3,7 @@
 import type { QueueWorker } from "../../contracts/jobs.ts";
 import type { QueueWaitOptions } from "../../contracts/queue_options.ts";
 import { runInBackground } from "../../service/run_outside_call.ts";
+import { HoldGate } from "../../system/holds/hold_gate.ts";
 import type { ObservedWork, ServiceHost } from "../../system/services/service_host.ts";
 import { untilAborted, WAIT_OPTIONS, within } from "../../system/services/waiting.ts";
 import { isWithinWork, runWithinWork } from "../../service/within_work.ts";
@@ -38,6 +39,7 @@ export class JobWorker<T> implements QueueWorker {
   readonly #late = new AbortController();
   readonly #ended: Promise<void>;
   readonly #solos: SoloTurns;
+  readonly #hold: HoldGate;
   /** A job that must run alone has permits of its own, since it waits beside the loop. */
   readonly #permits: Readonly<Record<"loop" | "solo", StartPermits>> | undefined;
   /** Whether a job waits to run alone. It has a place in `concurrency`. */
@@ -55,6 +57,7 @@ export class JobWorker<T> implements QueueWorker {
     );
     const { source, terms: { rateLimit } } = options;
     this.#solos = options.host.service(SoloTurns);
+    this.#hold = new HoldGate(options.host, { queue: this.queue }, this.#closing.signal);
     this.#permits = rateLimit && {
       loop: new StartPermits(source.limiterCalls(), rateLimit),
       solo: new StartPermits(source.limiterCalls(), rateLimit),
@@ -95,7 +98,9 @@ export class JobWorker<T> implements QueueWorker {
     const late = this.#late.signal;
     while (!closing.aborted) {
       await this.#solos.opened(closing);
-      for (const stop = AbortSignal.any([closing, this.#solos.closed]); !stop.aborted;) {
+      if (this.#hold.closed.aborted) await this.#hold.opened(closing);
+      const stop = AbortSignal.any([closing, this.#solos.closed, this.#hold.closed]);
+      while (!stop.aborted) {
         // Jobs that never wait would otherwise keep timers and sockets from their turn.
         await new Promise<void>((resolve) => this.#host.clock.defer(resolve));
         const room = this.#room;
@@ -135,7 +140,7 @@ export class JobWorker<T> implements QueueWorker {
   }
 
   async #runAlone(job: HeldJob): Promise<void> {
-    const stop = AbortSignal.any([this.#closing.signal, job.lost.signal]);
+    const stop = AbortSignal.any([this.#closing.signal, job.lost.signal, this.#hold.closed]);
     const endWait = () => {
       this.#isSoloWaiting = false;
       this.#jobEnded.notify();

@@ -54,7 +54,9 @@ export class ReaderJobs<T> implements JobTaker<T> {
     using patience = abortAfter(clock, waitMs, [this.#closed.signal, draining, signal]);
     const givesUp = () => !source.isAwaited && (isOneLook || source.failure !== undefined);
     if (isOneLook) source.assumeJobs();
-    for (;;) {
+    // The buckets apply stored holds. `PULSING_HOLD` is unknown to them, and never ends.
+    if (this.#host.isHeld && !isOneLook) await source.until(() => false, patience.signal);
+    while (!this.#host.isHeld) {
       const jobs = await source.take(limit, patience.signal, givesUp);
       if (jobs.length === 0) break;
       const records = jobs.flatMap((job) => this.#recordOf(job) ?? []);

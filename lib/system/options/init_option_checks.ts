@@ -4,7 +4,7 @@ import { withListenHost } from "../../address.ts";
 import { propertiesOf } from "../../properties.ts";
 import { type Clock, machineOf, systemClock } from "../../world/clock.ts";
 import { resolveClusterSettings } from "../../cluster/settings.ts";
-import { systemEnvironment } from "../../world/environment.ts";
+import { type Environment, settingOf, systemEnvironment } from "../../world/environment.ts";
 import { type Limits, resolveLimits } from "../../limits.ts";
 import { completeLogger } from "../../world/logger.ts";
 import {
@@ -133,6 +133,7 @@ export function resolveOptions(options: InitOptions): SystemOptions {
     seeds: read.seeds ?? [],
     role,
     isVisitor: isVisitor(options),
+    isHeld: hasHoldVariable(environment),
     traits: traitsOf(labels, workers),
     workers,
     passphrase: passphrase || undefined,
@@ -145,6 +146,13 @@ export function resolveOptions(options: InitOptions): SystemOptions {
     telemetry: read.telemetry ?? (hasDenoTelemetry && !options.clock),
     metricsToken: checkToken(read.metricsToken ?? environment.get("PULSING_METRICS_TOKEN")?.trim()),
   };
+}
+
+/** An unclear value is refused, since whoever sets it relies on nothing being executed. */
+function hasHoldVariable(environment: Environment): boolean {
+  const value = settingOf(environment, "PULSING_HOLD");
+  if (/^(?:true|false|1|0|)$/i.test(value)) return /true|1/i.test(value);
+  throw new TypeError(`Cannot use PULSING_HOLD with "${value}": expected "1" or "0"`);
 }
 
 /** Whether two sets of options ask for the same system. */

@@ -38,6 +38,8 @@ export interface SystemOptions {
   readonly transport?: Transport | TransportName | undefined;
   readonly workers: number;
   readonly storage?: StorageOptions | undefined;
+  /** Whether the process has `PULSING_HOLD`. */
+  readonly isHeld: boolean;
   readonly isolate: "reference" | "clone";
   readonly logger: Logger;
   readonly sendStacks: boolean;

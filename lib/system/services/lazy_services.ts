@@ -8,6 +8,8 @@
  */
 
 import { PulsingRuntimeError } from "../../errors.ts";
+import type { HoldRecord } from "../../contracts/holds.ts";
+import type { StorageOptions } from "../../contracts/storage_options.ts";
 import type { Queues } from "../../contracts/queues.ts";
 import type { Topics } from "../../contracts/topics.ts";
 import { machineOf } from "../../world/clock.ts";
@@ -25,7 +27,26 @@ interface LazyServices {
   readonly topic: LazyService<Topics>;
 }
 
+type HoldRecordLoader = (host: ServiceHost, storage: StorageOptions) => Promise<HoldRecord>;
+
 let services: LazyServices | undefined;
+let holdRecordLoader: HoldRecordLoader | undefined;
+
+/** Sets how to reach the stored holds, which are a record of entities; called once by `mod.ts`. */
+export function setHoldRecordLoader(load: HoldRecordLoader): void {
+  holdRecordLoader = load;
+}
+
+/** The record of the holds in a storage. It opens nothing before its first use. */
+export async function loadHoldRecord(
+  host: ServiceHost,
+  storage: StorageOptions,
+): Promise<HoldRecord> {
+  if (holdRecordLoader !== undefined) return await holdRecordLoader(host, storage);
+  throw new PulsingRuntimeError('Cannot read the holds: import "@pulsing/core" first', {
+    kind: "unsupported",
+  });
+}
 
 /** Sets how to load the services; called once by `mod.ts`. */
 export function setServiceLoaders(

@@ -106,6 +106,7 @@ type HostParts = Pick<
   | "random"
   | "logger"
   | "storage"
+  | "isHeld"
   | "nodeOptions"
   | "nodeEvents"
 >;
@@ -155,6 +156,8 @@ export class ServiceHost {
   readonly limits: Limits;
   /** The checked option `storage`. It may contain a password. */
   readonly storage: StorageOptions | undefined;
+  /** Whether the process has `PULSING_HOLD`. `NodeHolds` knows all holds. */
+  readonly isHeld: boolean;
   /** What the node was started with; `undefined` in a worker thread. */
   readonly nodeOptions: SystemOptions | undefined;
   /**
@@ -187,6 +190,7 @@ export class ServiceHost {
     this.logger = parts.logger;
     this.limits = node.limits;
     this.storage = parts.storage;
+    this.isHeld = parts.isHeld;
     this.nodeOptions = parts.nodeOptions;
     this.nodeEvents = parts.nodeEvents;
     this.#root = root ?? this;

@@ -47,7 +47,7 @@ export class NodePool {
         const { address } = node;
         const ofNode = { nodeId, address, isVisitor, limits, isolate, zeroCopy, callTimeoutMs };
         const storage = options.storage && withPlainOptions(options.storage);
-        return { workerId, currentActor, storage, ...ofNode };
+        return { workerId, currentActor, storage, isHeld: options.isHeld, ...ofNode };
       },
       linkHost: (worker) => this.#linkHost(worker),
       labelOf: (actorId) => node.cellWithId(actorId)?.label ?? actorId,

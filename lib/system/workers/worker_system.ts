@@ -21,7 +21,7 @@ import { currentOrigin } from "../node_log.ts";
 /** Makes the global system of this thread and links it to the node. */
 export function beginWorker(settings: WorkerSettings, host: WorkerHost): void {
   const parent = new ParentNode(settings, host);
-  const { limits, isolate, zeroCopy, callTimeoutMs, storage, isVisitor } = settings;
+  const { limits, isolate, zeroCopy, callTimeoutMs, storage, isVisitor, isHeld = false } = settings;
   const logger = forwardingLogger(parent);
   const options = resolveOptions({
     ...{ limits, isolate, zeroCopy, logger },
@@ -29,7 +29,8 @@ export function beginWorker(settings: WorkerSettings, host: WorkerHost): void {
   });
   const access = { transport: NO_TRANSPORT, authentication: undefined };
   const network = (parts: NetworkParts) => new ClusterNetwork(parts, access);
-  setWorkerSystem(new ActorSystem({ ...options, storage, isVisitor }, network, () => {}, parent));
+  const ofNode = { storage, isVisitor, isHeld };
+  setWorkerSystem(new ActorSystem({ ...options, ...ofNode }, network, () => {}, parent));
   parent.connect();
 }
 

@@ -29,6 +29,7 @@ export class SqliteVolume {
         const connection: SqliteDatabase = new Connection(path, database, disk, clock);
         return connection as D; // the contract allows only the members of `SqliteDatabase`
       },
+      hasDatabase: (path) => this.#databases.has(path),
       removeDatabase: (path) => {
         this.#databases.get(path)?.close();
         this.#databases.delete(path);

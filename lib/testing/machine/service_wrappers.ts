@@ -13,7 +13,7 @@ import { type AnyFunction, observe, wrap } from "./wrap.ts";
 type Methods = Record<PropertyKey, AnyFunction>;
 
 /** The methods of a system that may wait for its clock or its network. */
-const SYSTEM_METHODS = ["spawn", "spawnClass", "resolve", "refer", "stop"];
+const SYSTEM_METHODS = ["spawn", "spawnClass", "resolve", "refer", "stop", "hold", "resume"];
 /**
  * The methods of writers, readers, workers, jobs and dead letters that may wait for the clock or
  * the network.

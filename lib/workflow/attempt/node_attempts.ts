@@ -5,6 +5,7 @@
  */
 
 import { SHUTDOWN_SHARE } from "../../service/retry_policy.ts";
+import { NodeHolds } from "../../system/holds/node_holds.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { endsWithin } from "../../world/clock.ts";
 import { outOfShutdownTime } from "../errors.ts";
@@ -22,6 +23,7 @@ export class NodeAttempts {
     const { ended, random } = services;
     this.#services = services;
     this.#lastToken = random.next();
+    services.service(NodeHolds).addRunning(() => this.size, ended);
     ended.addEventListener("abort", () => {
       for (const attempt of this.#all) attempt.onReceipt({ kind: "over", reason: ended.reason });
     });

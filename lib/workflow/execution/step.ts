@@ -100,7 +100,10 @@ export class Step {
       deaths: entry.deaths,
       limit: entry.deaths === 1 ? Infinity : Math.ceil((entry.group ?? Infinity) / 2),
       begin: (group) => {
-        if (!this.#home.mayBegin) return;
+        if (!this.#home.mayBegin) {
+          this.release();
+          return this.#home.wakeStep(step); // it is postponed, and becomes a suspect again later
+        }
         this.#leaveSuspects = undefined;
         attempt = attempts.begin(step, this.code, group, this.#turn?.take());
         // The next suspect may kill the process, so this attempt's end has to be stored first.

@@ -18,6 +18,10 @@
  * entity awake. Any run leaves memory with the instance of its entity: when the key moves, a write
  * fails, the run is deleted, or the entity sleeps, which `isBusy` prevents.
  *
+ * **Held.** Under a hold no execution begins, and no attempt. Code that is in memory goes on beside
+ * its running attempts, and is stopped once it has only steps that may not begin. The run then has
+ * no lease, and its stored timer is due, so it goes on when the hold lets timers fire again.
+ *
  * One stored timer brings a run back. It is due with the next sleep, timeout or resent message, or
  * when the lease of a working run ends, which happens only if the instance is gone. A queued run
  * is also woken by the limiter's grant.
@@ -137,7 +141,8 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
 
   get mayBegin(): boolean {
     if (this.#code.kind !== "running" || this.#instance.kind !== "active") return false;
-    return !this.env.entity.isHostLeaving && !this.env.services.draining.aborted && !this.lacksSlot;
+    const { entity, services } = this.env;
+    return !entity.isHostLeaving && !services.draining.aborted && !entity.isHeld && !this.lacksSlot;
   }
 
   get lacksSlot(): boolean {
@@ -158,11 +163,11 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
   }
 
   /**
-   * Starts the first execution of the run, unless the key has moved or the run waits for its first
-   * slot. Stores the run in the current call.
+   * Starts the first execution of the run, unless the key has moved, the run is held, or it waits
+   * for its first slot. Stores the run in the current call.
    */
   begin(): void {
-    if (!this.env.entity.hasMoved && !this.awaitsFirstSlot) {
+    if (!this.env.entity.hasMoved && !this.env.entity.isHeld && !this.awaitsFirstSlot) {
       const execution = new Execution(this, undefined);
       this.#code = nextCodeState(this.#code, { kind: "begin", execution });
     }
@@ -184,9 +189,15 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
    * Wakes or replays the workflow after a call has changed the run. Stores the run in that call.
    */
   resume(): void {
+    if (this.#isHeldAtRest) this.#stopCode();
     if (this.#execution !== undefined) this.#execution.wake();
     else if (this.#shouldReplay) this.#planReplay();
     this.#storeInCall();
+  }
+
+  /** Begins the steps that a hold has kept waiting beside a running attempt. */
+  onHoldLifted(): void {
+    if (this.#execution?.isBlocked) this.#execution.wake();
   }
 
   /** Resumes the run, and replays it even if its code has paused here. */
@@ -294,6 +305,7 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
         callbacks = this.#afterWrite.splice(0);
         const handOutReceipts = this.attempts.checkpoint();
         if (handOutReceipts !== undefined) callbacks.push(handOutReceipts);
+        if (this.#isHeldAtRest && this.#execution?.isBlocked) this.#stopCode();
         this.#store();
         length = this.journal.history.length;
         if (this.#isEvictionDue) this.#unloadIfIdle();
@@ -403,14 +415,19 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
     return "handover" in this.#instance ? this.#instance.handover : undefined;
   }
 
+  /** Whether the code is in memory under a hold, and no attempt needs it. */
+  get #isHeldAtRest(): boolean {
+    return this.#code.kind === "running" && this.attempts.size === 0 && this.env.entity.isHeld;
+  }
+
   /** Whether `resume` replays the workflow, as opposed to only storing what the call has added. */
   get #shouldReplay(): boolean {
     if (this.#code.kind !== "not-running") return false;
     if (this.journal.history.end !== undefined || this.awaitsFirstSlot) return false;
     if (this.#instance.kind === "left" || this.env.entity.hasMoved) return false;
-    // A run stays with the process outside of this cluster that holds its lease, unless an attempt
-    // has made contact with this instance.
-    return !this.#lease.isForeign || this.attempts.hasContact;
+    // A run stays with the process outside of this cluster that holds its lease, and a held run
+    // rests, unless an attempt has made contact with this instance.
+    return !(this.#lease.isForeign || this.env.entity.isHeld) || this.attempts.hasContact;
   }
 
   /** Reloads the results that the last try has dropped from memory, and resumes the run. */

@@ -204,7 +204,10 @@ export class RunKeeper implements SideWork {
     if (!isOpen(this.fields.state)) return Promise.resolve(calls.map(() => "gone"));
     return this.#change("continue", (run) => {
       const answer = calls.map((call) => takeCall(run, call, this.#foreignLease !== "none"));
-      return { next: answer.includes("coming") ? "resume" : undefined, answer };
+      const next = answer.includes("coming") ? "resume" : undefined;
+      if (!this.env.entity.isHeld) return { next, answer };
+      // A held step leaves the room to other workflows, and asks at once when the hold ends.
+      return { next, answer: answer.map((one) => one === "coming" ? "gone" : one) };
     });
   }
 
@@ -276,6 +279,10 @@ export class RunKeeper implements SideWork {
   async watchAttempt(id: AttemptId): Promise<void> {
     const { signal } = currentEnvelope() as Envelope; // a stream of the entity runs
     await this.#run?.attempts.watch(id, signal);
+  }
+
+  onHoldLifted(): void {
+    this.#run?.onHoldLifted();
   }
 
   finish(): Promise<void> | undefined {

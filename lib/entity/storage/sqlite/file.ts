@@ -66,6 +66,13 @@ export function pathOf({ storagePath = "entity_storage", name }: EntityOpening):
   return resolve(storagePath, storedName(storagePath, `${name}.sqlite`));
 }
 
+/** Whether the file exists. */
+export function hasFile(opening: EntityOpening): boolean {
+  const path = pathOf(opening);
+  const simulated = machineOf(opening.clock)?.storage;
+  return simulated?.hasDatabase(path) ?? statSync(path, { throwIfNoEntry: false }) !== undefined;
+}
+
 /**
  * Opens the file, and creates it with its folder if there is none.
  *

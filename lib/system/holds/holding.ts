@@ -1,0 +1,126 @@
+/** `system.hold` and `system.resume`: they send their change to every member. */
+
+import { SYSTEM_ACTOR_PATH } from "../../address.ts";
+import type { HoldOptions } from "../../contracts/holds.ts";
+import { PulsingRuntimeError } from "../../errors.ts";
+import {
+  checkOptions,
+  integer,
+  nonEmptyText,
+  oneOf,
+  type OptionTable,
+  readOptions,
+  required,
+} from "../../options.ts";
+import { sleep } from "../../world/clock.ts";
+import type { Environment } from "../../world/environment.ts";
+import type { ServiceHost } from "../services/service_host.ts";
+import { type HoldChange, isTotal, subjectOf } from "./hold_list.ts";
+import { type HoldAnswer, NodeHolds } from "./node_holds.ts";
+
+/** Within this time, replicas and visitors learn of a change. */
+const SPREAD_MS = 5_000;
+/** How long a member may take to store a change. */
+const ANSWER_MS = 30_000;
+/** The time between two counts of the running work. */
+const LOOK_MS = 250;
+
+const OPTIONS = { workflow: nonEmptyText, queue: nonEmptyText } satisfies OptionTable<HoldOptions>;
+const CHANGE = {
+  ...OPTIONS,
+  kind: required(oneOf("hold", "resume")),
+  at: required(integer(0, Number.MAX_SAFE_INTEGER / 2)),
+} satisfies OptionTable<HoldChange>;
+
+/** Holds work on all nodes, and returns the answers of the members. */
+export async function hold(host: ServiceHost, options: HoldOptions): Promise<HoldAnswer[]> {
+  checkOptions("hold", options, OPTIONS);
+  const old = host.cluster.reachable().find((member) => isOld(host, member));
+  if (old !== undefined) {
+    throw new PulsingRuntimeError(
+      `Cannot hold ${subjectOf(options)}: node ${old.nodeId} is older than 0.5.0, upgrade it`,
+      { kind: "unsupported", nodeId: old.nodeId },
+    );
+  }
+  const answers = await tellMembers(host, "hold", options);
+  const mayHaveReplicas = answers.some(({ isStored }) => isStored);
+  const mayHaveVisitors = host.cluster.reachable().some(({ addr }) => addr !== "");
+  if (mayHaveReplicas || mayHaveVisitors) await sleep(host.clock, SPREAD_MS, host.ended);
+  return answers;
+}
+
+/** Lifts holds on all nodes, and returns the answers of the members. */
+export async function resume(host: ServiceHost, options: HoldOptions): Promise<HoldAnswer[]> {
+  checkOptions("resume", options, OPTIONS);
+  const answers = await tellMembers(host, "resume", options);
+  if (isTotal(options) || !answers.some(({ holds }) => holds.some(isTotal))) return answers;
+  throw new PulsingRuntimeError(
+    `Cannot resume ${subjectOf(options)} alone: all work is held, resume without a name`,
+    { kind: "wrong-state" },
+  );
+}
+
+/** Holds all work on all members and in their storage, without waiting for replicas or visitors. */
+export async function storeTotalHold(host: ServiceHost): Promise<void> {
+  await tellMembers(host, "hold", {});
+}
+
+/**
+ * Waits until the steps, jobs and timers of the cluster have ended and are stored, after a `hold`
+ * of all work. It does not see the steps of replicas.
+ *
+ * @param onRunning Gets their number at each look, and 0 at the last one.
+ * @throws The signal's reason.
+ */
+export async function untilWorkHasEnded(
+  host: ServiceHost,
+  onRunning: (count: number) => void,
+  signal: AbortSignal,
+): Promise<void> {
+  for (;;) {
+    // Repeating the hold changes nothing, and also reaches a member that has just joined.
+    const answers = await tellMembers(host, "hold", {});
+    const running = answers.reduce((sum, answer) => sum + answer.running, 0);
+    onRunning(running);
+    if (running === 0) return;
+    await sleep(host.clock, LOOK_MS, signal);
+  }
+}
+
+/** Applies a change that has come from any node. */
+export async function changeOwnHolds(host: ServiceHost, change: HoldChange): Promise<HoldAnswer> {
+  return await host.service(NodeHolds).change(readOptions("changeHolds", change, CHANGE));
+}
+
+/** A value for the option `environment` with which a system is held from its first moment. */
+export function heldEnvironment(environment: Environment): Environment {
+  return { get: (name) => name === "PULSING_HOLD" ? "1" : environment.get(name) };
+}
+
+async function tellMembers(
+  host: ServiceHost,
+  kind: HoldChange["kind"],
+  { workflow, queue }: HoldOptions,
+): Promise<HoldAnswer[]> {
+  const change = { kind, workflow, queue, at: Math.floor(host.clock.wallTime()) };
+  const members = host.cluster.reachable().filter((member) => !isOld(host, member));
+  if (members.length === 0) {
+    throw new PulsingRuntimeError(
+      `Cannot ${kind} ${subjectOf(change)}: no node of version 0.5.0 or later answers`,
+      { kind: "node-unreachable", retryable: true },
+    );
+  }
+  return await Promise.all(members.map(async ({ nodeId, addr: address }) => {
+    const isOwn = nodeId === host.nodeId && host.nodeOptions !== undefined;
+    if (isOwn) return await changeOwnHolds(host, change);
+    const core = { actorId: nodeId, nodeId, address, path: SYSTEM_ACTOR_PATH };
+    const { target } = host.refs.refTo({ ...core, className: "SystemActor" });
+    const answer = await target.ask("changeHolds", [change], { timeoutMs: ANSWER_MS });
+    return answer as HoldAnswer; // see `SystemActor`
+  }));
+}
+
+/** Only nodes since 0.5.0 announce their threads. */
+function isOld(host: ServiceHost, member: { nodeId: string; cores?: number }): boolean {
+  return member.cores === undefined && member.nodeId !== host.nodeId;
+}

@@ -1,0 +1,172 @@
+/**
+ * What one system knows about holds. Whatever starts work asks here first, which reads only memory.
+ *
+ * ```text
+ * system.hold ─► each member ─► its storage ─► the members and replicas that poll it
+ *                     └───────► its notice ──► visitors, worker threads, members without a storage
+ * ```
+ *
+ * @module
+ */
+
+import type { Hold, HoldList, HoldOptions } from "../../contracts/holds.ts";
+import type { StorageOptions } from "../../contracts/storage_options.ts";
+import { endsWithin } from "../../world/clock.ts";
+import type { ServiceHost } from "../services/service_host.ts";
+import {
+  changed,
+  covers,
+  type HoldChange,
+  newer,
+  NO_HOLDS,
+  subjectOf,
+  textOf,
+} from "./hold_list.ts";
+import { NOTICE_PATH, publish, published } from "./hold_notice.ts";
+import { StoredHolds } from "./stored_holds.ts";
+
+/** How long {@link NodeHolds.untilRead} waits at most. */
+const READ_MS = 1_000;
+
+/**
+ * A node's holds after a change.
+ *
+ * @category Monitoring
+ */
+export interface HoldAnswer {
+  /** The holds that the node knows now. */
+  readonly holds: readonly Hold[];
+  /** Whether they are in a storage. If not, they end with the last node. */
+  readonly isStored: boolean;
+  /** Whether the node's process has `PULSING_HOLD`. */
+  readonly isProcessHeld: boolean;
+  /** The steps and timers that run on the node, and the jobs that its buckets have handed out. */
+  readonly running: number;
+}
+
+/** The holds of one system. Get it with `host.service(NodeHolds)`. */
+export class NodeHolds {
+  readonly #host: ServiceHost;
+  readonly #isMember: boolean;
+  readonly #listeners = new Set<() => void>();
+  readonly #counters = new Set<() => number>();
+  #list: HoldList = NO_HOLDS;
+  #stored: StoredHolds | undefined = undefined;
+  /** Whether the storage has yet to tell its holds. All work waits for that. */
+  #isUnknown = false;
+
+  constructor(host: ServiceHost) {
+    this.#host = host;
+    this.#isMember = host.nodeOptions?.isVisitor === false;
+    if (host.isHeld && host.nodeOptions !== undefined) {
+      host.logger.warn("PULSING_HOLD is set: this process starts no step, job, timer or schedule");
+    }
+    if (host.storage !== undefined) this.keepIn(host.storage);
+    this.#followNotices();
+    host.cluster.onChange((paths) => {
+      if (paths === undefined || paths.includes(NOTICE_PATH)) this.#followNotices();
+    });
+  }
+
+  get answer(): HoldAnswer {
+    const { holds } = this.#list;
+    const running = this.#counters.values().reduce((sum, count) => sum + count(), 0);
+    const isStored = this.#stored !== undefined;
+    return { holds, isStored, isProcessHeld: this.#host.isHeld, running };
+  }
+
+  /** Whether this system must not start some work. Without a name, that is an entity's timer. */
+  holds(work: HoldOptions): boolean {
+    return this.#host.isHeld || this.holdsEverywhere(work);
+  }
+
+  /** Like {@link holds}, but about the work of other processes, which `PULSING_HOLD` leaves alone. */
+  holdsEverywhere(work: HoldOptions): boolean {
+    const { holds } = this.#list;
+    return this.#isUnknown || (holds.length > 0 && holds.some((hold) => covers(hold, work)));
+  }
+
+  /** Calls a listener whenever {@link holds} may have another answer, until the signal aborts. */
+  onChange(listener: () => void, signal: AbortSignal): void {
+    addUntil(this.#listeners, listener, signal);
+  }
+
+  /** Counts work that has begun and whose outcome is not stored yet, until the signal aborts. */
+  addRunning(count: () => number, signal: AbortSignal): void {
+    addUntil(this.#counters, count, signal);
+  }
+
+  /** Waits briefly for the first reading, so that the first work after a start is not put aside. */
+  untilRead(): Promise<unknown> | undefined {
+    const reading = this.#isUnknown ? this.#stored?.firstTry : undefined;
+    return reading && endsWithin(this.#host.clock, reading, READ_MS);
+  }
+
+  /** Keeps the holds in a storage from now on, unless this node has one for them or is no member. */
+  keepIn(storage: StorageOptions): void {
+    if (this.#stored !== undefined || !this.#isMember || storage.backend === "memory") return;
+    if (this.#host.draining.aborted) return;
+    this.#isUnknown = true;
+    this.#stored = new StoredHolds(this.#host, storage, (list) => this.#onStored(list));
+    this.#notify();
+  }
+
+  /**
+   * Applies a change on this node, and stores it. It neither tells other nodes nor waits for them.
+   *
+   * @throws {PulsingRuntimeError} Kind `"storage-failed"` or `"limit-exceeded"`.
+   */
+  async change(change: HoldChange): Promise<HoldAnswer> {
+    if (this.#stored === undefined) this.#adopt(changed(this.#list, change));
+    else await this.#stored.update((list) => changed(this.#withNotices(list), change));
+    return this.answer;
+  }
+
+  /** A storage that has never had a hold defers to the cluster, as when a node has just got it. */
+  #withNotices(stored: HoldList): HoldList {
+    return stored.version > 0 ? stored : newer(this.#list, published(this.#host));
+  }
+
+  #onStored(list: HoldList): void {
+    const wasUnknown = this.#isUnknown;
+    this.#isUnknown = false;
+    this.#adopt(this.#withNotices(list));
+    if (wasUnknown) this.#notify();
+  }
+
+  #followNotices(): void {
+    if (this.#stored !== undefined) return;
+    const list = published(this.#host);
+    // A member keeps the list when those who told it have left.
+    this.#adopt(this.#isMember ? newer(this.#list, list) : list);
+  }
+
+  #adopt(list: HoldList): void {
+    const before = this.#list;
+    if (list === before || textOf(list) === textOf(before)) return;
+    this.#list = list;
+    if (this.#isMember) publish(this.#host, list);
+    if (this.#host.nodeOptions !== undefined) this.#log(before.holds, list.holds);
+    this.#notify();
+  }
+
+  #log(before: readonly Hold[], after: readonly Hold[]): void {
+    const { logger } = this.#host;
+    const earlier = new Set(before.map(subjectOf));
+    const current = new Set(after.map(subjectOf));
+    for (const held of current.difference(earlier)) {
+      logger.warn('work is held until "pulsing resume"', { held });
+    }
+    for (const held of earlier.difference(current)) logger.info("a hold is lifted", { held });
+  }
+
+  #notify(): void {
+    for (const listener of [...this.#listeners]) listener();
+  }
+}
+
+function addUntil<T>(set: Set<T>, item: T, signal: AbortSignal): void {
+  if (signal.aborted) return;
+  set.add(item);
+  signal.addEventListener("abort", () => set.delete(item), { once: true });
+}

@@ -1,0 +1,92 @@
+/** Keeps a node informed of the holds in its storage, and changes them there. */
+
+import { outsideCalls } from "../../actor/current_call.ts";
+import type { HoldList, HoldRecord } from "../../contracts/holds.ts";
+import type { StorageOptions } from "../../contracts/storage_options.ts";
+import { PulsingRuntimeError } from "../../errors.ts";
+import { backgroundClock, systemClock, type Timer } from "../../world/clock.ts";
+import { loadHoldRecord } from "../services/lazy_services.ts";
+import type { ServiceHost } from "../services/service_host.ts";
+import { listIn, NO_HOLDS, textOf } from "./hold_list.ts";
+
+/** The time between two readings. A replica learns of a hold this way. */
+const POLL_MS = 1_500;
+/** The pause after a failure while no reading has succeeded, since all work waits for one. */
+const RETRY_MS = 500;
+
+/** Reads the record until the system ends. After a failure, the last reading stays valid. */
+export class StoredHolds {
+  /** Resolves when the first reading has succeeded or failed. */
+  readonly firstTry: Promise<void>;
+  /** Whether a reading has succeeded. */
+  isRead = false;
+  readonly #host: ServiceHost;
+  readonly #record: Promise<HoldRecord>;
+  readonly #onList: (list: HoldList) => void;
+  /** The last use of the record. Uses take turns, so that no reading undoes a later change. */
+  #turn: Promise<unknown> = Promise.resolve();
+  #timer: Timer | undefined = undefined;
+  #hasWarned = false;
+  #isClosed = false;
+
+  constructor(host: ServiceHost, storage: StorageOptions, onList: (list: HoldList) => void) {
+    this.#host = host;
+    this.#onList = onList;
+    this.#record = loadHoldRecord(host, storage);
+    this.firstTry = this.#poll();
+    host.onShutdown("hand-over", () => this.#close());
+  }
+
+  /** @throws {PulsingRuntimeError} Kind `"storage-failed"`. */
+  update(change: (list: HoldList) => HoldList): Promise<void> {
+    return this.#use((record) =>
+      record.update((text) => {
+        const list = parsed(text);
+        const next = change(list);
+        return next === list ? text : textOf(next);
+      })
+    );
+  }
+
+  #use(use: (record: HoldRecord) => Promise<string | undefined>): Promise<void> {
+    const run = async () => {
+      const list = parsed(await use(await this.#record));
+      this.isRead = true;
+      this.#onList(list);
+    };
+    const done = outsideCalls(() => this.#turn.then(run));
+    this.#turn = done.catch(() => {}); // the caller gets the error
+    return done;
+  }
+
+  async #poll(): Promise<void> {
+    await this.#use((record) => record.read()).catch((error) => this.#onFailure(error));
+    if (this.#isClosed) return;
+    const clock = this.#host.clock === systemClock ? backgroundClock : this.#host.clock;
+    const poll = () => {
+      void this.#poll();
+    };
+    this.#timer = outsideCalls(() => clock.setTimer(poll, this.isRead ? POLL_MS : RETRY_MS));
+  }
+
+  /** An outage is logged by the storage. It needs a word here only if it keeps work from starting. */
+  #onFailure(error: unknown): void {
+    if (this.isRead || this.#hasWarned || this.#isClosed) return;
+    this.#hasWarned = true;
+    this.#host.logger.warn("no work starts until the storage tells whether it is held", { error });
+  }
+
+  async #close(): Promise<void> {
+    this.#isClosed = true;
+    this.#timer?.cancel();
+    await this.#record.then((record) => record.close()).catch(() => {}); // nothing is unwritten
+  }
+}
+
+function parsed(text: string | undefined): HoldList {
+  const list = text === undefined ? NO_HOLDS : listIn(text);
+  if (list !== undefined) return list;
+  throw new PulsingRuntimeError("Cannot read the holds: their stored record is damaged", {
+    kind: "storage-failed",
+  });
+}
