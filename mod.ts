@@ -49,6 +49,7 @@ import { setPythonLoader } from "./lib/system/placement/placed_class.ts";
 import { setDiscoveryLoader } from "./lib/system/options/discovery_options.ts";
 import { LateModule } from "./lib/world/late_module.ts";
 import { setHoldRecordLoader, setServiceLoaders } from "./lib/system/services/lazy_services.ts";
+import { setStorageTransportLoader } from "./lib/system/options/storage_links.ts";
 import { tcp } from "./transports/tcp.ts";
 import { websocket } from "./transports/websocket.ts";
 
@@ -67,6 +68,9 @@ setDiscoveryLoader(async (discovery, cluster) => {
   const code = await loadOutsideCalls(() => import("./lib/bootstrap/discovery.ts"));
   return code.databaseMeetingPoint(discovery, cluster);
 });
+setStorageTransportLoader(async () =>
+  (await loadOutsideCalls(() => import("./transports/postgres.ts"))).postgresTransport
+);
 setWorkerLauncher(async () =>
   (await loadOutsideCalls(() => import("./transports/threads/worker_launch.ts"))).workerLauncher()
 );

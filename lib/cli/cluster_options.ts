@@ -6,6 +6,8 @@ import { looksLikeUrl } from "../wire/node_url.ts";
 import { TRANSPORT_NAMES } from "../system/options/named_transports.ts";
 import type { InitOptions } from "../system/options/init_options.ts";
 import { seedsIn, variableOptions } from "../system/options/environment_options.ts";
+import { hasStorageLinks, STORAGE_ADDRESS } from "../system/options/storage_links.ts";
+import { settingOf } from "../world/environment.ts";
 import { consoleLogger } from "../world/logger.ts";
 import { decodeText } from "../world/text_decoding.ts";
 import type { Arguments, Flags } from "./arguments.ts";
@@ -24,7 +26,7 @@ export const COMMON_FLAGS: Flags = {
     value: "address",
     short: "s",
     help:
-      `A node of the cluster; default PULSING_SEEDS, else PULSING_ADDR, else ${DEFAULT_ADDRESS}`,
+      `A node of the cluster, or "storage"; default PULSING_SEEDS, else PULSING_ADDR, else ${DEFAULT_ADDRESS}`,
   },
   discovery: {
     value: "url",
@@ -54,18 +56,25 @@ export async function clusterOptions(args: Arguments, terminal: Terminal): Promi
   );
   const named = args.all("seed").flatMap(seedsIn);
   const seeds = named.length > 0 || headAddr !== undefined ? named : [...variables.seeds ?? []];
+  const hasWay = seeds.length > 0 || headAddr !== undefined || args.has("discovery");
+  if (!hasWay && (args.text("addr") ?? variables.addr) === STORAGE_ADDRESS) {
+    seeds.push(STORAGE_ADDRESS);
+  }
+  const storage = hasStorageLinks({ seeds }) ? settingOf(environment, "PULSING_STORAGE") : "";
   const discovery = args.text("discovery") ??
     (headAddr === undefined ? variables.discovery : undefined);
   const passphrase = file === undefined
     ? variables.passphrase
     : await readSecret("passphrase", file, terminal);
   const hasUrl = [...seeds, headAddr ?? ""].some(looksLikeUrl);
+  const transport = args.choice("transport", TRANSPORT_NAMES) ?? (hasUrl ? "websocket" : undefined);
   return {
     environment,
     clock,
-    transport: args.choice("transport", TRANSPORT_NAMES) ?? (hasUrl ? "websocket" : "tcp"),
     joinTimeoutMs: args.durationMs("timeout", variables.joinTimeoutMs ?? DEFAULT_TIMEOUT_MS),
+    ...(transport !== undefined && { transport }),
     ...(seeds.length > 0 && { seeds }),
+    ...(storage !== "" && { storage }),
     ...(discovery !== undefined && { discovery }),
     ...(headAddr !== undefined && { headAddr }),
     ...(cluster !== undefined && { cluster }),

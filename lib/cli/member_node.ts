@@ -11,6 +11,7 @@ import { ActorSystem } from "../system/actor_system.ts";
 import { variableOptions, withVariables } from "../system/options/environment_options.ts";
 import type { InitOptions } from "../system/options/init_options.ts";
 import { defaultTransport } from "../system/options/named_transports.ts";
+import { hasStorageLinks, STORAGE_ADDRESS } from "../system/options/storage_links.ts";
 import { hostOf } from "../system/services/service_host.ts";
 import { sleep } from "../world/clock.ts";
 import { type Flags, misused } from "./arguments.ts";
@@ -48,12 +49,14 @@ export function memberOptions(
 
 /** Whether only this machine can reach an address or a URL. */
 export function isLocal(address: string): boolean {
+  if (address === STORAGE_ADDRESS) return true; // it opens no port
   const host = looksLikeUrl(address) ? new URL(address).hostname : parseHostPort(address).host;
   return isLoopbackHost(host === "[::1]" ? "::1" : host);
 }
 
 /** A free port that the seeds or the head can reach: on all interfaces unless they are local. */
 export function freeAddress({ seeds = [], headAddr }: InitOptions): string {
+  if (hasStorageLinks({ seeds })) return STORAGE_ADDRESS;
   return seeds.concat(headAddr ?? []).every(isLocal) ? "127.0.0.1:0" : "0.0.0.0:0";
 }
 
@@ -65,6 +68,7 @@ export function freeAddress({ seeds = [], headAddr }: InitOptions): string {
  */
 export function siblingOptions(given: InitOptions, first: string, offset: number): InitOptions {
   const { addr = first, advertise, ...options } = withVariables(given);
+  if (addr === STORAGE_ADDRESS) return { ...options, addr };
   const shifted = (address: string) => {
     if (looksLikeUrl(address)) throw misused("replicas", `"${address}" leads to only one node`);
     const { host, port } = parseHostPort(withListenHost(address));

@@ -2,6 +2,7 @@
 
 import { RUN_TABLES } from "../entity/storage/postgres/run_tables.ts";
 import { ENTITY_TABLES } from "../entity/storage/postgres/tables.ts";
+import { PACKET_TABLES } from "../postgres/mailbox.ts";
 import { NODE_TABLES } from "../postgres/node_list.ts";
 import { REQUEST_TABLES } from "../postgres/request_tables.ts";
 import { type Tables, tablesScript } from "../postgres/tables.ts";
@@ -14,6 +15,7 @@ const PARTS: readonly Tables[] = [
   REQUEST_TABLES,
   NODE_TABLES,
   RUN_TABLES,
+  PACKET_TABLES,
 ];
 
 /** See {@link tablesScript}. */

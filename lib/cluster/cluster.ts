@@ -437,11 +437,11 @@ export class Cluster {
 
   #newView(): ClusterView {
     if (this.#createView !== undefined) return this.#createView();
-    const { nodeId, limits, clock, address } = this.#node;
+    const { nodeId, limits, address } = this.#node;
     const self = memberOf(firstRecord(nodeId, address, this.#traits), "alive");
     const settings = this.#settings;
     const random = this.#random;
-    const now = clock.now();
+    const now = this.#links.silenceClock.now();
     const silenceOf = (nodeId: NodeId) => this.#links.get(nodeId)?.silentMs;
     const options = { self, limits, settings, random, now, silenceOf };
     if (this.isVisitor) return new VisitorView(options);

@@ -1,5 +1,7 @@
 /** The contract of the thread that renews leases while a job blocks the thread of its node. */
 
+import type { StorageOptions } from "./storage_options.ts";
+
 /** A worker or reader whose leases are to be kept. Part of the protocol between nodes. */
 export interface LeaseHolder {
   readonly id: string;
@@ -11,7 +13,9 @@ export interface LeaseHolder {
 /** The options with which the keeper reaches the cluster. */
 export interface KeeperAccess {
   readonly cluster: string;
-  readonly transport: "tcp" | "websocket";
+  /** Absent if the links go through the `storage`. */
+  readonly transport?: "tcp" | "websocket";
+  readonly storage?: StorageOptions;
   readonly passphrase: string;
   readonly acceptedPassphrase: string;
   readonly seeds?: readonly string[];

@@ -18,6 +18,7 @@
  * @module
  */
 
+import type { Clock } from "../world/clock.ts";
 import type { Certifier, Credentials, Trust, TrustFault } from "./tls_credentials.ts";
 import type { HttpApplication } from "./http_handler.ts";
 
@@ -202,6 +203,19 @@ export interface DialOptions {
 export interface Transport {
   /** A short name for log lines and errors, for example `"tcp"`. */
   readonly name: string;
+  /**
+   * A clock that stands still while the transport itself is out of service, such as one that needs a
+   * database. The node measures the silence of other nodes with it, so an outage makes none suspect.
+   *
+   * Absent: the node's own clock.
+   */
+  readonly clock?: Clock;
+  /**
+   * Called before each message. A transport that may have missed the end of a connection, as after a
+   * suspension of the process, returns a promise for the moment when it has reported all such ends.
+   * The message waits for it, instead of failing on a connection that is gone.
+   */
+  catchUp?(): Promise<void> | undefined;
   /**
    * Loads the function that makes certificates. Absent in transports that cannot encrypt.
    *

@@ -68,6 +68,8 @@ export interface LinksHost extends LinkHost {
  * fail at once meanwhile; see {@link CircuitBreakers}.
  */
 export class Links {
+  /** Measures how long other nodes are silent; see {@link Transport.clock}. */
+  readonly silenceClock: Clock;
   readonly #host: LinksHost;
   readonly #up = new Map<NodeId, Link>();
   readonly #nodeDialler: NodeDialler;
@@ -82,12 +84,13 @@ export class Links {
 
   constructor(host: LinksHost) {
     this.#host = host;
-    const { clock, limits } = host;
+    const { limits } = host;
+    this.silenceClock = host.transport.clock ?? host.clock;
     const { signal } = this.#abort;
     this.#refusedPeers = new RefusedPeers(host.warnings, host.logger);
     this.#pending = new PendingConnections(limits.maxHandshakes, () => this.#warnCrowded());
     const dialler = new Dialler({
-      host,
+      host: { ...host, clock: this.silenceClock },
       signal,
       existingLink: ({ address, expects }) =>
         expects === undefined ? this.at(address) : this.get(expects),
@@ -112,7 +115,7 @@ export class Links {
       isReplacing: ({ nodeId }) => dialler.isReplacing(nodeId),
     });
     this.#keepAlive = new KeepAlive({
-      clock,
+      clock: this.silenceClock,
       limits,
       links: () => this.#up.values(),
       isProbed: (nodeId) => !host.isVisitor && host.standing(nodeId) === "member",
@@ -284,6 +287,7 @@ export class Links {
     };
     return openLink({
       host: { ...this.#host, onDown },
+      silenceClock: this.silenceClock,
       connection,
       isDialler,
       introduction,

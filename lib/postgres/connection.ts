@@ -3,6 +3,7 @@
 import { abortAfter, type Clock, endsWithin, type Timer } from "../world/clock.ts";
 import { cancelStatement, type Driver, loadDriver, logIn, type Wire } from "./driver.ts";
 import { FailedProbe, isStatementLost, Problem } from "./failure.ts";
+import { quoted } from "./names.ts";
 import type { PoolOptions, Server } from "./options.ts";
 import { nameOf, PreparedStatements, PROBE } from "./prepared_statements.ts";
 import { decoderOf, encodeValue, type Result, type Row, type Statement } from "./statement.ts";
@@ -39,7 +40,7 @@ interface Message {
   readonly values: unknown[];
 }
 
-/** Runs one request at a time. Prepared statements are the only state that it keeps on the server. */
+/** Runs one request at a time. On the server it keeps only prepared statements and a `LISTEN`. */
 export class Connection {
   readonly server: Server;
   readonly #driver: Driver;
@@ -48,6 +49,7 @@ export class Connection {
   readonly #prepared = new PreparedStatements();
   #session: Session = "unknown";
   #isPreparing = false;
+  #isListening = false;
   #isOpen = true;
   #receivedBytes = 0;
   #wasCancelled = false;
@@ -172,6 +174,22 @@ export class Connection {
         throw error;
       },
     );
+  }
+
+  /**
+   * Listens on a channel, unless it does already. Call it between two transactions.
+   *
+   * @param onNotified Also called when the connection ends, since notifications are lost from then on.
+   * @returns Whether it listens. It does so only in a session that has proved to be its own: behind
+   * a pooler, `LISTEN` succeeds, and the notifications go to whoever has the session by then.
+   */
+  async listen(channel: string, onNotified: () => void): Promise<boolean> {
+    if (this.#isListening || this.#session !== "own") return this.#isListening;
+    await this.send([[`LISTEN ${quoted(channel)}`]]);
+    this.#driver.on("notification", onNotified);
+    this.#driver.on("end", onNotified);
+    this.#isListening = true;
+    return true;
   }
 
   /** Ends the connection at once. The server rolls back what was not committed. */

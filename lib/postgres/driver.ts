@@ -51,7 +51,7 @@ export interface Driver {
   connect(): Promise<unknown>;
   query(request: Submittable): void;
   end(): Promise<void>;
-  on(event: "error" | "end", listener: (error?: Error) => void): void;
+  on(event: "error" | "end" | "notification", listener: (error?: Error) => void): void;
   on(event: "notice", listener: (notice: { routine?: string }) => void): void;
 }
 

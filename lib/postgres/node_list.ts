@@ -115,8 +115,8 @@ export class NodeList {
     const { address, schemaName: schema } = this.#client.options;
     this.#node.logger.warn(
       "another cluster uses the same storage, so timers of entities may run twice and only one " +
-        'cluster can open a queue: if that matters, join the nodes with "discovery", or give each ' +
-        'cluster its own "schema"',
+        'cluster can open a queue: join the nodes with addr: "storage", or with "discovery" if ' +
+        'they reach each other, or give each cluster its own "schema"',
       { address, schema, nodeId: found[0] },
     );
   }

@@ -46,6 +46,8 @@ export interface NetworkAccess {
   readonly transport: Transport;
   /** `undefined` without a passphrase: every host that reaches the node can call its actors. */
   readonly authentication: Authentication | undefined;
+  /** Whether the links go through the database, so that only who can log in there reaches the node. */
+  readonly isThroughStorage?: boolean;
 }
 
 /**

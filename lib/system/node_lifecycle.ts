@@ -11,6 +11,7 @@ import { isFirstProcess } from "../world/runtime.ts";
 import type { Readiness } from "./node/http_endpoints.ts";
 import type { NodeParts } from "./node_parts.ts";
 import { NodeDrain } from "./node_drain.ts";
+import { hasStorageLinks } from "./options/storage_links.ts";
 import type { SystemOptions } from "./options/system_options.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
 import { outsideCalls } from "../actor/current_call.ts";
@@ -73,6 +74,7 @@ export class NodeLifecycle {
   /** Whether the options name other nodes, or a way to find them. */
   get hasNodesToJoin(): boolean {
     const { seeds, headAddr, meetingPoint, discovery } = this.#options;
+    if (hasStorageLinks(this.#options)) return true;
     return seeds.length > 0 || (headAddr ?? meetingPoint ?? discovery) !== undefined;
   }
 

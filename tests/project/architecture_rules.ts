@@ -156,7 +156,8 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
   "transports": [
     ...["lib", "lib/world", "lib/wire/frame.ts", "lib/wire/big_endian.ts", "lib/wire/node_url.ts"],
     "lib/system/workers/worker_system.ts", // the entry of a thread puts it together, as mod.ts does
-    "lib/queue/workers/keeper_renewals.ts", // the same for the keeper thread
+    ...["lib/queue/workers/keeper_renewals.ts", "mod.ts"], // the same for the keeper thread
+    ...["lib/postgres/mailbox.ts", "lib/postgres/options.ts", "lib/postgres/pool.ts"],
   ],
 };
 
@@ -330,6 +331,7 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/testing/processes": ["lib/testing/time"],
   "transports/sockets": [], // TCP and TLS
   "transports/threads": [],
+  "transports/postgres": [], // connections made of rows
   "transports/websockets": ["transports/sockets"],
   "transports/port": ["transports/sockets", "transports/websockets"], // one port for everything
 };

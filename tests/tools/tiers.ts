@@ -80,6 +80,7 @@ export const SLOW: readonly string[] = [
   "tests/system/reloads_test.ts",
   "tests/system/signal_test.ts",
   "tests/testing/process_cluster_test.ts",
+  "tests/transports/contract/postgres_test.ts",
   "tests/transports/hand_over_test.ts",
   "tests/worker/worker_faults_test.ts",
   "tests/worker/worker_paths_test.ts",

@@ -97,10 +97,8 @@ class Keeper {
     const { standIn } = await loadOutsideCalls(() =>
       import("../../lib/queue/workers/keeper_renewals.ts")
     );
-    const transport = access.transport === "tcp"
-      ? (await loadOutsideCalls(() => import("../tcp.ts"))).tcp()
-      : (await loadOutsideCalls(() => import("../websocket.ts"))).websocket();
-    await standIn(access, transport, () => this.#last, signal);
+    await loadOutsideCalls(() => import("../../mod.ts")); // it sets the transports
+    await standIn(access, () => this.#last, signal);
   }
 }
 

@@ -4,6 +4,7 @@ import { actorName } from "../../survey/actor_rows.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { actorSystem, init, shutdown } from "../../system/global.ts";
 import type { InitOptions } from "../../system/options/init_options.ts";
+import { hasStorageLinks } from "../../system/options/storage_links.ts";
 import type { PythonDeclaration, PythonOptions } from "../../system/python_declaration.ts";
 import { python } from "../../system/remote.ts";
 import { untilAborted } from "../../system/services/waiting.ts";
@@ -153,7 +154,8 @@ async function nodeOptions(
 ): Promise<InitOptions> {
   const { args, terminal } = invocation;
   const options = await clusterOptions(args, terminal);
-  const free = sources.every(({ className }) => className) ? freeAddress(options) : "127.0.0.1:0";
+  const isReached = hasStorageLinks(options) || sources.every(({ className }) => className);
+  const free = isReached ? freeAddress(options) : "127.0.0.1:0";
   const usual = options.seeds || options.discovery || options.headAddr ? free : DEFAULT_ADDRESS;
   return {
     ...options,

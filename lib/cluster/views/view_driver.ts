@@ -84,7 +84,7 @@ export class ViewDriver<V extends ClusterView> {
 
   /** Tells the view an event, with the current time. */
   handle(event: (view: V, now: number) => void): void {
-    event(this.#view, this.#options.node.clock.now());
+    event(this.#view, this.#options.links.silenceClock.now());
     this.#afterEvent();
   }
 
@@ -120,7 +120,7 @@ export class ViewDriver<V extends ClusterView> {
 
   /** Sets the timer, unless it fires early enough; an early tick has nothing to do. */
   #setTimer(): void {
-    const { clock, address } = this.#options.node;
+    const { node: { address }, links: { silenceClock: clock } } = this.#options;
     const tickAt = this.#view.nextTickAt();
     if (this.#isStopped || address === undefined || tickAt >= this.#timerAt) return;
     this.#timer?.cancel();

@@ -1,6 +1,7 @@
 /** Links to nodes by their id, when something is to be sent to them. */
 
 import { isWildcardAddress, type NodeId } from "../../address.ts";
+import type { Transport } from "../../contracts/transport.ts";
 import { asError } from "../../errors.ts";
 import type { Limits } from "../../limits.ts";
 import { type Clock, sleep } from "../../world/clock.ts";
@@ -18,6 +19,7 @@ const LOCATING_STEP_MS = 50;
 /** The parts of a node that links on demand need. */
 export interface NodeDiallerParts {
   readonly host: {
+    readonly transport: Pick<Transport, "catchUp">;
     readonly clock: Clock;
     readonly limits: Limits;
     readonly logger: Logger;
@@ -54,8 +56,9 @@ export class NodeDialler {
   /** See {@link Links.open}. */
   open(nodeId: NodeId, address: string | undefined): Link | Promise<Link> {
     const known = this.#known(nodeId);
-    if (known !== undefined && !(known instanceof Promise)) return known;
-    return this.#openLater(nodeId, address);
+    if (known === undefined || known instanceof Promise) return this.#openLater(nodeId, address);
+    const caughtUp = this.#parts.host.transport.catchUp?.();
+    return caughtUp === undefined ? known : this.#openAfter(caughtUp, nodeId, address);
   }
 
   /** See {@link Links.probe}. */
@@ -90,6 +93,17 @@ export class NodeDialler {
     if (!(link instanceof Promise) || this.#parts.host.standing(nodeId) !== "gone") return link;
     link.catch(() => {}); // later calls use the link, should it come up
     return rejected(unreachable(nodeId, "it was declared dead, or has left"));
+  }
+
+  /** Messages wait as for a dial. If the link turns out to be gone, they take a new one. */
+  #openAfter(caughtUp: Promise<void>, nodeId: NodeId, address: string | undefined): Promise<Link> {
+    return this.#dials.begin(nodeId, async () => {
+      await caughtUp;
+      const link = this.#parts.linkTo(nodeId);
+      if (link !== undefined) return link;
+      if (address === undefined) throw unreachable(nodeId, "it does not listen");
+      return await this.#dial(nodeId, address);
+    });
   }
 
   /**

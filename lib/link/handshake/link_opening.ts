@@ -1,7 +1,7 @@
 /** Turns a new connection into a link: first the handshake, then everything goes to the link. */
 
 import { isWildcardAddress } from "../../address.ts";
-import type { Timer } from "../../world/clock.ts";
+import type { Clock, Timer } from "../../world/clock.ts";
 import { asError, isPulsingError, PulsingRuntimeError } from "../../errors.ts";
 import type { Connection, ConnectionHandler } from "../../contracts/transport.ts";
 import { FrameKind, frameOf, FrameReader, type FrameSink, MAGIC } from "../../wire/frame.ts";
@@ -35,6 +35,8 @@ const NOTHING = new Uint8Array(0);
 /** What opening a link depends on. */
 export interface OpeningOptions {
   readonly host: LinkHost;
+  /** Measures `handshakeTimeoutMs`. Absent: the clock of the host. */
+  readonly silenceClock?: Clock;
   readonly connection: Connection;
   readonly isDialler: boolean;
   /** What this side tells about itself. */
@@ -113,7 +115,7 @@ class LinkOpening implements ConnectionHandler, FrameSink {
     const { connection, hasOtherLinks } = options;
     const isReadPaused = () => this.#link?.isReadPaused === true;
     this.#turns = new ReadTurns({ clock, connection, reader, hasOtherLinks, isReadPaused });
-    this.#timer = clock.setTimer(
+    this.#timer = (options.silenceClock ?? clock).setTimer(
       () =>
         this.#fail(this.#unreachable("it did not answer in time, or is not a Pulsing node"), "cut"),
       limits.handshakeTimeoutMs,

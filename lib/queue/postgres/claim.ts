@@ -90,6 +90,7 @@ function inUse(opening: BucketOpening, nodeId: string): Error {
     kind: "storage-in-use",
     retryable: true,
     nodeId,
-    state: `node "${nodeId}" has it open, shut it down or join its cluster`,
+    state: `node "${nodeId}" has it open, shut it down or join its cluster; nodes that cannot ` +
+      'reach each other form one with addr: "storage"',
   });
 }

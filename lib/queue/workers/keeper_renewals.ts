@@ -8,7 +8,6 @@
 
 import type { Heartbeat, KeeperAccess } from "../../contracts/lease_keeper.ts";
 import { visit } from "../../system/visitor.ts";
-import type { Transport } from "../../contracts/transport.ts";
 import { sleep } from "../../world/clock.ts";
 import { silentLogger } from "../../world/logger.ts";
 import { keepAtOwners } from "../bucket/node_query_actor.ts";
@@ -21,11 +20,10 @@ import { hostOf } from "../../system/services/service_host.ts";
  */
 export async function standIn(
   access: KeeperAccess,
-  transport: Transport,
   last: () => Heartbeat,
   signal: AbortSignal,
 ): Promise<void> {
-  const options = { ...access, transport, logger: silentLogger, environment: new Map() };
+  const options = { ...access, logger: silentLogger, environment: new Map() };
   await using visitor = await visit(options, signal);
   const host = hostOf(visitor.system).inRoom("queue");
   const { clock } = host;

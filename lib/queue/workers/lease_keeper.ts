@@ -14,6 +14,7 @@
 
 import type { KeeperAccess, KeeperThread, LeaseHolder } from "../../contracts/lease_keeper.ts";
 import { isTransportName } from "../../system/options/named_transports.ts";
+import { hasStorageLinks, STORAGE_ADDRESS } from "../../system/options/storage_links.ts";
 import type { SystemOptions } from "../../system/options/system_options.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { workerLauncher } from "../../system/workers/default_launcher.ts";
@@ -107,17 +108,24 @@ class LeaseKeeper {
       acceptedPassphrase = "",
       role,
       headAddr,
+      storage,
       transport: given = "tcp",
     } = this.#options;
     const transport = typeof given === "string" ? given : given.name;
     if (!isTransportName(transport) || role === "head") return undefined;
-    const common = { cluster, passphrase, acceptedPassphrase, transport };
-    if (headAddr !== undefined) return { ...common, headAddr };
+    const common = { cluster, passphrase, acceptedPassphrase };
+    if (headAddr !== undefined) return { ...common, transport, headAddr };
     const seeds = this.#host.members()
       .filter(({ nodeId, addr, status }) =>
         nodeId !== this.#host.nodeId && addr !== "" && status === "alive"
       )
       .slice(0, MAX_SEEDS).map(({ addr }) => addr);
-    return seeds.length === 0 ? undefined : { ...common, seeds };
+    if (seeds.length === 0) return undefined;
+    if (!hasStorageLinks(this.#options)) return { ...common, transport, seeds };
+    // A function cannot be passed to another thread.
+    if (storage === undefined || typeof storage.backendOptions?.["password"] === "function") {
+      return undefined;
+    }
+    return { ...common, storage, seeds: [STORAGE_ADDRESS] };
   }
 }

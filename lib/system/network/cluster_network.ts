@@ -21,7 +21,11 @@ import {
 import type { LocalNode } from "../node/local_node.ts";
 import { nodeLinksHost } from "../node/node_links_host.ts";
 import type { RefTable } from "../node/ref_table.ts";
-import { meetingPointOf } from "../options/discovery_options.ts";
+import {
+  type Discovery,
+  meetingPointOf,
+  type NodeDirectory,
+} from "../options/discovery_options.ts";
 import type { SystemOptions } from "../options/system_options.ts";
 import { isHidden } from "../../world/environment.ts";
 import { inRoom } from "../../world/logger.ts";
@@ -42,6 +46,7 @@ export class ClusterNetwork implements Network {
   readonly #options: SystemOptions;
   readonly #refs: RefTable;
   readonly #metrics: MetricsEndpoint;
+  readonly #isThroughStorage: boolean;
   #listener: Listener | undefined = undefined;
   #meetingPoint: MeetingPointClient | undefined = undefined;
 
@@ -50,6 +55,7 @@ export class ClusterNetwork implements Network {
     this.#refs = parts.refs;
     this.node = node;
     this.#options = options;
+    this.#isThroughStorage = access.isThroughStorage === true;
     const isPrivate = options.passphrase !== undefined;
     this.#metrics = { token: options.metricsToken, isPrivate, scrape: parts.scrape };
     this.host = linksHost(parts, access, () => this.cluster);
@@ -109,7 +115,7 @@ export class ClusterNetwork implements Network {
     else if (headAddr !== undefined) await cluster.joinHead(headAddr, joinTimeoutMs);
     else if (seeds.length > 0) await cluster.join(seeds, joinTimeoutMs, this.#listener?.address);
     if (discovery === undefined) return;
-    const point = await meetingPointOf(discovery, this.#options.cluster);
+    const point = await this.#directoryIn(discovery);
     if (!this.node.isDraining) await this.#meet(point);
   }
 
@@ -124,7 +130,7 @@ export class ClusterNetwork implements Network {
   }
 
   #warnIfOpen(address: string): void {
-    if (this.host.certificates !== undefined) return;
+    if (this.host.certificates !== undefined || this.#isThroughStorage) return;
     const { logger, passphrase } = this.#options;
     const warning = passphrase === undefined
       ? "listening without authentication: every host that reaches it can call actors"
@@ -135,7 +141,7 @@ export class ClusterNetwork implements Network {
   async #visit(): Promise<void> {
     const { seeds, headAddr, discovery, joinTimeoutMs, clock, logger } = this.#options;
     const { nodeId } = this.node;
-    const database = discovery && await meetingPointOf(discovery, this.#options.cluster);
+    const database = discovery && await this.#directoryIn(discovery);
     await this.cluster.visit({
       seeds: headAddr === undefined ? seeds : [headAddr],
       discover: database
@@ -143,6 +149,12 @@ export class ClusterNetwork implements Network {
         : undefined,
       membersOf: (follower, signal) => this.#membersOf(follower, signal),
     }, joinTimeoutMs);
+  }
+
+  /** Nodes with and without a port cannot dial each other, so they are listed apart. */
+  #directoryIn(discovery: Discovery): Promise<NodeDirectory> {
+    const { cluster } = this.#options;
+    return meetingPointOf(discovery, this.#isThroughStorage ? `storage:${cluster}` : cluster);
   }
 
   async #membersOf({ nodeId, peer }: Link, signal: AbortSignal): Promise<readonly Member[]> {

@@ -3,6 +3,7 @@
 import type { Transport } from "../../contracts/transport.ts";
 import { LateModule } from "../../world/late_module.ts";
 import type { MakeNetwork } from "../network.ts";
+import { hasStorageLinks } from "../options/storage_links.ts";
 import type { SystemOptions } from "../options/system_options.ts";
 import { LoneNetwork } from "./lone_network.ts";
 
@@ -12,11 +13,14 @@ export const networkCode: LateModule<typeof import("./cluster_network.ts")> = ne
   "in simulations too",
 );
 
+const storageCode = new LateModule(() => import("./storage_network.ts"));
+
 /** Loads the code that the options need, and derives the keys of their passphrase. */
 export async function chooseNetwork(
   options: SystemOptions,
   transport: Transport,
 ): Promise<MakeNetwork> {
+  if (hasStorageLinks(options)) return await (await storageCode.load()).storageNetwork(options);
   const { addr, passphrase, isVisitor } = options;
   const authentication = passphrase === undefined
     ? undefined

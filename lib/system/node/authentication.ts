@@ -26,7 +26,7 @@ const SHORT_LENGTH = 16;
 export async function createAuthentication(
   passphrase: string,
   { acceptedPassphrase, cluster, clock, logger }: SystemOptions,
-  transport: Transport,
+  transport: Pick<Transport, "loadCertifier">,
 ): Promise<Authentication> {
   const accepted = acceptedPassphrase === undefined ? [] : [acceptedPassphrase];
   const passphrases = { passphrase, accepted, cluster };

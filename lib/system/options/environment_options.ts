@@ -6,6 +6,7 @@ import { faultOfNodeUrl, looksLikeUrl } from "../../wire/node_url.ts";
 import { type Environment, settingOf, systemEnvironment } from "../../world/environment.ts";
 import { isPostgresUrl } from "./discovery_options.ts";
 import type { InitOptions } from "./init_options.ts";
+import { STORAGE_ADDRESS } from "./storage_links.ts";
 
 /** The options that variables can set. */
 export type VariableOptions = Pick<
@@ -44,9 +45,11 @@ export function variableOptions(environment: Environment): VariableOptions {
   }
   checkForm("PULSING_JOIN_TIMEOUT_MS", joinTimeout, /^\d*$/, "a number of milliseconds");
   checkForm("PULSING_SHUTDOWN_ON_SIGNAL", onSignal, /^(?:true|false|1|0|)$/i, '"true" or "false"');
-  if (addr !== "") checkAddress("PULSING_ADDR", addr, 0, withListenHost(addr));
+  if (addr !== "" && addr !== STORAGE_ADDRESS) {
+    checkAddress("PULSING_ADDR", addr, 0, withListenHost(addr));
+  }
   if (advertise !== "") checkDialable("PULSING_ADVERTISE", advertise);
-  for (const seed of seeds) checkDialable("PULSING_SEEDS", seed);
+  for (const seed of seeds) if (seed !== STORAGE_ADDRESS) checkDialable("PULSING_SEEDS", seed);
   return {
     ...(addr !== "" && { addr }),
     ...(advertise !== "" && { advertise }),

@@ -40,6 +40,7 @@ import {
 import { DISCOVERY } from "./discovery_options.ts";
 import { isTransportName } from "./named_transports.ts";
 import type { InitOptions } from "./init_options.ts";
+import { checkStorageLinks, hasStorageLinks } from "./storage_links.ts";
 import type { SystemOptions } from "./system_options.ts";
 import { ZERO_COPY_MODES, zeroCopyVariables } from "./zero_copy_options.ts";
 import { variableLogger } from "../node_log.ts";
@@ -110,7 +111,11 @@ export function resolveOptions(options: InitOptions): SystemOptions {
   );
   const { addr, passphrase, acceptedPassphrase, callTimeoutMs, environment } = read;
   const role = roleOf(options);
-  checkAddresses(options);
+  const metricsToken = checkToken(
+    read.metricsToken ?? environment.get("PULSING_METRICS_TOKEN")?.trim(),
+  );
+  if (hasStorageLinks(options)) checkStorageLinks(options, metricsToken);
+  else checkAddresses(options);
   checkHead(options);
   checkMeetingPoint(options);
   checkDiscovery(options);
@@ -144,7 +149,7 @@ export function resolveOptions(options: InitOptions): SystemOptions {
     zeroCopy: read.zeroCopy ?? variables.mode,
     gossip: resolveClusterSettings(read.gossip),
     telemetry: read.telemetry ?? (hasDenoTelemetry && !options.clock),
-    metricsToken: checkToken(read.metricsToken ?? environment.get("PULSING_METRICS_TOKEN")?.trim()),
+    metricsToken,
   };
 }
 

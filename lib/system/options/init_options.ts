@@ -28,6 +28,10 @@ export interface InitOptions {
    * `0.0.0.0` the node listens on all network interfaces, and so it does if the host is missing:
    * `":7700"` and `"7700"` mean `"0.0.0.0:7700"`.
    *
+   * With `"storage"` the node opens no port. It finds the others through its PostgreSQL `storage`,
+   * and its links go through that database. Use it where instances cannot reach each other, as on
+   * Cloud Run or Heroku. Nodes with a port cannot join such a cluster.
+   *
    * Without it, `seeds`, `headAddr` or `discovery` make the system a visitor. A visitor uses the
    * actors, entities, workflows, queues and topics of the cluster, and hosts nothing for it, so its
    * end disturbs nobody. Members can call its actors through proxies, but do not find their names.
@@ -38,7 +42,8 @@ export interface InitOptions {
   /**
    * Addresses of nodes through which this one joins the cluster, `host:port` each. One is enough.
    *
-   * A node behind an HTTP proxy is given as `wss://host/path` or `ws://host/path`.
+   * A node behind an HTTP proxy is given as `wss://host/path` or `ws://host/path`. The seed
+   * `"storage"` leads a visitor to the nodes with `addr: "storage"`.
    *
    * `init` waits until one of them has sent its members and names, for `joinTimeoutMs` at most. A
    * host name may stand for several nodes or for a load balancer: it is looked up at each attempt,

@@ -14,7 +14,7 @@ import type {
   Transport,
 } from "../../../lib/contracts/transport.ts";
 import { MAGIC } from "../../../lib/wire/frame.ts";
-import { eventually, test } from "../../harness.ts";
+import { eventually, test as anyTest } from "../../harness.ts";
 import { repetitions } from "../../tools/test_length.ts";
 import { freePort } from "../loopback.ts";
 
@@ -112,11 +112,13 @@ function pattern(length: number, seed: number): Uint8Array {
  * @param name The name of the transport in the names of the tests.
  * @param make Makes a new transport for each test.
  * @param carries `"buffers"` if its connections can hand over whole buffers.
+ * @param test Registers a test, for a transport that needs something around each.
  */
 export function transportContract(
   name: string,
   make: () => Transport,
   carries: "bytes" | "buffers" = "bytes",
+  test: typeof anyTest = anyTest,
 ): void {
   const open = async () => await new Network(make()).open(`127.0.0.1:${await freePort()}`);
 
@@ -307,20 +309,20 @@ function lookupContract(name: string, make: () => Transport): void {
   const lookup = async (address: string, options?: DialOptions) =>
     await make().lookup!(address, options);
 
-  test(`${name}: lookup returns an IP address as it is`, async () => {
+  anyTest(`${name}: lookup returns an IP address as it is`, async () => {
     for (const address of ["10.1.2.3:4", "[::1]:65535", "[fe80::1]:0"]) {
       assert.deepEqual(await lookup(address), [address]);
     }
   });
 
-  test(`${name}: lookup returns each address of a name once, with the port`, async () => {
+  anyTest(`${name}: lookup returns each address of a name once, with the port`, async () => {
     const found = await lookup("localhost:7000");
     assert.ok(found.includes("127.0.0.1:7000") || found.includes("[::1]:7000"), found.join());
     assert.equal(new Set(found).size, found.length);
     for (const address of found) assert.match(address, /^(127\.0\.0\.1|\[[\da-f:]+\]):7000$/);
   });
 
-  test(`${name}: an address from lookup can be dialled`, async () => {
+  anyTest(`${name}: an address from lookup can be dialled`, async () => {
     await using network = await new Network(make()).open("127.0.0.1:0");
     const { port } = parseHostPort(network.listener.address);
     const found = await network.transport.lookup!(`localhost:${port}`);
@@ -328,7 +330,7 @@ function lookupContract(name: string, make: () => Transport): void {
     await network.pair();
   });
 
-  test(`${name}: lookup of an unknown name fails with "node-unreachable"`, async () => {
+  anyTest(`${name}: lookup of an unknown name fails with "node-unreachable"`, async () => {
     // With an empty label, no name server is asked.
     await assert.rejects(lookup("nobody..invalid:1"), (error) => {
       assert.ok(isPulsingError(error, "node-unreachable") && error.retryable, String(error));
@@ -337,7 +339,7 @@ function lookupContract(name: string, make: () => Transport): void {
     });
   });
 
-  test(`${name}: lookup with an aborted signal fails with its reason`, async () => {
+  anyTest(`${name}: lookup with an aborted signal fails with its reason`, async () => {
     const reason = new Error("no longer wanted");
     await assert.rejects(lookup("localhost:1", { signal: AbortSignal.abort(reason) }), reason);
     const controller = new AbortController();
@@ -364,7 +366,7 @@ function handContract(name: string, open: () => Promise<Network>): void {
   const bufferOf = (bytes: Uint8Array) => Uint8Array.from(bytes).buffer;
   const handedBytes = ({ handed }: End) => handed.map(({ buffer }) => [...new Uint8Array(buffer)]);
 
-  test(`${name}: buffers are handed over in order with the bytes`, async () => {
+  anyTest(`${name}: buffers are handed over in order with the bytes`, async () => {
     await using network = await open();
     for (const [from, to] of [await network.pair(), (await network.pair()).toReversed()]) {
       assert.ok(from !== undefined && to !== undefined);
@@ -383,7 +385,7 @@ function handContract(name: string, open: () => Promise<Network>): void {
     }
   });
 
-  test(`${name}: hand returns false when the buffer is full, onDrain follows`, async () => {
+  anyTest(`${name}: hand returns false when the buffer is full, onDrain follows`, async () => {
     await using network = await open();
     const [near, far] = await network.pair();
     far.connection.pause();
@@ -400,7 +402,7 @@ function handContract(name: string, open: () => Promise<Network>): void {
     assert.deepEqual(far.handed.map(({ buffer }) => buffer.byteLength), [100, 40_000_000]);
   });
 
-  test(`${name}: close sends the buffers before it; later ones are lost`, async () => {
+  anyTest(`${name}: close sends the buffers before it; later ones are lost`, async () => {
     await using network = await open();
     const [near, far] = await network.pair();
     hand(near, [bufferOf(pattern(90_000, 4))]);

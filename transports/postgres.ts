@@ -1,0 +1,229 @@
+/**
+ * The transport of `addr: "storage"`: connections through a table in PostgreSQL.
+ *
+ * ```text
+ * PacketConnection ─► PostgresTransport ─► Exchanges ─► Mailbox ─► the table "packets"
+ * ```
+ *
+ * Each transport is one host of a small network, and has a mailbox under that name. Its ports exist
+ * only in its memory. A host that is gone answers nothing, like a machine that is switched off.
+ *
+ * @module
+ */
+
+import { formatHostPort, parseHostPort } from "../lib/address.ts";
+import type {
+  Connection,
+  DialOptions,
+  Listener,
+  ListenOptions,
+  Transport,
+} from "../lib/contracts/transport.ts";
+import { isPulsingError, PulsingRuntimeError } from "../lib/errors.ts";
+import {
+  MAX_BYTES,
+  MAX_PACKETS,
+  type OpenMailbox,
+  type Packet,
+  PostgresMailbox,
+} from "../lib/postgres/mailbox.ts";
+import { postgresOptions } from "../lib/postgres/options.ts";
+import type { PostgresNode } from "../lib/postgres/pool.ts";
+import type { Clock } from "../lib/world/clock.ts";
+import { RateLimitedWarnings } from "../lib/world/rate_limited_warnings.ts";
+import { Exchanges, type Outgoing } from "./postgres/exchanges.ts";
+import { PacketConnection, type PacketHost, portIn } from "./postgres/packet_connection.ts";
+
+/** A host is also the name of a channel, which has at most 63 bytes. */
+const HOST = /^[\w.-]{1,63}$/;
+
+/** Makes the transport of a node, with the `backendOptions` of its storage. */
+export function postgresTransport(
+  backendOptions: Readonly<Record<string, unknown>>,
+  node: PostgresNode,
+  host: string,
+): PostgresTransport {
+  const options = postgresOptions(backendOptions);
+  const open: OpenMailbox = (...own) => new PostgresMailbox(options, node, ...own);
+  return new PostgresTransport(node, host, open);
+}
+
+/** Connects to the database at its first `listen` or `dial`, and must be disposed. */
+export class PostgresTransport implements Transport, AsyncDisposable {
+  readonly name = "postgres";
+  readonly #host: string;
+  readonly #real: Clock;
+  readonly #warnings: RateLimitedWarnings;
+  readonly #exchanges: Exchanges;
+  readonly #packetHost: PacketHost;
+  readonly #listeners = new Map<number, ListenOptions>();
+  readonly #connections = new Map<string, PacketConnection>();
+  /** How to fail each dial that the peer has not answered. */
+  readonly #dials = new Map<PacketConnection, (reason: unknown) => void>();
+  /** The connections with packets to send, in the order of their turns, and whether those are urgent. */
+  readonly #due = new Map<PacketConnection, boolean>();
+  readonly #resets = new Map<string, Packet>();
+  #lastLink = 0;
+
+  constructor(node: Pick<PostgresNode, "clock" | "logger">, host: string, open: OpenMailbox) {
+    const { clock, logger } = node;
+    this.#host = host;
+    this.#real = clock;
+    this.#warnings = new RateLimitedWarnings(clock, logger);
+    this.#exchanges = new Exchanges(clock, open, host, {
+      takeOutgoing: () => this.#takeOutgoing(),
+      onIncoming: (packets) => this.#onIncoming(packets),
+      onFailure: (error) => this.#onFailure(error),
+    });
+    this.#packetHost = {
+      clock,
+      onPackets: (connection, isUrgent) => this.#onPackets(connection, isUrgent),
+      onEnded: (connection, isPeerGone) => this.#onEnded(connection, isPeerGone),
+    };
+  }
+
+  get clock(): Clock {
+    return this.#exchanges.clock;
+  }
+
+  catchUp(): Promise<void> | undefined {
+    return this.#exchanges.catchUp();
+  }
+
+  /** Makes the table if it is missing. */
+  async listen(options: ListenOptions): Promise<Listener> {
+    const asked = parseHostPort(options.address);
+    await this.#exchanges.mailbox.prepare();
+    const port = asked.port || Math.max(0, ...this.#listeners.keys()) + 1;
+    const address = formatHostPort({ host: asked.host, port });
+    if (asked.host !== this.#host || this.#listeners.has(port)) throw notFree(address);
+    this.#listeners.set(port, options);
+    this.#exchanges.start();
+    const close = () => {
+      // After a second close, another listener may have the port.
+      if (this.#listeners.get(port) === options) this.#listeners.delete(port);
+      return Promise.resolve();
+    };
+    return { address, close, [Symbol.asyncDispose]: close };
+  }
+
+  async dial(address: string, { signal }: DialOptions = {}): Promise<Connection> {
+    const { host, port } = parseHostPort(address);
+    signal?.throwIfAborted();
+    if (!HOST.test(host)) throw nobodyListens(address);
+    this.#lastLink++;
+    const connection = this.#add(host, this.#lastLink, address);
+    const { promise, resolve, reject } = Promise.withResolvers<void>();
+    const onAbort = () => reject(signal?.reason);
+    signal?.addEventListener("abort", onAbort);
+    this.#dials.set(connection, reject);
+    connection.onAccepted = resolve;
+    connection.dial(port);
+    this.#exchanges.start();
+    try {
+      await promise;
+      return connection;
+    } catch (error) {
+      connection.abort();
+      throw error;
+    } finally {
+      this.#dials.delete(connection);
+      signal?.removeEventListener("abort", onAbort);
+    }
+  }
+
+  /** Aborts the connections that are left, and disconnects from the database. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#listeners.clear();
+    for (const connection of this.#connections.values()) connection.abort();
+    await this.#exchanges.close();
+  }
+
+  #add(peer: string, link: number, remoteAddress: string): PacketConnection {
+    const connection = new PacketConnection(this.#packetHost, peer, link, remoteAddress);
+    this.#connections.set(keyOf(connection), connection);
+    return connection;
+  }
+
+  #onPackets(connection: PacketConnection, isUrgent: boolean): void {
+    this.#due.set(connection, isUrgent || this.#due.get(connection) === true);
+    if (isUrgent) this.#exchanges.wake();
+  }
+
+  #onEnded(connection: PacketConnection, isPeerGone: boolean): void {
+    this.#connections.delete(keyOf(connection));
+    this.#due.delete(connection);
+    this.#dials.get(connection)?.(nobodyListens(connection.remoteAddress));
+    if (!isPeerGone) this.#reset(connection);
+  }
+
+  #reset({ peer, link }: Pick<Packet, "peer" | "link">): void {
+    // The highest number puts it behind the other packets of the same exchange.
+    const seq = Number.MAX_SAFE_INTEGER;
+    const reset = { peer, link: -link, kind: "reset", seq, ack: 0, bytes: null } as const;
+    this.#resets.set(keyOf(reset), reset);
+    this.#exchanges.wake();
+  }
+
+  /** The connections take turns with one packet each, so that a large message delays no other link. */
+  #takeOutgoing(): Outgoing {
+    const packets = [...this.#resets.values()].slice(0, MAX_PACKETS);
+    for (const reset of packets) this.#resets.delete(keyOf(reset));
+    const notified = new Set(packets.map(({ peer }) => peer));
+    let bytes = 0;
+    for (const [connection, isUrgent] of this.#due) {
+      if (packets.length === MAX_PACKETS || bytes >= MAX_BYTES) break;
+      this.#due.delete(connection);
+      const packet = connection.takePacket();
+      if (packet === undefined) continue;
+      packets.push(packet);
+      bytes += packet.bytes?.length ?? 0;
+      if (isUrgent) notified.add(packet.peer);
+      this.#due.set(connection, isUrgent);
+    }
+    if (this.#due.size > 0 || this.#resets.size > 0) this.#exchanges.wake();
+    return { packets, notified: [...notified] };
+  }
+
+  #onIncoming(packets: readonly Packet[]): void {
+    for (const packet of packets) {
+      const connection = this.#connections.get(keyOf(packet)) ?? this.#accept(packet);
+      if (connection !== undefined) connection.receive(packet);
+      else if (packet.kind !== "reset") this.#reset(packet);
+    }
+    const now = this.#real.now();
+    for (const connection of this.#connections.values()) connection.check(now);
+  }
+
+  #accept(packet: Packet): PacketConnection | undefined {
+    const listener = packet.kind === "open" ? this.#listeners.get(portIn(packet)) : undefined;
+    if (listener === undefined) return undefined;
+    const connection = this.#add(packet.peer, packet.link, packet.peer);
+    listener.accept(connection);
+    return connection;
+  }
+
+  #onFailure(error: Error): void {
+    for (const connection of this.#connections.values()) connection.recover();
+    if (isPulsingError(error) && error.retryable) return;
+    for (const reject of this.#dials.values()) reject(error);
+    this.#warnings.warn("refused", "the links through the storage stand still", { error });
+  }
+}
+
+function keyOf({ peer, link }: Pick<Packet, "peer" | "link">): string {
+  return `${peer} ${link}`;
+}
+
+function notFree(address: string): PulsingRuntimeError {
+  const text = `Cannot listen on ${address}: the address is in use, or is that of another node`;
+  return new PulsingRuntimeError(text, { kind: "listen-failed", address });
+}
+
+function nobodyListens(address: string): PulsingRuntimeError {
+  return new PulsingRuntimeError(`Cannot reach node at ${address}: nobody listens there`, {
+    kind: "node-unreachable",
+    retryable: true,
+    address,
+  });
+}

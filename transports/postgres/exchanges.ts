@@ -1,0 +1,159 @@
+/** The loop that carries the packets of one host to and from its mailbox, one exchange at a time. */
+
+import { asError } from "../../lib/errors.ts";
+import type { Mailbox, OpenMailbox, Packet } from "../../lib/postgres/mailbox.ts";
+import { Backoff } from "../../lib/world/backoff.ts";
+import { type Clock, endsWithin, sleep } from "../../lib/world/clock.ts";
+import { StoppableClock } from "../../lib/world/stoppable_clock.ts";
+import { PollPace } from "./poll_pace.ts";
+
+/** The pause between exchanges while notifications arrive. Only lost ones make them necessary. */
+const LISTENING_MS = 1_000;
+/** An exchange that takes longer stops the clock. */
+const STALL_MS = 200;
+/** The longest time for which the clock stands after an outage, while other nodes reconnect. */
+const GRACE_MS = 10_000;
+/** After this long without an exchange, other nodes may have ended their links to this one. */
+const BEHIND_MS = 3_000;
+/** How long the last packets may take. */
+const GOODBYE_MS = 500;
+
+/** The packets of one exchange. */
+export interface Outgoing {
+  readonly packets: readonly Packet[];
+  /** The hosts that should take theirs at once. */
+  readonly notified: readonly string[];
+}
+
+/** The source and the destination of the packets. */
+export interface PacketRouter {
+  takeOutgoing(): Outgoing;
+  /** Called after each exchange that has succeeded. */
+  onIncoming(packets: readonly Packet[]): void;
+  /** Called after each exchange that has failed. */
+  onFailure(error: Error): void;
+}
+
+/** Exchanges packets from {@link Exchanges.start} to {@link Exchanges.close}. */
+export class Exchanges {
+  /** Stands still while the database does not answer. */
+  readonly clock: StoppableClock;
+  readonly mailbox: Mailbox;
+  readonly #real: Clock;
+  readonly #router: PacketRouter;
+  readonly #pace = new PollPace();
+  readonly #backoff = new Backoff(10, 500);
+  readonly #closed = new AbortController();
+  #running: Promise<void> | undefined = undefined;
+  #isDue = false;
+  #endPause: () => void = () => {};
+  /** When the last exchange began that has succeeded. */
+  #caughtUpAt = Infinity;
+  #caughtUp: PromiseWithResolvers<void> | undefined = undefined;
+  /** When the first exchange of the current outage began. */
+  #failedAt: number | undefined = undefined;
+  #graceUntil = -Infinity;
+
+  constructor(clock: Clock, open: OpenMailbox, host: string, router: PacketRouter) {
+    this.clock = new StoppableClock(clock);
+    this.mailbox = open(host, () => this.wake());
+    this.#real = clock;
+    this.#router = router;
+  }
+
+  /** Idempotent. */
+  start(): void {
+    this.#running ??= this.#run();
+  }
+
+  /** Makes the next exchange begin as soon as possible. */
+  wake(): void {
+    this.#isDue = true;
+    this.#endPause();
+  }
+
+  /** See `Transport.catchUp`. */
+  catchUp(): Promise<void> | undefined {
+    if (this.#real.now() - this.#caughtUpAt < BEHIND_MS) return undefined;
+    this.#caughtUp ??= Promise.withResolvers();
+    this.wake();
+    return this.#caughtUp.promise;
+  }
+
+  /** Sends the packets that are due, unless the database does not answer. */
+  async close(): Promise<void> {
+    this.#closed.abort();
+    this.#endPause();
+    if (this.#running !== undefined) await endsWithin(this.#real, this.#running, GOODBYE_MS);
+    await this.mailbox.close();
+    await this.#running;
+    this.#caughtUpAt = Infinity;
+    this.#caughtUp?.resolve();
+    this.clock.resume();
+  }
+
+  async #run(): Promise<void> {
+    const { signal } = this.#closed;
+    do {
+      const began = this.#real.now();
+      try {
+        await this.#pause(await this.#exchange(began));
+      } catch (error) {
+        if (signal.aborted) return;
+        this.clock.stop();
+        this.#failedAt ??= began;
+        this.#router.onFailure(asError(error));
+        await sleep(this.#real, this.#backoff.next(), signal).catch(() => {}); // ends the loop
+      }
+    } while (!signal.aborted || this.#isDue);
+  }
+
+  /** Returns how long to wait for the next one, if nothing wakes the loop. */
+  async #exchange(began: number): Promise<number> {
+    this.#isDue = false;
+    const { packets: sent, notified } = this.#router.takeOutgoing();
+    const stall = this.#real.setTimer(() => this.clock.stop(), STALL_MS);
+    const delivery = await this.mailbox.exchange(sent, notified).finally(() => stall.cancel());
+    const now = this.#real.now();
+    this.#noteAnswer(now);
+    this.#router.onIncoming(delivery.packets);
+    if (delivery.hasMore) this.wake();
+    this.#noteCaughtUp(began, now);
+    if (sent.some(isData) || delivery.packets.some(isData)) this.#pace.noteTraffic(now);
+    return delivery.isListening ? LISTENING_MS : this.#pace.pauseMs(now);
+  }
+
+  #noteAnswer(now: number): void {
+    if (this.#failedAt !== undefined) {
+      this.#graceUntil = now + Math.min(now - this.#failedAt, GRACE_MS);
+      this.#failedAt = undefined;
+      this.#backoff.reset();
+    }
+    if (now >= this.#graceUntil) this.clock.resume();
+  }
+
+  /** An exchange during which the node was suspended has not seen what happened meanwhile. */
+  #noteCaughtUp(began: number, now: number): void {
+    const wasBehind = this.#caughtUpAt < began - BEHIND_MS;
+    this.#caughtUpAt = began;
+    if (!wasBehind && now - began >= BEHIND_MS) return this.wake();
+    this.#caughtUp?.resolve();
+    this.#caughtUp = undefined;
+  }
+
+  /** Takes at least a turn of the event loop, so that answers to the last packets can join the next. */
+  #pause(ms: number): Promise<void> {
+    return new Promise((resolve) => {
+      if (this.#isDue || this.#closed.signal.aborted) return this.#real.defer(resolve);
+      const timer = this.#real.setTimer(resolve, ms);
+      this.#endPause = () => {
+        timer.cancel();
+        resolve();
+      };
+    });
+  }
+}
+
+function isData({ kind }: Packet): boolean {
+  return kind === "data" || kind === "open";
+}

@@ -1,0 +1,28 @@
+/** How long a mailbox that gets no notifications waits before it looks for packets again. */
+
+const SHORTEST_MS = 1;
+const LONGEST_MS = 100;
+/** The weight of the newest pause in the mean. */
+const WEIGHT = 0.25;
+
+/**
+ * Polls twice for each packet that recent traffic lets it expect. The few packets of an idle cluster
+ * therefore cause no faster polls.
+ */
+export class PollPace {
+  #trafficAt = -Infinity;
+  /** The mean time between two exchanges that had traffic. */
+  #meanMs = 2 * LONGEST_MS;
+
+  /** Called for each exchange that has sent or taken a segment. */
+  noteTraffic(now: number): void {
+    const pauseMs = Math.min(now - this.#trafficAt, 4 * LONGEST_MS);
+    this.#meanMs += WEIGHT * (pauseMs - this.#meanMs);
+    this.#trafficAt = now;
+  }
+
+  pauseMs(now: number): number {
+    const expectedMs = Math.max(this.#meanMs, now - this.#trafficAt);
+    return Math.min(Math.max(expectedMs / 2, SHORTEST_MS), LONGEST_MS);
+  }
+}
