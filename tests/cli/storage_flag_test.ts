@@ -1,0 +1,95 @@
+import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
+import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { DatabaseSync } from "node:sqlite";
+import * as pul from "../../mod.ts";
+import { test } from "../harness.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
+import { inThisProcess } from "./running_command.ts";
+import { expectReadable } from "./stored_shop.ts";
+
+const pulsing = inThisProcess();
+
+/** Every reader writes to the "-shm" files, which are the shared memory of SQLite. */
+function filesIn(folder: string): unknown {
+  return readdirSync(folder, { recursive: true }).sort().map((name) => {
+    const path = `${folder}/${name}`;
+    const hasData = statSync(path).isFile() && !path.endsWith("-shm");
+    return [name, hasData && createHash("sha256").update(readFileSync(path)).digest("hex")];
+  });
+}
+
+test("--storage shows what SQLite holds, beside the app and after it, and changes no byte", async () => {
+  await using folder = await temporaryFolder();
+  const own = new DatabaseSync(`${folder.path}/users.sqlite`);
+  own.exec("CREATE TABLE users (name TEXT)");
+  own.close();
+  await expectReadable(`sqlite:${folder.path}`, () => filesIn(folder.path));
+});
+
+test("a mistyped --storage creates nothing, and a damaged file is named", async () => {
+  await using folder = await temporaryFolder();
+  for (const command of ["status", "entity", "workflow order", "queue emails"]) {
+    const { message } = await pulsing(`${command} --storage sqlite:${folder.path}/dta`).error(4);
+    assert.match(message, /^Cannot find any data in the folder ".*dta"/);
+  }
+  assert.deepEqual(readdirSync(folder.path), []);
+  writeFileSync(`${folder.path}/Cart.sqlite`, "no database".repeat(100));
+  const { message } = await pulsing(`entity Cart --storage sqlite:${folder.path}`).error(1);
+  assert.match(message, /Cart\.sqlite/);
+});
+
+test("what would execute or change something refuses --storage, and says why", async () => {
+  const refusals = {
+    "entity Cart ann --delete": /--delete: it changes data/,
+    "entity Cart --import file": /--import: it changes data/,
+    "workflow order a --send ok --value 1": /--send: it changes data/,
+    "workflow order a --retry": /--retry: it changes data/,
+    "workflow order --cancel --state waiting --yes": /--cancel: it changes data/,
+    "queue emails --put {}": /--put: it changes data/,
+    "queue emails --retry 0:1": /--retry: it changes data/,
+    "queue emails --read --follow": /--follow: it waits for new records/,
+    "status --expect 1": /--expect: it counts running nodes/,
+    "status --seed 127.0.0.1:1": /leave out --seed/,
+    "call counter add": /"call" does not work on stored data, only these do: status/,
+    "run app.ts": /takes its storage from PULSING_STORAGE/,
+  };
+  await using folder = await temporaryFolder();
+  for (const [line, reason] of Object.entries(refusals)) {
+    const { message } = await pulsing(`${line} --storage sqlite:${folder.path}`).error(2);
+    assert.match(message, reason);
+  }
+});
+
+test("no error shows the password of a wrong or misplaced --storage", async () => {
+  const url = "postgresql://app:s3cret@127.0.0.1:1/app";
+  const lines = [
+    `--storage ${url} statsu`,
+    `top --storage ${url}`,
+    `status --storage=${url.replace("postgresql", "mysql")}`,
+    `status --storage ${url.replace(":1/", ":port/")}`,
+    `status --storage nats://app:s3cret@no@@`,
+    `status --storage {"url":"${url}"`,
+    `status --storage {"backend":"postgres","backendOptions":"${url}"}`,
+    `status --storage env:${url}`,
+    "status --storage memory",
+    "status --storage env",
+  ];
+  for (const line of lines) {
+    const command = pulsing(line);
+    await command.error(2);
+    assert.doesNotMatch(command.stderr, /s3cret/);
+  }
+});
+
+test("PULSING_STORAGE is read only with --storage env", async () => {
+  await using folder = await temporaryFolder();
+  const storage = `sqlite:${folder.path}`;
+  await using writer = await pul.actorSystem({ storage });
+  await (await writer.queue.write("stored")).put({ id: 1 });
+  await using node = await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
+  const env = { PULSING_STORAGE: storage, PULSING_SEEDS: node.addr! };
+  assert.deepEqual(await pulsing("queue", { env }).values(), [[]]);
+  const [[queue]] = await pulsing("queue --storage env", { env }).values();
+  assert.equal(queue.name, "stored");
+});
