@@ -38,6 +38,10 @@ groups:
         for: 5m
         keep_firing_for: 20m
         annotations: { summary: "Runs are paused; `pulsing workflow NAME --paused` says why" }
+      - alert: PulsingStorageFails
+        expr: max by (job) (pulsing_storage_failing) > 0
+        for: 2m
+        annotations: { summary: "A storage cannot be read or written; `pulsing status` says why" }
       - alert: PulsingMemberSuspect
         expr: avg_over_time(pulsing_members{status="suspect"}[5m]) > 0.2
         annotations: { summary: Members keep missing their probes }

@@ -70,3 +70,10 @@ export function checkClassName(name: unknown, advice: string = ""): string {
       advice,
   );
 }
+
+/** What a report calls a class: `workflow order` or `entity Cart`. */
+export function subjectOf(className: string): string {
+  return className.startsWith(WORKFLOW_PREFIX)
+    ? `workflow ${className.slice(WORKFLOW_PREFIX.length)}`
+    : `entity ${className}`;
+}

@@ -1,6 +1,7 @@
 /** Logs when NATS servers are lost and found again, once for all connections of a node. */
 
 import type { NodeId } from "../address.ts";
+import type { StorageFailures } from "../world/storage_failures.ts";
 import type { Logger } from "../world/logger.ts";
 import { natsFailure } from "./failure.ts";
 import type { ConnectionWatcher } from "./connection_assembly.ts";
@@ -9,6 +10,8 @@ import type { ConnectionWatcher } from "./connection_assembly.ts";
 export interface LoggingNode {
   readonly nodeId: NodeId;
   readonly logger: Logger;
+  /** Is told of outages. */
+  readonly failures?: StorageFailures | undefined;
   /** Called whenever the connection is lost, or cannot be made. */
   readonly onUnreachable?: (() => void) | undefined;
 }
@@ -24,17 +27,20 @@ const outages = new Set<string>();
 
 /** Watches one connection to the servers at an address. */
 export function outageLog(node: LoggingNode, address: string): ConnectionWatcher {
-  const { nodeId, logger, onUnreachable } = node;
+  const { nodeId, logger, failures, onUnreachable } = node;
   const key = `${nodeId} ${address}`;
   return {
     lost(error) {
       onUnreachable?.();
+      const reason = natsFailure(address, error).state;
+      failures?.add(`NATS at ${address}`, reason);
       if (outages.has(key)) return;
       if (outages.size === MAX_OUTAGES) outages.clear();
       outages.add(key);
-      logger.warn("no connection to NATS", { address, reason: natsFailure(address, error).state });
+      logger.warn("no connection to NATS", { address, reason });
     },
     connected(server) {
+      failures?.end(`NATS at ${address}`);
       if (outages.delete(key)) logger.info("connected to NATS again", { address, server });
     },
   };

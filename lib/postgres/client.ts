@@ -21,7 +21,7 @@ import {
   STANDBY,
 } from "./failure.ts";
 import type { PostgresOptions } from "./options.ts";
-import { closed, Pool, type PostgresNode } from "./pool.ts";
+import { type Access, closed, Pool, type PostgresNode } from "./pool.ts";
 import { SERVER_ID, type ServerHistory } from "./server_history.ts";
 import type { Result, Row, Statement } from "./statement.ts";
 
@@ -135,7 +135,7 @@ export class PostgresClient {
    * @param since When the caller began to wait, on the node's clock. `retryForMs` counts from then.
    */
   read<R = Row>(statement: Statement, since?: number): Promise<readonly R[]> {
-    return this.#retrying(since, async (connection) => {
+    return this.#retrying("read", since, async (connection) => {
       const { all, replicated } = this.#pool.cancelledCommits;
       if (replicated < all) await this.#replicate(connection);
       const [settings, result] = await connection.send([this.#beforeRead, statement]);
@@ -162,7 +162,7 @@ export class PostgresClient {
     statements: readonly Statement[] | ((isRepeat: boolean) => readonly Statement[]),
     since?: number,
   ): Promise<Written> {
-    return this.#retrying(since, async (connection, attempts) => {
+    return this.#retrying("write", since, async (connection, attempts) => {
       const isRepeat = attempts.mayHaveCommitted;
       const all = typeof statements === "function" ? statements(isRepeat) : statements;
       const results = await commit(connection, attempts, [BEGIN, this.#beforeWrite], all);
@@ -178,7 +178,8 @@ export class PostgresClient {
    *   It must not use the client, and must pass on the errors of `send`.
    */
   transaction<T>(work: (send: Send, isRepeat: boolean) => Promise<T>): Promise<T> {
-    return this.#retrying(undefined, async (connection, attempts) => {
+    // It may find nothing to change, so its success does not show that the server takes writes.
+    return this.#retrying("read", undefined, async (connection, attempts) => {
       try {
         await connection.send([BEGIN, this.#beforeWrite]);
         const result = await work((...all) => connection.send(all), attempts.mayHaveCommitted);
@@ -234,6 +235,7 @@ export class PostgresClient {
   }
 
   async #retrying<T>(
+    access: Access,
     since: number | undefined,
     request: (connection: Connection, attempts: Attempts) => Promise<T>,
   ): Promise<T> {
@@ -257,7 +259,7 @@ export class PostgresClient {
     while (true) {
       try {
         signal.throwIfAborted();
-        return await this.#pool.use(once);
+        return await this.#pool.use(once, access);
       } catch (error) {
         if (isStatementLost(error) && !hasLostStatement) {
           hasLostStatement = true;

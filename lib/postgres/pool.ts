@@ -1,6 +1,7 @@
 /** The connections of one node to one database, shared by all its entities and queues. */
 
 import type { NodeId } from "../address.ts";
+import type { StorageFailures } from "../world/storage_failures.ts";
 import type { Clock } from "../world/clock.ts";
 import type { Logger } from "../world/logger.ts";
 import { Connection } from "./connection.ts";
@@ -15,9 +16,14 @@ export interface PostgresNode {
   readonly logger: Logger;
   /** Ends retries: after this signal has aborted, a client tries each request only once. */
   readonly signal?: AbortSignal | undefined;
+  /** Is told of outages. */
+  readonly failures?: StorageFailures | undefined;
   /** Whether another node is a member of its cluster. */
   isMember?(nodeId: NodeId): boolean;
 }
+
+/** What a request does with the database. */
+export type Access = "read" | "write";
 
 /** How long the pool does not grow after the server has refused a connection as one too many. */
 const CROWDED_MS = 5_000;
@@ -48,8 +54,9 @@ export class Pool {
   #crowded = { limit: 0, until: -Infinity };
   #users = 0;
   #serverIndex = 0;
-  /** Whether an outage was logged and has not ended. */
-  #isInOutage = false;
+  /** What has to succeed to end the outage that was logged. A read-only server answers reads. */
+  #outage: Access | undefined = undefined;
+  #failures: StorageFailures | undefined = undefined;
 
   /** Use {@link Pool.join}. */
   constructor(key: string, { pool, address }: PostgresOptions, node: PostgresNode) {
@@ -80,24 +87,22 @@ export class Pool {
     const pool = pools.get(key) ?? new Pool(key, options, node);
     pools.set(key, pool);
     pool.#users++;
+    pool.#failures ??= node.failures;
     return pool;
   }
 
   /** Lends a connection to `work`, which must either destroy it or leave no transaction open. */
-  async use<T>(work: (connection: Connection) => Promise<T>): Promise<T> {
+  async use<T>(work: (connection: Connection) => Promise<T>, access: Access): Promise<T> {
     if (this.#waiting.size > 0 || this.#busy >= this.#limit()) await this.#turn();
     else this.#busy++;
     let connection: Connection | undefined;
     try {
       connection = this.#takeIdle() ?? await this.#connect();
       const result = await work(connection);
-      if (this.#isInOutage) {
-        this.#node.logger.info("connected to PostgreSQL again", { address: this.#address });
-      }
-      this.#isInOutage = false;
+      if (this.#outage === "read" || this.#outage === access) this.#endOutage();
       return result;
     } catch (error) {
-      if (connection?.isOpen !== true) this.#noteLoss(error, connection);
+      if (connection?.isOpen !== true) this.#noteLoss(error, connection, access);
       throw error;
     } finally {
       if (connection !== undefined) this.#idle.push(connection);
@@ -177,7 +182,7 @@ export class Pool {
     throw failure;
   }
 
-  #noteLoss(error: unknown, lost: Connection | undefined): void {
+  #noteLoss(error: unknown, lost: Connection | undefined, access: Access): void {
     if (!isPassing(error) || this.#closed.signal.aborted) return;
     const open = [...this.#connections].filter(({ isOpen }) => isOpen).length;
     if (isCrowded(error) && open > 0) {
@@ -190,10 +195,18 @@ export class Pool {
       const { servers } = this.#options;
       this.#serverIndex = (servers.indexOf(lost.server) + 1) % servers.length;
     }
-    if (this.#isInOutage) return;
-    this.#isInOutage = true;
     const { address, state: reason } = postgresFailure(this.#address, error);
-    this.#node.logger.warn("no connection to PostgreSQL", { address, reason });
+    this.#failures?.add(`PostgreSQL at ${address}`, reason);
+    if (this.#outage === undefined) {
+      this.#node.logger.warn("no connection to PostgreSQL", { address, reason });
+    }
+    if (this.#outage !== "write") this.#outage = access;
+  }
+
+  #endOutage(): void {
+    this.#outage = undefined;
+    this.#failures?.end(`PostgreSQL at ${this.#address}`);
+    this.#node.logger.info("connected to PostgreSQL again", { address: this.#address });
   }
 }
 

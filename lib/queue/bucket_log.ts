@@ -20,6 +20,7 @@ import type {
 import { Mutex } from "./mutex.ts";
 import { BucketState } from "./state/bucket_state.ts";
 import { NO_UPKEEP, storageError } from "./storage_error.ts";
+import type { StorageReport } from "./storage_reports.ts";
 import { batchesOf, findBatch, PART_LIMITS } from "./batch_scan.ts";
 
 /** The id of every log that outlives its node. */
@@ -40,6 +41,7 @@ export interface BucketLogOptions {
   readonly state?: BucketState;
   /** The largest message that the links of this node take, in bytes. */
   readonly maxMessageBytes: number;
+  readonly report?: StorageReport;
 }
 
 /**
@@ -77,6 +79,7 @@ export class BucketLog {
   readonly #nodeId: NodeId;
   readonly #storage: LockedStorage;
   readonly #partBytes: number;
+  readonly #report: StorageReport | undefined;
   readonly #ended = new AbortController();
   readonly #mutex = new Mutex();
   /** The commits since the log was opened, if the storage cannot list all. */
@@ -88,7 +91,7 @@ export class BucketLog {
   /** The offset up to which the new owner has received the records. */
   #handedOver = 0;
 
-  constructor({ id, name, nodeId, storage, state, maxMessageBytes }: BucketLogOptions) {
+  constructor({ id, name, nodeId, storage, state, maxMessageBytes, report }: BucketLogOptions) {
     this.id = id;
     this.openedEnd = storage.end;
     this.state = state ?? new BucketState(storage);
@@ -96,6 +99,7 @@ export class BucketLog {
     this.#nodeId = nodeId;
     this.#storage = storage;
     this.#partBytes = maxMessageBytes / 2;
+    this.#report = report;
   }
 
   /** Aborts when the log is closed. */
@@ -211,6 +215,7 @@ export class BucketLog {
     // Only a server is slow to ask. The bytes are copied, since they may be part of a large buffer.
     const isKept = this.canConfirm && bytes.length <= KEPT_BATCH_BYTES;
     this.#lastBatch = isKept ? { offset, count, bytes: new Uint8Array(bytes) } : undefined;
+    this.#report?.written();
     this.newRecords.notify();
     return offset;
   }
@@ -378,6 +383,7 @@ export class BucketLog {
 
   #failed(error: unknown): never {
     if (isPulsingError(error, "not-owner")) this.#isTakenOver = true;
+    this.#report?.failed(error);
     throw error;
   }
 

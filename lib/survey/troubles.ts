@@ -30,7 +30,7 @@ export interface Trouble {
   /** The kind of problem, such as `"Hot actor"`. */
   readonly title: string;
   readonly tone: "bad" | "warn";
-  /** Who has it: `actor.method`, a queue, a workflow, a rate limit, or the address of a node. */
+  /** Who has it: `actor.method`, a queue, a workflow, a rate limit, a storage, or the address of a node. */
   readonly subject: string;
   /** The figures that show it. */
   readonly text: string;
@@ -53,6 +53,7 @@ export function troublesIn(snapshot: Snapshot, now: number): Trouble[] {
   const blocked = blockedLoops(snapshot, now);
   return [
     ...lostNodes(snapshot, now),
+    ...failingStorages(snapshot, now),
     ...blocked,
     ...hotActors(snapshot).filter((hot) =>
       !blocked.some(({ subject, addr }) => subject === hot.subject && addr === hot.addr)
@@ -102,6 +103,23 @@ function lostNodes({ nodes, deaths }: Snapshot, now: number): Trouble[] {
       text: `died ${ago(at, now)}. Lost: ${lost}`,
     })),
   ];
+}
+
+/** One entry for each node, since a full disk or a lost server fails all that is stored there. */
+function failingStorages({ nodes }: Snapshot, now: number): Trouble[] {
+  return nodes.flatMap(({ addr, findings }): Trouble[] => {
+    const [latest, ...others] = findings?.storageTroubles ?? [];
+    if (latest === undefined) return [];
+    const more = others.length > 0 ? ` and ${count(others.length)} more` : "";
+    return [{
+      title: "Failing storage",
+      tone: "bad",
+      subject: latest.subject + more,
+      text: `failed ${ago(latest.at, now)}. ${latest.error}`,
+      addr,
+      lead: { kind: "log" },
+    }];
+  });
 }
 
 function blockedLoops({ nodes, blocks }: Snapshot, now: number): Trouble[] {

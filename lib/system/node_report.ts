@@ -437,6 +437,15 @@ export interface NodeReport extends ServiceFigures {
   }[];
   /** The same for the runs that have failed on the node within a day, except by a business error. */
   readonly failedRuns?: NodeReport["pausedRuns"];
+  /** What this node fails to read or store, the latest first; absent if all is well. */
+  readonly storageTroubles?: readonly {
+    /** A class, a queue or a server. It is listed until its next write, for 5 minutes at most. */
+    readonly subject: string;
+    /** The wall time of its last failure. */
+    readonly at: number;
+    /** The message of that failure. */
+    readonly error: string;
+  }[];
   /** The rate limits that this node keeps and that steps wait for; absent if there are none. */
   readonly rateLimits?: readonly {
     /** The name of the limit. */

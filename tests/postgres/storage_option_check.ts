@@ -2,6 +2,10 @@
 
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
+import { PostgresClient } from "../../lib/postgres/client.ts";
+import { postgresOptions } from "../../lib/postgres/options.ts";
+import { StorageFailures } from "../../lib/world/storage_failures.ts";
+import { systemClock } from "../../lib/world/clock.ts";
 import { type LogEntry, loggerOf } from "../../lib/world/logger.ts";
 import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
@@ -96,6 +100,28 @@ test("the backendOptions of a queue are added to those of the storage", async ({
   });
   await assert.rejects(withoutLogin, { kind: "storage-failed" });
 }, WHY_NOT);
+
+test("a read-only server is one outage, although it answers reads", async ({ server }) => {
+  const logged: string[] = [];
+  const logger = loggerOf(({ message }) => logged.push(message));
+  const failures = new StorageFailures(systemClock);
+  const node = { nodeId: "1".repeat(32), clock: systemClock, logger, failures };
+  const client = new PostgresClient(postgresOptions({ url: server.url, retryForMs: 0 }), node);
+  try {
+    const write = (mode: string) =>
+      client.write([[`SET TRANSACTION ${mode}`], ["CREATE TABLE written ()"]]);
+    for (let count = 0; count < 3; count++) {
+      await assert.rejects(write("READ ONLY"), /read-only/);
+      await client.read(["SELECT 1"]);
+    }
+    assert.deepEqual(logged, ["no connection to PostgreSQL"]);
+    assert.match(failures.troubles[0]!.error, /is read-only/);
+    await write("READ WRITE");
+    assert.deepEqual([logged.at(-1), failures.troubles], ["connected to PostgreSQL again", []]);
+  } finally {
+    await client.close();
+  }
+});
 
 test("a queue stays on its server when a node with another storage takes it over", async () => {
   await using first = await startNats();

@@ -8,13 +8,14 @@ import type { PulsingRuntimeError } from "../../errors.ts";
 import { isAloneInOutage, type StorageProbes } from "../../service/lone_outage.ts";
 import { NodeHolds } from "../../system/holds/node_holds.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
+import { StorageWatch } from "../../system/services/storage_watch.ts";
 import type { Timer } from "../../world/clock.ts";
 import type { LogFields } from "../../world/logger.ts";
 import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
 import type { EntityDefinition } from "../entity_types.ts";
 import { type CallAddress, RefusedAddresses } from "../call_address.ts";
 import type { CallRouter } from "../entity_target.ts";
-import { isKeyText, keyText, WORKFLOW_PREFIX } from "../key.ts";
+import { isKeyText, keyText, subjectOf, WORKFLOW_PREFIX } from "../key.ts";
 import { labelOf, malformedKey, notHere, stillAt } from "../errors.ts";
 import type { EntityHome } from "../instance/entity_cell.ts";
 import { ListField } from "../instance/collections/list_field.ts";
@@ -83,6 +84,8 @@ export class EntityHost implements EntityHome, BackupHost {
   readonly #schedule = new ScheduleWatch(this);
   readonly #closed = new AbortController();
   readonly #warnings: RateLimitedWarnings;
+  readonly #failures: StorageWatch;
+  readonly #subject: string;
   readonly #warnedOnce = new Set<string>();
   readonly #refused = new RefusedAddresses();
   readonly #nodeHolds: NodeHolds;
@@ -114,6 +117,8 @@ export class EntityHost implements EntityHome, BackupHost {
     this.indexer = RunIndexer.of(this);
     this.#sweepAt = node.clock.now() + FIRST_SWEEP_MS;
     this.#warnings = new RateLimitedWarnings(node.clock, services.logger);
+    this.#failures = services.service(StorageWatch);
+    this.#subject = subjectOf(definition.name);
     this.#nodeHolds = services.service(NodeHolds);
     const { name, isWorkflow } = definition;
     this.#work = isWorkflow ? { workflow: name.slice(WORKFLOW_PREFIX.length) } : {};
@@ -234,6 +239,7 @@ export class EntityHost implements EntityHome, BackupHost {
 
   onStored(slot: KeySlot, { state, timers }: RecordContent, revision: number): void {
     this.counts.writes++;
+    this.#failures.end(this.#subject);
     this.awake.resize(slot, state.length);
     this.#alarms.update(slot.key, earliest(timers)?.dueAt);
     this.watchers.onStored(slot.key, { revision, state });
@@ -270,7 +276,9 @@ export class EntityHost implements EntityHome, BackupHost {
     this.onRecordGone?.(key);
   }
 
+  /** Logs a warning. If its `error` is that of a storage, the node reports that as a trouble. */
   warn(message: string, fields: LogFields): void {
+    this.#failures.addError(this.#subject, fields["error"]);
     this.#warnings.warn(message, message, { entity: this.definition.name, ...fields });
   }
 

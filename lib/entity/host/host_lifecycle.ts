@@ -11,6 +11,7 @@ import type { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { NodeHolds } from "../../system/holds/node_holds.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
+import { StorageWatch } from "../../system/services/storage_watch.ts";
 import type { EntityFigures } from "../../system/node_report.ts";
 import { runInBackground } from "../../service/run_outside_call.ts";
 import { endsWithin, sleep } from "../../world/clock.ts";
@@ -18,7 +19,7 @@ import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
 import { backendOf } from "../storage/backends.ts";
 import type { EntityDefinition } from "../entity_types.ts";
 import { storageFailed } from "../errors.ts";
-import { WORKFLOW_PREFIX } from "../key.ts";
+import { subjectOf, WORKFLOW_PREFIX } from "../key.ts";
 import { MemoryStorage } from "../storage/memory_storage.ts";
 import type { EntityStorage } from "../storage/entity_storage.ts";
 import { Backoff } from "../../world/backoff.ts";
@@ -155,7 +156,9 @@ export class HostLifecycle {
     const { name, backend, storagePath, backendOptions } = this.definition;
     const { clock, random, logger, nodeId } = this.#services;
     const isMember = (other: string) => this.#services.isMember(other);
-    const opening = { name, storagePath, backendOptions, nodeId, isMember, clock, random, logger };
+    const failures = this.#services.service(StorageWatch);
+    const node = { nodeId, isMember, clock, random, logger, failures };
+    const opening = { name, storagePath, backendOptions, ...node };
     const warnings = new RateLimitedWarnings(clock, logger);
     const { signal } = this.#leaving;
     this.#router.owners.failure = undefined;
@@ -171,12 +174,14 @@ export class HostLifecycle {
         }
         if (storage) await this.#router.owners.storage.prepare(this.definition, storage);
         this.#router.owners.failure = undefined;
+        failures.end(subjectOf(name));
         const reading = this.#services.service(NodeHolds).untilRead();
         if (reading !== undefined) await reading;
         return storage;
       } catch (thrown) {
         const error = storageFailed("open", `"${name}"`, thrown);
         this.#router.owners.failure = error;
+        failures.addError(subjectOf(name), error);
         warnings.warn("open", "the storage of entities cannot be opened", { entity: name, error });
         await sleep(clock, backoff.next(), signal).catch(() => {}); // ends the loop
       }

@@ -3,6 +3,7 @@
 import { randomId } from "../../world/random.ts";
 import { isGone } from "../../service/key_owners.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
+import { StorageWatch } from "../../system/services/storage_watch.ts";
 import { backendNamed, BackendStandIn, probeOf } from "../backend_loading.ts";
 import { registeredBackend } from "../backends.ts";
 import { BucketLog, isVolatile, LASTING } from "../bucket_log.ts";
@@ -14,6 +15,7 @@ import type { ServerOpening } from "../server_backend.ts";
 import { BucketState } from "../state/bucket_state.ts";
 import { LARGE_PART_BYTES } from "../state/logged_table.ts";
 import type { BucketOpening, BucketStorage } from "../storage.ts";
+import { StorageReports } from "../storage_reports.ts";
 import type { BucketPart } from "./takeover.ts";
 
 /** A bucket whose log is open on this node. */
@@ -46,7 +48,8 @@ export async function openLog(
   const { areOptionsBorrowed = false, backendOptions } = opening;
   const definition = areOptionsBorrowed ? given : withPlainOptions(given, backendOptions);
   const storage = await open(opening);
-  const options = { name, nodeId: host.nodeId, storage, maxMessageBytes };
+  const report = host.service(StorageReports).of(name.queue);
+  const options = { name, nodeId: host.nodeId, storage, maxMessageBytes, report };
   if (!isVolatile(storage)) {
     if (name.queue.endsWith(STATE_SUFFIX)) await expectOwnLog(storage, opening);
     const openStateLog = async () => {
@@ -91,6 +94,7 @@ async function openingOf(
     areOptionsBorrowed: own === undefined,
     clock: host.clock,
     logger: host.logger,
+    failures: host.service(StorageWatch),
     signal: host.ended,
   };
 }

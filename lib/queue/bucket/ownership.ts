@@ -45,6 +45,7 @@ import { OwnOptions } from "../own_options.ts";
 import { notOwner } from "../ownership_error.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { keyAfter } from "../state/typed_rows.ts";
+import { StorageReports } from "../storage_reports.ts";
 import { likelyFormerOwner } from "./peer_retries.ts";
 import { LogMerger } from "./log_merger.ts";
 import { ServedBucket } from "./served_bucket.ts";
@@ -359,6 +360,7 @@ export class Ownership {
     try {
       return await openLog(host, this.#name, { definition, former, onUnreachable });
     } catch (error) {
+      host.service(StorageReports).of(this.#name.queue).failed(error);
       const mayPass = isPulsingError(error, "storage-failed") && error.retryable;
       if (mayPass && hasServer(definition.backend)) onUnreachable();
       throw error;

@@ -65,6 +65,8 @@ export type ReadFigures = () =>
   & Pick<NodeReport, "models" | "downServers" | "pausedRuns" | "failedRuns" | "rateLimits">
   & {
     readonly workflows?: readonly SlotFigures[];
+    readonly storageFailures?: number;
+    readonly storageTroubles?: NodeReport["storageTroubles"];
   };
 
 /** The slots and the queue of a workflow with limits. One node of the cluster has them. */

@@ -15,7 +15,7 @@ const FIGURE_BYTES = 96;
 
 type OptionalFigures = Pick<
   NodeReport,
-  "models" | "downServers" | "pausedRuns" | "failedRuns" | "rateLimits"
+  "models" | "downServers" | "pausedRuns" | "failedRuns" | "rateLimits" | "storageTroubles"
 >;
 
 interface Named {
@@ -64,6 +64,7 @@ export function listServices(
   const paused = matching(all.pausedRuns ?? []).filter(({ runs }) => runs > 0);
   const failed = matching(all.failedRuns ?? []).filter(({ runs }) => runs > 0);
   const rateLimits = matching(all.rateLimits ?? []);
+  const { storageTroubles = [] } = all;
   return {
     ...listed,
     omitted,
@@ -72,6 +73,7 @@ export function listServices(
     ...paused.length > 0 && { pausedRuns: fitting(paused, maxBytes) },
     ...failed.length > 0 && { failedRuns: fitting(failed, maxBytes) },
     ...rateLimits.length > 0 && { rateLimits: fitting(rateLimits, maxBytes) },
+    ...storageTroubles.length > 0 && { storageTroubles: fitting(storageTroubles, maxBytes) },
   };
 }
 

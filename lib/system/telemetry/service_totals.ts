@@ -1,5 +1,6 @@
 /** Adds up what the buckets, brokers and entity hosts of a node report. */
 
+import type { StorageTrouble } from "../../world/storage_failures.ts";
 import type { DownServer, ModelFigures, ServiceFigures } from "../node_report.ts";
 import type {
   RateLimitFigures,
@@ -20,6 +21,8 @@ export interface AllFigures extends ServiceFigures {
   readonly pausedRuns: readonly RunFigures[];
   readonly failedRuns: readonly RunFigures[];
   readonly rateLimits: readonly RateLimitFigures[];
+  readonly storageFailures: number;
+  readonly storageTroubles: readonly StorageTrouble[];
 }
 
 /** Reads all sources. The result has one entry for each name, in the order of first appearance. */
@@ -39,6 +42,8 @@ export function readFigures(sources: Iterable<ReadFigures>): AllFigures {
     pausedRuns: all.flatMap(({ pausedRuns = [] }) => pausedRuns),
     failedRuns: all.flatMap(({ failedRuns = [] }) => failedRuns),
     rateLimits: all.flatMap(({ rateLimits = [] }) => rateLimits),
+    storageFailures: all.reduce((total, { storageFailures = 0 }) => total + storageFailures, 0),
+    storageTroubles: all.flatMap(({ storageTroubles = [] }) => storageTroubles),
     models: byName(all.flatMap(({ models = [] }) => models)).map((parts) => ({
       ...sum(parts),
       servers: parts.flatMap(({ servers }) => servers),

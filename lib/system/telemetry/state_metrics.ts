@@ -71,6 +71,12 @@ export const STATE_METRICS: readonly StateMetric[] = [
   gauge("jobs.failed", "Jobs that have used up their attempts.", byGroup("failed")),
   counter("jobs.dropped", "Unfinished jobs that retention has deleted.", byQueue("dropped")),
   gauge("topic.readers", "Readers of the topics whose broker is on this node.", byTopic),
+  counter("storage.failures", "Reads and writes that have failed.", (one) => one.storageFailures),
+  gauge(
+    "storage.failing",
+    "Classes, queues and servers that have failed, and were not written since.",
+    ({ storageTroubles }) => storageTroubles.length,
+  ),
   gauge("entities.awake", "Entities in memory.", byEntity),
   gauge("workflow.paused", "Runs that paused at their last try on this node.", pausedByWorkflow),
   gauge("workflow.slots", "Runs that have a slot.", byWorkflow((one) => one.held)),

@@ -56,6 +56,8 @@ const TROUBLES: readonly (readonly [string, readonly Node[], readonly string[]])
   ["the first workflow fails", beside({ [FAILED_RUNS]: "0x9 1x40" }), ["WorkflowsFailed"]],
   ["runs pause during a rolling update", beside({ [PAUSED]: "_x9 4x2 0x37" }), []],
   ["runs stay paused", beside({ [PAUSED]: "_x9 4x40" }), ["WorkflowsPaused"]],
+  ["a database restarts", beside({ pulsing_storage_failing: "0x9 1 0x39" }), []],
+  ["a disk is full", beside({ pulsing_storage_failing: "0x9 2x40" }), ["StorageFails"]],
   ["probes are missed", beside({ 'pulsing_members{status="suspect"}': "1x50" }), ["MemberSuspect"]],
   ["the cluster splits", [ALONE, ALONE], ["ClusterSplit"]],
   ["a loop is blocked", beside({ pulsing_event_loop_delay_seconds_sum: "0+30x50" }), [
