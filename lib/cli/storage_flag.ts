@@ -32,7 +32,7 @@ export async function storageIn(
   if (other !== undefined) throw misused("storage", `it uses no cluster, leave out --${other}`);
   const text = textIn(args.text("storage") ?? "", environment);
   const storage = await readStorage(text.startsWith("{") ? objectIn(text) : text).catch((error) => {
-    throw misused("storage", asError(error).message.replace(/^Cannot use "storage".*?: /, ""));
+    throw misused("storage", asError(error).message.replace(/^Cannot use .*PULSING_STORAGE: /, ""));
   });
   if (storage.backend !== "memory") return storage;
   throw misused("storage", 'only a running node has the data of "memory", name one with --seed');
