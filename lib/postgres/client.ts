@@ -194,7 +194,11 @@ export class PostgresClient {
 
   /** See {@link Connection.listen}. The pool must have one connection, and no other client. */
   listen(channel: string, onNotified: () => void): Promise<boolean> {
-    return this.#retrying(undefined, (connection) => connection.listen(channel, onNotified));
+    return this.#retrying(
+      "read",
+      undefined,
+      (connection) => connection.listen(channel, onNotified),
+    );
   }
 
   /** Stops all retries, and leaves the pool. */
