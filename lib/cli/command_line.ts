@@ -2,6 +2,7 @@
 
 import "../../mod.ts"; // installs the transports, queues and topics
 import { isPulsingError } from "../errors.ts";
+import { loadOutsideCalls } from "../world/async_scope.ts";
 import { checkRuntime } from "../world/runtime.ts";
 import { Arguments, misused, tokensOf } from "./arguments.ts";
 import type { Command, StorageUse } from "./command.ts";
@@ -86,7 +87,8 @@ async function run(
       if (!args.has("storage")) {
         return await visit(await visitorOptions(args, terminal), terminal.signal);
       }
-      return await (await import("./stored_visit.ts")).visitStorage(given, use);
+      const { visitStorage } = await loadOutsideCalls(() => import("./stored_visit.ts"));
+      return await visitStorage(given, use);
     },
   }) ?? "ok";
 }

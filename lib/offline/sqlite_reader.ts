@@ -1,6 +1,5 @@
 /** The `StorageReader` of SQLite: a class is a file, and a queue is a folder of files. */
 
-import type { DatabaseSync } from "node:sqlite";
 import type { StorageOptions } from "../contracts/storage_options.ts";
 import { isForeign } from "../entity/storage/sqlite/file.ts";
 import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
@@ -8,6 +7,7 @@ import { safeName } from "../queue/bucket_file_path.ts";
 import { isIntact, SqliteBatches } from "../queue/sqlite/batches.ts";
 import { afterOthers, explained } from "../queue/sqlite/bucket_storage.ts";
 import { checkFormat } from "../queue/sqlite/claim.ts";
+import type { Database } from "../queue/sqlite/files.ts";
 import { SqliteGroups } from "../queue/sqlite/groups.ts";
 import { folderOf } from "../queue/sqlite/storage.ts";
 import type { BucketOpening, ReadLimits, StoredBatch } from "../queue/storage.ts";
@@ -62,7 +62,7 @@ export async function viewBucket(opening: BucketOpening): Promise<BucketView | u
 
 /** Its transaction ends at once. While one is open, the owner cannot empty its log. */
 function viewOf(
-  database: DatabaseSync,
+  database: Database,
   path: string,
   opening: BucketOpening,
 ): BucketView | undefined {
