@@ -32,6 +32,13 @@ const POSTGRES_FAULTS = [
   "queue --seconds 40 --failover",
 ];
 
+/** Processes are killed in each. Unless it is calm, the database is killed, restarted and frozen. */
+const STORAGE_LINKS = ["entities", "workflows", "queue --nodes 3"].flatMap((load) => [
+  `${load} --seconds 15 --seed 1 --calm`,
+  `${load} --seconds 15 --seed 2 --calm --pgbouncer`,
+  `${load} --seconds 30 --seed 3`,
+]);
+
 const CHECK_OPTIONS =
   `  --long       all checks at their full size; without it, the slowest are left out
   --only TEXT  only the checks whose name contains this text`;
@@ -74,6 +81,13 @@ const CHECKS: NamedCommands = {
     about: "entities, workflows and queue on PostgreSQL: directly, pooled and with a failover",
     steps: POSTGRES_FAULTS.map((line) =>
       `run -A tests/check.ts ${line} --backend postgres`.split(" ")
+    ),
+    isPlain: true,
+  },
+  "storage-links": {
+    about: 'entities, workflows and queue with addr: "storage": directly, pooled and with restarts',
+    steps: STORAGE_LINKS.map((line) =>
+      `run -A tests/check.ts ${line} --backend postgres --storage-links`.split(" ")
     ),
     isPlain: true,
   },

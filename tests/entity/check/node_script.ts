@@ -4,6 +4,6 @@ import process from "node:process";
 import { joinTestCluster } from "../../../lib/testing/mod.ts";
 import { subjectsOf } from "./subjects.ts";
 
-const { tracePath, limits, ...options } = JSON.parse(process.argv.at(-1)!);
+const { tracePath, init, ...options } = JSON.parse(process.argv.at(-1)!);
 for (const subject of subjectsOf(tracePath)) subject.declare(options);
-await joinTestCluster({ limits });
+await joinTestCluster(init);

@@ -14,6 +14,7 @@ import { NatsCluster } from "../../nats/nats_cluster.ts";
 import { whyNoNats } from "../../nats/nats_server.ts";
 import { whyNoPgBouncer, whyNoPostgres } from "../../postgres/server.ts";
 import { startSetup } from "../../postgres/setup.ts";
+import { startStorageCluster } from "../../postgres/storage_cluster.ts";
 import { Draws } from "../../robustness/simulation/draws.ts";
 import { temporaryFolder } from "../../tools/temporary_folder.ts";
 import type { Callers } from "./callers.ts";
@@ -31,6 +32,9 @@ const HELP =
   --short       a rolling restart of two processes for two seconds, with deadlines for a busy machine
   --replicas    the processes form no cluster, and each gets calls; --short kills them too
   --outages     with --replicas, the servers fail too, which cuts the replicas off from each other
+  --storage-links
+                the processes have addr: "storage" and are called by a visitor; needs postgres
+  --calm        the servers do not fail
   --verbose     shows the logs of the processes
 
 At the end all processes are killed, and a new one runs the remaining timers. The promises are in
@@ -46,6 +50,8 @@ const OPTIONS = {
   short: { type: "boolean" },
   replicas: { type: "boolean" },
   outages: { type: "boolean" },
+  "storage-links": { type: "boolean" },
+  calm: { type: "boolean" },
   verbose: { type: "boolean" },
   help: { type: "boolean", short: "h" },
 } as const;
@@ -80,6 +86,11 @@ export async function checkUnderFaults(
   ) {
     throw new UsageError("Cannot use --seconds, --seed or --backend: see --help for their values");
   }
+  if (values["storage-links"] && (backend !== "postgres" || replicas)) {
+    throw new UsageError(
+      "Cannot use --storage-links: it needs --backend postgres and no --replicas",
+    );
+  }
   const whyNot =
     { nats: whyNoNats, postgres: values.pgbouncer ? whyNoPgBouncer : whyNoPostgres }[backend];
   if (whyNot) return console.log(`SKIP ${load} on ${backend}: ${whyNot}`), 0;
@@ -90,17 +101,20 @@ export async function checkUnderFaults(
   const place = backendOptions ? { backendOptions } : { storagePath: folder.path };
   const tracePath = load === "workflows" ? `${folder.path}/trace` : undefined;
   const limits = short ? { shutdownTimeoutMs: PATIENT_MS / 2 } : {};
+  const links = values["storage-links"] && { storage: postgres!.backendOptions.url };
   const runtimes: Runtime[] = short && !replicas ? ["deno", "bun"] : ["deno", "bun", "bun"];
   // A replica is the only host in its cluster. The other node there makes its calls.
   const groups = replicas ? runtimes.map((runtime) => [runtime]) : [runtimes];
   await using stack = new AsyncDisposableStack();
   const clusters: ProcessCluster[] = [];
   for (const [first, runtimes] of groups.entries()) {
-    const cluster = await ProcessCluster.start({
+    const cluster = await (links ? startStorageCluster : ProcessCluster.start)({
       script: new URL("./node_script.ts", import.meta.url),
       runtimes,
-      args: [JSON.stringify({ backend, ...place, idleMs: 500, tracePath, limits })],
-      system: { logger: pul.silentLogger },
+      args: [
+        JSON.stringify({ backend, ...place, idleMs: 500, tracePath, init: { limits, ...links } }),
+      ],
+      system: { logger: pul.silentLogger, ...links },
       startTimeoutMs: PATIENT_MS,
       stopTimeoutMs: PATIENT_MS,
       output: (line, index) => verbose && console.log(`[node ${first + index}] ${line}`),
@@ -130,7 +144,7 @@ export async function checkUnderFaults(
     }),
   );
   const all = loads.map(({ callers }) => callers);
-  const hasOutages = replicas ? values.outages : !rolling;
+  const hasOutages = replicas ? values.outages : !rolling && !values.calm;
   const onOutage = (name: string) => {
     console.log(name);
     if (replicas) hosts.forEach(onFault); // the storage is their only link

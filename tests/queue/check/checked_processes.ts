@@ -8,16 +8,16 @@ import { type Clock, sleep, systemClock } from "../../../lib/world/clock.ts";
 import { systemRandom } from "../../../lib/world/random.ts";
 import { ProcessCluster, type Runtime } from "../../../lib/testing/mod.ts";
 import type * as pul from "../../../mod.ts";
+import { startStorageCluster } from "../../postgres/storage_cluster.ts";
 import { Faulting } from "../../robustness/soak/faulting.ts";
 import type { FaultChoice } from "../../robustness/soak/faults.ts";
-import { soakOptions } from "../../robustness/soak/soak_options.ts";
 import { SoakTransport } from "../../robustness/soak/soak_transport.ts";
 import { temporaryFolder } from "../../tools/temporary_folder.ts";
 import { checkQueue, type QueuePromise, unreadBy, type Violation } from "./checker.ts";
 import { type CheckedStorage, startStorage, type StorageChoice } from "./checked_storage.ts";
 import { finishJobs } from "./job_users.ts";
 import { Journals } from "./journal.ts";
-import type { NodeSettings } from "./node_settings.ts";
+import { nodeOptions, type NodeSettings } from "./node_settings.ts";
 import { hostName, QueueHost, type Role } from "./queue_host.ts";
 import type { QueueEntry, QueueEvent } from "./queue_history.ts";
 import { type CheckedQueue, readRest, takeLogs, type UserParts } from "./queue_users.ts";
@@ -30,6 +30,10 @@ export interface QueueCheckOptions extends StorageChoice {
   readonly seed: number;
   /** How many processes there are, alternating between Deno and Bun. */
   readonly nodes: number;
+  /** Whether the processes have `addr: "storage"`. It needs the backend "postgres". */
+  readonly hasStorageLinks?: boolean;
+  /** Whether the servers of the storage get no faults. */
+  readonly isCalm?: boolean;
   /** Called with the history so far, every few seconds. */
   readonly onProgress?: (history: readonly QueueEntry[]) => void;
   /** Called when a stage of the run begins. */
@@ -52,6 +56,9 @@ const FAULTS: Readonly<Record<QueueCheckOptions["backend"], FaultChoice>> = {
   postgres: { kinds: ["kill", "kill", "goodbye", "freeze", "cut", "partition"], spared: 0 },
   memory: { kinds: ["freeze", "cut", "partition"], spared: 0 },
 };
+
+/** Nodes without a port have no connections between them that could be cut. */
+const PROCESS_FAULTS: FaultChoice = { kinds: ["kill", "kill", "goodbye", "freeze"], spared: 0 };
 
 /** A killed process loses nothing that it has handed to the operating system. */
 const PROMISES: Readonly<Record<QueueCheckOptions["backend"], QueuePromise>> = {
@@ -121,12 +128,13 @@ class CheckRun implements AsyncDisposable {
       pauseMs: PAUSE_MS,
       leaseMs: Math.min(LEASE_MS, options.durationMs / 5), // a short run should also end soon
     };
-    const settings: NodeSettings = { folder, beganAt: systemClock.wallTime(), queue };
-    const cluster = await ProcessCluster.start({
+    const storage = options.hasStorageLinks ? String(stored.backendOptions?.url) : undefined;
+    const settings: NodeSettings = { folder, beganAt: systemClock.wallTime(), queue, storage };
+    const cluster = await (storage ? startStorageCluster : ProcessCluster.start)({
       script: new URL("./node_script.ts", import.meta.url),
       runtimes: Array.from({ length: nodes }, (_, n): Runtime => n % 2 ? "bun" : "deno"),
       args: [JSON.stringify(settings)],
-      system: soakOptions(new SoakTransport()),
+      system: nodeOptions(new SoakTransport(), storage),
       startTimeoutMs: START_TIMEOUT_MS,
       stopTimeoutMs: STOP_TIMEOUT_MS,
     });
@@ -134,10 +142,10 @@ class CheckRun implements AsyncDisposable {
   }
 
   async run(storage: CheckedStorage): Promise<QueueCheckResult> {
-    const { durationMs, backend, onStage } = this.#options;
+    const { durationMs, backend, hasStorageLinks, onStage } = this.#options;
     const faulting = new Faulting({
       ...{ cluster: this.#cluster, clock: this.#clock, seed: this.#options.seed },
-      choice: FAULTS[this.#options.backend],
+      choice: hasStorageLinks ? PROCESS_FAULTS : FAULTS[backend],
       cut: async (node, ms) => await (await this.#host(node)).isolate(ms),
       onFault: ({ kind, node, lastsMs }) => {
         const { nodeId = "" } = this.#cluster.nodes[node] ?? {};
@@ -165,7 +173,7 @@ class CheckRun implements AsyncDisposable {
     const results = await Promise.allSettled([
       this.#watch(signal),
       faulting.run(signal),
-      ...storage.rollFaults
+      ...storage.rollFaults && !this.#options.isCalm
         ? [storage.rollFaults(signal, (kind, text) => this.#noteServerFault(kind, text))]
         : [],
       sleep(this.#clock, this.#options.durationMs, signal),

@@ -4,16 +4,15 @@ import process from "node:process";
 import { systemClock } from "../../../lib/world/clock.ts";
 import { systemRandom } from "../../../lib/world/random.ts";
 import { joinTestCluster } from "../../../lib/testing/mod.ts";
-import { soakOptions } from "../../robustness/soak/soak_options.ts";
 import { SoakTransport } from "../../robustness/soak/soak_transport.ts";
 import { Journal } from "./journal.ts";
-import type { NodeSettings } from "./node_settings.ts";
+import { nodeOptions, type NodeSettings } from "./node_settings.ts";
 import { hostName, QueueHost } from "./queue_host.ts";
 import type { UserParts } from "./queue_users.ts";
 
-const { folder, beganAt, queue } = JSON.parse(process.argv[2] ?? "") as NodeSettings;
+const { folder, beganAt, queue, storage } = JSON.parse(process.argv[2] ?? "") as NodeSettings;
 const transport = new SoakTransport();
-const system = await joinTestCluster(soakOptions(transport));
+const system = await joinTestCluster(nodeOptions(transport, storage));
 const name = system.nodeId.slice(0, 8);
 const journal = new Journal(folder, name);
 const parts: UserParts = {

@@ -24,6 +24,8 @@ const HELP = `Checks a queue whose writers, readers and owners are real processe
   --servers N      1 or 3, of nats; three are killed, frozen and restarted in turn; 1 when absent
   --pgbouncer      reaches postgres through PgBouncer in transaction mode
   --failover       the one fault of postgres is a failover to a synchronous standby
+  --storage-links  the processes have addr: "storage", so none is parted; needs postgres
+  --calm           the servers do not fail
   --durability D   flush or always, of sqlite; flush when absent
   -h, --help       this text
 
@@ -54,6 +56,8 @@ const OPTIONS = {
   servers: { type: "string", default: "1" },
   pgbouncer: { type: "boolean", default: false },
   failover: { type: "boolean", default: false },
+  "storage-links": { type: "boolean", default: false },
+  calm: { type: "boolean", default: false },
   durability: { type: "string", default: "flush" },
   help: { type: "boolean", short: "h" },
 } as const;
@@ -72,12 +76,15 @@ await runTool(async (args) => {
     servers: oneOf("servers", values.servers, values.backend === "nats" ? ["1", "3"] : ["1"]),
     hasPgBouncer: values.pgbouncer,
     failsOver: values.failover,
+    hasStorageLinks: values["storage-links"],
+    isCalm: values.calm,
     durability: oneOf("durability", values.durability, ["flush", "always"]),
     onProgress: (history) => console.log(progressLine(history)),
     onStage: (name, atMs) => console.log(`${timeText(atMs)}, ${name}`),
   };
-  if (values.pgbouncer && options.backend !== "postgres") {
-    throw new UsageError("Cannot use --pgbouncer: it needs --backend postgres");
+  const flag = (["pgbouncer", "storage-links"] as const).find((name) => values[name]);
+  if (flag !== undefined && options.backend !== "postgres") {
+    throw new UsageError(`Cannot use --${flag}: it needs --backend postgres`);
   }
   const whyNot = values.pgbouncer ? whyNoPgBouncer : whyNoPostgres;
   if (options.backend === "postgres" && whyNot !== undefined) {
