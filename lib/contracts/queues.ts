@@ -170,6 +170,21 @@ export interface QueueWriter<T extends object = WritableRecord> extends AsyncDis
    * @returns Where each record is, in the same order.
    */
   put(records: readonly T[], options?: Omit<QueuePutOptions, "jobId">): Promise<RecordPlace[]>;
+  /**
+   * Withdraws a job for all groups, also for later ones, and frees its id.
+   *
+   * Its record stays stored until `retention` deletes it, and a reader's `get` still returns it.
+   * Await this before you put the same id again.
+   *
+   * @param jobId The `jobId` of its `put`.
+   * @param options How long to wait for the owner of its bucket.
+   * @returns `false` if there is no such job, or a group has begun it: a worker has taken it, or a
+   * reader has committed it.
+   * @throws {PulsingRuntimeError} Kind `"unsupported"`: a node before 0.5.0 owns the job's bucket.
+   * The storage may throw other kinds.
+   * @throws {PulsingTimeoutError} The owner did not answer in time. The job may have been removed.
+   */
+  remove(jobId: string, options?: QueueWaitOptions): Promise<boolean>;
   /** Makes all records that were put before this call survive a power loss, in every bucket. */
   flush(options?: QueueWaitOptions): Promise<void>;
   /** Asks for the state of the queue and all its buckets. */

@@ -131,6 +131,13 @@ export interface PermitReply {
   readonly book: string;
 }
 
+/** Removes a job that no group has begun. */
+export interface RemoveRequest {
+  readonly jobId: string;
+  /** A random id, so that a repeated request gets the same answer. */
+  readonly removal: string;
+}
+
 /** Asks for one page of dead letters. */
 export interface DeadRequest {
   readonly action: "list" | "retry" | "remove";

@@ -11,6 +11,7 @@ import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
 import { expectPages } from "../cli/shelves.ts";
 import { startSystem } from "../compatibility/released/package.ts";
+import { drain } from "../compatibility/released/removing_host.ts";
 import { eventually } from "../harness.ts";
 import { NatsProcess, whyNoNats } from "../nats/nats_server.ts";
 import { backendOfQueue, expectProgramRuns, QueueMaker, Tally } from "../system/storage_program.ts";
@@ -99,6 +100,23 @@ test("the backendOptions of a queue are added to those of the storage", async ({
     signal: AbortSignal.timeout(20_000),
   });
   await assert.rejects(withoutLogin, { kind: "storage-failed" });
+}, WHY_NOT);
+
+test("a job stays removed after a restart, on PostgreSQL and on NATS", async ({ server }) => {
+  await using nats = await startNats();
+  for (const storage of [server.url, natsUrl(nats)]) {
+    {
+      await using system = await startSystem({ storage });
+      const writer = await system.queue.write("q", { numBuckets: 1 });
+      await writer.put({}, { jobId: "delayed", delayMs: 3_600_000 });
+      assert.deepEqual(await drain(system), []);
+      for (const jobId of ["unread", "kept"]) await writer.put({}, { jobId });
+      for (const jobId of ["delayed", "unread"]) assert.equal(await writer.remove(jobId), true);
+    }
+    await using system = await startSystem({ storage });
+    assert.deepEqual(await drain(system), ["kept"]);
+    assert.equal((await system.queue.stats("q")).groups["workers"]?.lag, 0);
+  }
 }, WHY_NOT);
 
 test("a read-only server is one outage, although it answers reads", async ({ server }) => {

@@ -10,6 +10,7 @@ import { gapIn, type Snapshot } from "../../survey/snapshot.ts";
 import { Survey } from "../../survey/survey.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import { within } from "../../system/services/waiting.ts";
+import { misused } from "../arguments.ts";
 import type { Command, Invocation } from "../command.ts";
 import { CommandError } from "../exit_codes.ts";
 import { hashedQueuesNote, needsRunningApp, notInStorage, STORAGE_FLAG } from "../storage_flag.ts";
@@ -33,6 +34,7 @@ const ACTIONS: Readonly<Record<string, (found: Found) => Promise<void>>> = {
   put,
   failed,
   retry,
+  remove,
 };
 
 /** The actions that work with `--storage`. */
@@ -51,6 +53,7 @@ export const queue: Command = {
     put: { value: "json", help: 'Put a record; "-" puts each input line' },
     failed: { help: "List the jobs that have used up their attempts, the newest first" },
     retry: { value: "job", help: "Run a failed job again" },
+    remove: { value: "job", help: "Withdraw the job with this jobId, if no group has begun it" },
     group: { value: "name", help: "The group of workers, for --failed and --retry" },
     ...STORAGE_FLAG,
   },
@@ -58,6 +61,7 @@ export const queue: Command = {
     "See how far behind the workers are": "queue emails",
     "Look at ten records": "queue emails --read --limit 10",
     "Put a record": `queue emails --put '{"id": "ann"}'`,
+    "Withdraw a delayed job": "queue emails --remove reminder-ann",
     "See why jobs have failed": "queue emails --failed",
     "See that while the app is down": "queue emails --failed --storage env",
   },
@@ -68,6 +72,9 @@ export const queue: Command = {
     if (other !== undefined || action !== undefined && name === undefined) {
       const advice = other === undefined ? "name a queue" : "choose one";
       throw new CommandError("usage", `Cannot use --${flags.join(" and --")}: ${advice}`);
+    }
+    if (args.has("remove") && args.has("group")) {
+      throw misused("group", "--remove withdraws a job for all groups");
     }
     const live = flags.find((flag) => !READING.includes(flag));
     if (live !== undefined && args.has("storage")) throw needsRunningApp(live);
@@ -209,6 +216,18 @@ async function retry(found: Found): Promise<void> {
       throw new CommandError("not-found", `Cannot retry "${jobId}": no failed job has this id`);
     }
     await found.output.result({ retried: jobId }, () => [[`Job "${jobId}" runs again.`]]);
+  }
+}
+
+async function remove({ system, stats, args, output, terminal, timeoutMs }: Found): Promise<void> {
+  const { signal } = terminal;
+  await using writer = await system.queue.write(stats.queue, { signal });
+  for (const jobId of args.all("remove")) {
+    if (!await writer.remove(jobId, { timeoutMs, signal })) {
+      const state = "no job was put with this jobId, or a group has begun it";
+      throw new CommandError("not-found", `Cannot remove "${jobId}": ${state}`);
+    }
+    await output.result({ removed: jobId }, () => [[`Removed job "${jobId}".`]]);
   }
 }
 

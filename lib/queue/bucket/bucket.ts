@@ -234,6 +234,11 @@ class Bucket {
     return this.#served.jobs.withGroup(request.group, (group) => group.limiter.permit(request));
   }
 
+  /** Removes a job that no group has begun; `false` if there is none. */
+  removeJob(request: jobs.RemoveRequest): Promise<boolean> {
+    return this.#served.jobs.remove(request);
+  }
+
   /** The groups that have dead letters here. */
   groupsWithDead(): string[] {
     return this.#served.jobs.groupsWithDead;

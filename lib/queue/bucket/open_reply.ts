@@ -29,9 +29,11 @@ export interface Attachment {
   readonly hasJobs?: true;
   /** Absent if the owner is older than 0.2.0. */
   readonly hasRateLimits?: true;
+  /** Absent if the owner is older than 0.5.0. */
+  readonly hasJobRemoval?: true;
 }
 
-const FEATURES = { hasJobs: true, hasRateLimits: true } as const;
+const FEATURES = { hasJobs: true, hasRateLimits: true, hasJobRemoval: true } as const;
 
 /** The answer for a queue that no node has opened. */
 export const UNKNOWN_QUEUE: Attachment = { definition: {}, logId: "", end: 0, ...FEATURES };

@@ -27,7 +27,14 @@ export interface FoundBucket extends Attachment {
 }
 
 /** What an owner of an earlier version may lack. */
-export type BucketFeature = "jobs" | "rateLimit";
+export type BucketFeature = "jobs" | "rateLimit" | "remove";
+
+/** The field with which an owner announces each feature. */
+const FEATURE_FIELDS = {
+  jobs: "hasJobs",
+  rateLimit: "hasRateLimits",
+  remove: "hasJobRemoval",
+} as const;
 
 /** What a handle knows of its queue. */
 export interface KnownQueue {
@@ -177,7 +184,7 @@ export class BucketClient {
 
   /** The actor of a bucket; throws as {@link BucketClient.runNew} does. */
   withJobs(verb: string, bucket: FoundBucket, feature: BucketFeature = "jobs"): BucketProxy {
-    if (feature === "jobs" ? bucket.hasJobs : bucket.hasRateLimits) return bucket.actor;
+    if (bucket[FEATURE_FIELDS[feature]]) return bucket.actor;
     this.forget(bucket); // the bucket may have a newer owner next time
     const state = `its owner is too old for ${feature}, upgrade all nodes`;
     throw storageError(verb, this.name, { kind: "unsupported", retryable: true, state });

@@ -9,11 +9,13 @@ import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { PutLabel } from "../job_messages.ts";
 import { DELAY } from "../../service/retry_policy.ts";
 import { checkDelay, JOB_ID } from "../job_options.ts";
+import type { FoundBucket } from "./bucket_client.ts";
 import { BucketWriter, type BucketWriterOptions } from "./bucket_writer.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
 import type { QueueHandle } from "./queue_handle.ts";
 import { currentGate } from "../../service/run_outside_call.ts";
-import { checkOptions, type OptionTable } from "../../options.ts";
+import { randomId } from "../../world/random.ts";
+import { checkArgument, checkOptions, type OptionTable } from "../../options.ts";
 
 /** What a writer needs. */
 export interface ShardedWriterOptions extends BucketWriterOptions {
@@ -77,7 +79,7 @@ export class ShardedWriter<T extends object> implements QueueWriter<T> {
   ): Promise<RecordPlace | RecordPlace[]> {
     checkOptions("put", options, PUT_OPTIONS);
     options.signal?.throwIfAborted();
-    if (this.#isClosed) throw this.#closed();
+    if (this.#isClosed) throw this.#closed("put into");
     const { timeoutMs = DEFAULT_TIMEOUT_MS, jobId } = options;
     const delayMs = checkDelay(options.delayMs);
     if (jobId !== undefined && isList(what)) {
@@ -100,6 +102,31 @@ export class ShardedWriter<T extends object> implements QueueWriter<T> {
     const put = work?.endWith(stored) ?? stored;
     if (options.timeoutMs === undefined && options.signal === undefined) return await put;
     return await within(this.#options.clock, put, `put into queue "${this.queue}"`, options);
+  }
+
+  remove(jobId: string, options: QueueWaitOptions = NO_OPTIONS): Promise<boolean> {
+    const remove = () => this.#remove(jobId, options);
+    return currentGate()?.pass(undefined, remove) ?? remove();
+  }
+
+  async #remove(jobId: string, options: QueueWaitOptions): Promise<boolean> {
+    checkArgument("jobId", jobId, JOB_ID);
+    checkOptions("remove", options, WAIT_OPTIONS);
+    const { timeoutMs = DEFAULT_TIMEOUT_MS, signal } = options;
+    signal?.throwIfAborted();
+    if (this.#isClosed) throw this.#closed("remove a job from");
+    const { handle, numBuckets, clock, host } = this.#options;
+    const bucketId = bucketOf(jobId, numBuckets);
+    const client = handle.bucket(bucketId);
+    const request = { jobId, removal: randomId(host.random) };
+    const operation = `remove job "${jobId}" from queue "${this.queue}"`;
+    const call = (bucket: FoundBucket) =>
+      client.withJobs("remove a job from", bucket, "remove").removeJob(request);
+    const remove = async () => {
+      await this.#bucket(bucketId).settled(); // its put may still be on its way
+      return await client.run({ call, operation, timeoutMs, signal });
+    };
+    return await within(clock, remove(), operation, { timeoutMs, signal });
   }
 
   async flush(options: QueueWaitOptions = NO_OPTIONS): Promise<void> {
@@ -199,8 +226,8 @@ export class ShardedWriter<T extends object> implements QueueWriter<T> {
     throw new RangeError(`Cannot use bucket ${bucketId} of queue "${this.queue}": it has none`);
   }
 
-  #closed(): PulsingRuntimeError {
-    return new PulsingRuntimeError(`Cannot put into queue "${this.queue}": the writer is closed`, {
+  #closed(verb: string): PulsingRuntimeError {
+    return new PulsingRuntimeError(`Cannot ${verb} queue "${this.queue}": the writer is closed`, {
       kind: "stream-closed",
     });
   }

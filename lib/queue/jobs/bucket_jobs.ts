@@ -8,8 +8,9 @@ import type { Timer } from "../../world/clock.ts";
 import type { BucketLog } from "../bucket_log.ts";
 import type { BucketName } from "../bucket_name.ts";
 import { committedByAll, groupsIn } from "../group_offsets.ts";
-import type { BatchLabel, DeadReply, DeadRequest } from "../job_messages.ts";
+import type { BatchLabel, DeadReply, DeadRequest, RemoveRequest } from "../job_messages.ts";
 import { HAS_STATE } from "../state/bucket_state.ts";
+import { LoggedTable } from "../state/logged_table.ts";
 import { type Changes, textKey } from "../state/typed_rows.ts";
 import type { BucketStorage, RecordBatch } from "../storage.ts";
 import { storageError, type StorageFailure } from "../storage_error.ts";
@@ -19,15 +20,19 @@ import { type DropCount, DroppedJobs } from "./dropped_jobs.ts";
 import { backlogOf, type GroupJobCounts } from "./group_job_counts.ts";
 import { GroupJobs } from "./group_jobs.ts";
 import { GroupRows, progressRows } from "./group_rows.ts";
+import { removeJob } from "./job_removal.ts";
 import { type JobStore, writeState } from "./job_store.ts";
 import { putLabelled, undoUnfinishedPut } from "./labelled_put.ts";
-import { Labels } from "./labels.ts";
+import { Labels, NEVER } from "./labels.ts";
 
 /** How many rows of each kind one cleanup deletes. */
 const TIDY_ROWS = 1_024;
 
 /** How long after a change the cleanup runs. */
 const TIDY_MS = 1_000;
+
+/** How long deleted dead letters may stay in a logged table. Erasing them writes all its rows. */
+const ERASE_MS = 15_000;
 
 /** Above this size of the state in memory, traces are not stored: they must never fill it. */
 const MAX_TRACED_BYTES = MAX_JOB_STATE_BYTES / 16;
@@ -49,6 +54,7 @@ export class BucketJobs implements Disposable {
   readonly #dropped: DropCount;
   #store: JobStore | undefined = undefined;
   #tidying: Timer | undefined = undefined;
+  #erasing: Timer | undefined = undefined;
   #isEnded = false;
 
   constructor(name: BucketName, log: BucketLog, host: ServiceHost) {
@@ -112,7 +118,7 @@ export class BucketJobs implements Disposable {
     if (groups.size > 0) return;
     // Before the first worker, only records with an id or a delay are known to be jobs.
     const labels = this.#store?.labels.between(from, to, Infinity) ?? [];
-    const jobs = labels.filter(({ jobId, dueAt }) => jobId ?? dueAt);
+    const jobs = labels.filter(({ jobId, dueAt }) => dueAt !== NEVER && (jobId ?? dueAt));
     this.#dropped.add(undefined, jobs.reduce((sum, { count }) => sum + count, 0));
   }
 
@@ -141,6 +147,17 @@ export class BucketJobs implements Disposable {
     });
   }
 
+  /** See {@link removeJob}. A removal survives a power loss, since the job would run otherwise. */
+  async remove(request: RemoveRequest): Promise<boolean> {
+    const isRemoved = await this.#use((store) =>
+      removeJob(store, [...this.#groups.values()].map(({ ledger }) => ledger), request)
+    );
+    if (!isRemoved) return false;
+    for (const jobs of this.#groups.values()) jobs.changed();
+    await this.#log.flush();
+    return true;
+  }
+
   /** See {@link GroupJobs.keep}. */
   keep(holder: string): boolean {
     return [...this.#groups.values()].some((jobs) => jobs.keep(holder));
@@ -161,6 +178,7 @@ export class BucketJobs implements Disposable {
     progressRows(store.table).delete(changes, textKey(group));
     await writeState(store, changes);
     store.table.eraseDeleted?.();
+    this.#eraseSoon(store);
     this.#groups.get(group)?.[Symbol.dispose]();
     this.#groups.delete(group);
   }
@@ -178,6 +196,7 @@ export class BucketJobs implements Disposable {
     this.#isEnded = true;
     this.#dropped[Symbol.dispose]();
     this.#tidying?.cancel();
+    this.#erasing?.cancel();
     for (const jobs of this.#groups.values()) jobs[Symbol.dispose]();
   }
 
@@ -213,7 +232,9 @@ export class BucketJobs implements Disposable {
     const committed = await store.storage.committed(group);
     if (committed === 0) await store.storage.commit(group, 0);
     this.#log.noteCommit(group, committed);
-    await jobs.ledger.finish(await jobs.ledger.begin()); // the last owner may not have committed
+    const step = await jobs.ledger.begin();
+    jobs.ledger.rows.forgetRemoved(step);
+    await jobs.ledger.finish(step); // the last owner may not have committed
     await jobs.endOrphanedLeases().catch(ignoreDamage);
     this.#groups.set(group, jobs);
     if (this.#isEnded) jobs[Symbol.dispose]();
@@ -226,6 +247,7 @@ export class BucketJobs implements Disposable {
     try {
       await log.use(async () => {
         this.#tidying = undefined;
+        this.#eraseSoon(store);
         const changes: Changes = new Map();
         const done = Math.min(log.end, committedByAll(log.commits));
         const hasMore = labels.tidy(changes, log.start, done, store.now(), TIDY_ROWS);
@@ -238,6 +260,28 @@ export class BucketJobs implements Disposable {
       this.#tidying = undefined;
       this.#host.logger.debug("the state of jobs is not tidied yet", { ...this.#name, error });
     }
+  }
+
+  #eraseSoon({ log, table }: JobStore): void {
+    if (!(table instanceof LoggedTable) || !table.hasDeletedRecords || this.#isEnded) return;
+    this.#erasing ??= this.#host.clock.setTimer(() => {
+      void this.#erase(log, table);
+    }, ERASE_MS);
+  }
+
+  async #erase(log: BucketLog, table: LoggedTable): Promise<void> {
+    try {
+      await log.use(async () => {
+        if (!table.hasDeletedRecords) return;
+        await table.compact().catch((error) => {
+          log.abandon(); // as after any failed write; the next opening tries again
+          throw error;
+        });
+      });
+    } catch (error) {
+      this.#host.logger.debug("dead letters are not erased yet", { ...this.#name, error });
+    }
+    this.#erasing = undefined;
   }
 }
 

@@ -4,8 +4,9 @@ import type { GroupStats } from "../../contracts/queues.ts";
 import type { BucketLog } from "../bucket_log.ts";
 import type { GroupLedger } from "./group_ledger.ts";
 import type { JobStore } from "./job_store.ts";
+import { NEVER } from "./labels.ts";
 
-/** How many rows are read to split jobs into waiting and delayed. `lag` is always exact. */
+/** How many rows are read to find delayed and removed jobs. Further ones count as waiting. */
 const MAX_COUNTED = 2_048;
 
 /** The numbers of a group, and where to find its oldest waiting record. */
@@ -41,15 +42,17 @@ export function backlogOf(
   const now = store.now();
   const due = ledger.due(now, MAX_COUNTED);
   let delayed = due.length < MAX_COUNTED ? pending - due.length : 0;
+  let removed = 0;
   let firstWaiting = from;
   let dueSince = due[0]?.dueAt ?? Infinity;
   for (const { offset, count, dueAt } of store.labels.between(from, log.end, MAX_COUNTED)) {
     if (dueAt === undefined) continue;
     if (offset <= firstWaiting) firstWaiting = offset + count;
-    if (dueAt > now) delayed += offset + count - Math.max(offset, from);
+    if (dueAt === NEVER) removed++;
+    else if (dueAt > now) delayed += offset + count - Math.max(offset, from);
     else dueSince = Math.min(dueSince, dueAt);
   }
-  const waiting = unread + pending - delayed;
+  const waiting = unread + pending - delayed - removed;
   return {
     lag: waiting + delayed + running,
     waiting,

@@ -33,6 +33,7 @@ import {
 import { DueTurns } from "./due_turns.ts";
 import { decideFate } from "./job_decision.ts";
 import { type JobStore, writeState } from "./job_store.ts";
+import { NEVER } from "./labels.ts";
 import { RecordCache } from "./record_cache.ts";
 
 const READ_AHEAD: ReadLimits = { records: 1_024, bytes: 262_144 };
@@ -181,7 +182,8 @@ export class GroupLedger {
       const hasRun = !lease.isReserved && (reported?.kind !== "unused" || "delayMs" in reported);
       const isStillSuspect = hasRun ? undefined : lease.isSuspect;
       const isSuspect = reported === undefined ? true : isStillSuspect;
-      return this.rows.addPending(step, { offset, copy, attempt, dueAt, isSuspect });
+      const job = { offset, copy, attempt, dueAt, isSuspect };
+      return this.rows.addPending(step, hasRun ? { ...job, hasRun } : job);
     }
     if (jobId !== undefined) labels.release(step.changes, jobId, offset, now);
     if (fate.kind !== "dead") {
@@ -223,7 +225,9 @@ export class GroupLedger {
   /** How many jobs in a range of the log are unfinished, apart from running ones and copies. */
   unfinishedIn(from: number, to: number): number {
     const pending = this.rows.pending.values(Infinity, numberKey(from), numberKey(to));
-    const unread = Math.max(0, to - Math.max(from, this.#progress.next));
+    const first = Math.min(to, Math.max(from, this.#progress.next));
+    const labels = this.#store.labels.between(first, to, Infinity);
+    const unread = to - first - labels.filter(({ dueAt }) => dueAt === NEVER).length;
     return unread + pending.filter((offset) => !this.rows.hasCopy(offset)).length;
   }
 
@@ -305,12 +309,11 @@ export class GroupLedger {
       if (record === undefined) continue;
       const { offset, bytes, putAt } = record;
       const { dueAt = 0, jobId, traceparent } = labelOf(offset) ?? {};
-      if (dueAt > now) this.rows.addPending(step, { offset, attempt: 0, dueAt });
-      else {
+      if (dueAt <= now) {
         if (!accept({ offset, attempt: 0 }, { offset, bytes, putAt, jobId, traceparent })) return;
         this.#turns.onStart("new");
         left--;
-      }
+      } else if (dueAt !== NEVER) this.rows.addPending(step, { offset, attempt: 0, dueAt });
       progress.next++;
     }
   }

@@ -20,6 +20,7 @@
 
 import { fromHex, toHex } from "../../world/hex.ts";
 import type { DeadRow } from "../job_messages.ts";
+import { NEVER } from "./labels.ts";
 import type { StartBook } from "./start_book.ts";
 import { type Changes, LAST_KEY, numberKey, textKey, TypedRows } from "../state/typed_rows.ts";
 import type { StateTable } from "../storage.ts";
@@ -50,6 +51,8 @@ export interface OpenJob {
 /** A job that can be taken from a time on. */
 export interface PendingJob extends OpenJob {
   readonly dueAt: number;
+  /** Set if a handler has run with it. `attempt` does not show that for a postponed job. */
+  readonly hasRun?: true | undefined;
 }
 
 /** A job that a holder has taken, with the terms of its request. */
@@ -121,6 +124,15 @@ export class GroupRows {
     return this.byTime.values(limit, "", numberKey(now + 1));
   }
 
+  pendingAt(dueAt: number, offset: number): PendingJob | undefined {
+    return this.byTime.get(timeKey({ dueAt, offset }));
+  }
+
+  /** Deletes the removed jobs that an owner of 0.4.0 has taken for delayed ones. */
+  forgetRemoved(step: Step): void {
+    for (const job of this.byTime.values(Infinity, numberKey(NEVER))) this.removePending(step, job);
+  }
+
   addPending({ changes, progress, postponed }: Step, job: PendingJob): void {
     this.pending.set(changes, numberKey(job.offset), job.offset);
     this.byTime.set(changes, timeKey(job), job);
@@ -163,6 +175,6 @@ export class GroupRows {
   }
 }
 
-function timeKey({ dueAt, offset }: PendingJob): string {
+function timeKey({ dueAt, offset }: Pick<PendingJob, "dueAt" | "offset">): string {
   return `${numberKey(dueAt)}/${numberKey(offset)}`;
 }

@@ -13,11 +13,26 @@
  * @module
  */
 
+import type { RemoveRequest } from "../job_messages.ts";
 import { type Changes, numberKey, textKey, TypedRows } from "../state/typed_rows.ts";
 import type { StateTable } from "../storage.ts";
 
 /** How long an id stays taken after its job has ended. */
 const ID_MS = 86_400_000;
+
+/**
+ * The due time of a removed job. A node of 0.4.0 knows no removal, but does not run such a job
+ * either.
+ */
+export const NEVER: number = Number.MAX_SAFE_INTEGER;
+
+/** What is known of an id. */
+interface IdRow {
+  readonly offset: number;
+  readonly freeAt?: number;
+  /** The request that has removed the job. */
+  readonly removal?: string;
+}
 
 /** The label of consecutive records. */
 export interface Label {
@@ -32,7 +47,7 @@ export interface Label {
 /** Reads and changes the labels of one bucket. */
 export class Labels {
   readonly #labels: TypedRows<Label>;
-  readonly #ids: TypedRows<{ readonly offset: number; readonly freeAt?: number }>;
+  readonly #ids: TypedRows<IdRow>;
   readonly #expiries: TypedRows<readonly [id: string, offset: number]>;
   readonly #tidied: TypedRows<number>;
 
@@ -77,6 +92,26 @@ export class Labels {
   offsetOf(jobId: string, now: number): number | undefined {
     const { offset, freeAt = Infinity } = this.#ids.get(textKey(jobId)) ?? {};
     return freeAt > now ? offset : undefined;
+  }
+
+  /** The label of the job with an id, unless a group has ended that job. */
+  ofOpenJob(jobId: string): Label | undefined {
+    const row = this.#ids.get(textKey(jobId));
+    return row === undefined || row.freeAt !== undefined ? undefined : this.of(row.offset);
+  }
+
+  /** The request that has removed the last job with an id, within a day. */
+  removalOf(jobId: string): string | undefined {
+    return this.#ids.get(textKey(jobId))?.removal;
+  }
+
+  /** Marks a job as removed for as long as its record is stored, and frees its id. */
+  withdraw(changes: Changes, offset: number, { jobId, removal }: RemoveRequest, now: number): void {
+    const key = textKey(jobId);
+    this.add(changes, { offset, count: 1, dueAt: NEVER });
+    this.#ids.set(changes, key, { offset, freeAt: 0, removal });
+    // With the job's own offset, the expiry would delete the mark too.
+    this.#expiries.set(changes, `${numberKey(now + ID_MS)}/${key}`, [key, NEVER]);
   }
 
   add(changes: Changes, label: Label): void {

@@ -3,7 +3,8 @@
  *
  * A write is a list of changes as JSON, in one or more batches. The first byte of each batch says
  * whether it is the first and the last one, so a write that was cut off is ignored. When the log has
- * grown, all rows are written again, and what came before them is deleted.
+ * grown, all rows are written again, and what came before them is deleted. That is also the only way
+ * to erase a deleted row.
  *
  * @module
  */
@@ -35,6 +36,9 @@ const MIN_COST = 524_288;
 /** How far the log of a large table may grow beyond its rows. It bounds the time to open a bucket. */
 const MAX_SURPLUS = 64 * 2 ** 20;
 
+/** The keys of the rows that have a user's record: the copies of `group_rows.ts`. */
+const RECORD_KEY = /^j\/[^/]*\/v\//;
+
 /** Appends a batch to the log of a table. */
 type Append = (batch: RecordBatch) => void | Promise<void>;
 
@@ -45,6 +49,7 @@ export class LoggedTable implements StateTable {
   readonly #partBytes: number;
   /** The cost of a replay, in bytes. */
   #cost = 0;
+  #hasDeletedRecords = false;
 
   /**
    * @param rows Empty until {@link LoggedTable.replay}.
@@ -61,11 +66,19 @@ export class LoggedTable implements StateTable {
     return this.#log;
   }
 
+  /** Whether the log may still have a user's record whose rows were deleted. */
+  get hasDeletedRecords(): boolean {
+    return this.#hasDeletedRecords;
+  }
+
   /** Reads the log into memory. */
   async replay(): Promise<void> {
+    const start = await this.#log.committed(REPLAY);
+    // The last owner may have ended within a compaction.
+    this.#hasDeletedRecords = (this.#log.upkeep?.start() ?? start) < start;
     let decoder = new TextDecoder();
     let text = "";
-    for await (const { bytes } of batchesOf(this.#log, await this.#log.committed(REPLAY))) {
+    for await (const { bytes } of batchesOf(this.#log, start)) {
       const [flags = 0] = bytes;
       this.#cost += bytes.length + BATCH_COST;
       if (flags & FIRST) {
@@ -74,7 +87,9 @@ export class LoggedTable implements StateTable {
       }
       text += decoder.decode(bytes.subarray(1), { stream: !(flags & LAST) });
       if (!(flags & LAST)) continue;
-      this.#rows.load(JSON.parse(text));
+      const changes: [string, string | null][] = JSON.parse(text);
+      this.#rows.load(changes);
+      this.#noteDeletions(changes);
     }
   }
 
@@ -91,13 +106,14 @@ export class LoggedTable implements StateTable {
    * nothing, the table is unchanged and can still be used.
    */
   async write(changes: TableChanges, appendLast?: Append): Promise<void> {
-    if (this.#cost > maxCostOf(this.#rows.bytes)) await this.#compact();
+    if (this.#cost > maxCostOf(this.#rows.bytes)) await this.compact();
     await this.#append([...changes], appendLast);
     this.#rows.write(changes);
+    this.#noteDeletions(changes);
   }
 
   /** Writes all rows again, and deletes the older log. A crash at any step is harmless. */
-  async #compact(): Promise<void> {
+  async compact(): Promise<void> {
     const start = this.#log.end;
     this.#cost = 0;
     for (let from = "";;) {
@@ -110,6 +126,14 @@ export class LoggedTable implements StateTable {
     await this.#log.flush();
     await this.#log.commit(REPLAY, start);
     await this.#log.upkeep?.trim(start);
+    this.#hasDeletedRecords = false;
+  }
+
+  #noteDeletions(changes: Iterable<readonly [string, string | null | undefined]>): void {
+    if (this.#log.upkeep === undefined) return; // nothing can be erased
+    for (const [key, value] of changes) {
+      if (typeof value !== "string" && RECORD_KEY.test(key)) this.#hasDeletedRecords = true;
+    }
   }
 
   async #append(

@@ -1,12 +1,12 @@
 /** The three state tables behave alike. */
 
 import assert from "node:assert/strict";
-import { Labels } from "../../../../lib/queue/jobs/labels.ts";
+import { Labels, NEVER } from "../../../../lib/queue/jobs/labels.ts";
 import { openMemoryBucket } from "../../../../lib/queue/memory_storage.ts";
 import { openSqliteBucket } from "../../../../lib/queue/sqlite/storage.ts";
 import { LoggedTable } from "../../../../lib/queue/state/logged_table.ts";
 import { MemoryTable } from "../../../../lib/queue/state/memory_table.ts";
-import { LAST_KEY, numberKey } from "../../../../lib/queue/state/typed_rows.ts";
+import { type Changes, LAST_KEY, numberKey } from "../../../../lib/queue/state/typed_rows.ts";
 import type { BucketStorage } from "../../../../lib/queue/storage.ts";
 import { randomInteger, seededRandom } from "../../../../lib/world/random.ts";
 import { isNotOwner, Opener } from "../../contract/bucket_storage_contract.ts";
@@ -76,5 +76,35 @@ test("the ids of finished jobs are deleted, even in a queue without retention", 
     table.write(changes);
     assert.equal(labels.of(0)?.jobId, days < 2 ? "a" : undefined);
   }
+  assert.deepEqual(table.range("", LAST_KEY, 9), [["c", "1"]]);
+});
+
+test("a logged table knows of a deleted dead letter until it is compacted", async () => {
+  const log = await openLog();
+  const table = await replayed(log);
+  const key = "j/workers/v/10/10";
+  await table.write(new Map([[key, "secret"], ["kept", "1"], ["j/v/l/10", undefined]]));
+  assert.equal(table.hasDeletedRecords, false);
+  await table.write(new Map([[key, undefined]]));
+  const reopened = await replayed(log);
+  assert.deepEqual([table.hasDeletedRecords, reopened.hasDeletedRecords], [true, true]);
+  await reopened.compact();
+  const last = await replayed(log);
+  assert.deepEqual([reopened.hasDeletedRecords, last.hasDeletedRecords], [false, false]);
+  assert.deepEqual(last.range("", LAST_KEY, 9), [["kept", "1"]]);
+});
+
+test("the mark of a removed job outlasts its id, and ends with its record", () => {
+  const table = new MemoryTable();
+  const labels = new Labels(table);
+  const change = (collect: (changes: Changes) => void) => {
+    const changes: Changes = new Map();
+    collect(changes);
+    table.write(changes);
+  };
+  change((changes) => labels.withdraw(changes, 0, { jobId: "a", removal: "r" }, 0));
+  change((changes) => labels.tidy(changes, 0, 1, 2 * 86_400_000, 10));
+  assert.deepEqual([labels.of(0)?.dueAt, labels.removalOf("a")], [NEVER, undefined]);
+  change((changes) => labels.tidy(changes, 1, 1, 2 * 86_400_000, 10));
   assert.deepEqual(table.range("", LAST_KEY, 9), [["c", "1"]]);
 });

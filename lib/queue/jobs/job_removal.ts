@@ -1,0 +1,62 @@
+/** Removes a job that no group has begun. Its record stays in the log, and workers skip it. */
+
+import { groupsIn } from "../group_offsets.ts";
+import type { RemoveRequest } from "../job_messages.ts";
+import { type Changes, numberKey, textKey } from "../state/typed_rows.ts";
+import type { GroupLedger } from "./group_ledger.ts";
+import { type PendingJob, progressRows, type Step } from "./group_rows.ts";
+import { type JobStore, writeState } from "./job_store.ts";
+import type { Label } from "./labels.ts";
+
+/** Where a job is in one group. A pending job has not begun. */
+type Standing = "unread" | "begun" | PendingJob;
+
+/**
+ * Removes a job for all groups or for none. Runs within `BucketLog.use`.
+ *
+ * @param ledgers Those of all groups that take jobs.
+ * @returns Whether this request has removed it, now or at an earlier try.
+ */
+export async function removeJob(
+  store: JobStore,
+  ledgers: readonly GroupLedger[],
+  request: RemoveRequest,
+): Promise<boolean> {
+  const { labels, log, storage, table } = store;
+  await storage.confirm?.(); // what is in memory may be outdated
+  if (labels.removalOf(request.jobId) === request.removal) return true;
+  const label = labels.ofOpenJob(request.jobId);
+  if (label === undefined || label.offset < log.start) return false;
+  // A group without a ledger only reads records, and commits them.
+  const readers = new Map(groupsIn(log.commits));
+  for (const { progress } of ledgers) readers.delete(progress.group);
+  if ([...readers.values()].some((committed) => committed > label.offset)) return false;
+
+  const changes: Changes = new Map();
+  const steps = new Map<GroupLedger, Step>();
+  for (const ledger of ledgers) {
+    const step = { ...await ledger.begin(), changes };
+    const standing = standingOf(label, ledger, step, store.now());
+    if (standing === "begun") return false;
+    if (standing === "unread") continue;
+    ledger.rows.removePending(step, standing);
+    progressRows(table).set(changes, textKey(step.progress.group), step.progress);
+    steps.set(ledger, step);
+  }
+  labels.withdraw(changes, label.offset, request, store.now());
+  // The steps share their changes, so the first write stores all of them.
+  if (steps.size === 0) await writeState(store, changes);
+  for (const [ledger, step] of steps) await ledger.finish(step);
+  return true;
+}
+
+function standingOf(label: Label, { rows }: GroupLedger, step: Step, now: number): Standing {
+  const { offset, dueAt = 0 } = label;
+  if (offset >= step.progress.next) return "unread";
+  if (rows.pending.get(numberKey(offset)) === undefined) return "begun";
+  // A job that a worker has prefetched and given back has another time, and is due.
+  const job = rows.pendingAt(dueAt, offset) ??
+    rows.due(now, Infinity).find((one) => one.offset === offset);
+  const isUntouched = job?.attempt === 0 && job.copy === undefined && !job.hasRun;
+  return isUntouched ? job : "begun";
+}
