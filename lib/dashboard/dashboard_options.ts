@@ -52,7 +52,7 @@ export interface ServeDashboardOptions<User = unknown> extends Partial<Dashboard
    */
   readonly port?: number;
   /**
-   * Gives the page its buttons, which call actors and control calls, runs and failed jobs. They need
+   * Gives the page its buttons, which call actors and control calls, runs, holds and failed jobs. They need
    * the token in the server's `url`. If `allow` is set, it still decides about calls of actors.
    *
    * @default false

@@ -7,6 +7,7 @@
  * @module
  */
 
+import type { HoldOptions } from "../contracts/holds.ts";
 import { asError, isPulsingError } from "../errors.ts";
 import { badRequest, HttpError } from "../http/http_error.ts";
 import { checkShape } from "../http/shape_check.ts";
@@ -18,6 +19,7 @@ import { parseKey } from "../survey/entity_queries.ts";
 import { counted } from "../survey/number_formats.ts";
 import { CANCEL_IS_KEPT, cancelRun, retryRun } from "../survey/run_steering.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
+import { subjectOf } from "../system/holds/hold_list.ts";
 import { hostOf } from "../system/services/service_host.ts";
 import { workflow } from "../workflow/workflow.ts";
 import type { WorkflowRun } from "../workflow/workflow_types.ts";
@@ -30,7 +32,12 @@ export type SteeringCommand =
   | { readonly kind: "retryAll" | "removeAll" } & Group
   | { readonly kind: "cancel"; readonly id: string }
   | RunCommand
-  | EventCommand;
+  | EventCommand
+  | HoldCommand;
+
+interface HoldCommand extends HoldOptions {
+  readonly kind: "hold" | "resume";
+}
 
 interface RunCommand {
   readonly kind: "cancelRun" | "retryRun";
@@ -64,6 +71,8 @@ const FIELDS: Readonly<Record<SteeringCommand["kind"], readonly string[]>> = {
   cancelRun: ["workflow", "id"],
   retryRun: ["workflow", "id"],
   send: ["workflow", "id", "event"],
+  hold: [],
+  resume: [],
 };
 
 /** @throws {HttpError} 400. */
@@ -86,6 +95,7 @@ export function readCommand(body: unknown): SteeringCommand {
 export async function carryOut(system: ActorSystem, command: SteeringCommand): Promise<string> {
   try {
     if (isForRun(command)) return await changeRun(system, command);
+    if (isForHolds(command)) return await changeHolds(system, command);
     if (command.kind === "send") return await sendEvent(system, command);
     if (command.kind !== "cancel") return await changeJobs(system, command);
     const wasRunning = await cancelRunning(system, command.id, { timeoutMs: TIMEOUT_MS });
@@ -97,6 +107,16 @@ export async function carryOut(system: ActorSystem, command: SteeringCommand): P
 
 function isForRun(command: SteeringCommand): command is RunCommand {
   return command.kind === "cancelRun" || command.kind === "retryRun";
+}
+
+function isForHolds(command: SteeringCommand): command is HoldCommand {
+  return command.kind === "hold" || command.kind === "resume";
+}
+
+async function changeHolds(system: ActorSystem, command: HoldCommand): Promise<string> {
+  const { kind, ...work } = command;
+  await system[kind](work);
+  return `${kind === "hold" ? "Held" : "Resumed"} ${subjectOf(work)}.`;
 }
 
 async function changeRun(system: ActorSystem, command: RunCommand): Promise<string> {

@@ -7,12 +7,15 @@
  * @module
  */
 
+import type { Hold } from "../contracts/holds.ts";
 import type { StorageOptions } from "../contracts/storage_options.ts";
 import { entity } from "../entity/entity.ts";
-import { WORKFLOW_PREFIX } from "../entity/key.ts";
+import { HOLDS_CLASS, WORKFLOW_PREFIX } from "../entity/key.ts";
+import { holdTextIn } from "../entity/storage/hold_record.ts";
 import { openReadOnlyStorage } from "../entity/storage/read_only_storage.ts";
 import { BackendStandIn } from "../queue/backend_loading.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
+import { storedListIn } from "../system/holds/hold_list.ts";
 import { hostOf } from "../system/services/service_host.ts";
 import { workflow } from "../workflow/workflow.ts";
 import { openReadOnlyBucket } from "./read_only_bucket.ts";
@@ -40,6 +43,21 @@ export async function serveQueue(
   const reader = await readerOf(storage);
   hostOf(system).service(BackendStandIn).open = (opening) => openReadOnlyBucket(reader, opening);
   await system.queue.stats(name, storage);
+}
+
+/** Reads the holds of a storage that has their record. */
+export async function readHolds(
+  system: ActorSystem,
+  storage: StorageOptions,
+): Promise<readonly Hold[]> {
+  const { nodeId, clock, random, logger } = hostOf(system);
+  const opening = { name: HOLDS_CLASS, nodeId, clock, random, logger };
+  const opened = await openReadOnlyStorage(storage, opening);
+  try {
+    return storedListIn(await holdTextIn(opened)).holds;
+  } finally {
+    await opened.close();
+  }
 }
 
 function withoutCode(): never {

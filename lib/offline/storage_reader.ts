@@ -1,6 +1,7 @@
 /** Reads a storage past the nodes that may be using it: it takes no claim, and writes nothing. */
 
 import type { StorageOptions } from "../contracts/storage_options.ts";
+import { HOLDS_CLASS } from "../entity/key.ts";
 import { safeName } from "../queue/bucket_file_path.ts";
 import type { BucketOpening, BucketStorage } from "../queue/storage.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
@@ -22,6 +23,8 @@ export interface StoredNames {
   readonly queues: readonly string[];
   /** The `safeName` of each other queue. SQLite and NATS keep only a hash of an unusual name. */
   readonly hashedQueues: readonly string[];
+  /** Set by {@link storedNames} if work was ever held. The record of the holds is no class. */
+  readonly hasHolds?: true;
 }
 
 /** One backend. Its functions reject with kind `"storage-failed"` if the storage cannot be read. */
@@ -49,7 +52,8 @@ export async function storedNames(
 ): Promise<StoredNames> {
   const { classes, queues, hashedQueues } = await (await readerOf(storage)).names(storage, host);
   return {
-    classes: classes.toSorted(),
+    ...(classes.includes(HOLDS_CLASS) && { hasHolds: true }),
+    classes: classes.filter((name) => name !== HOLDS_CLASS).sort(),
     queues: queues.toSorted(),
     hashedQueues: hashedQueues.toSorted(),
   };

@@ -7,6 +7,7 @@
  * @module
  */
 
+import type { Hold } from "../contracts/holds.ts";
 import type { ActorProcess } from "../actor/cell/actor_body.ts";
 import type { CellState } from "../actor/cell/actor_lifecycle.ts";
 import type { ActorId, ActorPath, NodeId } from "../address.ts";
@@ -402,6 +403,10 @@ export interface NodeReport extends ServiceFigures {
   readonly at: number;
   /** Whether the node is shutting down. */
   readonly isDraining: boolean;
+  /** The stored holds, as the node knows them; absent if there are none. */
+  readonly holds?: readonly Hold[];
+  /** Set if the node's process has `PULSING_HOLD`. */
+  readonly isProcessHeld?: true;
   /** The node's process; absent in a simulation. */
   readonly process?: {
     /** For example `"deno 2.9.6"`. */

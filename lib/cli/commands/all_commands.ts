@@ -6,6 +6,7 @@ import { bench } from "./bench.ts";
 import { call } from "./call.ts";
 import { calls } from "./calls.ts";
 import { dashboard } from "./dashboard.ts";
+import { hold, resume } from "./hold.ts";
 import { log } from "./log.ts";
 import { model } from "./model.ts";
 import { entity } from "./entity.ts";
@@ -26,6 +27,8 @@ export const COMMANDS: readonly Command[] = [
   queue,
   entity,
   workflow,
+  hold,
+  resume,
   top,
   calls,
   log,

@@ -2,6 +2,7 @@
 
 import { labelsText } from "../../link/handshake/labels.ts";
 import { runningGap } from "../../survey/causes.ts";
+import { heldWork } from "../../survey/holds.ts";
 import type { NodeRow } from "../../survey/snapshot.ts";
 import { Survey } from "../../survey/survey.ts";
 import { TROUBLE_QUERY, troublesIn, uncheckedIn } from "../../survey/troubles.ts";
@@ -34,7 +35,7 @@ export const status: Command = {
   usage: "",
   summary: "List the members and their health",
   details:
-    "Also lists what needs attention: nodes that died within a day, blocked event loops, hot and failing actors, failed jobs, failed and paused runs, steps that wait for a rate limit, and work that has run for over 30 s. Exits with 1 if a member is suspect, does not answer, or is dead and not replaced by a node at the same address. With --storage, counts the stored entities, runs and jobs instead.",
+    "Also lists what needs attention: holds, nodes that died within a day, blocked event loops, hot and failing actors, failed jobs, failed and paused runs, steps that wait for a rate limit, and work that has run for over 30 s. Exits with 1 if a member is suspect, does not answer, or is dead and not replaced by a node at the same address. With --storage, counts the stored entities, runs and jobs instead.",
   flags: {
     expect: { value: "n", help: "Exit with 1 only if fewer than n members are alive" },
     ...STORAGE_FLAG,
@@ -59,7 +60,8 @@ export const status: Command = {
       snapshot = await survey.complete("answering");
     }
     const { nodes, deaths, blocks } = snapshot;
-    const troubles = troublesIn(snapshot, clock.wallTime());
+    const now = clock.wallTime();
+    const troubles = [...heldWork(snapshot, now), ...troublesIn(snapshot, now)];
     const problems = problemsOf(nodes, expected);
     const isHealthy = problems.length === 0;
     const json = { isHealthy, problems, nodes: nodes.map(nodeJson), troubles, deaths, blocks };

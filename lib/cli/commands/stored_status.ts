@@ -1,14 +1,17 @@
 /** `pulsing status --storage`: what a storage holds, and what of it needs attention. */
 
+import type { Hold } from "../../contracts/holds.ts";
 import { WORKFLOW_PREFIX } from "../../entity/key.ts";
 import { entityClasses } from "../../survey/entity_queries.ts";
+import { troubleOfHold } from "../../survey/holds.ts";
 import { counted, sum } from "../../survey/number_formats.ts";
 import { allNames } from "../../survey/queue_queries.ts";
 import { RUN_STATES, type RunTally, tallyRuns } from "../../survey/run_lists.ts";
 import { Survey } from "../../survey/survey.ts";
 import { failedJobs, type Trouble } from "../../survey/troubles.ts";
+import { loadOutsideCalls } from "../../world/async_scope.ts";
 import { misused } from "../arguments.ts";
-import type { Invocation } from "../command.ts";
+import type { CommandVisitor, Invocation } from "../command.ts";
 import { hashedQueuesNote } from "../storage_flag.ts";
 import { figure, queueTable } from "../text/cluster_tables.ts";
 import { type Column, table } from "../text/table.ts";
@@ -24,7 +27,7 @@ const WORKFLOW_COLUMNS: readonly Column<WorkflowRow>[] = [
 ];
 
 export async function storedStatus(invocation: Invocation): Promise<void> {
-  const { args, output, terminal: { signal }, timeoutMs, visit } = invocation;
+  const { args, output, terminal: { clock, signal }, timeoutMs, visit } = invocation;
   if (args.has("expect")) throw misused("expect", "it counts running nodes, leave out --storage");
   await using visitor = await visit({
     kind: "read",
@@ -41,7 +44,8 @@ export async function storedStatus(invocation: Invocation): Promise<void> {
   }
   const snapshot = await new Survey(system, { query: allNames(), timeoutMs, signal }).complete();
   const { queues } = snapshot;
-  const troubles = [...failedJobs(snapshot), ...workflows.flatMap(troublesOf)];
+  const held = (await holdsOf(visitor)).map((hold) => troubleOfHold(hold, clock.wallTime()));
+  const troubles = [...held, ...failedJobs(snapshot), ...workflows.flatMap(troublesOf)];
   const backend = stored?.storage.backend;
   const keys = sum(entities, ({ keys }) => keys);
   await output.result({ backend, entities, workflows, queues, troubles }, (width) => [
@@ -51,6 +55,12 @@ export async function storedStatus(invocation: Invocation): Promise<void> {
     ...troubles.length > 0 ? [[], ...attentionLines(troubles)] : [],
   ]);
   output.note(hashedQueuesNote(visitor));
+}
+
+async function holdsOf({ system, stored }: CommandVisitor): Promise<readonly Hold[]> {
+  if (!stored?.names.hasHolds) return [];
+  const { readHolds } = await loadOutsideCalls(() => import("../../offline/read_only_system.ts"));
+  return await readHolds(system, stored.storage);
 }
 
 function troublesOf({ name, counts: { failed }, paused }: WorkflowRow): Trouble[] {

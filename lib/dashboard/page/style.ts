@@ -49,6 +49,8 @@ nav a[aria-current=page] { border-color: var(--accent); color: var(--text); }
 .badge { margin-left: 6px; padding: 1px 6px; font-size: 11px; }
 .alert { margin: 8px 0 16px; padding: 10px var(--pad); border-radius: var(--radius);
   background: var(--tint); overflow-wrap: anywhere; }
+.hold { display: flex; align-items: center; justify-content: space-between; gap: 12px; }
+.hold button { flex: none; color: var(--text); }
 #offline:not(:empty) ~ #content, .alert.bad + main { opacity: .55; filter: grayscale(1); }
 #login { display: grid; gap: 12px; max-width: 340px; margin: 14vh auto; padding: 24px; }
 #outcome { position: fixed; inset: auto 16px 20px; width: fit-content; max-width: min(640px, 100vw - 32px);

@@ -1,13 +1,15 @@
-/** What surrounds every view: the tabs, the health of the members, and the age of the figures. */
+/** What surrounds every view: the tabs, the health of the members, holds, and the age of the figures. */
 
 import { count } from "../../survey/number_formats.ts";
 import { gapIn, STATE_TONES, stateCounts } from "../../survey/snapshot.ts";
 import { linkTo, TABS } from "../place.ts";
 import type { Scene } from "../view.ts";
+import { holdBanner } from "./holds.ts";
 import { type Html, markup } from "./html.ts";
 import { link, toned } from "./parts.ts";
 
-export function frame({ place, snapshot, survey, failure }: Scene, content: Html): Html {
+export function frame(scene: Scene, content: Html): Html {
+  const { place, snapshot, survey, failure } = scene;
   const current = place.view === "actor" ? "actors" : place.view;
   const { failedJobs } = snapshot.totals;
   const tabs = TABS.map((view) => {
@@ -29,6 +31,7 @@ export function frame({ place, snapshot, survey, failure }: Scene, content: Html
     link({ view: "log" }, toned("pill warn", `${gone.length} died within a day`));
   return markup`
     <div class="bar"><nav>${tabs}</nav><div class="states" role="status">${states}${deaths}</div></div>
+    <div>${holdBanner(scene)}</div>
     <p class="alert ${failure === undefined ? "warn" : "bad"}">${failure ?? gapIn(snapshot)}</p>
     <main>${content}</main>
     <footer>Figures are updated every ${Math.ceil(survey.intervalMs / 1_000)} s.

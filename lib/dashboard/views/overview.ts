@@ -5,6 +5,7 @@ import { delayTone } from "../../survey/causes.ts";
 import { age, bytes, count, counted, duration, percent, sum } from "../../survey/number_formats.ts";
 import { type NodeRow, STATE_TONES, type Totals, unhealthyFirst } from "../../survey/snapshot.ts";
 import { TROUBLE_QUERY } from "../../survey/troubles.ts";
+import { holdControl } from "../page/holds.ts";
 import { type Html, markup } from "../page/html.ts";
 import { card, type Column, figure, link, table, toned } from "../page/parts.ts";
 import type { Scene, View } from "../view.ts";
@@ -65,7 +66,7 @@ export const overview: View = {
       card(
         "Members",
         table(columns, unhealthyFirst(nodes), "No members."),
-        counted(nodes.length, "node"),
+        [counted(nodes.length, "node"), holdControl(scene, {})],
       ),
     ];
     const lists = [

@@ -3,6 +3,7 @@
 import { count } from "../../survey/number_formats.ts";
 import { allNames, omittedIn } from "../../survey/queue_queries.ts";
 import { gapIn, type GroupRow, groupRows, type Snapshot } from "../../survey/snapshot.ts";
+import { holdColumns } from "../page/holds.ts";
 import { markup, type Part } from "../page/html.ts";
 import { card, type Column, figure, link, note, search, table, toned } from "../page/parts.ts";
 import type { Scene, View } from "../view.ts";
@@ -52,8 +53,9 @@ export const queues: View = {
       { group: one },
       { group: other },
     ) => Number(!one?.failed) - Number(!other?.failed) || Number(!one?.lag) - Number(!other?.lag));
+    const holds = holdColumns<GroupRow>(scene, ({ queue }) => ({ queue: queue.name }));
     const cards = [
-      card("Queues", list(scene, QUEUE_COLUMNS, rows, "queue"), [
+      card("Queues", list(scene, [...QUEUE_COLUMNS, ...holds], rows, "queue", idOf), [
         toned("minor", "lag: records that a group has not finished"),
         search(place, "name", "Search queues and topics"),
       ]),
@@ -63,15 +65,20 @@ export const queues: View = {
   },
 };
 
+function idOf({ queue, group }: GroupRow): string {
+  return `queue ${JSON.stringify([queue.name, group?.name])}`;
+}
+
 /** A table with a note if the reports were cut. In that case it calls no name missing. */
 function list<Row>(
   { snapshot, place }: Scene,
   columns: readonly Column<Row>[],
   rows: readonly Row[],
   noun: "queue" | "topic",
+  idOf?: (row: Row) => string,
 ): Part {
   const omitted = omittedIn(snapshot, noun === "queue" ? ["queues", "groups"] : ["topics"]);
   const none = place.name ? `No ${noun} matches.` : `No ${noun}s.`;
   const isWhole = omitted === undefined && gapIn(snapshot) === undefined;
-  return [table(columns, rows, isWhole ? none : "Nothing is listed."), note(omitted)];
+  return [table(columns, rows, isWhole ? none : "Nothing is listed.", idOf), note(omitted)];
 }

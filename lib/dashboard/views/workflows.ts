@@ -6,6 +6,7 @@ import {
   type WorkflowRow,
   workflowRows,
 } from "../../survey/workflow_queries.ts";
+import { holdColumns } from "../page/holds.ts";
 import { markup } from "../page/html.ts";
 import { card, type Column, figure, link, table, toned } from "../page/parts.ts";
 import type { View } from "../view.ts";
@@ -32,8 +33,16 @@ export const workflows: View = {
     const rows = withPausedCounts(await workflowRows(system, { timeoutMs }), scene.snapshot);
     const name = (place.name ? rows.find((one) => one.name === place.name) : rows[0])?.name;
     const hasSchedule = rows.some(({ nextRunAt }) => nextRunAt !== undefined);
-    const columns = hasSchedule ? [...COLUMNS, NEXT_RUN] : COLUMNS;
-    const list = card("Workflows", table(columns, rows, "No node hosts a workflow."));
+    const columns = [
+      ...COLUMNS,
+      ...hasSchedule ? [NEXT_RUN] : [],
+      ...holdColumns<WorkflowRow>(scene, ({ name }) => ({ workflow: name })),
+    ];
+    const list = card("Workflows", table(columns, rows, "No node hosts a workflow.", idOf));
     return markup`${list}${name !== undefined && await runsCard(scene, name)}`;
   },
 };
+
+function idOf({ name }: WorkflowRow): string {
+  return `workflow ${name}`;
+}

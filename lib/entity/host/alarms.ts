@@ -56,14 +56,15 @@ export class Alarms {
 
   /** Sets alarms for the stored timers that are due soon. Never rejects. */
   async scan(): Promise<void> {
-    if (this.#host.isHeld) return;
     this.unansweredScans++;
     if (this.#isScanning || this.#isClosed) return;
     const { storage, services: { node } } = this.#host;
     this.#isScanning = true;
     this.#isBehind = false;
+    // A scan under a hold finds nothing, but still shows whether the storage answers.
+    const until = this.#host.isHeld ? 0 : node.clock.wallTime() + HORIZON_MS;
     try {
-      for await (const { key, dueAt } of storage.due(node.clock.wallTime() + HORIZON_MS)) {
+      for await (const { key, dueAt } of storage.due(until)) {
         if (!this.#set.has(key)) this.#arm(key, dueAt);
         if (this.#isBehind || this.#isClosed || this.#host.isHeld) break;
       }

@@ -10,6 +10,7 @@
 
 import type { HoldRecord } from "../../contracts/holds.ts";
 import type { StorageOptions } from "../../contracts/storage_options.ts";
+import { storedListIn } from "../../system/holds/hold_list.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { LateModule } from "../../world/late_module.ts";
 import { storageFailed } from "../errors.ts";
@@ -34,6 +35,11 @@ export function holdRecordIn(host: ServiceHost, storage: StorageOptions): HoldRe
   return new EntityHoldRecord(storage.backend as Backend, opening); // the caller has excluded memory
 }
 
+/** Loads the text from an open storage of `HOLDS_CLASS`. */
+export async function holdTextIn(storage: EntityStorage): Promise<string | undefined> {
+  return textOf((await storage.load(KEY))?.bytes);
+}
+
 class EntityHoldRecord implements HoldRecord {
   readonly #backend: Backend;
   readonly #opening: EntityOpening;
@@ -54,7 +60,7 @@ class EntityHoldRecord implements HoldRecord {
       const storage = await this.#open();
       const mayHaveChanged = this.#last === undefined || this.#backend !== "postgres" ||
         isHolding(this.#last.text) || (await Array.fromAsync(storage.due(0))).length > 0;
-      if (mayHaveChanged) this.#last = { text: textOf((await storage.load(KEY))?.bytes) };
+      if (mayHaveChanged) this.#last = { text: await holdTextIn(storage) };
       return this.#last?.text;
     } catch (error) {
       throw storageFailed("load", "the holds", error);
@@ -119,5 +125,5 @@ function textOf(bytes: Uint8Array | undefined): string | undefined {
 }
 
 function isHolding(text: string | undefined): boolean {
-  return text !== undefined && JSON.parse(text).holds.length > 0;
+  return storedListIn(text).holds.length > 0;
 }

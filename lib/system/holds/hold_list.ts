@@ -79,6 +79,19 @@ export function listIn(text: string): HoldList | undefined {
   }
 }
 
+/**
+ * Parses the text of a storage, which has none before its first hold.
+ *
+ * @throws {PulsingRuntimeError} Kind `"storage-failed"`: the text is no list.
+ */
+export function storedListIn(text: string | undefined): HoldList {
+  const list = text === undefined ? NO_HOLDS : listIn(text);
+  if (list !== undefined) return list;
+  throw new PulsingRuntimeError("Cannot read the holds: their stored record is damaged", {
+    kind: "storage-failed",
+  });
+}
+
 /** Names what a hold concerns, for people. */
 export function subjectOf({ workflow, queue }: HoldOptions): string {
   const parts = [];

@@ -19,8 +19,8 @@ import { listIn, newer, NO_HOLDS, textOf } from "./hold_list.ts";
 export const NOTICE_PATH = "system/holds";
 
 /** Replaces the list that this node shows to others. */
-export function publish({ node }: ServiceHost, list: HoldList): void {
-  if (node.isClosed) return;
+export function publish({ node, draining }: ServiceHost, list: HoldList): void {
+  if (draining.aborted) return; // its names are withdrawn
   node.cellAt(NOTICE_PATH)?.kill();
   const notice = runtimeActor(new HoldNotice(list));
   void node.spawn(() => new ClassBody(notice, methodsOf(HoldNotice), false), {

@@ -13,7 +13,6 @@ import {
   required,
 } from "../../options.ts";
 import { sleep } from "../../world/clock.ts";
-import type { Environment } from "../../world/environment.ts";
 import type { ServiceHost } from "../services/service_host.ts";
 import { type HoldChange, isTotal, subjectOf } from "./hold_list.ts";
 import { type HoldAnswer, NodeHolds } from "./node_holds.ts";
@@ -90,11 +89,6 @@ export async function untilWorkHasEnded(
 /** Applies a change that has come from any node. */
 export async function changeOwnHolds(host: ServiceHost, change: HoldChange): Promise<HoldAnswer> {
   return await host.service(NodeHolds).change(readOptions("changeHolds", change, CHANGE));
-}
-
-/** A value for the option `environment` with which a system is held from its first moment. */
-export function heldEnvironment(environment: Environment): Environment {
-  return { get: (name) => name === "PULSING_HOLD" ? "1" : environment.get(name) };
 }
 
 async function tellMembers(

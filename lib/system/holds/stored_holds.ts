@@ -3,11 +3,10 @@
 import { outsideCalls } from "../../actor/current_call.ts";
 import type { HoldList, HoldRecord } from "../../contracts/holds.ts";
 import type { StorageOptions } from "../../contracts/storage_options.ts";
-import { PulsingRuntimeError } from "../../errors.ts";
-import { backgroundClock, systemClock, type Timer } from "../../world/clock.ts";
+import { backgroundClock, endsWithin, systemClock, type Timer } from "../../world/clock.ts";
 import { loadHoldRecord } from "../services/lazy_services.ts";
 import type { ServiceHost } from "../services/service_host.ts";
-import { listIn, NO_HOLDS, textOf } from "./hold_list.ts";
+import { storedListIn, textOf } from "./hold_list.ts";
 
 /** The time between two readings. A replica learns of a hold this way. */
 const POLL_MS = 1_500;
@@ -34,14 +33,14 @@ export class StoredHolds {
     this.#onList = onList;
     this.#record = loadHoldRecord(host, storage);
     this.firstTry = this.#poll();
-    host.onShutdown("hand-over", () => this.#close());
+    host.onShutdown("hand-over", (timeoutMs) => endsWithin(host.clock, this.#close(), timeoutMs));
   }
 
   /** @throws {PulsingRuntimeError} Kind `"storage-failed"`. */
   update(change: (list: HoldList) => HoldList): Promise<void> {
     return this.#use((record) =>
       record.update((text) => {
-        const list = parsed(text);
+        const list = storedListIn(text);
         const next = change(list);
         return next === list ? text : textOf(next);
       })
@@ -50,7 +49,7 @@ export class StoredHolds {
 
   #use(use: (record: HoldRecord) => Promise<string | undefined>): Promise<void> {
     const run = async () => {
-      const list = parsed(await use(await this.#record));
+      const list = storedListIn(await use(await this.#record));
       this.isRead = true;
       this.#onList(list);
     };
@@ -81,12 +80,4 @@ export class StoredHolds {
     this.#timer?.cancel();
     await this.#record.then((record) => record.close()).catch(() => {}); // nothing is unwritten
   }
-}
-
-function parsed(text: string | undefined): HoldList {
-  const list = text === undefined ? NO_HOLDS : listIn(text);
-  if (list !== undefined) return list;
-  throw new PulsingRuntimeError("Cannot read the holds: their stored record is damaged", {
-    kind: "storage-failed",
-  });
 }

@@ -18,6 +18,7 @@ import type { Activity, LoopWatch } from "../../actor/cell/loop_watch.ts";
 import type { Link } from "../../link/link.ts";
 import { systemClock } from "../../world/clock.ts";
 import { processUsage } from "../../world/process_usage.ts";
+import { NodeHolds } from "../holds/node_holds.ts";
 import type { LocalNode } from "../node/local_node.ts";
 import { type NodeLog, Recent } from "../node_log.ts";
 import type { FollowedCall, LinkReport, NodeReport, ReportQuery } from "../node_report.ts";
@@ -119,11 +120,14 @@ export class NodeMonitor implements MeasurementSink {
     const { node, log, observed, host } = this.#parts;
     const { after = 0, follow } = query;
     const now = node.clock.now();
+    const { holds, isProcessHeld } = host.service(NodeHolds).answer;
     if (follow !== undefined) this.#following.follow(follow, now);
     return {
       nodeId: node.nodeId,
       at: node.clock.wallTime(),
       isDraining: node.isDraining,
+      ...(holds.length > 0 && { holds }),
+      ...(isProcessHeld && { isProcessHeld }),
       process: this.#loop && { ...processUsage(), loopDelayMs: this.#longestDelay(now) },
       metrics: { ...observed.metrics() },
       links: query.links ? this.#links() : [],
@@ -228,6 +232,7 @@ export class NodeMonitor implements MeasurementSink {
       members: observed.members(),
       links: this.#links(),
       logged: log.counts,
+      held: host.service(NodeHolds).answer,
       usage: this.#loop && processUsage(),
       ...readFigures(host.figures),
     });

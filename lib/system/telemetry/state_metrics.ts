@@ -3,6 +3,8 @@
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { Member } from "../../cluster/membership/member.ts";
 import type { ProcessUsage } from "../../world/process_usage.ts";
+import { isTotal } from "../holds/hold_list.ts";
+import type { HoldAnswer } from "../holds/node_holds.ts";
 import type { DownServer, LinkReport, ModelServerFigures, NodeMetrics } from "../node_report.ts";
 import { isRuntimeActor } from "../services/runtime_actor_marks.ts";
 import type { SlotFigures } from "../services/service_host.ts";
@@ -20,6 +22,7 @@ export interface NodeState extends AllFigures {
   readonly members: readonly Member[];
   readonly links: readonly LinkReport[];
   readonly logged: Readonly<Record<"warn" | "error" | "deaths", number>>;
+  readonly held: HoldAnswer;
   readonly usage: ProcessUsage | undefined;
 }
 
@@ -78,6 +81,7 @@ export const STATE_METRICS: readonly StateMetric[] = [
     ({ storageTroubles }) => storageTroubles.length,
   ),
   gauge("entities.awake", "Entities in memory.", byEntity),
+  gauge("held", "Whether a hold keeps work from starting.", byHold),
   gauge("workflow.paused", "Runs that paused at their last try on this node.", pausedByWorkflow),
   gauge("workflow.slots", "Runs that have a slot.", byWorkflow((one) => one.held)),
   gauge("workflow.queued", "Runs that wait for a slot.", byWorkflow((one) => one.queued)),
@@ -198,6 +202,18 @@ function byClass(field: keyof ClassState): Read {
 
 function byLevel({ logged }: NodeState): ReturnType<Read> {
   return [[{ level: "warn" }, logged.warn], [{ level: "error" }, logged.error]];
+}
+
+function byHold({ held: { holds, isProcessHeld } }: NodeState): ReturnType<Read> {
+  const named = holds.filter((hold) => !isTotal(hold)).map(({ workflow, queue = "" }) => {
+    const scope = workflow === undefined ? "queue" : "workflow";
+    return [{ scope, name: workflow ?? queue }, 1] as const;
+  });
+  return [
+    [{ scope: "all" }, Number(holds.some(isTotal))],
+    [{ scope: "process" }, Number(isProcessHeld)],
+    ...named,
+  ];
 }
 
 function byStatus({ members }: NodeState): ReturnType<Read> {

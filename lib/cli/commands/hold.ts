@@ -1,0 +1,113 @@
+/** `pulsing hold` and `pulsing resume` */
+
+import type { HoldOptions } from "../../contracts/holds.ts";
+import { HOST_PREFIX, WORKFLOW_PREFIX } from "../../entity/key.ts";
+import { distinctHolds } from "../../survey/holds.ts";
+import { counted, sum } from "../../survey/number_formats.ts";
+import { subjectOf } from "../../system/holds/hold_list.ts";
+import * as holding from "../../system/holds/holding.ts";
+import type { HoldAnswer } from "../../system/holds/node_holds.ts";
+import { hostOf } from "../../system/services/service_host.ts";
+import { untilAborted } from "../../system/services/waiting.ts";
+import { type Flags, misused } from "../arguments.ts";
+import type { Command, CommandVisitor, Invocation } from "../command.ts";
+import type { Output } from "../output.ts";
+import { STORAGE_FLAG } from "../storage_flag.ts";
+import { toned } from "../text/style.ts";
+
+const FLAGS: Flags = {
+  workflow: { value: "name", help: "Only this workflow or chat" },
+  queue: { value: "name", help: "Only this queue" },
+  ...STORAGE_FLAG,
+};
+
+const NOT_STORED = 'The nodes have no "storage" to keep the hold in, so it ends with the last one.';
+
+export const hold: Command = {
+  name: "hold",
+  usage: "",
+  summary: "Keep steps, jobs, timers and schedules from starting",
+  details: "What runs already may finish. Calls, new runs, events and jobs are stored as usual. " +
+    "The hold covers every node and outlasts restarts. The command takes 5 s, so that replicas " +
+    "and visitors know it too.",
+  flags: FLAGS,
+  examples: {
+    "Hold all work": "hold",
+    "Stop sending emails while the provider is down": "hold --queue emails",
+    "Let a copy of production start without executing anything": "hold --storage env",
+  },
+  async run(invocation) {
+    const { output, terminal: { signal }, visit } = invocation;
+    const options = optionsIn(invocation);
+    await using visitor = await visit({ kind: "write" });
+    const answers = await untilAborted(holding.hold(hostOf(visitor.system), options), signal);
+    await show(output, answers, visitor);
+    if (!answers.some(({ isStored }) => isStored)) output.note(NOT_STORED);
+    for (const unknown of await unknownAmong(options, visitor)) {
+      output.note(`No ${subjectOf(unknown)} is known. It is held anyway, so check its name.`);
+    }
+  },
+};
+
+export const resume: Command = {
+  name: "resume",
+  usage: "",
+  summary: "Lift holds",
+  details: "Without a name, it lifts all stored holds, also that of a restored storage. It never " +
+    "lifts PULSING_HOLD.",
+  flags: FLAGS,
+  examples: {
+    "Let all work go on": "resume",
+    "Send emails again": "resume --queue emails",
+  },
+  async run(invocation) {
+    const { output, terminal: { signal }, visit } = invocation;
+    const options = optionsIn(invocation);
+    await using visitor = await visit({ kind: "write" });
+    const answers = await untilAborted(holding.resume(hostOf(visitor.system), options), signal);
+    await show(output, answers, visitor);
+  },
+};
+
+function optionsIn({ args }: Invocation): HoldOptions {
+  const repeated = ["workflow", "queue"].find((flag) => args.all(flag).length > 1);
+  if (repeated !== undefined) {
+    throw misused(repeated, "expected one name, run the command for each");
+  }
+  return { workflow: args.text("workflow"), queue: args.text("queue") };
+}
+
+/** Prints all holds that there are now. With `--storage`, nothing is known about any process. */
+function show(output: Output, answers: HoldAnswer[], { stored }: CommandVisitor): Promise<void> {
+  const holds = distinctHolds(answers.flatMap((answer) => answer.holds));
+  const nodes = stored === undefined ? answers : [];
+  const heldProcesses = nodes.filter(({ isProcessHeld }) => isProcessHeld).length;
+  const running = sum(nodes, (node) => node.running);
+  const subjects = holds.map(subjectOf);
+  if (heldProcesses > 0) subjects.push(`${counted(heldProcesses, "node")} with PULSING_HOLD`);
+  const json = { holds, ...(stored === undefined && { heldProcesses, running }) };
+  return output.result(json, () => {
+    if (subjects.length === 0) return [["Nothing is held."]];
+    const held = [toned("warn", "Held: "), subjects.join(", ")];
+    return running > 0 ? [held, [`Steps, jobs and timers that are running: ${running}`]] : [held];
+  });
+}
+
+/** A mistyped name would hold nothing. It is no error, since the next deploy may bring it. */
+async function unknownAmong(
+  { workflow, queue }: HoldOptions,
+  { system, stored }: CommandVisitor,
+): Promise<HoldOptions[]> {
+  const unknown: HoldOptions[] = [];
+  if (workflow !== undefined) {
+    const name = WORKFLOW_PREFIX + workflow;
+    const isKnown = stored?.names.classes.includes(name) ??
+      system.allNamedActors().some(({ path }) => path === HOST_PREFIX + name);
+    if (!isKnown) unknown.push({ workflow });
+  }
+  if (queue !== undefined && !stored?.names.hashedQueues.length) {
+    const queues = stored?.names.queues ?? await system.queue.list();
+    if (!queues.includes(queue)) unknown.push({ queue });
+  }
+  return unknown;
+}

@@ -1,0 +1,45 @@
+/** The banner that every view has during a hold, and the buttons that hold and resume work. */
+
+import type { HoldOptions } from "../../contracts/holds.ts";
+import { heldProcessesIn, holdsIn } from "../../survey/holds.ts";
+import { ago } from "../../survey/number_formats.ts";
+import { covers, isTotal, subjectOf } from "../../system/holds/hold_list.ts";
+import { hostOf } from "../../system/services/service_host.ts";
+import type { Scene } from "../view.ts";
+import { markup, type Part } from "./html.ts";
+import { button, type Column, toned } from "./parts.ts";
+
+/** While all work is held, only that hold has a button, which lifts the others too. */
+export function holdBanner({ snapshot, system, canSteer }: Scene): Part {
+  const now = hostOf(system).clock.wallTime();
+  const holds = holdsIn(snapshot);
+  const stored = holds.map((hold) => {
+    const hasButton = canSteer && (isTotal(hold) || !holds.some(isTotal));
+    return markup`<p class="alert warn hold" id="hold ${subjectOf(hold)}">
+      <span><b>Held: ${subjectOf(hold)}.</b> The hold began ${ago(hold.since, now)}.</span>
+      ${hasButton && resumeButton(hold)}</p>`;
+  });
+  const processes = heldProcessesIn(snapshot).join(", ");
+  const ofProcesses = processes !== "" && markup`<p class="alert warn hold">
+    <span><b>Held by PULSING_HOLD: ${processes}.</b> Only a restart without it ends that.</span></p>`;
+  return [stored, ofProcesses];
+}
+
+/** A button that holds some work, or a mark if it is held. */
+export function holdControl({ snapshot, canSteer }: Scene, work: HoldOptions): Part {
+  if (holdsIn(snapshot).some((hold) => covers(hold, work))) return toned("pill warn", "held");
+  const question = `Hold ${subjectOf(work)}? Nothing of it starts until you resume it.`;
+  const text = isTotal(work) ? "Hold all work" : "Hold";
+  return canSteer && button(text, { kind: "hold", ...work }, question);
+}
+
+/** The column with {@link holdControl}, unless it would be empty. */
+export function holdColumns<Row>(scene: Scene, workOf: (row: Row) => HoldOptions): Column<Row>[] {
+  if (!scene.canSteer && holdsIn(scene.snapshot).length === 0) return [];
+  return [{ title: "", kind: "number", cell: (row) => holdControl(scene, workOf(row)) }];
+}
+
+function resumeButton({ workflow, queue }: HoldOptions): Part {
+  const question = `Resume ${subjectOf({ workflow, queue })}? What is due starts at once.`;
+  return button("Resume work", { kind: "resume", workflow, queue }, question);
+}

@@ -1,0 +1,25 @@
+/** A chat under a hold. */
+
+import assert from "node:assert/strict";
+import { test } from "../../harness.ts";
+import { agent, question, Site } from "./site.ts";
+
+for (const options of [{}, { workflow: "c" }]) {
+  test(`a held chat stores the question and answers later (${JSON.stringify(options)})`, async () => {
+    const answer = agent();
+    await using site = await Site.start(answer);
+    await site.cluster.at(0).system.hold(options);
+    const leaving = await site.post(question("a"));
+    await site.cluster.advance(1_000);
+    await leaving.body?.cancel();
+    await site.restart();
+    const waiting = (await site.post(question("b"))).text();
+    await site.cluster.advance(60_000);
+    assert.deepEqual((await site.lines()).filter(Boolean), ["a", "b"]);
+    assert.equal(answer.requests.length, 0);
+    await site.cluster.at(0).system.resume();
+    assert.match(await site.cluster.run(waiting), /"finish"/);
+    await site.cluster.advance(1_000);
+    assert.deepEqual(await site.lines(), ["a", "re a", "b", "re b"]);
+  });
+}

@@ -1,0 +1,49 @@
+/** Holds on the live page. */
+
+import assert from "node:assert/strict";
+import { pageApp } from "../../lib/dashboard/dashboard.ts";
+import { TestCluster } from "../../lib/testing/mod.ts";
+import * as pul from "../../mod.ts";
+import { test } from "../harness.ts";
+import { App, put } from "../system/holds/app.ts";
+import { viewerOf } from "./viewer.ts";
+
+test("the page holds and resumes a workflow, a queue and all work, and shows it on each view", async () => {
+  const app = new App();
+  await using cluster = await TestCluster.start(2, {
+    storage: "sqlite:data",
+    logger: pul.silentLogger,
+    onStart: ({ system }) => app.start(system),
+  });
+  await put(cluster.at(0).system, "emails", { id: "first" });
+  await cluster.until(() => app.take().length > 0);
+  const viewer = viewerOf(cluster);
+  assert.doesNotMatch(await viewer.text("view=overview"), /Held/);
+  assert.equal(await viewer.press("view=workflows", "Hold"), 'Held workflow "mail".');
+  assert.equal(await viewer.press("view=queues", "Hold"), 'Held queue "emails".');
+  assert.match(await viewer.text("view=log"), /Held: workflow "mail"\..*Held: queue "emails"\./);
+  assert.match(await viewer.text("view=workflows"), /mail sqlite .*? held order sqlite .*? Hold /);
+  assert.equal(await viewer.press("view=actors", "Resume work"), 'Resumed workflow "mail".');
+  assert.equal(await viewer.press("view=overview", "Hold all work"), "Held all work.");
+  await app.feed(cluster.at(1).system, "a");
+  await cluster.advance(5_000);
+  assert.deepEqual(app.take(), []);
+  assert.equal(await viewer.press("view=queues", "Resume work"), "Resumed all work.");
+  await cluster.until(() => app.begun.includes("emails a attempt 1"));
+  assert.doesNotMatch(await viewer.text("view=overview"), /Held/);
+  assert.match(await viewer.steer({ kind: "resume", queue: "" }), /Cannot set option "queue"/);
+});
+
+test("the page changes no hold without its token, whatever allow says", async () => {
+  const environment = new Map([["PULSING_HOLD", "1"]]);
+  await using system = await pul.actorSystem({ logger: pul.silentLogger, environment });
+  await system.hold({ queue: "<b>q" });
+  const allowing = pageApp({ system, allow: () => true });
+  const guarded = pageApp({ system, allow: () => true }, { isToken: (given) => given === "t" });
+  const init = { method: "POST", body: JSON.stringify({ kind: "resume" }) };
+  assert.equal((await allowing.request("/?steer&token=t", init)).ok, false);
+  assert.equal((await guarded.request("/?steer&token=x", init)).status, 403);
+  const { html } = await (await allowing.request("/?known&view=overview")).json();
+  assert.match(html, /Held: queue .*Held by PULSING_HOLD: this process/s);
+  assert.doesNotMatch(html, /data-order|<b>q/);
+});
