@@ -27,6 +27,7 @@ const BENCHES: NamedCommands = {
     steps: [["run", "-A", "--v8-flags=--expose-gc", "bench/jobs.ts"]],
   },
   drain: script("bench/drain/run.ts", "putting and draining jobs, beside graphile-worker"),
+  links: script("bench/links/run.ts", 'calls, chats and jobs of nodes with addr: "storage"'),
   pools: script("bench/pools/run.ts", "items a second in a pool, beside piscina, tinypool and Ray"),
   disk: script("bench/slow_disk/run.ts", "what writes to SQLite on a slow disk cost other actors"),
   growth: script("bench/entity_growth.ts", "appends, wakes and backups at a million messages"),

@@ -21,11 +21,16 @@ export interface Contestant {
   work(handle: (task: Task) => void): Promise<() => Promise<unknown>>;
 }
 
-/** The timed commands. Each takes a number of jobs, and returns jobs a second. */
+/**
+ * The commands. The first three take a number of jobs, and return jobs a second. With the others, a
+ * bench times several workers itself.
+ */
 export function workload(
   queue: () => Contestant,
-): Record<string, (jobs: number) => Promise<number>> {
+): Record<string, (jobs: number) => Promise<unknown>> {
   let ids = 0;
+  let runs = 0;
+  let stop = (): unknown => undefined;
   const task = () => ({ id: ids++, text: TEXT });
   return {
     putEach: (jobs) =>
@@ -39,6 +44,15 @@ export function workload(
         }
       }),
     drain: (jobs) => drain(queue(), jobs),
+    left: () => queue().left(),
+    async startWork() {
+      runs = 0;
+      stop = await queue().work(() => void runs++);
+    },
+    async stopWork() {
+      await stop();
+      return runs;
+    },
   };
 }
 

@@ -14,7 +14,7 @@ import type { DistantLine } from "./line.ts";
 /** The time that a route gets between two rounds, for what it stores after an answer. */
 const SETTLE_MS = 500;
 const NONE = { total: 1, noCache: 1, cacheRead: 0, cacheWrite: 0, text: 1, reasoning: 0 };
-const FINISH: ModelPart = {
+export const FINISH: ModelPart = {
   type: "finish",
   finishReason: { unified: "stop", raw: "stop" },
   usage: { inputTokens: NONE, outputTokens: NONE },
