@@ -24,7 +24,7 @@ export type Rule = (file: SourceFile) => string[];
 const ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib": [],
   "lib/world": ["lib"],
-  "lib/contracts": ["lib"],
+  "lib/contracts": ["lib", "lib/world/clock.ts"],
   "lib/actor": ["lib", "lib/world"],
   "lib/wire": ["lib", "lib/world"],
   "lib/nats": ["lib", "lib/world"],

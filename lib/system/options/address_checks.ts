@@ -3,6 +3,18 @@
 import { type HostPort, parseHostPort, withListenHost } from "../../address.ts";
 import { faultOfNodeUrl, looksLikeUrl } from "../../wire/node_url.ts";
 import type { InitOptions } from "./init_options.ts";
+import { STORAGE_ADDRESS, storageRefusal } from "./storage_links.ts";
+
+/** The options that need a port, or name another way to the cluster, and their variables. */
+const NOT_WITH_STORAGE: readonly (readonly [option: keyof InitOptions, variable?: string])[] = [
+  ["advertise", "PULSING_ADVERTISE"],
+  ["discovery", "PULSING_DISCOVERY"],
+  ["meetingPoint"],
+  ["headAddr"],
+  ["isHeadNode"],
+  ["transport"],
+  ["http"],
+];
 
 /**
  * Checks all addresses in the options.
@@ -93,4 +105,31 @@ export function checkMeetingPoint(options: InitOptions): void {
     'Cannot set option "joinTimeoutMs" to 0 with "meetingPoint": a node with a meeting point ' +
       "must wait for its answer, so that it never starts alone by accident",
   );
+}
+
+/** @throws {TypeError} Another option contradicts the address "storage". */
+export function checkStorageLinks(options: InitOptions, metricsToken: string | undefined): void {
+  const { addr, seeds = [] } = options;
+  if (![addr ?? STORAGE_ADDRESS, ...seeds].every((one) => one === STORAGE_ADDRESS)) {
+    throw storageRefusal(
+      'nodes with a port cannot join such a cluster, give "addr" and "seeds" (or PULSING_ADDR ' +
+        'and PULSING_SEEDS) no other value than "storage"',
+    );
+  }
+  const [option, variable] = NOT_WITH_STORAGE.find(([name]) => options[name]) ?? [];
+  if (option !== undefined) {
+    throw storageRefusal(
+      `the node has no port, remove "${option}"${variable ? ` or ${variable}` : ""}`,
+    );
+  }
+  if (addr === undefined) return;
+  if (metricsToken !== undefined) {
+    throw storageRefusal(
+      'the node has no port for /metrics, remove "metricsToken" or PULSING_METRICS_TOKEN, and ' +
+        "export the metrics with OpenTelemetry",
+    );
+  }
+  if (options.joinTimeoutMs === 0) {
+    throw storageRefusal('the node must wait for the database, set "joinTimeoutMs" above 0');
+  }
 }

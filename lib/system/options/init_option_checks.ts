@@ -35,12 +35,13 @@ import {
   checkDiscovery,
   checkHead,
   checkMeetingPoint,
+  checkStorageLinks,
   isVisitor,
 } from "./address_checks.ts";
 import { DISCOVERY } from "./discovery_options.ts";
 import { isTransportName } from "./named_transports.ts";
 import type { InitOptions } from "./init_options.ts";
-import { checkStorageLinks, hasStorageLinks } from "./storage_links.ts";
+import { hasStorageLinks, STORAGE_GOSSIP } from "./storage_links.ts";
 import type { SystemOptions } from "./system_options.ts";
 import { ZERO_COPY_MODES, zeroCopyVariables } from "./zero_copy_options.ts";
 import { variableLogger } from "../node_log.ts";
@@ -131,6 +132,7 @@ export function resolveOptions(options: InitOptions): SystemOptions {
   const logger = completeLogger(read.logger ?? variableLogger(environment));
   const hasDenoTelemetry = /^(true|1)$/i.test(environment.get("OTEL_DENO") ?? "");
   const variables = zeroCopyVariables(environment, logger);
+  const { gossip = hasStorageLinks(options) ? STORAGE_GOSSIP : undefined } = read;
   const workers = read.workers ?? defaultWorkers(read.clock);
   return {
     ...read,
@@ -147,7 +149,7 @@ export function resolveOptions(options: InitOptions): SystemOptions {
     logger,
     limits: resolveLimits({ ...variables.limits, ...overridesOf(read.limits), ...short }),
     zeroCopy: read.zeroCopy ?? variables.mode,
-    gossip: resolveClusterSettings(read.gossip),
+    gossip: resolveClusterSettings(gossip),
     telemetry: read.telemetry ?? (hasDenoTelemetry && !options.clock),
     metricsToken,
   };

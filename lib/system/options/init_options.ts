@@ -303,7 +303,7 @@ export interface InitOptions {
    * `"local"` is for nodes of one machine, `"lan"` for one network, `"wan"` for several sites. Give
    * all nodes of a cluster the same value. See {@link ClusterSettings} for the settings.
    *
-   * @default "lan"
+   * @default "lan"; with `addr: "storage"`, its probes get 250 ms more
    */
   readonly gossip?: GossipOptions;
   /**

@@ -12,6 +12,7 @@ import { bucketOf } from "../../../lib/queue/record_bucket.ts";
 import type { Runtime } from "../../../lib/testing/mod.ts";
 import { sleep, systemClock } from "../../../lib/world/clock.ts";
 import * as pul from "../../../mod.ts";
+import { PostgresProcess, whyNoPostgres } from "../../postgres/server.ts";
 import { group } from "../../tools/check_groups.ts";
 import { startScript } from "../../tools/other_runtime.ts";
 import { temporaryFolder } from "../../tools/temporary_folder.ts";
@@ -24,6 +25,7 @@ const CASES = [
   "visitor",
   "worker thread",
   "frozen",
+  ...whyNoPostgres === undefined ? ["links through the storage"] as const : [],
 ] as const;
 
 const SCRIPT = new URL("./blocking_script.ts", import.meta.url);
@@ -55,14 +57,16 @@ async function outcomeOf(
 ): Promise<string> {
   const isHeadNode = which === "follower of a head";
   await using folder = await temporaryFolder();
-  await using system = await pul.actorSystem({ ...NODE, isHeadNode, logger: pul.silentLogger });
+  await using server = which === "links through the storage" ? await PostgresProcess.start() : null;
+  const node = { ...NODE, ...server && { addr: "storage", storage: server.url } };
+  await using system = await pul.actorSystem({ ...node, isHeadNode, logger: pul.silentLogger });
   const writer = await system.queue.write("q", {
     storagePath: folder.path,
     numBuckets: NUM_BUCKETS,
   });
   const options = {
-    ...NODE,
-    ...isHeadNode ? { headAddr: system.addr } : { seeds: [system.addr] },
+    ...node,
+    ...isHeadNode ? { headAddr: system.addr } : { seeds: [server ? "storage" : system.addr] },
     ...which === "visitor" && { addr: undefined },
   };
   const placement = which === "worker thread" ? "worker" : undefined;

@@ -1,0 +1,141 @@
+/** Nodes with `addr: "storage"` are an ordinary cluster, whose links go through the database. */
+
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { scriptOfAllParts } from "../../lib/cli/postgres_parts.ts";
+import * as pul from "../../mod.ts";
+import { inThisProcess } from "../cli/running_command.ts";
+import { eventually } from "../harness.ts";
+import { Counter, Nodes, PATIENT, storageAt } from "./nodes.ts";
+import { PgBouncerProcess, PostgresProcess, urlOf } from "./server.ts";
+import { serverTest as test } from "./storages.ts";
+
+const echo = { receive: (message: unknown) => message };
+
+const sizeOf = (system: pul.ActorSystem) =>
+  system.members().filter(({ status }) => status === "alive").length;
+
+for (const way of ["directly", "through PgBouncer"]) {
+  test(`links: nodes that start together share entities, jobs, names and topics, ${way}`, async () => {
+    await using server = await PostgresProcess.start();
+    await using bouncer = way === "directly" ? undefined : await PgBouncerProcess.start(server);
+    await using nodes = new Nodes();
+    const options = {
+      addr: "storage",
+      storage: (bouncer ?? server).url,
+      passphrase: "long enough to be a passphrase",
+    };
+    const systems = await Promise.all([1, 2, 3].map(() => nodes.start(options)));
+    const [first, , last] = systems as [pul.ActorSystem, unknown, pul.ActorSystem];
+
+    const declared = systems.map((system) => pul.entity(Counter, { system }));
+    const adds = Array.from({ length: 60 }, (_, index) => declared[index % 3]!.at("one").add());
+    assert.equal(new Set(await Promise.all(adds)).size, 60);
+
+    const done: number[] = [];
+    await Promise.all(systems.map(async (system, id) => {
+      await system.queue.work<{ id: number }>("jobs", (job) => void done.push(job.id));
+      await (await system.queue.write("jobs")).put({ id });
+    }));
+    await eventually(() => done.length === 3, PATIENT);
+
+    await first.spawn(echo, { name: "echo" });
+    const large = Buffer.alloc(5_000_000, "0123456");
+    const ref = await last.resolve("echo", PATIENT);
+    assert.ok(large.equals(await ref.ask(new Uint8Array(large)) as Uint8Array));
+
+    const heard: unknown[] = [];
+    const reader = await first.topic.read("news");
+    reader.onMessage((message) => void heard.push(message));
+    await reader.start();
+    await (await last.topic.write("news")).publish("hello");
+    await eventually(() => heard.length === 1, PATIENT);
+
+    assert.deepEqual(nodes.warnings(/authenticat|another cluster|stand still/), []);
+    const listening = "SELECT FROM pg_stat_activity WHERE query ILIKE 'LISTEN%'";
+    if (bouncer) assert.deepEqual(await server.sql(listening), []);
+    await Promise.all(systems.map((system) => system.shutdown()));
+    assert.deepEqual(done.sort(), [0, 1, 2]);
+  });
+}
+
+test("links: a new instance starts while the old one has the queue, and takes its jobs over", async () => {
+  await using server = await PostgresProcess.start();
+  await using nodes = new Nodes();
+  const done: string[] = [];
+  const start = async () => {
+    const system = await nodes.start({ addr: "storage", storage: server.url });
+    await system.queue.work<{ id: string }>("emails", ({ id }) => void done.push(id));
+    return { system, emails: await system.queue.write("emails") };
+  };
+  const old = await start();
+  await old.emails.put({ id: "ann" });
+  const fresh = await start();
+  await old.emails.put({ id: "bob" }, { delayMs: 500 });
+  await old.system.shutdown();
+  await fresh.emails.put({ id: "cy" });
+  await eventually(() => done.length >= 3, PATIENT);
+  assert.deepEqual(done.sort(), ["ann", "bob", "cy"]);
+});
+
+test("links: visitors and the command reach the cluster, and nodes with a port stay apart", async () => {
+  await using server = await PostgresProcess.start();
+  await using nodes = new Nodes();
+  const storage = server.url;
+  const visiting = { seeds: ["storage"], storage, logger: pul.silentLogger };
+  await assert.rejects(pul.actorSystem({ ...visiting, joinTimeoutMs: 300 }), /lists none/);
+
+  const member = await nodes.start({ addr: "storage", storage });
+  await pul.entity(Counter, { system: member }).at("one").add();
+  await using visitor = await pul.actorSystem({ ...visiting, joinTimeoutMs: PATIENT.timeoutMs });
+  assert.equal(await pul.entity(Counter, { system: visitor }).at("one").add(), 2);
+
+  const pulsing = inThisProcess({ PULSING_STORAGE: storage });
+  const shown = [
+    await pulsing("status --seed storage --timeout 2m").text(),
+    await pulsing("status --timeout 2m", { env: { PULSING_ADDR: "storage" } }).text(),
+  ];
+  for (const text of shown) assert.ok(text.includes(member.nodeId));
+  const { message } = await inThisProcess()("status --seed storage").error(2);
+  assert.match(message, /needs PostgreSQL as "storage" or PULSING_STORAGE/);
+
+  const withPort = await nodes.start({ discovery: storage });
+  const staging = await nodes.start({ addr: "storage", storage, cluster: "staging" });
+  assert.deepEqual([member, withPort, staging].map(sizeOf), [1, 1, 1]);
+});
+
+test('links: the output of "pulsing sql" is all that a role needs, and others get no access', async () => {
+  await using server = await PostgresProcess.start();
+  await using nodes = new Nodes();
+  await server.sql("CREATE ROLE app LOGIN PASSWORD 'a'", "CREATE ROLE guest LOGIN PASSWORD 'a'");
+  const as = (role: string) => storageAt(urlOf(server.address, role, "a"));
+  await assert.rejects(nodes.start({ addr: "storage", storage: as("app") }), /pulsing sql/);
+
+  await server.psql(scriptOfAllParts("pulsing", "app"));
+  await nodes.start({ addr: "storage", storage: as("app") });
+  assert.equal(sizeOf(await nodes.start({ addr: "storage", storage: as("app") })), 2);
+
+  await server.sql(
+    "GRANT USAGE ON SCHEMA pulsing TO guest",
+    "GRANT SELECT ON pulsing.nodes TO guest",
+  );
+  const visiting = pul.actorSystem({
+    seeds: ["storage"],
+    storage: as("guest"),
+    logger: pul.silentLogger,
+  });
+  await assert.rejects(visiting, { kind: "join-failed", retryable: false, message: /privilege/ });
+});
+
+test("links: a node deletes the packets that nobody has taken, and keeps resets longer", async () => {
+  await using server = await PostgresProcess.start();
+  await using nodes = new Nodes();
+  await server.psql(scriptOfAllParts("pulsing", undefined));
+  await server.sql(`INSERT INTO pulsing.packets
+    SELECT 'gone', 'other', 1, kind, 0, 0, NULL, now() - age::interval
+    FROM (VALUES ('data', '2 min'), ('reset', '2 min'), ('reset', '2 days')) old (kind, age)`);
+  await nodes.start({ addr: "storage", storage: server.url });
+  const left = () => server.sql("SELECT kind FROM pulsing.packets");
+  await eventually(async () => (await left()).length === 1, PATIENT);
+  assert.deepEqual(await left(), [{ kind: "reset" }]);
+});
