@@ -22,8 +22,9 @@ for (const release of runtime === "deno" ? ["0.4.0"] as const : []) {
       message: /upgrade the older ones/,
     });
     await using upgraded = await startSystem({ seeds: [old.addr] });
+    const nodeId = await placed.node();
     for (const caller of [system, upgraded]) {
-      await assert.rejects(caller.hold(), { kind: "unsupported", nodeId: await placed.node() });
+      await assert.rejects(caller.hold(), { kind: "unsupported", nodeId });
     }
     await upgraded.resume();
     await using pool = await Porters.pool({ system, size: 2 });
