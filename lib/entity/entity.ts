@@ -141,6 +141,7 @@ export function entity(cls: EntityClass | string, options: EntityOptions = {}): 
   // name.
   const host = async (node: ServiceHost) => {
     const hosted = definition.hasOwnStorage ? definition : { ...definition, ...node.storage };
+    if (hosted.backend === "sqlite" && !hosted.storagePath) node.usesDefaultFolder = true;
     using _notReady = hosted.backend === "memory" ? undefined : node.addOpeningStorage();
     (code.loaded ?? await code.load()).host(node, hosted);
   };

@@ -61,10 +61,7 @@ export class HostLifecycle {
     this.#notReady = definition.backend === "memory" ? undefined : services.addOpeningStorage();
     const kept = earlier === undefined || earlier.#closing ? undefined : earlier.#memory;
     this.#memory = definition.backend === "memory" ? kept ?? new MemoryStorage() : undefined;
-    const holds = services.service(NodeHolds);
-    // Without the option `storage`, the holds are kept beside the workflows of the default folder.
-    const isInDefaultFolder = definition.backend === "sqlite" && !definition.storagePath;
-    if (isInDefaultFolder && services.storage === undefined) holds.keepIn({ backend: "sqlite" });
+    services.service(NodeHolds).followStorage();
     router.owners.exit(); // no later call may run the earlier class
     const ended = earlier?.close();
     this.#started = runInBackground(() => this.#start(ended));

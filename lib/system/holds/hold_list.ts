@@ -56,6 +56,14 @@ export function changed(list: HoldList, change: HoldChange): HoldList {
   );
 }
 
+/** Adds the holds of a list that was made without knowing the stored one, unless it is older. */
+export function merged(stored: HoldList, known: HoldList): HoldList {
+  if (stored.version >= known.version) return stored;
+  const add = (list: HoldList, { since, ...work }: Hold) =>
+    changed(list, { kind: "hold", ...work, at: since });
+  return known.holds.reduce(add, stored);
+}
+
 /** The later of two lists. All nodes make the same choice, also between equal versions. */
 export function newer(one: HoldList, other: HoldList): HoldList {
   if (one.version !== other.version) return one.version > other.version ? one : other;

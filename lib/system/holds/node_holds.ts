@@ -28,6 +28,8 @@ import { StoredHolds } from "./stored_holds.ts";
 /** How long {@link NodeHolds.untilRead} waits at most. */
 const READ_MS = 1_000;
 
+const DEFAULT_FOLDER: StorageOptions = { backend: "sqlite" };
+
 /**
  * A node's holds after a change.
  *
@@ -61,7 +63,7 @@ export class NodeHolds {
     if (host.isHeld && host.nodeOptions !== undefined) {
       host.logger.warn("PULSING_HOLD is set: this process starts no step, job, timer or schedule");
     }
-    if (host.storage !== undefined) this.keepIn(host.storage);
+    this.followStorage();
     this.#followNotices();
     host.cluster.onChange((paths) => {
       if (paths === undefined || paths.includes(NOTICE_PATH)) this.#followNotices();
@@ -102,12 +104,15 @@ export class NodeHolds {
     return reading && endsWithin(this.#host.clock, reading, READ_MS);
   }
 
-  /** Keeps the holds in a storage from now on, unless this node has one for them or is no member. */
-  keepIn(storage: StorageOptions): void {
-    if (this.#stored !== undefined || !this.#isMember || storage.backend === "memory") return;
-    if (this.#host.draining.aborted) return;
+  /** Begins to keep the holds in a storage, if this is a member that has got one. */
+  followStorage(): void {
+    const host = this.#host;
+    if (this.#stored !== undefined || !this.#isMember || host.draining.aborted) return;
+    const storage = host.storage ?? (host.usesDefaultFolder ? DEFAULT_FOLDER : undefined);
+    if (storage === undefined || storage.backend === "memory") return;
     this.#isUnknown = true;
-    this.#stored = new StoredHolds(this.#host, storage, (list) => this.#onStored(list));
+    const onList = (list: HoldList) => this.#onStored(list);
+    this.#stored = new StoredHolds(host, { storage, known: this.#list, onList });
     this.#notify();
   }
 
@@ -117,12 +122,13 @@ export class NodeHolds {
    * @throws {PulsingRuntimeError} Kind `"storage-failed"` or `"limit-exceeded"`.
    */
   async change(change: HoldChange): Promise<HoldAnswer> {
+    this.followStorage();
     if (this.#stored === undefined) this.#adopt(changed(this.#list, change));
     else await this.#stored.update((list) => changed(this.#withNotices(list), change));
     return this.answer;
   }
 
-  /** A storage that has never had a hold defers to the cluster, as when a node has just got it. */
+  /** A storage that has never had a hold defers to the cluster, as on a node with a storage of its own. */
   #withNotices(stored: HoldList): HoldList {
     return stored.version > 0 ? stored : newer(this.#list, published(this.#host));
   }

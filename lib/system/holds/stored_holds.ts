@@ -6,12 +6,21 @@ import type { StorageOptions } from "../../contracts/storage_options.ts";
 import { backgroundClock, endsWithin, systemClock, type Timer } from "../../world/clock.ts";
 import { loadHoldRecord } from "../services/lazy_services.ts";
 import type { ServiceHost } from "../services/service_host.ts";
-import { storedListIn, textOf } from "./hold_list.ts";
+import { merged, storedListIn, textOf } from "./hold_list.ts";
 
 /** The time between two readings. A replica learns of a hold this way. */
 const POLL_MS = 1_500;
 /** The pause after a failure while no reading has succeeded, since all work waits for one. */
 const RETRY_MS = 500;
+
+/** What {@link StoredHolds} works with. */
+export interface StoredHoldsOptions {
+  readonly storage: StorageOptions;
+  /** The holds from before the node had a storage. They are added to the stored ones. */
+  readonly known: HoldList;
+  /** Gets the list after each reading and each change. */
+  onList(list: HoldList): void;
+}
 
 /** Reads the record until the system ends. After a failure, the last reading stays valid. */
 export class StoredHolds {
@@ -21,6 +30,7 @@ export class StoredHolds {
   isRead = false;
   readonly #host: ServiceHost;
   readonly #record: Promise<HoldRecord>;
+  readonly #known: HoldList;
   readonly #onList: (list: HoldList) => void;
   /** The last use of the record. Uses take turns, so that no reading undoes a later change. */
   #turn: Promise<unknown> = Promise.resolve();
@@ -28,8 +38,9 @@ export class StoredHolds {
   #hasWarned = false;
   #isClosed = false;
 
-  constructor(host: ServiceHost, storage: StorageOptions, onList: (list: HoldList) => void) {
+  constructor(host: ServiceHost, { storage, known, onList }: StoredHoldsOptions) {
     this.#host = host;
+    this.#known = known;
     this.#onList = onList;
     this.#record = loadHoldRecord(host, storage);
     this.firstTry = this.#poll();
@@ -59,7 +70,10 @@ export class StoredHolds {
   }
 
   async #poll(): Promise<void> {
-    await this.#use((record) => record.read()).catch((error) => this.#onFailure(error));
+    const reading = this.isRead || this.#known.holds.length === 0
+      ? this.#use((record) => record.read())
+      : this.update((list) => merged(list, this.#known));
+    await reading.catch((error) => this.#onFailure(error));
     if (this.#isClosed) return;
     const clock = this.#host.clock === systemClock ? backgroundClock : this.#host.clock;
     const poll = () => {

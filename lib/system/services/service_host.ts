@@ -158,6 +158,8 @@ export class ServiceHost {
   readonly limits: Limits;
   /** The checked option `storage`. It may contain a password. */
   readonly storage: StorageOptions | undefined;
+  /** Set once a class in SQLite's default folder is declared. Without `storage`, holds go there. */
+  usesDefaultFolder = false;
   /** Whether the process has `PULSING_HOLD`. `NodeHolds` knows all holds. */
   readonly isHeld: boolean;
   /** What the node was started with; `undefined` in a worker thread. */

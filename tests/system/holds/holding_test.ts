@@ -104,6 +104,24 @@ for (const [name, options] of Object.entries({ "storage": SQLITE, "the default f
   });
 }
 
+test("hold: one from before the first workflow is stored in the default folder", async () => {
+  const app = new App();
+  await using cluster = await TestCluster.start(1, { logger: pul.silentLogger });
+  for (const workflow of ["order", "mail"]) {
+    await cluster.at(0).system.hold({ workflow });
+    await app.start(cluster.at(0).system);
+    await runAt(cluster.at(0).system, workflow, "a").start();
+    await cluster.advance(5_000);
+    await cluster.restart(0);
+  }
+  const { system } = cluster.at(0);
+  await app.start(system);
+  await cluster.advance(5_000);
+  assert.deepEqual(app.take(), []);
+  await system.resume();
+  await cluster.until(() => app.begun.length === 4);
+});
+
 test("hold: in memory it passes from node to node through a rolling restart", async () => {
   const app = new App();
   await using cluster = await startApp(app, 2, { storage: "memory" });
@@ -160,7 +178,10 @@ test("hold: a visitor can hold, and its workers and readers take no job", async 
 test("PULSING_HOLD: the process starts nothing, whatever is stored or resumed", async () => {
   const app = new App();
   const environment = new Map([["PULSING_HOLD", "1"]]);
-  await using cluster = await startApp(app, 1, { ...SQLITE, environment });
+  const logged: string[] = [];
+  const logger = loggerOf(({ message }) => logged.push(message));
+  await using cluster = await startApp(app, 1, { ...SQLITE, environment, logger });
+  assert.equal(logged.filter((message) => message.startsWith("PULSING_HOLD is set")).length, 1);
   const { system } = cluster.at(0);
   await app.feed(system, "a");
   await system.resume();
