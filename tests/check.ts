@@ -103,6 +103,7 @@ const CHECKS: NamedCommands = {
   python: checks("python/", "ruff, mypy, the oldest and newest Python, pip, uv and a real model"),
   browser: checks("e2e/browser/", "the client, the live page and the timeline in Chromium"),
   chat: checks("e2e/chat/", "the manual's chat pages in Chromium, behind nginx and under faults"),
+  rollout: checks("e2e/rollout/", 'deploys with addr: "storage" under jobs, runs and a chat page'),
   agent: checks("e2e/agent/agent", "the agent example in Chromium, with MCP and Python"),
   research: checks("e2e/agent/research", "the research example on two nodes that are killed"),
   frameworks: checks(

@@ -2,7 +2,7 @@
  * The pages of docs/chat.md in Chromium, against two nodes on PostgreSQL behind nginx.
  *
  * The short form has a few scenarios, with nodes on Deno. The long form has all of them, also with
- * nodes on Bun and with replicas. `--long --only "on bun"` chooses a runtime.
+ * nodes on Bun, with replicas and with `addr: "storage"`. `--long --only "on bun"` chooses a runtime.
  *
  * @module
  */
@@ -45,6 +45,7 @@ addSite({ runtime: "deno", form: "a cluster" });
 if (isLong) {
   addSite({ runtime: "bun", form: "a cluster" });
   addSite({ runtime: "deno", form: "replicas" });
+  addSite({ runtime: "bun", form: "storage links" });
   group({ name: "the React page" })("its types are right", async () => {
     await (await sharedPages()).deno("check", "react.tsx");
   });

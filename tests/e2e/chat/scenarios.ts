@@ -10,10 +10,10 @@ import type { Visit } from "./visit.ts";
 
 export type Scenarios = Readonly<Record<string, (visit: Visit, tab: Tab) => Promise<void>>>;
 
-const COUNT = "count 20";
+export const COUNT = "count 20";
 /** The answer to `COUNT` while the model is held, and at its end. */
-const HALF = `Hello. ${numbers(10)}`;
-const WHOLE = `Hello. ${numbers(20)}`;
+export const HALF: string = `Hello. ${numbers(10)}`;
+export const WHOLE: string = `Hello. ${numbers(20)}`;
 
 const EMAIL = "email bob hi";
 const ASKING = "Calling.Approve";

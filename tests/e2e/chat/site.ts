@@ -24,7 +24,7 @@ import type { NodeSettings } from "./node_script.ts";
 /** How the nodes of a site run. Replicas share only their storage. */
 export interface Hosting {
   readonly runtime: Runtime;
-  readonly form: "a cluster" | "replicas";
+  readonly form: "a cluster" | "replicas" | "storage links";
 }
 
 interface Node {
@@ -75,7 +75,11 @@ export class Site implements AsyncDisposable {
 
   async start(number: number, build: NodeSettings["build"] = "good"): Promise<void> {
     const seeds = [...this.#nodes.values()].flatMap(({ addr }) => addr ?? []);
-    const cluster = this.#hosting.form === "a cluster" && { addr: "127.0.0.1:0", seeds };
+    const cluster = {
+      "a cluster": { addr: "127.0.0.1:0", seeds },
+      "replicas": {},
+      "storage links": { addr: "storage" },
+    }[this.#hosting.form];
     const settings: NodeSettings = {
       port: this.#nodePorts[number]!,
       modelUrl: this.model.urlFor(number),
