@@ -15,7 +15,7 @@ import config from "../deno.json" with { type: "json" };
 import { runTool } from "./tools/command_line.ts";
 import { type NamedCommand, type NamedCommands, runNamed, script } from "./tools/named_commands.ts";
 
-const PAGES = globSync("docs/**/*.md");
+const WITH_EXAMPLES = ["README.md", ...globSync("docs/**/*.md"), "mod.ts", "lib", "transports"];
 
 const POSTGRES_FAULTS = [
   "entities --pgbouncer --short",
@@ -52,7 +52,7 @@ const CHECKS: NamedCommands = {
   },
   docs: {
     about: "the examples in the README, the manual and the doc comments",
-    steps: [["test", "--doc", "-A", "README.md", ...PAGES, "mod.ts", "lib", "transports"]],
+    steps: [["test", "--doc", "--parallel", "-A", ...WITH_EXAMPLES]],
     isPlain: true,
   },
   publish: {
@@ -96,7 +96,9 @@ const CHECKS: NamedCommands = {
   postgres: checks(
     "postgres/",
     "PostgreSQL and PgBouncer: outages, roles, TLS, and the data of the releases",
-    Deno.args.includes("--long") ? ["deno", "bun"] : ["deno"],
+    Deno.args.includes("--long")
+      ? { runtimes: ["deno", "bun"] }
+      : { without: "tests/postgres/versions_check.ts" },
   ),
   networks: checks("e2e/networks/", "NAT, cuts and proxies; needs Linux and root"),
   operations: checks("e2e/operations/", "OTLP, a real Prometheus, and a rolling update"),
@@ -128,8 +130,14 @@ const CHECKS: NamedCommands = {
 await runTool((args) => runNamed("check", CHECKS, args));
 
 /** A command that runs the `*_check.ts` files whose path below `tests/` begins with the prefix. */
-function checks(prefix: string, about: string, runtimes = ["deno"]): NamedCommand {
-  const files = globSync(`tests/${prefix}*_check.ts`).map((path) => path.replaceAll("\\", "/"));
+function checks(
+  prefix: string,
+  about: string,
+  { runtimes = ["deno"], without = "" } = {},
+): NamedCommand {
+  const files = globSync(`tests/${prefix}*_check.ts`)
+    .map((path) => path.replaceAll("\\", "/"))
+    .filter((path) => path !== without);
   return {
     about,
     options: CHECK_OPTIONS,

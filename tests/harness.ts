@@ -130,6 +130,9 @@ export const sourceTest: typeof test = mixedTest;
  */
 export const simulatorTest: typeof test = isLong || "Deno" in globalThis ? test : () => {};
 
+/** Registers a test that only the long form runs. A cheaper test must cover its feature. */
+export const longTest: typeof test = isLong ? test : () => {};
+
 /**
  * Registers a test that is not run, with a reason that shows in the output.
  *

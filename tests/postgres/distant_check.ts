@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
+import { isLong } from "../tools/test_length.ts";
 import { chatRoute, limitedRuns } from "./distant/app.ts";
 import { measureBurst } from "./distant/bursts.ts";
 import { measureFirstToken } from "./distant/first_token.ts";
@@ -21,13 +22,18 @@ test("postgres: a first token takes at most 8 round trips, and 20 for 20 users a
   assert.ok(alone.trips <= 8 && together.trips <= 20, JSON.stringify({ alone, together }));
 });
 
-test("postgres: 100 runs below their limit take at most 40 round trips, and a free slot 6", async () => {
-  await using server = await PostgresProcess.start();
-  await using line = await DistantLine.to(server.url);
-  await using system = await pul.actorSystem({ storage: line.url });
-  const runOnce = await limitedRuns(system);
-  await line.learnPolls();
-  const below = await measureBurst(line, runOnce, { limit: "per-user", runs: 100, rounds: 3 });
-  const queued = await measureBurst(line, runOnce, { limit: "single", runs: 12, rounds: 1 });
-  assert.ok(below.trips <= 40 && queued.tripsBetweenSteps <= 6, JSON.stringify({ below, queued }));
-});
+if (isLong) {
+  test("postgres: 100 runs below their limit take at most 40 round trips, and a free slot 6", async () => {
+    await using server = await PostgresProcess.start();
+    await using line = await DistantLine.to(server.url);
+    await using system = await pul.actorSystem({ storage: line.url });
+    const runOnce = await limitedRuns(system);
+    await line.learnPolls();
+    const below = await measureBurst(line, runOnce, { limit: "per-user", runs: 100, rounds: 3 });
+    const queued = await measureBurst(line, runOnce, { limit: "single", runs: 12, rounds: 1 });
+    assert.ok(
+      below.trips <= 40 && queued.tripsBetweenSteps <= 6,
+      JSON.stringify({ below, queued }),
+    );
+  });
+}

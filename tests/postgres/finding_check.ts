@@ -35,9 +35,11 @@ test("postgres: list and counts show each change through PgBouncer, and use the 
   if (isLong) await checkManyRuns(storageAt(bouncer.url, { schema: "many" }));
 });
 
-test("postgres: arguments, events and results may have 16 MiB", async (server) => {
-  await checkValues(storageAt(server.url), 16 * MIB, 17 * MIB);
-});
+if (isLong) {
+  test("postgres: arguments, events and results may have 16 MiB", async (server) => {
+    await checkValues(storageAt(server.url), 16 * MIB, 17 * MIB);
+  });
+}
 
 test("postgres: each host lists at once what any host has stored, while all update the index", async (server) => {
   await using nodes = new Nodes();

@@ -285,33 +285,35 @@ test("postgres: with too many connections a node makes do with those it has", as
   }
 });
 
-test("postgres: a statement timeout and a locked row fail only the write that meets them", async () => {
-  await using server = await PostgresProcess.start();
-  await using storages = new Storages();
-  const storage = await storages.open({ url: server.url, requestTimeoutMs: 10_000, ...PATIENT });
-  const timed = await succeeds(() =>
-    storages.open({ url: `${server.url}?options=-c%20statement_timeout%3D300` })
-  );
-  const other = await storages.open({ url: server.url });
-  const [a, b] = await Promise.all(["a", "b"].map((key) => other.store(key, record(1), 0)));
-  const node = { nodeId: "admin", clock: pul.systemClock, logger: pul.silentLogger };
-  const admin = new PostgresClient(
-    postgresOptions({ url: server.url, requestTimeoutMs: 300_000 }),
-    node,
-  );
-  await admin.transaction(async (send) => {
-    await send(["SELECT FROM pulsing.entities WHERE key = 'a' FOR UPDATE"]);
-    await Promise.all([
-      fails(
-        timed.store("a", record(2), a!),
-        /"statement_timeout" \("canceling statement due to statement timeout"\)$/,
-      ),
-      fails(storage.store("a", record(2), a!), /holds a lock for too long/),
-      Promise.resolve(storage.store("b", record(2), b!)).then(assert.ok),
-    ]);
-  }).finally(() => admin.close());
-  assert.ok(await other.store("a", record(3), a!));
-});
+if (isLong) {
+  test("postgres: a statement timeout and a locked row fail only the write that meets them", async () => {
+    await using server = await PostgresProcess.start();
+    await using storages = new Storages();
+    const storage = await storages.open({ url: server.url, requestTimeoutMs: 10_000, ...PATIENT });
+    const timed = await succeeds(() =>
+      storages.open({ url: `${server.url}?options=-c%20statement_timeout%3D300` })
+    );
+    const other = await storages.open({ url: server.url });
+    const [a, b] = await Promise.all(["a", "b"].map((key) => other.store(key, record(1), 0)));
+    const node = { nodeId: "admin", clock: pul.systemClock, logger: pul.silentLogger };
+    const admin = new PostgresClient(
+      postgresOptions({ url: server.url, requestTimeoutMs: 300_000 }),
+      node,
+    );
+    await admin.transaction(async (send) => {
+      await send(["SELECT FROM pulsing.entities WHERE key = 'a' FOR UPDATE"]);
+      await Promise.all([
+        fails(
+          timed.store("a", record(2), a!),
+          /"statement_timeout" \("canceling statement due to statement timeout"\)$/,
+        ),
+        fails(storage.store("a", record(2), a!), /holds a lock for too long/),
+        Promise.resolve(storage.store("b", record(2), b!)).then(assert.ok),
+      ]);
+    }).finally(() => admin.close());
+    assert.ok(await other.store("a", record(3), a!));
+  });
+}
 
 for (const part of ["tables", "log"]) {
   const name = `postgres: a full disk under the ${part} is named, and loses nothing`;

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { eventually } from "../harness.ts";
 import { readAll } from "../queue/read_all.ts";
+import { isLong } from "../tools/test_length.ts";
 import { Endpoint } from "./endpoint.ts";
 import { Counter, Nodes, PATIENT, persist, storageAt } from "./nodes.ts";
 import { PgBouncerProcess, PostgresProcess, urlOf } from "./server.ts";
@@ -153,7 +154,7 @@ test("postgres: passing errors of a proxy are retried, and a wrong user is not",
   await fails(storage.load("a"), /refuses the login/, false);
 });
 
-for (const way of ["directly", "through PgBouncer"]) {
+for (const way of isLong ? ["directly", "through PgBouncer"] : ["through PgBouncer"]) {
   test(`postgres ${way}: commits that wait for a standby leave no sessions and confirm nothing`, async () => {
     await using server = await PostgresProcess.start();
     await using bouncer = await PgBouncerProcess.start(server, { default_pool_size: 30 });
@@ -231,44 +232,52 @@ test("postgres: a node that alone has lost the server gives its keys up, and tak
   await eventually(hasKeys, PATIENT);
 });
 
-test("postgres: a node that alone has lost the server gives its buckets up, and takes them back", async () => {
-  await using server = await PostgresProcess.start();
-  await using endpoint = await Endpoint.to(server);
-  await using nodes = new Nodes();
-  const healthy = await nodes.start();
-  const cut = await nodes.join();
-  const writer = await healthy.queue.write("orders", { ...storageAt(server.url), numBuckets: 16 });
-  await cut.queue.write("orders", storageAt(endpoint.url));
-  const done: unknown[] = [];
-  await cut.queue.work("orders", ({ id }) => void done.push(id));
-  const hasBuckets = async () =>
-    Object.values((await writer.stats()).buckets).some(({ nodeId }) => nodeId === cut.nodeId);
-  assert.ok(await hasBuckets());
+if (isLong) {
+  test("postgres: a node that alone has lost the server gives its buckets up, and takes them back", async () => {
+    await using server = await PostgresProcess.start();
+    await using endpoint = await Endpoint.to(server);
+    await using nodes = new Nodes();
+    const healthy = await nodes.start();
+    const cut = await nodes.join();
+    const writer = await healthy.queue.write("orders", {
+      ...storageAt(server.url),
+      numBuckets: 16,
+    });
+    await cut.queue.write("orders", storageAt(endpoint.url));
+    const done: unknown[] = [];
+    await cut.queue.work("orders", ({ id }) => void done.push(id));
+    const hasBuckets = async () =>
+      Object.values((await writer.stats()).buckets).some(({ nodeId }) => nodeId === cut.nodeId);
+    assert.ok(await hasBuckets());
 
-  // The server stores these puts, but its answers are lost with the route.
-  endpoint.refusal = "hang up";
-  endpoint.dropAnswers();
-  await writer.put(RECORDS, PATIENT);
-  assert.equal(nodes.warnings(/gives its buckets to others/).length, 1);
-  assert.ok(!await hasBuckets());
-  await eventually(() => new Set(done).size === RECORDS.length, PATIENT);
+    // The server stores these puts, but its answers are lost with the route.
+    endpoint.refusal = "hang up";
+    endpoint.dropAnswers();
+    await writer.put(RECORDS, PATIENT);
+    assert.equal(nodes.warnings(/gives its buckets to others/).length, 1);
+    assert.ok(!await hasBuckets());
+    await eventually(() => new Set(done).size === RECORDS.length, PATIENT);
 
-  endpoint.refusal = undefined;
-  endpoint.cut();
-  await eventually(hasBuckets, PATIENT);
-  assert.equal((await readAll(await cut.queue.read("orders"))).length, RECORDS.length);
-});
+    endpoint.refusal = undefined;
+    endpoint.cut();
+    await eventually(hasBuckets, PATIENT);
+    assert.equal((await readAll(await cut.queue.read("orders"))).length, RECORDS.length);
+  });
 
-test("postgres: a new node without the password leaves the buckets to the others", async () => {
-  await using server = await withRole("secret");
-  await using nodes = new Nodes();
-  const storage = storageAt(urlOf(server.address, "app", ""), { password: () => "secret" });
-  const writer = await (await nodes.start()).queue.write("orders", { ...storage, numBuckets: 16 });
-  await writer.put(RECORDS);
-  await nodes.join();
-  await nodes.untilWarned(/gives its buckets to others/);
-  await writer.put(RECORDS, PATIENT);
-});
+  test("postgres: a new node without the password leaves the buckets to the others", async () => {
+    await using server = await withRole("secret");
+    await using nodes = new Nodes();
+    const storage = storageAt(urlOf(server.address, "app", ""), { password: () => "secret" });
+    const writer = await (await nodes.start()).queue.write("orders", {
+      ...storage,
+      numBuckets: 16,
+    });
+    await writer.put(RECORDS);
+    await nodes.join();
+    await nodes.untilWarned(/gives its buckets to others/);
+    await writer.put(RECORDS, PATIENT);
+  });
+}
 
 test("postgres: an idle node asks about once a second for all its classes, workflows and queues", async () => {
   await using server = await PostgresProcess.start();

@@ -12,6 +12,7 @@ import * as pul from "../../mod.ts";
 import { isolated, pythonTest } from "../bootstrap/python.ts";
 import { eventually } from "../harness.ts";
 import { shellLine } from "../tools/shell_line.ts";
+import { isLong } from "../tools/test_length.ts";
 import { isTurnOf, plainPythonTest, PYTHON } from "./interpreter.ts";
 
 const PASSPHRASE = "long enough to be no word";
@@ -113,7 +114,7 @@ async function withoutNetwork(python: string): Promise<{ env: NodeJS.ProcessEnv 
   return { env };
 }
 
-if (isTurnOf("deno")) {
+if (isLong && isTurnOf("deno")) {
   pythonTest(
     "ray",
     "two Ray actors mount themselves, and call each other and TypeScript",

@@ -7,8 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { currentEnvelope } from "../../lib/actor/current_call.ts";
 import * as pul from "../../mod.ts";
-import { eventually, test } from "../harness.ts";
-import { repetitions } from "../tools/test_length.ts";
+import { eventually, longTest, test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { Counter, Fragile, Herald, Holder, Relay } from "./worker_actors.ts";
 
@@ -175,7 +174,7 @@ test("worker faults: out of restarts the actor ends as failed, with the loss", a
   assert.ok(pul.isPulsingError(told[0]?.error, "node-lost"));
 });
 
-test("worker faults: requests that end the worker do not end the actor for good", async () => {
+longTest("worker faults: requests that end the worker do not end the actor for good", async () => {
   const { system } = await logged();
   await using _ = system;
   const actor = await Fragile.spawn({ system, placement });
@@ -442,27 +441,30 @@ test("worker faults: a worker that dies while it waits for a name does not take 
   await eventually(() => Counter.spawn({ system, name: "x" }));
 });
 
-test("worker faults: two hundred actors come and go, workers die: nothing is left", async () => {
-  const { system } = await logged({ workers: 2 });
-  await using _ = system;
-  const core = (await system.resolve("system/core")).asType(pul.SystemActor);
-  for (let round = 0; round < 200; round++) {
-    const actor = await Counter.spawn({ system, placement, name: `actor-${round % 7}` });
-    assert.equal(await actor.incr(), 1);
-    await system.stop(`actor-${round % 7}`);
-  }
-  for (let round = 0; round < repetitions({ short: 2, long: 20 }); round++) {
-    const actor = await Counter.spawn({ system, placement });
-    const told = await watched(system, actor);
-    await (await Fragile.spawn({ system, placement, restartPolicy: "never" })).crash("exit");
-    await (await Fragile.spawn({ system, placement, restartPolicy: "never" })).crash("exit");
-    await eventually(() => told.length === 1);
-  }
-  await eventually(async () => (await core.metrics()).workers === 0);
-  const left = (await core.actors()).filter((one) => one.className?.startsWith("Worker"));
-  assert.deepEqual(left, []);
-  assert.deepEqual(system.allNamedActors(), []);
-});
+longTest(
+  "worker faults: two hundred actors come and go, workers die: nothing is left",
+  async () => {
+    const { system } = await logged({ workers: 2 });
+    await using _ = system;
+    const core = (await system.resolve("system/core")).asType(pul.SystemActor);
+    for (let round = 0; round < 200; round++) {
+      const actor = await Counter.spawn({ system, placement, name: `actor-${round % 7}` });
+      assert.equal(await actor.incr(), 1);
+      await system.stop(`actor-${round % 7}`);
+    }
+    for (let round = 0; round < 20; round++) {
+      const actor = await Counter.spawn({ system, placement });
+      const told = await watched(system, actor);
+      await (await Fragile.spawn({ system, placement, restartPolicy: "never" })).crash("exit");
+      await (await Fragile.spawn({ system, placement, restartPolicy: "never" })).crash("exit");
+      await eventually(() => told.length === 1);
+    }
+    await eventually(async () => (await core.metrics()).workers === 0);
+    const left = (await core.actors()).filter((one) => one.className?.startsWith("Worker"));
+    assert.deepEqual(left, []);
+    assert.deepEqual(system.allNamedActors(), []);
+  },
+);
 
 test("worker faults: ten thousand calls, a thousand actors", async () => {
   const { system } = await logged({ workers: 2 });

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import type * as ai from "ai";
 import { test } from "../../harness.ts";
+import { isLong } from "../../tools/test_length.ts";
 import { question } from "../chat/site.ts";
 import { APIS, App, PROVIDERS } from "./app.ts";
 import {
@@ -37,8 +38,13 @@ function lastPrompt({ exchanges }: Server): string {
   return exchanges.at(-1)!.prompt.join();
 }
 
-for (const provider of ["anthropic", "openai", "google"] as const) {
-  for (const [name, answer] of Object.entries(AFTER_REFUSAL)) {
+/** One of three shares of some cases; in the long form, all cases. */
+function shareOf<Case>(cases: Record<string, Case>, share: number): [string, Case][] {
+  return Object.entries(cases).filter((_, index) => isLong || index % 3 === share);
+}
+
+for (const [share, provider] of (["anthropic", "openai", "google"] as const).entries()) {
+  for (const [name, answer] of shareOf(AFTER_REFUSAL, share)) {
     test(`${provider}: after a refusal and ${name}, no request is refused again`, async () => {
       await using server = await serve(APIS[provider]());
       await using app = await App.start({ server });
@@ -87,8 +93,8 @@ const BEFORE_MOVE: Record<string, (app: App, server: Server) => Promise<unknown>
 };
 
 for (const from of PROVIDERS) {
-  for (const to of PROVIDERS.filter((provider) => provider !== from)) {
-    for (const [name, prepare] of Object.entries(BEFORE_MOVE)) {
+  for (const [share, to] of PROVIDERS.filter((provider) => provider !== from).entries()) {
+    for (const [name, prepare] of shareOf(BEFORE_MOVE, share)) {
       if (to === "deepseek" && name === "a web search" && from !== "google") continue; // see below
       test(`a chat with ${name} moves from ${from} to ${to} and back, with at most one refusal each way`, async () => {
         await using first = await serve(APIS[from]());

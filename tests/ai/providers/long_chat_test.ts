@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import type * as ai from "ai";
 import { test } from "../../harness.ts";
+import { isLong } from "../../tools/test_length.ts";
 import { APIS, App, type Place, type Provider, PROVIDERS, TOOLS } from "./app.ts";
 import { calling, type Exchange, isExtension, refusalsOf, serve, type Server } from "./server.ts";
 
@@ -33,7 +34,7 @@ interface Answer {
   readonly exchanges: Exchange[];
 }
 
-for (const provider of PROVIDERS) {
+for (const provider of isLong ? PROVIDERS : ["anthropic"] as const) {
   test(
     `${provider}: no answer of a long chat fails, and nine in ten first requests extend the accepted one before`,
     async () => {

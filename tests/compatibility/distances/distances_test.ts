@@ -1,13 +1,12 @@
 /** One proxy, one suite: what is done with actors ends the same over every distance. */
 
 import assert from "node:assert/strict";
-import { runtime, test } from "../../harness.ts";
+import { longTest, runtime, test } from "../../harness.ts";
 import { isLong } from "../../tools/test_length.ts";
 import { otherRuntime } from "../../tools/other_runtime.ts";
 import { behave, CASES, mistakesIn } from "./behaviour.ts";
 import { DIFFERENCES } from "./differences.ts";
 import { distancesTo, IN_ISOLATE, NEAR, SAME_RUNTIME } from "./distances.ts";
-import { LINKS } from "./node_options.ts";
 import { shown } from "./outcome.ts";
 import type { Case, Distance } from "./scene.ts";
 
@@ -34,7 +33,7 @@ for (const [link, distance] of distancesTo(otherRuntime).entries()) {
   const half = (link + (link >> 1) + (runtime === "deno" ? 0 : 1)) % 2;
   test(
     `${distance.name} to ${otherRuntime}: cases end as in one isolate`,
-    () => check(distance, shareOfCases(half, 2)),
+    () => check(distance, halfOfCases(half)),
     {
       timeoutMs: TIMEOUT_MS,
       tier: "slow",
@@ -42,21 +41,17 @@ for (const [link, distance] of distancesTo(otherRuntime).entries()) {
   );
 }
 
-// Between two processes of one runtime, the short form divides the cases among the links.
-for (const [link, distance] of distancesTo(runtime).entries()) {
-  test(
-    `${distance.name}: cases end as in one isolate`,
-    () => check(distance, shareOfCases(link, LINKS.length)),
-    {
-      timeoutMs: TIMEOUT_MS,
-      tier: "slow",
-    },
-  );
+// The short form has had each runtime at both ends of each link by now.
+for (const distance of distancesTo(runtime)) {
+  longTest(`${distance.name}: cases end as in one isolate`, () => check(distance), {
+    timeoutMs: TIMEOUT_MS,
+    tier: "slow",
+  });
 }
 
-/** One of several shares of the cases; in the long form, all cases. Each ends with the last case. */
-function shareOfCases(share: number, shares: number): readonly Case[] {
-  return CASES.filter((one, index) => isLong || index % shares === share || one === CASES.at(-1));
+/** One half of the cases; in the long form, all cases. Each ends with the last case. */
+function halfOfCases(half: number): readonly Case[] {
+  return CASES.filter((one, index) => isLong || index % 2 === half || one === CASES.at(-1));
 }
 
 test("the names of cases are all different", () => {

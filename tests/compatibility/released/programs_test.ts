@@ -16,7 +16,7 @@ import {
   sameExamples,
 } from "./programs.ts";
 import { publicNames } from "./public_names.ts";
-import { type Release, releaseFolder, RELEASES, releasesSince, test } from "./release.ts";
+import { type Release, releaseFolder, releasesSince, test } from "./release.ts";
 
 /** An output of the release that relied on a fault. */
 interface Mended {
@@ -52,7 +52,7 @@ const SUCCESSORS: Partial<Record<Release, Release>> = {
 let namesOfToday: Promise<string[]> | undefined;
 
 // The short form leaves Bun to `deno task check examples`, which runs today's examples there.
-for (const release of isLong || runtime === "deno" ? Object.keys(RELEASES) as Release[] : []) {
+for (const release of isLong || runtime === "deno" ? releasesSince("first") : []) {
   test(`the examples of the ${release} release print what they printed`, async () => {
     await using programs = await copyPrograms(release, "examples");
     const expected = await expectedOutputs(programs);

@@ -32,7 +32,7 @@ for (const backend of BACKENDS) {
   if (isLong || backend === "sqlite") {
     test(`collections, cron and deletes ask for upgraded hosts (${backend})`, run(upgrade), whyNot);
   }
-  if (backend === "memory") continue;
+  if (backend === "memory" || (backend === "nats" && !isLong)) continue;
   test(`entities and jobs of the second release open whole (${backend})`, run(takeTurns), whyNot);
 }
 

@@ -6,6 +6,7 @@ import { fileURLToPath } from "node:url";
 import * as pul from "../../../mod.ts";
 import { ownRuntime, runtimeCommand } from "../../../lib/testing/processes/child_process.ts";
 import { eventually, test } from "../../harness.ts";
+import { isLong } from "../../tools/test_length.ts";
 import { BareNode } from "../leak/bare_node.ts";
 
 class Echo {
@@ -50,7 +51,11 @@ async function flooding(address: string, actorId: string, what: string): Promise
   return { [Symbol.asyncDispose]: dispose };
 }
 
-for (const what of ["asks", "tells", "large asks", "pings", "refused asks"]) {
+const FLOODS = isLong
+  ? ["asks", "tells", "large asks", "pings", "refused asks"]
+  : ["asks", "pings"];
+
+for (const what of FLOODS) {
   test(`fairness: a polite peer is served while another one floods with ${what}`, async () => {
     await using stack = new AsyncDisposableStack();
     const options = { clock: pul.systemClock, transport: pul.tcp() };

@@ -9,7 +9,7 @@ import process from "node:process";
 import { createInterface } from "node:readline";
 import { ownRuntime, runtimeCommand } from "../../../lib/testing/processes/child_process.ts";
 import * as pul from "../../../mod.ts";
-import { eventually, test } from "../../harness.ts";
+import { eventually, longTest, test } from "../../harness.ts";
 import { ROOT } from "../../tools/source_file.ts";
 import { temporaryFolder } from "../../tools/temporary_folder.ts";
 import { range } from "./pool_actors.ts";
@@ -68,7 +68,7 @@ test("the first program of the guide factors numbers in threads, and ends", asyn
   assert.deepEqual(lines, ["2 * 1013", "71 * 839 * 1471 * 6857", "999999999989", "641 * 6700417"]);
 }, { tier: "slow" });
 
-test(
+longTest(
   "a driver of ten lines gets each result once through a kill and an arrival, and leaves no member",
   async () => {
     assert.ok(PROGRAMS.get("driver.ts")!.trim().split("\n").length <= 10);

@@ -98,11 +98,11 @@ export const ALL_CHECKS: CheckChoice = {
   "0.4.0": Object.keys(CHECKS["0.4.0"]) as CheckName[],
 };
 
-/** The checks for a backend with a server. The short form has only stored data of older releases. */
+/** The checks for a backend with a server. The short form leaves most of them to SQLite. */
 export const SERVER_CHECKS: CheckChoice = isLong ? ALL_CHECKS : {
-  "0.2.0": ["crash", "finding", "storedJobs", "queues"],
-  "0.3.0": ["storedTeams"],
-  "0.4.0": ["handOver", "storedChats", "handOverChats", "paused"],
+  "0.2.0": ["finding", "storedJobs", "queues"],
+  "0.3.0": [],
+  "0.4.0": ["handOver", "storedChats", "paused"],
 };
 
 /**

@@ -8,15 +8,13 @@ import { ALL_CHECKS, backendTests, type CheckChoice } from "./backend_tests.ts";
 // The short form opens what each release has stored, and shares a cluster only with the newest.
 const ON_SQLITE: CheckChoice = isLong ? ALL_CHECKS : {
   "0.2.0": ["crash", "queues"],
-  "0.3.0": ["storedTeams", "versions", "replay"],
+  "0.3.0": ["storedTeams", "replay"],
   "0.4.0": [
     "handOver",
     "exports",
-    "finding",
     "storedChats",
     "rollBackChats",
     "paused",
-    "retried",
     "newFeatures",
   ],
 };
