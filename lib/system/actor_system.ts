@@ -503,7 +503,7 @@ export class ActorSystem implements AsyncDisposable {
    * const sent = Promise.withResolvers<void>();
    * await system.queue.work("emails", () => sent.resolve());
    * await system.hold({ queue: "emails" });
-   * await (await system.queue.write("emails")).put({ to: "ann" });
+   * await (await system.queue.write("emails")).put({ id: 1, to: "ann" });
    * await system.resume();
    * await sent.promise;
    * ```
