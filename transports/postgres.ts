@@ -205,9 +205,9 @@ export class PostgresTransport implements Transport, AsyncDisposable {
 
   #onFailure(error: Error): void {
     for (const connection of this.#connections.values()) connection.recover();
+    this.#warnings.warn("failed", "the links through the storage stand still", { error });
     if (isPulsingError(error) && error.retryable) return;
     for (const reject of this.#dials.values()) reject(error);
-    this.#warnings.warn("refused", "the links through the storage stand still", { error });
   }
 }
 

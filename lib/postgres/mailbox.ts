@@ -22,13 +22,17 @@ const VACUUMED_OFTEN = [
   "autovacuum_vacuum_cost_delay = 0",
 ].join(", ");
 
-/** The bytes of a packet are not compressed, since they are read only once. */
+/**
+ * The bytes of a packet are not compressed, since they are read only once. Its time is that of its
+ * statement, since the transaction begins before the upload, which may take long.
+ */
 export const PACKET_TABLES: Tables = {
   part: "packets",
   versions: (schema) => [[
     `CREATE UNLOGGED TABLE ${schema}.packets (
   recipient text COLLATE "C" NOT NULL, sender text NOT NULL, link bigint NOT NULL, kind text NOT NULL,
-  seq bigint NOT NULL, ack bigint NOT NULL, bytes bytea, sent_at timestamptz NOT NULL DEFAULT now()
+  seq bigint NOT NULL, ack bigint NOT NULL, bytes bytea,
+  sent_at timestamptz NOT NULL DEFAULT statement_timestamp()
 ) WITH (${VACUUMED_OFTEN})`,
     `ALTER TABLE ${schema}.packets ALTER bytes SET STORAGE EXTERNAL`,
     `CREATE INDEX ON ${schema}.packets (recipient, sent_at, seq)`,
@@ -39,7 +43,7 @@ export const PACKET_TABLES: Tables = {
 export const MAX_PACKETS = 512;
 /** An exchange sends and takes no further packet once it has this many bytes in that direction. */
 export const MAX_BYTES: number = 2 * 2 ** 20;
-/** How long after the start of its transaction a packet may become visible, and still be found. */
+/** How long after its `sent_at` a packet may become visible, and still be found. */
 const LATE_MS = 2_000;
 /** How often a node deletes the packets that nobody has taken. */
 const SWEEP_MS = 30_000;
@@ -95,7 +99,7 @@ export class PostgresMailbox implements Mailbox {
   constructor(options: PostgresOptions, node: PostgresNode, host: string, onNotified: () => void) {
     const applicationName = `${options.pool.applicationName} links`;
     const own = { ...options, retryForMs: 0, pool: { ...options.pool, applicationName } };
-    // The node's other connections log an outage.
+    // The transport logs failures.
     this.#client = new PostgresClient(own, { ...node, logger: silentLogger }, PLANNED_ONCE);
     this.#node = node;
     this.#host = host;

@@ -2,6 +2,7 @@
 
 import { Buffer } from "node:buffer";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
+import { Transform } from "node:stream";
 import { urlOf } from "./server.ts";
 
 /** The message that ends each request of the extended protocol. */
@@ -14,6 +15,8 @@ export class Endpoint implements AsyncDisposable {
   refusal: { code: string; message: string } | "hang up" | undefined;
   /** Makes it close a connection that sends this text, as a proxy may that cannot handle it. */
   hangsUpAt: string | undefined;
+  /** How fast the requests of new connections travel to the server. */
+  bytesPerMs: number = Infinity;
   /** The round trips so far, apart from logins. Each is what the client has sent, with its SQL. */
   readonly requests: string[] = [];
   readonly #listener = createServer((client) => this.#accept(client));
@@ -80,7 +83,9 @@ export class Endpoint implements AsyncDisposable {
       client.on("close", () => server.destroy());
       server.on("close", () => client.destroy());
       this.#servers.add(server.on("close", () => this.#servers.delete(server)));
-      client.setNoDelay().pipe(server.setNoDelay()).pipe(client);
+      const uplink = this.bytesPerMs === Infinity ? client : client.pipe(slowedTo(this.bytesPerMs));
+      client.setNoDelay();
+      uplink.pipe(server.setNoDelay()).pipe(client);
       client.on("data", (piece: Buffer) => {
         if (this.hangsUpAt !== undefined && piece.includes(this.hangsUpAt)) client.destroy();
         const statements = this.#statementsIn(piece.toString("latin1", 0, 65_536));
@@ -90,4 +95,12 @@ export class Endpoint implements AsyncDisposable {
       });
     }
   }
+}
+
+function slowedTo(bytesPerMs: number): Transform {
+  return new Transform({
+    transform(piece: Buffer, _, done) {
+      setTimeout(() => done(null, piece), piece.length / bytesPerMs);
+    },
+  });
 }

@@ -3,9 +3,13 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { scriptOfAllParts } from "../../lib/cli/postgres_parts.ts";
+import { PostgresMailbox } from "../../lib/postgres/mailbox.ts";
+import { postgresOptions } from "../../lib/postgres/options.ts";
+import { sleep, systemClock } from "../../lib/world/clock.ts";
 import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
 import { eventually } from "../harness.ts";
+import { Endpoint } from "./endpoint.ts";
 import { Counter, Nodes, PATIENT, storageAt } from "./nodes.ts";
 import { PgBouncerProcess, PostgresProcess, urlOf } from "./server.ts";
 import { serverTest as test } from "./storages.ts";
@@ -138,4 +142,53 @@ test("links: a node deletes the packets that nobody has taken, and keeps resets 
   const left = () => server.sql("SELECT kind FROM pulsing.packets");
   await eventually(async () => (await left()).length === 1, PATIENT);
   assert.deepEqual(await left(), [{ kind: "reset" }]);
+});
+
+test("links: a packet is found, however long its upload takes", async () => {
+  await using server = await PostgresProcess.start();
+  await using endpoint = await Endpoint.to(server);
+  await using keep = new AsyncDisposableStack();
+  const mailboxAt = (url: string, host: string) => {
+    const node = { nodeId: host, clock: systemClock, logger: pul.silentLogger };
+    const options = postgresOptions({ url, requestTimeoutMs: PATIENT.timeoutMs });
+    return keep.adopt(new PostgresMailbox(options, node, host, () => {}), (one) => one.close());
+  };
+  const [laptop, cloud] = [mailboxAt(endpoint.url, "laptop"), mailboxAt(server.url, "cloud")];
+  await cloud.prepare();
+  endpoint.bytesPerMs = 200;
+  const bytes = new Uint8Array(500_000);
+  const packet = { peer: "cloud", link: 1, kind: "data", seq: 1, ack: 0, bytes } as const;
+  await Promise.all([
+    laptop.exchange([packet], []),
+    eventually(async () => (await cloud.exchange([], [])).packets.length === 1, PATIENT),
+  ]);
+});
+
+test("links: a node waits for a database that starts later, and says when it cannot reconnect", async () => {
+  await using server = await PostgresProcess.start();
+  await using endpoint = await Endpoint.to(server);
+  await using nodes = new Nodes();
+  endpoint.refusal = { code: "57P03", message: "the database system is starting up" };
+  const starting = nodes.start({ addr: "storage", storage: endpoint.url });
+  const impatient = nodes.start({ addr: "storage", storage: endpoint.url, joinTimeoutMs: 300 });
+  await Promise.race([starting, assert.rejects(impatient, { kind: "join-failed" })]);
+  endpoint.refusal = undefined;
+  await starting;
+
+  endpoint.refusal = { code: "53300", message: "sorry, too many clients already" };
+  await server.sql(
+    "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name LIKE '% links'",
+  );
+  await nodes.untilWarned(/links through the storage stand still/);
+});
+
+test("links: a shutdown ends the wait for the database", async () => {
+  await using endpoint = await Endpoint.to({ port: 0 });
+  endpoint.refusal = "hang up";
+  const options = { addr: "storage", storage: endpoint.url, joinTimeoutMs: 3_600_000 };
+  const starting = pul.init({ ...options, environment: new Map(), logger: pul.silentLogger });
+  const refused = assert.rejects(starting, { kind: "shutdown" });
+  await sleep(systemClock, 300); // earlier or later, it must end the same way
+  await pul.shutdown();
+  await refused;
 });

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { withVariables } from "../../lib/system/options/environment_options.ts";
 import * as pul from "../../mod.ts";
+import { inThisProcess } from "../cli/running_command.ts";
 import { test } from "../harness.ts";
 
 const storage = "postgresql://app:secret@127.0.0.1:1/app";
@@ -43,4 +44,9 @@ test('PULSING_ADDR and PULSING_SEEDS take "storage"', () => {
   const environment = new Map([["PULSING_ADDR", " storage\n"], ["PULSING_SEEDS", "storage"]]);
   const { addr, seeds } = withVariables({ environment });
   assert.deepEqual({ addr, seeds }, { addr: "storage", seeds: ["storage"] });
+});
+
+test('pulsing router says why it cannot use the address "storage"', async () => {
+  const pulsing = inThisProcess({ PULSING_ADDR: "storage", PULSING_STORAGE: storage });
+  assert.match((await pulsing("router").error(2)).message, /the router needs a port/);
 });

@@ -245,3 +245,30 @@ test("postgres: without notifications, polls are rare when idle and quick while 
   await database.clock.advance(2_000);
   assert.ok(near.length > 200, `${near.length} round trips`);
 });
+
+test("postgres: a close does not wait long for a peer that takes nothing, which still gets all", async () => {
+  await using database = new Database();
+  const { near, far, dialler } = await database.pair();
+  far.connection.pause();
+  near.connection.write(new Uint8Array(7));
+  near.connection.close();
+  await database.until(() => near.closes === 1, 2_500);
+  await Promise.all([dialler[Symbol.asyncDispose](), database.clock.advance(1_000)]);
+  far.connection.resume();
+  await database.until(() => far.closes === 1);
+  assert.deepEqual([far.length, near.closes], [7, 1]);
+});
+
+test("postgres: the clock runs between failures that come every second", async () => {
+  await using database = new Database();
+  const { dialler, near } = await database.pair();
+  const before = dialler.clock.now();
+  for (let second = 0; second < 20; second++) {
+    database.isDown = true;
+    near.connection.write(new Uint8Array(1));
+    await database.clock.advance(5);
+    database.isDown = false;
+    await database.clock.advance(995);
+  }
+  assert.ok(dialler.clock.now() - before > 15_000, `${dialler.clock.now() - before} ms`);
+});

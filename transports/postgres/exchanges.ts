@@ -120,7 +120,9 @@ export class Exchanges {
     if (delivery.hasMore) this.wake();
     this.#noteCaughtUp(began, now);
     if (sent.some(isData) || delivery.packets.some(isData)) this.#pace.noteTraffic(now);
-    return delivery.isListening ? LISTENING_MS : this.#pace.pauseMs(now);
+    const pauseMs = delivery.isListening ? LISTENING_MS : this.#pace.pauseMs(now);
+    // Only an answer starts the clock again, so one is due at the end of the grace.
+    return now < this.#graceUntil ? Math.min(pauseMs, Math.ceil(this.#graceUntil - now)) : pauseMs;
   }
 
   #noteAnswer(now: number): void {

@@ -30,6 +30,8 @@ const LEAST_SEGMENT_BYTES = 4_096;
 const HIGH_WATER_BYTES = 2 ** 20;
 /** How late an acknowledgement may be. Most ride on the next exchange of both sides. */
 const PROBE_MS = 3_000;
+/** How long the owner of a closed end waits for the peer, once everything is in the table. */
+const CLOSE_MS = 1_000;
 /** How long an end that is closed waits for a peer that takes nothing. */
 const LINGER_MS = 30_000;
 
@@ -120,9 +122,8 @@ export class PacketConnection implements Connection {
 
   abort(): void {
     if (this.#state === "ended") return;
-    const handler = this.#handler;
     this.#end(false);
-    this.#host.clock.defer(() => handler?.onClose());
+    if (this.#handler !== undefined) this.#host.clock.defer(() => this.#reportClose());
   }
 
   /** Asks the peer to accept the connection on one of its ports. */
@@ -134,7 +135,7 @@ export class PacketConnection implements Connection {
   /** Takes a packet of the peer. */
   receive(packet: Packet): void {
     const { kind, seq } = packet;
-    if (kind === "reset") return this.#finish(true);
+    if (kind === "reset") return this.#onReset();
     this.#acknowledge(packet.ack);
     const expected = this.#delivered + this.#arrived.length;
     if (kind === "ack") return;
@@ -170,10 +171,12 @@ export class PacketConnection implements Connection {
     if (this.onAccepted === undefined) this.#notice("again");
   }
 
-  /** Called now and then, to find the loss of the last segments. */
+  /** Called after each exchange that has succeeded, to find the loss of the last segments. */
   check(now: number): void {
     if (this.#unacked.length === 0) return;
-    if (this.#state !== "open" && now - this.#waitsSince > LINGER_MS) return this.abort();
+    const waitedMs = now - this.#waitsSince;
+    if (this.#state !== "open" && waitedMs > LINGER_MS) return this.abort();
+    if (this.#state === "closed" && !this.#hasSegment && waitedMs >= CLOSE_MS) this.#reportClose();
     if (now - Math.max(this.#waitsSince, this.#probedAt) < PROBE_MS) return;
     this.#probedAt = now;
     if (this.onAccepted === undefined) this.#notice("probe");
@@ -196,9 +199,12 @@ export class PacketConnection implements Connection {
     return this.#state === "closing";
   }
 
+  get #hasSegment(): boolean {
+    return this.#next < this.#acked + this.#unacked.length;
+  }
+
   #wakeIfSendable(): void {
-    const hasSegment = this.#next < this.#acked + this.#unacked.length;
-    if (hasSegment || this.#canCutSegment) this.#host.onPackets(this, true);
+    if (this.#hasSegment || this.#canCutSegment) this.#host.onPackets(this, true);
   }
 
   #cutSegment(): Segment | undefined {
@@ -261,9 +267,20 @@ export class PacketConnection implements Connection {
     }
   }
 
+  /** A peer that has closed in order may be gone before a paused owner has taken its last bytes. */
+  #onReset(): void {
+    if (this.#arrived.at(-1)?.kind !== "end") this.#finish(true);
+  }
+
   #finish(isPeerGone: boolean): void {
     this.#end(isPeerGone);
-    this.#handler?.onClose();
+    this.#reportClose();
+  }
+
+  #reportClose(): void {
+    const handler = this.#handler;
+    this.#handler = undefined;
+    handler?.onClose();
   }
 
   #end(isPeerGone: boolean): void {

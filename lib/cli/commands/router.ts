@@ -7,16 +7,21 @@
 import { withListenHost } from "../../address.ts";
 import { looksLikeUrl } from "../../wire/node_url.ts";
 import type { OpenaiOptions } from "../../openai/mod.ts";
+import { hasStorageLinks } from "../../system/options/storage_links.ts";
 import { loadOutsideCalls } from "../../world/async_scope.ts";
 import { apiKeys, userOf } from "../api_keys.ts";
 import { type Arguments, misused } from "../arguments.ts";
 import { clusterOptions, DEFAULT_ADDRESS } from "../cluster_options.ts";
 import type { Command } from "../command.ts";
+import { CommandError } from "../exit_codes.ts";
 import { isLocal, memberOptions, serveUntilSignal, SERVING_FLAGS } from "../member_node.ts";
 import { toned } from "../text/style.ts";
 
 const ONE_USER = "Warning: without keys, --max-requests-per-user bounds all clients together. " +
   "Set --api-key-file, with one key for each user.";
+
+const NO_PORT = 'Cannot use the address "storage": the router needs a port for its clients, ' +
+  "serve openai() with the HTTP server of your app instead";
 
 /** The limits that flags set. Each is 10 minutes, unless the requests per instance are limited. */
 const TIME_FLAGS = {
@@ -88,6 +93,7 @@ export const router: Command = {
       ...await clusterOptions(args, terminal),
       ...memberOptions(invocation, DEFAULT_ADDRESS),
     };
+    if (hasStorageLinks(options)) throw new CommandError("usage", NO_PORT);
     const { openai } = await loadOutsideCalls(() => import("../../openai/mod.ts"));
     const http = openai(appOptions(args, keys)).fetch;
     const secrets = { hasKey: keys.length > 0, hasPassphrase: options.passphrase !== undefined };
