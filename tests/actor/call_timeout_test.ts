@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
+import { isLong } from "../tools/test_length.ts";
 import { Patient } from "./call_timeout_actors.ts";
 
 const callTimeoutMs = 1_000;
@@ -42,6 +43,7 @@ const PLACES: Readonly<Record<string, Place>> = {
 };
 
 for (const [where, open] of Object.entries(PLACES)) {
+  if (!isLong && where !== "one isolate" && where !== "another node") continue;
   test(`callTimeoutMs: calls without a deadline have this one (${where})`, async () => {
     await using place = await open();
     const { actor, system } = place;

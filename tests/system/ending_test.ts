@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
+import { isLong } from "../tools/test_length.ts";
 import {
   CASES,
   Clerk,
@@ -43,7 +44,7 @@ const PLACES = [
 ] as const;
 
 for (const caller of ["local", "worker"] as const) {
-  for (const node of ["here", "there"] as const) {
+  for (const node of isLong ? ["here", "there"] as const : ["there"] as const) {
     const from = caller === "local" ? "a node" : "a worker";
     const whose = node === "here" ? "its own node" : "another node";
     test(`${from} ends the actors of ${whose}, in every thread`, async () => {

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
-import { eventually, test } from "../harness.ts";
+import { eventually, longTest, test } from "../harness.ts";
 import { Agent, pause, Steps } from "./shutdown_actors.ts";
 
 const LONG = { withinMs: 120_000 };
@@ -280,7 +280,7 @@ test("shutdown: calls and streams in workers end by themselves, and all works fo
   assert.deepEqual(await (await other.queue.read("results")).get(), [{ id: 1 }]);
 });
 
-test("shutdown: a worker whose call hangs is held to the same deadline", async () => {
+longTest("shutdown: a worker whose call hangs is held to the same deadline", async () => {
   const shutdownTimeoutMs = 4_000; // long, since a busy machine adds seconds
   await using nodes = await twoNodes({ shutdownTimeoutMs });
   const { leaving, other } = nodes;

@@ -6,6 +6,7 @@ import { readFileSync } from "node:fs";
 import process from "node:process";
 import { ChildProcess, runtimeCommand } from "../../lib/testing/processes/child_process.ts";
 import { eventually, runtime, skip, test as testAnywhere } from "../harness.ts";
+import { isLong } from "../tools/test_length.ts";
 
 type Name = "SIGTERM" | "SIGINT";
 
@@ -79,7 +80,7 @@ test("shutdownOnSignal: after the end of the system a signal does what it does w
   assert.equal((await run("nothing", "SIGTERM")).end, "by SIGTERM");
 });
 
-for (const how of HANDLERS) {
+for (const how of isLong ? HANDLERS : HANDLERS.slice(-1)) {
   test(`shutdownOnSignal: a handler of the app that was added with ${how} finishes its work`, async () => {
     const { lines, end } = await run("serve", "SIGTERM", { how });
     assert.deepEqual([lines, end], [["begun", "drained"], "with code 143"]);

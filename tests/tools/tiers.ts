@@ -206,6 +206,7 @@ export const NOT_ON_PUSH: readonly string[] = [
   "tests/cluster/rolling_restart_test.ts",
   "tests/compatibility/types/decorators_test.ts",
   "tests/e2e/examples/picture_test.ts",
+  "tests/e2e/interop/nodes_test.ts",
   "tests/e2e/interop/ray_test.ts",
   "tests/e2e/interop/torchrun_test.ts",
   "tests/entity/check/",
@@ -221,6 +222,7 @@ export const NOT_ON_PUSH: readonly string[] = [
   "tests/robustness/soak/soak_test.ts",
   "tests/robustness/timed/twelve_processes_test.ts",
   "tests/testing/process_cluster_test.ts",
+  "tests/topic/topic_processes_test.ts",
   "tests/worker/worker_chaos_test.ts",
   "tests/workflow/check/",
 ];

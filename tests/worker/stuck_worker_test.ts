@@ -9,6 +9,7 @@ import {
 import { eventually, test } from "../harness.ts";
 import { collectInto } from "../tools/other_runtime.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
+import { isLong } from "../tools/test_length.ts";
 
 const SCRIPT = new URL("stuck_worker_script.ts", import.meta.url);
 
@@ -31,7 +32,9 @@ async function run(word: string): Promise<{ said: string[]; logged: string[] }> 
   return { said: lines.filter((line) => !isLogged(line)), logged: lines.filter(isLogged) };
 }
 
-for (const how of ["killed", "killed after an await", "given up in its constructor"]) {
+const ENDS = ["killed", "killed after an await", "given up in its constructor"];
+
+for (const how of isLong ? ENDS : ["killed"]) {
   test(`stuck worker: an endless loop does not block later actors once it is ${how}`, async () => {
     assert.deepEqual((await run(how)).said, ["1", "down"]);
   });

@@ -52,7 +52,7 @@ for (const release of ["first", ...releasesSince("0.2.0")] as const) {
 function waysWith(release: Release): typeof WAYS {
   if (isLong) return WAYS;
   if (release !== "first") return WAYS.filter(({ name }) => name === "gossip over TLS");
-  return runtime === "deno" ? WAYS.filter(({ first }) => first === "today") : [];
+  return runtime === "deno" ? WAYS.filter(({ name }) => name === "a head of today over TLS") : [];
 }
 
 /** Does in a cluster of four nodes what programs do, until only two nodes are left. */

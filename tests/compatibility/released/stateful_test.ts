@@ -26,7 +26,7 @@ for (const backend of BACKENDS) {
       : backend === "sqlite" && { storagePath: stack.use(await temporaryFolder()).path };
     await check("second", { backend, ...place }, stack);
   };
-  if (isLong || backend === "memory") {
+  if (isLong) {
     test(`the second release shares entities and jobs with today (${backend})`, run(share), whyNot);
   }
   if (isLong || backend === "sqlite") {

@@ -155,7 +155,7 @@ export const WAYS: readonly Way[] = [
   bundled("bun build", "Bun", [BUN, "build", "--target=bun"], `--external=${config.name}`),
   bundled("esbuild", "Node", ESBUILD, `--external:${config.name}`),
   asBytecode("jsr", "none"),
-  asBytecode("tarball", "few"),
+  asBytecode("tarball", "none"),
   {
     name: "tarball, its files",
     short: "all",
