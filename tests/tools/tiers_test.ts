@@ -58,5 +58,5 @@ test("tiers: the first tier has tests of every room, also on Bun", () => {
   const rooms = readdirSync(`${ROOT}lib`).filter((name) => !name.includes("."));
   const others = rooms.filter((room) => !quick.some((file) => file.startsWith(`tests/${room}/`)));
   // These rooms are tested through the gateway, the transports and the command line.
-  assert.deepEqual(others.sort(), ["client", "contracts", "http", "survey"]);
+  assert.deepEqual(others.sort(), ["client", "contracts", "http", "offline", "survey"]);
 });
