@@ -48,6 +48,7 @@ import { setDashboardLoader } from "./lib/system/dashboard_variable.ts";
 import { setPythonLoader } from "./lib/system/placement/placed_class.ts";
 import { setDiscoveryLoader } from "./lib/system/options/discovery_options.ts";
 import { LateModule } from "./lib/world/late_module.ts";
+import { setBackupLoader } from "./lib/system/services/lazy_backups.ts";
 import { setHoldRecordLoader, setServiceLoaders } from "./lib/system/services/lazy_services.ts";
 import { setStorageTransportLoader } from "./lib/system/options/storage_links.ts";
 import { tcp } from "./transports/tcp.ts";
@@ -64,6 +65,11 @@ const holdRecord = new LateModule(
   "in simulations too",
 );
 setHoldRecordLoader(async (host, storage) => (await holdRecord.load()).holdRecordIn(host, storage));
+const backups = new LateModule(
+  () => import("./lib/backup/system_backups.ts"),
+  "in simulations too",
+);
+setBackupLoader(() => backups.load());
 setDiscoveryLoader(async (discovery, cluster) => {
   const code = await loadOutsideCalls(() => import("./lib/bootstrap/discovery.ts"));
   return code.databaseMeetingPoint(discovery, cluster);
@@ -455,6 +461,14 @@ export type { BufferLayout, DType } from "./lib/wire/tensor_layout.ts";
 export type { Hold, HoldOptions } from "./lib/contracts/holds.ts";
 export type { HoldChange } from "./lib/system/holds/hold_list.ts";
 export type { HoldAnswer } from "./lib/system/holds/node_holds.ts";
+
+// Backups.
+export type {
+  BackupBytes,
+  BackupOptions,
+  BackupSummary,
+  LeftOut,
+} from "./lib/contracts/backups.ts";
 
 // Storage backends for queues.
 export type { RequestHandler, StoredRequest } from "./lib/contracts/stored_requests.ts";

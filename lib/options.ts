@@ -159,6 +159,12 @@ export const abortSignal: Check<AbortSignal> = {
   accepts: (value) => value instanceof AbortSignal,
 };
 
+/** The bytes of an export or a backup. */
+export const byteSource: Check<Uint8Array | AsyncIterable<Uint8Array>> = {
+  expected: "a stream of bytes or a Uint8Array",
+  accepts: (value) => value instanceof Uint8Array || Symbol.asyncIterator in Object(value),
+};
+
 /** A non-negative number of milliseconds. Fractions and `Infinity` are allowed. */
 export const duration: Check<number> = /* @__PURE__ */ number(0);
 

@@ -27,6 +27,8 @@ export interface HoldList {
   /** Rises with each change. It is 0 if there has never been a hold. */
   readonly version: number;
   readonly holds: readonly Hold[];
+  /** The id of a restore that has not finished. No hold can be lifted while it is set. */
+  readonly restore?: string;
 }
 
 /** The record in a storage that has the holds, as a text. Calls must not overlap. */

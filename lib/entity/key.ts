@@ -62,9 +62,14 @@ export function isKeyText(text: string): boolean {
   }
 }
 
+/** Whether a name fits into paths, file names and NATS subjects. */
+export function isClassName(name: unknown): name is string {
+  return typeof name === "string" && /^[\w-]{1,64}$/.test(name);
+}
+
 /** @throws {TypeError} The name does not fit into paths, file names and NATS subjects. */
 export function checkClassName(name: unknown, advice: string = ""): string {
-  if (typeof name === "string" && /^[\w-]{1,64}$/.test(name)) return name;
+  if (isClassName(name)) return name;
   throw new TypeError(
     `Cannot name entities "${String(name)}": expected 1 to 64 ASCII letters, digits, "_" and "-"` +
       advice,

@@ -20,11 +20,14 @@ import { Router } from "./calls/router.ts";
 import type { EntityDefinition } from "./entity_types.ts";
 import { HostLifecycle } from "./host/host_lifecycle.ts";
 import { hasMinifiedName } from "./minified_names.ts";
+import { MemoryStorage } from "./storage/memory_storage.ts";
 
 /** The classes that one system calls or runs, by name. */
 class NodeEntities {
   readonly routers = new Map<string, Router>();
   readonly lifecycles = new Map<string, HostLifecycle>();
+  /** What a restore into memory has stored for the classes that are not declared yet. */
+  readonly unhosted = new Map<string, MemoryStorage>();
 }
 
 /** The router of a system for one class. */
@@ -42,17 +45,33 @@ export function routerOf(services: ServiceHost, name: string): Router {
 export function host(services: ServiceHost, definition: EntityDefinition): void {
   if (services.draining.aborted) return;
   const { name } = definition;
-  const { lifecycles } = services.service(NodeEntities);
+  const { lifecycles, unhosted } = services.service(NodeEntities);
   const router = routerOf(services, name);
   const earlier = lifecycles.get(name);
   if (earlier?.redefine(definition)) return;
   const room = services.inRoom("entity");
-  lifecycles.set(name, new HostLifecycle(room, definition, router, earlier));
+  lifecycles.set(name, new HostLifecycle(room, definition, router, earlier, unhosted.get(name)));
+  unhosted.delete(name);
   if (definition.backend === "memory" || !hasMinifiedName(definition)) return;
   room.logger.warn(
     'the name of this class looks minified, so the next build may not find its states: set "name"',
     { entity: name },
   );
+}
+
+/** The records of a class in the memory of a node. A later declaration of the class takes them over. */
+export function memoryOf(services: ServiceHost, name: string): MemoryStorage {
+  const { lifecycles, unhosted } = services.service(NodeEntities);
+  const hosted = lifecycles.get(name)?.memory;
+  if (hosted !== undefined) return hosted;
+  const storage = unhosted.get(name) ?? new MemoryStorage();
+  unhosted.set(name, storage);
+  return storage;
+}
+
+/** The results of {@link memoryOf} that no host has taken over, by the names of their classes. */
+export function unhostedMemory(services: ServiceHost): ReadonlyMap<string, MemoryStorage> {
+  return services.service(NodeEntities).unhosted;
 }
 
 /** Undoes {@link host} on all systems. */

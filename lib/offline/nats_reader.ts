@@ -5,6 +5,7 @@ import { PulsingRuntimeError } from "../errors.ts";
 import { NatsClient } from "../nats/client.ts";
 import { natsFailure, problemOf } from "../nats/failure.ts";
 import { type NatsOptions, natsOptions } from "../nats/options.ts";
+import { queueNameOf } from "../queue/bucket_file_path.ts";
 import { NUM_BUCKETS } from "../queue/definition.ts";
 import { decodeCommits } from "../queue/nats/commit_codec.ts";
 import { LogReader } from "../queue/nats/log_reader.ts";
@@ -13,7 +14,7 @@ import { StreamClient } from "../queue/nats/stream_client.ts";
 import { planStream } from "../queue/nats/stream_plan.ts";
 import type { BucketOpening } from "../queue/storage.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
-import { type BucketView, fromSafeNames, type StoredNames } from "./storage_reader.ts";
+import { type BucketView, type StoredNames } from "./storage_reader.ts";
 
 export const logsJobs = true;
 
@@ -66,15 +67,21 @@ async function namesIn(client: NatsClient): Promise<StoredNames> {
   const all = await client.run(() => Array.fromAsync(streams.names()));
   const classes = all.filter((name) => name.startsWith(ofClass));
   const queues: string[] = [];
+  const hashedQueues: string[] = [];
   // The streams of a removed queue stay, and the log of a queue's jobs has streams too.
   for (const stream of all.filter((name) => name.startsWith(`${prefix}_`))) {
     const name = /^(.+)_groups$/.exec(stream.slice(prefix.length + 1))?.[1];
     if (name === undefined) continue;
     const query = { last_by_subj: `${prefix}.${name}.0.groups` };
     const last = await client.run(() => streams.getMessage(stream, query));
-    if (last && decodeCommits(last.data).has(NUM_BUCKETS)) queues.push(name.replace("=", "."));
+    const commits = decodeCommits(last?.data ?? new Uint8Array());
+    if (!commits.has(NUM_BUCKETS)) continue;
+    const safe = name.replace("=", ".");
+    const queue = queueNameOf(safe, commits.keys());
+    if (queue === undefined) hashedQueues.push(safe);
+    else queues.push(queue);
   }
-  return { classes: classes.map((name) => name.slice(ofClass.length)), ...fromSafeNames(queues) };
+  return { classes: classes.map((name) => name.slice(ofClass.length)), queues, hashedQueues };
 }
 
 async function streamOf(

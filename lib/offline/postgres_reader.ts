@@ -59,7 +59,9 @@ export async function viewBucket(opening: BucketOpening): Promise<BucketView | u
 }
 
 /** Jumps from class to class in the index, where `DISTINCT` would read every key. */
-async function classesIn(client: PostgresClient): Promise<string[]> {
+export async function classesIn(
+  client: Pick<PostgresClient, "read" | "options">,
+): Promise<string[]> {
   if (!await hasTables(client, ENTITY_TABLES)) return [];
   const table = `${client.options.schema}.entities`;
   const rows = await client.read<{ name: string }>([
@@ -82,7 +84,8 @@ async function queuesIn(client: PostgresClient): Promise<string[]> {
   );
 }
 
-function commitsOf({ commits }: Pick<BucketRow, "commits">): ReadonlyMap<string, number> {
+/** The commits in the row of a bucket. */
+export function commitsOf({ commits }: Pick<BucketRow, "commits">): ReadonlyMap<string, number> {
   return new Map(JSON.parse(nameOfBytes(commits)));
 }
 

@@ -127,7 +127,8 @@ export async function listedNodes(client: PostgresClient, own: NodeId): Promise<
   return othersIn(await client.read([runningIn(client.options.schema)]), own);
 }
 
-function runningIn(schema: string): string {
+/** The query for the nodes that run. */
+export function runningIn(schema: string): string {
   return `SELECT id, cluster, addresses, seen_at FROM ${schema}.nodes
     WHERE seen_at > now() - ${RUNNING} ORDER BY started_at, id`;
 }

@@ -58,7 +58,10 @@ export async function ensureTables(client: PostgresClient, tables: Tables): Prom
  *
  * @throws {Problem} They have another version.
  */
-export async function hasTables(client: PostgresClient, tables: Tables): Promise<boolean> {
+export async function hasTables(
+  client: Pick<PostgresClient, "read" | "options">,
+  tables: Tables,
+): Promise<boolean> {
   const { schema, schemaName } = client.options;
   const [found] = await client.read([FIND, bytesOfName(schemaName)]);
   if (!found?.["hasVersions"]) return false;

@@ -14,6 +14,7 @@ import { type ActorId, isId, lookupPath, type NodeId } from "../address.ts";
 import type { Member } from "../cluster/membership/member.ts";
 import { PulsingRuntimeError } from "../errors.ts";
 import type { HoldOptions } from "../contracts/holds.ts";
+import type { BackupBytes, BackupOptions, BackupSummary } from "../contracts/backups.ts";
 import type { Queues } from "../contracts/queues.ts";
 import type { Topics } from "../contracts/topics.ts";
 import type { Transport } from "../contracts/transport.ts";
@@ -30,6 +31,7 @@ import type { SystemOptions } from "./options/system_options.ts";
 import { defaultTransport, namedTransport } from "./options/named_transports.ts";
 import type { Placement } from "./placement/placement.ts";
 import type { Resolver } from "./resolving/resolver.ts";
+import { backup, restore } from "./services/lazy_backups.ts";
 import { lazyQueues, lazyTopics } from "./services/lazy_services.ts";
 import { addNode } from "./services/service_host.ts";
 import { uniqueSpawnsOf } from "./unique/unique_spawns.ts";
@@ -518,11 +520,56 @@ export class ActorSystem implements AsyncDisposable {
    *
    * @param options A workflow or a queue. Without either, all holds are lifted.
    * @throws {PulsingRuntimeError} Kind `"wrong-state"`: the options name a workflow or a queue
-   * while all work is held.
+   * while all work is held, or a restore has not finished.
    */
   async resume(options: HoldOptions = {}): Promise<void> {
     this.#checkRunning();
     await (await holdCode.load()).resume(this.#parts.services, options);
+  }
+
+  /**
+   * Streams all classes, runs, chats and queues of the `storage`, while the app goes on.
+   *
+   * On SQLite and PostgreSQL the backup is the state at the first read, as after a crash. On NATS
+   * and in memory, each entity and each bucket has its own moment. What has its own `backend` is
+   * left out, and named in the log and the summary. A visitor gets the backup from a member.
+   *
+   * @param options A signal, and a callback for the progress.
+   * @returns Read it to its end, or cancel it. It fails at a shutdown, and after 10 minutes without
+   * a read.
+   *
+   * @example Copy a system
+   * ```ts
+   * import * as pul from "@pulsing/core";
+   * import assert from "node:assert/strict";
+   *
+   * await using source = await pul.actorSystem({ storage: "memory" });
+   * await (await source.queue.write("emails")).put({ to: "ann" });
+   * await using copy = await pul.actorSystem({ storage: "memory" });
+   * const { records } = await copy.restore(source.backup());
+   * assert.equal(records, 1);
+   * await copy.resume();
+   * ```
+   */
+  backup(options: BackupOptions = {}): ReadableStream<Uint8Array> {
+    return backup(this.#parts.services, options);
+  }
+
+  /**
+   * Fills the empty `storage` with a backup from any backend, and leaves it held until `resume`.
+   *
+   * No class has to be declared. A restore that fails deletes what the storage has. After a kill,
+   * `resume` is refused until another restore has succeeded.
+   *
+   * @param bytes A stream is cancelled if the restore fails.
+   * @param options A signal, and a callback for the progress.
+   * @returns Resolves when everything is durable.
+   * @throws {PulsingRuntimeError} Kind `"wrong-state"`: the storage has data or an open queue. Kind
+   * `"storage-corrupt"`: the bytes are cut off or damaged. Kind `"not-decodable"`: they are no
+   * backup, or one of a later format.
+   */
+  restore(bytes: BackupBytes, options: BackupOptions = {}): Promise<BackupSummary> {
+    return restore(this.#parts.services, bytes, options);
   }
 
   /**

@@ -2,9 +2,9 @@
 
 import type { EntityKey } from "../actor/entity_context.ts";
 import type { ImportOptions } from "../entity/backup/entity_management.ts";
-import { BYTES } from "../entity/backup/management.ts";
 import {
   abortSignal,
+  byteSource,
   callback,
   checkArgument,
   checkOptions,
@@ -74,7 +74,7 @@ export async function checkReplay(
 ): Promise<ReplayReport> {
   checkOptions("checkReplay", options, OPTIONS);
   const definition = definitionOf(workflow);
-  const source = checkArgument("bytes", bytes, BYTES);
+  const source = checkArgument("bytes", bytes, byteSource);
   const { replayExport } = await code.load();
   const mismatches = [];
   let checked = 0;

@@ -109,6 +109,10 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     ...["lib", "lib/world", "lib/system", "lib/nats", "lib/postgres", "lib/sqlite"],
     ...["lib/queue", "lib/entity", "lib/workflow/workflow.ts"],
   ],
+  "lib/backup": [
+    ...["lib", "lib/world", "lib/system", "lib/service", "lib/nats", "lib/postgres", "lib/sqlite"],
+    ...["lib/queue", "lib/entity", "lib/offline", "lib/actor/classes/proxy.ts"],
+  ],
   "lib/survey": [
     ...["lib", "lib/world", "lib/actor", "lib/system"],
     ...[
@@ -358,7 +362,7 @@ const PACKAGES: Readonly<Record<string, string | readonly string[]>> = {
  * the sockets, the files of queues and entities, and both ends of a process.
  */
 const WORLD_READERS =
-  /^(?:lib\/world\/|transports\/|lib\/(?:cli\/(?:arguments|machine\/\w+)|http\/body_stream|link\/handshake\/crypto_primitives|testing\/(?:processes\/(?:child|parent)_process|machine\/(?:globals|outside_world|global_patching|timers)|series\/(?:rejections|test_process)|time\/real_time)|bootstrap\/ray\/(?:http2_connection|read_text)|python\/(?:python_process|child_node|socket_line)|nats\/transport|postgres\/driver|(?:queue\/)?sqlite\/files|sqlite\/(?:file_locks|log_sync|(?:guarded_)?connection)|entity\/storage\/sqlite\/(?:file|write_counter))\.ts$)/;
+  /^(?:lib\/world\/|transports\/|lib\/(?:cli\/(?:arguments|machine\/\w+)|http\/body_stream|link\/handshake\/crypto_primitives|testing\/(?:processes\/(?:child|parent)_process|machine\/(?:globals|outside_world|global_patching|timers)|series\/(?:rejections|test_process)|time\/real_time)|bootstrap\/ray\/(?:http2_connection|read_text)|python\/(?:python_process|child_node|socket_line)|nats\/transport|postgres\/driver|backup\/sqlite_snapshot|(?:queue\/)?sqlite\/files|sqlite\/(?:file_locks|log_sync|(?:guarded_)?connection)|entity\/storage\/sqlite\/(?:file|write_counter))\.ts$)/;
 
 /**
  * What a room loads only when it is used: whoever simulates starts no process, who has no

@@ -28,7 +28,7 @@ const PARTS: readonly (readonly [modules: RegExp, loadedBy?: string])[] = [
   [/^lib\/system\/options\/default_storage\.ts/],
   [/^node_modules\//], // among them the driver of PostgreSQL, and the library for cron
   [/^lib\/(?:survey|dashboard|cli|system\/telemetry)\//],
-  [/^lib\/(?:gateway|client|http|openai|testing)\//],
+  [/^lib\/(?:gateway|client|http|openai|testing|backup)\//],
   [/^lib\/entity\/backup\/(?:operations|exporting|export_format|importing|listing|host_calls)\.ts/],
   [/^lib\/link\/(?:bulk|streams)\/|^transports\/(?:port|sockets)\//, "cluster"],
   [/^lib\/(?:topic\/|queue\/(?!backends\.ts))/, "queue"],

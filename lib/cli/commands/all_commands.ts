@@ -2,6 +2,7 @@
 
 import type { Command } from "../command.ts";
 import { actors } from "./actors.ts";
+import { backup, restore } from "./backup.ts";
 import { bench } from "./bench.ts";
 import { call } from "./call.ts";
 import { calls } from "./calls.ts";
@@ -29,6 +30,8 @@ export const COMMANDS: readonly Command[] = [
   workflow,
   hold,
   resume,
+  backup,
+  restore,
   top,
   calls,
   log,

@@ -11,7 +11,6 @@ import type {
   TransferProgress,
 } from "../../entity/backup/entity_management.ts";
 import { WORKFLOW_PREFIX } from "../../entity/key.ts";
-import { asError } from "../../errors.ts";
 import {
   type EntityClass,
   entityClasses,
@@ -29,7 +28,7 @@ import type { ActorSystem } from "../../system/actor_system.ts";
 import { type Action, chooseAction } from "../action.ts";
 import { type Command, type Invocation, withoutHosts } from "../command.ts";
 import { CommandError } from "../exit_codes.ts";
-import { openInput, writeWhole } from "../machine/files.ts";
+import { openInput, withFile, writeWhole } from "../machine/files.ts";
 import { Progress } from "../progress.ts";
 import { notInStorage, STORAGE_FLAG } from "../storage_flag.ts";
 import { figure } from "../text/cluster_tables.ts";
@@ -266,14 +265,6 @@ async function importFrom(found: Found): Promise<void> {
 
 function described(progress: TransferProgress): string {
   return `${counted(progress.entities, "key")}, ${bytes(progress.bytes)}`;
-}
-
-/** Names the file in errors of the operating system. */
-function withFile<R>(verb: string, path: string, work: Promise<R>): Promise<R> {
-  return work.catch((error) => {
-    if (!/^E[A-Z]+$/.test(error?.code)) throw error;
-    throw new CommandError("failed", `Cannot ${verb} "${path}": ${asError(error).message}`);
-  });
 }
 
 function notStored(name: string, key: string): CommandError {

@@ -6,6 +6,8 @@
 
 import { open, rename, rm } from "node:fs/promises";
 import process from "node:process";
+import { asError } from "../../errors.ts";
+import { CommandError } from "../exit_codes.ts";
 
 const CHUNK_BYTES = 262_144;
 
@@ -50,4 +52,12 @@ export async function writeWhole(path: string, chunks: AsyncIterable<Uint8Array>
   } finally {
     await rm(partial, { force: true });
   }
+}
+
+/** Names the file in errors of the operating system. */
+export function withFile<R>(verb: string, path: string, work: Promise<R>): Promise<R> {
+  return work.catch((error) => {
+    if (!/^E[A-Z]+$/.test(error?.code)) throw error;
+    throw new CommandError("failed", `Cannot ${verb} "${path}": ${asError(error).message}`);
+  });
 }

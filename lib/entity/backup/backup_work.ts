@@ -277,7 +277,8 @@ async function dropUnnamed(host: BackupHost, key: string, ids: Set<string>): Pro
   }
 }
 
-function putsOf(
+/** The changes that store some items of the collections of a record. */
+export function putsOf(
   { collection, keys, values }: ItemsPart,
   heads: readonly CollectionHead[],
 ): ItemChange[] {

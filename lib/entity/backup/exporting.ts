@@ -38,7 +38,7 @@ export async function* exportBytes(
 }
 
 /** Yields the parts of the keys in `left`, owner by owner. An interrupted entity starts again. */
-async function* partsOf(
+export async function* partsOf(
   calls: HostCalls,
   left: Set<string>,
 ): AsyncGenerator<readonly EntityPart[]> {

@@ -8,8 +8,8 @@ import {
   abortSignal,
   anything,
   boolean,
+  byteSource,
   callback,
-  type Check,
   check,
   checkArgument,
   checkOptions,
@@ -19,6 +19,7 @@ import {
 } from "../../options.ts";
 import type { ActorSystem } from "../../system/actor_system.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
+import { streamOf } from "../../world/byte_stream.ts";
 import { LateModule } from "../../world/late_module.ts";
 import { prefixText } from "../key.ts";
 import type {
@@ -43,11 +44,6 @@ const IMPORT = {
   replace: boolean,
   from: nonEmptyText,
 } satisfies OptionTable<ImportOptions>;
-/** The check of the bytes of an export. */
-export const BYTES: Check<Uint8Array | AsyncIterable<Uint8Array>> = check(
-  "a stream of bytes or a Uint8Array",
-  (one) => one instanceof Uint8Array || Symbol.asyncIterator in Object(one),
-);
 
 const code = new LateModule(() => import("./operations.ts"), "in simulations too");
 const routers = new LateModule(() => import("../node_entities.ts"), "in simulations too");
@@ -84,28 +80,9 @@ export function managementOf(
     },
     import: async (bytes, options = {}) => {
       checkOptions("import", options, IMPORT);
-      const source = checkArgument("bytes", bytes, BYTES);
+      const source = checkArgument("bytes", bytes, byteSource);
       const loaded = await operations(servicesOf(options.system), options.signal);
       return await loaded.importFrom(source, options);
     },
   };
-}
-
-/** Makes a stream that does not prefetch, so that an unread export holds back no writes. */
-function streamOf(
-  produce: (cancelled: AbortSignal) => AsyncGenerator<Uint8Array, void>,
-): ReadableStream<Uint8Array> {
-  const cancelled = new AbortController();
-  const chunks = produce(cancelled.signal);
-  return new ReadableStream({
-    async pull(controller) {
-      const step = await chunks.next();
-      if (step.done) controller.close();
-      else controller.enqueue(step.value);
-    },
-    async cancel(reason) {
-      cancelled.abort(reason);
-      await chunks.return();
-    },
-  }, { highWaterMark: 0 });
 }

@@ -47,24 +47,33 @@ export class HostLifecycle {
   #closing: Promise<void> | undefined = undefined;
   #actor: ActorCell | undefined = undefined;
 
-  /** @param earlier The host that this one replaces. */
+  /**
+   * @param earlier The host that this one replaces.
+   * @param restored The records to begin with, for the backend `"memory"`.
+   */
   constructor(
     services: ServiceHost,
     definition: EntityDefinition,
     router: HostRouter,
     earlier: HostLifecycle | undefined,
+    restored?: MemoryStorage,
   ) {
     this.#services = services;
     this.definition = definition;
     this.#router = router;
     this.#registrations.push(services.onShutdown("finish", () => this.#leave()));
     this.#notReady = definition.backend === "memory" ? undefined : services.addOpeningStorage();
-    const kept = earlier === undefined || earlier.#closing ? undefined : earlier.#memory;
+    const kept = earlier?.memory ?? restored;
     this.#memory = definition.backend === "memory" ? kept ?? new MemoryStorage() : undefined;
     services.service(NodeHolds).followStorage();
     router.owners.exit(); // no later call may run the earlier class
     const ended = earlier?.close();
     this.#started = runInBackground(() => this.#start(ended));
+  }
+
+  /** The records of the backend `"memory"`, until the host closes. */
+  get memory(): MemoryStorage | undefined {
+    return this.#closing ? undefined : this.#memory;
   }
 
   /** Switches to a new declaration of the class. Returns `false` if that needs a new host. */

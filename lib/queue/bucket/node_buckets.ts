@@ -74,6 +74,11 @@ export class NodeBuckets {
     return [...new Set([...this.#buckets].flatMap(({ queue, open }) => open ? [queue] : []))];
   }
 
+  /** A bucket, if it is open here. */
+  find({ queue, bucketId }: BucketName): OwnedBucket | undefined {
+    return [...this.#buckets].find((one) => one.queue === queue && one.bucketId === bucketId)?.open;
+  }
+
   /** Renews all leases of a holder, and returns their buckets. */
   keepLeases(queue: string, holder: string): number[] {
     return [...this.#buckets].filter((one) =>

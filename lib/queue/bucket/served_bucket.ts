@@ -17,7 +17,7 @@ import { figuresOf } from "./bucket_stats.ts";
 import { jobRequestHandler } from "./requested_jobs.ts";
 
 /** The metadata that distinguishes a bucket from a removed one of the same name. */
-const GENERATION = "$generation";
+export const GENERATION = "$generation";
 
 /** The parts of an open bucket. They end when its log is closed. */
 export class ServedBucket {

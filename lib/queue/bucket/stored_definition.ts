@@ -7,6 +7,7 @@
  * @module
  */
 
+import { nameKeyOf } from "../bucket_file_path.ts";
 import type { BucketName } from "../bucket_name.ts";
 import {
   columnHash,
@@ -44,6 +45,8 @@ export async function withStoredDefinition(
         'pass that as "bucketColumn"',
     );
   }
+  const nameKey = ["sqlite", "nats"].includes(definition.backend) ? nameKeyOf(queue) : undefined;
+  if (nameKey !== undefined && await log.committed(nameKey) === 0) await log.commit(nameKey, 1);
   if (numBuckets !== undefined) await log.commit(NUM_BUCKETS, numBuckets);
   if (storedHash === 0 && bucketColumn !== undefined) {
     await log.commit(BUCKET_COLUMN, columnHash(bucketColumn));

@@ -20,7 +20,7 @@ import { findBatch, ONE_BATCH } from "../batch_scan.ts";
 import { type JobStore, writeState } from "./job_store.ts";
 
 /** The batch that the newest labels belong to. */
-interface LastPut {
+export interface LastPut {
   readonly offset: number;
   readonly header: string;
 }
@@ -154,6 +154,7 @@ function withOnly(bytes: Uint8Array, kept: readonly BatchLabel[]): Uint8Array {
   return copy.slice(0, length);
 }
 
-function lastPutOf({ table }: JobStore): TypedRows<LastPut> {
+/** The row that names the batch of the newest labels. Its key is `""`. */
+export function lastPutOf({ table }: Pick<JobStore, "table">): TypedRows<LastPut> {
   return new TypedRows(table, "p");
 }

@@ -1,7 +1,7 @@
 /** The rows of a bucket that this node has claimed, and the requests that read and change them. */
 
 import { RequestFailure } from "../../postgres/failure.ts";
-import type { Statement } from "../../postgres/statement.ts";
+import type { Statement, Value } from "../../postgres/statement.ts";
 import type { RecordBatch } from "../storage.ts";
 import type { BucketRow } from "./claim.ts";
 import type { Holder } from "./holder.ts";
@@ -71,6 +71,28 @@ export class BucketRows {
     if (first !== undefined) first.rows.#countWrite();
     this.#countWrite();
     return outcome;
+  }
+
+  /** Adds many batches in one commit, after the offset `from`; `false` if the claim has ended. */
+  async insert(from: number, batches: readonly RecordBatch[], size: number): Promise<boolean> {
+    const { results: [result] } = await this.#holder.client.write([this.#statement(
+      `WITH owned AS (
+        UPDATE ${this.#buckets} SET writes = $4 + 1, size = $6,
+          end_offset = $5::int8 + (SELECT sum(count) FROM unnest($7::int4[]) count)
+        WHERE id = $1 AND holder = $2 AND claim = $3 AND writes - $4 IN (0, 1) RETURNING id
+      ), added AS (
+        INSERT INTO ${this.#batches} SELECT id, $5::int8 + sum(count) OVER (ORDER BY place), count, bytes
+        FROM owned, unnest($7::int4[], $8::bytea[]) WITH ORDINALITY w (count, bytes, place)
+        ON CONFLICT DO NOTHING
+      ) SELECT id FROM owned`,
+      from,
+      size,
+      batches.map(({ count }) => count),
+      batches.map(({ bytes }) => bytes),
+    )]);
+    if (result?.count !== 1) return false;
+    this.#countWrite();
+    return true;
   }
 
   /**
@@ -171,7 +193,7 @@ export class BucketRows {
   }
 
   /** The first four parameters are the bucket, the holder, the claim and the number of writes. */
-  #statement(sql: string, ...values: number[]): Statement {
+  #statement(sql: string, ...values: Value[]): Statement {
     return [sql, this.#id, this.#holder.id, this.#claim, this.#writes, ...values];
   }
 }

@@ -19,6 +19,7 @@ import { bytesOfName, nameOfBytes } from "../../postgres/names.ts";
 import type { PostgresOptions } from "../../postgres/options.ts";
 import { Pool } from "../../postgres/pool.ts";
 import { RequestRelay } from "../../postgres/request_relay.ts";
+import type { BulkStorage } from "../bulk_storage.ts";
 import { committedByAll } from "../group_offsets.ts";
 import type { JoiningStorage, OtherBatch } from "../joining_storage.ts";
 import type { ServerOpening } from "../server_backend.ts";
@@ -86,7 +87,7 @@ function optionsOf(opening: ServerOpening): PostgresOptions {
 }
 
 /** One bucket in PostgreSQL. */
-class PostgresStorage implements JoiningStorage {
+class PostgresStorage implements JoiningStorage, BulkStorage {
   readonly upkeep: StorageUpkeep = {
     start: () => this.#start,
     commits: () => this.#commits,
@@ -126,6 +127,16 @@ class PostgresStorage implements JoiningStorage {
 
   append(batch: RecordBatch): Promise<void> {
     return this.#append(batch, (change) => this.#rows.write(change));
+  }
+
+  appendAll(batches: readonly RecordBatch[]): Promise<void> {
+    return this.#try("append to", async () => {
+      const end = batches.reduce((sum, { count }) => sum + count, this.#end);
+      const size = batches.reduce((sum, { bytes }) => sum + bytes.length, this.#size);
+      if (!await this.#rows.insert(this.#end, batches, size)) return false;
+      this.#noteAppend({ end, size });
+      return true;
+    });
   }
 
   canJoin(other: BucketStorage): boolean {

@@ -21,6 +21,7 @@
 import { BATCHES_SCHEMA, isIntact, SqliteBatches } from "./batches.ts";
 import { type BucketFiles, type Database, processId } from "./files.ts";
 import { GROUPS_SCHEMA } from "./groups.ts";
+import type { BucketName } from "../bucket_name.ts";
 import type { BucketOpening } from "../storage.ts";
 import { storageError } from "../storage_error.ts";
 import { ERASE_DELETED } from "../../sqlite/connection.ts";
@@ -99,7 +100,7 @@ function holderOf(database: Database): Holder | undefined {
 /** Checks that the file is new, or one of this package. Other files are not changed. */
 export function checkFormat(
   { path, database }: Pick<BucketFiles, "path" | "database">,
-  opening: BucketOpening,
+  opening: BucketName,
 ): void {
   const numberOf = (query: string) => Object.values(database.prepare(query).get() ?? {})[0];
   if (numberOf("SELECT count(*) FROM sqlite_schema") === 0) return;

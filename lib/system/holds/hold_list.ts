@@ -42,12 +42,19 @@ export function covers(hold: HoldOptions, work: HoldOptions): boolean {
  *
  * While all work is held, a single workflow or queue cannot be resumed.
  *
- * @throws {PulsingRuntimeError} Kind `"limit-exceeded"`: the list would be too long.
+ * @throws {PulsingRuntimeError} Kind `"limit-exceeded"`: the list would be too long. Kind
+ * `"wrong-state"`: a restore has not finished.
  */
 export function changed(list: HoldList, change: HoldChange): HoldList {
+  if (change.kind === "resume" && list.restore !== undefined) {
+    throw new PulsingRuntimeError(
+      'Cannot resume: a restore into this storage has not finished, wait for it or run "pulsing restore" again',
+      { kind: "wrong-state" },
+    );
+  }
   const holds = change.kind === "hold" ? added(list.holds, change) : lifted(list.holds, change);
   if (holds.length === list.holds.length) return list;
-  const next = { version: Math.max(list.version + 1, change.at), holds };
+  const next = { ...list, version: Math.max(list.version + 1, change.at), holds };
   if (textOf(next).length <= MAX_LIST_LENGTH) return next;
   throw new PulsingRuntimeError(
     `Cannot add a hold: the list of holds would exceed ${MAX_LIST_LENGTH} characters, hold all ` +
@@ -79,9 +86,9 @@ export function textOf(list: HoldList): string {
 /** Parses the result of {@link textOf}; `undefined` for anything else. */
 export function listIn(text: string): HoldList | undefined {
   try {
-    const { version, holds } = JSON.parse(text);
+    const { version, holds, restore } = JSON.parse(text);
     const isValid = isCount(version) && Array.isArray(holds) && holds.every(isHold);
-    return isValid ? { version, holds } : undefined;
+    return isValid ? { version, holds, ...isText(restore) && { restore } } : undefined;
   } catch {
     return undefined;
   }

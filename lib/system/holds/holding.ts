@@ -86,6 +86,27 @@ export async function untilWorkHasEnded(
   }
 }
 
+/**
+ * Holds all work, and waits until it has ended in every process of the storage, also in replicas.
+ *
+ * @param onBusy Called now and then while work is running.
+ */
+export async function holdUntilIdle(
+  host: ServiceHost,
+  onBusy: () => void,
+  signal: AbortSignal,
+): Promise<void> {
+  const latest = (answers: HoldAnswer[]) => Math.max(...answers.map(({ version }) => version));
+  for (let before = latest(await hold(host, {}));;) {
+    await untilWorkHasEnded(host, (count) => count > 0 && onBusy(), signal);
+    const version = latest(await tellMembers(host, "hold", {}));
+    if (version === before) return;
+    before = version;
+    onBusy();
+    await sleep(host.clock, SPREAD_MS, signal);
+  }
+}
+
 /** Applies a change that has come from any node. */
 export async function changeOwnHolds(host: ServiceHost, change: HoldChange): Promise<HoldAnswer> {
   return await host.service(NodeHolds).change(readOptions("changeHolds", change, CHANGE));

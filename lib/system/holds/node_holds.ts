@@ -17,6 +17,7 @@ import {
   changed,
   covers,
   type HoldChange,
+  isTotal,
   newer,
   NO_HOLDS,
   subjectOf,
@@ -44,6 +45,8 @@ export interface HoldAnswer {
   readonly isProcessHeld: boolean;
   /** The steps and timers that run on the node, and the jobs that its buckets have handed out. */
   readonly running: number;
+  /** Rises with each change of the holds, and while any node of the storage finishes its work. */
+  readonly version: number;
 }
 
 /** The holds of one system. Get it with `host.service(NodeHolds)`. */
@@ -70,11 +73,16 @@ export class NodeHolds {
     });
   }
 
+  /** The holds as this system knows them. */
+  get list(): HoldList {
+    return this.#list;
+  }
+
   get answer(): HoldAnswer {
-    const { holds } = this.#list;
+    const { holds, version } = this.#list;
     const running = this.#counters.values().reduce((sum, count) => sum + count(), 0);
     const isStored = this.#stored !== undefined;
-    return { holds, isStored, isProcessHeld: this.#host.isHeld, running };
+    return { holds, isStored, isProcessHeld: this.#host.isHeld, running, version };
   }
 
   /** Whether this system must not start some work. Without a name, that is an entity's timer. */
@@ -112,7 +120,8 @@ export class NodeHolds {
     if (storage === undefined || storage.backend === "memory") return;
     this.#isUnknown = true;
     const onList = (list: HoldList) => this.#onStored(list);
-    this.#stored = new StoredHolds(host, { storage, known: this.#list, onList });
+    const isBusy = () => this.#list.holds.some(isTotal) && this.answer.running > 0;
+    this.#stored = new StoredHolds(host, { storage, known: this.#list, onList, isBusy });
     this.#notify();
   }
 
@@ -122,10 +131,16 @@ export class NodeHolds {
    * @throws {PulsingRuntimeError} Kind `"storage-failed"` or `"limit-exceeded"`.
    */
   async change(change: HoldChange): Promise<HoldAnswer> {
-    this.followStorage();
-    if (this.#stored === undefined) this.#adopt(changed(this.#list, change));
-    else await this.#stored.update((list) => changed(this.#withNotices(list), change));
+    await this.update((list) => changed(list, change));
     return this.answer;
+  }
+
+  /** Like {@link change}, for any change. `change` may be called repeatedly. Returns the new list. */
+  async update(change: (list: HoldList) => HoldList): Promise<HoldList> {
+    this.followStorage();
+    if (this.#stored === undefined) this.#adopt(change(this.#list));
+    else await this.#stored.update((list) => change(this.#withNotices(list)));
+    return this.#list;
   }
 
   /** A storage that has never had a hold defers to the cluster, as on a node with a storage of its own. */

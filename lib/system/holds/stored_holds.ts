@@ -20,6 +20,8 @@ export interface StoredHoldsOptions {
   readonly known: HoldList;
   /** Gets the list after each reading and each change. */
   onList(list: HoldList): void;
+  /** Whether the node still runs work although all work is held. */
+  isBusy(): boolean;
 }
 
 /** Reads the record until the system ends. After a failure, the last reading stays valid. */
@@ -32,13 +34,15 @@ export class StoredHolds {
   readonly #record: Promise<HoldRecord>;
   readonly #known: HoldList;
   readonly #onList: (list: HoldList) => void;
+  readonly #isBusy: () => boolean;
   /** The last use of the record. Uses take turns, so that no reading undoes a later change. */
   #turn: Promise<unknown> = Promise.resolve();
   #timer: Timer | undefined = undefined;
   #hasWarned = false;
   #isClosed = false;
 
-  constructor(host: ServiceHost, { storage, known, onList }: StoredHoldsOptions) {
+  constructor(host: ServiceHost, { storage, known, onList, isBusy }: StoredHoldsOptions) {
+    this.#isBusy = isBusy;
     this.#host = host;
     this.#known = known;
     this.#onList = onList;
@@ -74,12 +78,19 @@ export class StoredHolds {
       ? this.#use((record) => record.read())
       : this.update((list) => merged(list, this.#known));
     await reading.catch((error) => this.#onFailure(error));
+    if (!this.#isClosed && this.#isBusy()) await this.#showBusy();
     if (this.#isClosed) return;
     const clock = this.#host.clock === systemClock ? backgroundClock : this.#host.clock;
     const poll = () => {
       void this.#poll();
     };
     this.#timer = outsideCalls(() => clock.setTimer(poll, this.isRead ? POLL_MS : RETRY_MS));
+  }
+
+  /** Raises the version. That is how `holdUntilIdle` sees the work of processes that it cannot ask. */
+  async #showBusy(): Promise<void> {
+    const raised = (list: HoldList) => ({ ...list, version: list.version + 1 });
+    await this.update(raised).catch((error) => this.#onFailure(error));
   }
 
   /** An outage is logged by the storage. It needs a word here only if it keeps work from starting. */

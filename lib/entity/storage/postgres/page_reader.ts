@@ -59,11 +59,11 @@ interface ItemRow {
 
 /** Reads the pages of one class. */
 export class PageReader {
-  readonly #client: PostgresClient;
+  readonly #client: Pick<PostgresClient, "read">;
   readonly #target: Target;
   readonly #shared: Batcher<PageRead, Answer | undefined>;
 
-  constructor(client: PostgresClient, target: Target, clock: Clock) {
+  constructor(client: Pick<PostgresClient, "read">, target: Target, clock: Clock) {
     this.#client = client;
     this.#target = target;
     this.#shared = new Batcher({

@@ -8,7 +8,7 @@
  */
 
 import { closeSync, fstatSync, openSync, realpathSync, statSync } from "node:fs";
-import { resolve } from "node:path";
+import { dirname, resolve } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { PulsingRuntimeError } from "../../../errors.ts";
 import { fileGone } from "../../../sqlite/errors.ts";
@@ -28,6 +28,9 @@ import type { EntityOpening, InternalOpening, StoragePlace } from "../entity_sto
 
 /** An open file. */
 export type Database = DatabaseSync;
+
+/** What decides where a file is. */
+type Place = Pick<EntityOpening, "name" | "storagePath">;
 
 /** "PulE" in ASCII. */
 const APPLICATION_ID = 0x50756c45;
@@ -62,7 +65,7 @@ CREATE TABLE staged (entity TEXT PRIMARY KEY, at INTEGER NOT NULL) STRICT;
 `;
 
 /** The absolute path of the file. */
-export function pathOf({ storagePath = "entity_storage", name }: EntityOpening): string {
+export function pathOf({ storagePath = "entity_storage", name }: Place): string {
   return resolve(storagePath, storedName(storagePath, `${name}.sqlite`));
 }
 
@@ -130,6 +133,18 @@ export function isForeign(path: string): boolean {
   }
 }
 
+/** The class whose file this is; `undefined` if it is empty, or another program's database. */
+export function classIn(
+  database: Database,
+  path: string,
+): { name: string; id: string } | undefined {
+  if (database.prepare("PRAGMA application_id").get()?.["application_id"] !== APPLICATION_ID) {
+    return undefined;
+  }
+  const name = String(database.prepare("SELECT name FROM storage").get()?.["name"]);
+  return { name, id: idOf(database, { name, storagePath: dirname(path) }) ?? "" };
+}
+
 /** Whether the file has version 2. Another process may raise it at any time. */
 export function isExtended(file: Connection): boolean {
   return file.sql("SELECT 1 FROM sqlite_schema WHERE name = 'items'").get() !== undefined;
@@ -165,7 +180,7 @@ function createSchema(database: Database, { name, random }: EntityOpening): stri
 }
 
 /** Checks that a file belongs to this class, and returns its id; `undefined` for an empty file. */
-function idOf(database: Database, opening: EntityOpening): string | undefined {
+function idOf(database: Database, opening: Place): string | undefined {
   const valueOf = (query: string) => Object.values(database.prepare(query).get() ?? {})[0];
   const unusable = (what: string) =>
     new PulsingRuntimeError(

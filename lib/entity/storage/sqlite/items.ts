@@ -52,7 +52,7 @@ export function rangeOf(query: ItemQuery): ItemRange {
 
 /** The first items of a range, and what is left of it. */
 export function readPage(
-  file: Connection,
+  file: Pick<Connection, "sql">,
   entity: string,
   range: ItemRange,
 ): { items: StoredItem[]; rest: ItemRange | undefined } {

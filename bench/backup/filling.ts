@@ -1,0 +1,81 @@
+/**
+ * Makes up a backup of any size. Three fifths are runs with 8 items of 500 bytes, one fifth are
+ * entities of 1 000 bytes, and one fifth are jobs of 1 000 bytes that were put one by one.
+ *
+ * @module
+ */
+
+import { createHash } from "node:crypto";
+import { BACKUP_FORMAT, type Part } from "../../lib/backup/backup_format.ts";
+import { FrameWriter } from "../../lib/entity/backup/frames.ts";
+import type { EntityPart } from "../../lib/entity/backup/transfer.ts";
+import { RecordCodec } from "../../lib/entity/storage/record_codec.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
+import type * as pul from "../../mod.ts";
+
+const PER_FRAME = 200;
+const ITEMS = 8;
+const BUCKETS = 4;
+/** Hex digits, which compress to half, about as text does. */
+const TEXT = Array.from({ length: 32_768 }, (_, n) => hashOf(n)).join("");
+
+export async function* madeUp(system: pul.ActorSystem, bytes: number): AsyncGenerator<Uint8Array> {
+  const codec = new RecordCodec(hostOf(system).refs);
+  const writer = new FrameWriter<Part>(codec, BACKUP_FORMAT.name);
+  let position = 0;
+  const value = (length: number) => {
+    position = (position + length) % (TEXT.length - length);
+    return codec.encode(TEXT.slice(position, position + length));
+  };
+  const entity = (n: number, items: number): EntityPart[] => {
+    const id = hashOf(n);
+    const list = { name: "journal", kind: "list", id, first: 0, length: items } as const;
+    const content = { version: 1, state: value(items > 0 ? 300 : 1_000), timers: [] };
+    const { bytes: record } = codec.toRecord({
+      ...content,
+      ...items > 0 && { collections: [list] },
+    });
+    const keys = upTo(items);
+    const rows = {
+      kind: "items",
+      collection: 0,
+      keys,
+      values: keys.map(() => value(500)),
+    } as const;
+    const key = `"${`${n}`.padStart(9, "0")}"`;
+    return [{ kind: "entity", key, record }, ...items > 0 ? [rows] : [], { kind: "done" }];
+  };
+  function* frames(share: number, partOf: (numbers: number[]) => Part) {
+    for (let written = 0, first = 0; written < share * bytes; first += PER_FRAME) {
+      const frame = writer.write([partOf(upTo(PER_FRAME).map((n) => first + n))]);
+      written += frame.length;
+      yield frame;
+    }
+  }
+  yield writer.write([{ kind: "head", createdAt: 0, isOneMoment: true, leftOut: [] }]);
+  for (
+    const [name, share, items] of [["workflow-order", 0.6, ITEMS], ["Account", 0.2, 0]] as const
+  ) {
+    yield writer.write([{ kind: "class", name }]);
+    yield* frames(
+      share,
+      (all) => ({ kind: "entities", parts: all.flatMap((n) => entity(n, items)) }),
+    );
+  }
+  for (const bucketId of upTo(BUCKETS)) {
+    const commits = [["$numBuckets", BUCKETS]] as const;
+    yield writer.write([{ kind: "bucket", queue: "jobs", bucketId, end: 0, commits }]);
+    yield* frames(0.2 / BUCKETS, (all) => (
+      { kind: "batches", batches: all.map((offset) => ({ offset, count: 1, bytes: value(1_000) })) }
+    ));
+  }
+  yield writer.write([{ kind: "end" }]);
+}
+
+function hashOf(n: number): string {
+  return createHash("md5").update(`${n}`).digest("hex");
+}
+
+function upTo(length: number): number[] {
+  return Array.from({ length }, (_, index) => index);
+}

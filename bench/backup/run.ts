@@ -1,0 +1,144 @@
+/**
+ * How long do a backup and a restore take, in how much memory, and how long do the app's calls pause?
+ *
+ * @module
+ */
+
+// deno-lint-ignore-file no-console -- a command-line tool
+
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { readFileSync, rmSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+import { ownRuntime } from "../../lib/testing/processes/child_process.ts";
+import * as pul from "../../mod.ts";
+import { commandOn } from "../../tests/cli/running_command.ts";
+import { PostgresProcess, whyNoPostgres } from "../../tests/postgres/server.ts";
+import { readArguments, runTool, UsageError } from "../../tests/tools/command_line.ts";
+import { startScript } from "../../tests/tools/other_runtime.ts";
+import { temporaryFolder } from "../../tests/tools/temporary_folder.ts";
+import { madeUp } from "./filling.ts";
+
+const HELP = `deno task bench backup [--backend sqlite|postgres] [--mb N]
+
+Fills a storage, backs it up while an app calls it, and restores it. On PostgreSQL, pg_dump and
+pg_restore do the same. It needs Linux, and room for five times the size in the temporary folder.
+"bun bench/backup/run.ts" runs it on Bun.
+
+  --backend  only this backend; both when absent
+  --mb       the size of the backup in megabytes; 2000 when absent`;
+
+/** A finished program. */
+interface Measured {
+  readonly seconds: number;
+  readonly peakMb: number;
+  readonly output: string;
+}
+
+await runTool(async (args) => {
+  const { backend, mb = "2000", help } = readArguments(args, {
+    backend: { type: "string" },
+    mb: { type: "string" },
+    help: { type: "boolean", short: "h" },
+  });
+  if (help) {
+    console.log(HELP);
+    return 0;
+  }
+  const names = ["sqlite", "postgres"].filter((name) => name === (backend ?? name));
+  if (names.length === 0 || !(Number(mb) >= 1)) {
+    throw new UsageError("Cannot run the bench: expected a known backend, and 1 MB or more");
+  }
+  for (const name of names) {
+    console.log(`${ownRuntime}, ${name}, ${mb} MB`);
+    if (name === "sqlite") await onSqlite(Number(mb));
+    else if (whyNoPostgres) console.log(`SKIP postgres: ${whyNoPostgres}`);
+    else await onPostgres(Number(mb));
+  }
+  return 0;
+});
+
+async function onSqlite(mb: number): Promise<void> {
+  await using folder = await temporaryFolder();
+  await measure(`sqlite:${folder.path}/source`, `sqlite:${folder.path}/copy`, folder.path, mb);
+}
+
+async function onPostgres(mb: number): Promise<void> {
+  await using folder = await temporaryFolder();
+  await using server = await PostgresProcess.start({ max_wal_size: "1GB" });
+  const urlOf = async (name: string) => {
+    await server.psql(`CREATE DATABASE ${name}`);
+    return Object.assign(new URL(server.url), { pathname: name }).href;
+  };
+  const source = await urlOf("source");
+  await measure(source, await urlOf("copy"), folder.path, mb);
+  await server.psql("DROP DATABASE copy WITH (FORCE)");
+  const file = `${folder.path}/dump`;
+  report("pg_dump -Fc", await run("pg_dump", "-Fc", "-f", file, source));
+  report("pg_dump -Fc -Z0", await run("pg_dump", "-Fc", "-Z0", "-f", file, source));
+  report("pg_restore", await run("pg_restore", "-d", await urlOf("dumped"), file));
+}
+
+async function measure(source: string, copy: string, folder: string, mb: number): Promise<void> {
+  {
+    await using filler = await pul.actorSystem({ storage: source, logger: pul.silentLogger });
+    await filler.restore(madeUp(filler, mb * 1e6));
+    await filler.resume();
+  }
+  const pulsing = await commandOn(ownRuntime);
+  const file = `${folder}/app.backup`;
+  report("pulsing --version", await run(...pulsing, "--version"));
+  let written: unknown;
+  {
+    await using app = await startScript(ownRuntime, new URL("app.ts", import.meta.url), [source]);
+    await using visitor = await pul.actorSystem({ seeds: [app.line] });
+    const longest = await visitor.resolve("longest", { timeoutMs: 10_000 });
+    const ofApp = async () => {
+      const longestMs = Number(await longest.ask(null));
+      return `the app: longest call ${longestMs.toFixed(0)} ms, ${peakMbOf(app.pid)} MB`;
+    };
+    await sleep(2_000);
+    await ofApp();
+    await sleep(3_000);
+    console.log(`  ${"3 s without a backup".padEnd(44)}${await ofApp()}`);
+    for (const [flag, value] of [["--storage", source], ["--seed", app.line]] as const) {
+      const backup = await run(...pulsing, "backup", file, flag, value);
+      await sleep(1_000); // SQLite empties the log that has grown meanwhile
+      report(`pulsing backup ${flag}`, backup, await ofApp());
+      written = JSON.parse(backup.output);
+    }
+  }
+  const restore = await run(...pulsing, "restore", file, "--storage", copy);
+  assert.deepEqual(JSON.parse(restore.output), written);
+  report("pulsing restore", restore);
+  rmSync(file);
+}
+
+async function run(program: string, ...args: string[]): Promise<Measured> {
+  const began = performance.now();
+  const child = spawn(program, args);
+  let output = "";
+  let errors = "";
+  let peakMb = 0;
+  child.stdout.on("data", (text) => output += text);
+  child.stderr.on("data", (text) => errors += text);
+  const watch = setInterval(() => peakMb = Math.max(peakMb, peakMbOf(child.pid!)), 20);
+  const code = await new Promise((resolve) => child.once("close", resolve).once("error", resolve));
+  clearInterval(watch);
+  assert.equal(code, 0, errors);
+  return { seconds: (performance.now() - began) / 1_000, peakMb, output };
+}
+
+function peakMbOf(pid: number): number {
+  try {
+    const [, kb = 0] = /VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8")) ?? [];
+    return Math.round(Number(kb) * 1_024 / 1e6);
+  } catch {
+    return 0; // it has just ended
+  }
+}
+
+function report(what: string, { seconds, peakMb }: Measured, more = ""): void {
+  const figures = `${seconds.toFixed(1).padStart(6)} s${`${peakMb}`.padStart(5)} MB`;
+  console.log(`  ${what.padEnd(26)}${figures}  ${more}`);
+}

@@ -1,0 +1,105 @@
+/** Writes the backup of a node's storage. */
+
+import type { BackupSummary, LeftOut } from "../contracts/backups.ts";
+import type { StorageOptions } from "../contracts/storage_options.ts";
+import { FrameWriter } from "../entity/backup/frames.ts";
+import { storageName } from "../entity/ownership/storage_claim.ts";
+import { RecordCodec } from "../entity/storage/record_codec.ts";
+import { PulsingTimeoutError } from "../errors.ts";
+import type { ServiceHost } from "../system/services/service_host.ts";
+import { untilAborted } from "../system/services/waiting.ts";
+import type { Timer } from "../world/clock.ts";
+import { TimeSlice } from "../world/time_slice.ts";
+import { BACKUP_FORMAT, NOTHING, type Part, withPart } from "./backup_format.ts";
+import { hostedClasses, openQueues } from "./cluster_data.ts";
+import type { Snapshot } from "./snapshot.ts";
+import { snapshotOf } from "./snapshots.ts";
+
+/** How long a backup waits for its reader. A snapshot keeps the database from freeing space. */
+const UNREAD_MS = 600_000;
+
+const OWN_BACKEND = "it has its own backend";
+const UNNAMED = "its full name is not stored yet, open it once with this version";
+
+/** The next bytes of a backup, and what it has up to their end. */
+export interface Piece {
+  readonly bytes: Uint8Array;
+  readonly summary: BackupSummary;
+}
+
+/** Takes the snapshot at the first read. A shutdown or an abort releases it, even between reads. */
+export async function* backUp(
+  host: ServiceHost,
+  given: AbortSignal,
+  storage: StorageOptions = host.storage ?? {},
+): AsyncGenerator<Piece, void> {
+  const { clock } = host;
+  const unread = new AbortController();
+  const signal = AbortSignal.any([given, host.draining, unread.signal]);
+  const giveUp = () => unread.abort(new PulsingTimeoutError("read the backup", UNREAD_MS));
+  const writer = new FrameWriter<Part>(new RecordCodec(host.refs), BACKUP_FORMAT.name);
+  const slice = new TimeSlice(clock);
+  const parts = partsOf(host, storage);
+  let timer: Timer | undefined;
+  const release = () => {
+    timer?.cancel();
+    return parts.return().catch(() => {}); // the backup has failed already
+  };
+  using _atShutdown = host.onShutdown("finish", release);
+  signal.addEventListener("abort", release);
+  try {
+    for (let summary = NOTHING;;) {
+      signal.throwIfAborted();
+      const { value: part } = await untilAborted(parts.next(), signal);
+      signal.throwIfAborted();
+      if (part === undefined) return;
+      const bytes = writer.write([part]);
+      summary = withPart(summary, part, summary.bytes + bytes.length);
+      timer = clock.setTimer(giveUp, UNREAD_MS);
+      yield { bytes, summary };
+      timer.cancel();
+      if (part.kind === "end") return;
+      await slice.pause();
+    }
+  } finally {
+    signal.removeEventListener("abort", release);
+    await release();
+  }
+}
+
+async function* partsOf(host: ServiceHost, storage: StorageOptions): AsyncGenerator<Part, void> {
+  // What is opened after the snapshot is not in it, and must not count as left out.
+  const open = { classes: hostedClasses(host), queues: await openQueues(host) };
+  {
+    await using snapshot = await snapshotOf(host, storage);
+    const leftOut = leftOutOf(snapshot, storage.backend ?? "memory", open);
+    if (leftOut.length > 0) host.logger.warn("a backup leaves out some data", { leftOut });
+    const createdAt = Math.floor(host.clock.wallTime());
+    yield { kind: "head", createdAt, isOneMoment: snapshot.isOneMoment, leftOut };
+    for (const name of snapshot.classes) {
+      yield { kind: "class", name };
+      for await (const parts of snapshot.entities(name)) yield { kind: "entities", parts };
+    }
+    for (const name of snapshot.buckets) yield* snapshot.bucket(name);
+    for await (const rows of snapshot.requests?.() ?? []) yield { kind: "requests", rows };
+  }
+  yield { kind: "end" };
+}
+
+function leftOutOf(
+  snapshot: Snapshot,
+  backend: string,
+  open: { classes: ReadonlyMap<string, string>; queues: ReadonlyMap<string, boolean> },
+): LeftOut[] {
+  const hasClass = (name: string, storage: string) =>
+    backend === "memory"
+      ? snapshot.classes.includes(name)
+      : storage === storageName(backend, snapshot.storageId(name) ?? "");
+  const classes = [...open.classes].filter((one) => !hasClass(...one));
+  const queues = [...open.queues].filter(([, isInStorage]) => !isInStorage);
+  return [
+    ...classes.map(([name]) => ({ kind: "class", name, reason: OWN_BACKEND } as const)),
+    ...queues.map(([name]) => ({ kind: "queue", name, reason: OWN_BACKEND } as const)),
+    ...snapshot.unnamedQueues.map((name) => ({ kind: "queue", name, reason: UNNAMED } as const)),
+  ];
+}

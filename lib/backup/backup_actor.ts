@@ -1,0 +1,67 @@
+/**
+ * The actor through which visitors and worker threads reach the storage of a node.
+ *
+ * Other nodes call its methods, also nodes of other versions: do not rename them.
+ *
+ * @module
+ */
+
+import type { ActorProxy } from "../actor/classes/proxy.ts";
+import type { NodeId } from "../address.ts";
+import type { BackupSummary } from "../contracts/backups.ts";
+import { batchBytes } from "../entity/backup/transfer.ts";
+import type { BucketName } from "../queue/bucket_name.ts";
+import { actorOn } from "../service/key_owners.ts";
+import { context } from "../system/global.ts";
+import { remote, type RemoteClass } from "../system/remote.ts";
+import { BACKUP_CLASS } from "../system/services/lazy_backups.ts";
+import { runtimeActor } from "../system/services/runtime_actor_marks.ts";
+import { hostOf, type ServiceHost } from "../system/services/service_host.ts";
+import { backUp, type Piece } from "./backing_up.ts";
+import type { BucketPart } from "./backup_format.ts";
+import { ownBucketPages } from "./bucket_pages.ts";
+import { restore } from "./restoring.ts";
+
+class BackupActor {
+  get #host(): ServiceHost {
+    return hostOf(context().system);
+  }
+
+  /** Whether the node has the option `storage`. */
+  hasStorage(): boolean {
+    return this.#host.storage !== undefined;
+  }
+
+  /** Streams a backup, in pieces that fit into a message. */
+  async *backup(): AsyncGenerator<Piece, void> {
+    const host = this.#host;
+    for await (const { bytes, summary } of backUp(host, context().signal)) {
+      for (const part of slicesOf(host, bytes)) yield { bytes: part, summary };
+    }
+  }
+
+  /** Restores a backup, and streams the progress. */
+  async *restore(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<BackupSummary, void> {
+    yield* restore(this.#host, bytes, context().signal);
+  }
+
+  /** Streams a bucket that this node has in memory. */
+  async *bucket(name: BucketName): AsyncGenerator<BucketPart, void> {
+    yield* ownBucketPages(this.#host, name);
+  }
+}
+
+const Backups: RemoteClass<typeof BackupActor> = remote(runtimeActor(BackupActor), {
+  name: BACKUP_CLASS,
+});
+
+/** Finds the actor of a node, and starts it if it does not run yet. */
+export function backupActorOn(host: ServiceHost, nodeId: NodeId): Promise<ActorProxy<BackupActor>> {
+  return actorOn(host, nodeId, { key: "", name: "backup/node", cls: Backups, args: [] });
+}
+
+/** Cuts bytes into pieces that fit into a message. */
+export function* slicesOf({ limits }: ServiceHost, bytes: Uint8Array): Generator<Uint8Array, void> {
+  const size = Math.floor(batchBytes(limits));
+  for (let at = 0; at < bytes.length; at += size) yield bytes.slice(at, at + size);
+}

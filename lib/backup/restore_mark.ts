@@ -1,0 +1,86 @@
+/** The mark of an unfinished restore. It is stored with the holds, and `resume` refuses while it is there. */
+
+import type { HoldList } from "../contracts/holds.ts";
+import { PulsingRuntimeError } from "../errors.ts";
+import { changed } from "../system/holds/hold_list.ts";
+import { hold, storeTotalHold } from "../system/holds/holding.ts";
+import { NodeHolds } from "../system/holds/node_holds.ts";
+import type { ServiceHost } from "../system/services/service_host.ts";
+import { randomId } from "../world/random.ts";
+
+/** The mark of one restore. A later restore replaces it, which makes this one fail. */
+export class RestoreMark {
+  readonly #host: ServiceHost;
+  readonly #holds: NodeHolds;
+  readonly #id: string;
+  /** The holds before {@link RestoreMark.set}. */
+  #before: HoldList | undefined = undefined;
+
+  constructor(host: ServiceHost) {
+    this.#host = host;
+    this.#holds = host.service(NodeHolds);
+    this.#id = randomId(host.random);
+  }
+
+  /** Whether it has replaced the mark of another restore, whose data the storage may have. */
+  get hasReplaced(): boolean {
+    return this.#before?.restore !== undefined;
+  }
+
+  /** Whether the storage has the mark of any restore. */
+  async isAnySet(): Promise<boolean> {
+    return (await this.#holds.update((list) => list)).restore !== undefined;
+  }
+
+  /** Whether the storage has this mark. */
+  async isSet(): Promise<boolean> {
+    return (await this.#holds.update((list) => list)).restore === this.#id;
+  }
+
+  /** Holds all work, and resolves when everyone who may use the storage knows that. */
+  async set({ mayBeInUse }: { readonly mayBeInUse: boolean }): Promise<void> {
+    await this.#holds.update((list) => {
+      if (list.restore !== this.#id) this.#before = list;
+      const { holds } = changed(list, { kind: "hold", at: this.#now() });
+      return { version: this.#after(list), holds, restore: this.#id };
+    });
+    if (mayBeInUse || this.hasReplaced) await hold(this.#host, {});
+    else await storeTotalHold(this.#host);
+  }
+
+  /** Throws if this node has learned of a later restore. It asks no storage. */
+  check(): void {
+    if (this.#holds.list.restore !== this.#id) throw replaced();
+  }
+
+  /** Removes the mark, and leaves the storage held. */
+  async remove(): Promise<void> {
+    await this.#holds.update((list) => {
+      if (list.restore !== this.#id) throw replaced();
+      return { version: this.#after(list), holds: list.holds };
+    });
+  }
+
+  /** Removes the mark, and the hold that came with it. */
+  async takeBack(): Promise<void> {
+    await this.#holds.update((list) => {
+      if (list.restore !== this.#id) return list;
+      return { version: this.#after(list), holds: this.#before?.holds ?? [] };
+    });
+  }
+
+  #after({ version }: HoldList): number {
+    return Math.max(version + 1, this.#now());
+  }
+
+  #now(): number {
+    return Math.floor(this.#host.clock.wallTime());
+  }
+}
+
+function replaced(): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    "Cannot restore the backup: another restore into this storage has begun",
+    { kind: "storage-in-use", retryable: false },
+  );
+}

@@ -1,0 +1,118 @@
+/** `pulsing backup` and `pulsing restore` */
+
+import type { BackupSummary } from "../../contracts/backups.ts";
+import { bytes, counted } from "../../survey/number_formats.ts";
+import { holdUntilIdle } from "../../system/holds/holding.ts";
+import { loadBackups } from "../../system/services/lazy_backups.ts";
+import { hostOf } from "../../system/services/service_host.ts";
+import { untilAborted } from "../../system/services/waiting.ts";
+import type { Command, Invocation } from "../command.ts";
+import { CommandError } from "../exit_codes.ts";
+import { openInput, withFile, writeWhole } from "../machine/files.ts";
+import type { Output } from "../output.ts";
+import { Progress } from "../progress.ts";
+import { STORAGE_FLAG } from "../storage_flag.ts";
+
+const OWN_MOMENTS = "This storage has no snapshot across classes and queues, so each has its own " +
+  "moment. To make them agree, stop your users' traffic and use --hold.";
+const STAYS_HELD = 'The source stays held until "pulsing resume". It still stores calls, runs, ' +
+  "events and jobs, and those from now on are not in the file.";
+
+export const backup: Command = {
+  name: "backup",
+  usage: "<file>",
+  summary: "Write all entities, runs, chats and queues to one file",
+  details: "The app may go on meanwhile. On SQLite and PostgreSQL, the file has the state of one " +
+    'moment. Only its owner may read it, and it is not compressed or encrypted. "-" is the ' +
+    "standard output.",
+  flags: {
+    hold: { help: "For a move: hold all work, wait for running steps and jobs, and leave it held" },
+    ...STORAGE_FLAG,
+  },
+  examples: {
+    "Back up a running app": "backup app.backup",
+    "Back up an app that is down, or has no address": "backup app.backup --storage sqlite:./data",
+    "Begin a move": "backup app.backup --hold",
+  },
+  async run(invocation) {
+    const { args, words: [path = ""], terminal, output } = invocation;
+    if (path === "-" && terminal.size() !== undefined) {
+      throw new CommandError("usage", "Cannot back up to a terminal: name a file, or use a pipe");
+    }
+    let summary: BackupSummary | undefined;
+    {
+      using progress = new Progress(invocation);
+      const chunks = chunksOf(invocation, progress, (now) => {
+        summary = now;
+        progress.show(described(now), NaN);
+      });
+      if (path !== "-") await withFile("write", path, writeWhole(path, chunks));
+      else for await (const chunk of chunks) await terminal.write(chunk);
+    }
+    const done = summary as BackupSummary; // a backup has at least its head
+    if (path === "-") output.note(`Backed up ${described(done)}.`);
+    else await output.result(done, () => [[`Backed up ${described(done)} to "${path}".`]]);
+    noteLeftOut(output, done);
+    if (!done.isOneMoment && !args.has("hold")) output.note(OWN_MOMENTS);
+  },
+};
+
+export const restore: Command = {
+  name: "restore",
+  usage: "<file>",
+  summary: "Fill an empty storage of any backend with a backup",
+  details: 'The storage is then held until "pulsing resume". A cut or damaged file leaves it ' +
+    'empty. If the command is killed, run it again. "-" is the standard input.',
+  flags: STORAGE_FLAG,
+  examples: {
+    "Restore into the storage of PULSING_STORAGE": "restore app.backup --storage env",
+    "Make a copy to look at": "restore app.backup --storage sqlite:./copy",
+  },
+  async run(invocation) {
+    const { words: [path = ""], terminal, output, visit } = invocation;
+    await using file = path === "-" ? undefined : await withFile("read", path, openInput(path));
+    await using visitor = await visit({ kind: "create" });
+    const progress = new Progress(invocation);
+    const restoring = visitor.system.restore(file?.chunks ?? terminal.input(), {
+      signal: terminal.signal,
+      onProgress: (now) => progress.show(described(now), now.bytes / (file?.size ?? 0)),
+    });
+    const done = await withFile("read", path, restoring).finally(() => progress.clear());
+    const from = new Date(done.createdAt).toISOString();
+    await output.result(done, () => [[`Restored ${described(done)}, as of ${from}.`]]);
+    noteLeftOut(output, done);
+    output.note('All work is held. Once the source runs no more, go on with "pulsing resume".');
+  },
+};
+
+/** Begins when the file is open, so that a wrong path holds nothing. */
+async function* chunksOf(
+  invocation: Invocation,
+  progress: Progress,
+  onProgress: (summary: BackupSummary) => void,
+): AsyncGenerator<Uint8Array, void> {
+  const { args, output, terminal: { signal }, visit } = invocation;
+  if (args.has("hold")) {
+    await using holder = await visit({ kind: "write" });
+    const onBusy = () => progress.show("Waiting for running steps and jobs", NaN);
+    await untilAborted(holdUntilIdle(hostOf(holder.system), onBusy, signal), signal);
+    progress.clear();
+    output.note(STAYS_HELD);
+  }
+  await using visitor = await visit({ kind: "read" });
+  const { backupBytes } = await loadBackups();
+  yield* backupBytes(hostOf(visitor.system), { signal, onProgress }, visitor.stored?.storage);
+}
+
+function noteLeftOut(output: Output, { leftOut }: BackupSummary): void {
+  for (const { kind, name, reason } of leftOut) {
+    output.note(
+      `Left out: ${kind === "requests" ? "requests for" : kind} "${name}", since ${reason}.`,
+    );
+  }
+}
+
+function described(summary: BackupSummary): string {
+  const records = counted(summary.records, "queue record");
+  return `${counted(summary.entities, "key")} and ${records}, ${bytes(summary.bytes)}`;
+}

@@ -1,0 +1,128 @@
+import assert from "node:assert/strict";
+import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import process from "node:process";
+import { systemClock } from "../../lib/world/clock.ts";
+import * as pul from "../../mod.ts";
+import { backUpShop, Shop, start } from "../backup/shop.ts";
+import { eventually, test } from "../harness.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
+import { inThisProcess } from "./running_command.ts";
+
+const pulsing = inThisProcess();
+const addr = "127.0.0.1:0";
+
+test("backup writes a private file from a running app, and restore fills a storage that is held", async () => {
+  await using folder = await temporaryFolder();
+  const file = `${folder.path}/app.backup`;
+  await using app = await start(`sqlite:${folder.path}/data`, { addr });
+  await new Shop(app).fill();
+  await app.queue.write("ticks", { backend: "memory" });
+  const backup = pulsing(`backup ${file} --seed ${app.addr} --text`);
+  assert.match(
+    await backup.text(),
+    /^Backed up 3 keys and 7 queue records, [\d.]+ \w+ to ".*"\.\n$/,
+  );
+  assert.equal(backup.stderr, 'Left out: queue "ticks", since it has its own backend.\n');
+  if (process.platform !== "win32") assert.equal(statSync(file).mode & 0o777, 0o600);
+
+  const copy = `sqlite:${folder.path}/copy`;
+  const restore = pulsing(`restore ${file} --storage ${copy}`);
+  const [{ entities, records, bytes }] = await restore.values();
+  assert.deepEqual([entities, records, bytes], [3, 7, statSync(file).size]);
+  assert.match(restore.stderr, /ticks[^]*All work is held/);
+  const { message } = await pulsing(`restore ${file} --storage ${copy}`).error(1);
+  assert.match(message, /the storage has data/);
+  await using restored = await start(copy);
+  await new Shop(restored).expectCopy();
+});
+
+test("backup --storage needs no node and changes no file, and restore reads a pipe into a running app", async () => {
+  await using folder = await temporaryFolder();
+  const data = `${folder.path}/data`;
+  await backUpShop(`sqlite:${data}`);
+  const files = () =>
+    readdirSync(data, { recursive: true }).filter((name) => !`${name}`.endsWith("-shm")).sort();
+  const before = files();
+  await pulsing(`backup ${folder.path}/app.backup --storage sqlite:${data}`).values();
+  assert.deepEqual(files(), before);
+  await using app = await start("memory", { addr });
+  const input = new Uint8Array(readFileSync(`${folder.path}/app.backup`));
+  await pulsing(`restore - --seed ${app.addr}`, { input }).values();
+  await new Shop(app).expectCopy();
+  const again = pulsing(`backup ${folder.path}/again.backup --seed ${app.addr}`);
+  assert.equal((await again.values())[0].isOneMoment, false);
+  assert.match(again.stderr, /each has its own moment/);
+});
+
+test("a backup that fails keeps the earlier file, and a restore of a missing file creates nothing", async () => {
+  await using folder = await temporaryFolder();
+  const file = `${folder.path}/app.backup`;
+  writeFileSync(file, "earlier");
+  await pulsing(`backup ${file} --storage sqlite:${folder.path}/dta`).error(4);
+  assert.equal(readFileSync(file, "utf8"), "earlier");
+  const copy = `--storage sqlite:${folder.path}/copy`;
+  assert.match((await pulsing(`restore ${file}.old ${copy}`).error(1)).message, /^Cannot read "/);
+  assert.match((await pulsing(`restore ${file} ${copy}`).error(1)).message, /no backup/);
+  assert.deepEqual(readdirSync(folder.path), ["app.backup"]);
+  assert.equal(await inThisProcess({}, undefined, 80)("backup -").code, 2);
+});
+
+test("both commands show their progress", async () => {
+  await using folder = await temporaryFolder();
+  await backUpShop(`sqlite:${folder.path}/data`);
+  let readings = 0;
+  const hasty = inThisProcess({}, { ...systemClock, now: () => 10_000 * readings++ });
+  const backup = hasty(`backup ${folder.path}/file --storage sqlite:${folder.path}/data --text`);
+  await backup.text();
+  assert.match(backup.stderr, /^2 keys and 0 queue records, /m);
+  const restore = hasty(`restore ${folder.path}/file --storage sqlite:${folder.path}/copy --text`);
+  await restore.text();
+  assert.match(restore.stderr, /^[1-9]\d% {2}2 keys and 0 queue records, /m);
+});
+
+test(
+  "backup --hold waits for running steps and jobs, leaves the source held, and warns of later writes",
+  async () => {
+    await using folder = await temporaryFolder();
+    const move = async (way: "seed" | "storage") => {
+      const storage = `sqlite:${folder.path}/${way}`;
+      const file = `${folder.path}/${way}.backup`;
+      const begun: string[] = [];
+      const gate = Promise.withResolvers<void>();
+      const work = (name: string) => async () => {
+        begun.push(name);
+        await gate.promise;
+      };
+      const declare = async (system: pul.ActorSystem) => {
+        await system.queue.work("mails", work("mail"));
+        return pul.workflow("order", async (run) => {
+          await run.step("charge", work("charge"));
+          await run.step("ship", work("ship"));
+        }, { system });
+      };
+      await using app = await start(storage, way === "seed" ? { addr } : {});
+      await (await declare(app)).at("a").start();
+      await (await app.queue.write("mails")).put({ id: 1 });
+      await eventually(() => begun.length === 2);
+      const backup = pulsing(
+        `backup ${file} --hold --${way} ${way === "seed" ? app.addr : storage}`,
+      );
+      await new Promise((resolve) => setTimeout(resolve, 6_500)); // the hold itself takes 5 s
+      assert.equal(existsSync(file), false);
+      gate.resolve();
+      await backup.values();
+      assert.match(backup.stderr, /stays held.*not in the file/);
+      assert.deepEqual(begun.toSorted(), ["charge", "mail"]);
+
+      await using copy = await start(`${storage}-copy`);
+      await copy.restore(readFileSync(file));
+      const orders = await declare(copy);
+      await copy.resume();
+      await orders.at("a").result();
+      assert.equal(Object.values((await copy.queue.stats("mails")).groups)[0]?.lag, 0);
+      assert.deepEqual(begun.toSorted(), ["charge", "mail", "ship"]);
+    };
+    await Promise.all([move("seed"), move("storage")]);
+  },
+  { tier: "slow" },
+);
