@@ -64,6 +64,8 @@ export class PostgresTransport implements Transport, AsyncDisposable {
   readonly #due = new Map<PacketConnection, boolean>();
   readonly #resets = new Map<string, Packet>();
   #lastLink = 0;
+  /** For the next exchange. It starts low after a failure, whose cause may be a slow line. */
+  #mostBytes = MAX_BYTES;
 
   constructor(node: Pick<PostgresNode, "clock" | "logger">, host: string, open: OpenMailbox) {
     const { clock, logger } = node;
@@ -172,7 +174,7 @@ export class PostgresTransport implements Transport, AsyncDisposable {
     const notified = new Set(packets.map(({ peer }) => peer));
     let bytes = 0;
     for (const [connection, isUrgent] of this.#due) {
-      if (packets.length === MAX_PACKETS || bytes >= MAX_BYTES) break;
+      if (packets.length === MAX_PACKETS || bytes >= this.#mostBytes) break;
       this.#due.delete(connection);
       const packet = connection.takePacket();
       if (packet === undefined) continue;
@@ -186,6 +188,7 @@ export class PostgresTransport implements Transport, AsyncDisposable {
   }
 
   #onIncoming(packets: readonly Packet[]): void {
+    this.#mostBytes = Math.min(2 * this.#mostBytes, MAX_BYTES);
     for (const packet of packets) {
       const connection = this.#connections.get(keyOf(packet)) ?? this.#accept(packet);
       if (connection !== undefined) connection.receive(packet);
@@ -204,6 +207,7 @@ export class PostgresTransport implements Transport, AsyncDisposable {
   }
 
   #onFailure(error: Error): void {
+    this.#mostBytes = MAX_BYTES / 8;
     for (const connection of this.#connections.values()) connection.recover();
     this.#warnings.warn("failed", "the links through the storage stand still", { error });
     if (isPulsingError(error) && error.retryable) return;

@@ -23,6 +23,8 @@ class Database implements AsyncDisposable {
   /** The chance of each fault. */
   faults = 0;
   isDown = false;
+  /** An exchange that sends more fails, as by a timeout on a slow line. */
+  mostBytes = Infinity;
   isListening = true;
   rows: { recipient: string; packet: Packet }[] = [];
   readonly exchanges: { host: string; sent: readonly Packet[] }[] = [];
@@ -82,7 +84,7 @@ class Database implements AsyncDisposable {
       new PulsingRuntimeError("Cannot exchange: lost", { kind: "storage-failed", retryable: true });
     this.exchanges.push({ host, sent });
     await sleep(this.clock, 1);
-    if (this.isDown || this.#strikes()) throw failure();
+    if (this.isDown || bytesIn(sent) > this.mostBytes || this.#strikes()) throw failure();
     const rows = sent.map((packet) => ({
       recipient: packet.peer,
       packet: { ...packet, peer: host },
@@ -271,4 +273,12 @@ test("postgres: the clock runs between failures that come every second", async (
     await database.clock.advance(995);
   }
   assert.ok(dialler.clock.now() - before > 15_000, `${dialler.clock.now() - before} ms`);
+});
+
+test("postgres: a large message gets over a line that is too slow for a full exchange", async () => {
+  await using database = new Database();
+  const { near, far } = await database.pair();
+  database.mostBytes = 600_000;
+  near.connection.write(new Uint8Array(5_000_000));
+  await database.until(() => far.length === 5_000_000, 20_000);
 });
