@@ -48,6 +48,7 @@ test("what would execute or change something refuses --storage, and says why", a
     "workflow order --cancel --state waiting --yes": /--cancel: it changes data/,
     "queue emails --put {}": /--put: it changes data/,
     "queue emails --retry 0:1": /--retry: it changes data/,
+    "queue emails --remove a": /--remove: it changes data/,
     "queue emails --read --follow": /--follow: it waits for new records/,
     "status --expect 1": /--expect: it counts running nodes/,
     "status --seed 127.0.0.1:1": /leave out --seed/,
