@@ -1,5 +1,5 @@
 /**
- * A bucket's storage over a view. What its owner notes, such as an expired lease, stays in memory.
+ * A bucket's storage over a view. What its owner notes when it opens the bucket stays in memory.
  *
  * @module
  */

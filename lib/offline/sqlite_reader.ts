@@ -3,7 +3,7 @@
 import type { StorageOptions } from "../contracts/storage_options.ts";
 import { isForeign } from "../entity/storage/sqlite/file.ts";
 import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
-import { safeName } from "../queue/bucket_file_path.ts";
+import { queueNameOf, safeName } from "../queue/bucket_file_path.ts";
 import { isIntact, SqliteBatches } from "../queue/sqlite/batches.ts";
 import { afterOthers, explained } from "../queue/sqlite/bucket_storage.ts";
 import { checkFormat } from "../queue/sqlite/claim.ts";
@@ -14,7 +14,7 @@ import type { BucketOpening, ReadLimits, StoredBatch } from "../queue/storage.ts
 import { storageError } from "../queue/storage_error.ts";
 import { sqliteFailure } from "../sqlite/errors.ts";
 import { entriesOf, openToRead, statOf, storedName } from "../sqlite/files.ts";
-import { type BucketView, fromSafeNames, type StoredNames } from "./storage_reader.ts";
+import type { BucketView, StoredNames } from "./storage_reader.ts";
 
 /** No opening has this epoch, so the statements that write would do nothing. */
 const NO_EPOCH = -1;
@@ -29,10 +29,7 @@ export function names({ storagePath }: StorageOptions): Promise<StoredNames> {
       const name = /^\+?([\w-]{1,64})\.sqlite$/.exec(file)?.[1];
       return name === undefined || isForeign(`${classFolder}/${file}`) ? [] : [name];
     });
-    const queues = entriesOf(queueFolder)
-      .filter((name) => entriesOf(`${queueFolder}/${name}`).includes("bucket_0.sqlite"))
-      .map((name) => name.replace(/^\+/, ""));
-    return Promise.resolve({ classes, ...fromSafeNames(queues) });
+    return Promise.resolve({ classes, ...queuesIn(queueFolder) });
   } catch (cause) {
     const { state, ...failure } = sqliteFailure(queueFolder, cause);
     const message = `Cannot list the storage: ${state}`;
@@ -57,6 +54,32 @@ export async function viewBucket(opening: BucketOpening): Promise<BucketView | u
     return statOf(path) && await afterOthers(clock, open);
   } catch (error) {
     throw explained("read", opening, path, error);
+  }
+}
+
+function queuesIn(folder: string): Omit<StoredNames, "classes"> {
+  const queues: string[] = [];
+  const hashedQueues: string[] = [];
+  for (const entry of entriesOf(folder)) {
+    if (!entriesOf(`${folder}/${entry}`).includes("bucket_0.sqlite")) continue;
+    const safe = entry.replace(/^\+/, "");
+    const name = queueNameOf(safe, commitsIn(`${folder}/${entry}/bucket_0.sqlite`));
+    if (name === undefined) hashedQueues.push(safe);
+    else queues.push(name);
+  }
+  return { queues, hashedQueues };
+}
+
+/** Opens the file only if the names are asked for. One that cannot be read has none. */
+function* commitsIn(path: string): Generator<string> {
+  let database: Database | undefined;
+  try {
+    database = openToRead(path);
+    yield* new SqliteGroups(database, NO_EPOCH).all().keys();
+  } catch {
+    // Whoever opens the queue gets the error.
+  } finally {
+    database?.close();
   }
 }
 

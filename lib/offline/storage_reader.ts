@@ -21,7 +21,7 @@ export interface StoredNames {
   readonly classes: readonly string[];
   /** The queues, without the logs of their jobs. */
   readonly queues: readonly string[];
-  /** The `safeName` of each other queue. SQLite and NATS keep only a hash of an unusual name. */
+  /** The `safeName` of each other queue. On SQLite and NATS, 0.4.0 stored only that hash. */
   readonly hashedQueues: readonly string[];
   /** Set by {@link storedNames} if work was ever held. The record of the holds is no class. */
   readonly hasHolds?: true;
@@ -62,12 +62,4 @@ export async function storedNames(
 /** Whether a queue is among the stored ones. */
 export function hasQueue({ queues, hashedQueues }: StoredNames, name: string): boolean {
   return queues.includes(name) || hashedQueues.includes(safeName(name));
-}
-
-/** Sorts the results of `safeName` into those that are the name itself, and the others. */
-export function fromSafeNames(names: readonly string[]): Omit<StoredNames, "classes"> {
-  return {
-    queues: names.filter((name) => !name.includes(".")),
-    hashedQueues: names.filter((name) => name.includes(".")),
-  };
 }

@@ -36,6 +36,11 @@ export class BackendStandIn {
   open: Backend | undefined = undefined;
 }
 
+/** Whether a system only shows its buckets as they are stored. No lease or record expires there. */
+export function onlyShowsBuckets(host: ServiceHost): boolean {
+  return host.service(BackendStandIn).open !== undefined;
+}
+
 /**
  * Finds a backend.
  *

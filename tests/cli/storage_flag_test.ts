@@ -2,6 +2,8 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
+import { serveQueue } from "../../lib/offline/read_only_system.ts";
+import { ManualClock } from "../../lib/testing/time/manual_clock.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
@@ -25,6 +27,31 @@ test("--storage shows what SQLite holds, beside the app and after it, and change
   own.exec("CREATE TABLE users (name TEXT)");
   own.close();
   await expectReadable(`sqlite:${folder.path}`, () => filesIn(folder.path));
+});
+
+test("no lease expires in what --storage shows, however long the command runs", async () => {
+  await using folder = await temporaryFolder();
+  const storage = { backend: "sqlite", storagePath: folder.path } as const;
+  await using app = await pul.actorSystem({ storage });
+  const begun = Promise.withResolvers<void>();
+  const ended = Promise.withResolvers<void>();
+  const handler = () => {
+    begun.resolve();
+    return ended.promise;
+  };
+  await app.queue.work("emails", handler, { attempts: 1, leaseMs: 30_000 });
+  await (await app.queue.write("emails")).put({ id: 1 });
+  await begun.promise;
+  const clock = new ManualClock();
+  await using system = await pul.actorSystem({ clock, logger: pul.silentLogger });
+  try {
+    await serveQueue(system, storage, "emails");
+    for (let seconds = 0; seconds < 60; seconds++) await clock.advance(1_000);
+    const { groups } = await system.queue.stats("emails");
+    assert.partialDeepStrictEqual(groups["workers"], { running: 1, dead: 0 });
+  } finally {
+    ended.resolve();
+  }
 });
 
 test("a mistyped --storage creates nothing, and a damaged file is named", async () => {

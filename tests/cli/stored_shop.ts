@@ -7,8 +7,8 @@ import { eventually } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { inThisProcess } from "./running_command.ts";
 
-/** SQLite and NATS store only a hash of this name. */
-export const ODD_QUEUE = "Tenant.Mails";
+/** The folder and the streams of this queue have only a hash of its name. */
+const ODD_QUEUE = "Tenant.Mails";
 
 class Cart {
   state = { reminders: 0 };
@@ -122,10 +122,9 @@ async function expectShown(url: string): Promise<void> {
   assert.partialDeepStrictEqual(await first("queue emails"), { groups });
   assert.match((await first("queue emails --failed"))[0].error.message, /bounced/);
   assert.deepEqual(await run(`queue ${ODD_QUEUE} --read`).values(), [{ id: "odd" }]);
-  const list = run("queue");
-  assert.partialDeepStrictEqual(await list.values(), [[{ name: "emails", groups }]]);
-  assert.match(list.stdout + list.stderr, /tenant.mails/i);
-  assert.doesNotMatch(list.stdout + list.stderr, /removed|state/);
+  const queues: { name: string }[] = await first("queue");
+  assert.deepEqual(queues.map(({ name }) => name).sort(), [ODD_QUEUE, "emails"]);
+  assert.partialDeepStrictEqual(queues, [{ name: "emails", groups }]);
 
   assert.partialDeepStrictEqual(await first("status"), {
     entities: [{ name: "Cart", keys: 2 }],

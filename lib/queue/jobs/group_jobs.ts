@@ -22,6 +22,7 @@ import {
   type TakeReply,
   type TakeRequest,
 } from "../job_messages.ts";
+import { onlyShowsBuckets } from "../backend_loading.ts";
 import { GroupLedger } from "./group_ledger.ts";
 import type { Lease, Step } from "./group_rows.ts";
 import type { JobStore } from "./job_store.ts";
@@ -55,6 +56,7 @@ export class GroupJobs implements Disposable {
   #ticker: Timer | undefined = undefined;
   #alarm: Timer | undefined = undefined;
   readonly #holds: NodeHolds;
+  readonly #leasesExpire: boolean;
   readonly #ended = new AbortController();
 
   constructor(store: JobStore, group: string, host: ServiceHost) {
@@ -62,6 +64,7 @@ export class GroupJobs implements Disposable {
     this.limiter = new StartLimiter(store, this.ledger.rows, host);
     this.#store = store;
     this.#host = host;
+    this.#leasesExpire = !onlyShowsBuckets(host);
     this.#holds = host.service(NodeHolds);
     this.#holds.onChange(() => this.changed(), this.#ended.signal);
     this.#holds.addRunning(() => this.ledger.leases.size, this.#ended.signal);
@@ -132,7 +135,7 @@ export class GroupJobs implements Disposable {
     if (this.#ended.signal.aborted) return;
     const { clock } = this.#host;
     const { leases, dueAt } = this.ledger;
-    if (leases.size > 0) {
+    if (leases.size > 0 && this.#leasesExpire) {
       this.#ticker ??= clock.setTimer(() => {
         void this.#tick();
       }, TICK_MS);

@@ -6,6 +6,7 @@ import { startInBackground } from "../../service/run_outside_call.ts";
 import { NodeHolds } from "../../system/holds/node_holds.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { sleep } from "../../world/clock.ts";
+import { onlyShowsBuckets } from "../backend_loading.ts";
 import type { BucketLog } from "../bucket_log.ts";
 import type { BucketName } from "../bucket_name.ts";
 import { groupsIn } from "../group_offsets.ts";
@@ -38,7 +39,7 @@ export function startSweeper(
   retention: QueueRetention,
   signal: AbortSignal,
 ): void {
-  if (Object.keys(retention).length === 0) return;
+  if (Object.keys(retention).length === 0 || onlyShowsBuckets(bucket.host)) return;
   const { name, log, host: { clock, logger } } = bucket;
   const expired = new ExpiredRecords(log, retention);
   let trimmed = 0; // may be within a batch, which then stays
