@@ -14,7 +14,7 @@ import { StreamClient } from "../queue/nats/stream_client.ts";
 import { planStream } from "../queue/nats/stream_plan.ts";
 import type { BucketOpening } from "../queue/storage.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
-import { type BucketView, type StoredNames } from "./storage_reader.ts";
+import type { BucketView, StoredNames } from "./storage_reader.ts";
 
 export const logsJobs = true;
 
