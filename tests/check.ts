@@ -34,9 +34,9 @@ const POSTGRES_FAULTS = [
 
 /** Processes are killed in each. Unless it is calm, the database is killed, restarted and frozen. */
 const STORAGE_LINKS = ["entities", "workflows", "queue --nodes 3"].flatMap((load) => [
-  `${load} --seconds 15 --seed 1 --calm`,
+  `${load} --seconds 15 --seed 5 --calm`,
   `${load} --seconds 15 --seed 2 --calm --pgbouncer`,
-  `${load} --seconds 30 --seed 3`,
+  `${load} --seconds 30 --seed 7`,
 ]);
 
 const CHECK_OPTIONS =
