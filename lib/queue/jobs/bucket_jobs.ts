@@ -124,9 +124,11 @@ export class BucketJobs implements Disposable {
 
   /** Runs a step of a group, which counts as a group of the bucket from then on. */
   withGroup<R>(group: string, step: (jobs: GroupJobs) => R | Promise<R>): Promise<R> {
-    return this.#use(async (store) =>
-      await step(this.#groups.get(group) ?? await this.#open(store, group))
-    );
+    return this.#use(async (store) => {
+      const reading = this.#host.service(NodeHolds).untilRead();
+      if (reading !== undefined) await reading; // else a `take` might find no jobs
+      return await step(this.#groups.get(group) ?? await this.#open(store, group));
+    });
   }
 
   /** The groups that have dead letters. */
@@ -227,7 +229,6 @@ export class BucketJobs implements Disposable {
   }
 
   async #open(store: JobStore, group: string): Promise<GroupJobs> {
-    await this.#host.service(NodeHolds).untilRead(); // else a first `take` might find no jobs
     const jobs = new GroupJobs(store, group, this.#host);
     const committed = await store.storage.committed(group);
     if (committed === 0) await store.storage.commit(group, 0);

@@ -40,7 +40,8 @@ export function covers(hold: HoldOptions, work: HoldOptions): boolean {
 /**
  * Applies a change. A change that has no effect returns the list itself, so it can be repeated.
  *
- * While all work is held, a single workflow or queue cannot be resumed.
+ * While all work is held, a single workflow or queue cannot be resumed. A `resume` leaves the holds
+ * that began after it, since a frozen or distant node may handle it long after the others.
  *
  * @throws {PulsingRuntimeError} Kind `"limit-exceeded"`: the list would be too long. Kind
  * `"wrong-state"`: a restore has not finished.
@@ -121,9 +122,9 @@ function added(holds: readonly Hold[], change: HoldChange): readonly Hold[] {
 }
 
 function lifted(holds: readonly Hold[], change: HoldChange): readonly Hold[] {
-  if (isTotal(change)) return [];
-  if (holds.some(isTotal)) return holds;
-  return holds.filter((hold) => !partsOf(change).some((part) => isSame(hold, part)));
+  if (!isTotal(change) && holds.some(isTotal)) return holds;
+  const isMeant = (hold: Hold) => partsOf(change).some((part) => covers(part, hold));
+  return holds.filter((hold) => hold.since > change.at || !isMeant(hold));
 }
 
 /** Splits options with both a workflow and a queue. */

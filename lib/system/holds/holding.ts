@@ -51,7 +51,9 @@ export async function hold(host: ServiceHost, options: HoldOptions): Promise<Hol
 /** Lifts holds on all nodes, and returns the answers of the members. */
 export async function resume(host: ServiceHost, options: HoldOptions): Promise<HoldAnswer[]> {
   checkOptions("resume", options, OPTIONS);
-  const answers = await tellMembers(host, "resume", options);
+  // No known hold began after the version, even if it came from a clock that is ahead of this one.
+  const { version } = await host.service(NodeHolds).update((list) => list);
+  const answers = await tellMembers(host, "resume", options, version);
   if (isTotal(options) || !answers.some(({ holds }) => holds.some(isTotal))) return answers;
   throw new PulsingRuntimeError(
     `Cannot resume ${subjectOf(options)} alone: all work is held, resume without a name`,
@@ -116,8 +118,10 @@ async function tellMembers(
   host: ServiceHost,
   kind: HoldChange["kind"],
   { workflow, queue }: HoldOptions,
+  notBefore = 0,
 ): Promise<HoldAnswer[]> {
-  const change = { kind, workflow, queue, at: Math.floor(host.clock.wallTime()) };
+  const at = Math.max(Math.floor(host.clock.wallTime()), notBefore);
+  const change = { kind, workflow, queue, at };
   const members = host.cluster.reachable().filter((member) => !isOld(host, member));
   if (members.length === 0) {
     throw new PulsingRuntimeError(

@@ -6,12 +6,15 @@ import type { StorageOptions } from "../../contracts/storage_options.ts";
 import { backgroundClock, endsWithin, systemClock, type Timer } from "../../world/clock.ts";
 import { loadHoldRecord } from "../services/lazy_services.ts";
 import type { ServiceHost } from "../services/service_host.ts";
+import { StorageWatch } from "../services/storage_watch.ts";
 import { merged, storedListIn, textOf } from "./hold_list.ts";
 
 /** The time between two readings. A replica learns of a hold this way. */
 const POLL_MS = 1_500;
 /** The pause after a failure while no reading has succeeded, since all work waits for one. */
 const RETRY_MS = 500;
+/** What `status` names while that lasts. */
+const SUBJECT = "the holds";
 
 /** What {@link StoredHolds} works with. */
 export interface StoredHoldsOptions {
@@ -28,8 +31,6 @@ export interface StoredHoldsOptions {
 export class StoredHolds {
   /** Resolves when the first reading has succeeded or failed. */
   readonly firstTry: Promise<void>;
-  /** Whether a reading has succeeded. */
-  isRead = false;
   readonly #host: ServiceHost;
   readonly #record: Promise<HoldRecord>;
   readonly #known: HoldList;
@@ -38,6 +39,7 @@ export class StoredHolds {
   /** The last use of the record. Uses take turns, so that no reading undoes a later change. */
   #turn: Promise<unknown> = Promise.resolve();
   #timer: Timer | undefined = undefined;
+  #isRead = false;
   #hasWarned = false;
   #isClosed = false;
 
@@ -65,7 +67,8 @@ export class StoredHolds {
   #use(use: (record: HoldRecord) => Promise<string | undefined>): Promise<void> {
     const run = async () => {
       const list = storedListIn(await use(await this.#record));
-      this.isRead = true;
+      if (!this.#isRead) this.#host.service(StorageWatch).end(SUBJECT);
+      this.#isRead = true;
       this.#onList(list);
     };
     const done = outsideCalls(() => this.#turn.then(run));
@@ -74,7 +77,7 @@ export class StoredHolds {
   }
 
   async #poll(): Promise<void> {
-    const reading = this.isRead || this.#known.holds.length === 0
+    const reading = this.#isRead || this.#known.holds.length === 0
       ? this.#use((record) => record.read())
       : this.update((list) => merged(list, this.#known));
     await reading.catch((error) => this.#onFailure(error));
@@ -84,7 +87,7 @@ export class StoredHolds {
     const poll = () => {
       void this.#poll();
     };
-    this.#timer = outsideCalls(() => clock.setTimer(poll, this.isRead ? POLL_MS : RETRY_MS));
+    this.#timer = outsideCalls(() => clock.setTimer(poll, this.#isRead ? POLL_MS : RETRY_MS));
   }
 
   /** Raises the version. That is how `holdUntilIdle` sees the work of processes that it cannot ask. */
@@ -95,7 +98,9 @@ export class StoredHolds {
 
   /** An outage is logged by the storage. It needs a word here only if it keeps work from starting. */
   #onFailure(error: unknown): void {
-    if (this.isRead || this.#hasWarned || this.#isClosed) return;
+    if (this.#isRead || this.#isClosed) return;
+    this.#host.service(StorageWatch).addError(SUBJECT, error);
+    if (this.#hasWarned) return;
     this.#hasWarned = true;
     this.#host.logger.warn("no work starts until the storage tells whether it is held", { error });
   }
