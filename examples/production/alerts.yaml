@@ -42,6 +42,11 @@ groups:
         expr: max by (job) (pulsing_storage_failing) > 0
         for: 2m
         annotations: { summary: "A storage cannot be read or written; `pulsing status` says why" }
+      # Leave out the copies of production that are meant to stay held.
+      - alert: PulsingWorkHeld
+        expr: max by (job, scope, name) (pulsing_held) > 0
+        for: 30m
+        annotations: { summary: "Work is still held; `pulsing status` says how to resume it" }
       - alert: PulsingMemberSuspect
         expr: avg_over_time(pulsing_members{status="suspect"}[5m]) > 0.2
         annotations: { summary: Members keep missing their probes }

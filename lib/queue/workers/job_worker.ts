@@ -3,7 +3,7 @@
 import type { QueueWorker } from "../../contracts/jobs.ts";
 import type { QueueWaitOptions } from "../../contracts/queue_options.ts";
 import { runInBackground } from "../../service/run_outside_call.ts";
-import { HoldGate } from "../../system/holds/hold_gate.ts";
+import { NodeHolds } from "../../system/holds/node_holds.ts";
 import type { ObservedWork, ServiceHost } from "../../system/services/service_host.ts";
 import { untilAborted, WAIT_OPTIONS, within } from "../../system/services/waiting.ts";
 import { isWithinWork, runWithinWork } from "../../service/within_work.ts";
@@ -33,13 +33,15 @@ export class JobWorker<T> implements QueueWorker {
   readonly #options: JobWorkerOptions<T> & AttemptOptions<T>;
   readonly #host: ServiceHost;
   readonly #running = new Set<{ isRunning: boolean }>();
+  /** Is also notified at the end of a hold. */
   readonly #jobEnded = new Notifier();
   /** The two steps of its end: it takes no more jobs, and it waits no longer for running ones. */
   readonly #closing = new AbortController();
   readonly #late = new AbortController();
   readonly #ended: Promise<void>;
   readonly #solos: SoloTurns;
-  readonly #hold: HoldGate;
+  /** Aborted while the queue is held. It is a new one after each hold. */
+  #held = new AbortController();
   /** A job that must run alone has permits of its own, since it waits beside the loop. */
   readonly #permits: Readonly<Record<"loop" | "solo", StartPermits>> | undefined;
   /** Whether a job waits to run alone. It has a place in `concurrency`. */
@@ -57,7 +59,8 @@ export class JobWorker<T> implements QueueWorker {
     );
     const { source, terms: { rateLimit } } = options;
     this.#solos = options.host.service(SoloTurns);
-    this.#hold = new HoldGate(options.host, { queue: this.queue }, this.#closing.signal);
+    options.host.service(NodeHolds).onChange(() => this.#followHolds(), this.#closing.signal);
+    this.#followHolds();
     this.#permits = rateLimit && {
       loop: new StartPermits(source.limiterCalls(), rateLimit),
       solo: new StartPermits(source.limiterCalls(), rateLimit),
@@ -98,8 +101,8 @@ export class JobWorker<T> implements QueueWorker {
     const late = this.#late.signal;
     while (!closing.aborted) {
       await this.#solos.opened(closing);
-      if (this.#hold.closed.aborted) await this.#hold.opened(closing);
-      const stop = AbortSignal.any([closing, this.#solos.closed, this.#hold.closed]);
+      while (this.#held.signal.aborted && !closing.aborted) await this.#jobEnded.wait(closing);
+      const stop = AbortSignal.any([closing, this.#solos.closed, this.#held.signal]);
       while (!stop.aborted) {
         // Jobs that never wait would otherwise keep timers and sockets from their turn.
         await new Promise<void>((resolve) => this.#host.clock.defer(resolve));
@@ -112,6 +115,13 @@ export class JobWorker<T> implements QueueWorker {
     while (this.running > 0 && !late.aborted) await this.#jobEnded.wait(late);
     for (const timer of this.#options.timeouts) timer.cancel();
     await source.close(this.#permits?.loop.report());
+  }
+
+  #followHolds(): void {
+    if (this.#host.service(NodeHolds).holds({ queue: this.queue })) return this.#held.abort();
+    if (!this.#held.signal.aborted) return;
+    this.#held = new AbortController();
+    this.#jobEnded.notify();
   }
 
   async #startPermitted(permits: StartPermits, stop: AbortSignal): Promise<void> {
@@ -140,7 +150,7 @@ export class JobWorker<T> implements QueueWorker {
   }
 
   async #runAlone(job: HeldJob): Promise<void> {
-    const stop = AbortSignal.any([this.#closing.signal, job.lost.signal, this.#hold.closed]);
+    const stop = AbortSignal.any([this.#closing.signal, job.lost.signal, this.#held.signal]);
     const endWait = () => {
       this.#isSoloWaiting = false;
       this.#jobEnded.notify();

@@ -7,9 +7,11 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Browser, Page, ViewportSize } from "playwright-core";
+import type { Browser, Locator, Page, ViewportSize } from "playwright-core";
 import { serveDashboard } from "../../../lib/dashboard/mod.ts";
 import { TABS } from "../../../lib/dashboard/place.ts";
+import { subjectOf } from "../../../lib/system/holds/hold_list.ts";
+import { NodeHolds } from "../../../lib/system/holds/node_holds.ts";
 import { hostOf } from "../../../lib/system/services/service_host.ts";
 import type { Runtime } from "../../../lib/testing/processes/child_process.ts";
 import * as pul from "../../../mod.ts";
@@ -238,6 +240,29 @@ export const DASHBOARD_CHECKS: Readonly<Record<string, (shop: Shop) => Promise<s
       await page.keyboard.press("Enter");
       await shows(page, "[role=status]", answer);
     }
+  },
+
+  async "buttons hold and resume work, after a question"({ page, url, system }) {
+    const held = () => hostOf(system).service(NodeHolds).list.holds.map(subjectOf);
+    const press = async (button: Locator, outcome: string) => {
+      page.once("dialog", (dialog) => dialog.accept());
+      await button.click();
+      await shows(page, "#outcome", outcome);
+    };
+    const resume = page.getByRole("button", { name: "Resume work" });
+    await using writer = await system.queue.write("parcels");
+    await writer.put({ id: "a" });
+    await page.goto(`${url}?view=queues`);
+    const row = page.locator("tr", { hasText: "parcels" });
+    await press(row.getByRole("button", { name: "Hold" }), 'Held queue "parcels".');
+    await shows(page, ".hold", 'Held: queue "parcels"');
+    assert.deepEqual(held(), ['queue "parcels"']);
+    await page.click("nav >> text=overview");
+    await press(page.getByRole("button", { name: "Hold all work" }), "Held all work.");
+    await shows(page, ".hold", "Held: all work");
+    await press(resume, "Resumed all work.");
+    await resume.waitFor({ state: "detached" });
+    assert.deepEqual(held(), []);
   },
 
   async "buttons retry, remove and cancel, but only with the token"({ page, url, system }) {

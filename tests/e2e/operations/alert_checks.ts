@@ -18,6 +18,7 @@ const DEATHS = "pulsing_member_deaths_total";
 const UNREACHED = 'pulsing_errors_total{source="unreached"}';
 const FAILED_RUNS = 'pulsing_errors_total{source="run"}';
 const PAUSED = 'pulsing_workflow_paused{workflow="order"}';
+const HELD = 'pulsing_held{scope="all"}';
 const SERVED = "rpc_server_call_duration_seconds_count";
 const WAITS = "pulsing_call_wait_duration_seconds_bucket";
 
@@ -58,6 +59,8 @@ const TROUBLES: readonly (readonly [string, readonly Node[], readonly string[]])
   ["runs stay paused", beside({ [PAUSED]: "_x9 4x40" }), ["WorkflowsPaused"]],
   ["a database restarts", beside({ pulsing_storage_failing: "0x9 1 0x39" }), []],
   ["a disk is full", beside({ pulsing_storage_failing: "0x9 2x40" }), ["StorageFails"]],
+  ["work is held for a move", beside({ [HELD]: "0x9 1x15 0x24" }), []],
+  ["a hold is forgotten", beside({ [HELD]: "0x9 1x40" }), ["WorkHeld"]],
   ["probes are missed", beside({ 'pulsing_members{status="suspect"}': "1x50" }), ["MemberSuspect"]],
   ["the cluster splits", [ALONE, ALONE], ["ClusterSplit"]],
   ["a loop is blocked", beside({ pulsing_event_loop_delay_seconds_sum: "0+30x50" }), [

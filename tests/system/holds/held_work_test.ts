@@ -53,6 +53,24 @@ test("hold: sleeps, timeouts, retries, events and children go on only after it",
   assert.deepEqual(begun.sort(), ["child", "event", "retry", "sleep", "timeout"]);
 });
 
+test("hold: an event that came before its timeout wins, however late the resume is", async () => {
+  await using cluster = await startNode((system) => {
+    const options = { timeoutMs: 10_000 };
+    pul.workflow("w", (run) => run.waitFor("approval", options).catch(() => "timeout"), { system });
+  });
+  const { system } = cluster.at(0);
+  const early = runAt(system, "w", "early");
+  const late = runAt(system, "w", "late");
+  for (const run of [early, late]) await run.start();
+  await cluster.advance(100);
+  await system.hold();
+  await early.send("approval", "yes");
+  await cluster.advance(10_000);
+  await late.send("approval", "yes");
+  await system.resume();
+  assert.deepEqual([await early.result(), await late.result()], ["yes", "timeout"]);
+});
+
 test("hold: a run ends with its last step, and goes on at once beside a running one", async () => {
   const begun: string[] = [];
   await using cluster = await startNode((system) => {
