@@ -66,6 +66,8 @@ interface Sending extends BulkTransfer {
    */
   content: BulkContent;
   readonly onSettled: ((isSent: boolean) => void)[];
+  /** Set once it has settled. A stream asks for that some microtasks after it has sent an item. */
+  isSent: boolean | undefined;
   /** The number of pieces that were sent. */
   sentPieces: number;
   /** Bytes of the next piece that were sent. */
@@ -161,8 +163,11 @@ export class BulkSender {
       sentOfNext: 0,
       bytesLeft: message.lengths.reduce((sum, length) => sum + length, 0),
       onSettled,
+      isSent: undefined,
       whenSettled: (callback) => {
-        onSettled.push(callback);
+        const { isSent } = sending;
+        if (isSent === undefined) onSettled.push(callback);
+        else queueMicrotask(() => callback(isSent));
       },
       drop: () => this.#drop(sending),
     };
@@ -336,6 +341,7 @@ export class BulkSender {
 const NOTHING: BulkContent = { kind: "pieces", pieces: [] };
 const SENT_PIECE: Piece = { bytes: new Uint8Array(0), kind: "own" };
 
-function settle({ onSettled }: Sending, isSent: boolean): void {
-  for (const callback of onSettled.splice(0)) callback(isSent);
+function settle(sending: Sending, isSent: boolean): void {
+  sending.isSent ??= isSent;
+  for (const callback of sending.onSettled.splice(0)) callback(isSent);
 }
