@@ -12,9 +12,9 @@ import type { BucketName } from "../queue/bucket_name.ts";
 import type { BucketPart, RequestRow } from "./backup_format.ts";
 
 /** The size at which a page of a snapshot is full. Its last row may exceed it. */
-export const PAGE_BYTES = 1_048_576;
+export const PAGE_BYTES = 262_144;
 /** The most rows in one page. Reading a page blocks the event loop, for a few milliseconds. */
-export const PAGE_ROWS = 1_000;
+export const PAGE_ROWS = 500;
 
 /** Its methods are called one at a time, and at most once for each name. */
 export interface Snapshot extends AsyncDisposable {

@@ -203,3 +203,14 @@ test("backup and restore check their arguments at once", async () => {
   await system.shutdown();
   await assert.rejects(bytesOf(system.backup()), { kind: "shutdown" });
 });
+
+test("a visitor moves a backup of many messages in both directions", async () => {
+  await using source = await start("memory", { addr: "127.0.0.1:0" });
+  await using target = await start("memory", { addr: "127.0.0.1:0" });
+  const { carts } = new Shop(source);
+  await carts.at("large").fill("Lars", 400, "x".repeat(10_000));
+  await using from = await pul.actorSystem({ seeds: [source.addr!] });
+  await using to = await pul.actorSystem({ seeds: [target.addr!] });
+  await to.restore(from.backup());
+  assert.deepEqual(await new Shop(target).carts.at("large").read(), await carts.at("large").read());
+});
