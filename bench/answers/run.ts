@@ -5,6 +5,9 @@
  *
  * DBOS's limit on concurrent reads is turned off, since the writers would starve the readers.
  *
+ * A contestant is stopped 4 s after the last token was due. One that falls behind handles more tokens
+ * at once, which lowers its cost per token.
+ *
  * @module
  */
 

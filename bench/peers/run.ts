@@ -10,6 +10,22 @@
  * topic's messages have 200 bytes. In the row with 50 000 messages, the publisher waits for the
  * broker after every 250 messages. In the row on latency, it sends 200 a second.
  *
+ * The controls are lines of JSON on `node:net`, one `postMessage` for each call and answer, and an
+ * array that a microtask empties, or objects in a `Map` for spawns. The remote peers are Socket.IO,
+ * JSON on `ws`, NATS and Cap'n Web. Topics are compared with NATS, workers with Comlink, local asks
+ * and tells with Moleculer, and tells and spawns with Nact.
+ *
+ * - The remote control flushes once per turn of the event loop, or every 16 KB. Some remote rows
+ *   have only Socket.IO and `ws`, or one of them.
+ * - Bun replaces `ws` with its native WebSockets. NATS has a server in between, and Moleculer has no
+ *   mailbox.
+ * - The stream control, `ws`, Socket.IO and NATS hand each item to a callback. Pulsing and Cap'n Web
+ *   are read with `for await`, which costs a promise for each item.
+ * - The control for tells has no bound and returns no promise. Pulsing gives every call and hook an
+ *   async context, which the local controls and Nact do not.
+ * - The remote and worker rows with one call at a time use one core, because on two the wake-up
+ *   across cores dominates.
+ *
  * @module
  */
 
