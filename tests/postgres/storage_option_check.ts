@@ -10,8 +10,9 @@ import { type LogEntry, loggerOf } from "../../lib/world/logger.ts";
 import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
 import { expectPages } from "../cli/shelves.ts";
+import { startNode } from "../compatibility/released/node_process.ts";
 import { startSystem } from "../compatibility/released/package.ts";
-import { drain } from "../compatibility/released/removing_host.ts";
+import { drain, type start } from "../compatibility/released/removing_host.ts";
 import { eventually } from "../harness.ts";
 import { NatsProcess, whyNoNats } from "../nats/nats_server.ts";
 import { backendOfQueue, expectProgramRuns, QueueMaker, Tally } from "../system/storage_program.ts";
@@ -102,6 +103,21 @@ test("the backendOptions of a queue are added to those of the storage", async ({
   await assert.rejects(withoutLogin, { kind: "storage-failed" });
 }, WHY_NOT);
 
+test(
+  "a queue with backendOptions takes no server while a node of 0.4.0 is a member",
+  async ({ server }) => {
+    const program = new URL("../compatibility/released/removing_host.ts", import.meta.url);
+    await using old = await startNode<typeof start>("0.4.0", program, server.url);
+    await using system = await startSystem({ storage: server.url, seeds: [old.addr] });
+    assert.equal(
+      await backendOfQueue(system, "q", { backendOptions: { maxBytes: 1e7 } }),
+      "memory",
+    );
+    assert.equal(await backendOfQueue(system, "plain"), "postgres");
+  },
+  whyNoPostgres,
+);
+
 test("a job stays removed after a restart, on PostgreSQL and on NATS", async ({ server }) => {
   await using nats = await startNats();
   for (const storage of [server.url, natsUrl(nats)]) {
@@ -145,11 +161,15 @@ test("a queue stays on its server when a node with another storage takes it over
   await using first = await startNats();
   await using second = await startNats();
   await using one = await startSystem({ storage: natsUrl(first) });
+  const options = { ...SPREAD, backendOptions: { maxBytes: 1e7 } };
   await backendOfQueue(one, "q", SPREAD);
+  await backendOfQueue(one, "limited", options);
   await using other = await startSystem({ storage: natsUrl(second), seeds: [one.addr!] });
   await using writer = await other.queue.write("q");
+  await using limited = await other.queue.write("limited", options);
   await one.shutdown();
   assert.equal((await writer.stats()).records, 1);
+  assert.equal((await limited.stats()).records, 1);
 }, WHY_NOT);
 
 test(

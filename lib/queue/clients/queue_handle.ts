@@ -5,7 +5,13 @@ import type { QueueRetention, QueueWaitOptions } from "../../contracts/queue_opt
 import type { QueueStats } from "../../contracts/queues.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import { WAIT_OPTIONS } from "../../system/services/waiting.ts";
-import { hasServer, knowsOptions, queueStorageOf, withStorageFolder } from "../backend_loading.ts";
+import {
+  hasServer,
+  isSameAddress,
+  knowsOptions,
+  queueStorageOf,
+  withStorageFolder,
+} from "../backend_loading.ts";
 import { NodeBuckets } from "../bucket/node_buckets.ts";
 import { BucketClient, type FoundBucket, type KnownQueue } from "./bucket_client.ts";
 import {
@@ -158,25 +164,33 @@ export class QueueHandle implements KnownQueue {
     const storage = this.#host.cluster.isVisitor
       ? await this.#storageOfMembers(probe.bucket(0), existing, signal)
       : await queueStorageOf(this.#host);
-    const { backendOptions = {} } = this.#definition;
-    if (!await knowsOptions(storage?.backend ?? "memory", backendOptions)) return;
-    this.fallback = existing.backend === undefined ? storage ?? {} : existing;
-    if (this.fallback.hasSystemStorage && this.fallback.backend === storage?.backend) {
-      this.#addOptionsOf(this.#host.cluster.isVisitor ? storage : this.#host.storage);
+    const fallback = existing.backend === undefined ? storage ?? {} : existing;
+    const { backendOptions } = this.#definition;
+    if (backendOptions !== undefined) {
+      if (!await knowsOptions(storage?.backend ?? "memory", backendOptions)) return;
+      if (fallback.hasSystemStorage && hasServer(fallback.backend)) {
+        // A node of 0.4.0 would look for the server in the queue's own options alone.
+        if (existing.backend === undefined && hasOldMember(this.#host)) return;
+        await this.#completeOptions(fallback);
+      }
     }
+    this.fallback = fallback;
     // Memory would refuse "always", and code that asks for it must run in tests too.
     if (storage?.backend === "memory") {
       this.#definition = { ...this.#definition, durability: "flush" };
     }
   }
 
-  /** Completes the requested `backendOptions`. Those that name a server get no other login. */
-  #addOptionsOf(storage: QueueDefinition | undefined): void {
-    const own = this.#requested?.backendOptions;
-    if (own === undefined || !hasServer(storage?.backend)) return;
+  /** Adds the way to a queue's server to the requested `backendOptions`, unless they name one. */
+  async #completeOptions(queue: QueueDefinition): Promise<void> {
+    const { backendOptions: own = {} } = this.#requested ?? {};
     if ((own["url"] ?? own["servers"]) !== undefined) return;
-    const given = Object.entries(own).filter(([, value]) => value !== undefined);
-    const backendOptions = { ...storage?.backendOptions, ...Object.fromEntries(given) };
+    const { storage = {} } = this.#host;
+    const backendOptions = {
+      ...queue.backendOptions,
+      ...await isSameAddress(storage, queue) ? storage.backendOptions : {},
+      ...Object.fromEntries(Object.entries(own).filter(([, value]) => value !== undefined)),
+    };
     this.#requested = { ...this.#requested, backendOptions };
     this.#definition = withPlainOptions(this.#definition, backendOptions);
   }
@@ -204,6 +218,11 @@ export class QueueHandle implements KnownQueue {
       );
     }
   }
+}
+
+/** Only nodes since 0.5.0 announce their threads. */
+function hasOldMember({ cluster, nodeId }: ServiceHost): boolean {
+  return cluster.reachable().some((one) => one.cores === undefined && one.nodeId !== nodeId);
 }
 
 /** Turns a bucket's error about options back into the `TypeError` or `RangeError` that it threw. */
