@@ -303,6 +303,7 @@ export type {
 export type {
   BucketStats,
   GroupStats,
+  JobWriter,
   QueueReader,
   QueueRecord,
   Queues,

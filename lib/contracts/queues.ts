@@ -170,6 +170,21 @@ export interface QueueWriter<T extends object = WritableRecord> extends AsyncDis
    * @returns Where each record is, in the same order.
    */
   put(records: readonly T[], options?: Omit<QueuePutOptions, "jobId">): Promise<RecordPlace[]>;
+  /** Makes all records that were put before this call survive a power loss, in every bucket. */
+  flush(options?: QueueWaitOptions): Promise<void>;
+  /** Asks for the state of the queue and all its buckets. */
+  stats(options?: QueueWaitOptions): Promise<QueueStats>;
+  /** Waits for records that are being sent, then refuses further ones. */
+  close(): Promise<void>;
+}
+
+/**
+ * The {@link QueueWriter} that `queue.write` opens. It can also withdraw a job.
+ *
+ * @typeParam T The type of the records.
+ * @category Queues
+ */
+export interface JobWriter<T extends object = WritableRecord> extends QueueWriter<T> {
   /**
    * Withdraws a job for all groups, also for later ones, and frees its id.
    *
@@ -185,12 +200,6 @@ export interface QueueWriter<T extends object = WritableRecord> extends AsyncDis
    * @throws {PulsingTimeoutError} The owner did not answer in time. The job may have been removed.
    */
   remove(jobId: string, options?: QueueWaitOptions): Promise<boolean>;
-  /** Makes all records that were put before this call survive a power loss, in every bucket. */
-  flush(options?: QueueWaitOptions): Promise<void>;
-  /** Asks for the state of the queue and all its buckets. */
-  stats(options?: QueueWaitOptions): Promise<QueueStats>;
-  /** Waits for records that are being sent, then refuses further ones. */
-  close(): Promise<void>;
 }
 
 /**
@@ -332,7 +341,7 @@ export interface Queues {
   write<T extends object = WritableRecord>(
     name: string,
     options?: QueueWriteOptions,
-  ): Promise<QueueWriter<T>>;
+  ): Promise<JobWriter<T>>;
   /**
    * Opens a queue for reading.
    *

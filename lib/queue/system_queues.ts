@@ -4,7 +4,7 @@ import { PulsingRuntimeError } from "../errors.ts";
 import type { JobHandler, QueueWorker, QueueWorkOptions } from "../contracts/jobs.ts";
 import { endsWithin } from "../world/clock.ts";
 import type { QueueReadOptions, QueueWriteOptions } from "../contracts/queue_options.ts";
-import type { QueueReader, Queues, QueueWriter } from "../contracts/queues.ts";
+import type { JobWriter, QueueReader, Queues } from "../contracts/queues.ts";
 import { fromHex } from "../world/hex.ts";
 import { randomId } from "../world/random.ts";
 import { TimeSlice } from "../world/time_slice.ts";
@@ -57,7 +57,7 @@ async function write<T extends object>(
   host: ServiceHost,
   queue: string,
   options: QueueWriteOptions = {},
-): Promise<QueueWriter<T>> {
+): Promise<JobWriter<T>> {
   checkQueueName(queue);
   const { definition: requested, batchSize } = resolveWriteOptions(queue, options);
   const handle = await QueueHandle.open(host, queue, { requested, signal: options.signal });

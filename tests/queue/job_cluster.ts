@@ -16,7 +16,7 @@ export const JOB_BACKENDS: readonly JobBackend[] = ["memory", "sqlite", "shelf"]
 export interface JobCluster extends AsyncDisposable {
   readonly cluster: TestCluster;
   readonly queue: pul.Queues;
-  readonly writer: pul.QueueWriter;
+  readonly writer: pul.JobWriter;
   readonly storage: pul.QueueStorageOptions;
   /** What the nodes have warned of, each message with its fields. */
   readonly warnings: readonly (readonly [string, pul.LogFields | undefined])[];

@@ -3,7 +3,7 @@
 import { PulsingRuntimeError } from "../../errors.ts";
 import { bucketOf } from "../record_bucket.ts";
 import type { QueuePutOptions, QueueWaitOptions } from "../../contracts/queue_options.ts";
-import type { QueueRecord, QueueStats, QueueWriter, RecordPlace } from "../../contracts/queues.ts";
+import type { JobWriter, QueueRecord, QueueStats, RecordPlace } from "../../contracts/queues.ts";
 import { WAIT_OPTIONS, within } from "../../system/services/waiting.ts";
 import type { ServiceHost } from "../../system/services/service_host.ts";
 import type { PutLabel } from "../job_messages.ts";
@@ -42,7 +42,7 @@ const PUT_OPTIONS: OptionTable<QueuePutOptions> = {
 };
 
 /** Writes to any number of buckets. */
-export class ShardedWriter<T extends object> implements QueueWriter<T> {
+export class ShardedWriter<T extends object> implements JobWriter<T> {
   readonly #options: ShardedWriterOptions;
   readonly #buckets: BucketWriter[];
   #isClosed = false;

@@ -9,6 +9,13 @@ interface Login {
   readonly at?: number;
 }
 
+/** A writer that was written by hand needs only the members of 0.4.0. */
+export function handWritten(
+  writer: Pick<pul.QueueWriter, "queue" | "put" | "flush" | "stats" | "close"> & AsyncDisposable,
+): pul.QueueWriter {
+  return writer;
+}
+
 /** Each line compiles or is an expected error; never called. */
 export async function opened({ queue }: pul.ActorSystem): Promise<void> {
   const writer: pul.QueueWriter<Login> = await queue.write<Login>("logins");
