@@ -1,7 +1,6 @@
 /** `--storage`: gives a command a system of its own on a storage, instead of a visit to a cluster. */
 
 import type { StorageOptions } from "../contracts/storage_options.ts";
-import { HOLDS_CLASS } from "../entity/key.ts";
 import { serveClass, serveQueue } from "../offline/read_only_system.ts";
 import { type StoredNames, storedNames } from "../offline/storage_reader.ts";
 import { findClass } from "../survey/entity_queries.ts";
@@ -52,8 +51,7 @@ async function serve(
   { classes, queues }: StorageUse & { kind: "read" },
   { timeoutMs, terminal: { signal } }: Given,
 ): Promise<void> {
-  const ofApp = names.classes.filter((name) => name !== HOLDS_CLASS);
-  for (const name of classes?.({ ...names, classes: ofApp }) ?? []) {
+  for (const name of classes?.(names) ?? []) {
     await serveClass(system, storage, name);
     await findClass(system, name, { waitMs: timeoutMs, signal });
   }

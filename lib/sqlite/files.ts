@@ -4,6 +4,8 @@ import { mkdirSync, readdirSync, realpathSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import process from "node:process";
 import { DatabaseSync } from "node:sqlite";
+import { pathToFileURL } from "node:url";
+import { asError } from "../errors.ts";
 import { propertiesOf } from "../properties.ts";
 import type { Logger } from "../world/logger.ts";
 import { checkPermission, isBefore } from "../world/runtime.ts";
@@ -32,11 +34,28 @@ export function openDatabase(path: string): DatabaseSync {
  *
  * Only a connection that could write removes the "-wal" and "-shm" files that it has made. But it
  * would also merge a "-wal" file that a crash has left.
+ *
+ * On a full or read-only disk, those files cannot be made. No writer can open the database there
+ * either, so it is read without them.
  */
 export function openToRead(path: string): DatabaseSync {
   const database = new DatabaseSync(path, { readOnly: statOf(`${path}-wal`) !== undefined });
   database.exec("PRAGMA query_only = ON");
-  return database;
+  if (!lacksSharedMemory(database) || statSync(`${path}-wal`, { throwIfNoEntry: false })?.size) {
+    return database;
+  }
+  database.close();
+  return new DatabaseSync(`${pathToFileURL(path).href}?immutable=1`, { readOnly: true });
+}
+
+/** Any other error is left to the first query of the caller. */
+function lacksSharedMemory(database: DatabaseSync): boolean {
+  try {
+    database.exec("PRAGMA schema_version");
+    return false;
+  } catch (error) {
+    return /disk I\/O error|unable to open/.test(asError(error).message);
+  }
 }
 
 /** The names in a folder; none if the path is no folder. */

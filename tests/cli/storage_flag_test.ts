@@ -6,6 +6,8 @@ import { serveQueue } from "../../lib/offline/read_only_system.ts";
 import { ManualClock } from "../../lib/testing/time/manual_clock.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
+import { Tally } from "../system/storage_program.ts";
+import { onSmallDisk } from "../tools/small_disk.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { inThisProcess } from "./running_command.ts";
 import { expectReadable } from "./stored_shop.ts";
@@ -28,6 +30,27 @@ test("--storage shows what SQLite holds, beside the app and after it, and change
   own.close();
   await expectReadable(`sqlite:${folder.path}`, () => filesIn(folder.path));
 });
+
+onSmallDisk(
+  "--storage reads SQLite on a read-only disk and on a full one",
+  async (folder, disk) => {
+    const storage = `sqlite:${folder}`;
+    {
+      await using system = await pul.actorSystem({ storage });
+      await pul.entity(Tally, { system }).at("a").add();
+      await (await system.queue.write("q", { numBuckets: 1 })).put({ id: 1 });
+    }
+    const expectShown = async () => {
+      assert.deepEqual(await pulsing(`entity Tally --storage ${storage}`).values(), ["a"]);
+      assert.deepEqual(await pulsing(`queue q --read --storage ${storage}`).values(), [{ id: 1 }]);
+    };
+    disk.mount("ro");
+    await expectShown();
+    disk.mount("rw");
+    assert.throws(() => writeFileSync(`${folder}/filler`, new Uint8Array(2 ** 21)), /ENOSPC|space/);
+    await expectShown();
+  },
+);
 
 test("no lease expires in what --storage shows, however long the command runs", async () => {
   await using folder = await temporaryFolder();

@@ -1,7 +1,6 @@
 /** The backend "sqlite" with damaged files, full disks, and files that are not its own. */
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
 import {
   closeSync,
   copyFileSync,
@@ -25,8 +24,8 @@ import { SqliteFiles } from "../../../../lib/queue/sqlite/files.ts";
 import { openSqliteBucket } from "../../../../lib/queue/sqlite/storage.ts";
 import type { BucketOpening, BucketStorage } from "../../../../lib/queue/storage.ts";
 import { ManualClock } from "../../../../lib/testing/time/manual_clock.ts";
-import { skip, test } from "../../../harness.ts";
-import { whyNoMount } from "../../../tools/small_disk.ts";
+import { test } from "../../../harness.ts";
+import { onSmallDisk } from "../../../tools/small_disk.ts";
 import { temporaryFolder } from "../../../tools/temporary_folder.ts";
 import { refusal } from "../../../nats/refusal.ts";
 
@@ -320,28 +319,6 @@ test("an append waits for another writer, but not for ever", async () => {
   assert.equal(clock.pendingTimers, 0);
   await storage.close();
 });
-
-/** Runs a test on a small disk of its own, if the machine allows to create one. */
-function onSmallDisk(name: string, body: (folder: string, disk: Disk) => Promise<void>): void {
-  const whyNot = whyNoMount();
-  if (whyNot !== undefined) return skip(name, whyNot);
-  test(name, async () => {
-    await using folder = await temporaryFolder();
-    execFileSync("mount", ["-t", "tmpfs", "-o", "size=1m", "tmpfs", folder.path]);
-    try {
-      await body(folder.path, {
-        mount: (options) => void execFileSync("mount", ["-o", `remount,${options}`, folder.path]),
-      });
-    } finally {
-      execFileSync("umount", [folder.path]);
-    }
-  });
-}
-
-interface Disk {
-  /** Remounts the disk with other options while it is in use. */
-  mount(options: string): void;
-}
 
 onSmallDisk(
   "a full disk refuses whole batches, and the same storage goes on when it has room",
