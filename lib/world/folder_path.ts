@@ -11,7 +11,10 @@ const MISREAD: readonly (readonly [form: RegExp, advice: string])[] = [
   [/^(?:file|sqlite3?|postgres(?:ql)?|nats|tls):/i, "it begins like a URL, write a plain path"],
   [/^:memory:/, 'it is no folder, use the backend "memory"'],
   [/\?\w+=|;\s*\w+=/, 'it takes no parameters such as "?mode=rwc", remove them'],
-  [/\$[{(]|^\$[A-Z_]|^%\w+%/, "variables are not expanded, write their values"],
+  [
+    /\$[{(]|(?:^|[\\/])(?:\$[A-Z_]|%[A-Za-z_]{3,}%)/,
+    "variables are not expanded, write their values",
+  ],
   [/\s#\s/, "the comment would be part of the name, remove it"],
   [/^\s|\s$/, "the blanks around it would be part of the name, remove them"],
 ];

@@ -170,6 +170,8 @@ test("storage: a path that would make another folder than was meant is refused",
     "postgresql://u:hunter2@a/db": /like a URL, write a plain path$/,
     "$HOME/data": /variables/,
     "/srv/${APP}/data": /variables/,
+    "/home/$USER/data": /variables/,
+    "C:\\Users\\%USERNAME%\\data": /variables/,
     "%APPDATA%\\data": /variables/,
     "./data # for tests": /comment/,
   };
