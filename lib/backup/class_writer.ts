@@ -13,9 +13,9 @@ import { PulsingRuntimeError } from "../errors.ts";
 import { malformed } from "./backup_format.ts";
 
 /** The size at which a batch is written, and at which one entity gets a commit of its own. */
-const BATCH_BYTES = 4 * 1_048_576;
+const BATCH_BYTES = 1_048_576;
 /** The most entities in one batch. */
-const BATCH_ENTITIES = 2_000;
+const BATCH_ENTITIES = 500;
 
 /** A storage that a restore can fill and clear. */
 export type ClassStorage = StorageWith<"commit" | "delete" | "keys">;
