@@ -195,10 +195,17 @@ export function parseHostPort(text: string): HostPort {
   const host = match?.[1] ?? match?.[2];
   if (host === undefined || port > 65_535) {
     throw new TypeError(
-      `Cannot parse address "${text}": expected "host:port", for example "127.0.0.1:7700"`,
+      `Cannot parse address "${
+        withoutLogin(text)
+      }": expected "host:port", for example "127.0.0.1:7700"`,
     );
   }
   return { host, port };
+}
+
+/** A wrong address for an error. It may be the URL of a database, with a password. */
+export function withoutLogin(text: string): string {
+  return String(text).replace(/\/\/.*@|\?.*/gs, (part) => part.startsWith("?") ? "" : "//");
 }
 
 /** Adds the host to an address to listen on that is only a port: it means all IPv4 interfaces. */

@@ -92,10 +92,15 @@ export class PostgresTransport implements Transport, AsyncDisposable {
     return this.#exchanges.catchUp();
   }
 
-  /** Makes the table if it is missing. */
+  /** Resolves when the table exists. The first exchange makes it too. */
+  prepare(): Promise<void> {
+    return this.#exchanges.mailbox.prepare();
+  }
+
+  /** Does not wait for the database. */
+  // deno-lint-ignore require-await -- errors are rejections
   async listen(options: ListenOptions): Promise<Listener> {
     const asked = parseHostPort(options.address);
-    await this.#exchanges.mailbox.prepare();
     const port = asked.port || Math.max(0, ...this.#listeners.keys()) + 1;
     const address = formatHostPort({ host: asked.host, port });
     if (asked.host !== this.#host || this.#listeners.has(port)) throw notFree(address);

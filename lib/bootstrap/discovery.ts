@@ -12,6 +12,7 @@ import { formatHostPort, hostPortOf, isLoopbackHost, isWildcardHost } from "../a
 import { asError, isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import { PostgresClient } from "../postgres/client.ts";
 import { codeOf, postgresError } from "../postgres/failure.ts";
+import { HEARTBEAT_MS } from "../postgres/heartbeat.ts";
 import { type ListedNode, listedNodes, NODE_TABLES } from "../postgres/node_list.ts";
 import { type PostgresOptions, postgresOptions } from "../postgres/options.ts";
 import type { PostgresNode } from "../postgres/pool.ts";
@@ -27,6 +28,8 @@ import { externalHost } from "../world/network_interfaces.ts";
 const MAX_DIALS = 8;
 /** The pause between two tries to join. */
 const RETRY_MS = 250;
+/** How long the running nodes take to list themselves again after an outage. */
+const RELISTING_MS = 2 * HEARTBEAT_MS;
 /** The code of PostgreSQL for a table that does not exist. */
 const UNDEFINED_TABLE = "42P01";
 
@@ -87,7 +90,8 @@ class Meeting implements AsyncDisposable {
     let failure: Error | undefined;
     while (!limit.signal.aborted) {
       try {
-        await untilAborted(this.#tryToJoin(), limit.signal);
+        const isAfterOutage = isPulsingError(failure, "storage-failed");
+        await untilAborted(this.#tryToJoin(isAfterOutage, limit.signal), limit.signal);
         this.#shared.nodes.onNodes = (others) => this.#meetLater(others);
         return;
       } catch (error) {
@@ -106,8 +110,13 @@ class Meeting implements AsyncDisposable {
     await this.#shared.leave();
   }
 
-  async #tryToJoin(): Promise<void> {
-    const listed = await this.#announce();
+  /** After an outage the list is empty or stale. A node that began alone would take all keys. */
+  async #tryToJoin(isAfterOutage: boolean, signal: AbortSignal): Promise<void> {
+    let listed = await this.#announce();
+    if (isAfterOutage && listed.length === 0) {
+      await sleep(this.#newcomer.clock, RELISTING_MS, signal);
+      listed = await this.#announce();
+    }
     if (listed.some(({ nodeId }) => this.#isMember(nodeId))) return;
     await this.#meetAny(listed);
   }

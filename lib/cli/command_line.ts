@@ -31,7 +31,8 @@ import { visit } from "../system/visitor.ts";
 const MAX_HELP_WIDTH = 100;
 
 const NO_NODE =
-  "Name a running node with --seed or PULSING_SEEDS. If your program has no address, " +
+  "Name a running node with --seed or PULSING_SEEDS, or use --seed storage for nodes with that " +
+  "address. If your program has no address, " +
   `start it with PULSING_ADDR=${DEFAULT_ADDRESS}, or with PULSING_DASHBOARD=7790 for the live page.`;
 
 /** Runs a command line and returns its exit code. Failures are printed, not thrown. */

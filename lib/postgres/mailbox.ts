@@ -71,7 +71,7 @@ export interface Delivery {
 
 /** Where one host sends and takes its packets. Its errors are `PulsingRuntimeError`s. */
 export interface Mailbox {
-  /** Makes the table if it is missing. */
+  /** Makes the table if it is missing. An exchange does that too. */
   prepare(): Promise<void>;
   /**
    * Sends packets and takes those that have come. A failure may lose both.
@@ -95,6 +95,7 @@ export class PostgresMailbox implements Mailbox {
   /** When the last exchange began that has left no packet behind. */
   #emptiedAt: number;
   #sweepAt = -Infinity;
+  #prepared: Promise<void> | undefined = undefined;
 
   constructor(options: PostgresOptions, node: PostgresNode, host: string, onNotified: () => void) {
     const applicationName = `${options.pool.applicationName} links`;
@@ -108,12 +109,17 @@ export class PostgresMailbox implements Mailbox {
     this.#emptiedAt = node.clock.now();
   }
 
-  async prepare(): Promise<void> {
-    await ensureTables(this.#client, PACKET_TABLES).catch((error) => this.#fail(error));
+  prepare(): Promise<void> {
+    this.#prepared ??= ensureTables(this.#client, PACKET_TABLES).catch((error) => {
+      this.#prepared = undefined;
+      this.#fail(error);
+    });
+    return this.#prepared;
   }
 
-  exchange(packets: readonly Packet[], notified: readonly string[]): Promise<Delivery> {
-    return this.#exchange(packets, notified).catch((error) => this.#fail(error));
+  async exchange(packets: readonly Packet[], notified: readonly string[]): Promise<Delivery> {
+    await this.prepare();
+    return await this.#exchange(packets, notified).catch((error) => this.#fail(error));
   }
 
   close(): Promise<void> {

@@ -7,6 +7,7 @@
  * @module
  */
 
+import { hasStorageLinks } from "../system/options/storage_links.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import { type BackendOptions, differingPlaces, isSameAddress } from "./backend_loading.ts";
 import type { FullDefinition, QueueDefinition } from "./definition.ts";
@@ -89,7 +90,9 @@ export class OwnOptions {
 
   /** The system's `storage`, if the queue comes from that option and is on the same server. */
   async #systemStorageFor(known: FullDefinition): Promise<QueueDefinition> {
-    const { storage = {} } = this.#host;
-    return known.hasSystemStorage && await isSameAddress(storage, known) ? storage : {};
+    const { storage = {}, nodeOptions = {} } = this.#host;
+    if (!known.hasSystemStorage) return {};
+    // Nodes that link through their storage share it, even if they reach it at different addresses.
+    return hasStorageLinks(nodeOptions) || await isSameAddress(storage, known) ? storage : {};
   }
 }

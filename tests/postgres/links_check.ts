@@ -6,6 +6,7 @@ import { scriptOfAllParts } from "../../lib/cli/postgres_parts.ts";
 import { PostgresMailbox } from "../../lib/postgres/mailbox.ts";
 import { postgresOptions } from "../../lib/postgres/options.ts";
 import { sleep, systemClock } from "../../lib/world/clock.ts";
+import type { LogEntry } from "../../lib/world/logger.ts";
 import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
 import { eventually } from "../harness.ts";
@@ -191,4 +192,37 @@ test("links: a shutdown ends the wait for the database", async () => {
   await sleep(systemClock, 300); // earlier or later, it must end the same way
   await pul.shutdown();
   await refused;
+});
+
+test("links: a node that starts during an outage joins the others, instead of beginning alone", async () => {
+  await using server = await PostgresProcess.start();
+  await using ofFirst = await Endpoint.to(server);
+  await using ofSecond = await Endpoint.to(server);
+  await using nodes = new Nodes();
+  await nodes.start({ addr: "storage", storage: ofFirst.url });
+  ofFirst.refusal = ofSecond.refusal = "hang up";
+  ofFirst.cut();
+  await server.sql("TRUNCATE pulsing.nodes"); // as a crash does
+  const starting = nodes.start({ addr: "storage", storage: ofSecond.url });
+  const isOfSecond = ({ fields }: LogEntry) => `${fields?.address}`.startsWith(ofSecond.address);
+  await eventually(() => nodes.warnings(/no connection/).some(isOfSecond), PATIENT);
+  ofSecond.refusal = undefined;
+  await eventually(async () => (await server.sql("SELECT FROM pulsing.nodes")).length > 0, PATIENT);
+  ofFirst.refusal = undefined;
+  assert.equal(sizeOf(await starting), 2);
+});
+
+test("links: a queue outlives the address at which its first node has reached the database", async () => {
+  await using server = await PostgresProcess.start();
+  await using pooler = await Endpoint.to(server);
+  await using nodes = new Nodes();
+  const first = await nodes.start({ addr: "storage", storage: pooler.url });
+  await (await first.queue.write("jobs")).put({ id: "first" });
+  const second = await nodes.start({ addr: "storage", storage: server.url });
+  const jobs = await second.queue.write("jobs");
+  await first.shutdown();
+  pooler.refusal = "hang up";
+  pooler.cut();
+  await jobs.put(Array.from({ length: 20 }, (_, id) => ({ id })));
+  assert.equal((await (await second.queue.read("jobs")).get({ limit: 100 })).length, 21);
 });

@@ -50,3 +50,15 @@ test('pulsing router says why it cannot use the address "storage"', async () => 
   const pulsing = inThisProcess({ PULSING_ADDR: "storage", PULSING_STORAGE: storage });
   assert.match((await pulsing("router").error(2)).message, /the router needs a port/);
 });
+
+test("a storage's URL in place of an address is refused without its password", async () => {
+  const errors = [
+    await inThisProcess()(["status", "--seed", storage]).error(2),
+    await inThisProcess({ PULSING_ADDR: storage })("status").error(2),
+    await pul.actorSystem({ addr: storage }).catch((error) => error),
+  ];
+  for (const { message } of errors) assert.match(message, /"storage"/);
+  errors.push(await pul.actorSystem({ seeds: ["nats://app:secret@host"] }).catch((error) => error));
+  errors.push(await inThisProcess({ PULSING_SEEDS: "db://a/?pass=secret" })("status").error(2));
+  for (const { message } of errors) assert.doesNotMatch(message, /secret/);
+});

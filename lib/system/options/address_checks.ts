@@ -2,6 +2,7 @@
 
 import { type HostPort, parseHostPort, withListenHost } from "../../address.ts";
 import { faultOfNodeUrl, looksLikeUrl } from "../../wire/node_url.ts";
+import { isPostgresUrl } from "./discovery_options.ts";
 import type { InitOptions } from "./init_options.ts";
 import { STORAGE_ADDRESS, storageRefusal } from "./storage_links.ts";
 
@@ -47,6 +48,12 @@ export function isVisitor({ addr, seeds = [], headAddr, discovery }: InitOptions
 
 /** Parses the address in an option. */
 function endpointOf(name: string, address: unknown): HostPort {
+  if (typeof address === "string" && isPostgresUrl(address)) {
+    throw new TypeError(
+      `Cannot set option "${name}" to the URL of a database: pass the URL as "storage" or ` +
+        'PULSING_STORAGE, and use the address "storage" to link through it',
+    );
+  }
   if (typeof address === "string") return parseHostPort(address);
   throw new TypeError(
     `Cannot set option "${name}" to "${String(address)}": expected "host:port", for example ` +

@@ -1,6 +1,6 @@
 /** Options of the global system that environment variables can set. */
 
-import { hostPortOf, withListenHost } from "../../address.ts";
+import { hostPortOf, withListenHost, withoutLogin } from "../../address.ts";
 import { labelsIn } from "../../link/handshake/labels.ts";
 import { faultOfNodeUrl, looksLikeUrl } from "../../wire/node_url.ts";
 import { type Environment, settingOf, systemEnvironment } from "../../world/environment.ts";
@@ -132,7 +132,8 @@ function checkAddress(
   completed: string = address,
 ): void {
   if ((hostPortOf(completed)?.port ?? -1) >= lowestPort) return;
-  throw new TypeError(
-    `Cannot use ${name} with "${address}": expected "host:port", for example "10.0.0.1:7700"`,
-  );
+  const expected = isPostgresUrl(address)
+    ? '"storage", with the URL in PULSING_STORAGE'
+    : '"host:port", for example "10.0.0.1:7700"';
+  throw new TypeError(`Cannot use ${name} with "${withoutLogin(address)}": expected ${expected}`);
 }

@@ -13,12 +13,18 @@ export const STORAGE_ADDRESS = "storage";
 /** The default of `gossip`. A probe takes four statements and perhaps two polls, so it gets more time. */
 export const STORAGE_GOSSIP: GossipOptions = { probeIntervalMs: 1_250, probeTimeoutMs: 750 };
 
+/** The transport through the database. */
+export interface StorageTransport extends Transport, AsyncDisposable {
+  /** Resolves when its table exists. */
+  prepare(): Promise<void>;
+}
+
 /** Makes the transport of a node, which gets its packets under the name `host`. */
 export type MakeStorageTransport = (
   backendOptions: Readonly<Record<string, unknown>>,
   node: Pick<NodeBasics, "nodeId" | "clock" | "logger">,
   host: string,
-) => Transport & AsyncDisposable;
+) => StorageTransport;
 
 let loader: (() => Promise<MakeStorageTransport>) | undefined;
 
