@@ -21,7 +21,7 @@ const NO_EPOCH = -1;
 
 export const logsJobs = false;
 
-export function names({ storagePath }: StorageOptions): Promise<StoredNames> {
+export function names({ storagePath }: StorageOptions): StoredNames {
   const classFolder = storagePath ?? "entity_storage";
   const queueFolder = folderOf(storagePath);
   try {
@@ -29,11 +29,10 @@ export function names({ storagePath }: StorageOptions): Promise<StoredNames> {
       const name = /^\+?([\w-]{1,64})\.sqlite$/.exec(file)?.[1];
       return name === undefined || isForeign(`${classFolder}/${file}`) ? [] : [name];
     });
-    return Promise.resolve({ classes, ...queuesIn(queueFolder) });
+    return { classes, ...queuesIn(queueFolder) };
   } catch (cause) {
     const { state, ...failure } = sqliteFailure(queueFolder, cause);
-    const message = `Cannot list the storage: ${state}`;
-    return Promise.reject(new PulsingRuntimeError(message, { ...failure, cause }));
+    throw new PulsingRuntimeError(`Cannot list the storage: ${state}`, { ...failure, cause });
   }
 }
 

@@ -27,12 +27,12 @@ export interface StoredNames {
   readonly hasHolds?: true;
 }
 
-/** One backend. Its functions reject with kind `"storage-failed"` if the storage cannot be read. */
+/** One backend. Its functions fail with kind `"storage-failed"` if the storage cannot be read. */
 export interface StorageReader {
   /** Whether the state of a bucket's jobs is in a second bucket. */
   readonly logsJobs: boolean;
   /** The names, in any order. A missing folder or schema has none. */
-  names(storage: StorageOptions, host: ServiceHost): Promise<StoredNames>;
+  names(storage: StorageOptions, host: ServiceHost): StoredNames | Promise<StoredNames>;
   /** Resolves with `undefined` if there is no such bucket. */
   viewBucket(opening: BucketOpening): Promise<BucketView | undefined>;
 }
