@@ -215,7 +215,7 @@ export class BucketLog {
     // Only a server is slow to ask. The bytes are copied, since they may be part of a large buffer.
     const isKept = this.canConfirm && bytes.length <= KEPT_BATCH_BYTES;
     this.#lastBatch = isKept ? { offset, count, bytes: new Uint8Array(bytes) } : undefined;
-    this.#report?.written();
+    this.noteWrite();
     this.newRecords.notify();
     return offset;
   }
@@ -242,7 +242,13 @@ export class BucketLog {
   /** Stores a number under the name of a group, or of metadata; see `BucketStorage.commit`. */
   async commit(group: string, offset: number): Promise<void> {
     await this.use(() => this.#storage.commit(group, offset));
+    this.noteWrite();
     this.noteCommit(group, offset);
+  }
+
+  /** Notes that the storage has taken a write, which ends a trouble of the queue. */
+  noteWrite(): void {
+    this.#report?.written();
   }
 
   /** Announces a commit that was made within {@link BucketLog.use}, or by an earlier owner. */

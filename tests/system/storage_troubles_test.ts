@@ -2,6 +2,8 @@
 
 import assert from "node:assert/strict";
 import { renameSync } from "node:fs";
+import { hostOf } from "../../lib/system/services/service_host.ts";
+import { StorageWatch } from "../../lib/system/services/storage_watch.ts";
 import { StorageFailures } from "../../lib/world/storage_failures.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { ManualClock } from "../../lib/testing/time/manual_clock.ts";
@@ -51,6 +53,22 @@ test("a failing storage is in the status and the metrics until it is written aga
   await writer.put({ id: 1 });
   assert.deepEqual(await observe(), { subjects: [], failing: 0, hasCounted: true });
 }, { needs: ["deletion of open files"] });
+
+test("a queue's trouble also ends with a write of its workers or readers", async () => {
+  await using folder = await temporaryFolder();
+  const storage = `sqlite:${folder.path}`;
+  await using system = await pul.actorSystem({ storage, logger: pul.silentLogger });
+  await (await system.queue.write("q", { numBuckets: 1 })).put({ id: 1 });
+  const worker = await system.queue.read("q", { group: "workers" });
+  const reader = await system.queue.read("q", { group: "audit" });
+  await reader.get();
+  const failures = hostOf(system).service(StorageWatch);
+  for (const write of [() => worker.take(), () => reader.commit()]) {
+    failures.add("queue q", "the disk is full");
+    await write();
+    assert.deepEqual(failures.troubles, []);
+  }
+});
 
 test("the live page names a storage that cannot be opened", async () => {
   await using cluster = await TestCluster.start(2);

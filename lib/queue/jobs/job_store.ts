@@ -39,4 +39,5 @@ export async function writeState(
     log.abandon();
     throw error;
   }
+  log.noteWrite();
 }
