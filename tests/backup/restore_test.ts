@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { BACKUP_FORMAT } from "../../lib/backup/backup_format.ts";
 import { FrameWriter } from "../../lib/entity/backup/frames.ts";
@@ -242,4 +243,23 @@ test("of an entity whose copy was interrupted, only the complete copy is restore
   );
   const { owner, lines } = await new Shop(system).carts.at("ann").read();
   assert.deepEqual({ owner, lines }, { owner: "b", lines: ["whole"] });
+});
+
+test("a second restore replaces one that stands still, which then fails and deletes nothing", async () => {
+  await using system = await start("memory");
+  const stalled = Promise.withResolvers<void>();
+  const goOn = Promise.withResolvers<void>();
+  const middle = Buffer.from(VERSION_1).indexOf("bucket");
+  async function* slowly() {
+    yield VERSION_1.subarray(0, middle);
+    stalled.resolve();
+    await goOn.promise;
+    yield VERSION_1.subarray(middle);
+  }
+  const first = system.restore(slowly());
+  await stalled.promise;
+  await system.restore(VERSION_1);
+  goOn.resolve();
+  await assert.rejects(first, { kind: "storage-in-use", message: /another restore/ });
+  await new Shop(system).expectCopy();
 });
