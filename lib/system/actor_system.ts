@@ -544,7 +544,7 @@ export class ActorSystem implements AsyncDisposable {
    * import assert from "node:assert/strict";
    *
    * await using source = await pul.actorSystem({ storage: "memory" });
-   * await (await source.queue.write("emails")).put({ to: "ann" });
+   * await (await source.queue.write("emails")).put({ id: 1, to: "ann" });
    * await using copy = await pul.actorSystem({ storage: "memory" });
    * const { records } = await copy.restore(source.backup());
    * assert.equal(records, 1);
