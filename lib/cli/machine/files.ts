@@ -10,6 +10,8 @@ import { asError } from "../../errors.ts";
 import { CommandError } from "../exit_codes.ts";
 
 const CHUNK_BYTES = 262_144;
+/** A file is synced in steps of this size. One large sync would hold up the commits of an app on its disk. */
+const SYNC_BYTES = 4 * 1_048_576;
 
 /** An open file. */
 export interface InputFile extends AsyncDisposable {
@@ -39,10 +41,15 @@ export async function writeWhole(path: string, chunks: AsyncIterable<Uint8Array>
   const file = await open(partial, "wx", 0o600);
   try {
     try {
+      let unsynced = 0;
       for await (const chunk of chunks) {
         for (let at = 0; at < chunk.length;) {
           at += (await file.write(chunk.subarray(at))).bytesWritten;
         }
+        unsynced += chunk.length;
+        if (unsynced < SYNC_BYTES) continue;
+        await file.datasync();
+        unsynced = 0;
       }
       await file.sync();
     } finally {
