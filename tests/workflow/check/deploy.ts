@@ -12,6 +12,7 @@ import { ProcessCluster } from "../../../lib/testing/mod.ts";
 import { sleep, systemClock as clock } from "../../../lib/world/clock.ts";
 import { whyNoPostgres } from "../../postgres/server.ts";
 import { PostgresSetup } from "../../postgres/setup.ts";
+import { startStorageCluster } from "../../postgres/storage_cluster.ts";
 import { temporaryFolder } from "../../tools/temporary_folder.ts";
 import { readArguments, runTool, UsageError } from "../../tools/command_line.ts";
 import type { NodeSettings, StepNote } from "./deploy_node.ts";
@@ -22,6 +23,8 @@ later an old one gets SIGTERM, with 25 s to shut down. 1 000 runs are always in 
 Further runs are cancelled, one after the other.
 
   --backend B   sqlite or postgres; sqlite when absent
+  --storage-links
+                the processes have addr: "storage" and are called by a visitor; needs postgres
   --short       two processes, 60 runs and steps of 2 s, with deadlines for a busy machine
   --verbose     shows the logs of the processes
 
@@ -29,6 +32,7 @@ Ends with code 1 if a step is aborted or repeated, a run stops, or a cancel take
 
 const OPTIONS = {
   backend: { type: "string", default: "sqlite" },
+  "storage-links": { type: "boolean" },
   short: { type: "boolean" },
   verbose: { type: "boolean" },
   help: { type: "boolean", short: "h" },
@@ -59,13 +63,16 @@ const CANCEL_PAUSE_MS = 400;
 const PATIENT_MS = 90_000;
 
 await runTool(async (args) => {
-  const { help, backend, short, verbose } = readArguments(args, OPTIONS);
+  const { help, backend, short, verbose, "storage-links": hasLinks } = readArguments(args, OPTIONS);
   if (help) {
     console.log(HELP);
     return 0;
   }
   if (backend !== "sqlite" && backend !== "postgres") {
     throw new UsageError("Cannot use --backend: expected sqlite or postgres");
+  }
+  if (hasLinks && backend !== "postgres") {
+    throw new UsageError("Cannot use --storage-links: it needs --backend postgres");
   }
   if (backend === "postgres" && whyNoPostgres) {
     console.log(`SKIP the deploy on postgres: ${whyNoPostgres}`);
@@ -77,19 +84,20 @@ await runTool(async (args) => {
   const place = postgres
     ? { backendOptions: postgres.backendOptions }
     : { storagePath: folder.path };
+  const links = hasLinks ? { storage: postgres!.backendOptions.url } : undefined;
   const logPath = `${folder.path}/steps`;
   const settings: NodeSettings = {
     storage: { backend, ...place },
     logPath,
     stepMs,
-    shutdownTimeoutMs: SHUTDOWN_MS,
+    init: { limits: { shutdownTimeoutMs: SHUTDOWN_MS }, ...links },
   };
   writeFileSync(logPath, "");
-  await using cluster = await ProcessCluster.start({
+  await using cluster = await (links ? startStorageCluster : ProcessCluster.start)({
     script: new URL("./deploy_node.ts", import.meta.url),
     runtimes,
     args: [JSON.stringify(settings)],
-    system: { logger: pul.silentLogger },
+    system: { logger: pul.silentLogger, ...links },
     startTimeoutMs: PATIENT_MS,
     stopTimeoutMs: PATIENT_MS,
     output: (line, index) => verbose && console.log(`[node ${index}] ${line}`),

@@ -3,7 +3,7 @@
 import { appendFileSync } from "node:fs";
 import process from "node:process";
 import * as pul from "../../../mod.ts";
-import { joinTestCluster } from "../../../lib/testing/mod.ts";
+import { joinTestCluster, type TestNodeOptions } from "../../../lib/testing/mod.ts";
 import { sleep } from "../../../lib/world/clock.ts";
 
 /** The argument of the process, as JSON. */
@@ -11,7 +11,7 @@ export interface NodeSettings {
   readonly storage: pul.WorkflowOptions;
   readonly logPath: string;
   readonly stepMs: number;
-  readonly shutdownTimeoutMs: number;
+  readonly init: TestNodeOptions;
 }
 
 /** A line of the log, as JSON. */
@@ -22,7 +22,7 @@ export interface StepNote {
   readonly at: number;
 }
 
-const { storage, logPath, stepMs, shutdownTimeoutMs }: NodeSettings = JSON.parse(
+const { storage, logPath, stepMs, init }: NodeSettings = JSON.parse(
   process.argv.at(-1)!,
 );
 
@@ -40,4 +40,4 @@ pul.workflow("agent", async (run) => {
   for (;;) await run.step("model", think, { attempts: 1 });
 }, storage);
 
-await joinTestCluster({ limits: { shutdownTimeoutMs } });
+await joinTestCluster(init);
