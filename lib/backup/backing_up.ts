@@ -8,8 +8,7 @@ import { RecordCodec } from "../entity/storage/record_codec.ts";
 import { PulsingTimeoutError } from "../errors.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import { untilAborted } from "../system/services/waiting.ts";
-import type { Timer } from "../world/clock.ts";
-import { TimeSlice } from "../world/time_slice.ts";
+import { sleep, type Timer } from "../world/clock.ts";
 import { BACKUP_FORMAT, NOTHING, type Part, withPart } from "./backup_format.ts";
 import { hostedClasses, openQueues } from "./cluster_data.ts";
 import type { Snapshot } from "./snapshot.ts";
@@ -17,6 +16,13 @@ import { snapshotOf } from "./snapshots.ts";
 
 /** How long a backup waits for its reader. A snapshot keeps the database from freeing space. */
 const UNREAD_MS = 600_000;
+
+/** A call of the app takes several turns of the event loop, so it needs a rest, not only one turn. */
+const REST_MS = 2;
+/** The time between two rests in a node of the app. */
+const WORK_MS = 5;
+/** The same in a process that only reads the storage. */
+const LONE_WORK_MS = 200;
 
 const OWN_BACKEND = "it has its own backend";
 const UNNAMED = "its full name is not stored yet, open it once with this version";
@@ -38,7 +44,8 @@ export async function* backUp(
   const signal = AbortSignal.any([given, host.draining, unread.signal]);
   const giveUp = () => unread.abort(new PulsingTimeoutError("read the backup", UNREAD_MS));
   const writer = new FrameWriter<Part>(new RecordCodec(host.refs), BACKUP_FORMAT.name);
-  const slice = new TimeSlice(clock);
+  const servesApp = storage.backend === host.storage?.backend;
+  let restedAt = clock.now();
   const parts = partsOf(host, storage);
   let timer: Timer | undefined;
   const release = () => {
@@ -59,7 +66,9 @@ export async function* backUp(
       yield { bytes, summary };
       timer.cancel();
       if (part.kind === "end") return;
-      await slice.pause();
+      if (clock.now() - restedAt < (servesApp ? WORK_MS : LONE_WORK_MS)) continue;
+      await sleep(clock, REST_MS, signal);
+      restedAt = clock.now();
     }
   } finally {
     signal.removeEventListener("abort", release);
