@@ -94,7 +94,7 @@ const CHECKS: NamedCommands = {
   backup: checks(
     "backup/check/",
     "backups of an app under load, restored into SQLite, PostgreSQL and NATS",
-    Deno.args.includes("--long") ? ["deno", "bun"] : ["deno"],
+    { runtimes: Deno.args.includes("--long") ? ["deno", "bun"] : ["deno"] },
   ),
   syncs: checks("sqlite/check/", "no answer leaves before SQLite's log is synced"),
   nats: checks("nats/", "three NATS servers that fail in turn, and the data of the releases"),

@@ -22,7 +22,15 @@ test("a call to a member without a host waits for its address or its link, for a
       address === LOCATED ? Promise.resolve(LINK) : Promise.reject(REFUSED);
     const addressOf = () => has("address") ? LOCATED : WILDCARD;
     const dialler = new NodeDialler({
-      host: { clock, limits, logger, addressOf, standing: () => "member", onDialFailed() {} },
+      host: {
+        transport: {},
+        clock,
+        limits,
+        logger,
+        addressOf,
+        standing: () => "member",
+        onDialFailed() {},
+      },
       dialler: { dial } as Dialler, // nothing else is used
       signal: new AbortController().signal,
       linkTo: () => has("link") ? LINK : undefined,
