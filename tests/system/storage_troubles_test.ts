@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { renameSync } from "node:fs";
+import { MemoryStorage } from "../../lib/entity/storage/memory_storage.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";
 import { StorageWatch } from "../../lib/system/services/storage_watch.ts";
 import { StorageFailures } from "../../lib/world/storage_failures.ts";
@@ -94,4 +95,15 @@ test("only faults of a storage count, and they end after five minutes without an
   assert.deepEqual(subjects, ["storage-corrupt", "storage-failed"]);
   await clock.advance(1_000);
   assert.deepEqual([failures.troubles, failures.count], [[], 2]);
+});
+
+test("a storage that fails to read for an entity that is awake is a trouble too", async () => {
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  const storage = new MemoryStorage();
+  const tally = pul.entity(Tally, { system, backend: () => storage }).at("a");
+  await tally.add();
+  storage.revision = () => assert.fail("the disk is gone");
+  await assert.rejects(tally.add(), { kind: "storage-failed" });
+  const { troubles } = hostOf(system).service(StorageWatch);
+  assert.deepEqual(troubles.map(({ subject }) => subject), ["entity Tally"]);
 });

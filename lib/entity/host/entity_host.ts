@@ -276,9 +276,14 @@ export class EntityHost implements EntityHome, BackupHost {
     this.onRecordGone?.(key);
   }
 
-  /** Logs a warning. If its `error` is that of a storage, the node reports that as a trouble. */
+  /** If an error is that of the storage, the node reports it as a trouble. */
+  noteError(error: unknown): void {
+    this.#failures.addError(this.#subject, error);
+  }
+
+  /** Logs a warning, and notes its `error`. */
   warn(message: string, fields: LogFields): void {
-    this.#failures.addError(this.#subject, fields["error"]);
+    this.noteError(fields["error"]);
     this.#warnings.warn(message, message, { entity: this.definition.name, ...fields });
   }
 

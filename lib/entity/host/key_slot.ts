@@ -303,7 +303,9 @@ export class KeySlot implements CellSlot, Runnable {
     const last = this.#waiting.at(-1);
     if (last !== undefined && this.#areAllSelfChecking) return this.#deliver(cell, last);
     const failed = (error: unknown) => {
-      if (cell.writer.isOpen) this.#failAll(asError(error)); // else the next instance gets them
+      if (!cell.writer.isOpen) return; // the next instance gets the calls
+      this.home.noteError(error);
+      this.#failAll(asError(error));
     };
     try {
       const confirmed = cell.writer.confirm();
