@@ -20,7 +20,7 @@ test("the counts of a group show a step only when it is stored", async () => {
       return synced.promise;
     },
   };
-  const log = { start: 1, end: 1, state: { isLogged: false } } as BucketLog;
+  const log = { start: 1, end: 1, state: { isLogged: false }, noteWrite() {} } as BucketLog;
   const storage = { end: 1, committed: () => 1 };
   const store = {
     log,
