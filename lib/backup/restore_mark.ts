@@ -8,6 +8,9 @@ import { NodeHolds } from "../system/holds/node_holds.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import { randomId } from "../world/random.ts";
 
+/** How long a reading of the mark is trusted. A restore that replaces it waits for 5 s. */
+const TRUSTED_MS = 1_000;
+
 /** The mark of one restore. A later restore replaces it, which makes this one fail. */
 export class RestoreMark {
   readonly #host: ServiceHost;
@@ -15,6 +18,7 @@ export class RestoreMark {
   readonly #id: string;
   /** The holds before {@link RestoreMark.set}. */
   #before: HoldList | undefined = undefined;
+  #readAt = -Infinity;
 
   constructor(host: ServiceHost) {
     this.#host = host;
@@ -44,12 +48,18 @@ export class RestoreMark {
       const { holds } = changed(list, { kind: "hold", at: this.#now() });
       return { version: this.#after(list), holds, restore: this.#id };
     });
-    if (mayBeInUse || this.hasReplaced) await hold(this.#host, {});
+    const hasPeers = this.#host.cluster.reachable().length > 1;
+    if (mayBeInUse || hasPeers || this.hasReplaced) await hold(this.#host, {});
     else await storeTotalHold(this.#host);
   }
 
-  /** Throws if this node has learned of a later restore. It asks no storage. */
-  check(): void {
+  /** Throws if a later restore has begun. It comes before each write and each deletion. */
+  async check(): Promise<void> {
+    const now = this.#host.clock.now();
+    if (now - this.#readAt >= TRUSTED_MS) {
+      await this.isSet();
+      this.#readAt = now;
+    }
     if (this.#holds.list.restore !== this.#id) throw replaced();
   }
 

@@ -17,9 +17,11 @@ import { LARGE_PART_BYTES } from "../queue/state/logged_table.ts";
 import type { BucketOpening, BucketStorage } from "../queue/storage.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import { sleep } from "../world/clock.ts";
+import type { RequestRow } from "./backup_format.ts";
 import type { OpenedBucket } from "./bucket_writer.ts";
 import type { ClassStorage } from "./class_writer.ts";
 import { attach, bucketOpening, classOpening } from "./openings.ts";
+import type { RestoreMark } from "./restore_mark.ts";
 import type { Snapshot } from "./snapshot.ts";
 import { snapshotOf, storeRequests } from "./snapshots.ts";
 
@@ -38,8 +40,12 @@ export interface Contents extends Pick<Snapshot, "classes" | "buckets" | "mayBeI
 export class RestoreTarget {
   readonly #host: ServiceHost;
   readonly #storage: StorageOptions;
+  readonly #mark: RestoreMark;
+  /** What this restore has begun to fill. */
+  readonly #filled = { classes: new Set<string>(), queues: new Set<string>(), requests: false };
 
-  constructor(host: ServiceHost, storage: StorageOptions) {
+  constructor(host: ServiceHost, storage: StorageOptions, mark: RestoreMark) {
+    this.#mark = mark;
     this.#host = host;
     this.#storage = storage;
   }
@@ -53,28 +59,51 @@ export class RestoreTarget {
   /** @throws {PulsingRuntimeError} Kind `"storage-in-use"`: another process has a queue open. */
   async expectClosed({ buckets }: Contents): Promise<void> {
     for (const name of buckets) {
-      await using _bucket = await this.openBucket(name);
+      await using _bucket = await this.#openBucket(name);
     }
   }
 
-  /** Deletes classes, queues and requests. If it is interrupted, the rest can still be listed. */
-  async clear({ classes, buckets }: Contents): Promise<void> {
-    const host = this.#host;
-    for (const name of classes) await this.#clearClass(name);
-    if (this.#storage.backend === "memory") {
-      for (const { queue } of buckets.filter(({ bucketId }) => bucketId === 0)) {
-        await remove(
-          await QueueHandle.open(host, queue, { requested: {}, signal: undefined }),
-          host.clock,
-        );
-      }
-      return;
-    }
+  /**
+   * Deletes what is listed. If it is interrupted, the rest can still be listed. Of a storage without
+   * data it deletes only schedules and empty queues, since an app may write at any time.
+   */
+  async clear({ classes, buckets, data }: Contents): Promise<void> {
+    const only = data === undefined ? keyText(SCHEDULE_KEY) : undefined;
+    for (const name of classes) await this.#clearClass(name, only);
     for (const name of buckets.toReversed()) await this.#clearBucket(name);
-    if (this.#storage.backend === "postgres") await storeRequests(host, "none");
+    if (data !== undefined) await this.#clearRequests();
   }
 
-  async openClass(name: string): Promise<ClassStorage> {
+  /** Deletes the classes, queues and requests that this restore has begun to fill, and no others. */
+  async clearFilled(): Promise<void> {
+    const { classes, queues, requests } = this.#filled;
+    for (const name of classes) await this.#clearClass(name);
+    const buckets = (await this.contents()).buckets.filter(({ queue }) => queues.has(queue));
+    for (const name of buckets.toReversed()) await this.#clearBucket(name);
+    if (requests) await this.#clearRequests();
+  }
+
+  fillClass(name: string): Promise<ClassStorage> {
+    this.#filled.classes.add(name);
+    return this.#openClass(name);
+  }
+
+  /** @throws {PulsingRuntimeError} Kind `"storage-in-use"`: a node has the bucket open. */
+  async fillBucket(name: BucketName, numBuckets?: number): Promise<OpenedBucket> {
+    const bucket = await this.#openBucket(name, numBuckets);
+    this.#filled.queues.add(name.queue);
+    return bucket;
+  }
+
+  /** Returns whether the backend has requests. */
+  async fillRequests(rows: readonly RequestRow[]): Promise<boolean> {
+    if (this.#storage.backend !== "postgres") return false;
+    this.#filled.requests = true;
+    await storeRequests(this.#host, rows);
+    return true;
+  }
+
+  async #openClass(name: string): Promise<ClassStorage> {
     const { backend = "sqlite" } = this.#storage;
     const storage = backend === "memory"
       ? memoryOf(this.#host, name)
@@ -83,8 +112,7 @@ export class RestoreTarget {
     return storage;
   }
 
-  /** @throws {PulsingRuntimeError} Kind `"storage-in-use"`: a node has the bucket open. */
-  async openBucket(name: BucketName, numBuckets: number = 1): Promise<OpenedBucket> {
+  async #openBucket(name: BucketName, numBuckets: number = 1): Promise<OpenedBucket> {
     if (this.#storage.backend === "memory") return await this.#openInMemory(name, numBuckets);
     const opening = bucketOpening(this.#host, this.#storage, name);
     const ofJobs = { ...opening, queue: name.queue + STATE_SUFFIX, purpose: "state" } as const;
@@ -122,31 +150,51 @@ export class RestoreTarget {
     return { storage: log.volatile, state: log.state, onFilled, [Symbol.asyncDispose]: keep };
   }
 
-  async #clearClass(name: string): Promise<void> {
-    const storage = await this.openClass(name);
+  async #clearClass(name: string, onlyKey?: string): Promise<void> {
+    const storage = await this.#openClass(name);
     const erase = async (key: string) => {
       const revision = await storage.revision?.(key);
       if (revision) await storage.delete(key, revision);
     };
+    const eraseAll = async (keys: readonly string[]) => {
+      await this.#mark.check();
+      await Promise.all(keys.map(erase));
+    };
     try {
+      if (onlyKey !== undefined) return await eraseAll([onlyKey]);
       const keys: string[] = [];
       for await (const key of storage.keys("")) {
         keys.push(key);
         if (keys.length < DELETED_KEYS) continue;
         this.#host.draining.throwIfAborted();
-        await Promise.all(keys.splice(0).map(erase));
+        await eraseAll(keys.splice(0));
       }
-      await Promise.all(keys.map(erase));
+      await eraseAll(keys);
     } finally {
       await storage.close();
     }
   }
 
   async #clearBucket(name: BucketName): Promise<void> {
-    await using bucket = await this.openBucket(name);
+    await this.#mark.check();
+    if (this.#storage.backend === "memory") return await this.#removeFromMemory(name);
+    await using bucket = await this.#openBucket(name);
     if (await bucket.storage.committed(HAS_STATE) > 0) await bucket.state.open();
     await bucket.state.destroy();
     await bucket.storage.upkeep?.destroy();
+  }
+
+  /** Removes the whole queue with its first bucket. */
+  async #removeFromMemory({ queue, bucketId }: BucketName): Promise<void> {
+    if (bucketId > 0) return;
+    const host = this.#host;
+    const handle = await QueueHandle.open(host, queue, { requested: {}, signal: undefined });
+    await remove(handle, host.clock);
+  }
+
+  async #clearRequests(): Promise<void> {
+    await this.#mark.check();
+    if (this.#storage.backend === "postgres") await storeRequests(this.#host, "none");
   }
 }
 

@@ -4,7 +4,7 @@
  * ```text
  * check that the storage is empty, or has only an unfinished restore
  * hold all work, with a mark that `resume` refuses
- * clear the storage, and fill it          a failure clears it again, and takes the hold back
+ * clear the storage, and fill it          a failure clears what it filled, and takes the hold back
  * remove the mark                         only now can the storage be resumed
  * ```
  *
@@ -37,7 +37,6 @@ import { ClassWriter } from "./class_writer.ts";
 import { openQueues } from "./cluster_data.ts";
 import { RestoreMark } from "./restore_mark.ts";
 import { type Contents, RestoreTarget } from "./restore_target.ts";
-import { storeRequests } from "./snapshots.ts";
 
 const ONLY_POSTGRES = "only PostgreSQL carries out the requests of its SQL functions";
 
@@ -70,26 +69,25 @@ async function* marked(
   host: ServiceHost,
   write: (target: RestoreTarget, mark: RestoreMark) => AsyncGenerator<BackupSummary, BackupSummary>,
 ): AsyncGenerator<BackupSummary, void> {
-  const target = await targetOf(host);
   const mark = new RestoreMark(host);
+  const target = await targetOf(host, mark);
   const before = await target.contents();
   if (before.data !== undefined && !await mark.isAnySet()) throw hasData(before);
   await target.expectClosed(before);
   let summary: BackupSummary | undefined;
-  let isOurs = false;
+  let isCleared = false;
   try {
     await mark.set(before);
     const contents = await target.contents(); // others could write until now
     if (contents.data !== undefined && !mark.hasReplaced) throw hasData(contents);
     await target.clear(contents);
-    isOurs = true;
+    isCleared = true;
     const filled = yield* write(target, mark);
     await mark.remove();
     summary = filled;
   } finally {
-    if (summary === undefined) {
-      await undo(host, mark, isOurs || mark.hasReplaced ? target : undefined);
-    }
+    // What an earlier restore has left keeps its mark.
+    if (summary === undefined && (isCleared || !mark.hasReplaced)) await undo(host, mark, target);
   }
   if (summary.leftOut.length > 0) {
     host.logger.warn("the restored storage lacks some data", { leftOut: summary.leftOut });
@@ -97,7 +95,7 @@ async function* marked(
   yield summary;
 }
 
-async function targetOf(host: ServiceHost): Promise<RestoreTarget> {
+async function targetOf(host: ServiceHost, mark: RestoreMark): Promise<RestoreTarget> {
   const { storage } = host;
   if (storage === undefined) {
     throw refused('the node has no storage, set "storage" or use --storage', "unsupported");
@@ -107,22 +105,14 @@ async function targetOf(host: ServiceHost): Promise<RestoreTarget> {
   }
   const [queue] = [...await openQueues(host)].find(([, isInStorage]) => isInStorage) ?? [];
   if (queue !== undefined) throw refused(`queue "${queue}" is open, restore before the app starts`);
-  return new RestoreTarget(host, storage);
+  return new RestoreTarget(host, storage, mark);
 }
 
-/**
- * If the storage cannot be cleared, it keeps the mark.
- *
- * @param written Set if all that the storage has is from a restore.
- */
-async function undo(
-  host: ServiceHost,
-  mark: RestoreMark,
-  written: RestoreTarget | undefined,
-): Promise<void> {
+/** If the storage cannot be cleared, it keeps the mark. */
+async function undo(host: ServiceHost, mark: RestoreMark, target: RestoreTarget): Promise<void> {
   try {
     if (!await mark.isSet()) return;
-    await written?.clear(await written.contents());
+    await target.clearFilled();
     await mark.takeBack();
   } catch (error) {
     host.logger.warn("a failed restore cannot be cleared away, run it again", { error });
@@ -153,7 +143,7 @@ async function* fill(
     for (;;) {
       const part = await reader.read();
       signal.throwIfAborted();
-      mark.check();
+      await mark.check();
       if (part?.kind === "entities" && writer instanceof ClassWriter) await writer.add(part.parts);
       else if (part?.kind === "batches" && writer instanceof BucketWriter) {
         await writer.addBatches(part.batches);
@@ -162,7 +152,7 @@ async function* fill(
       } else {
         await close();
         if (part?.kind === "end") return withPart(summary, part, reader.position);
-        if (part?.kind === "requests") summary = await addRequests(host, part.rows, summary);
+        if (part?.kind === "requests") summary = await addRequests(target, part.rows, summary);
         else writer = await writerFor(part, target, host);
         if (writer instanceof BucketWriter) await writer.begin();
       }
@@ -182,26 +172,23 @@ async function writerFor(
 ): Promise<ClassWriter | BucketWriter> {
   if (part?.kind === "class") {
     if (!isClassName(part.name) || part.name.toLowerCase() === HOLDS_CLASS) throw malformed("name");
-    return new ClassWriter(part.name, await target.openClass(part.name), new RecordCodec(refs));
+    return new ClassWriter(part.name, await target.fillClass(part.name), new RecordCodec(refs));
   }
   if (part?.kind !== "bucket") throw malformed("part");
   checkBucket(part);
   return new BucketWriter(
     part,
-    await target.openBucket(part, new Map(part.commits).get(NUM_BUCKETS)),
+    await target.fillBucket(part, new Map(part.commits).get(NUM_BUCKETS)),
   );
 }
 
 /** Stores requests, or adds them to what is left out. */
 async function addRequests(
-  host: ServiceHost,
+  target: RestoreTarget,
   rows: readonly RequestRow[],
   summary: BackupSummary,
 ): Promise<BackupSummary> {
-  if (host.storage?.backend === "postgres") {
-    await storeRequests(host, rows);
-    return summary;
-  }
+  if (await target.fillRequests(rows)) return summary;
   const known = summary.leftOut.filter(({ kind }) => kind === "requests").map(({ name }) => name);
   const names = new Set<string>(rows.map((row) => JSON.parse(row).name)).difference(new Set(known));
   const more = [...names].map((name): LeftOut => ({

@@ -2,12 +2,17 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { BACKUP_FORMAT } from "../../lib/backup/backup_format.ts";
+import { RestoreMark } from "../../lib/backup/restore_mark.ts";
+import { RestoreTarget } from "../../lib/backup/restore_target.ts";
 import { FrameWriter } from "../../lib/entity/backup/frames.ts";
 import { RecordCodec } from "../../lib/entity/storage/record_codec.ts";
+import { NodeHolds } from "../../lib/system/holds/node_holds.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";
 import { ownRuntime } from "../../lib/testing/processes/child_process.ts";
+import { systemClock } from "../../lib/world/clock.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
+import { Tally } from "../system/storage_program.ts";
 import { startScript } from "../tools/other_runtime.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { bytesOf, expectRestores, expectRetry, Shop, start } from "./shop.ts";
@@ -262,4 +267,39 @@ test("a second restore replaces one that stands still, which then fails and dele
   goOn.resolve();
   await assert.rejects(first, { kind: "storage-in-use", message: /another restore/ });
   await new Shop(system).expectCopy();
+});
+
+test("a failed restore leaves the classes and queues that it has not filled", async () => {
+  await using system = await start("memory");
+  const tallies = pul.entity(Tally, { system });
+  async function* cut() {
+    yield VERSION_1.subarray(0, -20);
+    await tallies.at("a").add();
+    await (await system.queue.write("own")).put({ id: 1 });
+  }
+  await assert.rejects(system.restore(cut()), { kind: "storage-corrupt" });
+  assert.deepEqual(await Array.fromAsync(tallies.keys()), ["a"]);
+  assert.equal((await system.queue.stats("own")).records, 1);
+  assert.deepEqual(await Array.fromAsync(new Shop(system).carts.keys()), []);
+});
+
+test("a restore that was replaced from another process stores and deletes nothing more", async () => {
+  await using folder = await temporaryFolder();
+  const storage = `sqlite:${folder.path}`;
+  let frozenMs = 0;
+  const clock = { ...systemClock, now: () => systemClock.now() + frozenMs };
+  await using first = await start(storage, { clock });
+  await using second = await start(storage);
+  const [host, other] = [hostOf(first), hostOf(second)];
+  const mark = new RestoreMark(host);
+  const target = new RestoreTarget(host, host.storage!, mark);
+  await mark.set({ mayBeInUse: false });
+  await mark.check();
+  await (await target.fillClass("Cart")).close();
+  await other.service(NodeHolds).update((list) => ({ ...list, restore: "later" }));
+  const { carts } = new Shop(second);
+  await carts.at("ann").fill("Ann", 1);
+  frozenMs = 5_000;
+  await assert.rejects(target.clearFilled(), { message: /another restore/ });
+  assert.deepEqual(await Array.fromAsync(carts.keys()), ["ann"]);
 });
