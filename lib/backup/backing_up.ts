@@ -5,9 +5,12 @@ import type { StorageOptions } from "../contracts/storage_options.ts";
 import { FrameWriter } from "../entity/backup/frames.ts";
 import { storageName } from "../entity/ownership/storage_claim.ts";
 import { RecordCodec } from "../entity/storage/record_codec.ts";
-import { PulsingTimeoutError } from "../errors.ts";
+import { PulsingRuntimeError, PulsingTimeoutError } from "../errors.ts";
+import { storedNames } from "../offline/storage_reader.ts";
+import { NodeHolds } from "../system/holds/node_holds.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import { untilAborted } from "../system/services/waiting.ts";
+import { loadOutsideCalls } from "../world/async_scope.ts";
 import { sleep, type Timer } from "../world/clock.ts";
 import { BACKUP_FORMAT, NOTHING, type Part, withPart } from "./backup_format.ts";
 import { hostedClasses, openQueues } from "./cluster_data.ts";
@@ -77,6 +80,12 @@ export async function* backUp(
 }
 
 async function* partsOf(host: ServiceHost, storage: StorageOptions): AsyncGenerator<Part, void> {
+  if (await isHalfRestored(host, storage)) {
+    throw new PulsingRuntimeError(
+      'Cannot back up the storage: a restore into it has not finished, wait for it or run "pulsing restore" again',
+      { kind: "wrong-state" },
+    );
+  }
   // What is opened after the snapshot is not in it, and must not count as left out.
   const open = { classes: hostedClasses(host), queues: await openQueues(host) };
   {
@@ -93,6 +102,16 @@ async function* partsOf(host: ServiceHost, storage: StorageOptions): AsyncGenera
     for await (const rows of snapshot.requests?.() ?? []) yield { kind: "requests", rows };
   }
   yield { kind: "end" };
+}
+
+/** A backup of such a storage would look complete, and its copy could be resumed. */
+async function isHalfRestored(host: ServiceHost, storage: StorageOptions): Promise<boolean> {
+  if (storage === host.storage) {
+    return (await host.service(NodeHolds).update((list) => list)).restore !== undefined;
+  }
+  if (storage.backend === undefined || !(await storedNames(storage, host)).hasHolds) return false;
+  const { readHolds } = await loadOutsideCalls(() => import("../offline/read_only_system.ts"));
+  return (await readHolds(host, storage)).restore !== undefined;
 }
 
 function leftOutOf(

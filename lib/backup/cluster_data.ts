@@ -6,7 +6,7 @@ import { keyPages } from "../entity/backup/listing.ts";
 import type { EntityPart } from "../entity/backup/transfer.ts";
 import { HOST_PREFIX } from "../entity/key.ts";
 import { routerOf } from "../entity/node_entities.ts";
-import { differingPlaces, queueStorageOf } from "../queue/backend_loading.ts";
+import { differingPlaces, isSameAddress, queueStorageOf } from "../queue/backend_loading.ts";
 import { findDefinition, listQueues } from "../queue/bucket/node_query_actor.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 
@@ -38,7 +38,8 @@ export async function openQueues(host: ServiceHost): Promise<Map<string, boolean
     const known = await findDefinition(host, queue);
     const options = { own: backendOptions, known: known.backendOptions ?? {} };
     const isInStorage = known.backend === backend && known.storagePath === storagePath &&
-      await differingPlaces(host, backend, options) === undefined;
+      await differingPlaces(host, backend, options) === undefined &&
+      (backend !== "nats" || known.hasSystemStorage === true || await isSameAddress(own, known));
     if (known.backend !== undefined) queues.set(queue, isInStorage);
   }
   return queues;

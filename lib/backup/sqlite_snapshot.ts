@@ -8,6 +8,7 @@
  * @module
  */
 
+import { basename } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import type { StorageOptions } from "../contracts/storage_options.ts";
 import { HOLDS_CLASS } from "../entity/key.ts";
@@ -25,7 +26,7 @@ import { folderOf } from "../queue/sqlite/storage.ts";
 import type { TableRow } from "../queue/storage.ts";
 import { type Connection, statementsOf } from "../sqlite/connection.ts";
 import { isBusy, sqliteFailure } from "../sqlite/errors.ts";
-import { entriesOf, openToRead } from "../sqlite/files.ts";
+import { entriesOf, lacksSharedMemory, openToRead, statOf } from "../sqlite/files.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import { type Clock, machineOf, sleep } from "../world/clock.ts";
 import { TimeSlice } from "../world/time_slice.ts";
@@ -48,7 +49,10 @@ interface Listed {
 }
 
 /** A file with an open read transaction. */
-type Frozen = Listed & Pick<Connection, "database" | "sql">;
+interface Frozen extends Listed, Pick<Connection, "database" | "sql"> {
+  /** Set on a full disk, where the file cannot be locked: the time of its last change. */
+  readonly changedAt: number | undefined;
+}
 
 /** Takes the snapshot. Files of other programs in the folder are ignored. */
 export async function takeSnapshot(
@@ -99,7 +103,8 @@ async function freeze(
   const listed = list();
   const isSame = () => JSON.stringify(list()) === JSON.stringify(listed);
   const slice = new TimeSlice(clock);
-  const files: (Frozen & { readonly locker: DatabaseSync })[] = [];
+  const files: Frozen[] = [];
+  const lockerOf = new Map<string, DatabaseSync>();
   const skipped: string[] = [];
   using lockers = new DisposableStack();
   let path = "";
@@ -114,15 +119,19 @@ async function freeze(
         continue;
       }
       const locker = lockers.adopt(new DatabaseSync(path), close);
+      const changedAt = lacksSharedMemory(locker) ? changeTimeOf(path) : undefined;
+      if (changedAt === undefined) lockerOf.set(path, locker);
       // The first read of a connection is slow, so it comes before any lock is taken.
-      for (const one of [database, locker]) one.exec("SELECT count(*) FROM sqlite_schema");
-      files.push({ ...file, database, sql: statementsOf(database), locker });
+      for (const one of [database, lockerOf.get(path)]) {
+        one?.exec("SELECT count(*) FROM sqlite_schema");
+      }
+      files.push({ ...file, database, sql: statementsOf(database), changedAt });
       await slice.pause();
     }
     // Nothing waits from here on, so no transaction of this thread is open or can begin.
     using locks = new DisposableStack();
     const deadline = clock.now() + LOCKING_MS;
-    for (const { locker, path: own } of files) {
+    for (const [own, locker] of lockerOf) {
       path = own;
       locker.exec(`PRAGMA busy_timeout = ${Math.max(0, Math.ceil(deadline - clock.now()))}`);
       locker.exec("BEGIN IMMEDIATE");
@@ -144,7 +153,9 @@ function snapshotOf(files: Frozen[], readers: DisposableStack, codec: RecordCode
     if (folder === undefined) {
       for (const file of group) {
         const { name = HOLDS_CLASS, id = "" } = classIn(file.database, file.path) ?? {};
-        if (name !== HOLDS_CLASS) classes.set(name, { ...file, id });
+        // A copy such as "Cart_old.sqlite" has the name and the id of its original inside.
+        const isCopy = basename(file.path).replace(/^\+/, "") !== `${name}.sqlite`;
+        if (name !== HOLDS_CLASS && !isCopy) classes.set(name, { ...file, id });
       }
       continue;
     }
@@ -192,6 +203,10 @@ async function* readOnce<T>(
   if (file === undefined) return;
   try {
     yield* read(file);
+    if (file.changedAt !== undefined && file.changedAt !== changeTimeOf(file.path)) {
+      const message = `Cannot read the storage: "${file.path}" has changed meanwhile, try again`;
+      throw new PulsingRuntimeError(message, { kind: "storage-in-use", retryable: true });
+    }
   } catch (error) {
     throw explained(file.path, error);
   } finally {
@@ -251,6 +266,10 @@ function pageOf<Row>(
 
 function has({ sql }: Frozen, table: string): boolean {
   return sql("SELECT 1 FROM sqlite_schema WHERE name = ?").get(table) !== undefined;
+}
+
+function changeTimeOf(path: string): number | undefined {
+  return statOf(path)?.mtime?.getTime();
 }
 
 function close(database: DatabaseSync): void {

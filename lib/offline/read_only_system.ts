@@ -7,7 +7,7 @@
  * @module
  */
 
-import type { Hold } from "../contracts/holds.ts";
+import type { HoldList } from "../contracts/holds.ts";
 import type { StorageOptions } from "../contracts/storage_options.ts";
 import { entity } from "../entity/entity.ts";
 import { HOLDS_CLASS, WORKFLOW_PREFIX } from "../entity/key.ts";
@@ -16,7 +16,7 @@ import { openReadOnlyStorage } from "../entity/storage/read_only_storage.ts";
 import { BackendStandIn } from "../queue/backend_loading.ts";
 import type { ActorSystem } from "../system/actor_system.ts";
 import { storedListIn } from "../system/holds/hold_list.ts";
-import { hostOf } from "../system/services/service_host.ts";
+import { hostOf, type ServiceHost } from "../system/services/service_host.ts";
 import { workflow } from "../workflow/workflow.ts";
 import { openReadOnlyBucket } from "./read_only_bucket.ts";
 import { readerOf } from "./storage_reader.ts";
@@ -46,15 +46,12 @@ export async function serveQueue(
 }
 
 /** Reads the holds of a storage that has their record. */
-export async function readHolds(
-  system: ActorSystem,
-  storage: StorageOptions,
-): Promise<readonly Hold[]> {
-  const { nodeId, clock, random, logger } = hostOf(system);
+export async function readHolds(host: ServiceHost, storage: StorageOptions): Promise<HoldList> {
+  const { nodeId, clock, random, logger } = host;
   const opening = { name: HOLDS_CLASS, nodeId, clock, random, logger };
   const opened = await openReadOnlyStorage(storage, opening);
   try {
-    return storedListIn(await holdTextIn(opened)).holds;
+    return storedListIn(await holdTextIn(opened));
   } finally {
     await opened.close();
   }

@@ -48,8 +48,8 @@ export function openToRead(path: string): DatabaseSync {
   return new DatabaseSync(`${pathToFileURL(path).href}?immutable=1`, { readOnly: true });
 }
 
-/** Any other error is left to the first query of the caller. */
-function lacksSharedMemory(database: DatabaseSync): boolean {
+/** Whether the "-shm" file cannot be made. Any other error is left to the first query of the caller. */
+export function lacksSharedMemory(database: DatabaseSync): boolean {
   try {
     database.exec("PRAGMA schema_version");
     return false;

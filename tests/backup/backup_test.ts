@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
-import { readdirSync, writeFileSync } from "node:fs";
+import { copyFileSync, readdirSync, writeFileSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
+import { Archivist } from "./archivist.ts";
 import {
   backUpShop,
   bytesOf,
@@ -213,4 +214,37 @@ test("a visitor moves a backup of many messages in both directions", async () =>
   await using to = await pul.actorSystem({ seeds: [target.addr!] });
   await to.restore(from.backup());
   assert.deepEqual(await new Shop(target).carts.at("large").read(), await carts.at("large").read());
+});
+
+test("a backup reads the file of a class, and not an older copy beside it", async () => {
+  await using folder = await temporaryFolder();
+  await backUpShop(`sqlite:${folder.path}`);
+  copyFileSync(`${folder.path}/Cart.sqlite`, `${folder.path}/Cart_old.sqlite`);
+  await using system = await start(`sqlite:${folder.path}`);
+  await new Shop(system).carts.at("zoe").fill("Zoe", 1);
+  assert.equal((await summaryOf(system)).entities, 4);
+});
+
+test("a worker thread backs up the storage of its node", async () => {
+  await using folder = await temporaryFolder();
+  await using system = await start(`sqlite:${folder.path}`);
+  await new Shop(system).fill();
+  const archivist = await system.spawnClass(Archivist, { placement: "worker" });
+  await expectRestores(await archivist.backUp(), "memory");
+}, { tier: "slow" });
+
+test("without a storage, a backup has what is in memory and the runs in SQLite, and names the rest", async () => {
+  await using folder = await temporaryFolder();
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  const inFiles = { backend: "sqlite", storagePath: folder.path } as const;
+  const orders = pul.workflow("order", () => Promise.resolve(7), { ...inFiles, system });
+  await orders.at("a").start();
+  await orders.at("a").result();
+  await (await system.queue.write("ticks")).put({ id: 1 });
+  await system.queue.write("far", inFiles);
+  assert.deepEqual((await summaryOf(system)).leftOut.map(({ name }) => name), ["far"]);
+  await using copy = await start("memory");
+  assert.equal((await copy.restore(system.backup())).records, 1);
+  const copied = pul.workflow("order", () => Promise.resolve(0), { system: copy });
+  assert.equal(await copied.at("a").result(), 7);
 });

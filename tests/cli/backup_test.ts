@@ -1,10 +1,13 @@
 import assert from "node:assert/strict";
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import process from "node:process";
+import { writeWhole } from "../../lib/cli/machine/files.ts";
 import { systemClock } from "../../lib/world/clock.ts";
 import * as pul from "../../mod.ts";
-import { backUpShop, Shop, start } from "../backup/shop.ts";
+import { backUpShop, bytesOf, Shop, start } from "../backup/shop.ts";
 import { eventually, test } from "../harness.ts";
+import { Tally } from "../system/storage_program.ts";
+import { onSmallDisk } from "../tools/small_disk.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { inThisProcess } from "./running_command.ts";
 
@@ -125,4 +128,56 @@ test(
     await Promise.all([move("seed"), move("storage")]);
   },
   { tier: "slow" },
+);
+
+test("a storage with an unfinished restore is not backed up, through a node or without one", async () => {
+  await using folder = await temporaryFolder();
+  const storage = `sqlite:${folder.path}/copy`;
+  const bytes = await backUpShop("memory");
+  await using app = await start(storage);
+  async function* slowly() {
+    yield bytes.subarray(0, -20);
+    await assert.rejects(bytesOf(app.backup()), { kind: "wrong-state" });
+    const backup = pulsing(`backup ${folder.path}/half.backup --storage ${storage}`);
+    assert.match((await backup.error(1)).message, /a restore into it has not finished/);
+    yield bytes.subarray(-20);
+  }
+  await app.restore(slowly());
+});
+
+test("what a killed backup has left does not stop the next one with the same pid", async () => {
+  await using folder = await temporaryFolder();
+  const file = `${folder.path}/app.backup`;
+  const stalled = Promise.withResolvers<void>();
+  const goOn = Promise.withResolvers<void>();
+  async function* slowly() {
+    stalled.resolve();
+    await goOn.promise;
+    yield Uint8Array.of(1);
+  }
+  const first = writeWhole(file, slowly());
+  await stalled.promise;
+  await writeWhole(file, ReadableStream.from([Uint8Array.of(2)])).finally(goOn.resolve);
+  await first;
+});
+
+onSmallDisk(
+  "backup --storage reads SQLite on a read-only disk and on a full one",
+  async (data, disk) => {
+    await using folder = await temporaryFolder();
+    {
+      await using system = await start(`sqlite:${data}`);
+      await pul.entity(Tally, { system }).at("a").add();
+      await (await system.queue.write("q", { numBuckets: 1 })).put({ id: 1 });
+    }
+    const expectWhole = async () => {
+      const [summary] = await pulsing(`backup ${folder.path}/a --storage sqlite:${data}`).values();
+      assert.partialDeepStrictEqual(summary, { entities: 1, records: 1 });
+    };
+    disk.mount("ro");
+    await expectWhole();
+    disk.mount("rw");
+    assert.throws(() => writeFileSync(`${data}/filler`, new Uint8Array(2 ** 21)), /ENOSPC|space/);
+    await expectWhole();
+  },
 );

@@ -9,6 +9,7 @@ import { allNames } from "../../survey/queue_queries.ts";
 import { RUN_STATES, type RunTally, tallyRuns } from "../../survey/run_lists.ts";
 import { Survey } from "../../survey/survey.ts";
 import { failedJobs, type Trouble } from "../../survey/troubles.ts";
+import { hostOf } from "../../system/services/service_host.ts";
 import { loadOutsideCalls } from "../../world/async_scope.ts";
 import { misused } from "../arguments.ts";
 import type { CommandVisitor, Invocation } from "../command.ts";
@@ -60,7 +61,7 @@ export async function storedStatus(invocation: Invocation): Promise<void> {
 async function holdsOf({ system, stored }: CommandVisitor): Promise<readonly Hold[]> {
   if (!stored?.names.hasHolds) return [];
   const { readHolds } = await loadOutsideCalls(() => import("../../offline/read_only_system.ts"));
-  return await readHolds(system, stored.storage);
+  return (await readHolds(hostOf(system), stored.storage)).holds;
 }
 
 function troublesOf({ name, counts: { failed }, paused }: WorkflowRow): Trouble[] {

@@ -4,8 +4,8 @@
  * @module
  */
 
+import { randomUUID } from "node:crypto";
 import { open, rename, rm } from "node:fs/promises";
-import process from "node:process";
 import { asError } from "../../errors.ts";
 import { CommandError } from "../exit_codes.ts";
 
@@ -37,7 +37,8 @@ export async function openInput(path: string): Promise<InputFile> {
 
 /** Writes a file that only its owner may read. An earlier one stays until the new one is complete. */
 export async function writeWhole(path: string, chunks: AsyncIterable<Uint8Array>): Promise<void> {
-  const partial = `${path}.${process.pid}.partial`;
+  // Not the pid: in a container it repeats, and a killed command leaves its file behind.
+  const partial = `${path}.${randomUUID().slice(0, 8)}.partial`;
   const file = await open(partial, "wx", 0o600);
   try {
     try {

@@ -6,7 +6,7 @@ import { readFileSync } from "node:fs";
 import { ownRuntime } from "../../../lib/testing/processes/child_process.ts";
 import type * as pul from "../../../mod.ts";
 import { eventually } from "../../harness.ts";
-import { whyNoNats } from "../../nats/nats_server.ts";
+import { NatsProcess, whyNoNats } from "../../nats/nats_server.ts";
 import {
   PASSWORD,
   PgBouncerProcess,
@@ -55,6 +55,20 @@ check(
     ]);
   },
 );
+
+check("a backup names a queue with the same prefix on another NATS server", async (storages) => {
+  const storage = await storages.next("nats");
+  await using other = await NatsProcess.start();
+  await using system = await start(storage);
+  const backendOptions = { ...storage.backendOptions, servers: [other.address] };
+  await system.queue.write("near", { numBuckets: 1 });
+  await system.queue.write("far", { numBuckets: 1, backend: "nats", backendOptions });
+  let names: string[] = [];
+  await bytesOf(
+    system.backup({ onProgress: ({ leftOut }) => names = leftOut.map(({ name }) => name) }),
+  );
+  assert.deepEqual(names, ["far"]);
+});
 
 longCheck("a backup of NATS is made through the hosts of a running app", async (storages) => {
   await expectRestores(
