@@ -8,6 +8,7 @@
  * @module
  */
 
+import { statSync } from "node:fs";
 import { basename } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import type { StorageOptions } from "../contracts/storage_options.ts";
@@ -151,7 +152,7 @@ function snapshotOf(files: Frozen[], readers: DisposableStack, codec: RecordCode
   const unnamedQueues: string[] = [];
   for (const [folder, group] of Map.groupBy(files, ({ bucket }) => bucket?.folder)) {
     if (folder === undefined) {
-      for (const file of group) {
+      for (const file of smallestFirst(group)) {
         const { name = HOLDS_CLASS, id = "" } = classIn(file.database, file.path) ?? {};
         // A copy such as "Cart_old.sqlite" has the name and the id of its original inside.
         const isCopy = basename(file.path).replace(/^\+/, "") !== `${name}.sqlite`;
@@ -183,6 +184,15 @@ function snapshotOf(files: Frozen[], readers: DisposableStack, codec: RecordCode
     bucket: (name) => readOnce(buckets.get(bucketKey(name)), (file) => bucketIn(file, name)),
     [Symbol.asyncDispose]: () => Promise.resolve(owned.dispose()),
   };
+}
+
+/**
+ * The log of a file grows until the file is read, and the app's next checkpoint then blocks its event
+ * loop. So no small class waits for a large one.
+ */
+function smallestFirst(files: readonly Frozen[]): Frozen[] {
+  const sized = files.map((file) => ({ file, size: statSync(file.path).size }));
+  return sized.sort((one, other) => one.size - other.size).map(({ file }) => file);
 }
 
 /** The names of a bucket's commits. A node commits some before it stores the first record. */

@@ -1,9 +1,11 @@
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { copyFileSync, readdirSync, writeFileSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
+import { Tally } from "../system/storage_program.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { Archivist } from "./archivist.ts";
 import {
@@ -247,4 +249,16 @@ test("without a storage, a backup has what is in memory and the runs in SQLite, 
   assert.equal((await copy.restore(system.backup())).records, 1);
   const copied = pul.workflow("order", () => Promise.resolve(0), { system: copy });
   assert.equal(await copied.at("a").result(), 7);
+});
+
+test("a small class is read before a large one, so that its log does not grow meanwhile", async () => {
+  await using folder = await temporaryFolder();
+  {
+    await using filled = await start(`sqlite:${folder.path}`);
+    await new Shop(filled).carts.at("ann").fill("Ann", 20, "x".repeat(10_000));
+    await pul.entity(Tally, { system: filled }).at("a").add();
+  }
+  await using system = await start(`sqlite:${folder.path}`);
+  const bytes = Buffer.from(await bytesOf(system.backup()));
+  assert.ok(bytes.subarray(0, bytes.indexOf("Cart")).includes("Tally"));
 });
