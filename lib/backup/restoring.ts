@@ -210,7 +210,9 @@ async function nextChunk(
 }
 
 function hasData({ data }: Contents): PulsingRuntimeError {
-  return refused(`the storage has data, such as ${data}, use an empty one`);
+  return refused(
+    `the storage has data, such as ${data}, use an empty one, such as a new database or folder, before the app starts there`,
+  );
 }
 
 function refused(why: string, kind: ErrorKind = "wrong-state"): PulsingRuntimeError {

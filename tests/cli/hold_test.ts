@@ -46,7 +46,9 @@ test("pulsing resume says that PULSING_HOLD stays, and status names its node", a
   const environment = new Map([["PULSING_HOLD", "true"]]);
   await using system = await pul.actorSystem({ ...QUIET, environment });
   const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });
-  assert.equal(await pulsing("resume --text").text(), "Held: 1 node with PULSING_HOLD\n");
+  const resuming = pulsing("resume --text");
+  assert.equal(await resuming.text(), "Held: 1 node with PULSING_HOLD\n");
+  assert.match(resuming.stderr, /The stored hold is lifted/);
   const [{ troubles }] = await pulsing("status").values();
   assert.deepEqual([troubles[0].title, troubles[0].subject], ["Held", system.addr]);
 });

@@ -15,6 +15,7 @@ import { STORAGE_FLAG } from "../storage_flag.ts";
 
 const OWN_MOMENTS = "This storage has no snapshot across classes and queues, so each has its own " +
   "moment. To make them agree, stop your users' traffic and use --hold.";
+const HOLDING = "Holding all work, which takes 5 s or more. The hold stays, also after Ctrl+C.";
 const STAYS_HELD = 'The source stays held until "pulsing resume". It still stores calls, runs, ' +
   "events and jobs, and those from now on are not in the file.";
 
@@ -94,6 +95,7 @@ async function* chunksOf(
   const { args, output, terminal: { signal }, visit } = invocation;
   if (args.has("hold")) {
     await using holder = await visit({ kind: "write" });
+    output.note(HOLDING);
     const onBusy = () => progress.show("Waiting for running steps and jobs", NaN);
     await untilAborted(holdUntilIdle(hostOf(holder.system), onBusy, signal), signal);
     progress.clear();

@@ -22,6 +22,8 @@ const FLAGS: Flags = {
 };
 
 const NOT_STORED = 'The nodes have no "storage" to keep the hold in, so it ends with the last one.';
+const ONLY_THE_VARIABLE = "The stored hold is lifted, so a node that starts without PULSING_HOLD " +
+  'does this work. If that is not wanted, run "pulsing hold".';
 
 export const hold: Command = {
   name: "hold",
@@ -66,6 +68,8 @@ export const resume: Command = {
     await using visitor = await visit({ kind: "write" });
     const answers = await untilAborted(holding.resume(hostOf(visitor.system), options), signal);
     await show(output, answers, visitor);
+    const hasHeldProcess = answers.some(({ isProcessHeld }) => isProcessHeld);
+    if (hasHeldProcess && visitor.stored === undefined) output.note(ONLY_THE_VARIABLE);
   },
 };
 
