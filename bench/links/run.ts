@@ -45,16 +45,18 @@ const SETTINGS = {
   max_wal_size: "1GB",
 };
 const ROUNDS = 5;
-const CALLS = 300;
+const CALLS = 200;
 const QUESTIONS = 60;
-const JOBS = 30_000;
-const IDLE_SECONDS = 20;
+const JOBS = 20_000;
+const IDLE_SECONDS = 10;
 
 type Three = readonly [Ask, Ask, Ask];
 
 /** A new database, with or without PgBouncer in front of it. */
 interface Place {
   readonly stage: Stage;
+  /** graphile-worker's prepared statements need the server itself. */
+  readonly server: PostgresProcess;
   readonly database: { readonly url: string; readonly port: number };
   /** Starts the instances. */
   start(url?: string): Promise<Three>;
@@ -96,7 +98,7 @@ async function measure(
   const command = runtime === "bun" ? [await bunCommand(), "run"] : [process.execPath, "run", "-A"];
   const start = (url = database.url) =>
     three(() => stage.contestant(command, "../links/instance.ts", url), "left");
-  return await part({ stage, database, start });
+  return await part({ stage, server, database, start });
 }
 
 /** Starts three processes, each after the one before has answered its first command. */
@@ -145,11 +147,11 @@ async function chat({ start }: Place): Promise<string> {
     `after ${other.toFixed(0)} ms from another`;
 }
 
-async function jobs({ stage, database, start }: Place): Promise<string> {
+async function jobs({ stage, server, start }: Place): Promise<string> {
   install(FOLDER, VERSIONS);
   const ours = await start();
   const startPeer = () => stage.contestant([NODE, "--no-warnings"], "../drain/graphile.ts");
-  const theirs = await three(startPeer, "open", database.url);
+  const theirs = await three(startPeer, "open", server.url);
   const rounds: { own: number; peer: number }[] = [];
   for (let round = 0; round <= ROUNDS; round++) {
     rounds.push({ own: await drain(ours), peer: await drain(theirs) });

@@ -89,6 +89,7 @@ export class PostgresClient {
   readonly #noRetries: AbortSignal | undefined;
   readonly #beforeRead: Statement;
   readonly #beforeWrite: Statement;
+  readonly #forSession: Statement;
 
   /**
    * The client connects on its first request, and must be closed.
@@ -117,6 +118,12 @@ export class PostgresClient {
       `SELECT ${ORIGIN}, pg_is_in_recovery() AS standby, ${settings}`,
     ];
     this.#beforeWrite = [`SELECT ${ORIGIN}, ${settings} || ${idle}, ${durable}`];
+    const lasting = { ...all, default_transaction_isolation: "read committed" };
+    this.#forSession = [
+      "SELECT set_config(name, value, false) FROM unnest($1::text[], $2::text[]) s (name, value)",
+      Object.keys(lasting),
+      Object.values(lasting),
+    ];
   }
 
   /** What the node knows about the servers that have answered it. */
@@ -192,13 +199,23 @@ export class PostgresClient {
     });
   }
 
-  /** See {@link Connection.listen}. The pool must have one connection, and no other client. */
-  listen(channel: string, onNotified: () => void): Promise<boolean> {
-    return this.#retrying(
-      "read",
-      undefined,
-      (connection) => connection.listen(channel, onNotified),
-    );
+  /**
+   * Like `write`, for unlogged tables, and listens on a channel where {@link Connection.listen} can.
+   * The session then keeps the settings, which saves three statements in each request. So the pool
+   * must have no other client, and one request at a time.
+   */
+  writeAndListen(
+    statements: readonly Statement[],
+    channel: string,
+    onNotified: () => void,
+  ): Promise<{ readonly results: readonly Result[]; readonly isListening: boolean }> {
+    return this.#retrying("write", undefined, async (connection, attempts) => {
+      const isListening = await connection.listen(channel, onNotified, this.#forSession);
+      if (isListening) return { results: await connection.send(statements), isListening };
+      const results = await commit(connection, attempts, [BEGIN, this.#beforeWrite], statements);
+      this.#noteAnswer(connection, results[1]);
+      return { results: results.slice(2, -1), isListening };
+    });
   }
 
   /** Stops all retries, and leaves the pool. */

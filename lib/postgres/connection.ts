@@ -40,7 +40,7 @@ interface Message {
   readonly values: unknown[];
 }
 
-/** Runs one request at a time. On the server it keeps only prepared statements and a `LISTEN`. */
+/** Runs one request at a time. On the server it keeps only prepared statements, and what `listen` sets up. */
 export class Connection {
   readonly server: Server;
   readonly #driver: Driver;
@@ -180,12 +180,13 @@ export class Connection {
    * Listens on a channel, unless it does already. Call it between two transactions.
    *
    * @param onNotified Also called when the connection ends, since notifications are lost from then on.
+   * @param setUp Runs once, in the same request.
    * @returns Whether it listens. It does so only in a session that has proved to be its own: behind
    * a pooler, `LISTEN` succeeds, and the notifications go to whoever has the session by then.
    */
-  async listen(channel: string, onNotified: () => void): Promise<boolean> {
+  async listen(channel: string, onNotified: () => void, setUp: Statement): Promise<boolean> {
     if (this.#isListening || this.#session !== "own") return this.#isListening;
-    await this.send([[`LISTEN ${quoted(channel)}`]]);
+    await this.send([setUp, [`LISTEN ${quoted(channel)}`]]);
     this.#driver.on("notification", onNotified);
     this.#driver.on("end", onNotified);
     this.#isListening = true;

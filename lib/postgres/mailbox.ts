@@ -45,8 +45,12 @@ export const MAX_PACKETS = 512;
 export const MAX_BYTES: number = 2 * 2 ** 20;
 /** How long after its `sent_at` a packet may become visible, and still be found. */
 const LATE_MS = 2_000;
+/** How long a node that only sends leaves the packets that come without a notification. */
+const UNCHECKED_MS = 500;
 /** How often a node deletes the packets that nobody has taken. */
 const SWEEP_MS = 30_000;
+
+const COLUMNS = ["peer", "link", "kind", "seq", "ack", "bytes"] as const;
 
 /** `transports/postgres/packet_connection.ts` explains the kinds, `seq` and `ack`. */
 export interface Packet {
@@ -91,7 +95,9 @@ export class PostgresMailbox implements Mailbox {
   readonly #node: PostgresNode;
   readonly #host: string;
   readonly #onNotified: () => void;
-  readonly #exchangeSql: string;
+  readonly #sql: { readonly send: string; readonly take: string };
+  /** Whether a notification would have told of any packet that was sent since `#emptiedAt`. */
+  #isKnownEmpty = false;
   /** When the last exchange began that has left no packet behind. */
   #emptiedAt: number;
   #sweepAt = -Infinity;
@@ -104,8 +110,12 @@ export class PostgresMailbox implements Mailbox {
     this.#client = new PostgresClient(own, { ...node, logger: silentLogger }, PLANNED_ONCE);
     this.#node = node;
     this.#host = host;
-    this.#onNotified = onNotified;
-    this.#exchangeSql = exchangeSql(`${options.schema}.packets`);
+    this.#onNotified = () => {
+      this.#isKnownEmpty = false;
+      onNotified();
+    };
+    const table = `${options.schema}.packets`;
+    this.#sql = { send: sendSql(table), take: takeSql(table) };
     this.#emptiedAt = node.clock.now();
   }
 
@@ -127,19 +137,23 @@ export class PostgresMailbox implements Mailbox {
   }
 
   async #exchange(packets: readonly Packet[], notified: readonly string[]): Promise<Delivery> {
-    const isListening = await this.#client.listen(this.#host, this.#onNotified);
     const began = this.#node.clock.now();
-    const columns = (["peer", "link", "kind", "seq", "ack", "bytes"] as const)
-      .map((name) => packets.map((packet) => packet[name]));
-    const maxAgeMs = began - this.#emptiedAt + LATE_MS;
-    const { results: [result] } = await this.#client.write([
-      [this.#exchangeSql, this.#host, ...columns, notified, maxAgeMs],
-      ...this.#sweep(began),
-    ]);
-    const taken = result?.rows as unknown as Packet[]; // the columns of the statement
+    const ageMs = began - this.#emptiedAt;
+    const sends = packets.length > 0;
+    const takes = !sends || !this.#isKnownEmpty || ageMs >= UNCHECKED_MS;
+    const columns = COLUMNS.map((name) => packets.map((packet) => packet[name]));
+    const statements: Statement[] = [];
+    if (sends) statements.push([this.#sql.send, this.#host, ...columns, notified]);
+    statements.push(...this.#sweep(began));
+    if (takes) statements.push([this.#sql.take, this.#host, ageMs + LATE_MS]);
+    this.#isKnownEmpty = true; // a notification that comes meanwhile undoes this
+    const { results, isListening } = await this.#client
+      .writeAndListen(statements, this.#host, this.#onNotified);
+    const taken = takes ? results.at(-1)?.rows as unknown as Packet[] : []; // the columns of `take`
     const bytes = taken.reduce((sum, packet) => sum + (packet.bytes?.length ?? 0), 0);
     const hasMore = taken.length === MAX_PACKETS || bytes >= MAX_BYTES;
-    if (!hasMore) this.#emptiedAt = began;
+    if (hasMore || !isListening) this.#isKnownEmpty = false;
+    if (takes && !hasMore) this.#emptiedAt = began;
     return { packets: taken, hasMore, isListening };
   }
 
@@ -156,27 +170,28 @@ export class PostgresMailbox implements Mailbox {
   }
 
   #fail(error: unknown): never {
+    this.#isKnownEmpty = false;
     throw postgresError("link through the storage", this.#client.options.address, error);
   }
 }
 
-/**
- * The age bounds the scan: while a dump holds an old snapshot, the index keeps every deleted row.
- * Notifications carry no bytes, since every role of the database can read and forge them. The last
- * condition sends them; it is evaluated once, also if no packet has come.
- */
-function exchangeSql(table: string): string {
+/** Notifications carry no bytes, since every role of the database can read and forge them. */
+function sendSql(table: string): string {
   return `WITH sent AS (
     INSERT INTO ${table} (sender, recipient, link, kind, seq, ack, bytes)
     SELECT $1, * FROM unnest($2::text[], $3::int8[], $4::text[], $5::int8[], $6::int8[], $7::bytea[])
-  ), taken AS (
+  ) SELECT count(pg_notify(host, '')) FROM unnest($8::text[]) host`;
+}
+
+/** The age bounds the scan: while a dump holds an old snapshot, the index keeps every deleted row. */
+function takeSql(table: string): string {
+  return `WITH taken AS (
     DELETE FROM ${table} WHERE ctid = ANY (ARRAY(SELECT ctid FROM (
       SELECT ctid, sum(octet_length(bytes)) OVER (
         ORDER BY sent_at, seq ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING
       ) AS before
-      FROM ${table} WHERE recipient = $1 AND sent_at > now() - $9::float8 * interval '1 ms'
+      FROM ${table} WHERE recipient = $1 AND sent_at > now() - $2::float8 * interval '1 ms'
       ORDER BY sent_at, seq LIMIT ${MAX_PACKETS}
     ) oldest WHERE coalesce(before, 0) < ${MAX_BYTES})) RETURNING *
-  ) SELECT sender AS peer, link, kind, seq, ack, bytes FROM taken
-  WHERE (SELECT count(pg_notify(host, '')) FROM unnest($8::text[]) host) >= 0 ORDER BY sent_at, seq`;
+  ) SELECT sender AS peer, link, kind, seq, ack, bytes FROM taken ORDER BY sent_at, seq`;
 }
