@@ -74,10 +74,22 @@ const BUNDLES = {
       "lib/workflow/node_workflows.ts",
       "lib/queue/system_queues.ts",
       "lib/topic/system_topics.ts",
+      "lib/system/holds/holding.ts",
+      "lib/entity/storage/hold_record.ts",
     ),
   sqlite: (imports) => imports(...storagesOf("sqlite")),
   postgres: (imports) => imports(...storagesOf("postgres")),
   nats: (imports) => imports(...storagesOf("nats")),
+  links: (imports) => imports("lib/system/network/storage_network.ts", "transports/postgres.ts"),
+  backup: (imports) =>
+    imports(
+      "lib/backup/system_backups.ts",
+      "lib/backup/memory_snapshot.ts",
+      "lib/offline/read_only_system.ts",
+    ),
+  backup_sqlite: (imports) => imports(...readersOf("sqlite")),
+  backup_postgres: (imports) => imports(...readersOf("postgres")),
+  backup_nats: (imports) => imports(...readersOf("nats")),
   telemetry: (imports) =>
     imports("lib/system/telemetry/node_monitor.ts", "lib/system/telemetry/worker_observer.ts"),
   workers: (imports) =>
@@ -177,6 +189,10 @@ function isPackage(id) {
 
 function storagesOf(backend) {
   return [`lib/entity/storage/${backend}/storage.ts`, `lib/queue/${backend}/storage.ts`];
+}
+
+function readersOf(backend) {
+  return [`lib/backup/${backend}_snapshot.ts`, `lib/offline/${backend}_reader.ts`];
 }
 
 function staticImports(graph, paths) {

@@ -48,7 +48,7 @@ const ESBUILD: Command = [
 ];
 
 /** Well above what the bundles need, and far below a file for each module. */
-const MOST_FILES = 200;
+const MOST_FILES = 300;
 
 /** Fails unless the runtime's frames match its argument, and the log names the user's line. */
 const STACKS = `import * as pul from "${config.name}";
