@@ -47,7 +47,7 @@ const SETTINGS = {
 const ROUNDS = 5;
 const CALLS = 200;
 const QUESTIONS = 60;
-const JOBS = 20_000;
+const JOBS = 30_000;
 const IDLE_SECONDS = 10;
 
 type Three = readonly [Ask, Ask, Ask];
@@ -175,13 +175,14 @@ async function drain(workers: Three): Promise<number> {
   throw new Error(`Cannot use the result: ${JOBS} jobs ran in ${runs.join(" + ")} runs`);
 }
 
-async function idle({ database, start }: Place): Promise<string> {
+async function idle({ stage, database, start }: Place): Promise<string> {
   await using endpoint = await Endpoint.to(database);
   const instances = await start(endpoint.url);
   await Promise.all(instances.map((instance) => instance("startWork")));
   await pause(IDLE_SECONDS * 1_000);
   endpoint.requests.length = 0;
   await pause(IDLE_SECONDS * 1_000);
+  await stage[Symbol.asyncDispose](); // before the endpoint, whose end the instances would log
   const perSecond = ({ length }: string[]) => (length / 3 / IDLE_SECONDS).toFixed(1);
   const forLinks = endpoint.requests.filter((request) => request.includes(".packets"));
   return `${perSecond(endpoint.requests)} requests a second for each node, ` +
