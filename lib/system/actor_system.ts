@@ -558,7 +558,7 @@ export class ActorSystem implements AsyncDisposable {
   /**
    * Fills the empty `storage` with a backup from any backend, and leaves it held until `resume`.
    *
-   * No class has to be declared. A restore that fails deletes what the storage has. After a kill,
+   * No class has to be declared. A restore that fails deletes what it has filled. After a kill,
    * `resume` is refused until another restore has succeeded.
    *
    * @param bytes A stream is cancelled if the restore fails.
