@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import process from "node:process";
+import { RestoreMark } from "../../lib/backup/restore_mark.ts";
 import { writeWhole } from "../../lib/cli/machine/files.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
 import { systemClock } from "../../lib/world/clock.ts";
 import * as pul from "../../mod.ts";
 import { backUpShop, bytesOf, Shop, start } from "../backup/shop.ts";
@@ -68,6 +70,18 @@ test("a backup that fails keeps the earlier file, and a restore of a missing fil
   assert.match((await pulsing(`restore ${file} ${copy}`).error(1)).message, /no backup/);
   assert.deepEqual(readdirSync(folder.path), ["app.backup"]);
   assert.equal(await inThisProcess({}, undefined, 80)("backup -").code, 2);
+});
+
+test("status --storage names a restore that has not finished, and does not advise to resume", async () => {
+  await using folder = await temporaryFolder();
+  const storage = `sqlite:${folder.path}/data`;
+  {
+    await using restorer = await start(storage);
+    await new RestoreMark(hostOf(restorer)).set({ mayBeInUse: false });
+  }
+  const status = await pulsing(`status --storage ${storage} --text`).text();
+  assert.match(status, /^Unfinished restore: [^]*"pulsing restore" again/m);
+  assert.doesNotMatch(status, /resume/);
 });
 
 test("both commands show their progress", async () => {

@@ -24,8 +24,8 @@ export const backup: Command = {
   usage: "<file>",
   summary: "Write all entities, runs, chats and queues to one file",
   details: "The app may go on meanwhile. On SQLite and PostgreSQL, the file has the state of one " +
-    'moment. Only its owner may read it, and it is not compressed or encrypted. "-" is the ' +
-    "standard output.",
+    "moment. Only its owner may read it, and it is not compressed or encrypted. An existing " +
+    'file is replaced once the new one is complete. "-" is the standard output.',
   flags: {
     hold: { help: "For a move: hold all work, wait for running steps and jobs, and leave it held" },
     ...STORAGE_FLAG,

@@ -224,7 +224,7 @@ async function remove({ system, stats, args, output, terminal, timeoutMs }: Foun
   await using writer = await system.queue.write(stats.queue, { signal });
   for (const jobId of args.all("remove")) {
     if (!await writer.remove(jobId, { timeoutMs, signal })) {
-      const state = "no job was put with this jobId, or a group has begun it";
+      const state = "no job with this jobId waits, it is unknown, begun, ended or removed already";
       throw new CommandError("not-found", `Cannot remove "${jobId}": ${state}`);
     }
     await output.result({ removed: jobId }, () => [[`Removed job "${jobId}".`]]);

@@ -1,6 +1,5 @@
 /** `pulsing status --storage`: what a storage holds, and what of it needs attention. */
 
-import type { Hold } from "../../contracts/holds.ts";
 import { WORKFLOW_PREFIX } from "../../entity/key.ts";
 import { entityClasses } from "../../survey/entity_queries.ts";
 import { troubleOfHold } from "../../survey/holds.ts";
@@ -27,6 +26,14 @@ const WORKFLOW_COLUMNS: readonly Column<WorkflowRow>[] = [
   ),
 ];
 
+const UNFINISHED_RESTORE: Trouble = {
+  title: "Unfinished restore",
+  tone: "bad",
+  subject: "all work is held",
+  text: 'The storage is incomplete. Wait for the restore, or run "pulsing restore" again.',
+  lead: { kind: "log" },
+};
+
 export async function storedStatus(invocation: Invocation): Promise<void> {
   const { args, output, terminal: { clock, signal }, timeoutMs, visit } = invocation;
   if (args.has("expect")) throw misused("expect", "it counts running nodes, leave out --storage");
@@ -45,7 +52,7 @@ export async function storedStatus(invocation: Invocation): Promise<void> {
   }
   const snapshot = await new Survey(system, { query: allNames(), timeoutMs, signal }).complete();
   const { queues } = snapshot;
-  const held = (await holdsOf(visitor)).map((hold) => troubleOfHold(hold, clock.wallTime()));
+  const held = await heldIn(visitor, clock.wallTime());
   const troubles = [...held, ...failedJobs(snapshot), ...workflows.flatMap(troublesOf)];
   const backend = stored?.storage.backend;
   const keys = sum(entities, ({ keys }) => keys);
@@ -58,10 +65,12 @@ export async function storedStatus(invocation: Invocation): Promise<void> {
   output.note(hashedQueuesNote(visitor));
 }
 
-async function holdsOf({ system, stored }: CommandVisitor): Promise<readonly Hold[]> {
+async function heldIn({ system, stored }: CommandVisitor, now: number): Promise<Trouble[]> {
   if (!stored?.names.hasHolds) return [];
   const { readHolds } = await loadOutsideCalls(() => import("../../offline/read_only_system.ts"));
-  return (await readHolds(hostOf(system), stored.storage)).holds;
+  const { holds, restore } = await readHolds(hostOf(system), stored.storage);
+  if (restore !== undefined) return [UNFINISHED_RESTORE];
+  return holds.map((hold) => troubleOfHold(hold, now));
 }
 
 function troublesOf({ name, counts: { failed }, paused }: WorkflowRow): Trouble[] {
