@@ -103,8 +103,9 @@ async function targetOf(host: ServiceHost, mark: RestoreMark): Promise<RestoreTa
   if (storage.backend === "memory" && possibleOwners(host).length > 1) {
     throw refused("a restore into memory must come before other nodes join", "unsupported");
   }
-  const [queue] = [...await openQueues(host)].find(([, isInStorage]) => isInStorage) ?? [];
-  if (queue !== undefined) throw refused(`queue "${queue}" is open, restore before the app starts`);
+  for (const [queue, isInStorage] of await openQueues(host)) {
+    if (isInStorage) throw refused(`queue "${queue}" is open, restore before the app starts`);
+  }
   return new RestoreTarget(host, storage, mark);
 }
 

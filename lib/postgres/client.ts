@@ -172,9 +172,7 @@ export class PostgresClient {
     return this.#retrying("write", since, async (connection, attempts) => {
       const isRepeat = attempts.mayHaveCommitted;
       const all = typeof statements === "function" ? statements(isRepeat) : statements;
-      const results = await commit(connection, attempts, [BEGIN, this.#beforeWrite], all);
-      this.#noteAnswer(connection, results[1]);
-      return { results: results.slice(2, -1), isRepeat };
+      return { results: await this.#commit(connection, attempts, all), isRepeat };
     });
   }
 
@@ -212,9 +210,7 @@ export class PostgresClient {
     return this.#retrying("write", undefined, async (connection, attempts) => {
       const isListening = await connection.listen(channel, onNotified, this.#forSession);
       if (isListening) return { results: await connection.send(statements), isListening };
-      const results = await commit(connection, attempts, [BEGIN, this.#beforeWrite], statements);
-      this.#noteAnswer(connection, results[1]);
-      return { results: results.slice(2, -1), isListening };
+      return { results: await this.#commit(connection, attempts, statements), isListening };
     });
   }
 
@@ -223,6 +219,17 @@ export class PostgresClient {
     if (this.#closed.signal.aborted) return;
     this.#closed.abort(closed());
     await this.#pool.leave();
+  }
+
+  /** Runs statements as one transaction, and returns their results. */
+  async #commit(
+    connection: Connection,
+    attempts: Attempts,
+    statements: readonly Statement[],
+  ): Promise<Result[]> {
+    const results = await commit(connection, attempts, [BEGIN, this.#beforeWrite], statements);
+    this.#noteAnswer(connection, results[1]);
+    return results.slice(2, -1);
   }
 
   /**

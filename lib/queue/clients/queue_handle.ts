@@ -220,9 +220,8 @@ export class QueueHandle implements KnownQueue {
   }
 }
 
-/** Only nodes since 0.5.0 announce their threads. */
-function hasOldMember({ cluster, nodeId }: ServiceHost): boolean {
-  return cluster.reachable().some((one) => one.cores === undefined && one.nodeId !== nodeId);
+function hasOldMember(host: ServiceHost): boolean {
+  return host.cluster.reachable().some((member) => host.isOlder(member));
 }
 
 /** Turns a bucket's error about options back into the `TypeError` or `RangeError` that it threw. */

@@ -34,7 +34,7 @@ const CHANGE = {
 /** Holds work on all nodes, and returns the answers of the members. */
 export async function hold(host: ServiceHost, options: HoldOptions): Promise<HoldAnswer[]> {
   checkOptions("hold", options, OPTIONS);
-  const old = host.cluster.reachable().find((member) => isOld(host, member));
+  const old = host.cluster.reachable().find((member) => host.isOlder(member));
   if (old !== undefined) {
     throw new PulsingRuntimeError(
       `Cannot hold ${subjectOf(options)}: node ${old.nodeId} is older than 0.5.0, upgrade it`,
@@ -122,7 +122,7 @@ async function tellMembers(
 ): Promise<HoldAnswer[]> {
   const at = Math.max(Math.floor(host.clock.wallTime()), notBefore);
   const change = { kind, workflow, queue, at };
-  const members = host.cluster.reachable().filter((member) => !isOld(host, member));
+  const members = host.cluster.reachable().filter((member) => !host.isOlder(member));
   if (members.length === 0) {
     throw new PulsingRuntimeError(
       `Cannot ${kind} ${subjectOf(change)}: no node of version 0.5.0 or later answers`,
@@ -137,9 +137,4 @@ async function tellMembers(
     const answer = await target.ask("changeHolds", [change], { timeoutMs: ANSWER_MS });
     return answer as HoldAnswer; // see `SystemActor`
   }));
-}
-
-/** Only nodes since 0.5.0 announce their threads. */
-function isOld(host: ServiceHost, member: { nodeId: string; cores?: number }): boolean {
-  return member.cores === undefined && member.nodeId !== host.nodeId;
 }

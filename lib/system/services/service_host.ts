@@ -214,6 +214,11 @@ export class ServiceHost {
     return this.cluster.reachable().some((member) => member.nodeId === nodeId);
   }
 
+  /** Whether a member is older than 0.5.0. Only nodes since then announce their threads. */
+  isOlder(member: { readonly nodeId: NodeId; readonly cores?: number }): boolean {
+    return member.cores === undefined && member.nodeId !== this.nodeId;
+  }
+
   /** Measures and traces work; `undefined` while nothing asks for that, so do not keep it. */
   observer(): CallObserver | undefined {
     return this.node.observer;
