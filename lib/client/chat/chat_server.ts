@@ -117,7 +117,7 @@ export class ChatServer {
         onAttempt(true);
         throw refusalOf(response, url, await watched(() => response.text()));
       }
-      const body = (response.body ?? new Blob().stream()).getReader();
+      const body = (response.body ?? new Blob([]).stream()).getReader();
       reader = body;
       const decoder = new TextDecoder();
       while (true) {
