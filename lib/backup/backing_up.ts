@@ -7,6 +7,7 @@ import { storageName } from "../entity/ownership/storage_claim.ts";
 import { RecordCodec } from "../entity/storage/record_codec.ts";
 import { PulsingRuntimeError, PulsingTimeoutError } from "../errors.ts";
 import { storedNames } from "../offline/storage_reader.ts";
+import type { BucketName } from "../queue/bucket_name.ts";
 import { NodeHolds } from "../system/holds/node_holds.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import { untilAborted } from "../system/services/waiting.ts";
@@ -94,14 +95,32 @@ async function* partsOf(host: ServiceHost, storage: StorageOptions): AsyncGenera
     if (leftOut.length > 0) host.logger.warn("a backup leaves out some data", { leftOut });
     const createdAt = Math.floor(host.clock.wallTime());
     yield { kind: "head", createdAt, isOneMoment: snapshot.isOneMoment, leftOut };
-    for (const name of snapshot.classes) {
-      yield { kind: "class", name };
-      for await (const parts of snapshot.entities(name)) yield { kind: "entities", parts };
+    for (const name of smallestFirst(snapshot)) {
+      yield* typeof name === "string" ? classParts(snapshot, name) : snapshot.bucket(name);
     }
-    for (const name of snapshot.buckets) yield* snapshot.bucket(name);
     for await (const rows of snapshot.requests?.() ?? []) yield { kind: "requests", rows };
   }
   yield { kind: "end" };
+}
+
+/**
+ * The classes and buckets in the order of the backup. The log of a SQLite file grows until the file
+ * is read, and the app's next checkpoint then blocks its event loop. So no small file waits for a
+ * large one. The buckets of a queue stay in their order, since a queue is found by its first.
+ */
+function smallestFirst({ classes, buckets, bytesOf }: Snapshot): (string | BucketName)[] {
+  const queues = Map.groupBy(buckets, ({ queue }) => queue).values();
+  const groups: (string | BucketName)[][] = [...classes.map((name) => [name]), ...queues];
+  const sized = groups.map((names) => {
+    const bytes = names.reduce((sum, name) => sum + (bytesOf?.(name) ?? 0), 0);
+    return { names, bytes };
+  });
+  return sized.sort((one, other) => one.bytes - other.bytes).flatMap(({ names }) => names);
+}
+
+async function* classParts(snapshot: Snapshot, name: string): AsyncGenerator<Part, void> {
+  yield { kind: "class", name };
+  for await (const parts of snapshot.entities(name)) yield { kind: "entities", parts };
 }
 
 /** A backup of such a storage would look complete, and its copy could be resumed. */

@@ -12,9 +12,9 @@ import type { BucketName } from "../queue/bucket_name.ts";
 import type { BucketPart, RequestRow } from "./backup_format.ts";
 
 /** The size at which a page of a snapshot is full. Its last row may exceed it. */
-export const PAGE_BYTES = 262_144;
+export const PAGE_BYTES = 131_072;
 /** The most rows in one page. Reading a page blocks the event loop, for a few milliseconds. */
-export const PAGE_ROWS = 500;
+export const PAGE_ROWS = 256;
 
 /** Its methods are called one at a time, and at most once for each name. */
 export interface Snapshot extends AsyncDisposable {
@@ -29,6 +29,8 @@ export interface Snapshot extends AsyncDisposable {
   readonly unnamedQueues: readonly string[];
   /** The `id` that the storage of a class has, if it is in this place. */
   storageId(name: string): string | undefined;
+  /** The size of a class or a bucket, if its log grows until it has been read. */
+  bytesOf?(name: string | BucketName): number;
   /** The entities of a class in pages, which may end within an entity. */
   entities(name: string): AsyncIterable<readonly EntityPart[]>;
   bucket(name: BucketName): AsyncIterable<BucketPart>;

@@ -8,7 +8,6 @@
  * @module
  */
 
-import { statSync } from "node:fs";
 import { basename } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import type { StorageOptions } from "../contracts/storage_options.ts";
@@ -152,7 +151,7 @@ function snapshotOf(files: Frozen[], readers: DisposableStack, codec: RecordCode
   const unnamedQueues: string[] = [];
   for (const [folder, group] of Map.groupBy(files, ({ bucket }) => bucket?.folder)) {
     if (folder === undefined) {
-      for (const file of smallestFirst(group)) {
+      for (const file of group) {
         const { name = HOLDS_CLASS, id = "" } = classIn(file.database, file.path) ?? {};
         // A copy such as "Cart_old.sqlite" has the name and the id of its original inside.
         const isCopy = basename(file.path).replace(/^\+/, "") !== `${name}.sqlite`;
@@ -180,19 +179,18 @@ function snapshotOf(files: Frozen[], readers: DisposableStack, codec: RecordCode
     buckets: [...buckets.values()].map(({ name }) => name),
     unnamedQueues,
     storageId: (name) => classes.get(name)?.id,
+    bytesOf: (name) =>
+      bytesIn(typeof name === "string" ? classes.get(name) : buckets.get(bucketKey(name))),
     entities: (name) => readOnce(classes.get(name), (file) => entitiesIn(file, name, codec)),
     bucket: (name) => readOnce(buckets.get(bucketKey(name)), (file) => bucketIn(file, name)),
     [Symbol.asyncDispose]: () => Promise.resolve(owned.dispose()),
   };
 }
 
-/**
- * The log of a file grows until the file is read, and the app's next checkpoint then blocks its event
- * loop. So no small class waits for a large one.
- */
-function smallestFirst(files: readonly Frozen[]): Frozen[] {
-  const sized = files.map((file) => ({ file, size: statSync(file.path).size }));
-  return sized.sort((one, other) => one.size - other.size).map(({ file }) => file);
+/** Includes what is still in the log. */
+function bytesIn(file: Frozen | undefined): number {
+  const query = "SELECT page_count * page_size AS bytes FROM pragma_page_count, pragma_page_size";
+  return Number(file?.sql(query).get()?.["bytes"] ?? 0);
 }
 
 /** The names of a bucket's commits. A node commits some before it stores the first record. */
@@ -228,8 +226,9 @@ function entitiesIn(file: Frozen, name: string, codec: RecordCodec) {
   const from = "FROM entities WHERE key > ? ORDER BY key";
   const records = (after: string) =>
     pageOf<KeyedRecord>(file, { columns: "key, record", size: "record", from }, after);
+  const hasItems = has(file, "items");
   async function* items(key: string, query: ItemQuery) {
-    if (!has(file, "items")) return;
+    if (!hasItems) return;
     for (let left: ItemRange | undefined = rangeOf(query); left && left.limit > 0;) {
       const page = readPage(file, key, left);
       yield page.items;

@@ -251,14 +251,17 @@ test("without a storage, a backup has what is in memory and the runs in SQLite, 
   assert.equal(await copied.at("a").result(), 7);
 });
 
-test("a small class is read before a large one, so that its log does not grow meanwhile", async () => {
+test("small classes and queues are read before large ones, so that their logs do not grow meanwhile", async () => {
   await using folder = await temporaryFolder();
   {
     await using filled = await start(`sqlite:${folder.path}`);
     await new Shop(filled).carts.at("ann").fill("Ann", 20, "x".repeat(10_000));
     await pul.entity(Tally, { system: filled }).at("a").add();
+    await using writer = await filled.queue.write("notes", { numBuckets: 1 });
+    await writer.put({ id: "a" });
   }
   await using system = await start(`sqlite:${folder.path}`);
   const bytes = Buffer.from(await bytesOf(system.backup()));
-  assert.ok(bytes.subarray(0, bytes.indexOf("Cart")).includes("Tally"));
+  const first = bytes.subarray(0, bytes.indexOf("Cart"));
+  assert.ok(first.includes("Tally") && first.includes("notes"));
 });

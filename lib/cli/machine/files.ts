@@ -11,7 +11,7 @@ import { CommandError } from "../exit_codes.ts";
 
 const CHUNK_BYTES = 262_144;
 /** A file is synced in steps of this size. One large sync would hold up the commits of an app on its disk. */
-const SYNC_BYTES = 4 * 1_048_576;
+const SYNC_BYTES = 2 * 1_048_576;
 
 /** An open file. */
 export interface InputFile extends AsyncDisposable {
