@@ -13,9 +13,11 @@ import { PulsingRuntimeError } from "../errors.ts";
 import { malformed } from "./backup_format.ts";
 
 /** The size at which a batch is written, and at which one entity gets a commit of its own. */
-const BATCH_BYTES = 1_048_576;
+const BATCH_BYTES = 524_288;
 /** The most entities in one batch. */
 const BATCH_ENTITIES = 500;
+/** How many batches may be on their way. A server writes one while the next is encoded. */
+const BATCHES_AT_ONCE = 2;
 
 /** A storage that a restore can fill and clear. */
 export type ClassStorage = StorageWith<"commit" | "delete" | "keys">;
@@ -41,7 +43,8 @@ export class ClassWriter implements AsyncDisposable {
   #open: Entity | undefined = undefined;
   #batch: Entity[] = [];
   #batchBytes = 0;
-  #writing: Promise<PromiseSettledResult<void>[]> = Promise.resolve([]);
+  /** The batches that are on their way, oldest first. */
+  readonly #writing: Promise<PromiseSettledResult<void>[]>[] = [];
 
   /** The writer closes the storage. */
   constructor(name: string, storage: ClassStorage, codec: RecordCodec) {
@@ -75,11 +78,11 @@ export class ClassWriter implements AsyncDisposable {
   async finish(): Promise<void> {
     if (this.#open !== undefined) await this.#discard(this.#open);
     await this.#writeBatch();
-    await this.#untilWritten();
+    while (this.#writing.length > 0) await this.#untilOldestIsWritten();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.#writing;
+    await Promise.all(this.#writing);
     await this.#storage.close();
   }
 
@@ -98,14 +101,16 @@ export class ClassWriter implements AsyncDisposable {
   }
 
   async #writeBatch(): Promise<void> {
-    await this.#untilWritten();
-    this.#writing = Promise.allSettled(this.#batch.map((entity) => this.#commit(entity)));
+    if (this.#writing.length === BATCHES_AT_ONCE) await this.#untilOldestIsWritten();
+    this.#writing.push(Promise.allSettled(this.#batch.map((entity) => this.#commit(entity))));
     this.#batch = [];
     this.#batchBytes = 0;
   }
 
-  async #untilWritten(): Promise<void> {
-    for (const result of await this.#writing) if (result.status === "rejected") throw result.reason;
+  async #untilOldestIsWritten(): Promise<void> {
+    for (const result of await this.#writing.shift() ?? []) {
+      if (result.status === "rejected") throw result.reason;
+    }
   }
 
   async #commit(entity: Entity): Promise<void> {
