@@ -7,13 +7,13 @@
 
 import { createHash } from "node:crypto";
 import { BACKUP_FORMAT, type Part } from "../../lib/backup/backup_format.ts";
+import { PAGE_BYTES } from "../../lib/backup/snapshot.ts";
 import { FrameWriter } from "../../lib/entity/backup/frames.ts";
 import type { EntityPart } from "../../lib/entity/backup/transfer.ts";
 import { RecordCodec } from "../../lib/entity/storage/record_codec.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";
 import type * as pul from "../../mod.ts";
 
-const PER_FRAME = 200;
 const ITEMS = 8;
 const BUCKETS = 4;
 /** Hex digits, which compress to half, about as text does. */
@@ -23,14 +23,16 @@ export async function* madeUp(system: pul.ActorSystem, bytes: number): AsyncGene
   const codec = new RecordCodec(hostOf(system).refs);
   const writer = new FrameWriter<Part>(codec, BACKUP_FORMAT.name);
   let position = 0;
-  const value = (length: number) => {
+  const text = (length: number) => {
     position = (position + length) % (TEXT.length - length);
-    return codec.encode(TEXT.slice(position, position + length));
+    return TEXT.slice(position, position + length);
   };
+  const value = (length: number) => codec.encode(text(length));
   const entity = (n: number, items: number): EntityPart[] => {
     const id = hashOf(n);
     const list = { name: "journal", kind: "list", id, first: 0, length: items } as const;
-    const content = { version: 1, state: value(items > 0 ? 300 : 1_000), timers: [] };
+    const state = codec.encode({ text: text(items > 0 ? 300 : 1_000), changes: 0 });
+    const content = { version: 1, state, timers: [] };
     const { bytes: record } = codec.toRecord({
       ...content,
       ...items > 0 && { collections: [list] },
@@ -42,12 +44,13 @@ export async function* madeUp(system: pul.ActorSystem, bytes: number): AsyncGene
       keys,
       values: keys.map(() => value(500)),
     } as const;
-    const key = `"${`${n}`.padStart(9, "0")}"`;
+    const key = JSON.stringify(keyOf(n));
     return [{ kind: "entity", key, record }, ...items > 0 ? [rows] : [], { kind: "done" }];
   };
-  function* frames(share: number, partOf: (numbers: number[]) => Part) {
-    for (let written = 0, first = 0; written < share * bytes; first += PER_FRAME) {
-      const frame = writer.write([partOf(upTo(PER_FRAME).map((n) => first + n))]);
+  function* frames(share: number, bytesOfOne: number, partOf: (numbers: number[]) => Part) {
+    const perFrame = Math.ceil(PAGE_BYTES / bytesOfOne);
+    for (let written = 0, first = 0; written < share * bytes; first += perFrame) {
+      const frame = writer.write([partOf(upTo(perFrame).map((n) => first + n))]);
       written += frame.length;
       yield frame;
     }
@@ -59,17 +62,27 @@ export async function* madeUp(system: pul.ActorSystem, bytes: number): AsyncGene
     yield writer.write([{ kind: "class", name }]);
     yield* frames(
       share,
+      1_000 + 500 * items,
       (all) => ({ kind: "entities", parts: all.flatMap((n) => entity(n, items)) }),
     );
   }
   for (const bucketId of upTo(BUCKETS)) {
     const commits = [["$numBuckets", BUCKETS]] as const;
     yield writer.write([{ kind: "bucket", queue: "jobs", bucketId, end: 0, commits }]);
-    yield* frames(0.2 / BUCKETS, (all) => (
+    yield* frames(0.2 / BUCKETS, 1_000, (all) => (
       { kind: "batches", batches: all.map((offset) => ({ offset, count: 1, bytes: value(1_000) })) }
     ));
   }
   yield writer.write([{ kind: "end" }]);
+}
+
+/** About how many entities of the class `Account` a backup of this size has. */
+export function accountsIn(bytes: number): number {
+  return Math.floor(0.2 * bytes / 1_200);
+}
+
+export function keyOf(n: number): string {
+  return `${n}`.padStart(9, "0");
 }
 
 function hashOf(n: number): string {

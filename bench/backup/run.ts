@@ -10,6 +10,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { readFileSync, rmSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
+import { writeWhole } from "../../lib/cli/machine/files.ts";
 import { ownRuntime } from "../../lib/testing/processes/child_process.ts";
 import * as pul from "../../mod.ts";
 import { commandOn } from "../../tests/cli/running_command.ts";
@@ -17,16 +18,26 @@ import { PostgresProcess, whyNoPostgres } from "../../tests/postgres/server.ts";
 import { readArguments, runTool, UsageError } from "../../tests/tools/command_line.ts";
 import { startScript } from "../../tests/tools/other_runtime.ts";
 import { temporaryFolder } from "../../tests/tools/temporary_folder.ts";
-import { madeUp } from "./filling.ts";
+import { accountsIn, madeUp } from "./filling.ts";
 
-const HELP = `deno task bench backup [--backend sqlite|postgres] [--mb N]
+const HELP = `deno task bench backup [--backend sqlite|postgres] [--mb N] [--active N]
 
-Fills a storage, backs it up while an app calls it, and restores it. On PostgreSQL, pg_dump and
+Restores a made-up backup, and backs the storage up while an app writes to it. On PostgreSQL, pg_dump and
 pg_restore do the same. It needs Linux, and room for five times the size in the temporary folder.
 "bun bench/backup/run.ts" runs it on Bun.
 
   --backend  only this backend; both when absent
-  --mb       the size of the backup in megabytes; 2000 when absent`;
+  --mb       the size of the backup in megabytes; 2000 when absent
+  --active   how many entities the app changes, all over their class; 1000 when absent`;
+
+/** Within this time, an app on SQLite empties its logs. */
+const TIDY_MS = 10_000;
+
+/** What is measured. */
+interface Load {
+  readonly bytes: number;
+  readonly active: number;
+}
 
 /** A finished program. */
 interface Measured {
@@ -36,9 +47,10 @@ interface Measured {
 }
 
 await runTool(async (args) => {
-  const { backend, mb = "2000", help } = readArguments(args, {
+  const { backend, mb = "2000", active = "1000", help } = readArguments(args, {
     backend: { type: "string" },
     mb: { type: "string" },
+    active: { type: "string" },
     help: { type: "boolean", short: "h" },
   });
   if (help) {
@@ -46,24 +58,25 @@ await runTool(async (args) => {
     return 0;
   }
   const names = ["sqlite", "postgres"].filter((name) => name === (backend ?? name));
-  if (names.length === 0 || !(Number(mb) >= 1)) {
-    throw new UsageError("Cannot run the bench: expected a known backend, and 1 MB or more");
+  const load = { bytes: Number(mb) * 1e6, active: Number(active) };
+  if (names.length === 0 || !(load.bytes >= 1e6 && load.active >= 1)) {
+    throw new UsageError("Cannot run the bench: expected a known backend, and numbers from 1 on");
   }
   for (const name of names) {
     console.log(`${ownRuntime}, ${name}, ${mb} MB`);
-    if (name === "sqlite") await onSqlite(Number(mb));
+    if (name === "sqlite") await onSqlite(load);
     else if (whyNoPostgres) console.log(`SKIP postgres: ${whyNoPostgres}`);
-    else await onPostgres(Number(mb));
+    else await onPostgres(load);
   }
   return 0;
 });
 
-async function onSqlite(mb: number): Promise<void> {
+async function onSqlite(load: Load): Promise<void> {
   await using folder = await temporaryFolder();
-  await measure(`sqlite:${folder.path}/source`, `sqlite:${folder.path}/copy`, folder.path, mb);
+  await measure(`sqlite:${folder.path}/source`, folder.path, load);
 }
 
-async function onPostgres(mb: number): Promise<void> {
+async function onPostgres(load: Load): Promise<void> {
   await using folder = await temporaryFolder();
   await using server = await PostgresProcess.start({ max_wal_size: "1GB" });
   const urlOf = async (name: string) => {
@@ -71,47 +84,44 @@ async function onPostgres(mb: number): Promise<void> {
     return Object.assign(new URL(server.url), { pathname: name }).href;
   };
   const source = await urlOf("source");
-  await measure(source, await urlOf("copy"), folder.path, mb);
-  await server.psql("DROP DATABASE copy WITH (FORCE)");
+  await measure(source, folder.path, load);
   const file = `${folder.path}/dump`;
-  report("pg_dump -Fc", await run("pg_dump", "-Fc", "-f", file, source));
   report("pg_dump -Fc -Z0", await run("pg_dump", "-Fc", "-Z0", "-f", file, source));
   report("pg_restore", await run("pg_restore", "-d", await urlOf("dumped"), file));
 }
 
-async function measure(source: string, copy: string, folder: string, mb: number): Promise<void> {
-  {
-    await using filler = await pul.actorSystem({ storage: source, logger: pul.silentLogger });
-    await filler.restore(madeUp(filler, mb * 1e6));
-    await filler.resume();
-  }
+async function measure(storage: string, folder: string, { bytes, active }: Load): Promise<void> {
   const pulsing = await commandOn(ownRuntime);
   const file = `${folder}/app.backup`;
-  report("pulsing --version", await run(...pulsing, "--version"));
-  let written: unknown;
   {
-    await using app = await startScript(ownRuntime, new URL("app.ts", import.meta.url), [source]);
-    await using visitor = await pul.actorSystem({ seeds: [app.line] });
-    const longest = await visitor.resolve("longest", { timeoutMs: 10_000 });
-    const ofApp = async () => {
-      const longestMs = Number(await longest.ask(null));
-      return `the app: longest call ${longestMs.toFixed(0)} ms, ${peakMbOf(app.pid)} MB`;
-    };
-    await sleep(2_000);
-    await ofApp();
-    await sleep(3_000);
-    console.log(`  ${"3 s without a backup".padEnd(44)}${await ofApp()}`);
-    for (const [flag, value] of [["--storage", source], ["--seed", app.line]] as const) {
-      const backup = await run(...pulsing, "backup", file, flag, value);
-      await sleep(1_000); // SQLite empties the log that has grown meanwhile
-      report(`pulsing backup ${flag}`, backup, await ofApp());
-      written = JSON.parse(backup.output);
-    }
+    await using maker = await pul.actorSystem({});
+    await writeWhole(file, madeUp(maker, bytes));
   }
-  const restore = await run(...pulsing, "restore", file, "--storage", copy);
-  assert.deepEqual(JSON.parse(restore.output), written);
+  report("pulsing --version", await run(...pulsing, "--version"));
+  const restore = await run(...pulsing, "restore", file, "--storage", storage);
   report("pulsing restore", restore);
   rmSync(file);
+  await run(...pulsing, "resume", "--storage", storage);
+
+  const args = [storage, `${accountsIn(bytes)}`, `${active}`];
+  await using app = await startScript(ownRuntime, new URL("app.ts", import.meta.url), args);
+  await using visitor = await pul.actorSystem({ seeds: [app.line] });
+  const longest = await visitor.resolve("longest", { timeoutMs: 10_000 });
+  const ofApp = async () => {
+    const longestMs = Number(await longest.ask(null));
+    return `the app: longest call ${longestMs.toFixed(0)} ms, ${peakMbOf(app.pid)} MB`;
+  };
+  await sleep(2_000);
+  await ofApp();
+  await sleep(TIDY_MS);
+  console.log(`  ${"without a backup".padEnd(44)}${await ofApp()}`);
+  for (const [flag, value] of [["--storage", storage], ["--seed", app.line]] as const) {
+    const backup = await run(...pulsing, "backup", file, flag, value);
+    await sleep(TIDY_MS);
+    report(`pulsing backup ${flag}`, backup, await ofApp());
+    assert.equal(JSON.parse(backup.output).entities, JSON.parse(restore.output).entities);
+    rmSync(file);
+  }
 }
 
 async function run(program: string, ...args: string[]): Promise<Measured> {
