@@ -28,16 +28,21 @@ async function noticesOf(
   return (await watching.notices()).map(({ path, reason, error }) => ({ path, reason, error }));
 }
 
-/** Sends as many good as bad requests in random order; returns how the good ones ended. */
+/**
+ * Sends as many good as bad requests in random order; returns how the good ones ended. The first
+ * good one has the actor to itself, whatever the order of the others.
+ */
 async function amongBadRequests(actor: pul.ActorProxy<Subject>): Promise<readonly string[]> {
   const random = pul.seededRandom(18);
   const count = repetitions({ short: 250, long: 1_000 });
   const left = { good: count, bad: count };
-  const answers: Promise<string>[] = [];
+  const sendGood = () => actor.echoLater("answered").then(String, kindOf);
+  const answers = [sendGood()];
+  await answers[0];
   while (left.good + left.bad > 0) {
     const isGood = random.next() % (left.good + left.bad) < left.good;
     left[isGood ? "good" : "bad"]--;
-    const answer = isGood ? actor.echoLater("answered").then(String, kindOf) : undefined;
+    const answer = isGood ? sendGood() : undefined;
     if (answer !== undefined) answers.push(answer);
     else void actor.failLater("a fault").catch(() => {});
     if (random.next() % 50 === 0) await answer;
