@@ -8,7 +8,7 @@
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { readFileSync, rmSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { writeWhole } from "../../lib/cli/machine/files.ts";
 import { ownRuntime } from "../../lib/testing/processes/child_process.ts";
@@ -23,7 +23,7 @@ import { accountsIn, madeUp } from "./filling.ts";
 const HELP = `deno task bench backup [--backend sqlite|postgres] [--mb N] [--active N]
 
 Restores a made-up backup, and backs the storage up while an app writes to it. On PostgreSQL, pg_dump and
-pg_restore do the same. It needs Linux, and room for five times the size in the temporary folder.
+pg_restore do the same. It needs Linux, and room for eight times the size in the temporary folder.
 "bun bench/backup/run.ts" runs it on Bun.
 
   --backend  only this backend; both when absent
@@ -92,7 +92,8 @@ async function onPostgres(load: Load): Promise<void> {
 
 async function measure(storage: string, folder: string, { bytes, active }: Load): Promise<void> {
   const pulsing = await commandOn(ownRuntime);
-  const file = `${folder}/app.backup`;
+  // No file is deleted or replaced until the end. On some disks, that alone stalls the app.
+  const file = `${folder}/made-up.backup`;
   {
     await using maker = await pul.actorSystem({});
     await writeWhole(file, madeUp(maker, bytes));
@@ -100,7 +101,6 @@ async function measure(storage: string, folder: string, { bytes, active }: Load)
   report("pulsing --version", await run(...pulsing, "--version"));
   const restore = await run(...pulsing, "restore", file, "--storage", storage);
   report("pulsing restore", restore);
-  rmSync(file);
   await run(...pulsing, "resume", "--storage", storage);
 
   const args = [storage, `${accountsIn(bytes)}`, `${active}`];
@@ -116,11 +116,10 @@ async function measure(storage: string, folder: string, { bytes, active }: Load)
   await sleep(TIDY_MS);
   console.log(`  ${"without a backup".padEnd(44)}${await ofApp()}`);
   for (const [flag, value] of [["--storage", storage], ["--seed", app.line]] as const) {
-    const backup = await run(...pulsing, "backup", file, flag, value);
+    const backup = await run(...pulsing, "backup", `${folder}/with${flag}.backup`, flag, value);
     await sleep(TIDY_MS);
     report(`pulsing backup ${flag}`, backup, await ofApp());
     assert.equal(JSON.parse(backup.output).entities, JSON.parse(restore.output).entities);
-    rmSync(file);
   }
 }
 
