@@ -18,6 +18,7 @@ import { PostgresProcess, whyNoPostgres } from "../../tests/postgres/server.ts";
 import { readArguments, runTool, UsageError } from "../../tests/tools/command_line.ts";
 import { startScript } from "../../tests/tools/other_runtime.ts";
 import { temporaryFolder } from "../../tests/tools/temporary_folder.ts";
+import { DiskControl } from "./disk_control.ts";
 import { accountsIn, madeUp } from "./filling.ts";
 
 const HELP = `deno task bench backup [--backend sqlite|postgres] [--mb N] [--active N]
@@ -102,14 +103,21 @@ async function measure(storage: string, folder: string, { bytes, active }: Load)
   const restore = await run(...pulsing, "restore", file, "--storage", storage);
   report("pulsing restore", restore);
   await run(...pulsing, "resume", "--storage", storage);
+  // What the restore has left to write would stall the app later.
+  if (storage.startsWith("postgres")) {
+    await run("psql", storage, "-c", "VACUUM", "-c", "CHECKPOINT");
+  }
+  await run("sync");
 
   const args = [storage, `${accountsIn(bytes)}`, `${active}`];
   await using app = await startScript(ownRuntime, new URL("app.ts", import.meta.url), args);
   await using visitor = await pul.actorSystem({ seeds: [app.line] });
   const longest = await visitor.resolve("longest", { timeoutMs: 10_000 });
+  await using disk = new DiskControl(`${folder}/control`);
   const ofApp = async () => {
     const longestMs = Number(await longest.ask(null));
-    return `the app: longest call ${longestMs.toFixed(0)} ms, ${peakMbOf(app.pid)} MB`;
+    const ofDisk = `a plain sync: ${disk.takeLongestMs().toFixed(0)} ms`;
+    return `the app: ${peakMbOf(app.pid)} MB, longest call ${longestMs.toFixed(0)} ms (${ofDisk})`;
   };
   await sleep(2_000);
   await ofApp();
