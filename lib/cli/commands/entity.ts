@@ -82,7 +82,7 @@ export const entity: Command = {
     delete: { help: "Delete the state, collections and timers of the key" },
     export: {
       value: "file",
-      help: 'Back up the class while it is in use; "-" is the standard output',
+      help: 'Copy the class while it is in use; "-" is the standard output',
     },
     import: { value: "file", help: 'Restore the entities of an export; "-" is the standard input' },
     replace: { help: "With --import: replace the keys that exist, instead of skipping them" },
@@ -97,7 +97,7 @@ export const entity: Command = {
     "Look at a state": "entity Chat ann",
     "Read the newest items of a stored list": "entity Chat ann --items messages",
     "Delete an entity": "entity Chat ann --delete",
-    "Make a backup": "entity Chat --export chat.backup",
+    "Copy one class": "entity Chat --export chat.export",
     "Make one while the app is down": "entity Chat --export chat.backup --storage sqlite:./data",
     "Restore it": "entity Chat --import chat.backup --replace",
     "Back up the runs of the workflow order": "entity workflow-order --export order.backup",

@@ -134,7 +134,7 @@ export class Session {
     this.#trustedUntil = clock.now() + TRUST_MS;
     if (reason === undefined) return;
     const message =
-      "the SQLite file was opened again: leave its folder alone, back up with export()";
+      'the SQLite file was opened again: leave its folder alone, back up with "pulsing backup"';
     this.#warnings.warn(reason, message, { entity: name, path: pathOf(this.#opening), reason });
   }
 
