@@ -98,9 +98,9 @@ export const entity: Command = {
     "Read the newest items of a stored list": "entity Chat ann --items messages",
     "Delete an entity": "entity Chat ann --delete",
     "Copy one class": "entity Chat --export chat.export",
-    "Make one while the app is down": "entity Chat --export chat.backup --storage sqlite:./data",
-    "Restore it": "entity Chat --import chat.backup --replace",
-    "Back up the runs of the workflow order": "entity workflow-order --export order.backup",
+    "Do that while the app is down": "entity Chat --export chat.export --storage sqlite:./data",
+    "Import it": "entity Chat --import chat.export --replace",
+    "Copy the runs of the workflow order": "entity workflow-order --export order.export",
   },
   async run(invocation) {
     const { words: [name, key = ""], output, terminal: { signal }, timeoutMs, visit } = invocation;
