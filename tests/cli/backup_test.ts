@@ -91,10 +91,10 @@ test("both commands show their progress", async () => {
   const hasty = inThisProcess({}, { ...systemClock, now: () => 10_000 * readings++ });
   const backup = hasty(`backup ${folder.path}/file --storage sqlite:${folder.path}/data --text`);
   await backup.text();
-  assert.match(backup.stderr, /^2 keys and 0 queue records, /m);
+  assert.match(backup.stderr, /^0 keys and 7 queue records, /m);
   const restore = hasty(`restore ${folder.path}/file --storage sqlite:${folder.path}/copy --text`);
   await restore.text();
-  assert.match(restore.stderr, /^[1-9]\d% {2}2 keys and 0 queue records, /m);
+  assert.match(restore.stderr, /^[1-9]\d% {2}0 keys and 7 queue records, /m);
 });
 
 test(
