@@ -52,6 +52,8 @@ test("worker paths: a sibling that is lost is found again through the node", asy
   assert.equal(await one.callOther(fragile.$any(), "incr"), 1); // directly
   const hanging = one.callOther(fragile.$any(), "hang");
   hanging.catch(() => {});
+  // Once this is answered, "hang" has arrived too, and cannot go to the next instance.
+  assert.equal(await one.callOther(fragile.$any(), "incr"), 2);
   await fragile.crash("exit");
   await assert.rejects(hanging, (error) => pul.isPulsingError(error, "node-lost"));
   await eventually(async () => await one.callOther(fragile.$any(), "incr") === 1);
