@@ -9,7 +9,7 @@
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as pul from "../../mod.ts";
-import { keyOf } from "./filling.ts";
+import { keyOf } from "./accounts.ts";
 
 const Account = pul.entity(
   class Account {

@@ -13,6 +13,7 @@ import type { EntityPart } from "../../lib/entity/backup/transfer.ts";
 import { RecordCodec } from "../../lib/entity/storage/record_codec.ts";
 import { hostOf } from "../../lib/system/services/service_host.ts";
 import type * as pul from "../../mod.ts";
+import { ACCOUNTS_SHARE, keyOf } from "./accounts.ts";
 
 const ITEMS = 8;
 const BUCKETS = 4;
@@ -56,9 +57,8 @@ export async function* madeUp(system: pul.ActorSystem, bytes: number): AsyncGene
     }
   }
   yield writer.write([{ kind: "head", createdAt: 0, isOneMoment: true, leftOut: [] }]);
-  for (
-    const [name, share, items] of [["workflow-order", 0.6, ITEMS], ["Account", 0.2, 0]] as const
-  ) {
+  const classes = [["workflow-order", 0.6, ITEMS], ["Account", ACCOUNTS_SHARE, 0]] as const;
+  for (const [name, share, items] of classes) {
     yield writer.write([{ kind: "class", name }]);
     yield* frames(
       share,
@@ -74,15 +74,6 @@ export async function* madeUp(system: pul.ActorSystem, bytes: number): AsyncGene
     ));
   }
   yield writer.write([{ kind: "end" }]);
-}
-
-/** About how many entities of the class `Account` a backup of this size has. */
-export function accountsIn(bytes: number): number {
-  return Math.floor(0.2 * bytes / 1_200);
-}
-
-export function keyOf(n: number): string {
-  return `${n}`.padStart(9, "0");
 }
 
 function hashOf(n: number): string {

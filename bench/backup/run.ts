@@ -18,13 +18,14 @@ import { PostgresProcess, whyNoPostgres } from "../../tests/postgres/server.ts";
 import { readArguments, runTool, UsageError } from "../../tests/tools/command_line.ts";
 import { startScript } from "../../tests/tools/other_runtime.ts";
 import { temporaryFolder } from "../../tests/tools/temporary_folder.ts";
+import { accountsIn } from "./accounts.ts";
 import { DiskControl } from "./disk_control.ts";
-import { accountsIn, madeUp } from "./filling.ts";
+import { madeUp } from "./filling.ts";
 
 const HELP = `deno task bench backup [--backend sqlite|postgres] [--mb N] [--active N]
 
-Restores a made-up backup, and backs the storage up while an app writes to it. On PostgreSQL, pg_dump and
-pg_restore do the same. It needs Linux, and room for eight times the size in the temporary folder.
+Fills a storage, backs it up while an app writes to it, and restores that backup. On PostgreSQL, pg_dump and
+pg_restore do the same. It needs Linux, and room for nine times the size in the temporary folder.
 "bun bench/backup/run.ts" runs it on Bun.
 
   --backend  only this backend; both when absent
@@ -45,6 +46,12 @@ interface Measured {
   readonly seconds: number;
   readonly peakMb: number;
   readonly output: string;
+}
+
+/** A backup that the command has written. */
+interface Written {
+  readonly file: string;
+  readonly summary: pul.BackupSummary;
 }
 
 await runTool(async (args) => {
@@ -74,7 +81,12 @@ await runTool(async (args) => {
 
 async function onSqlite(load: Load): Promise<void> {
   await using folder = await temporaryFolder();
-  await measure(`sqlite:${folder.path}/source`, folder.path, load);
+  const source = `sqlite:${folder.path}/source`;
+  await fill(source, folder.path, load);
+  await measureRestore(
+    `sqlite:${folder.path}/copy`,
+    await measureBackup(source, folder.path, load),
+  );
 }
 
 async function onPostgres(load: Load): Promise<void> {
@@ -85,31 +97,28 @@ async function onPostgres(load: Load): Promise<void> {
     return Object.assign(new URL(server.url), { pathname: name }).href;
   };
   const source = await urlOf("source");
-  await measure(source, folder.path, load);
+  await fill(source, folder.path, load);
+  // What the filling has left to write would stall the app later.
+  await run("psql", source, "-c", "VACUUM", "-c", "CHECKPOINT");
+  await measureRestore(await urlOf("copy"), await measureBackup(source, folder.path, load));
   const file = `${folder.path}/dump`;
   report("pg_dump -Fc -Z0", await run("pg_dump", "-Fc", "-Z0", "-f", file, source));
   report("pg_restore", await run("pg_restore", "-d", await urlOf("dumped"), file));
 }
 
-async function measure(storage: string, folder: string, { bytes, active }: Load): Promise<void> {
-  const pulsing = await commandOn(ownRuntime);
+async function fill(storage: string, folder: string, { bytes }: Load): Promise<void> {
   // No file is deleted or replaced until the end. On some disks, that alone stalls the app.
   const file = `${folder}/made-up.backup`;
-  {
-    await using maker = await pul.actorSystem({});
-    await writeWhole(file, madeUp(maker, bytes));
-  }
-  report("pulsing --version", await run(...pulsing, "--version"));
-  const restore = await run(...pulsing, "restore", file, "--storage", storage);
-  report("pulsing restore", restore);
-  await run(...pulsing, "resume", "--storage", storage);
-  // What the restore has left to write would stall the app later.
-  if (storage.startsWith("postgres")) {
-    await run("psql", storage, "-c", "VACUUM", "-c", "CHECKPOINT");
-  }
-  await run("sync");
+  await using maker = await pul.actorSystem({});
+  await writeWhole(file, madeUp(maker, bytes));
+  await pulsing("restore", file, "--storage", storage);
+  await pulsing("resume", "--storage", storage);
+}
 
-  const args = [storage, `${accountsIn(bytes)}`, `${active}`];
+async function measureBackup(storage: string, folder: string, load: Load): Promise<Written> {
+  report("pulsing --version", await pulsing("--version"));
+  await run("sync");
+  const args = [storage, `${accountsIn(load.bytes)}`, `${load.active}`];
   await using app = await startScript(ownRuntime, new URL("app.ts", import.meta.url), args);
   await using visitor = await pul.actorSystem({ seeds: [app.line] });
   const longest = await visitor.resolve("longest", { timeoutMs: 10_000 });
@@ -123,12 +132,29 @@ async function measure(storage: string, folder: string, { bytes, active }: Load)
   await ofApp();
   await sleep(TIDY_MS);
   console.log(`  ${"without a backup".padEnd(44)}${await ofApp()}`);
-  for (const [flag, value] of [["--storage", storage], ["--seed", app.line]] as const) {
-    const backup = await run(...pulsing, "backup", `${folder}/with${flag}.backup`, flag, value);
+  const backUp = async (flag: string, value: string): Promise<Written> => {
+    const file = `${folder}/with${flag}.backup`;
+    const backup = await pulsing("backup", file, flag, value);
     await sleep(TIDY_MS);
     report(`pulsing backup ${flag}`, backup, await ofApp());
-    assert.equal(JSON.parse(backup.output).entities, JSON.parse(restore.output).entities);
-  }
+    return { file, summary: JSON.parse(backup.output) };
+  };
+  const direct = await backUp("--storage", storage);
+  const byApp = await backUp("--seed", app.line);
+  assert.equal(byApp.summary.entities, direct.summary.entities);
+  return direct;
+}
+
+async function measureRestore(storage: string, { file, summary }: Written): Promise<void> {
+  const restore = await pulsing("restore", file, "--storage", storage);
+  report("pulsing restore", restore);
+  const { entities, records } = JSON.parse(restore.output);
+  assert.deepEqual([entities, records], [summary.entities, summary.records]);
+  console.log(`  restored ${summary.bytes} bytes: ${entities} entities, ${records} jobs`);
+}
+
+async function pulsing(...args: string[]): Promise<Measured> {
+  return await run(...await commandOn(ownRuntime), ...args);
 }
 
 async function run(program: string, ...args: string[]): Promise<Measured> {
