@@ -25,8 +25,8 @@ import { madeUp } from "./filling.ts";
 const HELP = `deno task bench backup [--backend sqlite|postgres] [--mb N] [--active N]
 
 Fills a storage, backs it up while an app writes to it, and restores that backup. On PostgreSQL, pg_dump and
-pg_restore do the same. It needs Linux, and room for nine times the size in the temporary folder.
-"bun bench/backup/run.ts" runs it on Bun.
+pg_restore do the same without the app. It needs Linux, and room for nine times the size in the
+temporary folder. "bun bench/backup/run.ts" runs it on Bun.
 
   --backend  only this backend; both when absent
   --mb       the size of the backup in megabytes; 2000 when absent
