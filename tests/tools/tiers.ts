@@ -38,7 +38,6 @@ export const SLOW: readonly string[] = [
   "tests/bootstrap/torchrun_meeting_test.ts",
   "tests/cli/input_test.ts",
   "tests/cli/workflow_bulk_test.ts",
-  "tests/cluster/rolling_restart_test.ts",
   "tests/compatibility/distances/async_values_test.ts",
   "tests/compatibility/released/",
   "tests/compatibility/types/bun_project_test.ts",
@@ -173,6 +172,7 @@ export const QUICK_ONLY_ON_DENO: readonly string[] = [
 
 /** Folders and files of tests that put an upper bound on real time. */
 export const TIMED: readonly string[] = [
+  "tests/cluster/rolling_restart_test.ts",
   "tests/robustness/timed/",
   "tests/topic/topic_processes_test.ts",
   "tests/worker/stuck_worker_test.ts",
