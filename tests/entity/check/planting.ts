@@ -7,6 +7,9 @@ import type { Trial } from "../../robustness/simulation/trial.ts";
 import type { Tamper } from "./simulated_storage.ts";
 import type { Subject } from "./subjects.ts";
 
+/** A race of two writers shows in about one seed of sixteen, and which ones changes with the code. */
+const MAX_SEEDS = 300;
+
 /** Fails unless one of the first seeds breaks the promise. Each seed calls `subject` once. */
 export function find(
   promise: RegExp,
@@ -25,10 +28,10 @@ export async function findIn(
   const run = async (trial: Trial) => {
     isFound = (await play(trial)).some((broken) => promise.test(broken));
   };
-  for (let first = 1; first <= 50 && !isFound; first++) {
+  for (let first = 1; first <= MAX_SEEDS && !isFound; first++) {
     await runScenario({ name: "planted fault", promise: "none", run }, { first, seeds: 1 });
   }
-  assert.ok(isFound);
+  assert.ok(isFound, `none of ${MAX_SEEDS} seeds has broken ${promise}`);
 }
 
 /** Replaces a method until the result is disposed. */
