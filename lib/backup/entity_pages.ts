@@ -150,9 +150,18 @@ function* begunInGroups(
 function begun(pages: AsyncIterator<Items>): AsyncIterable<Items> {
   const first = pages.next();
   first.catch(() => {}); // the reader gets the error, unless it has failed before
-  return (async function* () {
-    for (let step = await first; !step.done; step = await pages.next()) yield step.value;
-  })();
+  return continued(first, pages);
+}
+
+/**
+ * Yields `first`, and then the other pages. Nested in `begun`, it would be created for each
+ * collection, and V8 keeps a generator function and its scope until a full GC.
+ */
+async function* continued(
+  first: Promise<IteratorResult<Items>>,
+  pages: AsyncIterator<Items>,
+): AsyncGenerator<Items, void> {
+  for (let step = await first; !step.done; step = await pages.next()) yield step.value;
 }
 
 async function* oneByOne(

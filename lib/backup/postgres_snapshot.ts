@@ -36,8 +36,11 @@ import { bucketPages, type ReadLog, replayed } from "./bucket_pages.ts";
 import { frozenPages } from "./entity_pages.ts";
 import { PAGE_BYTES, PAGE_ROWS, type Snapshot } from "./snapshot.ts";
 
-/** How many collections share a round trip. `PageReader` bounds their bytes. */
-const READS_AHEAD = 64;
+/**
+ * How many collections share a round trip. `PageReader` bounds their bytes. More are no faster, and
+ * block the event loop for longer.
+ */
+const READS_AHEAD = 32;
 /** The columns of a request that a backup has. Its `serial` only orders the requests. */
 const REQUEST_COLUMNS = "id, kind, name, target, event, value, requested_at, due_at, error";
 /** The reader of a backup decides how long the transaction is idle. */

@@ -41,19 +41,11 @@ export interface OpenBody {
 
 /** @throws {HttpError} 413: the declared length is too large. 415: the encoding is unknown. */
 export function openBody(request: HonoRequest, bounds: BodyBounds): OpenBody {
-  const { name, maxBytes, clock, wait = (reading) => reading } = bounds;
+  const { name, maxBytes, clock } = bounds;
   if (Number(request.header("content-length")) > maxBytes) throw overLimit(413, name, maxBytes);
   const inflater = inflaterOf(request.header("content-encoding"));
   const reader = (request.raw.bodyUsed ? bodyReadBefore(request) : request.raw.body)?.getReader();
-  async function* arriving(): Chunks {
-    if (reader === undefined) return;
-    while (true) {
-      const next = await wait(reader.read().catch(brokenOff));
-      if (next.done) return;
-      yield next.value;
-    }
-  }
-  const sent = bounded(arriving(), bounds);
+  const sent = bounded(arriving(reader, bounds), bounds);
   const chunks = inflater === undefined ? sent : bounded(inflated(sent, inflater, clock), bounds);
   const cancel = async () => {
     chunks.return(undefined).catch(() => {}); // frees the inflater
@@ -65,6 +57,19 @@ export function openBody(request: HonoRequest, bounds: BodyBounds): OpenBody {
 /** Throws 400 for the failure of a read. */
 export function brokenOff(error: unknown): never {
   throw error instanceof HttpError ? error : badRequest("its body broke off");
+}
+
+/** Not nested in `openBody`, since V8 keeps a generator function and its scope until a full GC. */
+async function* arriving(
+  reader: ReadableStreamDefaultReader<Uint8Array> | undefined,
+  { wait = (reading) => reading }: BodyBounds,
+): Chunks {
+  if (reader === undefined) return;
+  while (true) {
+    const next = await wait(reader.read().catch(brokenOff));
+    if (next.done) return;
+    yield next.value;
+  }
 }
 
 function inflaterOf(header = ""): (() => Transform) | undefined {
