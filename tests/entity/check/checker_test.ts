@@ -11,7 +11,10 @@ import { find, replaced } from "./planting.ts";
 import type { Tamper } from "./simulated_storage.ts";
 import { JOURNALS, LEDGERS } from "./subjects.ts";
 
-const PLANTED: Readonly<Record<string, readonly [promise: RegExp, Tamper]>> = {
+/** About one seed in sixteen shows a race of two commits. Which ones do depends on the code. */
+const RACE_SEEDS = 300;
+
+const PLANTED: Readonly<Record<string, readonly [promise: RegExp, Tamper, maxSeeds?: number]>> = {
   "a write that ignores the revision": [/^no two writers/, ({ store }, records) => ({
     store: (key, record) => store(key, record, records.revision(key)),
   })],
@@ -56,7 +59,7 @@ const PLANTED_IN_COLLECTIONS: typeof PLANTED = {
   })],
   "a commit that ignores the revision": [/^no two writers/, (_, records) => ({
     commit: (key, record) => records.commit(key, record, records.revision(key)),
-  })],
+  }), RACE_SEEDS],
   "a delete that only says so": [/^what is deleted/, () => ({ delete: () => true })],
   "a delete that takes another key along": [/^only a delete/, (storage, records) => ({
     delete: (key, expected) => (records.remove('"k0"'), storage.delete(key, expected)),
@@ -88,10 +91,10 @@ const PLANTED_IN_RUNTIME: Readonly<Record<string, readonly [promise: RegExp, () 
 for (
   const [subject, planted] of [[LEDGERS, PLANTED], [JOURNALS, PLANTED_IN_COLLECTIONS]] as const
 ) {
-  for (const [fault, [promise, tamper]] of Object.entries(planted)) {
+  for (const [fault, [promise, tamper, maxSeeds]] of Object.entries(planted)) {
     simulatorTest(
       `the entity simulation finds ${fault}`,
-      () => find(promise, () => subject, tamper),
+      () => find(promise, () => subject, tamper, maxSeeds),
     );
   }
 }

@@ -7,31 +7,30 @@ import type { Trial } from "../../robustness/simulation/trial.ts";
 import type { Tamper } from "./simulated_storage.ts";
 import type { Subject } from "./subjects.ts";
 
-/** A race of two writers shows in about one seed of sixteen, and which ones changes with the code. */
-const MAX_SEEDS = 300;
-
 /** Fails unless one of the first seeds breaks the promise. Each seed calls `subject` once. */
 export function find(
   promise: RegExp,
   subject: () => Subject,
   tamper?: Tamper,
+  maxSeeds?: number,
 ): Promise<void> {
-  return findIn(promise, (trial) => underFaults(trial, subject(), tamper));
+  return findIn(promise, (trial) => underFaults(trial, subject(), tamper), maxSeeds);
 }
 
 /** As `find`, for any function that runs one seed and returns the promises that it has broken. */
 export async function findIn(
   promise: RegExp,
   play: (trial: Trial) => Promise<string[]>,
+  maxSeeds = 50,
 ): Promise<void> {
   let isFound = false;
   const run = async (trial: Trial) => {
     isFound = (await play(trial)).some((broken) => promise.test(broken));
   };
-  for (let first = 1; first <= MAX_SEEDS && !isFound; first++) {
+  for (let first = 1; first <= maxSeeds && !isFound; first++) {
     await runScenario({ name: "planted fault", promise: "none", run }, { first, seeds: 1 });
   }
-  assert.ok(isFound, `none of ${MAX_SEEDS} seeds has broken ${promise}`);
+  assert.ok(isFound, `none of ${maxSeeds} seeds has broken ${promise}`);
 }
 
 /** Replaces a method until the result is disposed. */
