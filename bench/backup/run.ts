@@ -83,10 +83,8 @@ async function onSqlite(load: Load): Promise<void> {
   await using folder = await temporaryFolder();
   const source = `sqlite:${folder.path}/source`;
   await fill(source, folder.path, load);
-  await measureRestore(
-    `sqlite:${folder.path}/copy`,
-    await measureBackup(source, folder.path, load),
-  );
+  const written = await measureBackup(source, folder.path, load);
+  await measureRestore(`sqlite:${folder.path}/copy`, written);
 }
 
 async function onPostgres(load: Load): Promise<void> {
@@ -100,7 +98,8 @@ async function onPostgres(load: Load): Promise<void> {
   await fill(source, folder.path, load);
   // What the filling has left to write would stall the app later.
   await run("psql", source, "-c", "VACUUM", "-c", "CHECKPOINT");
-  await measureRestore(await urlOf("copy"), await measureBackup(source, folder.path, load));
+  const written = await measureBackup(source, folder.path, load);
+  await measureRestore(await urlOf("copy"), written);
   const file = `${folder.path}/dump`;
   report("pg_dump -Fc -Z0", await run("pg_dump", "-Fc", "-Z0", "-f", file, source));
   report("pg_restore", await run("pg_restore", "-d", await urlOf("dumped"), file));
