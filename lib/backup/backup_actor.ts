@@ -36,7 +36,8 @@ class BackupActor {
   async *backup(): AsyncGenerator<Piece, void> {
     const host = this.#host;
     for await (const { bytes, summary } of backUp(host, context().signal)) {
-      for (const part of slicesOf(host, bytes)) yield { bytes: part, summary };
+      const parts = bytes.length <= batchBytes(host.limits) ? [bytes] : slicesOf(host, bytes);
+      for (const part of parts) yield { bytes: part, summary };
     }
   }
 
