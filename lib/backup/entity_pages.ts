@@ -14,7 +14,7 @@ const MAX_TRIES = 100;
 type Items = readonly StoredItem[];
 
 /** The stored bytes of one key. */
-export interface KeyedRecord {
+interface KeyedRecord {
   readonly key: string;
   readonly record: Uint8Array;
 }

@@ -19,19 +19,19 @@ import { type ItemRange, rangeOf, readPage } from "../entity/storage/sqlite/item
 import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
 import { queueNameOf } from "../queue/bucket_file_path.ts";
 import { bucketKey, type BucketName } from "../queue/bucket_name.ts";
-import { type BatchRow, isIntact, SqliteBatches } from "../queue/sqlite/batches.ts";
+import { isIntact, SqliteBatches } from "../queue/sqlite/batches.ts";
 import { checkFormat } from "../queue/sqlite/claim.ts";
 import { SqliteGroups } from "../queue/sqlite/groups.ts";
 import { folderOf } from "../queue/sqlite/storage.ts";
 import type { TableRow } from "../queue/storage.ts";
-import { type Connection, statementsOf } from "../sqlite/connection.ts";
+import { type Connection, statementsOf, tuplesOf } from "../sqlite/connection.ts";
 import { isBusy, sqliteFailure } from "../sqlite/errors.ts";
 import { entriesOf, lacksSharedMemory, openToRead, statOf } from "../sqlite/files.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import { type Clock, machineOf, sleep } from "../world/clock.ts";
 import { TimeSlice } from "../world/time_slice.ts";
 import { bucketPages, lostBatch } from "./bucket_pages.ts";
-import { frozenPages, type KeyedRecord } from "./entity_pages.ts";
+import { frozenPages } from "./entity_pages.ts";
 import { PAGE_BYTES, PAGE_ROWS, type Snapshot } from "./snapshot.ts";
 
 /** How long one attempt may keep the locks that it has, while it waits for the others. */
@@ -225,7 +225,8 @@ async function* readOnce<T>(
 function entitiesIn(file: Frozen, name: string, codec: RecordCodec) {
   const from = "FROM entities WHERE key > ? ORDER BY key";
   const records = (after: string) =>
-    pageOf<KeyedRecord>(file, { columns: "key, record", size: "record", from }, after);
+    pageOf<[string, Uint8Array]>(file, { columns: "key, record", size: "record", from }, after)
+      .map(([key, record]) => ({ key, record }));
   const hasItems = has(file, "items");
   async function* items(key: string, query: ItemQuery) {
     if (!hasItems) return;
@@ -241,18 +242,19 @@ function entitiesIn(file: Frozen, name: string, codec: RecordCodec) {
 function bucketIn(file: Frozen, name: BucketName) {
   const batches = new SqliteBatches(file.database, 0);
   const last = batches.find(Number.MAX_SAFE_INTEGER);
-  const read = (offset: number) => {
+  const read = (first: number) => {
     const from = "FROM batches WHERE offset >= ? ORDER BY offset";
-    return pageOf<BatchRow>(file, { columns: "*", size: "bytes", from }, offset).map((row) => {
-      if (!isIntact(row)) throw lostBatch(name, row.offset);
-      return { offset: row.offset, count: row.count, bytes: row.bytes };
+    const query = { columns: "offset, count, checksum, bytes", size: "bytes", from };
+    const rows = pageOf<[number, number, number, Uint8Array]>(file, query, first);
+    return rows.map(([offset, count, checksum, bytes]) => {
+      if (!isIntact({ offset, count, checksum, bytes })) throw lostBatch(name, offset);
+      return { offset, count, bytes };
     });
   };
   const rowsFrom = (first: string): TableRow[] => {
     if (!has(file, "state")) return [];
-    const query = { columns: "*", size: "value", from: "FROM state WHERE key >= ? ORDER BY key" };
-    return pageOf<{ key: string; value: string }>(file, query, first)
-      .map(({ key, value }) => [key, value]);
+    const from = "FROM state WHERE key >= ? ORDER BY key";
+    return pageOf<TableRow>(file, { columns: "key, value", size: "value", from }, first);
   };
   const { start } = batches;
   const end = last === undefined ? start : last.offset + last.count;
@@ -261,7 +263,7 @@ function bucketIn(file: Frozen, name: BucketName) {
 }
 
 /** Reads one page. The sizes come first, because SQLite knows them without reading the values. */
-function pageOf<Row>(
+function pageOf<Row extends readonly unknown[]>(
   { sql }: Frozen,
   { columns, size, from }: Record<"columns" | "size" | "from", string>,
   bound: string | number,
@@ -270,7 +272,7 @@ function pageOf<Row>(
     SELECT sum(size) OVER (ROWS UNBOUNDED PRECEDING) - size AS before
     FROM (SELECT length(${size}) AS size ${from} LIMIT ${PAGE_ROWS})
   ) WHERE before < ${PAGE_BYTES}`).get(bound)?.["rows"];
-  return sql(`SELECT ${columns} ${from} LIMIT ?`).all(bound, Number(fitting)) as Row[]; // strict tables
+  return tuplesOf(sql(`SELECT ${columns} ${from} LIMIT ?`), bound, Number(fitting));
 }
 
 function has({ sql }: Frozen, table: string): boolean {

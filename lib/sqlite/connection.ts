@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { DatabaseSync, StatementSync } from "node:sqlite";
+import type { DatabaseSync, SQLInputValue, StatementSync } from "node:sqlite";
 
 /**
  * Makes SQLite overwrite deleted content with zeros.
@@ -16,6 +16,9 @@ export const ERASE_DELETED = "PRAGMA secure_delete = ON";
 
 /** A rebuild stops the event loop and all other writers, at this size for some 100 ms. */
 const MAX_REBUILT_BYTES = 16 * 1_048_576;
+
+/** A simulated statement lacks this method, and returns objects. */
+type TupleStatement = StatementSync & { setReturnArrays?(isOn: boolean): void };
 
 /** A real or simulated database in WAL mode. */
 export interface Connection {
@@ -58,6 +61,19 @@ export function statementsOf(database: DatabaseSync): Connection["sql"] {
     }
     return statement;
   };
+}
+
+/**
+ * Reads rows as arrays, and leaves the statement in that mode. Use it for many rows: Deno gives each
+ * row object a hidden class of its own, which stays until a full GC.
+ */
+export function tuplesOf<Row extends readonly unknown[]>(
+  statement: TupleStatement,
+  ...values: SQLInputValue[]
+): Row[] {
+  statement.setReturnArrays?.(true);
+  const rows = statement.all(...values).map((row) => Array.isArray(row) ? row : Object.values(row));
+  return rows as unknown as Row[]; // the caller knows its columns
 }
 
 /**

@@ -11,7 +11,7 @@ export const BATCHES_SCHEMA = `CREATE TABLE IF NOT EXISTS batches (
 ) STRICT`;
 
 /** A row of the table. */
-export interface BatchRow extends StoredBatch {
+interface BatchRow extends StoredBatch {
   readonly checksum: number;
 }
 

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Connection } from "../../../sqlite/connection.ts";
+import { type Connection, tuplesOf } from "../../../sqlite/connection.ts";
 import type { ItemChange, ItemQuery, StoredItem } from "../entity_storage.ts";
 
 /** The most items in one page. */
@@ -60,12 +60,12 @@ export function readPage(
   const most = Math.min(range.limit, PAGE_ITEMS);
   // The sizes come first, because SQLite knows them without reading the items.
   const count = most <= 1 ? most : countToFit(
-    file.sql(`SELECT length(bytes) AS size ${RANGE} LIMIT ?`).all(...where, most),
+    tuplesOf(file.sql(`SELECT length(bytes) ${RANGE} LIMIT ?`), ...where, most),
   ) ?? most;
-  const items = file.sql(`SELECT key, bytes ${RANGE} LIMIT ?`).all(...where, count).map((row) => {
-    const { key, bytes } = row as { key: Key; bytes: Uint8Array }; // as `change` has put them
-    return { key: typeof key === "number" ? key : decoder.decode(key.subarray(1)), bytes };
-  });
+  const select = file.sql(`SELECT key, bytes ${RANGE} LIMIT ?`);
+  const items = tuplesOf<[Key, Uint8Array]>(select, ...where, count).map(([key, bytes]) => (
+    { key: typeof key === "number" ? key : decoder.decode(key.subarray(1)), bytes }
+  ));
   const last = items[count - 1];
   const limit = range.limit - count;
   return {
@@ -129,10 +129,10 @@ function numberOf(file: Connection, entity: string, id: string): number {
 }
 
 /** Counts the rows that fill a page; `undefined` if all of them together do not fill it. */
-function countToFit(rows: readonly Record<string, unknown>[]): number | undefined {
+function countToFit(rows: readonly [size: number][]): number | undefined {
   let bytes = 0;
-  for (const [index, { size }] of rows.entries()) {
-    bytes += Number(size);
+  for (const [index, [size]] of rows.entries()) {
+    bytes += size;
     if (bytes >= PAGE_BYTES) return index + 1;
   }
   return undefined;
