@@ -61,7 +61,7 @@ export function brokenOff(error: unknown): never {
 
 /** Not nested in `openBody`, since V8 keeps a generator function and its scope until a full GC. */
 async function* arriving(
-  reader: ReadableStreamDefaultReader<Uint8Array> | undefined,
+  reader: Pick<ReadableStreamDefaultReader<Uint8Array>, "read"> | undefined,
   { wait = (reading) => reading }: BodyBounds,
 ): Chunks {
   if (reader === undefined) return;
