@@ -10,6 +10,11 @@ import { PAGE_BYTES, PAGE_ROWS } from "./snapshot.ts";
 
 /** How often an entity that keeps changing is read again. */
 const MAX_TRIES = 100;
+/**
+ * How many records are decoded at once. They live until their items are read. If that takes long, V8
+ * allocates later decoded values in its old generation, where they stay until a full GC.
+ */
+const GROUP_RECORDS = 32;
 
 type Items = readonly StoredItem[];
 
@@ -36,11 +41,10 @@ export async function* frozenPages(
 ): AsyncGenerator<readonly EntityPart[], void> {
   const { name } = source;
   const page = new Page();
-  for (let after = "";;) {
-    const records = (await source.records(after)).map(({ key, record }) => (
+  for await (const group of recordGroups(source)) {
+    const records = group.map(({ key, record }) => (
       { key, record, heads: codec.fromRecord(record, labelOf(name, key)).collections ?? [] }
     ));
-    if (records.length === 0) break;
     const reads = records.flatMap(({ key, heads }) =>
       heads.map((head) => () => source.items(key, queryOf(head)))
     );
@@ -53,10 +57,21 @@ export async function* frozenPages(
       }
       page.add({ kind: "done" });
       if (page.isFull) yield page.take();
-      after = key;
     }
   }
   yield page.take();
+}
+
+async function* recordGroups(source: FrozenClass): AsyncGenerator<readonly KeyedRecord[], void> {
+  for (let after = "";;) {
+    const records = await source.records(after);
+    const last = records.at(-1);
+    if (last === undefined) return;
+    for (let at = 0; at < records.length; at += GROUP_RECORDS) {
+      yield records.slice(at, at + GROUP_RECORDS);
+    }
+    after = last.key;
+  }
 }
 
 /** Reads a class through its storage. An entity that changes meanwhile is read again. */
