@@ -13,7 +13,7 @@ import { PulsingRuntimeError } from "../errors.ts";
 import { malformed } from "./backup_format.ts";
 
 /** The size at which a batch is written, and at which one entity gets a commit of its own. */
-const BATCH_BYTES = 524_288;
+const BATCH_BYTES = 262_144;
 /** The most entities in one batch. */
 const BATCH_ENTITIES = 500;
 /** How many batches may be on their way. A server writes one while the next is encoded. */
