@@ -19,6 +19,7 @@ import { bytesOf, expectRestores, expectRetry, Shop, start } from "./shop.ts";
 
 /** Made by version 0.5.0. Never write it again: every later version must restore it. */
 const VERSION_1 = new Uint8Array(readFileSync(new URL("version_1.backup", import.meta.url)));
+const MADE_AT = Date.parse("2026-12-29");
 
 /** A file whose checksums are right, whatever its parts are. */
 function fileOf(system: pul.ActorSystem, ...parts: unknown[]): Uint8Array {
@@ -37,7 +38,7 @@ test("a restore fills the classes that are declared already", async () => {
   const shop = new Shop(system);
   await Array.fromAsync(shop.carts.keys());
   await system.restore(VERSION_1);
-  await shop.expectCopy();
+  await shop.expectCopy(MADE_AT);
 });
 
 test("a cut or damaged backup is refused, and leaves the storage empty", async () => {
@@ -52,7 +53,7 @@ test("a cut or damaged backup is refused, and leaves the storage empty", async (
   await assert.rejects(system.restore(Uint8Array.of(...VERSION_1, 1)), { kind: "storage-corrupt" });
   await assert.rejects(system.restore(new Uint8Array()), { kind: "storage-corrupt" });
   await system.restore(VERSION_1);
-  await new Shop(system).expectCopy();
+  await new Shop(system).expectCopy(MADE_AT);
 });
 
 test("after a cut backup, the whole one is restored into the same files", async () => {
@@ -158,7 +159,7 @@ test("an aborted restore cancels its source, cannot be resumed meanwhile, and is
   await assert.rejects(restoring, /enough/);
   await eventually(() => isCancelled);
   await system.restore(VERSION_1);
-  await new Shop(system).expectCopy();
+  await new Shop(system).expectCopy(MADE_AT);
 });
 
 function once(signal: AbortSignal): Promise<unknown> {
@@ -266,7 +267,7 @@ test("a second restore replaces one that stands still, which then fails and dele
   await system.restore(VERSION_1);
   goOn.resolve();
   await assert.rejects(first, { kind: "storage-in-use", message: /another restore/ });
-  await new Shop(system).expectCopy();
+  await new Shop(system).expectCopy(MADE_AT);
 });
 
 test("a failed restore leaves the classes and queues that it has not filled", async () => {

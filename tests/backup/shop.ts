@@ -10,6 +10,8 @@ import * as pul from "../../mod.ts";
 import { eventually } from "../harness.ts";
 
 const CENTURY_MS = 100 * 365 * 86_400_000;
+/** Well within the day for which the id of a finished job is kept. */
+const FRESH_MS = 3_600_000;
 /** SQLite and NATS store this name as a hash. */
 export const MAILS = "Mails/out";
 
@@ -93,8 +95,12 @@ export class Shop {
     await reader.commit();
   }
 
-  /** Checks a restored copy of {@link Shop.fill}, resumes it, and lets it finish its work. */
-  async expectCopy(): Promise<void> {
+  /**
+   * Checks a restored copy of {@link Shop.fill}, resumes it, and lets it finish its work.
+   *
+   * @param createdAt The time of the backup. An old one no longer has the id of the finished job.
+   */
+  async expectCopy(createdAt: number = Date.now()): Promise<void> {
     const system = this.#system;
     assert.deepEqual(await this.carts.at("ann").read(), {
       owner: "Ann",
@@ -106,7 +112,8 @@ export class Shop {
     assert.deepEqual(waiting.map(({ id }) => id), ["waits"]);
 
     await using mails = await system.queue.write(MAILS, { bucketColumn: "to" });
-    for (const to of ["done", "delayed", "waiting"]) await mails.put({ to }, { jobId: to });
+    for (const to of ["delayed", "waiting"]) await mails.put({ to }, { jobId: to });
+    if (Date.now() - createdAt < FRESH_MS) await mails.put({ to: "done" }, { jobId: "done" });
     const { records, numBuckets } = await mails.stats();
     assert.deepEqual({ records, numBuckets }, { records: 4, numBuckets: 2 });
     const dead = await (await system.queue.deadLetters(MAILS)).list();
@@ -148,11 +155,11 @@ export async function backUpShop(storage: Storage): Promise<Uint8Array> {
 /** Restores without a declared class, and checks the copy. Except in memory, a new system does that. */
 export async function expectRestores(bytes: Uint8Array, storage: Storage): Promise<void> {
   await using restorer = await start(storage);
-  const { entities, records, leftOut } = await restorer.restore(bytes);
+  const { createdAt, entities, records, leftOut } = await restorer.restore(bytes);
   assert.deepEqual({ entities, records, leftOut }, { entities: 3, records: 7, leftOut: [] });
   if (storage !== "memory") await restorer.shutdown();
   await using system = storage === "memory" ? restorer : await start(storage);
-  await new Shop(system).expectCopy();
+  await new Shop(system).expectCopy(createdAt);
 }
 
 /** Copies an entity of several batches, a large batch of records, and a log that begins late. */
