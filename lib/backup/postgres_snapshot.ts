@@ -38,7 +38,7 @@ import { PAGE_BYTES, PAGE_ROWS, type Snapshot } from "./snapshot.ts";
 
 /**
  * How many collections share a round trip. `PageReader` bounds their bytes. More are no faster, and
- * block the event loop for longer.
+ * block the event loop for longer. They belong to one group of records in `frozenPages`.
  */
 const READS_AHEAD = 32;
 /** The columns of a request that a backup has. Its `serial` only orders the requests. */

@@ -12,6 +12,7 @@ import {
   backUpShop,
   bytesOf,
   expectLargeCopy,
+  expectManyCopied,
   expectRestores,
   MAILS,
   Shop,
@@ -48,6 +49,12 @@ test("a large entity and a log that begins late are copied whole", async () => {
   await using folder = await temporaryFolder();
   await expectLargeCopy(`sqlite:${folder.path}/source`, `sqlite:${folder.path}/copy`);
   await expectLargeCopy("memory", "memory");
+}, { tier: "slow" });
+
+test("each entity of a class of several pages is copied with its own items", async () => {
+  await using folder = await temporaryFolder();
+  await expectManyCopied(`sqlite:${folder.path}`);
+  await expectManyCopied("memory");
 }, { tier: "slow" });
 
 test("a backup of SQLite is the state at its first read, across classes and queues", async () => {

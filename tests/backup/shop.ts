@@ -6,6 +6,7 @@
  */
 
 import assert from "node:assert/strict";
+import { PAGE_ROWS } from "../../lib/backup/snapshot.ts";
 import * as pul from "../../mod.ts";
 import { eventually } from "../harness.ts";
 
@@ -98,7 +99,7 @@ export class Shop {
   /**
    * Checks a restored copy of {@link Shop.fill}, resumes it, and lets it finish its work.
    *
-   * @param createdAt The time of the backup. An old one no longer has the id of the finished job.
+   * @param createdAt The time of the backup. In an old one, the finished job's id is free again.
    */
   async expectCopy(createdAt: number = Date.now()): Promise<void> {
     const system = this.#system;
@@ -187,6 +188,20 @@ export async function expectLargeCopy(from: Storage, to: Storage): Promise<void>
   const records: unknown[] = [];
   while (records.length < large.length) records.push(...await copied.get({ wait: true }));
   assert.deepEqual(records, large);
+}
+
+/** Copies a class of more than one page, whose entities have collections of different lengths. */
+export async function expectManyCopied(from: Storage): Promise<void> {
+  const keys = Array.from({ length: PAGE_ROWS + 45 }, (_, n) => `cart ${n}`);
+  await using source = await start(from);
+  const { carts } = new Shop(source);
+  await Promise.all(keys.map((key, n) => carts.at(key).fill(key, 1 + n % 3, ` of ${key}`)));
+
+  await using copy = await start("memory");
+  const { entities } = await copy.restore(source.backup());
+  assert.equal(entities, keys.length);
+  const copied = new Shop(copy).carts;
+  for (const key of keys) assert.deepEqual(await copied.at(key).read(), await carts.at(key).read());
 }
 
 /** Restores a cut file, and then the whole one into the same storage. */

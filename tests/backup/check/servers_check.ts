@@ -20,6 +20,7 @@ import {
   backUpShop,
   bytesOf,
   expectLargeCopy,
+  expectManyCopied,
   expectRestores,
   expectRetry,
   Shop,
@@ -125,6 +126,11 @@ for (const backend of ["postgres", "nats"] as const) {
       await expectLargeCopy(await storages.next("sqlite"), await storages.next(backend));
       if (backend === "postgres") await expectLargeCopy(await storages.next(backend), "memory");
     },
+  );
+
+  longCheck(
+    `each entity of a class of several pages is copied with its own items (${backend})`,
+    async (storages) => await expectManyCopied(await storages.next(backend)),
   );
 
   longCheck(`a cut backup leaves the storage empty (${backend})`, async (storages) => {
