@@ -8,6 +8,15 @@ import type { Trouble } from "./troubles.ts";
 
 const HELD = { title: "Held", tone: "warn", lead: { kind: "log" } } as const;
 
+/** Is shown in place of the stored holds, which `resume` cannot lift meanwhile. */
+export const UNFINISHED_RESTORE: Trouble = {
+  title: "Unfinished restore",
+  tone: "bad",
+  subject: "all work is held",
+  text: 'The storage is incomplete. Wait for the restore, or run "pulsing restore" again.',
+  lead: { kind: "log" },
+};
+
 /** Lists each hold once, although every node knows it. A hold of all work comes first. */
 export function distinctHolds(holds: readonly Hold[]): Hold[] {
   const distinct = new Map(holds.map((hold) => [subjectOf(hold), hold]));
@@ -19,6 +28,11 @@ export function holdsIn({ nodes }: Snapshot): Hold[] {
   return distinctHolds(nodes.flatMap(({ findings }) => findings?.holds ?? []));
 }
 
+/** Whether any node knows of a restore that still runs or was killed. */
+export function hasUnfinishedRestore({ nodes }: Snapshot): boolean {
+  return nodes.some(({ findings }) => findings?.hasUnfinishedRestore);
+}
+
 /** The addresses of the nodes that have `PULSING_HOLD`. */
 export function heldProcessesIn({ nodes }: Snapshot): string[] {
   return nodes.filter(({ findings }) => findings?.isProcessHeld).map(({ addr }) => addr);
@@ -27,10 +41,9 @@ export function heldProcessesIn({ nodes }: Snapshot): string[] {
 /** The holds as entries of what needs attention. */
 export function heldWork(snapshot: Snapshot, now: number): Trouble[] {
   const text = "has PULSING_HOLD, and starts nothing until it is restarted without it";
-  return [
-    ...holdsIn(snapshot).map((hold) => troubleOfHold(hold, now)),
-    ...heldProcessesIn(snapshot).map((subject) => ({ ...HELD, subject, text })),
-  ];
+  const ofProcesses = heldProcessesIn(snapshot).map((subject) => ({ ...HELD, subject, text }));
+  if (hasUnfinishedRestore(snapshot)) return [UNFINISHED_RESTORE, ...ofProcesses];
+  return [...holdsIn(snapshot).map((hold) => troubleOfHold(hold, now)), ...ofProcesses];
 }
 
 /** @param now Milliseconds since 1970. */

@@ -407,6 +407,8 @@ export interface NodeReport extends ServiceFigures {
   readonly holds?: readonly Hold[];
   /** Set if the node's process has `PULSING_HOLD`. */
   readonly isProcessHeld?: true;
+  /** Set while a restore into the node's storage has not finished. No hold can be lifted then. */
+  readonly hasUnfinishedRestore?: true;
   /** The node's process; absent in a simulation. */
   readonly process?: {
     /** For example `"deno 2.9.6"`. */

@@ -72,16 +72,19 @@ test("a backup that fails keeps the earlier file, and a restore of a missing fil
   assert.equal(await inThisProcess({}, undefined, 80)("backup -").code, 2);
 });
 
-test("status --storage names a restore that has not finished, and does not advise to resume", async () => {
+test("status names a restore that has not finished, and does not advise to resume", async () => {
   await using folder = await temporaryFolder();
   const storage = `sqlite:${folder.path}/data`;
   {
     await using restorer = await start(storage);
     await new RestoreMark(hostOf(restorer)).set({ mayBeInUse: false });
   }
-  const status = await pulsing(`status --storage ${storage} --text`).text();
-  assert.match(status, /^Unfinished restore: [^]*"pulsing restore" again/m);
-  assert.doesNotMatch(status, /resume/);
+  await using app = await start(storage, { addr });
+  for (const way of [`--storage ${storage}`, `--seed ${app.addr}`]) {
+    const status = await pulsing(`status ${way} --text`).text();
+    assert.match(status, /^Unfinished restore: [^]*"pulsing restore" again/m);
+    assert.doesNotMatch(status, /resume/);
+  }
 });
 
 test("both commands show their progress", async () => {

@@ -1,7 +1,9 @@
 /** Holds on the live page. */
 
 import assert from "node:assert/strict";
+import { RestoreMark } from "../../lib/backup/restore_mark.ts";
 import { pageApp } from "../../lib/dashboard/dashboard.ts";
+import { hostOf } from "../../lib/system/services/service_host.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
@@ -32,6 +34,23 @@ test("the page holds and resumes a workflow, a queue and all work, and shows it 
   await cluster.until(() => app.begun.includes("emails a attempt 1"));
   assert.doesNotMatch(await viewer.text("view=overview"), /Held/);
   assert.match(await viewer.steer({ kind: "resume", queue: "" }), /Cannot set option "queue"/);
+});
+
+test("the page names an unfinished restore, and offers to resume only after it", async () => {
+  await using cluster = await TestCluster.start(2, {
+    storage: "sqlite:data",
+    logger: pul.silentLogger,
+  });
+  const viewer = viewerOf(cluster);
+  const mark = new RestoreMark(hostOf(cluster.at(1).system));
+  await cluster.run(mark.set({ mayBeInUse: true }));
+  const during = await viewer.text("view=overview");
+  assert.match(during, /Unfinished restore: all work is held\./);
+  assert.doesNotMatch(during, /Resume work/);
+  await cluster.run(mark.remove());
+  await cluster.advance(5_000);
+  assert.doesNotMatch(await viewer.text("view=overview"), /Unfinished restore/);
+  assert.equal(await viewer.press("view=overview", "Resume work"), "Resumed all work.");
 });
 
 test("the page changes no hold without its token, whatever allow says", async () => {

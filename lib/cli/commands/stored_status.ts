@@ -2,7 +2,7 @@
 
 import { WORKFLOW_PREFIX } from "../../entity/key.ts";
 import { entityClasses } from "../../survey/entity_queries.ts";
-import { troubleOfHold } from "../../survey/holds.ts";
+import { troubleOfHold, UNFINISHED_RESTORE } from "../../survey/holds.ts";
 import { counted, sum } from "../../survey/number_formats.ts";
 import { allNames } from "../../survey/queue_queries.ts";
 import { RUN_STATES, type RunTally, tallyRuns } from "../../survey/run_lists.ts";
@@ -25,14 +25,6 @@ const WORKFLOW_COLUMNS: readonly Column<WorkflowRow>[] = [
     figure<WorkflowRow>(state.toUpperCase(), 1, ({ counts }) => counts[state])
   ),
 ];
-
-const UNFINISHED_RESTORE: Trouble = {
-  title: "Unfinished restore",
-  tone: "bad",
-  subject: "all work is held",
-  text: 'The storage is incomplete. Wait for the restore, or run "pulsing restore" again.',
-  lead: { kind: "log" },
-};
 
 export async function storedStatus(invocation: Invocation): Promise<void> {
   const { args, output, terminal: { clock, signal }, timeoutMs, visit } = invocation;

@@ -1,13 +1,21 @@
 /** The banner that every view has during a hold, and the buttons that hold and resume work. */
 
 import type { HoldOptions } from "../../contracts/holds.ts";
-import { heldProcessesIn, holdsIn } from "../../survey/holds.ts";
+import {
+  hasUnfinishedRestore,
+  heldProcessesIn,
+  holdsIn,
+  UNFINISHED_RESTORE,
+} from "../../survey/holds.ts";
 import { ago } from "../../survey/number_formats.ts";
 import { covers, isTotal, subjectOf } from "../../system/holds/hold_list.ts";
 import { hostOf } from "../../system/services/service_host.ts";
 import type { Scene } from "../view.ts";
 import { markup, type Part } from "./html.ts";
 import { button, type Column, toned } from "./parts.ts";
+
+const RESTORE_BANNER = markup`<p class="alert bad hold">
+  <span><b>${UNFINISHED_RESTORE.title}: ${UNFINISHED_RESTORE.subject}.</b> ${UNFINISHED_RESTORE.text}</span></p>`;
 
 /** While all work is held, only that hold has a button, which lifts the others too. */
 export function holdBanner({ snapshot, system, canSteer }: Scene): Part {
@@ -22,7 +30,7 @@ export function holdBanner({ snapshot, system, canSteer }: Scene): Part {
   const processes = heldProcessesIn(snapshot).join(", ");
   const ofProcesses = processes !== "" && markup`<p class="alert warn hold">
     <span><b>Held by PULSING_HOLD: ${processes}.</b> Only a restart without it ends that.</span></p>`;
-  return [stored, ofProcesses];
+  return [hasUnfinishedRestore(snapshot) ? RESTORE_BANNER : stored, ofProcesses];
 }
 
 /** A button that holds some work, or a mark if it is held. */

@@ -120,7 +120,8 @@ export class NodeMonitor implements MeasurementSink {
     const { node, log, observed, host } = this.#parts;
     const { after = 0, follow } = query;
     const now = node.clock.now();
-    const { holds, isProcessHeld } = host.service(NodeHolds).answer;
+    const { answer, list } = host.service(NodeHolds);
+    const { holds, isProcessHeld } = answer;
     if (follow !== undefined) this.#following.follow(follow, now);
     return {
       nodeId: node.nodeId,
@@ -128,6 +129,7 @@ export class NodeMonitor implements MeasurementSink {
       isDraining: node.isDraining,
       ...(holds.length > 0 && { holds }),
       ...(isProcessHeld && { isProcessHeld }),
+      ...(list.restore !== undefined && { hasUnfinishedRestore: true }),
       process: this.#loop && { ...processUsage(), loopDelayMs: this.#longestDelay(now) },
       metrics: { ...observed.metrics() },
       links: query.links ? this.#links() : [],
