@@ -10,6 +10,7 @@
 import { ClassBody } from "../../actor/cell/actor_body.ts";
 import { methodsOf } from "../../actor/classes/methods.ts";
 import { MAX_TEXT, type Metadata } from "../../actor/metadata.ts";
+import type { NodeId } from "../../address.ts";
 import type { HoldList } from "../../contracts/holds.ts";
 import { runtimeActor } from "../services/runtime_actor_marks.ts";
 import type { ServiceHost } from "../services/service_host.ts";
@@ -33,11 +34,23 @@ export function publish({ node, draining }: ServiceHost, list: HoldList): void {
   });
 }
 
-/** The latest list that any member shows. */
+/** The latest list that any member shows, without the mark of a restore into that member's storage. */
 export function published({ cluster }: ServiceHost): HoldList {
   return cluster.names.instances(NOTICE_PATH)
-    .flatMap(({ metadata }) => listIn(Object.values(metadata).join("")) ?? [])
+    .flatMap(({ metadata }) => listOfNotice(metadata) ?? [])
+    .map(({ version, holds }) => ({ version, holds }))
     .reduce(newer, NO_HOLDS);
+}
+
+/** The members that show the mark of an unfinished restore. It may have finished a moment ago. */
+export function restoringNodes({ cluster }: ServiceHost): NodeId[] {
+  return cluster.names.instances(NOTICE_PATH)
+    .filter(({ metadata }) => listOfNotice(metadata)?.restore !== undefined)
+    .map(({ nodeId }) => nodeId);
+}
+
+function listOfNotice(metadata: Metadata): HoldList | undefined {
+  return listIn(Object.values(metadata).join(""));
 }
 
 class HoldNotice {

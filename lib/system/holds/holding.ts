@@ -1,6 +1,7 @@
 /** `system.hold` and `system.resume`: they send their change to every member. */
 
 import { SYSTEM_ACTOR_PATH } from "../../address.ts";
+import type { MemberRecord } from "../../cluster/membership/member.ts";
 import type { HoldOptions } from "../../contracts/holds.ts";
 import { PulsingRuntimeError } from "../../errors.ts";
 import {
@@ -15,6 +16,7 @@ import {
 import { sleep } from "../../world/clock.ts";
 import type { ServiceHost } from "../services/service_host.ts";
 import { type HoldChange, isTotal, subjectOf } from "./hold_list.ts";
+import { restoringNodes } from "./hold_notice.ts";
 import { type HoldAnswer, NodeHolds } from "./node_holds.ts";
 
 /** Within this time, replicas and visitors learn of a change. */
@@ -129,12 +131,24 @@ async function tellMembers(
       { kind: "node-unreachable", retryable: true },
     );
   }
-  return await Promise.all(members.map(async ({ nodeId, addr: address }) => {
-    const isOwn = nodeId === host.nodeId && host.nodeOptions !== undefined;
-    if (isOwn) return await changeOwnHolds(host, change);
-    const core = { actorId: nodeId, nodeId, address, path: SYSTEM_ACTOR_PATH };
-    const { target } = host.refs.refTo({ ...core, className: "SystemActor" });
-    const answer = await target.ask("changeHolds", [change], { timeoutMs: ANSWER_MS });
-    return answer as HoldAnswer; // see `SystemActor`
-  }));
+  if (kind === "resume") {
+    // These go first, so that their refusal leaves the other members held too.
+    const restoring = restoringNodes(host);
+    const first = members.filter(({ nodeId }) => restoring.includes(nodeId));
+    await Promise.all(first.map((member) => tell(host, member, change)));
+  }
+  return await Promise.all(members.map((member) => tell(host, member, change)));
+}
+
+async function tell(
+  host: ServiceHost,
+  { nodeId, addr: address }: MemberRecord,
+  change: HoldChange,
+): Promise<HoldAnswer> {
+  const isOwn = nodeId === host.nodeId && host.nodeOptions !== undefined;
+  if (isOwn) return await changeOwnHolds(host, change);
+  const core = { actorId: nodeId, nodeId, address, path: SYSTEM_ACTOR_PATH };
+  const { target } = host.refs.refTo({ ...core, className: "SystemActor" });
+  const answer = await target.ask("changeHolds", [change], { timeoutMs: ANSWER_MS });
+  return answer as HoldAnswer; // see `SystemActor`
 }

@@ -156,7 +156,8 @@ export class NodeHolds {
   }
 
   #followNotices(): void {
-    if (this.#stored !== undefined) return;
+    const isRestoringMemory = this.#list.restore !== undefined;
+    if (this.#stored !== undefined || isRestoringMemory) return;
     const list = published(this.#host);
     // A member keeps the list when those who told it have left.
     this.#adopt(this.#isMember ? newer(this.#list, list) : list);
@@ -167,17 +168,18 @@ export class NodeHolds {
     if (list === before || textOf(list) === textOf(before)) return;
     this.#list = list;
     if (this.#isMember) publish(this.#host, list);
-    if (this.#host.nodeOptions !== undefined) this.#log(before.holds, list.holds);
+    if (this.#host.nodeOptions !== undefined) this.#log(before, list);
     this.#notify();
   }
 
-  #log(before: readonly Hold[], after: readonly Hold[]): void {
+  #log(before: HoldList, after: HoldList): void {
     const { logger } = this.#host;
-    const earlier = new Set(before.map(subjectOf));
-    const current = new Set(after.map(subjectOf));
-    for (const held of current.difference(earlier)) {
-      logger.warn('work is held until "pulsing resume"', { held });
-    }
+    const earlier = new Set(before.holds.map(subjectOf));
+    const current = new Set(after.holds.map(subjectOf));
+    const warning = after.restore === undefined
+      ? 'work is held until "pulsing resume"'
+      : "work is held, since a restore has not finished";
+    for (const held of current.difference(earlier)) logger.warn(warning, { held });
     for (const held of earlier.difference(current)) logger.info("a hold is lifted", { held });
   }
 
