@@ -8,6 +8,7 @@ import { RecordCodec } from "../entity/storage/record_codec.ts";
 import { PulsingRuntimeError, PulsingTimeoutError } from "../errors.ts";
 import { storedNames } from "../offline/storage_reader.ts";
 import type { BucketName } from "../queue/bucket_name.ts";
+import { restoringNodes } from "../system/holds/hold_notice.ts";
 import { NodeHolds } from "../system/holds/node_holds.ts";
 import type { ServiceHost } from "../system/services/service_host.ts";
 import { untilAborted } from "../system/services/waiting.ts";
@@ -125,6 +126,9 @@ async function* classParts(snapshot: Snapshot, name: string): AsyncGenerator<Par
 
 /** A backup of such a storage would look complete, and its copy could be resumed. */
 async function isHalfRestored(host: ServiceHost, storage: StorageOptions): Promise<boolean> {
+  // A backup of memory has the data of all nodes.
+  const isOtherRestoring = restoringNodes(host).some((nodeId) => nodeId !== host.nodeId);
+  if (storage.backend === "memory" && isOtherRestoring) return true;
   if (storage === host.storage) {
     return (await host.service(NodeHolds).update((list) => list)).restore !== undefined;
   }

@@ -8,7 +8,7 @@ import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { Tally } from "../system/storage_program.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
-import { backUpShop, start } from "./shop.ts";
+import { backUpShop, bytesOf, start } from "./shop.ts";
 
 const addr = "127.0.0.1:0";
 const BACKENDS = ["sqlite", "memory"] as const;
@@ -58,6 +58,12 @@ for (const own of BACKENDS) {
     await assert.rejects(other.restore(await backUpShop("memory")), /the storage has data/);
   });
 }
+
+test("memory with an unfinished restore is not backed up through a node that has joined", async () => {
+  await using stack = new AsyncDisposableStack();
+  const { other } = await neighbours(stack, "memory", "memory");
+  await assert.rejects(bytesOf(other.backup()), /a restore into it has not finished/);
+});
 
 test("the log does not advise to resume while a restore has not finished", async () => {
   const warnings: string[] = [];
