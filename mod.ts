@@ -41,37 +41,42 @@
  * @module
  */
 
-import { loadOutsideCalls } from "./lib/world/async_scope.ts";
-import { setWorkerLauncher } from "./lib/system/workers/default_launcher.ts";
-import { setNamedTransports } from "./lib/system/options/named_transports.ts";
-import { setDashboardLoader } from "./lib/system/dashboard_variable.ts";
-import { setPythonLoader } from "./lib/system/placement/placed_class.ts";
-import { setDiscoveryLoader } from "./lib/system/options/discovery_options.ts";
-import { LateModule } from "./lib/world/late_module.ts";
-import { setBackupLoader } from "./lib/system/services/lazy_backups.ts";
-import { setHoldRecordLoader, setServiceLoaders } from "./lib/system/services/lazy_services.ts";
-import { setStorageTransportLoader } from "./lib/system/options/storage_links.ts";
+import { loadOutsideCalls } from "./lib/base/platform/async_scope.ts";
+import { setWorkerLauncher } from "./lib/actors/system/workers/default_launcher.ts";
+import { setNamedTransports } from "./lib/actors/system/options/named_transports.ts";
+import { setDashboardLoader } from "./lib/actors/system/dashboard_variable.ts";
+import { setPythonLoader } from "./lib/actors/system/placement/placed_class.ts";
+import { setDiscoveryLoader } from "./lib/actors/system/options/discovery_options.ts";
+import { LateModule } from "./lib/base/platform/late_module.ts";
+import { setBackupLoader } from "./lib/actors/system/services/lazy_backups.ts";
+import {
+  setHoldRecordLoader,
+  setServiceLoaders,
+} from "./lib/actors/system/services/lazy_services.ts";
+import { setStorageTransportLoader } from "./lib/actors/system/options/storage_links.ts";
 import { tcp } from "./transports/tcp.ts";
 import { websocket } from "./transports/websocket.ts";
 
 setNamedTransports({ tcp, websocket });
 setEntityRefs(attachEntity);
 setServiceLoaders(
-  async () => (await loadOutsideCalls(() => import("./lib/queue/system_queues.ts"))).queuesOf,
-  async () => (await loadOutsideCalls(() => import("./lib/topic/system_topics.ts"))).topicsOf,
+  async () =>
+    (await loadOutsideCalls(() => import("./lib/services/queue/system_queues.ts"))).queuesOf,
+  async () =>
+    (await loadOutsideCalls(() => import("./lib/services/topic/system_topics.ts"))).topicsOf,
 );
 const holdRecord = new LateModule(
-  () => import("./lib/entity/storage/hold_record.ts"),
+  () => import("./lib/services/entity/storage/hold_record.ts"),
   "in simulations too",
 );
 setHoldRecordLoader(async (host, storage) => (await holdRecord.load()).holdRecordIn(host, storage));
 const backups = new LateModule(
-  () => import("./lib/backup/system_backups.ts"),
+  () => import("./lib/operations/backup/system_backups.ts"),
   "in simulations too",
 );
 setBackupLoader(() => backups.load());
 setDiscoveryLoader(async (discovery, cluster) => {
-  const code = await loadOutsideCalls(() => import("./lib/bootstrap/discovery.ts"));
+  const code = await loadOutsideCalls(() => import("./lib/actors/bootstrap/discovery.ts"));
   return code.databaseMeetingPoint(discovery, cluster);
 });
 setStorageTransportLoader(async () =>
@@ -89,23 +94,23 @@ setPythonLoader(async () =>
 );
 
 // The first six functions to know.
-export { remote } from "./lib/system/remote.ts";
-export { init, shutdown } from "./lib/system/global.ts";
-export { resolve, spawn } from "./lib/system/global_actors.ts";
-export { context } from "./lib/system/global.ts";
+export { remote } from "./lib/actors/system/remote.ts";
+export { init, shutdown } from "./lib/actors/system/global.ts";
+export { resolve, spawn } from "./lib/actors/system/global_actors.ts";
+export { context } from "./lib/actors/system/global.ts";
 
 // Queues, and publish and subscribe.
-export { queue, topic } from "./lib/system/global_services.ts";
+export { queue, topic } from "./lib/actors/system/global_services.ts";
 
 // One actor per key, with stored state.
-export { entity } from "./lib/entity/entity.ts";
+export { entity } from "./lib/services/entity/entity.ts";
 export {
   type StoredList,
   storedList,
   type StoredMap,
   storedMap,
   type StoredMapRange,
-} from "./lib/entity/stored_collections.ts";
+} from "./lib/services/entity/stored_collections.ts";
 export type {
   Entities,
   Entity,
@@ -114,7 +119,7 @@ export type {
   EntityOptions,
   EntityProxy,
   StateOf,
-} from "./lib/entity/entity_types.ts";
+} from "./lib/services/entity/entity_types.ts";
 export type {
   EntityManagement,
   ExportOptions,
@@ -122,14 +127,14 @@ export type {
   ImportResult,
   KeysOptions,
   TransferProgress,
-} from "./lib/entity/backup/entity_management.ts";
+} from "./lib/services/entity/backup/entity_management.ts";
 export type {
   EntityContext,
   EntityKey,
   EntityTimer,
   ScheduledCalls,
   ScheduleOptions,
-} from "./lib/actor/entity_context.ts";
+} from "./lib/actors/actor/entity_context.ts";
 export type {
   DueEntity,
   EntityBackend,
@@ -141,11 +146,11 @@ export type {
   StoragePlace,
   StoredEntity,
   StoredItem,
-} from "./lib/entity/storage/entity_storage.ts";
+} from "./lib/services/entity/storage/entity_storage.ts";
 
 // Async functions that survive their process.
-export { workflow } from "./lib/workflow/workflow.ts";
-export { rateLimit, type RateLimitOptions } from "./lib/workflow/rate_limit.ts";
+export { workflow } from "./lib/services/workflow/workflow.ts";
+export { rateLimit, type RateLimitOptions } from "./lib/services/workflow/rate_limit.ts";
 export type {
   AttemptStatus,
   ChildOptions,
@@ -176,22 +181,22 @@ export type {
   WorkflowRun,
   Workflows,
   WorkflowSchedule,
-} from "./lib/workflow/workflow_types.ts";
+} from "./lib/services/workflow/workflow_types.ts";
 
 // Several actors of one class behind one proxy.
-export type { PoolStatics } from "./lib/system/remote.ts";
+export type { PoolStatics } from "./lib/actors/system/remote.ts";
 export type {
   MapOptions,
   Pool,
   PoolArguments,
   PoolOperations,
   PoolOptions,
-} from "./lib/system/pool_types.ts";
+} from "./lib/actors/system/pool_types.ts";
 
 // Classes in Python.
-export { python } from "./lib/system/remote.ts";
-export type { PythonClass, PythonSpawnOptions } from "./lib/system/python_class.ts";
-export type { PythonOptions } from "./lib/system/python_declaration.ts";
+export { python } from "./lib/actors/system/remote.ts";
+export type { PythonClass, PythonSpawnOptions } from "./lib/actors/system/python_class.ts";
+export type { PythonOptions } from "./lib/actors/system/python_declaration.ts";
 
 // Errors.
 export {
@@ -208,23 +213,31 @@ export {
   PulsingSystemError,
   PulsingTimeoutError,
   PulsingUnsupportedError,
-} from "./lib/errors.ts";
+} from "./lib/base/errors.ts";
 
 // Systems and their options.
-export { actorSystem, getSystem, isInitialized } from "./lib/system/global.ts";
-export { type ActorContext, ActorSystem, type NamedActor } from "./lib/system/actor_system.ts";
+export { actorSystem, getSystem, isInitialized } from "./lib/actors/system/global.ts";
+export {
+  type ActorContext,
+  ActorSystem,
+  type NamedActor,
+} from "./lib/actors/system/actor_system.ts";
 export type {
   AcceptedSocket,
   HttpApplication,
   HttpConnection,
   SocketEvents,
-} from "./lib/contracts/http_handler.ts";
-export type { HttpHandler, InitOptions } from "./lib/system/options/init_options.ts";
-export type { StorageOptions } from "./lib/contracts/storage_options.ts";
-export type { Discovery } from "./lib/system/options/discovery_options.ts";
-export type { TransportName } from "./lib/system/options/named_transports.ts";
-export { DEFAULT_LIMITS, type Limits } from "./lib/limits.ts";
-export type { ClusterPreset, ClusterSettings, GossipOptions } from "./lib/cluster/settings.ts";
+} from "./lib/base/contracts/http_handler.ts";
+export type { HttpHandler, InitOptions } from "./lib/actors/system/options/init_options.ts";
+export type { StorageOptions } from "./lib/base/contracts/storage_options.ts";
+export type { Discovery } from "./lib/actors/system/options/discovery_options.ts";
+export type { TransportName } from "./lib/actors/system/options/named_transports.ts";
+export { DEFAULT_LIMITS, type Limits } from "./lib/base/limits.ts";
+export type {
+  ClusterPreset,
+  ClusterSettings,
+  GossipOptions,
+} from "./lib/actors/cluster/settings.ts";
 export {
   consoleLogger,
   type LogFields,
@@ -232,8 +245,8 @@ export {
   type LogLevel,
   type LogLevels,
   silentLogger,
-} from "./lib/world/logger.ts";
-export { jsonLogger } from "./lib/system/node_log.ts";
+} from "./lib/base/platform/logger.ts";
+export { jsonLogger } from "./lib/actors/system/node_log.ts";
 
 // Actor classes: how they are declared, spawned, restarted and found.
 export type {
@@ -241,23 +254,27 @@ export type {
   RemoteResolveOptions,
   RemoteSpawnOptions,
   RemoteStatics,
-} from "./lib/system/remote.ts";
-export type { BatchOptions, ClassOptions, Concurrency } from "./lib/actor/classes/remote_class.ts";
+} from "./lib/actors/system/remote.ts";
+export type {
+  BatchOptions,
+  ClassOptions,
+  Concurrency,
+} from "./lib/actors/actor/classes/remote_class.ts";
 export type {
   ClassSpawnOptions,
   PlacementOption,
   PlacementRule,
   SpawnArguments,
   SpawnOptions,
-} from "./lib/actor/spawn_options.ts";
-export type { RestartPolicy, SupervisionOptions } from "./lib/actor/supervision.ts";
-export type { MailboxOverflow } from "./lib/actor/mailbox.ts";
+} from "./lib/actors/actor/spawn_options.ts";
+export type { RestartPolicy, SupervisionOptions } from "./lib/actors/actor/supervision.ts";
+export type { MailboxOverflow } from "./lib/actors/actor/mailbox.ts";
 export type {
   ResolveOptions,
   TypedResolveOptions,
-} from "./lib/system/resolving/resolve_arguments.ts";
-export { mount, refer, unmount } from "./lib/system/global_actors.ts";
-export type { MountOptions } from "./lib/system/mounted_actors.ts";
+} from "./lib/actors/system/resolving/resolve_arguments.ts";
+export { mount, refer, unmount } from "./lib/actors/system/global_actors.ts";
+export type { MountOptions } from "./lib/actors/system/mounted_actors.ts";
 
 // Calls and streams.
 export type {
@@ -270,12 +287,12 @@ export type {
   ProxyEnding,
   ProxyMethod,
   ProxyOperations,
-} from "./lib/actor/classes/proxy.ts";
-export type { EndMode, StopOptions } from "./lib/actor/stop_options.ts";
-export type { CallOptions } from "./lib/actor/calls/call_options.ts";
-export { ReplyStream, type StreamSource } from "./lib/actor/reply_stream.ts";
-export { type AnyCall, StreamCall } from "./lib/actor/classes/stream_call.ts";
-export { transfer } from "./lib/wire/transfer.ts";
+} from "./lib/actors/actor/classes/proxy.ts";
+export type { EndMode, StopOptions } from "./lib/actors/actor/stop_options.ts";
+export type { CallOptions } from "./lib/actors/actor/calls/call_options.ts";
+export { ReplyStream, type StreamSource } from "./lib/actors/actor/reply_stream.ts";
+export { type AnyCall, StreamCall } from "./lib/actors/actor/classes/stream_call.ts";
+export { transfer } from "./lib/actors/wire/transfer.ts";
 
 // Actors with a `receive` method, hooks, references and watching.
 export {
@@ -283,12 +300,16 @@ export {
   type ActorHooks,
   type CallMessage,
   type Receiver,
-} from "./lib/actor/actor_interfaces.ts";
-export { type ActorOperations, ActorRef, type ActorTarget } from "./lib/actor/actor_ref.ts";
-export type { CellContext } from "./lib/actor/context.ts";
-export type { DelayedCalls } from "./lib/actor/delayed_calls.ts";
-export type { Terminated, TerminationReason, Watcher } from "./lib/actor/termination_notice.ts";
-export { type DeadLetter, DeadLetters } from "./lib/actor/dead_letters.ts";
+} from "./lib/actors/actor/actor_interfaces.ts";
+export { type ActorOperations, ActorRef, type ActorTarget } from "./lib/actors/actor/actor_ref.ts";
+export type { CellContext } from "./lib/actors/actor/context.ts";
+export type { DelayedCalls } from "./lib/actors/actor/delayed_calls.ts";
+export type {
+  Terminated,
+  TerminationReason,
+  Watcher,
+} from "./lib/actors/actor/termination_notice.ts";
+export { type DeadLetter, DeadLetters } from "./lib/actors/actor/dead_letters.ts";
 
 // Queues and topics in detail.
 export type {
@@ -299,7 +320,7 @@ export type {
   QueueStorageOptions,
   QueueWaitOptions,
   QueueWriteOptions,
-} from "./lib/contracts/queue_options.ts";
+} from "./lib/base/contracts/queue_options.ts";
 export type {
   BucketStats,
   GroupStats,
@@ -311,7 +332,7 @@ export type {
   QueueWriter,
   RecordPlace,
   WritableRecord,
-} from "./lib/contracts/queues.ts";
+} from "./lib/base/contracts/queues.ts";
 export type {
   DeadJob,
   DeadJobListOptions,
@@ -326,7 +347,7 @@ export type {
   QueueWorkOptions,
   RateLimit,
   TakenRecord,
-} from "./lib/contracts/jobs.ts";
+} from "./lib/base/contracts/jobs.ts";
 export type {
   MessageCallback,
   PublishMode,
@@ -339,15 +360,15 @@ export type {
   TopicWaitOptions,
   TopicWriteOptions,
   TopicWriter,
-} from "./lib/contracts/topics.ts";
+} from "./lib/base/contracts/topics.ts";
 
 // The cluster: its members, the instances of a name, and which of them gets a call.
-export type { Member, MemberStatus } from "./lib/cluster/membership/member.ts";
+export type { Member, MemberStatus } from "./lib/actors/cluster/membership/member.ts";
 export type {
   ActorInstance,
   InstanceEvent,
   SubscribeOptions,
-} from "./lib/system/resolving/subscription.ts";
+} from "./lib/actors/system/resolving/subscription.ts";
 export {
   type Candidate,
   type Policy,
@@ -355,12 +376,15 @@ export {
   PowerOfTwoPolicy,
   RandomPolicy,
   RoundRobinPolicy,
-} from "./lib/cluster/policies/policies.ts";
+} from "./lib/actors/cluster/policies/policies.ts";
 export {
   type ConsistentHashOptions,
   ConsistentHashPolicy,
-} from "./lib/cluster/policies/consistent_hash.ts";
-export { type CacheAwareOptions, CacheAwarePolicy } from "./lib/cluster/policies/cache_aware.ts";
+} from "./lib/actors/cluster/policies/consistent_hash.ts";
+export {
+  type CacheAwareOptions,
+  CacheAwarePolicy,
+} from "./lib/actors/cluster/policies/cache_aware.ts";
 
 // Processes that Ray, torchrun or another scheduler has started.
 export {
@@ -368,22 +392,22 @@ export {
   bootstrap,
   type BootstrapOptions,
   type BootstrapReport,
-} from "./lib/bootstrap/bootstrap.ts";
-export type { FailedTry, Launcher } from "./lib/bootstrap/bootstrap_retries.ts";
+} from "./lib/actors/bootstrap/bootstrap.ts";
+export type { FailedTry, Launcher } from "./lib/actors/bootstrap/bootstrap_retries.ts";
 export {
   cleanupRay,
   initInsideRay,
   initInsideTorchrun,
-} from "./lib/bootstrap/init_inside_launcher.ts";
-export type { RayOptions } from "./lib/bootstrap/ray/ray.ts";
-export type { RayHeadOptions } from "./lib/bootstrap/ray/head.ts";
-export type { MeetingPoint, Newcomer } from "./lib/system/meeting_point.ts";
+} from "./lib/actors/bootstrap/init_inside_launcher.ts";
+export type { RayOptions } from "./lib/actors/bootstrap/ray/ray.ts";
+export type { RayHeadOptions } from "./lib/actors/bootstrap/ray/head.ts";
+export type { MeetingPoint, Newcomer } from "./lib/actors/system/meeting_point.ts";
 
 // Monitoring and interceptors.
-export { type ObservedNode, SystemActor } from "./lib/system/system_actor.ts";
-export type { NameState } from "./lib/system/unique/name_keeper.ts";
-export type { PoolMembership, PoolPlace } from "./lib/system/placement/pool_membership.ts";
-export type { SpawnRequest } from "./lib/system/placement/spawn_requests.ts";
+export { type ObservedNode, SystemActor } from "./lib/actors/system/system_actor.ts";
+export type { NameState } from "./lib/actors/system/unique/name_keeper.ts";
+export type { PoolMembership, PoolPlace } from "./lib/actors/system/placement/pool_membership.ts";
+export type { SpawnRequest } from "./lib/actors/system/placement/spawn_requests.ts";
 export type {
   ActorReport,
   ActorStatus,
@@ -402,30 +426,30 @@ export type {
   ServiceFigures,
   TopicFigures,
   WarningReport,
-} from "./lib/system/node_report.ts";
+} from "./lib/actors/system/node_report.ts";
 export type {
   BlockReport,
   DeathReport,
   ErrorReport,
   RunningReport,
-} from "./lib/system/diagnostic_reports.ts";
-export type { ByteCounters } from "./lib/link/sent_byte_counters.ts";
-export type { ActorProcess } from "./lib/actor/cell/actor_body.ts";
-export type { CellState } from "./lib/actor/cell/actor_lifecycle.ts";
-export type { Interceptor, NextCall } from "./lib/actor/calls/interceptors.ts";
-export type { CallChanges, InterceptedCall } from "./lib/actor/calls/intercepted_call.ts";
-export type { CallHeaders } from "./lib/actor/calls/envelope.ts";
-export type { OnRefused } from "./lib/actor/calls/refusal.ts";
+} from "./lib/actors/system/diagnostic_reports.ts";
+export type { ByteCounters } from "./lib/actors/link/sent_byte_counters.ts";
+export type { ActorProcess } from "./lib/actors/actor/cell/actor_body.ts";
+export type { CellState } from "./lib/actors/actor/cell/actor_lifecycle.ts";
+export type { Interceptor, NextCall } from "./lib/actors/actor/calls/interceptors.ts";
+export type { CallChanges, InterceptedCall } from "./lib/actors/actor/calls/intercepted_call.ts";
+export type { CallHeaders } from "./lib/actors/actor/calls/envelope.ts";
+export type { OnRefused } from "./lib/actors/actor/calls/refusal.ts";
 
 // Builders: the same options as chained methods.
-export { SystemBuilder } from "./lib/system/builders/system_builder.ts";
-export { type Spawn, SpawnBuilder } from "./lib/system/builders/spawn_builder.ts";
-export { SupervisionSpec } from "./lib/system/builders/supervision_spec.ts";
+export { SystemBuilder } from "./lib/actors/system/builders/system_builder.ts";
+export { type Spawn, SpawnBuilder } from "./lib/actors/system/builders/spawn_builder.ts";
+export { SupervisionSpec } from "./lib/actors/system/builders/supervision_spec.ts";
 export {
   ResolveBuilder,
   type ResolveSteps,
   type Resolving,
-} from "./lib/system/builders/resolve_builder.ts";
+} from "./lib/actors/system/builders/resolve_builder.ts";
 
 // Behaviours: actors written as functions.
 export {
@@ -440,13 +464,13 @@ export {
   stateless,
   type StatelessHandler,
   stop,
-} from "./lib/actor/behavior.ts";
+} from "./lib/actors/actor/behavior.ts";
 
 // Ids, and the sources of time, randomness and environment variables that a test can replace.
-export type { ActorId, ActorPath, NodeId } from "./lib/address.ts";
-export { type Clock, systemClock, type Timer } from "./lib/world/clock.ts";
-export { type Random, seededRandom, systemRandom } from "./lib/world/random.ts";
-export { type Environment, systemEnvironment } from "./lib/world/environment.ts";
+export type { ActorId, ActorPath, NodeId } from "./lib/base/address.ts";
+export { type Clock, systemClock, type Timer } from "./lib/base/platform/clock.ts";
+export { type Random, seededRandom, systemRandom } from "./lib/base/platform/random.ts";
+export { type Environment, systemEnvironment } from "./lib/base/platform/environment.ts";
 
 // Objects that are sent as their buffers.
 export {
@@ -455,13 +479,13 @@ export {
   ZeroCopyDescriptor,
   type ZeroCopyMode,
   type ZeroCopyOptions,
-} from "./lib/wire/zero_copy.ts";
-export type { BufferLayout, DType } from "./lib/wire/tensor_layout.ts";
+} from "./lib/actors/wire/zero_copy.ts";
+export type { BufferLayout, DType } from "./lib/actors/wire/tensor_layout.ts";
 
 // Holding work.
-export type { Hold, HoldOptions } from "./lib/contracts/holds.ts";
-export type { HoldChange } from "./lib/system/holds/hold_list.ts";
-export type { HoldAnswer } from "./lib/system/holds/node_holds.ts";
+export type { Hold, HoldOptions } from "./lib/base/contracts/holds.ts";
+export type { HoldChange } from "./lib/actors/system/holds/hold_list.ts";
+export type { HoldAnswer } from "./lib/actors/system/holds/node_holds.ts";
 
 // Backups.
 export type {
@@ -469,11 +493,11 @@ export type {
   BackupOptions,
   BackupSummary,
   LeftOut,
-} from "./lib/contracts/backups.ts";
+} from "./lib/base/contracts/backups.ts";
 
 // Storage backends for queues.
-export type { RequestHandler, StoredRequest } from "./lib/contracts/stored_requests.ts";
-export { listBackends, registerBackend } from "./lib/queue/backends.ts";
+export type { RequestHandler, StoredRequest } from "./lib/base/contracts/stored_requests.ts";
+export { listBackends, registerBackend } from "./lib/services/queue/backends.ts";
 export type {
   Backend,
   BucketOpening,
@@ -486,7 +510,7 @@ export type {
   TableChanges,
   TableRow,
   VolatileStorage,
-} from "./lib/queue/storage.ts";
+} from "./lib/services/queue/storage.ts";
 
 // Transports, and the contract to write one.
 export { tcp } from "./transports/tcp.ts";
@@ -499,13 +523,13 @@ export type {
   Listener,
   ListenOptions,
   Transport,
-} from "./lib/contracts/transport.ts";
+} from "./lib/base/contracts/transport.ts";
 export type {
   CertificateRequest,
   Certifier,
   Credentials,
   Trust,
   TrustFault,
-} from "./lib/contracts/tls_credentials.ts";
-import { attachEntity } from "./lib/entity/entity.ts";
-import { setEntityRefs } from "./lib/system/node/ref_table.ts";
+} from "./lib/base/contracts/tls_credentials.ts";
+import { attachEntity } from "./lib/services/entity/entity.ts";
+import { setEntityRefs } from "./lib/actors/system/node/ref_table.ts";

@@ -61,7 +61,7 @@ const BUNDLES = {
     return imports("lib/client/mod.ts").filter((id) => core.includes(id));
   },
   core: (imports) => imports("mod.ts"),
-  network: (imports) => imports("lib/system/network/cluster_network.ts"),
+  network: (imports) => imports("lib/actors/system/network/cluster_network.ts"),
   sockets: (imports) => imports("transports/tcp_sockets.ts"),
   // A thread starts from the URL of its entry, so an entry must not share its file.
   threads: (imports) => [...imports(WORKER).slice(1), ...imports(KEEPER).slice(1)],
@@ -69,33 +69,37 @@ const BUNDLES = {
   client: (imports) => imports("lib/client/mod.ts").slice(1),
   services: (imports) =>
     imports(
-      "lib/entity/node_entities.ts",
-      "lib/entity/backup/operations.ts",
-      "lib/workflow/node_workflows.ts",
-      "lib/queue/system_queues.ts",
-      "lib/topic/system_topics.ts",
-      "lib/system/holds/holding.ts",
-      "lib/entity/storage/hold_record.ts",
+      "lib/services/entity/node_entities.ts",
+      "lib/services/entity/backup/operations.ts",
+      "lib/services/workflow/node_workflows.ts",
+      "lib/services/queue/system_queues.ts",
+      "lib/services/topic/system_topics.ts",
+      "lib/actors/system/holds/holding.ts",
+      "lib/services/entity/storage/hold_record.ts",
     ),
   sqlite: (imports) => imports(...storagesOf("sqlite")),
   postgres: (imports) => imports(...storagesOf("postgres")),
   nats: (imports) => imports(...storagesOf("nats")),
-  links: (imports) => imports("lib/system/network/storage_network.ts", "transports/postgres.ts"),
+  links: (imports) =>
+    imports("lib/actors/system/network/storage_network.ts", "transports/postgres.ts"),
   backup: (imports) =>
     imports(
-      "lib/backup/system_backups.ts",
-      "lib/backup/memory_snapshot.ts",
-      "lib/offline/read_only_system.ts",
+      "lib/operations/backup/system_backups.ts",
+      "lib/operations/backup/memory_snapshot.ts",
+      "lib/operations/storage_readers/read_only_system.ts",
     ),
   backup_sqlite: (imports) => imports(...readersOf("sqlite")),
   backup_postgres: (imports) => imports(...readersOf("postgres")),
   backup_nats: (imports) => imports(...readersOf("nats")),
   telemetry: (imports) =>
-    imports("lib/system/telemetry/node_monitor.ts", "lib/system/telemetry/worker_observer.ts"),
+    imports(
+      "lib/actors/system/telemetry/node_monitor.ts",
+      "lib/actors/system/telemetry/worker_observer.ts",
+    ),
   workers: (imports) =>
     imports(
-      "lib/system/workers/node_pool.ts",
-      "lib/system/workers/worker_system.ts",
+      "lib/actors/system/workers/node_pool.ts",
+      "lib/actors/system/workers/worker_system.ts",
       "transports/threads/worker_launch.ts",
     ),
 };
@@ -188,11 +192,17 @@ function isPackage(id) {
 }
 
 function storagesOf(backend) {
-  return [`lib/entity/storage/${backend}/storage.ts`, `lib/queue/${backend}/storage.ts`];
+  return [
+    `lib/services/entity/storage/${backend}/storage.ts`,
+    `lib/services/queue/${backend}/storage.ts`,
+  ];
 }
 
 function readersOf(backend) {
-  return [`lib/backup/${backend}_snapshot.ts`, `lib/offline/${backend}_reader.ts`];
+  return [
+    `lib/operations/backup/${backend}_snapshot.ts`,
+    `lib/operations/storage_readers/${backend}_reader.ts`,
+  ];
 }
 
 function staticImports(graph, paths) {

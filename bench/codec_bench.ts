@@ -7,9 +7,9 @@
  */
 
 import { Decoder as PlainDecoder, Encoder as PlainEncoder } from "@msgpack/msgpack";
-import { DEFAULT_LIMITS } from "../lib/limits.ts";
-import { ByteWriter } from "../lib/wire/byte_writer.ts";
-import { Decoder, Encoder } from "../lib/wire/codec.ts";
+import { DEFAULT_LIMITS } from "../lib/base/limits.ts";
+import { ByteWriter } from "../lib/actors/wire/byte_writer.ts";
+import { Decoder, Encoder } from "../lib/actors/wire/codec.ts";
 import { compare, type Comparison, expectCount, report, type Row } from "./harness.ts";
 
 const VALUES_PER_RUN = 1_000;

@@ -14,7 +14,7 @@
 import assert from "node:assert/strict";
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
-import { visit } from "../lib/system/visitor.ts";
+import { visit } from "../lib/actors/system/visitor.ts";
 import { serveDashboard } from "../lib/dashboard/mod.ts";
 import { ownRuntime } from "../lib/testing/processes/child_process.ts";
 import * as pul from "../mod.ts";

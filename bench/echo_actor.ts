@@ -5,7 +5,7 @@
  */
 
 import { Buffer } from "node:buffer";
-import { uint32At } from "../lib/wire/big_endian.ts";
+import { uint32At } from "../lib/actors/wire/big_endian.ts";
 import * as pul from "../mod.ts";
 import { inFlight, type Row } from "./harness.ts";
 import type { EchoLink } from "./raw_tcp.ts";

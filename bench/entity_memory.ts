@@ -8,7 +8,7 @@
 
 import process from "node:process";
 import * as pul from "../mod.ts";
-import { sleep } from "../lib/world/clock.ts";
+import { sleep } from "../lib/base/platform/clock.ts";
 import { collect } from "../tests/robustness/leak/collector.ts";
 import { temporaryFolder } from "../tests/tools/temporary_folder.ts";
 import { Chat } from "./entity_server.ts";

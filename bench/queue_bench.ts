@@ -12,11 +12,11 @@
 
 import process from "node:process";
 import * as pul from "../mod.ts";
-import { bucketKey } from "../lib/queue/bucket_name.ts";
-import { ownerOf } from "../lib/service/key_owners.ts";
+import { bucketKey } from "../lib/services/queue/bucket_name.ts";
+import { ownerOf } from "../lib/services/hosting/key_owners.ts";
 import { compare, expectCount, oneAtATime, report, type Row } from "./harness.ts";
 import { Peer } from "./processes.ts";
-import { hostOf } from "../lib/system/services/service_host.ts";
+import { hostOf } from "../lib/actors/system/services/service_host.ts";
 
 const RECORDS = 20_000;
 const LIST = 1_000;

@@ -9,10 +9,10 @@
  */
 
 import { DatabaseSync } from "node:sqlite";
-import { systemClock } from "../lib/world/clock.ts";
-import { silentLogger } from "../lib/world/logger.ts";
-import { openSqliteBucket } from "../lib/queue/sqlite/storage.ts";
-import type { BucketOpening, BucketStorage } from "../lib/queue/storage.ts";
+import { systemClock } from "../lib/base/platform/clock.ts";
+import { silentLogger } from "../lib/base/platform/logger.ts";
+import { openSqliteBucket } from "../lib/services/queue/sqlite/storage.ts";
+import type { BucketOpening, BucketStorage } from "../lib/services/queue/storage.ts";
 import { temporaryFolder } from "../tests/tools/temporary_folder.ts";
 import * as pul from "../mod.ts";
 import { compare, type Comparison, expectCount, report, type Row } from "./harness.ts";

@@ -9,8 +9,8 @@
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
-import { MemoryStorage } from "../lib/entity/storage/memory_storage.ts";
-import { openSqliteStorage } from "../lib/entity/storage/sqlite/storage.ts";
+import { MemoryStorage } from "../lib/services/entity/storage/memory_storage.ts";
+import { openSqliteStorage } from "../lib/services/entity/storage/sqlite/storage.ts";
 import * as pul from "../mod.ts";
 import { collect } from "../tests/robustness/leak/collector.ts";
 import { readArguments, runTool, UsageError } from "../tests/tools/command_line.ts";

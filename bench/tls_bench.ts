@@ -5,9 +5,9 @@
  */
 
 import process from "node:process";
-import { makeSecret } from "../lib/link/handshake/passphrase_proofs.ts";
-import { encodeIntroduction, PROTOCOL } from "../lib/link/handshake/handshake_messages.ts";
-import { FrameKind, frameOf, MAGIC } from "../lib/wire/frame.ts";
+import { makeSecret } from "../lib/actors/link/handshake/passphrase_proofs.ts";
+import { encodeIntroduction, PROTOCOL } from "../lib/actors/link/handshake/handshake_messages.ts";
+import { FrameKind, frameOf, MAGIC } from "../lib/actors/wire/frame.ts";
 import * as pul from "../mod.ts";
 import { compare, type Comparison, oneAtATime, report, type Row } from "./harness.ts";
 import { Peer } from "./processes.ts";

@@ -5,7 +5,7 @@
  * deno task test                                  # the first tier
  * deno task test --slow                           # the second tier
  * deno task test entity                           # one folder of tests/, in both tiers
- * deno task test deno tests/lib/address_test.ts   # one file on one runtime
+ * deno task test deno tests/base/address_test.ts   # one file on one runtime
  * ```
  *
  * Needs no more than npm: a Bun of another version than the pinned one is left alone and the
@@ -39,7 +39,7 @@ Runs the first tier of the tests, or both tiers of the given folders and files.
   node         the tests of workflows, agents, the gateway, the client, the node's port, the router
                and Python on Node
   FOLDER       only the tests in this folder of tests/, such as entity or queue/unit
-  FILE         only this file, such as tests/lib/address_test.ts; it may be a *_check.ts
+  FILE         only this file, such as tests/base/address_test.ts; it may be a *_check.ts
   --slow       only the second tier: stress tests, many processes, and bounds on real time
   --push       only the part of the second tier that .ci/run takes on every push
   --all        both tiers
@@ -68,8 +68,8 @@ const ON_NODE: readonly string[] = [
   "tests/transports/hand_over_test.ts",
   "tests/transports/http_handler_test.ts",
   "tests/workflow/",
-  "tests/world/busy_loop_test.ts",
-  "tests/world/unit/after_ticks_test.ts",
+  "tests/platform/busy_loop_test.ts",
+  "tests/platform/unit/after_ticks_test.ts",
 ];
 
 /** Processes that run tests at the same time: more than two, as most of their time they wait. */

@@ -4,16 +4,16 @@
  * @module
  */
 
-import { formatHostPort, parseHostPort } from "../lib/address.ts";
-import type { Clock } from "../lib/world/clock.ts";
-import { PulsingRuntimeError } from "../lib/errors.ts";
+import { formatHostPort, parseHostPort } from "../lib/base/address.ts";
+import type { Clock } from "../lib/base/platform/clock.ts";
+import { PulsingRuntimeError } from "../lib/base/errors.ts";
 import type {
   Connection,
   ConnectionHandler,
   Listener,
   ListenOptions,
   Transport,
-} from "../lib/contracts/transport.ts";
+} from "../lib/base/contracts/transport.ts";
 
 /** How many bytes may be on their way in one direction before a writer should wait. */
 const HIGH_WATER_BYTES = 1_048_576;

@@ -11,26 +11,26 @@
  * @module
  */
 
-import { formatHostPort, parseHostPort } from "../lib/address.ts";
+import { formatHostPort, parseHostPort } from "../lib/base/address.ts";
 import type {
   Connection,
   DialOptions,
   Listener,
   ListenOptions,
   Transport,
-} from "../lib/contracts/transport.ts";
-import { isPulsingError, PulsingRuntimeError } from "../lib/errors.ts";
+} from "../lib/base/contracts/transport.ts";
+import { isPulsingError, PulsingRuntimeError } from "../lib/base/errors.ts";
 import {
   MAX_BYTES,
   MAX_PACKETS,
   type OpenMailbox,
   type Packet,
   PostgresMailbox,
-} from "../lib/postgres/mailbox.ts";
-import { postgresOptions } from "../lib/postgres/options.ts";
-import type { PostgresNode } from "../lib/postgres/pool.ts";
-import type { Clock } from "../lib/world/clock.ts";
-import { RateLimitedWarnings } from "../lib/world/rate_limited_warnings.ts";
+} from "../lib/databases/postgres/mailbox.ts";
+import { postgresOptions } from "../lib/databases/postgres/options.ts";
+import type { PostgresNode } from "../lib/databases/postgres/pool.ts";
+import type { Clock } from "../lib/base/platform/clock.ts";
+import { RateLimitedWarnings } from "../lib/base/platform/rate_limited_warnings.ts";
 import { Exchanges, type Outgoing } from "./postgres/exchanges.ts";
 import { PacketConnection, type PacketHost, portIn } from "./postgres/packet_connection.ts";
 

@@ -19,8 +19,8 @@
  * @module
  */
 
-import type { Transport } from "../lib/contracts/transport.ts";
-import { LateModule } from "../lib/world/late_module.ts";
+import type { Transport } from "../lib/base/contracts/transport.ts";
+import { LateModule } from "../lib/base/platform/late_module.ts";
 
 /** A system without an address needs no sockets, and `node:net` is slow to load. */
 const sockets = new LateModule(() => import("./tcp_sockets.ts"));

@@ -4,9 +4,9 @@
  * @module
  */
 
-import { isNodeUrl } from "../lib/wire/node_url.ts";
-import { loadOutsideCalls } from "../lib/world/async_scope.ts";
-import type { Connection, DialOptions } from "../lib/contracts/transport.ts";
+import { isNodeUrl } from "../lib/actors/wire/node_url.ts";
+import { loadOutsideCalls } from "../lib/base/platform/async_scope.ts";
+import type { Connection, DialOptions } from "../lib/base/contracts/transport.ts";
 import { dialSocket } from "./sockets/connect.ts";
 import { SocketConnection } from "./sockets/socket_connection.ts";
 

@@ -4,8 +4,8 @@
  * @module
  */
 
-import { loadOutsideCalls } from "../lib/world/async_scope.ts";
-import type { Transport } from "../lib/contracts/transport.ts";
+import { loadOutsideCalls } from "../lib/base/platform/async_scope.ts";
+import type { Transport } from "../lib/base/contracts/transport.ts";
 import { tcp } from "./tcp.ts";
 
 const loadClient = () => loadOutsideCalls(() => import("./websockets/websocket_client.ts"));

@@ -6,12 +6,12 @@
  */
 
 import { createHash } from "node:crypto";
-import { BACKUP_FORMAT, type Part } from "../../lib/backup/backup_format.ts";
-import { PAGE_BYTES } from "../../lib/backup/snapshot.ts";
-import { FrameWriter } from "../../lib/entity/backup/frames.ts";
-import type { EntityPart } from "../../lib/entity/backup/transfer.ts";
-import { RecordCodec } from "../../lib/entity/storage/record_codec.ts";
-import { hostOf } from "../../lib/system/services/service_host.ts";
+import { BACKUP_FORMAT, type Part } from "../../lib/operations/backup/backup_format.ts";
+import { PAGE_BYTES } from "../../lib/operations/backup/snapshot.ts";
+import { FrameWriter } from "../../lib/services/entity/backup/frames.ts";
+import type { EntityPart } from "../../lib/services/entity/backup/transfer.ts";
+import { RecordCodec } from "../../lib/services/entity/storage/record_codec.ts";
+import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 import type * as pul from "../../mod.ts";
 import { ACCOUNTS_SHARE, keyOf } from "./accounts.ts";
 

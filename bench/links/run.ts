@@ -8,9 +8,9 @@
 
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
-import { Connection } from "../../lib/postgres/connection.ts";
-import { postgresOptions } from "../../lib/postgres/options.ts";
-import { systemClock } from "../../lib/world/clock.ts";
+import { Connection } from "../../lib/databases/postgres/connection.ts";
+import { postgresOptions } from "../../lib/databases/postgres/options.ts";
+import { systemClock } from "../../lib/base/platform/clock.ts";
 import { Endpoint } from "../../tests/postgres/endpoint.ts";
 import { PgBouncerProcess, PostgresProcess, whyNoPgBouncer } from "../../tests/postgres/server.ts";
 import { bunCommand } from "../../tests/tools/bun_command.ts";

@@ -16,7 +16,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
-import { cpuTimeMs } from "../../lib/world/runtime.ts";
+import { cpuTimeMs } from "../../lib/base/platform/runtime.ts";
 import * as pul from "../../mod.ts";
 import { canImport, PYTHON } from "../../tests/bootstrap/python.ts";
 import { readArguments, runTool, UsageError } from "../../tests/tools/command_line.ts";

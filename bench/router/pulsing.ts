@@ -11,7 +11,7 @@
 import process from "node:process";
 import * as pul from "../../mod.ts";
 import { openai, serveUpstream } from "../../lib/openai/mod.ts";
-import { sleep } from "../../lib/world/clock.ts";
+import { sleep } from "../../lib/base/platform/clock.ts";
 
 const urls = process.argv.slice(2);
 const router = await pul.actorSystem({

@@ -8,7 +8,7 @@
 
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { visit } from "../../lib/system/visitor.ts";
+import { visit } from "../../lib/actors/system/visitor.ts";
 import * as pul from "../../mod.ts";
 import { startScript } from "../../tests/tools/other_runtime.ts";
 import {

@@ -7,7 +7,7 @@
 
 import process from "node:process";
 import * as pul from "../../mod.ts";
-import { sleep } from "../../lib/world/clock.ts";
+import { sleep } from "../../lib/base/platform/clock.ts";
 import { collect } from "../../tests/robustness/leak/collector.ts";
 import { median } from "../../tests/tools/median.ts";
 import { expectCount, inFlight } from "../harness.ts";

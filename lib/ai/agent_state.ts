@@ -11,8 +11,8 @@
  */
 
 import type { FinishReason, UIMessageChunk } from "ai";
-import { controlOf } from "../workflow/run_control.ts";
-import type { WorkflowContext } from "../workflow/workflow_types.ts";
+import { controlOf } from "../services/workflow/run_control.ts";
+import type { WorkflowContext } from "../services/workflow/workflow_types.ts";
 import type { ModelRules } from "./model/model_step.ts";
 import type { RunStreams } from "./model/streamed_calls.ts";
 import type { RunTelemetry } from "./telemetry/operation.ts";

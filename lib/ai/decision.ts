@@ -1,7 +1,7 @@
 /** The decision about a tool call that needs an approval, as an error and as chunks. */
 
 import type { UIMessageChunk } from "ai";
-import { isPulsingError, PulsingBusinessError } from "../errors.ts";
+import { isPulsingError, PulsingBusinessError } from "../base/errors.ts";
 
 /** The answer to a request for an approval, from the user or from an approval rule. */
 export interface Decision {

@@ -13,9 +13,9 @@ import {
   type OptionTable,
   readOptionBag,
   required,
-} from "../options.ts";
-import { controlOf } from "../workflow/run_control.ts";
-import type { StepOptions, WorkflowContext } from "../workflow/workflow_types.ts";
+} from "../base/options.ts";
+import { controlOf } from "../services/workflow/run_control.ts";
+import type { StepOptions, WorkflowContext } from "../services/workflow/workflow_types.ts";
 import { agentOf, agentOfCall, type AgentState } from "./agent_state.ts";
 import { type ApprovalContext, Approvals, type PolicyArgument } from "./tools/approvals.ts";
 import { durableModel } from "./model/model_step.ts";

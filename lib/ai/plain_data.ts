@@ -1,6 +1,6 @@
 /** The form in which the inputs and outputs of tools are stored. */
 
-import { propertiesOf } from "../properties.ts";
+import { propertiesOf } from "../base/properties.ts";
 
 /**
  * Makes a value storable. Tools return rows of ORMs and other instances, which the SDK sends as

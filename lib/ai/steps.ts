@@ -1,8 +1,12 @@
 /** The steps that one call of `durable` takes in its run. */
 
 import type { UIMessageChunk } from "ai";
-import type { InternalStepOptions } from "../workflow/run_control.ts";
-import type { StepContext, StepOptions, WorkflowContext } from "../workflow/workflow_types.ts";
+import type { InternalStepOptions } from "../services/workflow/run_control.ts";
+import type {
+  StepContext,
+  StepOptions,
+  WorkflowContext,
+} from "../services/workflow/workflow_types.ts";
 
 /** Adds a chunk of the UI message to the run's output. With `emit: false`, it drops the chunk. */
 export type EmitChunk = (chunk: UIMessageChunk) => Promise<void>;

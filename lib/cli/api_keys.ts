@@ -4,7 +4,7 @@
  * @module
  */
 
-import { isSame } from "../world/secret_comparison.ts";
+import { isSame } from "../base/platform/secret_comparison.ts";
 import { readSecret } from "./cluster_options.ts";
 import type { Invocation } from "./command.ts";
 import { CommandError } from "./exit_codes.ts";

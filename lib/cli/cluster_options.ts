@@ -1,15 +1,15 @@
 /** Which cluster a command uses: flags first, then the variables that nodes read too. */
 
-import { formatHostPort, isWildcardHost, parseHostPort, withListenHost } from "../address.ts";
-import { asError } from "../errors.ts";
-import { looksLikeUrl } from "../wire/node_url.ts";
-import { TRANSPORT_NAMES } from "../system/options/named_transports.ts";
-import type { InitOptions } from "../system/options/init_options.ts";
-import { seedsIn, variableOptions } from "../system/options/environment_options.ts";
-import { hasStorageLinks, STORAGE_ADDRESS } from "../system/options/storage_links.ts";
-import { settingOf } from "../world/environment.ts";
-import { consoleLogger } from "../world/logger.ts";
-import { decodeText } from "../world/text_decoding.ts";
+import { formatHostPort, isWildcardHost, parseHostPort, withListenHost } from "../base/address.ts";
+import { asError } from "../base/errors.ts";
+import { looksLikeUrl } from "../actors/wire/node_url.ts";
+import { TRANSPORT_NAMES } from "../actors/system/options/named_transports.ts";
+import type { InitOptions } from "../actors/system/options/init_options.ts";
+import { seedsIn, variableOptions } from "../actors/system/options/environment_options.ts";
+import { hasStorageLinks, STORAGE_ADDRESS } from "../actors/system/options/storage_links.ts";
+import { settingOf } from "../base/platform/environment.ts";
+import { consoleLogger } from "../base/platform/logger.ts";
+import { decodeText } from "../base/platform/text_decoding.ts";
 import type { Arguments, Flags } from "./arguments.ts";
 import { CommandError } from "./exit_codes.ts";
 import type { Terminal } from "./terminal.ts";

@@ -1,12 +1,12 @@
 /** The contract of a command. */
 
-import type { StorageOptions } from "../contracts/storage_options.ts";
-import type { StoredNames } from "../offline/storage_reader.ts";
+import type { StorageOptions } from "../base/contracts/storage_options.ts";
+import type { StoredNames } from "../operations/storage_readers/storage_reader.ts";
 import type { Arguments, Flags } from "./arguments.ts";
 import type { Outcome } from "./exit_codes.ts";
 import type { Output } from "./output.ts";
 import type { Terminal } from "./terminal.ts";
-import type { Visitor } from "../system/visitor.ts";
+import type { Visitor } from "../actors/system/visitor.ts";
 
 /** What a command does with the storage of `--storage`. */
 export type StorageUse =

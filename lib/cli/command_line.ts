@@ -1,9 +1,9 @@
 /** Finds the command that the arguments name, runs it, and turns its end into an exit code. */
 
 import "../../mod.ts"; // installs the transports, queues and topics
-import { isPulsingError } from "../errors.ts";
-import { loadOutsideCalls } from "../world/async_scope.ts";
-import { checkRuntime } from "../world/runtime.ts";
+import { isPulsingError } from "../base/errors.ts";
+import { loadOutsideCalls } from "../base/platform/async_scope.ts";
+import { checkRuntime } from "../base/platform/runtime.ts";
 import { Arguments, misused, tokensOf } from "./arguments.ts";
 import type { Command, StorageUse } from "./command.ts";
 import { COMMANDS } from "./commands/all_commands.ts";
@@ -26,7 +26,7 @@ import { Output } from "./output.ts";
 import { STORAGE_FLAG } from "./storage_flag.ts";
 import type { Terminal } from "./terminal.ts";
 import { VERSION } from "./version.ts";
-import { visit } from "../system/visitor.ts";
+import { visit } from "../actors/system/visitor.ts";
 
 const MAX_HELP_WIDTH = 100;
 

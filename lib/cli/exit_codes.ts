@@ -1,6 +1,6 @@
 /** How a command ends. */
 
-import { type ErrorKind, isPulsingError } from "../errors.ts";
+import { type ErrorKind, isPulsingError } from "../base/errors.ts";
 
 /** The exit codes. Scripts rely on them, so a number never changes its meaning. */
 export const EXIT = {

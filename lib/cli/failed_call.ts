@@ -1,12 +1,12 @@
 /** What helps to understand a call that an actor has answered with an error. */
 
-import type { ActorRef } from "../actor/actor_ref.ts";
-import type { CallOptions } from "../actor/calls/call_options.ts";
-import { LIST_METHODS } from "../actor/classes/methods.ts";
-import { framesOf, isPulsingError, PulsingActorError } from "../errors.ts";
-import { actorName } from "../survey/actor_rows.ts";
-import { ownerOf } from "../survey/entity_queries.ts";
-import type { ActorSystem } from "../system/actor_system.ts";
+import type { ActorRef } from "../actors/actor/actor_ref.ts";
+import type { CallOptions } from "../actors/actor/calls/call_options.ts";
+import { LIST_METHODS } from "../actors/actor/classes/methods.ts";
+import { framesOf, isPulsingError, PulsingActorError } from "../base/errors.ts";
+import { actorName } from "../operations/queries/actor_rows.ts";
+import { ownerOf } from "../operations/queries/entity_queries.ts";
+import type { ActorSystem } from "../actors/system/actor_system.ts";
 
 /** The fields that `call` adds to an error. */
 export interface CallFacts {

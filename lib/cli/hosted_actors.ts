@@ -1,12 +1,12 @@
 /** Which actors `run` spawns of the classes that its modules export. */
 
-import { type ActorClass, DECLARATION } from "../actor/classes/proxy.ts";
-import { definitionNamed, definitionOf } from "../actor/classes/remote_class.ts";
-import { SYSTEM_NAMESPACE } from "../address.ts";
-import { propertiesOf } from "../properties.ts";
-import type { ActorSystem } from "../system/actor_system.ts";
-import type { PythonDeclaration } from "../system/python_declaration.ts";
-import { hostOf } from "../system/services/service_host.ts";
+import { type ActorClass, DECLARATION } from "../actors/actor/classes/proxy.ts";
+import { definitionNamed, definitionOf } from "../actors/actor/classes/remote_class.ts";
+import { SYSTEM_NAMESPACE } from "../base/address.ts";
+import { propertiesOf } from "../base/properties.ts";
+import type { ActorSystem } from "../actors/system/actor_system.ts";
+import type { PythonDeclaration } from "../actors/system/python_declaration.ts";
+import { hostOf } from "../actors/system/services/service_host.ts";
 import { parseValue } from "./arguments.ts";
 import { CommandError } from "./exit_codes.ts";
 

@@ -1,10 +1,10 @@
 /** Starts the Python actors of `run`, and reports on their first start. */
 
-import { isPulsingError } from "../errors.ts";
+import { isPulsingError } from "../base/errors.ts";
 import { type ClassFacts, spawnPython } from "../python/python_actor.ts";
-import type { ActorSystem } from "../system/actor_system.ts";
-import type { PythonDeclaration } from "../system/python_declaration.ts";
-import { endsWithin } from "../world/clock.ts";
+import type { ActorSystem } from "../actors/system/actor_system.ts";
+import type { PythonDeclaration } from "../actors/system/python_declaration.ts";
+import { endsWithin } from "../base/platform/clock.ts";
 import type { Invocation } from "./command.ts";
 import { CommandError } from "./exit_codes.ts";
 import { needsArguments, type Spawn } from "./hosted_actors.ts";

@@ -1,8 +1,8 @@
 /** The values that commands read from the standard input. */
 
-import { asError } from "../errors.ts";
-import { untilAborted } from "../system/services/waiting.ts";
-import { LineDecoder } from "../world/text_decoding.ts";
+import { asError } from "../base/errors.ts";
+import { untilAborted } from "../actors/system/services/waiting.ts";
+import { LineDecoder } from "../base/platform/text_decoding.ts";
 import { parseValue } from "./arguments.ts";
 import { CommandError } from "./exit_codes.ts";
 import type { Terminal } from "./terminal.ts";

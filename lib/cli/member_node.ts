@@ -4,16 +4,16 @@
  * @module
  */
 
-import { formatHostPort, isLoopbackHost, parseHostPort, withListenHost } from "../address.ts";
-import { labelsIn } from "../link/handshake/labels.ts";
-import { looksLikeUrl } from "../wire/node_url.ts";
-import { ActorSystem } from "../system/actor_system.ts";
-import { variableOptions, withVariables } from "../system/options/environment_options.ts";
-import type { InitOptions } from "../system/options/init_options.ts";
-import { defaultTransport } from "../system/options/named_transports.ts";
-import { hasStorageLinks, STORAGE_ADDRESS } from "../system/options/storage_links.ts";
-import { hostOf } from "../system/services/service_host.ts";
-import { sleep } from "../world/clock.ts";
+import { formatHostPort, isLoopbackHost, parseHostPort, withListenHost } from "../base/address.ts";
+import { labelsIn } from "../actors/link/handshake/labels.ts";
+import { looksLikeUrl } from "../actors/wire/node_url.ts";
+import { ActorSystem } from "../actors/system/actor_system.ts";
+import { variableOptions, withVariables } from "../actors/system/options/environment_options.ts";
+import type { InitOptions } from "../actors/system/options/init_options.ts";
+import { defaultTransport } from "../actors/system/options/named_transports.ts";
+import { hasStorageLinks, STORAGE_ADDRESS } from "../actors/system/options/storage_links.ts";
+import { hostOf } from "../actors/system/services/service_host.ts";
+import { sleep } from "../base/platform/clock.ts";
 import { type Flags, misused } from "./arguments.ts";
 import type { Invocation } from "./command.ts";
 

@@ -1,8 +1,8 @@
 /** Prints for people on a terminal, and JSON everywhere else. */
 
-import { isPulsingError, PulsingActorError } from "../errors.ts";
-import { errorOf, plainValue } from "../survey/plain_value.ts";
-import { escapeInLines } from "../world/text_escaping.ts";
+import { isPulsingError, PulsingActorError } from "../base/errors.ts";
+import { errorOf, plainValue } from "../operations/queries/plain_value.ts";
+import { escapeInLines } from "../base/platform/text_escaping.ts";
 import { outcomeOf } from "./exit_codes.ts";
 import type { Terminal } from "./terminal.ts";
 import { type Line, paint, textOf } from "./text/style.ts";

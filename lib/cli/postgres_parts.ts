@@ -1,12 +1,12 @@
 /** Everything that the library keeps in PostgreSQL. */
 
-import { RUN_TABLES } from "../entity/storage/postgres/run_tables.ts";
-import { ENTITY_TABLES } from "../entity/storage/postgres/tables.ts";
-import { PACKET_TABLES } from "../postgres/mailbox.ts";
-import { NODE_TABLES } from "../postgres/node_list.ts";
-import { REQUEST_TABLES } from "../postgres/request_tables.ts";
-import { type Tables, tablesScript } from "../postgres/tables.ts";
-import { QUEUE_TABLES } from "../queue/postgres/tables.ts";
+import { RUN_TABLES } from "../services/entity/storage/postgres/run_tables.ts";
+import { ENTITY_TABLES } from "../services/entity/storage/postgres/tables.ts";
+import { PACKET_TABLES } from "../databases/postgres/mailbox.ts";
+import { NODE_TABLES } from "../databases/postgres/node_list.ts";
+import { REQUEST_TABLES } from "../databases/postgres/request_tables.ts";
+import { type Tables, tablesScript } from "../databases/postgres/tables.ts";
+import { QUEUE_TABLES } from "../services/queue/postgres/tables.ts";
 
 /** A part comes after those that it needs. */
 const PARTS: readonly Tables[] = [

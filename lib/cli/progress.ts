@@ -4,7 +4,7 @@
  * @module
  */
 
-import { percent } from "../survey/number_formats.ts";
+import { percent } from "../operations/queries/number_formats.ts";
 import type { Invocation } from "./command.ts";
 
 /** The time between two updates of the bar. Work that ends sooner shows nothing. */

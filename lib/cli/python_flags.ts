@@ -1,7 +1,7 @@
 /** What the arguments of `run` say about Python classes. */
 
-import type { BatchOptions } from "../actor/classes/remote_class.ts";
-import type { PythonOptions } from "../system/python_declaration.ts";
+import type { BatchOptions } from "../actors/actor/classes/remote_class.ts";
+import type { PythonOptions } from "../actors/system/python_declaration.ts";
 import { type Arguments, type Flags, misused } from "./arguments.ts";
 import { CommandError } from "./exit_codes.ts";
 

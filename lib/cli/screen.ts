@@ -1,6 +1,6 @@
 /** The whole window of a terminal, redrawn in place. */
 
-import { endsWithin } from "../world/clock.ts";
+import { endsWithin } from "../base/platform/clock.ts";
 import type { Output } from "./output.ts";
 import type { Terminal, WindowSize } from "./terminal.ts";
 import type { Line } from "./text/style.ts";

@@ -1,9 +1,9 @@
 /** Reads `--storage`. No error shows its value, which may contain a password. */
 
-import type { StorageOptions } from "../contracts/storage_options.ts";
-import { asError } from "../errors.ts";
-import { readStorage } from "../system/options/default_storage.ts";
-import { type Environment, settingOf } from "../world/environment.ts";
+import type { StorageOptions } from "../base/contracts/storage_options.ts";
+import { asError } from "../base/errors.ts";
+import { readStorage } from "../actors/system/options/default_storage.ts";
+import { type Environment, settingOf } from "../base/platform/environment.ts";
 import { type Arguments, type Flags, misused } from "./arguments.ts";
 import type { CommandVisitor } from "./command.ts";
 import { CommandError } from "./exit_codes.ts";

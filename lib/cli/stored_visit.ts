@@ -1,14 +1,14 @@
 /** `--storage`: gives a command a system of its own on a storage, instead of a visit to a cluster. */
 
-import type { StorageOptions } from "../contracts/storage_options.ts";
-import { serveClass, serveQueue } from "../offline/read_only_system.ts";
-import { type StoredNames, storedNames } from "../offline/storage_reader.ts";
-import { findClass } from "../survey/entity_queries.ts";
-import { ActorSystem } from "../system/actor_system.ts";
-import { defaultTransport } from "../system/options/named_transports.ts";
-import { hostOf } from "../system/services/service_host.ts";
-import { untilAborted } from "../system/services/waiting.ts";
-import { consoleLogger } from "../world/logger.ts";
+import type { StorageOptions } from "../base/contracts/storage_options.ts";
+import { serveClass, serveQueue } from "../operations/storage_readers/read_only_system.ts";
+import { type StoredNames, storedNames } from "../operations/storage_readers/storage_reader.ts";
+import { findClass } from "../operations/queries/entity_queries.ts";
+import { ActorSystem } from "../actors/system/actor_system.ts";
+import { defaultTransport } from "../actors/system/options/named_transports.ts";
+import { hostOf } from "../actors/system/services/service_host.ts";
+import { untilAborted } from "../actors/system/services/waiting.ts";
+import { consoleLogger } from "../base/platform/logger.ts";
 import type { CommandVisitor, Invocation, StorageUse } from "./command.ts";
 import { CommandError } from "./exit_codes.ts";
 import { storageIn } from "./storage_flag.ts";

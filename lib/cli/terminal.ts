@@ -1,7 +1,7 @@
 /** What a command needs of the process that runs it. */
 
-import type { Clock } from "../world/clock.ts";
-import type { Environment } from "../world/environment.ts";
+import type { Clock } from "../base/platform/clock.ts";
+import type { Environment } from "../base/platform/environment.ts";
 
 /** The size of a window, in characters. */
 export interface WindowSize {

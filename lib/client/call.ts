@@ -1,8 +1,8 @@
 /** One call of a client, from the wait for a connection to the end of its stream. */
 
-import { AbortableSource, ReplyStream } from "../actor/reply_stream.ts";
-import { PulsingRuntimeError, PulsingTimeoutError } from "../errors.ts";
-import type { Clock, Timer } from "../world/clock.ts";
+import { AbortableSource, ReplyStream } from "../actors/actor/reply_stream.ts";
+import { PulsingRuntimeError, PulsingTimeoutError } from "../base/errors.ts";
+import type { Clock, Timer } from "../base/platform/clock.ts";
 import { errorOf, tooLarge } from "./error_conversion.ts";
 import type { ClientCallOptions } from "./client_options.ts";
 import type { Connection, Exchange } from "./single_connection.ts";

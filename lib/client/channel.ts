@@ -1,6 +1,6 @@
 /** The two ways to carry bytes to a gateway and back. */
 
-import { propertiesOf } from "../properties.ts";
+import { propertiesOf } from "../base/properties.ts";
 import {
   CONNECTION_HEADER,
   type FrameBatch,

@@ -1,11 +1,11 @@
 /** A client of a cluster, for programs that are not nodes. */
 
-import type { ReplyStream } from "../actor/reply_stream.ts";
-import { PulsingRuntimeError } from "../errors.ts";
-import type { RecordPlace } from "../contracts/queues.ts";
-import { checkOptions } from "../options.ts";
-import { backgroundClock, systemClock } from "../world/clock.ts";
-import { systemRandom } from "../world/random.ts";
+import type { ReplyStream } from "../actors/actor/reply_stream.ts";
+import { PulsingRuntimeError } from "../base/errors.ts";
+import type { RecordPlace } from "../base/contracts/queues.ts";
+import { checkOptions } from "../base/options.ts";
+import { backgroundClock, systemClock } from "../base/platform/clock.ts";
+import { systemRandom } from "../base/platform/random.ts";
 import { Call, type CallTarget } from "./call.ts";
 import {
   checkCallOptions,

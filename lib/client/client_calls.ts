@@ -1,7 +1,7 @@
 /** Sends the calls of a client in order, and replaces its connection when that is lost. */
 
-import type { Clock, Timer } from "../world/clock.ts";
-import { warnOnConsole } from "../world/console_warning.ts";
+import type { Clock, Timer } from "../base/platform/clock.ts";
+import { warnOnConsole } from "../base/platform/console_warning.ts";
 import type { Call, CallHost } from "./call.ts";
 import type { ClientState, ConnectOptions } from "./client_options.ts";
 import { retryableError } from "./error_conversion.ts";

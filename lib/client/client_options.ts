@@ -10,7 +10,7 @@ import {
   type OptionTable,
   secret,
   text,
-} from "../options.ts";
+} from "../base/options.ts";
 
 /**
  * Whether a client has a connection.

@@ -1,7 +1,7 @@
 /** The proxy through which a client calls an actor. */
 
-import type { MethodName, ProxyMethod } from "../actor/classes/proxy.ts";
-import { type ReplyStream, streamMethods } from "../actor/reply_stream.ts";
+import type { MethodName, ProxyMethod } from "../actors/actor/classes/proxy.ts";
+import { type ReplyStream, streamMethods } from "../actors/actor/reply_stream.ts";
 import { Call, type CallHost, streamOf } from "./call.ts";
 import { checkCallOptions, type ClientCallOptions } from "./client_options.ts";
 import { subscription } from "./subscription.ts";

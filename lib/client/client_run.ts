@@ -1,8 +1,13 @@
 /** The handle through which a client reaches a run of a workflow. */
 
-import type { ReplyStream } from "../actor/reply_stream.ts";
-import { propertiesOf } from "../properties.ts";
-import type { OutputEvent, RunFilter, RunRow, WorkflowRun } from "../workflow/workflow_types.ts";
+import type { ReplyStream } from "../actors/actor/reply_stream.ts";
+import { propertiesOf } from "../base/properties.ts";
+import type {
+  OutputEvent,
+  RunFilter,
+  RunRow,
+  WorkflowRun,
+} from "../services/workflow/workflow_types.ts";
 import { Call, type CallHost } from "./call.ts";
 import { checkCallOptions, type ClientCallOptions } from "./client_options.ts";
 import type { ClientEntities } from "./client_proxy.ts";

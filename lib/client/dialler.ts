@@ -1,10 +1,10 @@
 /** Finds a gateway that answers. */
 
-import { asError, isPulsingError } from "../errors.ts";
-import { Backoff } from "../world/backoff.ts";
-import { type Clock, endsWithin, sleep } from "../world/clock.ts";
-import { warnOnConsole } from "../world/console_warning.ts";
-import type { Random } from "../world/random.ts";
+import { asError, isPulsingError } from "../base/errors.ts";
+import { Backoff } from "../base/platform/backoff.ts";
+import { type Clock, endsWithin, sleep } from "../base/platform/clock.ts";
+import { warnOnConsole } from "../base/platform/console_warning.ts";
+import type { Random } from "../base/platform/random.ts";
 import { fetchChannel, type OpenChannel, webSocketChannel } from "./channel.ts";
 import { retryableError } from "./error_conversion.ts";
 import type { ConnectOptions } from "./client_options.ts";

@@ -9,8 +9,8 @@ import {
   PulsingSystemError,
   PulsingTimeoutError,
   PulsingUnsupportedError,
-} from "../errors.ts";
-import { propertiesOf } from "../properties.ts";
+} from "../base/errors.ts";
+import { propertiesOf } from "../base/properties.ts";
 import type { Failure } from "./protocol/frames.ts";
 
 /** Makes the error for what a gateway has reported about an operation that took `elapsedMs`. */

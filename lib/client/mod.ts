@@ -38,8 +38,13 @@ export type {
   OpenChatOptions,
   SdkChat,
 } from "./chat/open_chat_types.ts";
-export type { OutputEvent, RunFilter, RunRow, RunStatus } from "../workflow/workflow_types.ts";
-export type { ReplyStream } from "../actor/reply_stream.ts";
+export type {
+  OutputEvent,
+  RunFilter,
+  RunRow,
+  RunStatus,
+} from "../services/workflow/workflow_types.ts";
+export type { ReplyStream } from "../actors/actor/reply_stream.ts";
 export {
   type ErrorKind,
   isPulsingError,
@@ -50,4 +55,4 @@ export {
   PulsingSystemError,
   PulsingTimeoutError,
   PulsingUnsupportedError,
-} from "../errors.ts";
+} from "../base/errors.ts";

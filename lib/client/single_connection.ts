@@ -1,6 +1,6 @@
 /** One connection of a client to one gateway: its handshake, its heartbeat and its frames. */
 
-import { type Clock, endsWithin, type Timer } from "../world/clock.ts";
+import { type Clock, endsWithin, type Timer } from "../base/platform/clock.ts";
 import type { Channel, OpenChannel } from "./channel.ts";
 import { errorOf, retryableError } from "./error_conversion.ts";
 import {

@@ -1,8 +1,8 @@
 /** A stream that outlasts connections and gateways: a state, a topic or a run's output. */
 
-import { ReplyStream } from "../actor/reply_stream.ts";
-import { isPulsingError } from "../errors.ts";
-import { sleep } from "../world/clock.ts";
+import { ReplyStream } from "../actors/actor/reply_stream.ts";
+import { isPulsingError } from "../base/errors.ts";
+import { sleep } from "../base/platform/clock.ts";
 import { type Call, type CallHost, streamOf } from "./call.ts";
 
 /** The pause before an attempt to subscribe again grows by this step, up to the longest. */

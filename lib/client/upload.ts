@@ -1,6 +1,6 @@
 /** A stream in the arguments of a call. Nothing is read from it until the actor asks for items. */
 
-import { iteratorOf, IteratorSource, type StreamSource } from "../actor/reply_stream.ts";
+import { iteratorOf, IteratorSource, type StreamSource } from "../actors/actor/reply_stream.ts";
 import { tooLarge } from "./error_conversion.ts";
 import type { Connection } from "./single_connection.ts";
 import { Frame } from "./protocol/frames.ts";

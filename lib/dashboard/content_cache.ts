@@ -4,12 +4,12 @@
  * @module
  */
 
-import { asError } from "../errors.ts";
-import type { Snapshot } from "../survey/snapshot.ts";
-import { Survey } from "../survey/survey.ts";
-import type { ActorSystem } from "../system/actor_system.ts";
-import { hostOf } from "../system/services/service_host.ts";
-import { randomId, systemRandom } from "../world/random.ts";
+import { asError } from "../base/errors.ts";
+import type { Snapshot } from "../operations/queries/snapshot.ts";
+import { Survey } from "../operations/queries/survey.ts";
+import type { ActorSystem } from "../actors/system/actor_system.ts";
+import { hostOf } from "../actors/system/services/service_host.ts";
+import { randomId, systemRandom } from "../base/platform/random.ts";
 import { frame } from "./page/view_layout.ts";
 import { empty } from "./page/parts.ts";
 import { linkTo, type Place } from "./place.ts";

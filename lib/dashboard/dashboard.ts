@@ -13,10 +13,10 @@ import { APP_OPTIONS, type Hono, HttpApp, type RouteHandler } from "../http/http
 import { HttpError } from "../http/http_error.ts";
 import { keepOpen } from "../http/long_response_settings.ts";
 import { BODY_LIMITS, readJson } from "../http/request_body.ts";
-import { callback, readOptions } from "../options.ts";
-import type { ActorSystem } from "../system/actor_system.ts";
-import { hostOf } from "../system/services/service_host.ts";
-import { randomId, systemRandom } from "../world/random.ts";
+import { callback, readOptions } from "../base/options.ts";
+import type { ActorSystem } from "../actors/system/actor_system.ts";
+import { hostOf } from "../actors/system/services/service_host.ts";
+import { randomId, systemRandom } from "../base/platform/random.ts";
 import { ContentCache } from "./content_cache.ts";
 import type { DashboardOptions } from "./dashboard_options.ts";
 import { answerCall } from "./manual_call.ts";

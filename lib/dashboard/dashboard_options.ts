@@ -1,6 +1,6 @@
 /** The options of the live page. */
 
-import type { ActorSystem } from "../system/actor_system.ts";
+import type { ActorSystem } from "../actors/system/actor_system.ts";
 
 /** A call that somebody wants to make from the page. */
 export interface DashboardCall<User = unknown> {

@@ -4,23 +4,23 @@
  * @module
  */
 
-import { isPublicName } from "../actor/classes/methods.ts";
-import { pathOfName } from "../address.ts";
-import { asError } from "../errors.ts";
+import { isPublicName } from "../actors/actor/classes/methods.ts";
+import { pathOfName } from "../base/address.ts";
+import { asError } from "../base/errors.ts";
 import { checkShape } from "../http/shape_check.ts";
 import { ClientCall } from "../http/client_call.ts";
 import type { HonoRequest, Identity } from "../http/http_app.ts";
 import { badRequest, decide, HttpError } from "../http/http_error.ts";
 import { STREAM_HEADERS } from "../http/long_response_settings.ts";
 import { BODY_LIMITS, readJson } from "../http/request_body.ts";
-import { isText } from "../options.ts";
-import { propertiesOf } from "../properties.ts";
-import { actorName } from "../survey/actor_rows.ts";
-import { findActor } from "../survey/node_lookup.ts";
-import { errorOf, isStream, plainValue } from "../survey/plain_value.ts";
-import { timeLimit } from "../survey/timeout_signal.ts";
-import type { ActorSystem } from "../system/actor_system.ts";
-import { hostOf } from "../system/services/service_host.ts";
+import { isText } from "../base/options.ts";
+import { propertiesOf } from "../base/properties.ts";
+import { actorName } from "../operations/queries/actor_rows.ts";
+import { findActor } from "../operations/queries/node_lookup.ts";
+import { errorOf, isStream, plainValue } from "../operations/queries/plain_value.ts";
+import { timeLimit } from "../operations/queries/timeout_signal.ts";
+import type { ActorSystem } from "../actors/system/actor_system.ts";
+import { hostOf } from "../actors/system/services/service_host.ts";
 import type { DashboardCall, DashboardOptions } from "./dashboard_options.ts";
 
 /** Ends a call or a stream that was forgotten in a tab. */

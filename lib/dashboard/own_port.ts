@@ -1,16 +1,16 @@
 /** The live page on a port of its own, for the browsers of this machine. */
 
 import { listenOnSharedPort } from "../../transports/port/listener.ts";
-import { parseHostPort } from "../address.ts";
-import { asError } from "../errors.ts";
-import { boolean, checkOption, integer } from "../options.ts";
-import type { ActorSystem } from "../system/actor_system.ts";
-import { getSystem } from "../system/global.ts";
-import { hostOf } from "../system/services/service_host.ts";
-import { consoleLogger } from "../world/logger.ts";
-import { randomId, systemRandom } from "../world/random.ts";
-import { printUnlogged } from "../world/runtime.ts";
-import { isSame } from "../world/secret_comparison.ts";
+import { parseHostPort } from "../base/address.ts";
+import { asError } from "../base/errors.ts";
+import { boolean, checkOption, integer } from "../base/options.ts";
+import type { ActorSystem } from "../actors/system/actor_system.ts";
+import { getSystem } from "../actors/system/global.ts";
+import { hostOf } from "../actors/system/services/service_host.ts";
+import { consoleLogger } from "../base/platform/logger.ts";
+import { randomId, systemRandom } from "../base/platform/random.ts";
+import { printUnlogged } from "../base/platform/runtime.ts";
+import { isSame } from "../base/platform/secret_comparison.ts";
 import { type OwnPortPage, pageApp } from "./dashboard.ts";
 import type { ServeDashboardOptions } from "./dashboard_options.ts";
 

@@ -1,8 +1,8 @@
 /** What a viewer looks at. It is all in the URL, so links, bookmarks and the back button work. */
 
-import { WORKFLOW_PREFIX } from "../entity/key.ts";
-import { ACTOR_SORTS, type ActorSort } from "../survey/actor_rows.ts";
-import { parseKey, shownKey } from "../survey/entity_queries.ts";
+import { WORKFLOW_PREFIX } from "../services/entity/key.ts";
+import { ACTOR_SORTS, type ActorSort } from "../operations/queries/actor_rows.ts";
+import { parseKey, shownKey } from "../operations/queries/entity_queries.ts";
 
 const MAX_TEXT = 1_024;
 

@@ -7,22 +7,22 @@
  * @module
  */
 
-import type { HoldOptions } from "../contracts/holds.ts";
-import { asError, isPulsingError } from "../errors.ts";
+import type { HoldOptions } from "../base/contracts/holds.ts";
+import { asError, isPulsingError } from "../base/errors.ts";
 import { badRequest, HttpError } from "../http/http_error.ts";
 import { checkShape } from "../http/shape_check.ts";
-import { isText } from "../options.ts";
-import { propertiesOf } from "../properties.ts";
-import { approvalStepOf, problemOfDecision } from "../survey/agent_steps.ts";
-import { cancelRunning } from "../survey/causes.ts";
-import { parseKey } from "../survey/entity_queries.ts";
-import { counted } from "../survey/number_formats.ts";
-import { CANCEL_IS_KEPT, cancelRun, retryRun } from "../survey/run_steering.ts";
-import type { ActorSystem } from "../system/actor_system.ts";
-import { subjectOf } from "../system/holds/hold_list.ts";
-import { hostOf } from "../system/services/service_host.ts";
-import { workflow } from "../workflow/workflow.ts";
-import type { WorkflowRun } from "../workflow/workflow_types.ts";
+import { isText } from "../base/options.ts";
+import { propertiesOf } from "../base/properties.ts";
+import { approvalStepOf, problemOfDecision } from "../operations/queries/agent_steps.ts";
+import { cancelRunning } from "../operations/queries/causes.ts";
+import { parseKey } from "../operations/queries/entity_queries.ts";
+import { counted } from "../operations/queries/number_formats.ts";
+import { CANCEL_IS_KEPT, cancelRun, retryRun } from "../operations/queries/run_steering.ts";
+import type { ActorSystem } from "../actors/system/actor_system.ts";
+import { subjectOf } from "../actors/system/holds/hold_list.ts";
+import { hostOf } from "../actors/system/services/service_host.ts";
+import { workflow } from "../services/workflow/workflow.ts";
+import type { WorkflowRun } from "../services/workflow/workflow_types.ts";
 
 const TIMEOUT_MS = 10_000;
 

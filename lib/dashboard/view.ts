@@ -1,8 +1,8 @@
 /** The contract of a view: one screen of the page. */
 
-import type { Snapshot } from "../survey/snapshot.ts";
-import type { Survey, SurveyOptions } from "../survey/survey.ts";
-import type { ActorSystem } from "../system/actor_system.ts";
+import type { Snapshot } from "../operations/queries/snapshot.ts";
+import type { Survey, SurveyOptions } from "../operations/queries/survey.ts";
+import type { ActorSystem } from "../actors/system/actor_system.ts";
 import type { Html } from "./page/html.ts";
 import type { Place } from "./place.ts";
 

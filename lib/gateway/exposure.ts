@@ -7,13 +7,13 @@
  * @module
  */
 
-import { CHANGES, isPublicName } from "../actor/classes/methods.ts";
-import { DEFAULT_NAMESPACE, lookupPath } from "../address.ts";
-import { STATE_SUFFIX } from "../queue/bucket_name.ts";
+import { CHANGES, isPublicName } from "../actors/actor/classes/methods.ts";
+import { DEFAULT_NAMESPACE, lookupPath } from "../base/address.ts";
+import { STATE_SUFFIX } from "../services/queue/bucket_name.ts";
 import { isSchema, type Schema } from "./schema.ts";
-import { checkClassName, keyText } from "../entity/key.ts";
-import { workflow } from "../workflow/workflow.ts";
-import type { EntityKey } from "../actor/entity_context.ts";
+import { checkClassName, keyText } from "../services/entity/key.ts";
+import { workflow } from "../services/workflow/workflow.ts";
+import type { EntityKey } from "../actors/actor/entity_context.ts";
 
 /**
  * What clients may do, by name: a list, or an object that has a schema or `true` for each entry.

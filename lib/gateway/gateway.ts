@@ -4,7 +4,7 @@ import { pathOf } from "../../transports/port/request_target.ts";
 import { type Context, type Hono, HttpApp, type RouteHandler } from "../http/http_app.ts";
 import { notFound, wrongMethod } from "../http/http_error.ts";
 import { keepOpen } from "../http/long_response_settings.ts";
-import type { ActorSystem } from "../system/actor_system.ts";
+import type { ActorSystem } from "../actors/system/actor_system.ts";
 import { type Caller, GatewayState } from "./calls/gateway_state.ts";
 import { Connections } from "./connections/connections.ts";
 import type { Exposure, KeyedKind, Target } from "./exposure.ts";
@@ -17,7 +17,7 @@ import {
   bunWebSocketHandler,
   remoteAddressOf,
 } from "./server_differences.ts";
-import { CHANGES } from "../actor/classes/methods.ts";
+import { CHANGES } from "../actors/actor/classes/methods.ts";
 
 /** @internal `deno doc` would otherwise ask for the class of Hono to be exported. */
 type HonoApp = Hono;

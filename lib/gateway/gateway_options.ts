@@ -8,11 +8,11 @@ import {
   positive,
   readOptions,
   withDefault,
-} from "../options.ts";
-import type { QueueWriteOptions } from "../contracts/queue_options.ts";
+} from "../base/options.ts";
+import type { QueueWriteOptions } from "../base/contracts/queue_options.ts";
 import { type Exposed, Exposure, type WorkflowOperation } from "./exposure.ts";
 import { GATEWAY_LIMITS, type GatewayLimits } from "./gateway_limits.ts";
-import type { EntityKey } from "../actor/entity_context.ts";
+import type { EntityKey } from "../actors/actor/entity_context.ts";
 
 /**
  * A call that `allow` decides on.

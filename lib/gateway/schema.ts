@@ -1,7 +1,7 @@
 /** Validates values with any library that implements Standard Schema, such as Zod or Valibot. */
 
 import { badRequest } from "../http/http_error.ts";
-import { propertiesOf } from "../properties.ts";
+import { propertiesOf } from "../base/properties.ts";
 
 /** How many issues a client is told. */
 const MAX_ISSUES = 32;

@@ -7,7 +7,11 @@
  */
 
 import { MAX_MESSAGE_BYTES } from "../client/protocol/frames.ts";
-import type { AcceptedSocket, HttpConnection, SocketEvents } from "../contracts/http_handler.ts";
+import type {
+  AcceptedSocket,
+  HttpConnection,
+  SocketEvents,
+} from "../base/contracts/http_handler.ts";
 
 /** The handler for the option `websocket` of `Bun.serve`. */
 export interface BunWebSocketHandler {

@@ -2,7 +2,7 @@
 
 import { pipeline, type Transform } from "node:stream";
 import { createGunzip, createInflate } from "node:zlib";
-import type { Clock } from "../world/clock.ts";
+import type { Clock } from "../base/platform/clock.ts";
 import type { HonoRequest } from "./http_app.ts";
 import { badRequest, HttpError, overLimit } from "./http_error.ts";
 

@@ -1,12 +1,12 @@
 /** Calls actors on behalf of a client. */
 
-import type { ActorRef } from "../actor/actor_ref.ts";
-import { parseTraceparent, TraceChain } from "../actor/calls/trace_chain.ts";
-import type { CallOptions } from "../actor/calls/call_options.ts";
-import { GATEWAY_HEADER } from "../actor/calls/call_user.ts";
-import { Envelope } from "../actor/calls/envelope.ts";
-import { runAcrossTurns } from "../actor/current_call.ts";
-import { isPulsingError } from "../errors.ts";
+import type { ActorRef } from "../actors/actor/actor_ref.ts";
+import { parseTraceparent, TraceChain } from "../actors/actor/calls/trace_chain.ts";
+import type { CallOptions } from "../actors/actor/calls/call_options.ts";
+import { GATEWAY_HEADER } from "../actors/actor/calls/call_user.ts";
+import { Envelope } from "../actors/actor/calls/envelope.ts";
+import { runAcrossTurns } from "../actors/actor/current_call.ts";
+import { isPulsingError } from "../base/errors.ts";
 import { HttpError, notHandled } from "./http_error.ts";
 
 const HEADERS = Object.freeze({ [GATEWAY_HEADER]: "1" });

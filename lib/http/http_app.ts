@@ -7,12 +7,20 @@
 import { type Context, Hono, type HonoRequest, type Next } from "hono";
 import { cors } from "hono/cors";
 import { isAmbiguous } from "../../transports/port/request_target.ts";
-import { anything, boolean, callback, type Check, check, range, readOptions } from "../options.ts";
-import { propertiesOf } from "../properties.ts";
-import { ActorSystem } from "../system/actor_system.ts";
-import { getSystem } from "../system/global.ts";
-import { hostOf } from "../system/services/service_host.ts";
-import { randomId, systemRandom } from "../world/random.ts";
+import {
+  anything,
+  boolean,
+  callback,
+  type Check,
+  check,
+  range,
+  readOptions,
+} from "../base/options.ts";
+import { propertiesOf } from "../base/properties.ts";
+import { ActorSystem } from "../actors/system/actor_system.ts";
+import { getSystem } from "../actors/system/global.ts";
+import { hostOf } from "../actors/system/services/service_host.ts";
+import { randomId, systemRandom } from "../base/platform/random.ts";
 import {
   badRequest,
   decide,

@@ -14,9 +14,9 @@ import {
   isPulsingError,
   PulsingBusinessError,
   PulsingUnsupportedError,
-} from "../errors.ts";
-import { isRefusalKind } from "../failed_calls.ts";
-import { type OwnFields, smallFieldsOf } from "../own_fields.ts";
+} from "../base/errors.ts";
+import { isRefusalKind } from "../base/failed_calls.ts";
+import { type OwnFields, smallFieldsOf } from "../base/own_fields.ts";
 
 /** The JSON form of an error. */
 export interface ErrorBody {

@@ -1,6 +1,6 @@
 /** What a slow or streamed response needs of servers and proxies. */
 
-import { propertiesOf } from "../properties.ts";
+import { propertiesOf } from "../base/properties.ts";
 
 /** Tells proxies neither to keep nor to hold back a streamed response. */
 export const STREAM_HEADERS: Readonly<Record<string, string>> = {

@@ -7,7 +7,7 @@
  * @module
  */
 
-import { anything, checkOptions } from "../options.ts";
+import { anything, checkOptions } from "../base/options.ts";
 
 /** The pages of other origins that may use an app. */
 export interface CorsOptions {

@@ -1,9 +1,9 @@
 /** Reads the body of a request within limits for its size and its time. */
 
 import { HonoRequest } from "hono/request";
-import { asError } from "../errors.ts";
-import type { Clock } from "../world/clock.ts";
-import { decodeText } from "../world/text_decoding.ts";
+import { asError } from "../base/errors.ts";
+import type { Clock } from "../base/platform/clock.ts";
+import { decodeText } from "../base/platform/text_decoding.ts";
 import type { BodyBudget, BodyShare } from "./body_budget.ts";
 import { brokenOff, openBody } from "./body_stream.ts";
 import { badRequest, HttpError, overLimit } from "./http_error.ts";

@@ -1,8 +1,8 @@
 /** One call to one instance of a model. */
 
-import { ReplyStream } from "../actor/reply_stream.ts";
+import { ReplyStream } from "../actors/actor/reply_stream.ts";
 import type { ClientCall } from "../http/client_call.ts";
-import type { Clock, Timer } from "../world/clock.ts";
+import type { Clock, Timer } from "../base/platform/clock.ts";
 import { tooSlow } from "./api_error.ts";
 import { isFaultOfInstance } from "./failover_decision.ts";
 import type { Usage } from "./model.ts";

@@ -2,9 +2,9 @@
 
 import { decide, HttpError } from "../http/http_error.ts";
 import { Quota } from "../http/quota.ts";
-import type { ActorSystem } from "../system/actor_system.ts";
-import type { DownServer } from "../system/node_report.ts";
-import { hostOf, type ServiceHost } from "../system/services/service_host.ts";
+import type { ActorSystem } from "../actors/system/actor_system.ts";
+import type { DownServer } from "../actors/system/node_report.ts";
+import { hostOf, type ServiceHost } from "../actors/system/services/service_host.ts";
 import { noInstance, noModelYet, unknownModel } from "./api_error.ts";
 import type { OpenaiLimits, OpenaiOptions, Settings } from "./options.ts";
 import type { RoutedModel } from "./routed_model.ts";

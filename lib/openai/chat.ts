@@ -5,7 +5,7 @@
  */
 
 import type { HttpError } from "../http/http_error.ts";
-import { randomId } from "../world/random.ts";
+import { randomId } from "../base/platform/random.ts";
 import type { Attempt } from "./attempt.ts";
 import { Completion, type Piece } from "./completion_pieces.ts";
 import type { EventStream } from "./event_stream.ts";

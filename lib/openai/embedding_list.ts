@@ -1,6 +1,6 @@
 /** Turns a model's vectors into the answer of `/v1/embeddings`. */
 
-import { asRows } from "../world/matrix_rows.ts";
+import { asRows } from "../base/platform/matrix_rows.ts";
 import { invalidAnswer, invalidField } from "./api_error.ts";
 import { isUsage } from "./delta_checks.ts";
 import type { EmbeddingRequest } from "./requests.ts";

@@ -5,7 +5,7 @@
  */
 
 import { STREAM_HEADERS } from "../http/long_response_settings.ts";
-import { afterMicrotasks } from "../world/after_microtasks.ts";
+import { afterMicrotasks } from "../base/platform/after_microtasks.ts";
 
 const HEADERS = { "content-type": "text/event-stream", ...STREAM_HEADERS };
 

@@ -1,6 +1,6 @@
 /** Decides what follows when an instance fails. */
 
-import { isPulsingError, PulsingBusinessError } from "../errors.ts";
+import { isPulsingError, PulsingBusinessError } from "../base/errors.ts";
 import { HttpError } from "../http/http_error.ts";
 import { invalidField, LimitError, routeMissing } from "./api_error.ts";
 import { isCount } from "./type_guards.ts";

@@ -1,6 +1,6 @@
 /** The options of the OpenAI app, with their checks and defaults. */
 
-import { type ActorPath, pathOfName } from "../address.ts";
+import { type ActorPath, pathOfName } from "../base/address.ts";
 import { APP_OPTIONS, type AppOptions, readLimits } from "../http/http_app.ts";
 import type { BodyLimits } from "../http/request_body.ts";
 import {
@@ -14,7 +14,7 @@ import {
   required,
   text,
   withDefault,
-} from "../options.ts";
+} from "../base/options.ts";
 import type { Usage } from "./model.ts";
 import type { Routing } from "./routed_model.ts";
 import { isFields, isText } from "./type_guards.ts";

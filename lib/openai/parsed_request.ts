@@ -4,7 +4,7 @@
  * @module
  */
 
-import { randomId } from "../world/random.ts";
+import { randomId } from "../base/platform/random.ts";
 import type { Attempt } from "./attempt.ts";
 import { streamedChat, wholeChat } from "./chat.ts";
 import { Chunks } from "./chunks.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { ActorPath } from "../address.ts";
+import type { ActorPath } from "../base/address.ts";
 import type { OpenaiLimits } from "./options.ts";
 
 /** What an offer says about its model server. Nodes of version 0.2 say nothing. */

@@ -4,14 +4,14 @@
  * @module
  */
 
-import { traceContextOf } from "../actor/calls/trace_chain.ts";
-import type { ActorId, NodeId } from "../address.ts";
+import { traceContextOf } from "../actors/actor/calls/trace_chain.ts";
+import type { ActorId, NodeId } from "../base/address.ts";
 import { ClientCall } from "../http/client_call.ts";
 import type { Identity } from "../http/http_app.ts";
-import type { ActorSystem } from "../system/actor_system.ts";
-import { hostOf } from "../system/services/service_host.ts";
-import type { Clock } from "../world/clock.ts";
-import type { RateLimitedWarnings } from "../world/rate_limited_warnings.ts";
+import type { ActorSystem } from "../actors/system/actor_system.ts";
+import { hostOf } from "../actors/system/services/service_host.ts";
+import type { Clock } from "../base/platform/clock.ts";
+import type { RateLimitedWarnings } from "../base/platform/rate_limited_warnings.ts";
 import { draining, LimitError, nodesTooOld } from "./api_error.ts";
 import { Attempt } from "./attempt.ts";
 import type { Catalog } from "./catalog.ts";

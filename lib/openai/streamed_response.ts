@@ -4,7 +4,7 @@
  * @module
  */
 
-import { endsWithin } from "../world/clock.ts";
+import { endsWithin } from "../base/platform/clock.ts";
 import { EventStream } from "./event_stream.ts";
 import type { ServedRequest } from "./served_request.ts";
 

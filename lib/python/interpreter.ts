@@ -1,6 +1,6 @@
 /** Chooses the Python interpreter for a file. */
 
-import { type Environment, settingOf } from "../world/environment.ts";
+import { type Environment, settingOf } from "../base/platform/environment.ts";
 
 /** A command that starts Python. */
 export interface Interpreter {

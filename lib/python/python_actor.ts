@@ -10,23 +10,23 @@
  * @module
  */
 
-import type { ActorHooks } from "../actor/actor_interfaces.ts";
-import type { ActorRef } from "../actor/actor_ref.ts";
-import type { ActorBody } from "../actor/cell/actor_body.ts";
-import type { ActorCell } from "../actor/cell/actor_cell.ts";
-import { BatchBody } from "../actor/cell/batch_body.ts";
-import { mistakeInBatch } from "../actor/classes/remote_class.ts";
-import { runAcrossTurns } from "../actor/current_call.ts";
-import { cellOptionsOf } from "../actor/spawn_options.ts";
-import type { TerminationReason } from "../actor/termination_notice.ts";
-import { isPulsingError, PulsingRuntimeError } from "../errors.ts";
-import type { Link } from "../link/link.ts";
-import { check, checkOption, isObject, isText } from "../options.ts";
-import type { ActorSystem } from "../system/actor_system.ts";
-import type { PythonSpawnOptions } from "../system/python_class.ts";
-import type { PythonDeclaration } from "../system/python_declaration.ts";
-import { hostOf } from "../system/services/service_host.ts";
-import { endsWithin } from "../world/clock.ts";
+import type { ActorHooks } from "../actors/actor/actor_interfaces.ts";
+import type { ActorRef } from "../actors/actor/actor_ref.ts";
+import type { ActorBody } from "../actors/actor/cell/actor_body.ts";
+import type { ActorCell } from "../actors/actor/cell/actor_cell.ts";
+import { BatchBody } from "../actors/actor/cell/batch_body.ts";
+import { mistakeInBatch } from "../actors/actor/classes/remote_class.ts";
+import { runAcrossTurns } from "../actors/actor/current_call.ts";
+import { cellOptionsOf } from "../actors/actor/spawn_options.ts";
+import type { TerminationReason } from "../actors/actor/termination_notice.ts";
+import { isPulsingError, PulsingRuntimeError } from "../base/errors.ts";
+import type { Link } from "../actors/link/link.ts";
+import { check, checkOption, isObject, isText } from "../base/options.ts";
+import type { ActorSystem } from "../actors/system/actor_system.ts";
+import type { PythonSpawnOptions } from "../actors/system/python_class.ts";
+import type { PythonDeclaration } from "../actors/system/python_declaration.ts";
+import { hostOf } from "../actors/system/services/service_host.ts";
+import { endsWithin } from "../base/platform/clock.ts";
 import { askProcess, PythonBody, type PythonObject, withoutLastUndefined } from "./python_body.ts";
 import { linkPython } from "./python_link.ts";
 import { PythonProcess } from "./python_process.ts";

@@ -1,16 +1,16 @@
 /** The body of an actor whose object is in a Python process. */
 
-import { type ActorHooks, isCallMessage } from "../actor/actor_interfaces.ts";
-import type { Envelope } from "../actor/calls/envelope.ts";
-import { LocalAsk } from "../actor/calls/local_ask.ts";
-import { Refusal } from "../actor/calls/refusal.ts";
-import { type ActorBody, type ActorProcess, ClassBody } from "../actor/cell/actor_body.ts";
-import type { ActorCell } from "../actor/cell/actor_cell.ts";
-import type { Method, MethodForm } from "../actor/classes/methods.ts";
-import { runAcrossTurns } from "../actor/current_call.ts";
-import { isPulsingError } from "../errors.ts";
-import type { Link } from "../link/link.ts";
-import { isObject } from "../options.ts";
+import { type ActorHooks, isCallMessage } from "../actors/actor/actor_interfaces.ts";
+import type { Envelope } from "../actors/actor/calls/envelope.ts";
+import { LocalAsk } from "../actors/actor/calls/local_ask.ts";
+import { Refusal } from "../actors/actor/calls/refusal.ts";
+import { type ActorBody, type ActorProcess, ClassBody } from "../actors/actor/cell/actor_body.ts";
+import type { ActorCell } from "../actors/actor/cell/actor_cell.ts";
+import type { Method, MethodForm } from "../actors/actor/classes/methods.ts";
+import { runAcrossTurns } from "../actors/actor/current_call.ts";
+import { isPulsingError } from "../base/errors.ts";
+import type { Link } from "../actors/link/link.ts";
+import { isObject } from "../base/options.ts";
 
 /** Where an object is, and what it has. */
 export interface PythonObject {

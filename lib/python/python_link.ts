@@ -6,20 +6,20 @@
  * @module
  */
 
-import type { ActorRef, ActorTarget } from "../actor/actor_ref.ts";
-import type { HandlingActor } from "../actor/calls/envelope.ts";
-import type { ActorCell } from "../actor/cell/actor_cell.ts";
-import { type AnyProxy, refOfProxy } from "../actor/classes/proxy.ts";
-import { currentEnvelope } from "../actor/current_call.ts";
-import type { Connection } from "../contracts/transport.ts";
-import type { Limits } from "../limits.ts";
-import type { Link } from "../link/link.ts";
-import type { ActorSystem } from "../system/actor_system.ts";
-import { hostOf } from "../system/services/service_host.ts";
-import { threadHost } from "../system/workers/thread_link_host.ts";
-import { linkThreads } from "../worker/thread_link.ts";
-import { type ServiceMethods, ThreadService } from "../worker/thread_service.ts";
-import type { Timer } from "../world/clock.ts";
+import type { ActorRef, ActorTarget } from "../actors/actor/actor_ref.ts";
+import type { HandlingActor } from "../actors/actor/calls/envelope.ts";
+import type { ActorCell } from "../actors/actor/cell/actor_cell.ts";
+import { type AnyProxy, refOfProxy } from "../actors/actor/classes/proxy.ts";
+import { currentEnvelope } from "../actors/actor/current_call.ts";
+import type { Connection } from "../base/contracts/transport.ts";
+import type { Limits } from "../base/limits.ts";
+import type { Link } from "../actors/link/link.ts";
+import type { ActorSystem } from "../actors/system/actor_system.ts";
+import { hostOf } from "../actors/system/services/service_host.ts";
+import { threadHost } from "../actors/system/workers/thread_link_host.ts";
+import { linkThreads } from "../actors/worker/thread_link.ts";
+import { type ServiceMethods, ThreadService } from "../actors/worker/thread_service.ts";
+import type { Timer } from "../base/platform/clock.ts";
 
 /** How many resolved names a link remembers. A proxy whose name is forgotten looks it up again. */
 const MAX_RESOLVED = 4_096;

@@ -31,8 +31,8 @@ import {
   StreamWriter,
   writtenStream,
   type WrittenStreamOptions,
-} from "../actor/stream_writer.ts";
-import { Message, type MessageContent, type MessageStream } from "../wire/codec.ts";
+} from "../actors/actor/stream_writer.ts";
+import { Message, type MessageContent, type MessageStream } from "../actors/wire/codec.ts";
 
 export { Message, type MessageContent, type MessageStream };
 export { type StreamSink, StreamWriter, type WrittenStreamOptions };

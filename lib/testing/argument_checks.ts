@@ -1,6 +1,6 @@
 /** Checks of numbers. Without them a mistake in a test could look like a test that passes. */
 
-import { type Check, integer, range, typed } from "../options.ts";
+import { type Check, integer, range, typed } from "../base/options.ts";
 
 /** A time in milliseconds: finite, and not negative. */
 export const MS: Check<number> = typed(range("0 ms or more", (ms) => ms >= 0 && ms < Infinity));

@@ -1,7 +1,7 @@
 /** `checkReplay`, which tests the code of a workflow against exported runs. */
 
-import type { EntityKey } from "../actor/entity_context.ts";
-import type { ImportOptions } from "../entity/backup/entity_management.ts";
+import type { EntityKey } from "../actors/actor/entity_context.ts";
+import type { ImportOptions } from "../services/entity/backup/entity_management.ts";
 import {
   abortSignal,
   byteSource,
@@ -10,10 +10,10 @@ import {
   checkOptions,
   nonEmptyText,
   type OptionTable,
-} from "../options.ts";
-import { definitionOf } from "../workflow/workflow.ts";
-import type { Workflow } from "../workflow/workflow_types.ts";
-import { LateModule } from "../world/late_module.ts";
+} from "../base/options.ts";
+import { definitionOf } from "../services/workflow/workflow.ts";
+import type { Workflow } from "../services/workflow/workflow_types.ts";
+import { LateModule } from "../base/platform/late_module.ts";
 
 /** The options of {@link checkReplay}, which work as for `import`. */
 export type CheckReplayOptions = Pick<ImportOptions, "from" | "signal" | "onProgress">;
@@ -32,7 +32,10 @@ const OPTIONS: OptionTable<CheckReplayOptions> = {
   onProgress: callback,
 };
 
-const code = new LateModule(() => import("../workflow/dry_replay.ts"), "in simulations too");
+const code = new LateModule(
+  () => import("../services/workflow/dry_replay.ts"),
+  "in simulations too",
+);
 
 /**
  * Replays each unfinished run of an export up to its last record, and lists those that would pause or

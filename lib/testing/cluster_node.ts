@@ -1,6 +1,6 @@
 /** `ClusterNode`: one node of a `TestCluster`. */
 
-import type { ActorSystem } from "../system/actor_system.ts";
+import type { ActorSystem } from "../actors/system/actor_system.ts";
 import type { NodeDisk } from "./disk/node_disk.ts";
 import type { NodeState } from "./history/history.ts";
 

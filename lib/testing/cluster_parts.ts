@@ -1,11 +1,11 @@
 /** `ClusterParts`: builds, starts and ends what a `TestCluster` consists of. */
 
-import { loadCryptography } from "../link/handshake/passphrase_proofs.ts";
-import { loadServices } from "../system/services/lazy_services.ts";
-import { outsideScopes } from "../world/async_scope.ts";
-import type { Environment } from "../world/environment.ts";
-import { preloadLateModules } from "../world/late_module.ts";
-import { checkArgument } from "../options.ts";
+import { loadCryptography } from "../actors/link/handshake/passphrase_proofs.ts";
+import { loadServices } from "../actors/system/services/lazy_services.ts";
+import { outsideScopes } from "../base/platform/async_scope.ts";
+import type { Environment } from "../base/platform/environment.ts";
+import { preloadLateModules } from "../base/platform/late_module.ts";
+import { checkArgument } from "../base/options.ts";
 import { countFrom } from "./argument_checks.ts";
 import { ClusterTime } from "./cluster_time.ts";
 import { derivedRandom, PART } from "./derived_random.ts";

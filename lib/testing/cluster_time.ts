@@ -1,6 +1,6 @@
 /** `ClusterTime`: lets the simulated time of a test cluster pass. */
 
-import { PulsingRuntimeError } from "../errors.ts";
+import { PulsingRuntimeError } from "../base/errors.ts";
 import type { TimeControl } from "./time_control_registry.ts";
 import type { TimeMode } from "./test_cluster_options.ts";
 import { checkSpan, type ManualClock } from "./time/manual_clock.ts";

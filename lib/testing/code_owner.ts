@@ -1,11 +1,11 @@
 /** Tracks who owns the running code: a simulated node, a scenario, or neither. */
 
-import type { ActorCell } from "../actor/cell/actor_cell.ts";
-import { currentEnvelope } from "../actor/current_call.ts";
-import type { ActorSystem } from "../system/actor_system.ts";
-import { AsyncScope } from "../world/async_scope.ts";
-import type { Clock } from "../world/clock.ts";
-import type { Random } from "../world/random.ts";
+import type { ActorCell } from "../actors/actor/cell/actor_cell.ts";
+import { currentEnvelope } from "../actors/actor/current_call.ts";
+import type { ActorSystem } from "../actors/system/actor_system.ts";
+import { AsyncScope } from "../base/platform/async_scope.ts";
+import type { Clock } from "../base/platform/clock.ts";
+import type { Random } from "../base/platform/random.ts";
 import type { Stage } from "./stage.ts";
 import type { ShownActor } from "./trace/change_tracker.ts";
 import type { Place } from "./trace/trace.ts";

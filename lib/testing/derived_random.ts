@@ -1,6 +1,6 @@
 /** The random numbers of a test cluster's parts, all derived from one seed. */
 
-import { type Random, seededRandom } from "../world/random.ts";
+import { type Random, seededRandom } from "../base/platform/random.ts";
 
 /** The first number of each part that is not the system of a node. Those have their index. */
 export const PART = {

@@ -5,13 +5,13 @@ import type {
   EntityStorage,
   ItemChange,
   ItemQuery,
-} from "../entity/storage/entity_storage.ts";
+} from "../services/entity/storage/entity_storage.ts";
 import {
   assertMethods,
   type OptionalMethod,
   type StorageWith,
-} from "../entity/storage/storage_methods.ts";
-import { sleep, systemClock } from "../world/clock.ts";
+} from "../services/entity/storage/storage_methods.ts";
+import { sleep, systemClock } from "../base/platform/clock.ts";
 
 /** One test. It gets two openings of the same empty storage, as two nodes would have them. */
 export type EntityStorageCheck = (one: EntityStorage, other: EntityStorage) => Promise<void>;

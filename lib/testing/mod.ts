@@ -53,10 +53,10 @@
  */
 
 import "../../mod.ts"; // registers queues, topics and workers, which the nodes would lack otherwise
-import * as batching from "../actor/cell/batch_body.ts";
-import * as network from "../system/network/cluster_network.ts";
-import { networkCode } from "../system/network/network_choice.ts";
-import { batchCode } from "../system/spawning.ts";
+import * as batching from "../actors/actor/cell/batch_body.ts";
+import * as network from "../actors/system/network/cluster_network.ts";
+import { networkCode } from "../actors/system/network/network_choice.ts";
+import { batchCode } from "../actors/system/spawning.ts";
 
 // A node that starts on a manual clock must not wait for an import, which takes real time.
 networkCode.loaded = network;
@@ -90,8 +90,8 @@ export type { ChaosOptions, SimulationRun, StepsOptions } from "./series/scenari
 export { sometimes } from "./series/sometimes.ts";
 export type { SimulationSummary } from "./series/summary.ts";
 export type { NodeDisk } from "./disk/node_disk.ts";
-export { type Random, seededRandom } from "../world/random.ts";
-export type { Clock, Timer } from "../world/clock.ts";
+export { type Random, seededRandom } from "../base/platform/random.ts";
+export type { Clock, Timer } from "../base/platform/clock.ts";
 export type { Runtime, RuntimeVersions } from "./processes/child_process.ts";
 export { joinTestCluster, type TestNodeOptions } from "./processes/join_test_cluster.ts";
 export type { ProcessNode, ProcessState } from "./processes/node_process.ts";

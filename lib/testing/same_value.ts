@@ -1,7 +1,7 @@
 /** Deep equality of messages. */
 
-import { ActorRef } from "../actor/actor_ref.ts";
-import { refOfProxy } from "../actor/classes/proxy.ts";
+import { ActorRef } from "../actors/actor/actor_ref.ts";
+import { refOfProxy } from "../actors/actor/classes/proxy.ts";
 
 /**
  * Whether two messages are equal.

@@ -1,8 +1,8 @@
 /** `simulate`: runs a scenario once for each of many seeds. */
 
-import { systemEnvironment } from "../world/environment.ts";
-import { escapeInLines } from "../world/text_escaping.ts";
-import { callback, checkArgument } from "../options.ts";
+import { systemEnvironment } from "../base/platform/environment.ts";
+import { escapeInLines } from "../base/platform/text_escaping.ts";
+import { callback, checkArgument } from "../base/options.ts";
 import { simulateGlobals } from "./machine/globals.ts";
 import { abridged, COLUMNS, counted, section, wrapped } from "./report/text_formatting.ts";
 import { divergenceOf } from "./series/divergence.ts";

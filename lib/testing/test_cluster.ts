@@ -1,14 +1,14 @@
 /** `TestCluster`: a whole cluster in one thread, with a simulated clock and network. */
 
-import type { ActorSystem } from "../system/actor_system.ts";
-import { checkRuntime } from "../world/runtime.ts";
+import type { ActorSystem } from "../actors/system/actor_system.ts";
+import { checkRuntime } from "../base/platform/runtime.ts";
 import { ClusterParts, registerParts } from "./cluster_parts.ts";
 import type { ClusterNode } from "./cluster_node.ts";
 import type { History } from "./history/history.ts";
 import type { Delay } from "./network/route.ts";
 import { eventsOf } from "./report/merged_events.ts";
 import { timelinePage } from "./report/timeline_page.ts";
-import { readOptions } from "../options.ts";
+import { readOptions } from "../base/options.ts";
 import {
   ADD_NODE_OPTIONS,
   type AddNodeOptions,

@@ -1,8 +1,8 @@
 /** Options of `TestCluster`, and their checks. */
 
-import { parseHostPort } from "../address.ts";
-import { LABELS } from "../link/handshake/labels.ts";
-import type { InitOptions } from "../system/options/init_options.ts";
+import { parseHostPort } from "../base/address.ts";
+import { LABELS } from "../actors/link/handshake/labels.ts";
+import type { InitOptions } from "../actors/system/options/init_options.ts";
 import {
   anything,
   boolean,
@@ -11,7 +11,7 @@ import {
   oneOf,
   type OptionTable,
   readOptions,
-} from "../options.ts";
+} from "../base/options.ts";
 import { countFrom, MS } from "./argument_checks.ts";
 import type { ClusterNode } from "./cluster_node.ts";
 import type { Delay } from "./network/route.ts";

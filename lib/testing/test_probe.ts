@@ -1,13 +1,13 @@
 /** `TestProbe`: an actor that records its messages for a test. */
 
-import type { Receiver } from "../actor/actor_interfaces.ts";
-import type { ActorRef } from "../actor/actor_ref.ts";
-import type { CellContext } from "../actor/context.ts";
-import type { Terminated } from "../actor/termination_notice.ts";
-import { systemClock } from "../world/clock.ts";
-import { PulsingRuntimeError } from "../errors.ts";
-import type { ActorSystem } from "../system/actor_system.ts";
-import { checkArgument } from "../options.ts";
+import type { Receiver } from "../actors/actor/actor_interfaces.ts";
+import type { ActorRef } from "../actors/actor/actor_ref.ts";
+import type { CellContext } from "../actors/actor/context.ts";
+import type { Terminated } from "../actors/actor/termination_notice.ts";
+import { systemClock } from "../base/platform/clock.ts";
+import { PulsingRuntimeError } from "../base/errors.ts";
+import type { ActorSystem } from "../actors/system/actor_system.ts";
+import { checkArgument } from "../base/options.ts";
 import { MS } from "./argument_checks.ts";
 import type { ManualClock } from "./time/manual_clock.ts";
 import { isSameValue } from "./same_value.ts";

@@ -1,6 +1,6 @@
 /** Which clock moves the time of a simulated system. */
 
-import type { ActorSystem } from "../system/actor_system.ts";
+import type { ActorSystem } from "../actors/system/actor_system.ts";
 import type { ManualClock } from "./time/manual_clock.ts";
 
 /** Moves the time of one or more systems. */

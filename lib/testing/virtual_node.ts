@@ -1,9 +1,9 @@
 /** `VirtualNode`: one node of a test cluster, with its state and its system. */
 
-import type { Clock, Timer } from "../world/clock.ts";
-import { PulsingRuntimeError } from "../errors.ts";
-import type { ActorSystem } from "../system/actor_system.ts";
-import { checkArgument } from "../options.ts";
+import type { Clock, Timer } from "../base/platform/clock.ts";
+import { PulsingRuntimeError } from "../base/errors.ts";
+import type { ActorSystem } from "../actors/system/actor_system.ts";
+import { checkArgument } from "../base/options.ts";
 import { MS } from "./argument_checks.ts";
 import type { ClusterNode } from "./cluster_node.ts";
 import { derivedRandom, PART } from "./derived_random.ts";

@@ -1,10 +1,10 @@
 /** The nodes of a test cluster: starts their systems, and records what they see. */
 
-import { PulsingRuntimeError } from "../errors.ts";
-import { ActorSystem } from "../system/actor_system.ts";
-import { isVisitor as isVisitorByOptions } from "../system/options/address_checks.ts";
-import type { InitOptions } from "../system/options/init_options.ts";
-import { silentLogger } from "../world/logger.ts";
+import { PulsingRuntimeError } from "../base/errors.ts";
+import { ActorSystem } from "../actors/system/actor_system.ts";
+import { isVisitor as isVisitorByOptions } from "../actors/system/options/address_checks.ts";
+import type { InitOptions } from "../actors/system/options/init_options.ts";
+import { silentLogger } from "../base/platform/logger.ts";
 import { type ClusterTime, WITHIN_MS } from "./cluster_time.ts";
 import { derivedRandom, PART } from "./derived_random.ts";
 import type { History } from "./history/history.ts";

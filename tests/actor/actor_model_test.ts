@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as fc from "../tools/properties.ts";
-import type { ActorRef } from "../../lib/actor/actor_ref.ts";
+import type { ActorRef } from "../../lib/actors/actor/actor_ref.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";

@@ -1,8 +1,8 @@
 /** onStart, onStop, onTerminated and metadata: when they run, what they are told, what they throw. */
 
 import assert from "node:assert/strict";
-import { methodsOf } from "../../lib/actor/classes/methods.ts";
-import type { MethodName } from "../../lib/actor/classes/proxy.ts";
+import { methodsOf } from "../../lib/actors/actor/classes/methods.ts";
+import type { MethodName } from "../../lib/actors/actor/classes/proxy.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
 import { oneNode, outcomeOf } from "./one_node.ts";

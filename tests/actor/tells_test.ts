@@ -1,7 +1,7 @@
 /** A tell that fails is logged, and is no unhandled rejection if nobody awaits it. */
 
 import assert from "node:assert/strict";
-import { StoppedTarget } from "../../lib/actor/cell/stopped_target.ts";
+import { StoppedTarget } from "../../lib/actors/actor/cell/stopped_target.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { ManualNodes } from "../link/manual_nodes.ts";

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
-import { randomOf } from "../world/random_of_clock.ts";
+import { randomOf } from "../platform/random_of_clock.ts";
 
 function lockedStream(): ReadableStream {
   const stream = new ReadableStream();

@@ -1,9 +1,9 @@
 /** More watches than one side allows: refused where they are asked for, and no link pays for it. */
 
 import assert from "node:assert/strict";
-import type { ActorCell } from "../../lib/actor/cell/actor_cell.ts";
+import type { ActorCell } from "../../lib/actors/actor/cell/actor_cell.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
-import { FrameKind } from "../../lib/wire/frame.ts";
+import { FrameKind } from "../../lib/actors/wire/frame.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { fields, rawFrame, RawPeer } from "../robustness/hostile/raw_peer.ts";

@@ -1,16 +1,16 @@
 /** Watchers hear of an end once, with its true reason, on whatever node; nothing is left after. */
 
 import assert from "node:assert/strict";
-import type { ActorCell } from "../../lib/actor/cell/actor_cell.ts";
-import type { Link } from "../../lib/link/link.ts";
-import { InboundWatches } from "../../lib/link/inbound_watches.ts";
-import type { Links } from "../../lib/link/links.ts";
-import type { RemoteActor } from "../../lib/link/calls/remote_target.ts";
-import { RemoteWatches } from "../../lib/link/remote_watches.ts";
+import type { ActorCell } from "../../lib/actors/actor/cell/actor_cell.ts";
+import type { Link } from "../../lib/actors/link/link.ts";
+import { InboundWatches } from "../../lib/actors/link/inbound_watches.ts";
+import type { Links } from "../../lib/actors/link/links.ts";
+import type { RemoteActor } from "../../lib/actors/link/calls/remote_target.ts";
+import { RemoteWatches } from "../../lib/actors/link/remote_watches.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
-import { randomOf } from "../world/random_of_clock.ts";
+import { randomOf } from "../platform/random_of_clock.ts";
 import { BareNode } from "../robustness/leak/bare_node.ts";
 import { Mortal } from "../link/mortal_transport.ts";
 import { Observer, oneNode, outcomeOf } from "./one_node.ts";

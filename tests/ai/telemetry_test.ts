@@ -7,7 +7,7 @@ import { z } from "zod";
 import type * as pul from "../../mod.ts";
 import { durable, type DurableOptions, readAnswer } from "../../lib/ai/mod.ts";
 import { wrapRegistered } from "../../lib/ai/telemetry/registered_integrations.ts";
-import { AsyncScope } from "../../lib/world/async_scope.ts";
+import { AsyncScope } from "../../lib/base/platform/async_scope.ts";
 import { test } from "../harness.ts";
 import { fail, never, pause, Rig } from "../workflow/rig.ts";
 import { type Line, scripted } from "./script.ts";

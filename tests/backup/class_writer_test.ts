@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { type ClassStorage, ClassWriter } from "../../lib/backup/class_writer.ts";
-import type { EntityPart } from "../../lib/entity/backup/transfer.ts";
-import { RecordCodec } from "../../lib/entity/storage/record_codec.ts";
-import { hostOf } from "../../lib/system/services/service_host.ts";
+import { type ClassStorage, ClassWriter } from "../../lib/operations/backup/class_writer.ts";
+import type { EntityPart } from "../../lib/services/entity/backup/transfer.ts";
+import { RecordCodec } from "../../lib/services/entity/storage/record_codec.ts";
+import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
 

@@ -1,9 +1,9 @@
 /** The mark of an unfinished restore, as the other nodes of a cluster see it. */
 
 import assert from "node:assert/strict";
-import { RestoreMark } from "../../lib/backup/restore_mark.ts";
-import { NodeHolds } from "../../lib/system/holds/node_holds.ts";
-import { hostOf } from "../../lib/system/services/service_host.ts";
+import { RestoreMark } from "../../lib/operations/backup/restore_mark.ts";
+import { NodeHolds } from "../../lib/actors/system/holds/node_holds.ts";
+import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { Tally } from "../system/storage_program.ts";

@@ -6,7 +6,7 @@
  */
 
 import assert from "node:assert/strict";
-import { PAGE_ROWS } from "../../lib/backup/snapshot.ts";
+import { PAGE_ROWS } from "../../lib/operations/backup/snapshot.ts";
 import * as pul from "../../mod.ts";
 import { eventually } from "../harness.ts";
 

@@ -16,7 +16,12 @@ import {
 } from "node:http2";
 import type { AddressInfo, Server } from "node:net";
 import process from "node:process";
-import { decodeFields, encodeFields, numberOf, textOf } from "../../lib/bootstrap/ray/protobuf.ts";
+import {
+  decodeFields,
+  encodeFields,
+  numberOf,
+  textOf,
+} from "../../lib/actors/bootstrap/ray/protobuf.ts";
 import type { GcsState } from "./fake_gcs.ts";
 import { TEST_CREDENTIALS } from "../transports/test_certificates.ts";
 

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { createServer as createHttpServer } from "node:http";
 import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
-import { connectStore, type TcpStore } from "../../lib/bootstrap/torchrun/tcp_store.ts";
+import { connectStore, type TcpStore } from "../../lib/actors/bootstrap/torchrun/tcp_store.ts";
 import { tcp } from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { freePort } from "../transports/loopback.ts";

@@ -1,10 +1,10 @@
 /** Ranks that meet in the store of torchrun's agent, with everything that can be wrong there. */
 
 import assert from "node:assert/strict";
-import { Bootstrapper } from "../../lib/bootstrap/bootstrap.ts";
-import { findStart } from "../../lib/bootstrap/launchers.ts";
-import { TorchrunMeetingPoint } from "../../lib/bootstrap/torchrun/meeting_point.ts";
-import { readTorchrunSettings } from "../../lib/bootstrap/torchrun/settings.ts";
+import { Bootstrapper } from "../../lib/actors/bootstrap/bootstrap.ts";
+import { findStart } from "../../lib/actors/bootstrap/launchers.ts";
+import { TorchrunMeetingPoint } from "../../lib/actors/bootstrap/torchrun/meeting_point.ts";
+import { readTorchrunSettings } from "../../lib/actors/bootstrap/torchrun/settings.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { freeAddress, freePort } from "../transports/loopback.ts";

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import process from "node:process";
-import { RestoreMark } from "../../lib/backup/restore_mark.ts";
+import { RestoreMark } from "../../lib/operations/backup/restore_mark.ts";
 import { writeWhole } from "../../lib/cli/machine/files.ts";
-import { hostOf } from "../../lib/system/services/service_host.ts";
-import { systemClock } from "../../lib/world/clock.ts";
+import { hostOf } from "../../lib/actors/system/services/service_host.ts";
+import { systemClock } from "../../lib/base/platform/clock.ts";
 import * as pul from "../../mod.ts";
 import { backUpShop, bytesOf, Shop, start } from "../backup/shop.ts";
 import { eventually, test } from "../harness.ts";

@@ -6,7 +6,7 @@ import { COMMANDS } from "../../lib/cli/commands/all_commands.ts";
 import { COMMON_FLAGS } from "../../lib/cli/cluster_options.ts";
 import { hostedPaths, parseSpawn, spawnExports } from "../../lib/cli/hosted_actors.ts";
 import { ManualClock } from "../../lib/testing/time/manual_clock.ts";
-import { systemClock } from "../../lib/world/clock.ts";
+import { systemClock } from "../../lib/base/platform/clock.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { freeAddress } from "../transports/loopback.ts";

@@ -11,7 +11,7 @@ import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { runCommandLine } from "../../lib/cli/command_line.ts";
 import { type Runtime, runtimeCommand } from "../../lib/testing/processes/child_process.ts";
-import { type Clock, systemClock } from "../../lib/world/clock.ts";
+import { type Clock, systemClock } from "../../lib/base/platform/clock.ts";
 import { eventually } from "../harness.ts";
 
 export type Variables = Readonly<Record<string, string>>;

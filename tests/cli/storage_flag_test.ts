@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
-import { serveQueue } from "../../lib/offline/read_only_system.ts";
+import { serveQueue } from "../../lib/operations/storage_readers/read_only_system.ts";
 import { ManualClock } from "../../lib/testing/time/manual_clock.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";

@@ -3,9 +3,9 @@ import { outcomeOf } from "../../lib/cli/exit_codes.ts";
 import { Latencies } from "../../lib/cli/latencies.ts";
 import { textOf, widthOf } from "../../lib/cli/text/style.ts";
 import { type Column, table } from "../../lib/cli/text/table.ts";
-import { age, bytes, count, duration } from "../../lib/survey/number_formats.ts";
-import { plainValue } from "../../lib/survey/plain_value.ts";
-import { escapeInLines } from "../../lib/world/text_escaping.ts";
+import { age, bytes, count, duration } from "../../lib/operations/queries/number_formats.ts";
+import { plainValue } from "../../lib/operations/queries/plain_value.ts";
+import { escapeInLines } from "../../lib/base/platform/text_escaping.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { visit } from "../../lib/system/visitor.ts";
+import { visit } from "../../lib/actors/system/visitor.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
-import { systemClock } from "../../lib/world/clock.ts";
+import { systemClock } from "../../lib/base/platform/clock.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";

@@ -2,12 +2,12 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import type { Link } from "../../lib/link/link.ts";
-import { openLink } from "../../lib/link/handshake/link_opening.ts";
+import type { Link } from "../../lib/actors/link/link.ts";
+import { openLink } from "../../lib/actors/link/handshake/link_opening.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import { eventually, test } from "../harness.ts";
 import { BareNode } from "../robustness/leak/bare_node.ts";
-import { randomOf } from "../world/random_of_clock.ts";
+import { randomOf } from "../platform/random_of_clock.ts";
 import { Mortal } from "../link/mortal_transport.ts";
 import { freeAddress } from "../transports/loopback.ts";
 import { NamedNodes } from "./named_nodes.ts";

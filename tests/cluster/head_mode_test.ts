@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import { isWildcardHost, parseHostPort } from "../../lib/address.ts";
+import { isWildcardHost, parseHostPort } from "../../lib/base/address.ts";
 import { eventually, test } from "../harness.ts";
 import { freeAddress } from "../transports/loopback.ts";
 import { assertJoined, membersOf, systemOf, Town } from "./town.ts";

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import { labelsIn, labelsText } from "../../lib/link/handshake/labels.ts";
-import type { MemberRecord } from "../../lib/cluster/membership/member.ts";
+import { labelsIn, labelsText } from "../../lib/actors/link/handshake/labels.ts";
+import type { MemberRecord } from "../../lib/actors/cluster/membership/member.ts";
 import { eventually, test } from "../harness.ts";
 import { Onlooker } from "./labelled_actors.ts";
 

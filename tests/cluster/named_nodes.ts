@@ -2,7 +2,7 @@
 
 import * as pul from "../../mod.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
-import { randomOf } from "../world/random_of_clock.ts";
+import { randomOf } from "../platform/random_of_clock.ts";
 import { Mortal } from "../link/mortal_transport.ts";
 
 /** One of the systems, with the transport that can kill it. */

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import type { MemberStatus } from "../../lib/cluster/membership/member.ts";
-import { isRejected } from "../../lib/link/handshake/handshake_messages.ts";
+import type { MemberStatus } from "../../lib/actors/cluster/membership/member.ts";
+import { isRejected } from "../../lib/actors/link/handshake/handshake_messages.ts";
 import { test } from "../harness.ts";
 import type { BareNode } from "../robustness/leak/bare_node.ts";
 import { ManualNodes } from "../link/manual_nodes.ts";

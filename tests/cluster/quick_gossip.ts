@@ -1,6 +1,6 @@
 /** Settings of gossip for tests on real clocks: what they wait for comes soon. */
 
-import { type ClusterSettings, resolveClusterSettings } from "../../lib/cluster/settings.ts";
+import { type ClusterSettings, resolveClusterSettings } from "../../lib/actors/cluster/settings.ts";
 
 /**
  * A member of two that is silent is dead after about 250 ms, with three times 50 to refute.

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import { resolveClusterSettings } from "../../lib/cluster/settings.ts";
+import { resolveClusterSettings } from "../../lib/actors/cluster/settings.ts";
 import { eventually, test } from "../harness.ts";
 import { repetitions } from "../tools/test_length.ts";
 import { assertAlive, assertJoined, membersOf, type Started, systemOf, Town } from "./town.ts";

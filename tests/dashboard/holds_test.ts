@@ -1,9 +1,9 @@
 /** Holds on the live page. */
 
 import assert from "node:assert/strict";
-import { RestoreMark } from "../../lib/backup/restore_mark.ts";
+import { RestoreMark } from "../../lib/operations/backup/restore_mark.ts";
 import { pageApp } from "../../lib/dashboard/dashboard.ts";
-import { hostOf } from "../../lib/system/services/service_host.ts";
+import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";

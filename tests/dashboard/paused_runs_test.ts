@@ -1,13 +1,13 @@
 /** Paused runs in the figures of nodes and on the live page. */
 
 import assert from "node:assert/strict";
-import { runSearch } from "../../lib/entity/workflow_support.ts";
-import { countPaused } from "../../lib/survey/run_lists.ts";
-import { hostOf } from "../../lib/system/services/service_host.ts";
-import { readFigures } from "../../lib/system/telemetry/service_totals.ts";
-import { findRuns } from "../../lib/workflow/finding.ts";
-import { PausedRuns } from "../../lib/workflow/paused_runs.ts";
-import { MAX_COUNTED } from "../../lib/workflow/troubled_runs.ts";
+import { runSearch } from "../../lib/services/entity/workflow_support.ts";
+import { countPaused } from "../../lib/operations/queries/run_lists.ts";
+import { hostOf } from "../../lib/actors/system/services/service_host.ts";
+import { readFigures } from "../../lib/actors/system/telemetry/service_totals.ts";
+import { findRuns } from "../../lib/services/workflow/finding.ts";
+import { PausedRuns } from "../../lib/services/workflow/paused_runs.ts";
+import { MAX_COUNTED } from "../../lib/services/workflow/troubled_runs.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";

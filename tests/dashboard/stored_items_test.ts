@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { MemoryStorage } from "../../lib/entity/storage/memory_storage.ts";
+import { MemoryStorage } from "../../lib/services/entity/storage/memory_storage.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { agent, Site } from "../ai/chat/site.ts";

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { placeOfRun } from "../../lib/dashboard/place.ts";
 import { log } from "../../lib/dashboard/views/log.ts";
-import { troublesIn } from "../../lib/survey/troubles.ts";
+import { troublesIn } from "../../lib/operations/queries/troubles.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { Desk } from "../cli/desk.ts";

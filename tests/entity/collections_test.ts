@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import * as fc from "../tools/properties.ts";
 import * as pul from "../../mod.ts";
-import { MemoryStorage } from "../../lib/entity/storage/memory_storage.ts";
+import { MemoryStorage } from "../../lib/services/entity/storage/memory_storage.ts";
 import { test } from "../harness.ts";
 import { Book, bookAt, contents, EMPTY, fill, FILLED, startBooks } from "./book.ts";
 import { Box, KEYS, pause, Rig } from "./rig.ts";

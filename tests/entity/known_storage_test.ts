@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
 import * as pul from "../../mod.ts";
-import { MemoryStorage } from "../../lib/entity/storage/memory_storage.ts";
+import { MemoryStorage } from "../../lib/services/entity/storage/memory_storage.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { eventually, test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";

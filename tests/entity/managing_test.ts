@@ -3,12 +3,12 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import * as pul from "../../mod.ts";
-import { dropsOf } from "../../lib/entity/backup/staging.ts";
-import { MemoryStorage } from "../../lib/entity/storage/memory_storage.ts";
-import { openSqliteStorage } from "../../lib/entity/storage/sqlite/storage.ts";
-import { hostOf } from "../../lib/system/services/service_host.ts";
+import { dropsOf } from "../../lib/services/entity/backup/staging.ts";
+import { MemoryStorage } from "../../lib/services/entity/storage/memory_storage.ts";
+import { openSqliteStorage } from "../../lib/services/entity/storage/sqlite/storage.ts";
+import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
-import { sleep } from "../../lib/world/clock.ts";
+import { sleep } from "../../lib/base/platform/clock.ts";
 import { skip, test } from "../harness.ts";
 import { NatsProcess, whyNoNats } from "../nats/nats_server.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";

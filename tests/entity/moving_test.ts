@@ -1,11 +1,11 @@
 /** Keys that change their node, and instances that are replaced. */
 
 import assert from "node:assert/strict";
-import { hostOf, runningNodes } from "../../lib/system/services/service_host.ts";
+import { hostOf, runningNodes } from "../../lib/actors/system/services/service_host.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
-import { MemoryStorage } from "../../lib/entity/storage/memory_storage.ts";
-import { attachSideWork } from "../../lib/entity/workflow_support.ts";
+import { MemoryStorage } from "../../lib/services/entity/storage/memory_storage.ts";
+import { attachSideWork } from "../../lib/services/entity/workflow_support.ts";
 import { test } from "../harness.ts";
 import { Box, code, KEYS, pause, Rig } from "./rig.ts";
 

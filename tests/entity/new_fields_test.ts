@@ -1,8 +1,8 @@
 /** Fields that a class has got after some of its states were stored. */
 
 import assert from "node:assert/strict";
-import { RecordCodec } from "../../lib/entity/storage/record_codec.ts";
-import { hostOf } from "../../lib/system/services/service_host.ts";
+import { RecordCodec } from "../../lib/services/entity/storage/record_codec.ts";
+import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 import { test } from "../harness.ts";
 import { Rig } from "./rig.ts";
 import * as pul from "../../mod.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import { outsideCalls } from "../../lib/actor/current_call.ts";
+import { outsideCalls } from "../../lib/actors/actor/current_call.ts";
 import { test } from "../harness.ts";
 import { Book, bookAt, contents, EMPTY, fill, FILLED, startBooks } from "./book.ts";
 import { code, KEYS, pause } from "./rig.ts";

@@ -1,12 +1,12 @@
 /** A simulated cluster whose nodes share one storage, which a test can watch, hold and break. */
 
 import * as pul from "../../mod.ts";
-import { MemoryStorage } from "../../lib/entity/storage/memory_storage.ts";
-import { routerOf } from "../../lib/entity/node_entities.ts";
-import type { HostStats, InspectedEntity } from "../../lib/entity/protocol.ts";
-import { hostOf } from "../../lib/system/services/service_host.ts";
+import { MemoryStorage } from "../../lib/services/entity/storage/memory_storage.ts";
+import { routerOf } from "../../lib/services/entity/node_entities.ts";
+import type { HostStats, InspectedEntity } from "../../lib/services/entity/protocol.ts";
+import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 import { TestCluster, type TestClusterOptions } from "../../lib/testing/mod.ts";
-import { sleep } from "../../lib/world/clock.ts";
+import { sleep } from "../../lib/base/platform/clock.ts";
 
 type Body<R> = (self: Box) => R;
 

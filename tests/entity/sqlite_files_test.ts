@@ -6,10 +6,13 @@ import * as fs from "node:fs";
 import process from "node:process";
 import { DatabaseSync } from "node:sqlite";
 import { fileURLToPath } from "node:url";
-import { openSqliteStorage } from "../../lib/entity/storage/sqlite/storage.ts";
-import type { EntityStorage, ItemChange } from "../../lib/entity/storage/entity_storage.ts";
+import { openSqliteStorage } from "../../lib/services/entity/storage/sqlite/storage.ts";
+import type {
+  EntityStorage,
+  ItemChange,
+} from "../../lib/services/entity/storage/entity_storage.ts";
 import { ManualClock } from "../../lib/testing/time/manual_clock.ts";
-import { randomInteger, seededRandom } from "../../lib/world/random.ts";
+import { randomInteger, seededRandom } from "../../lib/base/platform/random.ts";
 import { type Clock, silentLogger, systemClock, systemRandom } from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";

@@ -6,7 +6,7 @@ import { Buffer } from "node:buffer";
 import { brotliCompressSync, deflateSync, gzipSync } from "node:zlib";
 import { connect } from "../../lib/client/mod.ts";
 import { openBody } from "../../lib/http/body_stream.ts";
-import { systemClock } from "../../lib/world/clock.ts";
+import { systemClock } from "../../lib/base/platform/clock.ts";
 import { test } from "../harness.ts";
 import { head, RawHttp } from "../transports/raw_http.ts";
 import { ECHOES, startAllApps } from "./all_apps.ts";

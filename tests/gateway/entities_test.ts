@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { connect } from "../../lib/client/mod.ts";
 import { gateway } from "../../lib/gateway/mod.ts";
-import { silentLogger } from "../../lib/world/logger.ts";
+import { silentLogger } from "../../lib/base/platform/logger.ts";
 import { eventually, test } from "../harness.ts";
 import { startRelay } from "./relay.ts";
 import { brief, by, byToken, startSite } from "./site.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { connect } from "../../lib/client/mod.ts";
-import { type Logger, silentLogger } from "../../lib/world/logger.ts";
+import { type Logger, silentLogger } from "../../lib/base/platform/logger.ts";
 import { test } from "../harness.ts";
 import { startSite } from "./site.ts";
 

@@ -17,7 +17,7 @@ import type {
   AcceptedSocket,
   HttpConnection,
   SocketEvents,
-} from "../../lib/contracts/http_handler.ts";
+} from "../../lib/base/contracts/http_handler.ts";
 import { eventually } from "../harness.ts";
 
 export class RawConnection implements AcceptedSocket, Disposable {

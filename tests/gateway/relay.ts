@@ -7,7 +7,7 @@
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { Transform } from "node:stream";
-import { parseHostPort } from "../../lib/address.ts";
+import { parseHostPort } from "../../lib/base/address.ts";
 
 export interface Relay extends AsyncDisposable {
   readonly url: string;

@@ -4,13 +4,15 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import * as pul from "../../mod.ts";
 import { connect } from "../../lib/client/mod.ts";
-import { silentLogger } from "../../lib/world/logger.ts";
+import { silentLogger } from "../../lib/base/platform/logger.ts";
 import { test } from "../harness.ts";
 import { ROOT } from "../tools/source_file.ts";
 import { Desk } from "./desk.ts";
 import { startSite } from "./site.ts";
 
-const [union = ""] = /type ErrorKind =[^;]*/.exec(readFileSync(`${ROOT}lib/errors.ts`, "utf8"))!;
+const [union = ""] = /type ErrorKind =[^;]*/.exec(
+  readFileSync(`${ROOT}lib/base/errors.ts`, "utf8"),
+)!;
 const KINDS = union.match(/(?<=")[a-z-]+(?=")/g) as pul.ErrorKind[];
 const ERRORS = [
   ...KINDS.flatMap((kind) =>

@@ -6,7 +6,7 @@
 
 import * as pul from "../../mod.ts";
 import { type Gateway, gateway, type GatewayOptions } from "../../lib/gateway/mod.ts";
-import { silentLogger } from "../../lib/world/logger.ts";
+import { silentLogger } from "../../lib/base/platform/logger.ts";
 import { type Counts, DeskActor, METHODS } from "./desk.ts";
 import { serveNatively, type ServerKind } from "./servers.ts";
 

@@ -6,7 +6,7 @@ import * as pul from "../../mod.ts";
 import { connect } from "../../lib/client/mod.ts";
 import { gateway, type GatewayOptions } from "../../lib/gateway/mod.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
-import { systemClock } from "../../lib/world/clock.ts";
+import { systemClock } from "../../lib/base/platform/clock.ts";
 import { eventually, test } from "../harness.ts";
 import { declareOrders } from "../workflow/paused_orders.ts";
 import { startRelay } from "./relay.ts";

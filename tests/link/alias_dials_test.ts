@@ -1,7 +1,7 @@
 /** Two nodes that dial each other at once under names that neither knows as the other's. */
 
 import assert from "node:assert/strict";
-import { parseHostPort } from "../../lib/address.ts";
+import { parseHostPort } from "../../lib/base/address.ts";
 import { test } from "../harness.ts";
 import { type ManualNode, ManualNodes, type ManualNodesOptions } from "./manual_nodes.ts";
 import { proofsWith } from "./proofs.ts";

@@ -1,6 +1,10 @@
 /** Transports whose connections carry bytes only, so that large messages go in chunks. */
 
-import type { Connection, ConnectionHandler, Transport } from "../../lib/contracts/transport.ts";
+import type {
+  Connection,
+  ConnectionHandler,
+  Transport,
+} from "../../lib/base/contracts/transport.ts";
 
 /** The same transport without `hand`. */
 export function bytesOnly(transport: Transport): Transport {

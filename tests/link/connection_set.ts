@@ -1,6 +1,6 @@
 /** The connections of one node, which can be cut. */
 
-import type { Connection } from "../../lib/contracts/transport.ts";
+import type { Connection } from "../../lib/base/contracts/transport.ts";
 
 /** Connections from when they are added until they have ended. */
 export class ConnectionSet {

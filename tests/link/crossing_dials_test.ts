@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import * as fc from "../tools/properties.ts";
 import * as pul from "../../mod.ts";
-import { sleep } from "../../lib/world/clock.ts";
-import type { Link } from "../../lib/link/link.ts";
+import { sleep } from "../../lib/base/platform/clock.ts";
+import type { Link } from "../../lib/actors/link/link.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import { test } from "../harness.ts";
 import { repetitions } from "../tools/test_length.ts";

@@ -2,13 +2,13 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import type { ActorCell } from "../../lib/actor/cell/actor_cell.ts";
+import type { ActorCell } from "../../lib/actors/actor/cell/actor_cell.ts";
 import {
   encodeIntroduction,
   type Introduction,
-} from "../../lib/link/handshake/handshake_messages.ts";
+} from "../../lib/actors/link/handshake/handshake_messages.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
-import { FrameKind, MAGIC } from "../../lib/wire/frame.ts";
+import { FrameKind, MAGIC } from "../../lib/actors/wire/frame.ts";
 import { test } from "../harness.ts";
 import { BareNode } from "../robustness/leak/bare_node.ts";
 import { RecordingConnection } from "../compatibility/vectors/recording_connection.ts";

@@ -1,8 +1,8 @@
 /** Some nodes on one clock that stands still: what they do takes no time but what a test gives. */
 
 import * as pul from "../../mod.ts";
-import type { ActorCell } from "../../lib/actor/cell/actor_cell.ts";
-import { Spawning } from "../../lib/system/spawning.ts";
+import type { ActorCell } from "../../lib/actors/actor/cell/actor_cell.ts";
+import { Spawning } from "../../lib/actors/system/spawning.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import { BareNode, type BareNodeOptions } from "../robustness/leak/bare_node.ts";
 

@@ -1,7 +1,7 @@
 /** A field of the record that nodes tell about themselves reaches every member. */
 
 import assert from "node:assert/strict";
-import type { NodeRecord } from "../../lib/link/handshake/node_record.ts";
+import type { NodeRecord } from "../../lib/actors/link/handshake/node_record.ts";
 import { test } from "../harness.ts";
 import { withZone } from "./unit/handshake/zone_field.ts";
 import { ManualNodes } from "./manual_nodes.ts";

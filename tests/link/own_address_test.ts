@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import { isWildcardHost, parseHostPort } from "../../lib/address.ts";
+import { isWildcardHost, parseHostPort } from "../../lib/base/address.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import { eventually, test } from "../harness.ts";
 import { BareNode } from "../robustness/leak/bare_node.ts";

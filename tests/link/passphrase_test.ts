@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import { loadCryptography } from "../../lib/link/handshake/passphrase_proofs.ts";
-import { isRejected } from "../../lib/link/handshake/handshake_messages.ts";
+import { loadCryptography } from "../../lib/actors/link/handshake/passphrase_proofs.ts";
+import { isRejected } from "../../lib/actors/link/handshake/handshake_messages.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { test } from "../harness.ts";
 import { repetitions } from "../tools/test_length.ts";

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { connect as connectPlain, type Socket } from "node:net";
 import { connect, type TLSSocket } from "node:tls";
-import { parseHostPort } from "../../lib/address.ts";
+import { parseHostPort } from "../../lib/base/address.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { assertJoinFails } from "../cluster/failed_join.ts";

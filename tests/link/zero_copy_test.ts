@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { crc32 } from "node:zlib";
-import { FrameKind, FrameReader, MAGIC } from "../../lib/wire/frame.ts";
-import { Message } from "../../lib/wire/typed_message.ts";
+import { FrameKind, FrameReader, MAGIC } from "../../lib/actors/wire/frame.ts";
+import { Message } from "../../lib/actors/wire/typed_message.ts";
 import * as pul from "../../mod.ts";
 import { bytesOnly } from "./byte_transport.ts";
 import { eventually, test } from "../harness.ts";

@@ -1,12 +1,12 @@
 /** Opens buckets on NATS servers for a test, and closes them at its end. */
 
 import assert from "node:assert/strict";
-import { NatsClient } from "../../lib/nats/client.ts";
-import { natsOptions } from "../../lib/nats/options.ts";
-import { openNatsBucket } from "../../lib/queue/nats/storage.ts";
-import type { BucketOpening, BucketStorage, ReadLimits } from "../../lib/queue/storage.ts";
-import { systemClock } from "../../lib/world/clock.ts";
-import { silentLogger } from "../../lib/world/logger.ts";
+import { NatsClient } from "../../lib/databases/nats/client.ts";
+import { natsOptions } from "../../lib/databases/nats/options.ts";
+import { openNatsBucket } from "../../lib/services/queue/nats/storage.ts";
+import type { BucketOpening, BucketStorage, ReadLimits } from "../../lib/services/queue/storage.ts";
+import { systemClock } from "../../lib/base/platform/clock.ts";
+import { silentLogger } from "../../lib/base/platform/logger.ts";
 import { skip, test as testAnywhere } from "../harness.ts";
 import { refusal } from "./refusal.ts";
 import { NatsProcess, whyNoNats } from "./nats_server.ts";

@@ -1,9 +1,9 @@
 /** Three real NATS servers that form one JetStream cluster on the loopback, and their faults. */
 
 import type { JetStreamManager, StreamInfo } from "@nats-io/jetstream";
-import { NatsClient } from "../../lib/nats/client.ts";
-import { natsOptions } from "../../lib/nats/options.ts";
-import { sleep, systemClock } from "../../lib/world/clock.ts";
+import { NatsClient } from "../../lib/databases/nats/client.ts";
+import { natsOptions } from "../../lib/databases/nats/options.ts";
+import { sleep, systemClock } from "../../lib/base/platform/clock.ts";
 import { freePort } from "../transports/loopback.ts";
 import { NatsProcess } from "./nats_server.ts";
 

@@ -1,8 +1,8 @@
 /** What becomes of a bucket whose NATS server is killed, frozen, or loses answers. */
 
 import assert from "node:assert/strict";
-import { publishAfter } from "../../lib/nats/conditional_publish.ts";
-import { systemClock } from "../../lib/world/clock.ts";
+import { publishAfter } from "../../lib/databases/nats/conditional_publish.ts";
+import { systemClock } from "../../lib/base/platform/clock.ts";
 import * as pul from "../../mod.ts";
 import { eventually } from "../harness.ts";
 import { batchAt, expectWhole } from "../queue/storage_batches.ts";

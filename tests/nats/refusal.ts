@@ -5,7 +5,7 @@
  */
 
 import assert from "node:assert/strict";
-import { isPulsingError, type PulsingError } from "../../lib/errors.ts";
+import { isPulsingError, type PulsingError } from "../../lib/base/errors.ts";
 
 /** Expects an error of a kind, with some words in its message. */
 export async function refusal(

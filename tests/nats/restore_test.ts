@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { cp, rm } from "node:fs/promises";
-import { type LogEntry, loggerOf } from "../../lib/world/logger.ts";
+import { type LogEntry, loggerOf } from "../../lib/base/platform/logger.ts";
 import * as pul from "../../mod.ts";
 import { eventually, skip, test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";

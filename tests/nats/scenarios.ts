@@ -5,10 +5,10 @@
  */
 
 import assert from "node:assert/strict";
-import { isPulsingError } from "../../lib/errors.ts";
-import type { BucketStorage } from "../../lib/queue/storage.ts";
+import { isPulsingError } from "../../lib/base/errors.ts";
+import type { BucketStorage } from "../../lib/services/queue/storage.ts";
 import { entityStorageChecks } from "../../lib/testing/entity_storage_checks.ts";
-import { sleep, systemClock } from "../../lib/world/clock.ts";
+import { sleep, systemClock } from "../../lib/base/platform/clock.ts";
 import { fillAndFree } from "../entity/nats/full_streams.ts";
 import { ITEMS, itemsOf, put, remove, type Storage, Storages } from "../entity/nats/storages.ts";
 import { batchAt, expectWhole } from "../queue/storage_batches.ts";

@@ -16,9 +16,9 @@ import {
   internals,
   TESTED_VERSION,
   warnIfUntested,
-} from "../../lib/nats/internals.ts";
-import { GUARDED_TRANSPORTS } from "../../lib/nats/transport.ts";
-import { silentLogger } from "../../lib/world/logger.ts";
+} from "../../lib/databases/nats/internals.ts";
+import { GUARDED_TRANSPORTS } from "../../lib/databases/nats/transport.ts";
+import { silentLogger } from "../../lib/base/platform/logger.ts";
 import { runtime, test } from "../harness.ts";
 import { Buckets } from "./buckets.ts";
 import { LOCALHOST } from "./localhost_certificate.ts";

@@ -6,8 +6,8 @@
 
 import * as pul from "../../mod.ts";
 import type { ChatDelta, ChatModel, ChatRequest, EmbeddingModel } from "../../lib/openai/mod.ts";
-import { hostOf } from "../../lib/system/services/service_host.ts";
-import { sleep } from "../../lib/world/clock.ts";
+import { hostOf } from "../../lib/actors/system/services/service_host.ts";
+import { sleep } from "../../lib/base/platform/clock.ts";
 
 /**
  * A number is a pause in milliseconds, `"<node>"` yields the id of the node, and the keys of

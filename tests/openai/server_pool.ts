@@ -7,7 +7,7 @@
 import { openai, type OpenaiOptions } from "../../lib/openai/mod.ts";
 import { offerMetadata, offerPath } from "../../lib/openai/upstream/offer_format.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
-import { loggerOf } from "../../lib/world/logger.ts";
+import { loggerOf } from "../../lib/base/platform/logger.ts";
 import { ScriptedModel, type Step } from "./scripted_model.ts";
 import { outcomeOf } from "./serving.ts";
 

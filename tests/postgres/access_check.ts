@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { rootCertificates } from "node:tls";
-import { PostgresClient } from "../../lib/postgres/client.ts";
-import { postgresOptions } from "../../lib/postgres/options.ts";
-import { ensureTables } from "../../lib/postgres/tables.ts";
+import { PostgresClient } from "../../lib/databases/postgres/client.ts";
+import { postgresOptions } from "../../lib/databases/postgres/options.ts";
+import { ensureTables } from "../../lib/databases/postgres/tables.ts";
 import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
 import { eventually } from "../harness.ts";

@@ -1,7 +1,7 @@
 /** Tests of buckets that each have a PostgreSQL server of their own. */
 
-import type { BucketOpening, BucketStorage } from "../../lib/queue/storage.ts";
-import { type LogEntry, loggerOf } from "../../lib/world/logger.ts";
+import type { BucketOpening, BucketStorage } from "../../lib/services/queue/storage.ts";
+import { type LogEntry, loggerOf } from "../../lib/base/platform/logger.ts";
 import { skip, test as anyTest } from "../harness.ts";
 import { ONE, Opener, OTHER } from "../queue/contract/bucket_storage_contract.ts";
 import { postgresPlace } from "../queue/contract/postgres_place.ts";

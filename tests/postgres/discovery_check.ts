@@ -1,8 +1,8 @@
 /** Nodes find each other through the database, and notice another cluster on it. */
 
 import assert from "node:assert/strict";
-import { hasReplicas } from "../../lib/entity/entity.ts";
-import { hostOf } from "../../lib/system/services/service_host.ts";
+import { hasReplicas } from "../../lib/services/entity/entity.ts";
+import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
 import { eventually } from "../harness.ts";

@@ -1,11 +1,11 @@
 /** Holds with real servers. `hold` takes 5 s, so the short form only stores one. */
 
 import assert from "node:assert/strict";
-import { NatsClient } from "../../lib/nats/client.ts";
-import { natsOptions } from "../../lib/nats/options.ts";
-import { storeTotalHold } from "../../lib/system/holds/holding.ts";
-import { NodeHolds } from "../../lib/system/holds/node_holds.ts";
-import { hostOf } from "../../lib/system/services/service_host.ts";
+import { NatsClient } from "../../lib/databases/nats/client.ts";
+import { natsOptions } from "../../lib/databases/nats/options.ts";
+import { storeTotalHold } from "../../lib/actors/system/holds/holding.ts";
+import { NodeHolds } from "../../lib/actors/system/holds/node_holds.ts";
+import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
 import { eventually } from "../harness.ts";

@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { scriptOfAllParts } from "../../lib/cli/postgres_parts.ts";
-import { PostgresMailbox } from "../../lib/postgres/mailbox.ts";
-import { postgresOptions } from "../../lib/postgres/options.ts";
-import { sleep, systemClock } from "../../lib/world/clock.ts";
-import type { LogEntry } from "../../lib/world/logger.ts";
+import { PostgresMailbox } from "../../lib/databases/postgres/mailbox.ts";
+import { postgresOptions } from "../../lib/databases/postgres/options.ts";
+import { sleep, systemClock } from "../../lib/base/platform/clock.ts";
+import type { LogEntry } from "../../lib/base/platform/logger.ts";
 import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
 import { eventually } from "../harness.ts";

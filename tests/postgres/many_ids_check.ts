@@ -1,11 +1,11 @@
 /** A bucket opens with as many job ids as it can have. */
 
 import assert from "node:assert/strict";
-import { MAX_JOB_STATE_BYTES } from "../../lib/fixed_limits.ts";
-import { STATE_SUFFIX } from "../../lib/queue/bucket_name.ts";
-import { Labels } from "../../lib/queue/jobs/labels.ts";
-import { LoggedTable } from "../../lib/queue/state/logged_table.ts";
-import { MemoryTable } from "../../lib/queue/state/memory_table.ts";
+import { MAX_JOB_STATE_BYTES } from "../../lib/base/fixed_limits.ts";
+import { STATE_SUFFIX } from "../../lib/services/queue/bucket_name.ts";
+import { Labels } from "../../lib/services/queue/jobs/labels.ts";
+import { LoggedTable } from "../../lib/services/queue/state/logged_table.ts";
+import { MemoryTable } from "../../lib/services/queue/state/memory_table.ts";
 import * as pul from "../../mod.ts";
 import { isLong } from "../tools/test_length.ts";
 import { test } from "./buckets.ts";

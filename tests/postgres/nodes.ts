@@ -1,6 +1,6 @@
 /** Nodes in this process that store in PostgreSQL, with what they log. */
 
-import { type LogEntry, loggerOf } from "../../lib/world/logger.ts";
+import { type LogEntry, loggerOf } from "../../lib/base/platform/logger.ts";
 import * as pul from "../../mod.ts";
 import { eventually } from "../harness.ts";
 

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import type { StoredItem } from "../../lib/entity/storage/entity_storage.ts";
+import type { StoredItem } from "../../lib/services/entity/storage/entity_storage.ts";
 import { Endpoint } from "./endpoint.ts";
 import { PostgresProcess } from "./server.ts";
 import { record, serverTest as test, type Storage, Storages } from "./storages.ts";

@@ -1,8 +1,8 @@
 /** A statement is planned once for each connection. That plan must still be good on large tables. */
 
 import assert from "node:assert/strict";
-import type { ItemChange } from "../../lib/entity/storage/entity_storage.ts";
-import type { IndexingStorage } from "../../lib/entity/storage/run_index.ts";
+import type { ItemChange } from "../../lib/services/entity/storage/entity_storage.ts";
+import type { IndexingStorage } from "../../lib/services/entity/storage/run_index.ts";
 import * as pul from "../../mod.ts";
 import { eventually } from "../harness.ts";
 import { isLong } from "../tools/test_length.ts";

@@ -1,10 +1,10 @@
 /** Prepared statements, directly and behind poolers. */
 
 import assert from "node:assert/strict";
-import { PLANNED_ONCE, PostgresClient } from "../../lib/postgres/client.ts";
-import { postgresOptions } from "../../lib/postgres/options.ts";
-import { MAX_PREPARED } from "../../lib/postgres/prepared_statements.ts";
-import type { Statement } from "../../lib/postgres/statement.ts";
+import { PLANNED_ONCE, PostgresClient } from "../../lib/databases/postgres/client.ts";
+import { postgresOptions } from "../../lib/databases/postgres/options.ts";
+import { MAX_PREPARED } from "../../lib/databases/postgres/prepared_statements.ts";
+import type { Statement } from "../../lib/databases/postgres/statement.ts";
 import * as pul from "../../mod.ts";
 import { skip } from "../harness.ts";
 import { Endpoint } from "./endpoint.ts";

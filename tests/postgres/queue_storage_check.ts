@@ -1,8 +1,8 @@
 /** Buckets in PostgreSQL: through PgBouncer, their names, their commits and their space. */
 
 import assert from "node:assert/strict";
-import { openPostgresBucket } from "../../lib/queue/postgres/storage.ts";
-import { systemClock } from "../../lib/world/clock.ts";
+import { openPostgresBucket } from "../../lib/services/queue/postgres/storage.ts";
+import { systemClock } from "../../lib/base/platform/clock.ts";
 import { eventually, skip } from "../harness.ts";
 import { refusal } from "../nats/refusal.ts";
 import {

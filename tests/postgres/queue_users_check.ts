@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
-import { type LogEntry, loggerOf } from "../../lib/world/logger.ts";
+import { type LogEntry, loggerOf } from "../../lib/base/platform/logger.ts";
 import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
 import { eventually } from "../harness.ts";

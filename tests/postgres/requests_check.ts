@@ -1,8 +1,8 @@
 /** The SQL functions that start runs, send events and put jobs. */
 
 import assert from "node:assert/strict";
-import { PostgresClient } from "../../lib/postgres/client.ts";
-import { postgresOptions } from "../../lib/postgres/options.ts";
+import { PostgresClient } from "../../lib/databases/postgres/client.ts";
+import { postgresOptions } from "../../lib/databases/postgres/options.ts";
 import type { Runtime } from "../../lib/testing/processes/child_process.ts";
 import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";

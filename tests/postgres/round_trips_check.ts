@@ -1,9 +1,9 @@
 /** The round trips of single operations. With a distant database they are the whole cost. */
 
 import assert from "node:assert/strict";
-import { PostgresClient } from "../../lib/postgres/client.ts";
-import { postgresOptions } from "../../lib/postgres/options.ts";
-import { ensureTables } from "../../lib/postgres/tables.ts";
+import { PostgresClient } from "../../lib/databases/postgres/client.ts";
+import { postgresOptions } from "../../lib/databases/postgres/options.ts";
+import { ensureTables } from "../../lib/databases/postgres/tables.ts";
 import * as pul from "../../mod.ts";
 import { eventually } from "../harness.ts";
 import { Endpoint } from "./endpoint.ts";

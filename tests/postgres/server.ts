@@ -11,12 +11,12 @@ import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
 import process from "node:process";
 import { promisify } from "node:util";
-import type { NodeId } from "../../lib/address.ts";
-import { PostgresClient } from "../../lib/postgres/client.ts";
-import { postgresOptions } from "../../lib/postgres/options.ts";
-import type { Row, Statement } from "../../lib/postgres/statement.ts";
-import { systemClock } from "../../lib/world/clock.ts";
-import { silentLogger } from "../../lib/world/logger.ts";
+import type { NodeId } from "../../lib/base/address.ts";
+import { PostgresClient } from "../../lib/databases/postgres/client.ts";
+import { postgresOptions } from "../../lib/databases/postgres/options.ts";
+import type { Row, Statement } from "../../lib/databases/postgres/statement.ts";
+import { systemClock } from "../../lib/base/platform/clock.ts";
+import { silentLogger } from "../../lib/base/platform/logger.ts";
 import { type TemporaryFolder, temporaryFolder } from "../tools/temporary_folder.ts";
 import { freePort } from "../transports/loopback.ts";
 

@@ -1,6 +1,6 @@
 /** A PostgreSQL server, with or without PgBouncer in front of it, and their faults. */
 
-import { sleep, systemClock } from "../../lib/world/clock.ts";
+import { sleep, systemClock } from "../../lib/base/platform/clock.ts";
 import { eventually } from "../harness.ts";
 import { Endpoint } from "./endpoint.ts";
 import { PgBouncerProcess, PostgresProcess } from "./server.ts";

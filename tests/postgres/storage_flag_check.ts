@@ -1,9 +1,9 @@
 /** The flag `--storage` with real servers. */
 
 import assert from "node:assert/strict";
-import { NatsClient } from "../../lib/nats/client.ts";
-import { natsOptions } from "../../lib/nats/options.ts";
-import { systemClock } from "../../lib/world/clock.ts";
+import { NatsClient } from "../../lib/databases/nats/client.ts";
+import { natsOptions } from "../../lib/databases/nats/options.ts";
+import { systemClock } from "../../lib/base/platform/clock.ts";
 import { inThisProcess } from "../cli/running_command.ts";
 import { expectReadable } from "../cli/stored_shop.ts";
 import { NatsProcess, whyNoNats } from "../nats/nats_server.ts";

@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
-import { PostgresClient } from "../../lib/postgres/client.ts";
-import { postgresOptions } from "../../lib/postgres/options.ts";
-import { StorageFailures } from "../../lib/world/storage_failures.ts";
-import { systemClock } from "../../lib/world/clock.ts";
-import { type LogEntry, loggerOf } from "../../lib/world/logger.ts";
+import { PostgresClient } from "../../lib/databases/postgres/client.ts";
+import { postgresOptions } from "../../lib/databases/postgres/options.ts";
+import { StorageFailures } from "../../lib/base/platform/storage_failures.ts";
+import { systemClock } from "../../lib/base/platform/clock.ts";
+import { type LogEntry, loggerOf } from "../../lib/base/platform/logger.ts";
 import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
 import { expectPages } from "../cli/shelves.ts";

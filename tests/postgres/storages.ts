@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
-import { openPostgresStorage } from "../../lib/entity/storage/postgres/storage.ts";
+import { openPostgresStorage } from "../../lib/services/entity/storage/postgres/storage.ts";
 import * as pul from "../../mod.ts";
 import { skip, test } from "../harness.ts";
 import { PASSWORD, whyNoPgBouncer } from "./server.ts";

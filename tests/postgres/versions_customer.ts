@@ -1,7 +1,7 @@
 /** The user of one agent in `versions_check.ts`. It sends each event once, so a lost one shows. */
 
 import assert from "node:assert/strict";
-import { sleep, systemClock } from "../../lib/world/clock.ts";
+import { sleep, systemClock } from "../../lib/base/platform/clock.ts";
 import type { RunStatus, WorkflowRun } from "../../mod.ts";
 import { repetitions } from "../tools/test_length.ts";
 import type { Bug, Build, Receipt } from "./versions_node.ts";

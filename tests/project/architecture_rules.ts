@@ -17,151 +17,304 @@ export type Rule = (file: SourceFile) => string[];
 /**
  * The rooms, bottom up, and what each may import besides itself; a `.ts` entry is one file.
  *
- * Every room may import `lib/contracts`.
+ * Every room may import `lib/base/contracts`.
  *
  * A room includes its inner rooms; what those may import of each other is in {@link INNER_ROOMS}.
  */
 const ROOMS: Readonly<Record<string, readonly string[]>> = {
-  "lib": [],
-  "lib/world": ["lib"],
-  "lib/contracts": ["lib", "lib/world/clock.ts"],
-  "lib/actor": ["lib", "lib/world"],
-  "lib/wire": ["lib", "lib/world"],
-  "lib/nats": ["lib", "lib/world"],
-  "lib/postgres": ["lib", "lib/world"],
-  "lib/sqlite": ["lib", "lib/world"],
-  "lib/link": ["lib", "lib/world", "lib/actor", "lib/wire"],
-  "lib/cluster": ["lib", "lib/world", "lib/actor", "lib/wire", "lib/link"],
-  "lib/worker": ["lib", "lib/world", "lib/actor", "lib/wire", "lib/link", "lib/cluster"],
-  "lib/system": [
-    ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/link", "lib/cluster", "lib/worker"],
-    ...["lib/nats/options.ts", "lib/postgres/options.ts"], // to check the option `storage`
+  "lib/base": [],
+  "lib/base/platform": ["lib/base"],
+  "lib/base/contracts": ["lib/base", "lib/base/platform/clock.ts"],
+  "lib/actors/actor": ["lib/base", "lib/base/platform"],
+  "lib/actors/wire": ["lib/base", "lib/base/platform"],
+  "lib/databases/nats": ["lib/base", "lib/base/platform"],
+  "lib/databases/postgres": ["lib/base", "lib/base/platform"],
+  "lib/databases/sqlite": ["lib/base", "lib/base/platform"],
+  "lib/actors/link": ["lib/base", "lib/base/platform", "lib/actors/actor", "lib/actors/wire"],
+  "lib/actors/cluster": [
+    "lib/base",
+    "lib/base/platform",
+    "lib/actors/actor",
+    "lib/actors/wire",
+    "lib/actors/link",
   ],
-  "lib/service": ["lib", "lib/world", "lib/actor", "lib/wire", "lib/cluster", "lib/system"],
-  "lib/queue": [
-    ...["lib", "lib/world", "lib/system", "lib/service"],
-    ...["lib/nats", "lib/postgres", "lib/sqlite"],
+  "lib/actors/worker": [
+    "lib/base",
+    "lib/base/platform",
+    "lib/actors/actor",
+    "lib/actors/wire",
+    "lib/actors/link",
+    "lib/actors/cluster",
   ],
-  "lib/topic": ["lib", "lib/world", "lib/system", "lib/service", "lib/actor/call_observer.ts"],
-  "lib/entity": [
-    ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/system", "lib/service"],
-    ...["lib/nats", "lib/postgres", "lib/sqlite"],
-  ],
-  "lib/workflow": [
-    ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/system", "lib/service"],
-    // Of entities: the public declarations, the reader of exports, and one file for all else.
-    ...["lib/entity/entity.ts", "lib/entity/entity_types.ts", "lib/entity/stored_collections.ts"],
+  "lib/actors/system": [
     ...[
-      "lib/entity/key.ts",
-      "lib/entity/backup/entity_management.ts",
-      "lib/entity/backup/exported_entities.ts",
-      "lib/entity/workflow_support.ts",
+      "lib/base",
+      "lib/base/platform",
+      "lib/actors/actor",
+      "lib/actors/wire",
+      "lib/actors/link",
+      "lib/actors/cluster",
+      "lib/actors/worker",
+    ],
+    ...["lib/databases/nats/options.ts", "lib/databases/postgres/options.ts"], // to check the option `storage`
+  ],
+  "lib/system": ["lib/actors/actor", "lib/actors/wire"], // an entry point
+  "lib/services/hosting": [
+    "lib/base",
+    "lib/base/platform",
+    "lib/actors/actor",
+    "lib/actors/wire",
+    "lib/actors/cluster",
+    "lib/actors/system",
+  ],
+  "lib/services/queue": [
+    ...["lib/base", "lib/base/platform", "lib/actors/system", "lib/services/hosting"],
+    ...["lib/databases/nats", "lib/databases/postgres", "lib/databases/sqlite"],
+  ],
+  "lib/services/topic": [
+    "lib/base",
+    "lib/base/platform",
+    "lib/actors/system",
+    "lib/services/hosting",
+    "lib/actors/actor/call_observer.ts",
+  ],
+  "lib/services/entity": [
+    ...[
+      "lib/base",
+      "lib/base/platform",
+      "lib/actors/actor",
+      "lib/actors/wire",
+      "lib/actors/system",
+      "lib/services/hosting",
+    ],
+    ...["lib/databases/nats", "lib/databases/postgres", "lib/databases/sqlite"],
+  ],
+  "lib/services/workflow": [
+    ...[
+      "lib/base",
+      "lib/base/platform",
+      "lib/actors/actor",
+      "lib/actors/wire",
+      "lib/actors/system",
+      "lib/services/hosting",
+    ],
+    // Of entities: the public declarations, the reader of exports, and one file for all else.
+    ...[
+      "lib/services/entity/entity.ts",
+      "lib/services/entity/entity_types.ts",
+      "lib/services/entity/stored_collections.ts",
+    ],
+    ...[
+      "lib/services/entity/key.ts",
+      "lib/services/entity/backup/entity_management.ts",
+      "lib/services/entity/backup/exported_entities.ts",
+      "lib/services/entity/workflow_support.ts",
     ],
   ],
   "lib/python": [
-    ...["lib", "lib/world", "lib/actor", "lib/link", "lib/worker", "lib/system"],
+    ...[
+      "lib/base",
+      "lib/base/platform",
+      "lib/actors/actor",
+      "lib/actors/link",
+      "lib/actors/worker",
+      "lib/actors/system",
+    ],
     ...["transports/sockets/socket_connection.ts", "mod.ts"], // the child node is a program
   ],
-  "lib/bootstrap": ["lib", "lib/world", "lib/system", "lib/postgres"],
+  "lib/actors/bootstrap": [
+    "lib/base",
+    "lib/base/platform",
+    "lib/actors/system",
+    "lib/databases/postgres",
+  ],
   "lib/client": [
-    "lib",
-    "lib/world",
-    "lib/wire",
-    "lib/actor/reply_stream.ts",
-    "lib/actor/classes/proxy.ts",
-    "lib/workflow/workflow_types.ts",
+    "lib/base",
+    "lib/base/platform",
+    "lib/actors/wire",
+    "lib/actors/actor/reply_stream.ts",
+    "lib/actors/actor/classes/proxy.ts",
+    "lib/services/workflow/workflow_types.ts",
   ],
   "lib/ai": [
-    "lib",
-    "lib/world",
-    "lib/workflow/workflow_types.ts",
-    "lib/workflow/run_control.ts",
-    "lib/workflow/step_options.ts",
-    "lib/workflow/journal/error_fields.ts",
+    "lib/base",
+    "lib/base/platform",
+    "lib/services/workflow/workflow_types.ts",
+    "lib/services/workflow/run_control.ts",
+    "lib/services/workflow/step_options.ts",
+    "lib/services/workflow/journal/error_fields.ts",
     "lib/client/chat/answer_stream.ts",
     "lib/client/chat/page_protocol.ts",
     "lib/client/chat/run_events.ts",
-    "lib/workflow/run/run_fields.ts",
+    "lib/services/workflow/run/run_fields.ts",
     "lib/client/chat/shown_chunks.ts",
-    "lib/service/run_outside_call.ts",
-    ...["lib/system", "lib/http/http_error.ts", "lib/http/request_body.ts"],
-    ...["lib/entity/entity.ts", "lib/entity/entity_types.ts", "lib/entity/stored_collections.ts"],
-    "lib/entity/key.ts",
-    "lib/workflow/workflow.ts",
+    "lib/services/hosting/run_outside_call.ts",
+    ...["lib/actors/system", "lib/http/http_error.ts", "lib/http/request_body.ts"],
+    ...[
+      "lib/services/entity/entity.ts",
+      "lib/services/entity/entity_types.ts",
+      "lib/services/entity/stored_collections.ts",
+    ],
+    "lib/services/entity/key.ts",
+    "lib/services/workflow/workflow.ts",
   ],
   "lib/gateway": [
-    ...["lib", "lib/world", "lib/actor", "lib/system", "lib/http", "lib/client"],
-    ...["lib/wire/codec_hooks.ts", "lib/wire/decoder.ts"],
-    ...["lib/entity/entity.ts", "lib/entity/key.ts"],
-    ...["lib/workflow/workflow.ts", "lib/workflow/workflow_types.ts"],
-    ...["lib/queue/bucket_name.ts", "transports/port/request_target.ts"],
-  ],
-  "lib/http": ["lib", "lib/world", "lib/actor", "lib/system", "transports/port/request_target.ts"],
-  "lib/openai": [
-    "lib",
-    "lib/world",
-    "lib/actor",
-    "lib/system",
-    "lib/http",
-    "lib/cluster/policies/cache_aware.ts",
-  ],
-  "lib/offline": [
-    ...["lib", "lib/world", "lib/system", "lib/nats", "lib/postgres", "lib/sqlite"],
-    ...["lib/queue", "lib/entity", "lib/workflow/workflow.ts"],
-  ],
-  "lib/backup": [
-    ...["lib", "lib/world", "lib/system", "lib/service", "lib/nats", "lib/postgres", "lib/sqlite"],
-    ...["lib/queue", "lib/entity", "lib/offline", "lib/actor/classes/proxy.ts"],
-  ],
-  "lib/survey": [
-    ...["lib", "lib/world", "lib/actor", "lib/system"],
     ...[
-      "lib/cluster/membership/member.ts",
-      "lib/link/handshake/labels.ts",
-      "lib/entity",
-      "lib/workflow",
+      "lib/base",
+      "lib/base/platform",
+      "lib/actors/actor",
+      "lib/actors/system",
+      "lib/http",
+      "lib/client",
+    ],
+    ...["lib/actors/wire/codec_hooks.ts", "lib/actors/wire/decoder.ts"],
+    ...["lib/services/entity/entity.ts", "lib/services/entity/key.ts"],
+    ...["lib/services/workflow/workflow.ts", "lib/services/workflow/workflow_types.ts"],
+    ...["lib/services/queue/bucket_name.ts", "transports/port/request_target.ts"],
+  ],
+  "lib/http": [
+    "lib/base",
+    "lib/base/platform",
+    "lib/actors/actor",
+    "lib/actors/system",
+    "transports/port/request_target.ts",
+  ],
+  "lib/openai": [
+    "lib/base",
+    "lib/base/platform",
+    "lib/actors/actor",
+    "lib/actors/system",
+    "lib/http",
+    "lib/actors/cluster/policies/cache_aware.ts",
+  ],
+  "lib/operations/storage_readers": [
+    ...[
+      "lib/base",
+      "lib/base/platform",
+      "lib/actors/system",
+      "lib/databases/nats",
+      "lib/databases/postgres",
+      "lib/databases/sqlite",
+    ],
+    ...["lib/services/queue", "lib/services/entity", "lib/services/workflow/workflow.ts"],
+  ],
+  "lib/operations/backup": [
+    ...[
+      "lib/base",
+      "lib/base/platform",
+      "lib/actors/system",
+      "lib/services/hosting",
+      "lib/databases/nats",
+      "lib/databases/postgres",
+      "lib/databases/sqlite",
+    ],
+    ...[
+      "lib/services/queue",
+      "lib/services/entity",
+      "lib/operations/storage_readers",
+      "lib/actors/actor/classes/proxy.ts",
+    ],
+  ],
+  "lib/operations/queries": [
+    ...["lib/base", "lib/base/platform", "lib/actors/actor", "lib/actors/system"],
+    ...[
+      "lib/actors/cluster/membership/member.ts",
+      "lib/actors/link/handshake/labels.ts",
+      "lib/services/entity",
+      "lib/services/workflow",
       "lib/gateway/plain/json.ts",
     ],
   ],
   "lib/dashboard": [
-    ...["lib", "lib/world", "lib/actor", "lib/system", "lib/http", "lib/survey"],
-    ...["lib/gateway/plain/json.ts", "lib/entity/protocol.ts", "lib/entity/key.ts"],
-    ...["lib/workflow/workflow.ts", "lib/workflow/workflow_types.ts"],
-    "lib/link/handshake/labels.ts",
+    ...[
+      "lib/base",
+      "lib/base/platform",
+      "lib/actors/actor",
+      "lib/actors/system",
+      "lib/http",
+      "lib/operations/queries",
+    ],
+    ...[
+      "lib/gateway/plain/json.ts",
+      "lib/services/entity/protocol.ts",
+      "lib/services/entity/key.ts",
+    ],
+    ...["lib/services/workflow/workflow.ts", "lib/services/workflow/workflow_types.ts"],
+    "lib/actors/link/handshake/labels.ts",
     "transports/port/listener.ts",
   ],
   "lib/cli": [
     "lib/python/python_actor.ts",
-    ...["lib/postgres", "lib/entity/storage/postgres/tables.ts", "lib/queue/postgres/tables.ts"],
-    "lib/entity/storage/postgres/run_tables.ts",
-    "lib/link/handshake/labels.ts",
-    "lib/wire/node_url.ts",
-    ...["lib/entity/entity.ts", "lib/entity/key.ts", "lib/entity/backup/entity_management.ts"],
-    ...["lib", "lib/world", "lib/actor", "lib/system", "lib/survey", "lib/offline"],
     ...[
-      "lib/cluster/membership/member.ts",
+      "lib/databases/postgres",
+      "lib/services/entity/storage/postgres/tables.ts",
+      "lib/services/queue/postgres/tables.ts",
+    ],
+    "lib/services/entity/storage/postgres/run_tables.ts",
+    "lib/actors/link/handshake/labels.ts",
+    "lib/actors/wire/node_url.ts",
+    ...[
+      "lib/services/entity/entity.ts",
+      "lib/services/entity/key.ts",
+      "lib/services/entity/backup/entity_management.ts",
+    ],
+    ...[
+      "lib/base",
+      "lib/base/platform",
+      "lib/actors/actor",
+      "lib/actors/system",
+      "lib/operations/queries",
+      "lib/operations/storage_readers",
+    ],
+    ...[
+      "lib/actors/cluster/membership/member.ts",
       "lib/dashboard/own_port.ts",
       "lib/openai/mod.ts",
-      "lib/workflow/workflow.ts",
-      "lib/workflow/workflow_types.ts",
+      "lib/services/workflow/workflow.ts",
+      "lib/services/workflow/workflow_types.ts",
       "mod.ts",
     ],
   ],
   "lib/testing": [
-    ...["lib", "lib/world", "lib/actor", "lib/wire", "lib/link", "lib/cluster", "lib/worker"],
-    ...["lib/system", "transports/memory.ts", "transports/tcp.ts", "mod.ts"],
-    "lib/entity/storage/entity_storage.ts",
-    "lib/entity/key.ts",
-    "lib/entity/storage/storage_methods.ts",
-    ...["lib/entity/backup/entity_management.ts", "lib/entity/backup/management.ts"],
-    ...["lib/workflow/workflow.ts", "lib/workflow/workflow_types.ts", "lib/workflow/dry_replay.ts"],
+    ...[
+      "lib/base",
+      "lib/base/platform",
+      "lib/actors/actor",
+      "lib/actors/wire",
+      "lib/actors/link",
+      "lib/actors/cluster",
+      "lib/actors/worker",
+    ],
+    ...["lib/actors/system", "transports/memory.ts", "transports/tcp.ts", "mod.ts"],
+    "lib/services/entity/storage/entity_storage.ts",
+    "lib/services/entity/key.ts",
+    "lib/services/entity/storage/storage_methods.ts",
+    ...[
+      "lib/services/entity/backup/entity_management.ts",
+      "lib/services/entity/backup/management.ts",
+    ],
+    ...[
+      "lib/services/workflow/workflow.ts",
+      "lib/services/workflow/workflow_types.ts",
+      "lib/services/workflow/dry_replay.ts",
+    ],
     "lib/http/page_theme.ts",
   ],
   "transports": [
-    ...["lib", "lib/world", "lib/wire/frame.ts", "lib/wire/big_endian.ts", "lib/wire/node_url.ts"],
-    "lib/system/workers/worker_system.ts", // the entry of a thread puts it together, as mod.ts does
-    ...["lib/queue/workers/keeper_renewals.ts", "mod.ts"], // the same for the keeper thread
-    ...["lib/postgres/mailbox.ts", "lib/postgres/options.ts", "lib/postgres/pool.ts"],
+    ...[
+      "lib/base",
+      "lib/base/platform",
+      "lib/actors/wire/frame.ts",
+      "lib/actors/wire/big_endian.ts",
+      "lib/actors/wire/node_url.ts",
+    ],
+    "lib/actors/system/workers/worker_system.ts", // the entry of a thread puts it together, as mod.ts does
+    ...["lib/services/queue/workers/keeper_renewals.ts", "mod.ts"], // the same for the keeper thread
+    ...[
+      "lib/databases/postgres/mailbox.ts",
+      "lib/databases/postgres/options.ts",
+      "lib/databases/postgres/pool.ts",
+    ],
   ],
 };
 
@@ -172,134 +325,183 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
  * may import each other.
  */
 const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
-  "lib/actor/calls": [], // messages and their options
-  "lib/actor/classes": ["lib/actor/calls"], // proxies and methods
-  "lib/actor/cell": ["lib/actor/calls", "lib/actor/classes"], // what runs the messages
-  "lib/link/frames": [],
-  "lib/link/bulk": ["lib/link/frames"], // large messages
-  "lib/link/streams": ["lib/link/frames", "lib/link/bulk"],
-  "lib/link/calls": ["lib/link/frames", "lib/link/bulk", "lib/link/streams"],
-  "lib/link/handshake": ["lib/link/streams"],
-  "lib/link/dialling": ["lib/link/handshake"],
-  "lib/cluster/membership": [], // who is alive
-  "lib/cluster/gossip": ["lib/cluster/membership"], // how updates spread
-  "lib/cluster/views": ["lib/cluster/membership", "lib/cluster/gossip"], // what a node believes
-  "lib/cluster/joining": [],
-  "lib/cluster/visiting": ["lib/cluster/membership", "lib/cluster/views", "lib/cluster/joining"],
-  "lib/cluster/policies": [], // which of several actors gets a call
-  "lib/system/options": [],
-  "lib/system/builders": ["lib/system/options"],
-  "lib/system/node": ["lib/system/options"], // the actors of one node
+  "lib/actors/actor/calls": [], // messages and their options
+  "lib/actors/actor/classes": ["lib/actors/actor/calls"], // proxies and methods
+  "lib/actors/actor/cell": ["lib/actors/actor/calls", "lib/actors/actor/classes"], // what runs the messages
+  "lib/actors/link/frames": [],
+  "lib/actors/link/bulk": ["lib/actors/link/frames"], // large messages
+  "lib/actors/link/streams": ["lib/actors/link/frames", "lib/actors/link/bulk"],
+  "lib/actors/link/calls": [
+    "lib/actors/link/frames",
+    "lib/actors/link/bulk",
+    "lib/actors/link/streams",
+  ],
+  "lib/actors/link/handshake": ["lib/actors/link/streams"],
+  "lib/actors/link/dialling": ["lib/actors/link/handshake"],
+  "lib/actors/cluster/membership": [], // who is alive
+  "lib/actors/cluster/gossip": ["lib/actors/cluster/membership"], // how updates spread
+  "lib/actors/cluster/views": ["lib/actors/cluster/membership", "lib/actors/cluster/gossip"], // what a node believes
+  "lib/actors/cluster/joining": [],
+  "lib/actors/cluster/visiting": [
+    "lib/actors/cluster/membership",
+    "lib/actors/cluster/views",
+    "lib/actors/cluster/joining",
+  ],
+  "lib/actors/cluster/policies": [], // which of several actors gets a call
+  "lib/actors/system/options": [],
+  "lib/actors/system/builders": ["lib/actors/system/options"],
+  "lib/actors/system/node": ["lib/actors/system/options"], // the actors of one node
   // references that follow names
-  "lib/system/resolving": ["lib/system/builders", "lib/system/node"],
+  "lib/actors/system/resolving": ["lib/actors/system/builders", "lib/actors/system/node"],
   // on which node an actor starts
-  "lib/system/placement": [
-    ...["lib/system/node", "lib/system/resolving"],
-    ...["lib/system/services", "lib/system/workers"],
+  "lib/actors/system/placement": [
+    ...["lib/actors/system/node", "lib/actors/system/resolving"],
+    ...["lib/actors/system/services", "lib/actors/system/workers"],
   ],
   // one actor of a name in the whole cluster
-  "lib/system/unique": [
-    ...["lib/system/node", "lib/system/placement"],
-    ...["lib/system/resolving", "lib/system/services"],
+  "lib/actors/system/unique": [
+    ...["lib/actors/system/node", "lib/actors/system/placement"],
+    ...["lib/actors/system/resolving", "lib/actors/system/services"],
   ],
   // several actors behind one proxy, loaded on demand
-  "lib/system/pool": ["lib/system/node", "lib/system/placement", "lib/system/services"],
+  "lib/actors/system/pool": [
+    "lib/actors/system/node",
+    "lib/actors/system/placement",
+    "lib/actors/system/services",
+  ],
   // links and gossip, loaded on demand
-  "lib/system/network": ["lib/system/options", "lib/system/node"],
-  "lib/system/workers": [
-    "lib/system/options",
-    "lib/system/node",
-    "lib/system/network",
-    "lib/system/services",
-    "lib/system/telemetry",
+  "lib/actors/system/network": ["lib/actors/system/options", "lib/actors/system/node"],
+  "lib/actors/system/workers": [
+    "lib/actors/system/options",
+    "lib/actors/system/node",
+    "lib/actors/system/network",
+    "lib/actors/system/services",
+    "lib/actors/system/telemetry",
   ],
   // the `ServiceHost`
-  "lib/system/services": ["lib/system/options/system_options.ts", "lib/system/node"],
-  "lib/system/holds": ["lib/system/services"], // what must not start, loaded on demand
-  "lib/system/telemetry": [
-    "lib/system/holds",
-    "lib/system/node",
-    "lib/system/services",
-    "lib/system/placement/pool_membership.ts",
+  "lib/actors/system/services": [
+    "lib/actors/system/options/system_options.ts",
+    "lib/actors/system/node",
+  ],
+  "lib/actors/system/holds": ["lib/actors/system/services"], // what must not start, loaded on demand
+  "lib/actors/system/telemetry": [
+    "lib/actors/system/holds",
+    "lib/actors/system/node",
+    "lib/actors/system/services",
+    "lib/actors/system/placement/pool_membership.ts",
   ],
   "lib/openai/responses": [], // the Responses API
-  "lib/queue/sqlite": [],
-  "lib/queue/nats": [],
-  "lib/queue/postgres": [],
-  "lib/queue/groups": [],
-  "lib/queue/state": [], // the tables of a bucket
-  "lib/queue/upkeep": [], // retention
-  "lib/queue/jobs": ["lib/queue/state"], // leases
+  "lib/services/queue/sqlite": [],
+  "lib/services/queue/nats": [],
+  "lib/services/queue/postgres": [],
+  "lib/services/queue/groups": [],
+  "lib/services/queue/state": [], // the tables of a bucket
+  "lib/services/queue/upkeep": [], // retention
+  "lib/services/queue/jobs": ["lib/services/queue/state"], // leases
   // the owner's side of a bucket
-  "lib/queue/bucket": ["lib/queue/groups", "lib/queue/state", "lib/queue/upkeep", "lib/queue/jobs"],
-  // writers and readers
-  "lib/queue/clients": ["lib/queue/groups", "lib/queue/upkeep", "lib/queue/bucket"],
-  "lib/queue/workers": ["lib/queue/bucket", "lib/queue/clients"],
-  // the contract, the format of records, and the backends
-  "lib/entity/storage": [
-    "lib/entity/storage/sqlite",
-    "lib/entity/storage/nats",
-    "lib/entity/storage/postgres",
+  "lib/services/queue/bucket": [
+    "lib/services/queue/groups",
+    "lib/services/queue/state",
+    "lib/services/queue/upkeep",
+    "lib/services/queue/jobs",
   ],
-  "lib/entity/storage/sqlite": ["lib/entity/storage"],
-  "lib/entity/storage/nats": ["lib/entity/storage"],
-  "lib/entity/storage/postgres": ["lib/entity/storage"],
-  "lib/entity/ownership": ["lib/entity/storage"], // who owns a key, and which storage a class uses
-  "lib/entity/calls": ["lib/entity/storage", "lib/entity/ownership"], // the sender's side
+  // writers and readers
+  "lib/services/queue/clients": [
+    "lib/services/queue/groups",
+    "lib/services/queue/upkeep",
+    "lib/services/queue/bucket",
+  ],
+  "lib/services/queue/workers": ["lib/services/queue/bucket", "lib/services/queue/clients"],
+  // the contract, the format of records, and the backends
+  "lib/services/entity/storage": [
+    "lib/services/entity/storage/sqlite",
+    "lib/services/entity/storage/nats",
+    "lib/services/entity/storage/postgres",
+  ],
+  "lib/services/entity/storage/sqlite": ["lib/services/entity/storage"],
+  "lib/services/entity/storage/nats": ["lib/services/entity/storage"],
+  "lib/services/entity/storage/postgres": ["lib/services/entity/storage"],
+  "lib/services/entity/ownership": ["lib/services/entity/storage"], // who owns a key, and which storage a class uses
+  "lib/services/entity/calls": ["lib/services/entity/storage", "lib/services/entity/ownership"], // the sender's side
   // `keys`, `export` and `import`
-  "lib/entity/backup": [
-    "lib/entity/storage",
-    "lib/entity/ownership",
+  "lib/services/entity/backup": [
+    "lib/services/entity/storage",
+    "lib/services/entity/ownership",
   ],
   // `list` and `counts` of a workflow's runs
-  "lib/entity/runs": ["lib/entity/storage", "lib/entity/ownership", "lib/entity/backup"],
+  "lib/services/entity/runs": [
+    "lib/services/entity/storage",
+    "lib/services/entity/ownership",
+    "lib/services/entity/backup",
+  ],
   // one awake entity: its state, transactions and timers
-  "lib/entity/instance": [
-    "lib/entity/storage",
-    "lib/entity/ownership",
-    "lib/entity/backup/staging.ts",
-    "lib/entity/instance/collections",
+  "lib/services/entity/instance": [
+    "lib/services/entity/storage",
+    "lib/services/entity/ownership",
+    "lib/services/entity/backup/staging.ts",
+    "lib/services/entity/instance/collections",
   ],
-  "lib/entity/instance/collections": ["lib/entity/storage", "lib/entity/instance"],
+  "lib/services/entity/instance/collections": [
+    "lib/services/entity/storage",
+    "lib/services/entity/instance",
+  ],
   // the owner's side: key slots, waking, alarms and handovers
-  "lib/entity/host": [
-    "lib/entity/storage",
-    "lib/entity/ownership",
-    "lib/entity/backup",
-    "lib/entity/runs",
-    "lib/entity/instance",
-    "lib/entity/instance/collections",
+  "lib/services/entity/host": [
+    "lib/services/entity/storage",
+    "lib/services/entity/ownership",
+    "lib/services/entity/backup",
+    "lib/services/entity/runs",
+    "lib/services/entity/instance",
+    "lib/services/entity/instance/collections",
   ],
-  "lib/workflow/journal": [], // the records of a run
-  "lib/workflow/messages": [], // messages between runs
-  "lib/workflow/rates": ["lib/workflow/journal", "lib/workflow/messages"], // rate limits of steps
+  "lib/services/workflow/journal": [], // the records of a run
+  "lib/services/workflow/messages": [], // messages between runs
+  "lib/services/workflow/rates": [
+    "lib/services/workflow/journal",
+    "lib/services/workflow/messages",
+  ], // rate limits of steps
   // a running step on its node
-  "lib/workflow/attempt": ["lib/workflow/journal", "lib/workflow/rates"],
-  "lib/workflow/children": [
-    "lib/workflow/journal",
-    "lib/workflow/attempt",
-    "lib/workflow/messages",
+  "lib/services/workflow/attempt": ["lib/services/workflow/journal", "lib/services/workflow/rates"],
+  "lib/services/workflow/children": [
+    "lib/services/workflow/journal",
+    "lib/services/workflow/attempt",
+    "lib/services/workflow/messages",
   ],
-  "lib/workflow/limits": ["lib/workflow/journal", "lib/workflow/attempt", "lib/workflow/messages"],
-  "lib/workflow/schedule": ["lib/workflow/journal", "lib/workflow/messages"], // planned runs
+  "lib/services/workflow/limits": [
+    "lib/services/workflow/journal",
+    "lib/services/workflow/attempt",
+    "lib/services/workflow/messages",
+  ],
+  "lib/services/workflow/schedule": [
+    "lib/services/workflow/journal",
+    "lib/services/workflow/messages",
+  ], // planned runs
   // one call of the workflow
-  "lib/workflow/execution": [
-    "lib/workflow/journal",
-    "lib/workflow/attempt",
-    "lib/workflow/children",
-    "lib/workflow/rates",
+  "lib/services/workflow/execution": [
+    "lib/services/workflow/journal",
+    "lib/services/workflow/attempt",
+    "lib/services/workflow/children",
+    "lib/services/workflow/rates",
   ],
   // one run on its owner
-  "lib/workflow/run": [
-    ...["lib/workflow/journal", "lib/workflow/attempt", "lib/workflow/messages"],
-    ...["lib/workflow/children", "lib/workflow/limits", "lib/workflow/execution"],
-    "lib/workflow/rates",
+  "lib/services/workflow/run": [
+    ...[
+      "lib/services/workflow/journal",
+      "lib/services/workflow/attempt",
+      "lib/services/workflow/messages",
+    ],
+    ...[
+      "lib/services/workflow/children",
+      "lib/services/workflow/limits",
+      "lib/services/workflow/execution",
+    ],
+    "lib/services/workflow/rates",
   ],
-  "lib/topic/broker": [],
-  "lib/topic/session": ["lib/topic/broker"], // a node's connection to the broker
-  "lib/bootstrap/election": [], // who is the first node
-  "lib/bootstrap/ray": ["lib/bootstrap/election"],
-  "lib/bootstrap/torchrun": ["lib/bootstrap/election"],
+  "lib/services/topic/broker": [],
+  "lib/services/topic/session": ["lib/services/topic/broker"], // a node's connection to the broker
+  "lib/actors/bootstrap/election": [], // who is the first node
+  "lib/actors/bootstrap/ray": ["lib/actors/bootstrap/election"],
+  "lib/actors/bootstrap/torchrun": ["lib/actors/bootstrap/election"],
   "lib/openai/routing": [], // server slots and the queue
   "lib/openai/upstream": [], // model servers, and how routers find them
   "lib/cli/machine": [], // process and files
@@ -342,17 +544,25 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
 
 /** The npm packages of the published code, and the folders that hide each. */
 const PACKAGES: Readonly<Record<string, string | readonly string[]>> = {
-  "@nats-io/jetstream": ["lib/nats", "lib/queue/nats", "lib/entity/storage/nats"],
-  "@nats-io/transport-node": ["lib/nats", "lib/queue/nats", "lib/entity/storage/nats"],
-  "@opentelemetry/api": "lib/system/telemetry",
+  "@nats-io/jetstream": [
+    "lib/databases/nats",
+    "lib/services/queue/nats",
+    "lib/services/entity/storage/nats",
+  ],
+  "@nats-io/transport-node": [
+    "lib/databases/nats",
+    "lib/services/queue/nats",
+    "lib/services/entity/storage/nats",
+  ],
+  "@opentelemetry/api": "lib/actors/system/telemetry",
   "ai": ["", "/answer", "/chat", "/history", "/model", "/telemetry", "/tools"].map((room) =>
     `lib/ai${room}`
   ),
   "asn1js": "transports/sockets",
   "eventsource-parser": "lib/openai/upstream",
-  "croner": "lib/entity",
+  "croner": "lib/services/entity",
   "hono": "lib/http",
-  "pg": "lib/postgres",
+  "pg": "lib/databases/postgres",
   "pkijs": "transports/sockets",
   "ws": "transports/websockets",
 };
@@ -362,7 +572,7 @@ const PACKAGES: Readonly<Record<string, string | readonly string[]>> = {
  * the sockets, the files of queues and entities, and both ends of a process.
  */
 const WORLD_READERS =
-  /^(?:lib\/world\/|transports\/|lib\/(?:cli\/(?:arguments|machine\/\w+)|http\/body_stream|link\/handshake\/crypto_primitives|testing\/(?:processes\/(?:child|parent)_process|machine\/(?:globals|outside_world|global_patching|timers)|series\/(?:rejections|test_process)|time\/real_time)|bootstrap\/ray\/(?:http2_connection|read_text)|python\/(?:python_process|child_node|socket_line)|nats\/transport|postgres\/driver|backup\/sqlite_snapshot|(?:queue\/)?sqlite\/files|sqlite\/(?:file_locks|log_sync|(?:guarded_)?connection)|entity\/storage\/sqlite\/(?:file|write_counter))\.ts$)/;
+  /^(?:lib\/base\/platform\/|transports\/|lib\/(?:(?:actors|base|databases|operations|services)\/)?(?:cli\/(?:arguments|machine\/\w+)|http\/body_stream|link\/handshake\/crypto_primitives|testing\/(?:processes\/(?:child|parent)_process|machine\/(?:globals|outside_world|global_patching|timers)|series\/(?:rejections|test_process)|time\/real_time)|bootstrap\/ray\/(?:http2_connection|read_text)|python\/(?:python_process|child_node|socket_line)|nats\/transport|postgres\/driver|backup\/sqlite_snapshot|(?:queue\/)?sqlite\/files|sqlite\/(?:file_locks|log_sync|(?:guarded_)?connection)|entity\/storage\/sqlite\/(?:file|write_counter))\.ts$)/;
 
 /**
  * What a room loads only when it is used: whoever simulates starts no process, who has no
@@ -370,21 +580,22 @@ const WORLD_READERS =
  * queue in memory no database. Most programs use neither queues nor topics.
  */
 const LOADED_LATE: Readonly<Record<string, RegExp>> = {
-  "mod.ts": /^lib\/(?:(?:queue|topic)\/system_\w+|(?:python|dashboard)\/\w+)\.ts$/,
-  "lib/entity":
-    /^lib\/(?:(?:entity\/storage\/)?(?:sqlite|nats|postgres)\/\w+|entity\/(?:node_entities|workflow_support))\.ts$/,
-  "lib/workflow": /^lib\/workflow\/(?!(?:workflow|workflow_types|schedule_option)\.ts$)/,
-  "lib/link": /^lib\/link\/handshake\/passphrase\.ts$/,
+  "mod.ts": /^lib\/(?:services\/(?:queue|topic)\/system_\w+|(?:python|dashboard)\/\w+)\.ts$/,
+  "lib/services/entity":
+    /^lib\/(?:(?:databases|services\/entity\/storage)\/(?:sqlite|nats|postgres)\/\w+|services\/entity\/(?:node_entities|workflow_support))\.ts$/,
+  "lib/services/workflow":
+    /^lib\/services\/workflow\/(?!(?:workflow|workflow_types|schedule_option)\.ts$)/,
+  "lib/actors/link": /^lib\/actors\/link\/handshake\/passphrase\.ts$/,
   "lib/openai":
-    /^lib\/(?:openai\/upstream\/(?:server_(?:watch|events|dialect)|forwarded_dialect|model_server|offer)|world\/direct_request)\.ts$/,
-  "lib/queue": /^lib\/(?:queue\/)?(?:sqlite|nats|postgres)\/\w+\.ts$/,
-  "lib/system":
-    /^lib\/(?:link\/handshake\/passphrase|world\/termination|system\/telemetry\/\w+)\.ts$/,
-  "lib/bootstrap": /^lib\/bootstrap\/(?:ray\/ray|torchrun\/torchrun|discovery)\.ts$/,
+    /^lib\/(?:openai\/upstream\/(?:server_(?:watch|events|dialect)|forwarded_dialect|model_server|offer)|base\/platform\/direct_request)\.ts$/,
+  "lib/services/queue": /^lib\/(?:databases|services\/queue)\/(?:sqlite|nats|postgres)\/\w+\.ts$/,
+  "lib/actors/system":
+    /^lib\/(?:actors\/link\/handshake\/passphrase|base\/platform\/termination|actors\/system\/telemetry\/\w+)\.ts$/,
+  "lib/actors/bootstrap": /^lib\/actors\/bootstrap\/(?:ray\/ray|torchrun\/torchrun|discovery)\.ts$/,
   "transports":
     /^transports\/(?:sockets\/(?:certificates|tls)|port\/web\w+|websockets\/websocket_\w+)\.ts$/,
   "lib/testing":
-    /^(?:lib\/testing\/processes\/(?:child|parent)_process|lib\/link\/handshake\/passphrase|transports\/tcp)\.ts$/,
+    /^(?:lib\/testing\/processes\/(?:child|parent)_process|lib\/actors\/link\/handshake\/passphrase|transports\/tcp)\.ts$/,
 };
 
 const STATIC_IMPORT =
@@ -408,7 +619,7 @@ const EVALUATION: readonly RegExp[] = [
 /** Where a module is imported whose name is not written there, and who names it. */
 const NAMED_ELSEWHERE: readonly string[] = [
   "lib/cli/machine/user_module.ts", // the user, on the command line
-  "lib/system/workers/parent_node.ts", // the code of this process, with `remote(cls, { module })`
+  "lib/actors/system/workers/parent_node.ts", // the code of this process, with `remote(cls, { module })`
 ];
 
 const LANGUAGE: Readonly<Record<string, RegExp>> = {
@@ -457,7 +668,7 @@ function isAllowed(target: string, room: string, inner: string): boolean {
   const folder = posix.dirname(target);
   const allows = (names: readonly string[] = [], name = "") =>
     [name, target].some((one) => names.includes(one));
-  if (roomOf(target) === "lib/contracts") return room !== "lib";
+  if (roomOf(target) === "lib/base/contracts") return room !== "lib/base";
   if (roomOf(target) !== room) return allows(ROOMS[room], roomOf(target));
   return folder === inner || folder === room || inner === room ||
     allows(INNER_ROOMS[inner], folder);
@@ -565,7 +776,9 @@ function isOpen(name: string | undefined): boolean {
 
 /** The outer room of a file. */
 function roomOf(path: string): string | undefined {
-  return /^(?:transports|lib\/\w+(?=\/)|lib)(?=\/)/.exec(path)?.[0];
+  return /^(?:transports|lib\/(?:(?:actors|base|databases|operations|services)\/)?\w+)(?=\/)/.exec(
+    path,
+  )?.[0];
 }
 
 export function localImports(file: SourceFile): string[] {
@@ -614,7 +827,7 @@ function reachableFrom(path: string, imports: ReadonlyMap<string, readonly strin
 
 /** The inner room of a file; `undefined` if it lies directly in its room. */
 function innerRoomOf(path: string): string | undefined {
-  return /^(?:transports|lib\/\w+)\/\w+(?=\/)/.exec(path)?.[0];
+  return RegExp(`^${roomOf(path)}/\\w+(?=/)`).exec(path)?.[0];
 }
 
 /** What is loaded together with a file: paths of files, and names of packages and built-ins. */

@@ -38,26 +38,26 @@ interface Case {
 const cases: Readonly<Record<string, Case>> = {
   "imports go down only": {
     rule: rooms,
-    path: "lib/wire/codec.ts",
+    path: "lib/actors/wire/codec.ts",
     bad: [
       'import { a } from "../actor/mailbox.ts";',
       'import type { A } from "../actor/mailbox.ts";',
-      'export { a } from "../remote/outbox.ts";',
+      'export { a } from "../../remote/outbox.ts";',
       'const a = await import("../system/actor_system.ts");',
-      'import "../../transports/tcp.ts";',
-      'import {\n  a,\n} from "../../mod.ts";',
+      'import "../../../transports/tcp.ts";',
+      'import {\n  a,\n} from "../../../mod.ts";',
     ],
-    good: ['import { a } from "../errors.ts";', 'import { a } from "./frame.ts";'],
+    good: ['import { a } from "../../base/errors.ts";', 'import { a } from "./frame.ts";'],
   },
   "transports see rank 0 and the frame": {
     rule: rooms,
     path: "transports/tcp.ts",
     bad: [
-      'import { a } from "../lib/wire/codec.ts";',
-      'import { a } from "../lib/actor/actor_interfaces.ts";',
+      'import { a } from "../lib/actors/wire/codec.ts";',
+      'import { a } from "../lib/actors/actor/actor_interfaces.ts";',
     ],
     good: [
-      'import { a } from "../lib/wire/frame.ts"; import { b } from "../lib/contracts/transport.ts";',
+      'import { a } from "../lib/actors/wire/frame.ts"; import { b } from "../lib/base/contracts/transport.ts";',
     ],
   },
   "the test kit sees the transports of its clusters": {
@@ -65,7 +65,7 @@ const cases: Readonly<Record<string, Case>> = {
     path: "lib/testing/virtual_cluster.ts",
     bad: [
       'import { a } from "../../transports/websocket.ts";',
-      'import { a } from "../queue/queue.ts";',
+      'import { a } from "../services/queue/queue.ts";',
     ],
     good: [
       'import { a } from "../../transports/memory.ts";',
@@ -89,7 +89,7 @@ const cases: Readonly<Record<string, Case>> = {
   },
   "cryptography is loaded late": {
     rule: lateImports,
-    path: "lib/link/links.ts",
+    path: "lib/actors/link/links.ts",
     bad: [
       'import { a } from "./handshake/passphrase.ts";',
       'export { a } from "./handshake/passphrase.ts";',
@@ -103,10 +103,10 @@ const cases: Readonly<Record<string, Case>> = {
   "queues and topics are loaded late": {
     rule: lateImports,
     path: "mod.ts",
-    bad: ['export { a } from "./lib/queue/system_queues.ts";'],
+    bad: ['export { a } from "./lib/services/queue/system_queues.ts";'],
     good: [
-      'const { a } = await import("./lib/topic/system_topics.ts");',
-      'export { a } from "./lib/queue/backends.ts";',
+      'const { a } = await import("./lib/services/topic/system_topics.ts");',
+      'export { a } from "./lib/services/queue/backends.ts";',
     ],
   },
   "both ends of a process read the world, their neighbours do not": {
@@ -117,16 +117,18 @@ const cases: Readonly<Record<string, Case>> = {
   },
   "an inner room sees its own room, and of its siblings those below it": {
     rule: rooms,
-    path: "lib/queue/groups/bucket_group.ts",
+    path: "lib/services/queue/groups/bucket_group.ts",
     bad: [
       'import { a } from "../clients/queue_reader.ts";',
       'import { a } from "../../topic/reader.ts";',
     ],
-    good: ['import { a } from "../storage.ts"; import { b } from "../../system/remote.ts";'],
+    good: [
+      'import { a } from "../storage.ts"; import { b } from "../../../actors/system/remote.ts";',
+    ],
   },
   "no inner room outside the table": {
     rule: rooms,
-    path: "lib/queue/attic/a.ts",
+    path: "lib/services/queue/attic/a.ts",
     bad: ["const a = 1;"],
     good: [],
   },
@@ -138,25 +140,25 @@ const cases: Readonly<Record<string, Case>> = {
   },
   "a package has one room": {
     rule: packages,
-    path: "lib/system/actor_system.ts",
+    path: "lib/actors/system/actor_system.ts",
     bad: ['import a from "left-pad";', 'import { connect } from "@nats-io/transport-node";'],
-    good: ['import { a } from "../errors.ts";'],
+    good: ['import { a } from "../../base/errors.ts";'],
   },
   "a path into a package is in its room": {
     rule: packages,
-    path: "lib/queue/nats/server.ts",
+    path: "lib/services/queue/nats/server.ts",
     bad: ['import { a } from "left-pad/index.js";', 'import { a } from "ws/wrapper.mjs";'],
     good: ['import { a } from "@nats-io/jetstream/internal";'],
   },
   "_files stay in their folder": {
     rule: underscores,
-    path: "lib/system/actor_system.ts",
-    bad: ['import { a } from "../../transports/_tcp_bun.ts";'],
+    path: "lib/actors/system/actor_system.ts",
+    bad: ['import { a } from "../../../transports/_tcp_bun.ts";'],
     good: ['import { a } from "./_private.ts";'],
   },
   "nobody reads the world": {
     rule: world,
-    path: "lib/actor/mailbox.ts",
+    path: "lib/actors/actor/mailbox.ts",
     bad: [
       "const a = Date.now();",
       "const a = new Date();",
@@ -188,7 +190,7 @@ const cases: Readonly<Record<string, Case>> = {
   },
   "late imports are outside of all calls": {
     rule: apart,
-    path: "lib/queue/backends.ts",
+    path: "lib/services/queue/backends.ts",
     bad: ['await import("./sqlite_storage.ts");', 'load(() => import("./sqlite_storage.ts"));'],
     good: [
       'await loadOutsideCalls(() => import("./sqlite_storage.ts"));',
@@ -197,7 +199,7 @@ const cases: Readonly<Record<string, Case>> = {
   },
   "nothing that arrives becomes code": {
     rule: dataOnly,
-    path: "lib/link/frame_receiver.ts",
+    path: "lib/actors/link/frame_receiver.ts",
     bad: [
       "eval(text);",
       "globalThis.eval(text);",
@@ -255,7 +257,7 @@ const cases: Readonly<Record<string, Case>> = {
   },
 };
 
-for (const [title, { rule, path = "lib/actor/a.ts", bad, good }] of Object.entries(cases)) {
+for (const [title, { rule, path = "lib/actors/actor/a.ts", bad, good }] of Object.entries(cases)) {
   test(`architecture rule bites: ${title}`, () => {
     for (const text of bad) assert.notDeepEqual(rule(sourceFile(path, text)), [], text);
     for (const text of good) assert.deepEqual(rule(sourceFile(path, text)), [], text);
@@ -263,12 +265,14 @@ for (const [title, { rule, path = "lib/actor/a.ts", bad, good }] of Object.entri
 }
 
 test("architecture rule bites: names of files and folders", () => {
-  const wrong = "lib/utils.ts lib/types.ts lib/actor/index.ts lib/actor/constants.ts src/a.ts " +
-    "lib/core/a.ts lib/actorCell.ts lib/actor-cell.ts tests/helpers.ts lib/Actor/a.ts " +
-    "lib/actor/mod.ts lib/actor/__a.ts lib/actor/_utils.ts tests/unit/common_test.ts";
+  const wrong =
+    "lib/utils.ts lib/types.ts lib/actors/actor/index.ts lib/actors/actor/constants.ts src/a.ts " +
+    "lib/core/a.ts lib/actorCell.ts lib/actors/actor-cell.ts tests/helpers.ts lib/Actor/a.ts " +
+    "lib/actors/actor/mod.ts lib/actors/actor/__a.ts lib/actors/actor/_utils.ts tests/unit/common_test.ts";
   for (const path of wrong.split(" ")) assert.notDeepEqual(names(sourceFile(path, "")), [], path);
-  const right = "mod.ts lib/testing/mod.ts lib/actor/cell/actor_cell.ts transports/_tcp_bun.ts " +
-    "tests/lib/address_test.ts examples/01_counter.ts";
+  const right =
+    "mod.ts lib/testing/mod.ts lib/actors/actor/cell/actor_cell.ts transports/_tcp_bun.ts " +
+    "tests/base/address_test.ts examples/01_counter.ts";
   for (const path of right.split(" ")) assert.deepEqual(names(sourceFile(path, "")), [], path);
 });
 
@@ -311,17 +315,21 @@ test("architecture rule bites: circles across inner rooms", () => {
 test("architecture: no circle of types or late imports spans two inner rooms", () => {
   // The known circles, which are closed only by types. Do not add to the list.
   assert.deepEqual(circlesAcrossRooms(sourceFiles(...PUBLISHED)), [
-    "lib/actor/calls, lib/actor/classes", // a reference makes proxies, and a proxy has a reference
-    "lib/system/builders, lib/system/options", // the HTTP handler in the options gets the system
+    "lib/actors/actor/calls, lib/actors/actor/classes", // a reference makes proxies, and a proxy has a reference
+    "lib/actors/system/builders, lib/actors/system/options", // the HTTP handler in the options gets the system
   ]);
 });
 
 test("architecture: messages and references do not know the cell, not even as a type", () => {
-  const imports = new Map(sourceFiles("lib/actor").map((file) => [file.path, localImports(file)]));
-  const known = new Set([...imports.keys()].filter((path) => path.startsWith("lib/actor/calls/")));
+  const imports = new Map(
+    sourceFiles("lib/actors/actor").map((file) => [file.path, localImports(file)]),
+  );
+  const known = new Set(
+    [...imports.keys()].filter((path) => path.startsWith("lib/actors/actor/calls/")),
+  );
   for (const path of known) for (const next of imports.get(path) ?? []) known.add(next);
-  assert.ok(known.has("lib/actor/actor_ref.ts"));
-  assert.deepEqual([...known].filter((path) => path.startsWith("lib/actor/cell/")), []);
+  assert.ok(known.has("lib/actors/actor/actor_ref.ts"));
+  assert.deepEqual([...known].filter((path) => path.startsWith("lib/actors/actor/cell/")), []);
 });
 
 test("architecture: the only state at the top of lib/ai is the map of the runs' agents", () => {
@@ -352,7 +360,7 @@ test("architecture: importing the package loads no links, gossip, pool, sockets 
   );
   const loaded = new Set(["mod.ts"]);
   for (const path of loaded) for (const next of imports.get(path) ?? []) loaded.add(next);
-  assert.ok(loaded.has("lib/actor/cell/actor_cell.ts"));
+  assert.ok(loaded.has("lib/actors/actor/cell/actor_cell.ts"));
   const heavy = /\/(?:links?|handshake_messages|cluster|view_tables|worker_pool|listener)\.ts$/;
   assert.deepEqual([...loaded].filter((path) => heavy.test(path)), []);
   // On Deno, "node:process" alone takes two thirds of the time of an empty script.

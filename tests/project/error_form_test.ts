@@ -6,7 +6,7 @@
  */
 
 import assert from "node:assert/strict";
-import * as errors from "../../lib/errors.ts";
+import * as errors from "../../lib/base/errors.ts";
 import { sourceTest as test } from "../harness.ts";
 import { lineAt, type SourceFile, sourceFile, sourceFiles } from "../tools/source_file.ts";
 

@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { existsSync, globSync, readFileSync } from "node:fs";
 import { posix } from "node:path";
-import { DEFAULT_LIMITS } from "../../lib/limits.ts";
-import { Ext } from "../../lib/wire/codec_hooks.ts";
-import { FrameKind } from "../../lib/wire/frame.ts";
+import { DEFAULT_LIMITS } from "../../lib/base/limits.ts";
+import { Ext } from "../../lib/actors/wire/codec_hooks.ts";
+import { FrameKind } from "../../lib/actors/wire/frame.ts";
 import { test } from "../harness.ts";
 import { anchorOf, faultsOf, findTests, readPages, readTests } from "./promises.ts";
 import { ROOT } from "../tools/source_file.ts";
@@ -20,7 +20,7 @@ test("every promise of the manual names tests that are there", () => {
 });
 
 test("docs/reference/errors.md explains every kind of error, in the order of errors.ts", () => {
-  const source = readFileSync(`${ROOT}lib/errors.ts`, "utf8");
+  const source = readFileSync(`${ROOT}lib/base/errors.ts`, "utf8");
   const [, union = ""] = /type ErrorKind =([^;]*);/.exec(source) ?? [];
   const [, section = ""] =
     /^## Error kinds$(.*?)^Kinds that/ms.exec(pages.get("reference/errors.md")!) ?? [];

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { mkdir, readdir } from "node:fs/promises";
 import { join } from "node:path";
 import process from "node:process";
-import { systemClock } from "../../lib/world/clock.ts";
+import { systemClock } from "../../lib/base/platform/clock.ts";
 import * as pul from "../../mod.ts";
 import { eventually, skip, test } from "../harness.ts";
 import { NatsProcess, whyNoNats } from "../nats/nats_server.ts";

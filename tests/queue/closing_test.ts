@@ -1,11 +1,11 @@
 /** How readers end: when they are closed, and when their system shuts down. */
 
 import assert from "node:assert/strict";
-import { sleep, systemClock } from "../../lib/world/clock.ts";
+import { sleep, systemClock } from "../../lib/base/platform/clock.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
 import { NamedNodes } from "../cluster/named_nodes.ts";
-import { hostOf } from "../../lib/system/services/service_host.ts";
+import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 
 interface Job {
   readonly id: number;

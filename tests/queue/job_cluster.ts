@@ -2,8 +2,8 @@
 
 import * as pul from "../../mod.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
-import { sleep } from "../../lib/world/clock.ts";
-import { hostOf } from "../../lib/system/services/service_host.ts";
+import { sleep } from "../../lib/base/platform/clock.ts";
+import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 import { Shelf } from "../robustness/simulation/shelf.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 
@@ -34,7 +34,7 @@ export async function jobCluster(
   size = 1,
 ): Promise<JobCluster> {
   await using stack = new AsyncDisposableStack();
-  await import("../../lib/queue/sqlite/storage.ts");
+  await import("../../lib/services/queue/sqlite/storage.ts");
   const storage = backend === "shelf" ? stack.use(new Shelf("jobs", () => true)).options : {
     backend,
     ...(backend === "sqlite" && { storagePath: stack.use(await temporaryFolder()).path }),

@@ -1,9 +1,9 @@
 /** Calls that look for a bucket on a node that is about to end. */
 
 import assert from "node:assert/strict";
-import { hostOf } from "../../lib/system/services/service_host.ts";
+import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
-import { sleep } from "../../lib/world/clock.ts";
+import { sleep } from "../../lib/base/platform/clock.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
 

@@ -1,14 +1,14 @@
 /** A bucket is begun once, and keeps its records and commits when its owner changes. */
 
 import assert from "node:assert/strict";
-import { bucketActor, QueueBucket } from "../../lib/queue/bucket/bucket.ts";
-import { findOn } from "../../lib/service/key_owners.ts";
+import { bucketActor, QueueBucket } from "../../lib/services/queue/bucket/bucket.ts";
+import { findOn } from "../../lib/services/hosting/key_owners.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { NamedNodes } from "../cluster/named_nodes.ts";
 import { eventually, test } from "../harness.ts";
 import { stuck } from "./stuck_storage.ts";
-import { hostOf } from "../../lib/system/services/service_host.ts";
+import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 
 test("two first writers agree on one number of buckets", async () => {
   await using system = await pul.actorSystem();

@@ -1,12 +1,12 @@
 /** The end of records, groups and queues. */
 
 import assert from "node:assert/strict";
-import { bucketActor } from "../../lib/queue/bucket/bucket.ts";
-import { actorOn } from "../../lib/service/key_owners.ts";
-import { readFigures } from "../../lib/system/telemetry/service_totals.ts";
+import { bucketActor } from "../../lib/services/queue/bucket/bucket.ts";
+import { actorOn } from "../../lib/services/hosting/key_owners.ts";
+import { readFigures } from "../../lib/actors/system/telemetry/service_totals.ts";
 import { test } from "../harness.ts";
 import { jobCluster, numbered } from "./job_cluster.ts";
-import { hostOf } from "../../lib/system/services/service_host.ts";
+import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 
 for (const backend of ["memory", "sqlite"] as const) {
   test(`${backend}: records end by age, by size, or when all groups have them`, async () => {

@@ -1,12 +1,12 @@
 /** What a bucket in a file is after its process was killed or frozen. */
 
 import assert from "node:assert/strict";
-import { systemClock } from "../../lib/world/clock.ts";
-import { isPulsingError } from "../../lib/errors.ts";
-import { silentLogger } from "../../lib/world/logger.ts";
-import { randomInteger, seededRandom } from "../../lib/world/random.ts";
-import { openSqliteBucket } from "../../lib/queue/sqlite/storage.ts";
-import type { BucketOpening } from "../../lib/queue/storage.ts";
+import { systemClock } from "../../lib/base/platform/clock.ts";
+import { isPulsingError } from "../../lib/base/errors.ts";
+import { silentLogger } from "../../lib/base/platform/logger.ts";
+import { randomInteger, seededRandom } from "../../lib/base/platform/random.ts";
+import { openSqliteBucket } from "../../lib/services/queue/sqlite/storage.ts";
+import type { BucketOpening } from "../../lib/services/queue/storage.ts";
 import {
   ChildProcess,
   ownRuntime,

@@ -14,7 +14,7 @@ import {
 } from "node:fs";
 import process from "node:process";
 import * as pul from "../../mod.ts";
-import { openSqliteBucket } from "../../lib/queue/sqlite/storage.ts";
+import { openSqliteBucket } from "../../lib/services/queue/sqlite/storage.ts";
 import { ManualClock } from "../../lib/testing/time/manual_clock.ts";
 import { test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";

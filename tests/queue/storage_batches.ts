@@ -1,7 +1,7 @@
 /** Batches that can be told by their offset, and what a log of them must be. */
 
 import assert from "node:assert/strict";
-import type { BucketStorage, RecordBatch } from "../../lib/queue/storage.ts";
+import type { BucketStorage, RecordBatch } from "../../lib/services/queue/storage.ts";
 
 const READ = { records: 10_000, bytes: 10_000_000 };
 

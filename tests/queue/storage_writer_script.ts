@@ -8,10 +8,10 @@
 
 import { writeSync } from "node:fs";
 import process from "node:process";
-import { systemClock } from "../../lib/world/clock.ts";
-import { isPulsingError } from "../../lib/errors.ts";
-import { consoleLogger } from "../../lib/world/logger.ts";
-import { openSqliteBucket } from "../../lib/queue/sqlite/storage.ts";
+import { systemClock } from "../../lib/base/platform/clock.ts";
+import { isPulsingError } from "../../lib/base/errors.ts";
+import { consoleLogger } from "../../lib/base/platform/logger.ts";
+import { openSqliteBucket } from "../../lib/services/queue/sqlite/storage.ts";
 import { batchAt } from "./storage_batches.ts";
 
 const FLUSH_EVERY = 5;

@@ -4,11 +4,16 @@ import assert from "node:assert/strict";
 import { existsSync, linkSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import process from "node:process";
 import { DatabaseSync } from "node:sqlite";
-import { safeName } from "../../lib/queue/bucket_file_path.ts";
-import { SqliteFiles } from "../../lib/queue/sqlite/files.ts";
-import { sqliteFailure } from "../../lib/sqlite/errors.ts";
-import { hasWalResetBug, identityOf, storedName, warnOfWalReset } from "../../lib/sqlite/files.ts";
-import { inTransaction } from "../../lib/sqlite/transaction.ts";
+import { safeName } from "../../lib/services/queue/bucket_file_path.ts";
+import { SqliteFiles } from "../../lib/services/queue/sqlite/files.ts";
+import { sqliteFailure } from "../../lib/databases/sqlite/errors.ts";
+import {
+  hasWalResetBug,
+  identityOf,
+  storedName,
+  warnOfWalReset,
+} from "../../lib/databases/sqlite/files.ts";
+import { inTransaction } from "../../lib/databases/sqlite/transaction.ts";
 import * as pul from "../../mod.ts";
 import { runtime, skip, test } from "../harness.ts";
 import { startScript } from "../tools/other_runtime.ts";

@@ -6,11 +6,11 @@
 import assert from "node:assert/strict";
 import { cpSync, existsSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
-import { openSqliteStorage } from "../../lib/entity/storage/sqlite/storage.ts";
-import { openSqliteBucket } from "../../lib/queue/sqlite/storage.ts";
-import { canSyncLog, LogSync } from "../../lib/sqlite/log_sync.ts";
-import { systemClock } from "../../lib/world/clock.ts";
-import { silentLogger } from "../../lib/world/logger.ts";
+import { openSqliteStorage } from "../../lib/services/entity/storage/sqlite/storage.ts";
+import { openSqliteBucket } from "../../lib/services/queue/sqlite/storage.ts";
+import { canSyncLog, LogSync } from "../../lib/databases/sqlite/log_sync.ts";
+import { systemClock } from "../../lib/base/platform/clock.ts";
+import { silentLogger } from "../../lib/base/platform/logger.ts";
 import * as pul from "../../mod.ts";
 import { eventually, runtime, test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";

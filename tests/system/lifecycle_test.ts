@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { ManualClock } from "../../lib/testing/mod.ts";
-import { GOODBYE_MS } from "../../lib/fixed_limits.ts";
+import { GOODBYE_MS } from "../../lib/base/fixed_limits.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 

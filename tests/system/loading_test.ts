@@ -9,10 +9,10 @@ import { temporaryFolder } from "../tools/temporary_folder.ts";
 
 /** What the script uses, in its order, and a module that this loads. */
 const USED: Readonly<Record<string, string>> = {
-  actor: "lib/actor/cell/actor_cell.ts",
-  cluster: "lib/link/link.ts",
-  queue: "lib/queue/system_queues.ts",
-  entity: "lib/entity/node_entities.ts",
+  actor: "lib/actors/actor/cell/actor_cell.ts",
+  cluster: "lib/actors/link/link.ts",
+  queue: "lib/services/queue/system_queues.ts",
+  entity: "lib/services/entity/node_entities.ts",
 };
 
 /**
@@ -22,18 +22,18 @@ const USED: Readonly<Record<string, string>> = {
  * of collections come with all entities, because a constructor makes them and cannot wait.
  */
 const PARTS: readonly (readonly [modules: RegExp, loadedBy?: string])[] = [
-  [/^lib\/workflow\/(?!(?:workflow|schedule_option|rate_limit|rates\/rate_messages)\.ts)/],
+  [/^lib\/services\/workflow\/(?!(?:workflow|schedule_option|rate_limit|rates\/rate_messages)\.ts)/],
   [/^lib\/(?:\w+\/)*(?:postgres|sqlite|nats)\//],
-  [/^lib\/(?:python\/|actor\/cell\/batch_body|system\/python_class)/],
-  [/^lib\/system\/options\/default_storage\.ts/],
+  [/^lib\/(?:python\/|actors\/(?:actor\/cell\/batch_body|system\/python_class))/],
+  [/^lib\/actors\/system\/options\/default_storage\.ts/],
   [/^node_modules\//], // among them the driver of PostgreSQL, and the library for cron
-  [/^lib\/(?:survey|dashboard|cli|system\/telemetry)\//],
-  [/^lib\/(?:gateway|client|http|openai|testing|backup)\//],
-  [/^lib\/entity\/backup\/(?:operations|exporting|export_format|importing|listing|host_calls)\.ts/],
-  [/^lib\/link\/(?:bulk|streams)\/|^transports\/(?:port|sockets)\//, "cluster"],
-  [/^lib\/(?:topic\/|queue\/(?!backends\.ts))/, "queue"],
-  [/^lib\/entity\/(?:host\/|instance\/|calls\/|ownership\/|cron\.ts)/, "entity"],
-  [/^lib\/entity\/backup\/(?:backup_work|cursors)\.ts/, "entity"],
+  [/^lib\/(?:operations|dashboard|cli|actors\/system\/telemetry)\//],
+  [/^lib\/(?:gateway|client|http|openai|testing)\//],
+  [/^lib\/services\/entity\/backup\/(?:operations|exporting|export_format|importing|listing|host_calls)\.ts/],
+  [/^lib\/actors\/link\/(?:bulk|streams)\/|^transports\/(?:port|sockets)\//, "cluster"],
+  [/^lib\/services\/(?:topic\/|queue\/(?!backends\.ts))/, "queue"],
+  [/^lib\/services\/entity\/(?:host\/|instance\/|calls\/|ownership\/|cron\.ts)/, "entity"],
+  [/^lib\/services\/entity\/backup\/(?:backup_work|cursors)\.ts/, "entity"],
 ];
 
 const ROOT_URL = new URL("../../", import.meta.url).href;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { gateway } from "../../lib/gateway/mod.ts";
 import { openai } from "../../lib/openai/mod.ts";
-import { hostOf } from "../../lib/system/services/service_host.ts";
+import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
 import { eventually, test } from "../harness.ts";

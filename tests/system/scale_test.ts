@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import { ManualClock, TestCluster } from "../../lib/testing/mod.ts";
-import { type Clock, systemClock } from "../../lib/world/clock.ts";
+import { type Clock, systemClock } from "../../lib/base/platform/clock.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
-import { hastyClock } from "../world/hasty_clock.ts";
+import { hastyClock } from "../platform/hasty_clock.ts";
 
 class Numbers {
   *upTo(count: number) {

@@ -1,7 +1,7 @@
 /** The actors of the shutdown tests: workers import this module. */
 
-import { hostOf } from "../../lib/system/services/service_host.ts";
-import { sleep } from "../../lib/world/clock.ts";
+import { hostOf } from "../../lib/actors/system/services/service_host.ts";
+import { sleep } from "../../lib/base/platform/clock.ts";
 import * as pul from "../../mod.ts";
 
 /** Waits on the clock of the node, which may be a simulated one. */

@@ -1,12 +1,12 @@
 /** Spawns that are refused or given up. */
 
 import assert from "node:assert/strict";
-import { loadServices } from "../../lib/system/services/lazy_services.ts";
+import { loadServices } from "../../lib/actors/system/services/lazy_services.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { outcomeOf } from "../actor/one_node.ts";
 import { eventually, test } from "../harness.ts";
-import { randomOf } from "../world/random_of_clock.ts";
+import { randomOf } from "../platform/random_of_clock.ts";
 
 class Plain {
   ping(): number {

@@ -1,7 +1,7 @@
 /** What `addr: "storage"` and `seeds: ["storage"]` refuse, before they use a database. */
 
 import assert from "node:assert/strict";
-import { withVariables } from "../../lib/system/options/environment_options.ts";
+import { withVariables } from "../../lib/actors/system/options/environment_options.ts";
 import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
 import { test } from "../harness.ts";

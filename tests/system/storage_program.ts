@@ -1,7 +1,7 @@
 /** A program that names no storage. Workers import this module too. */
 
 import assert from "node:assert/strict";
-import { type LogEntry, loggerOf } from "../../lib/world/logger.ts";
+import { type LogEntry, loggerOf } from "../../lib/base/platform/logger.ts";
 import * as pul from "../../mod.ts";
 
 export class Tally {

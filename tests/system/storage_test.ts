@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { existsSync, mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { inspect } from "node:util";
-import { readStorage } from "../../lib/system/options/default_storage.ts";
+import { readStorage } from "../../lib/actors/system/options/default_storage.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";

@@ -10,7 +10,7 @@ import {
   type ProcessClusterOptions,
   type Runtime,
 } from "../../lib/testing/mod.ts";
-import { parseHostPort } from "../../lib/address.ts";
+import { parseHostPort } from "../../lib/base/address.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { startScript } from "../tools/other_runtime.ts";

@@ -67,7 +67,7 @@ function packedForms(context: Deno.lint.RuleContext): Deno.lint.LintVisitor {
 function objectConversions(context: Deno.lint.RuleContext): Deno.lint.LintVisitor {
   if (!isPublished(context)) return {};
   const message = "`Object(x)` has the type `any`: give the value its real type, " +
-    "or use `propertiesOf(x)` of lib/properties.ts and check each property";
+    "or use `propertiesOf(x)` of lib/base/properties.ts and check each property";
   const checkCall = (node: Deno.lint.CallExpression | Deno.lint.NewExpression) => {
     const { parent } = node;
     const isTested = parent.type === "BinaryExpression" && OBJECT_TESTS.includes(parent.operator);

@@ -7,7 +7,7 @@ import plugin from "./lint_plugin.ts";
 // Only Deno has the linter.
 const lintTest = runtime === "deno" ? test : () => {};
 
-const findings = (code: string, path = "lib/actor/file.ts") =>
+const findings = (code: string, path = "lib/actors/actor/file.ts") =>
   Deno.lint.runPlugin(plugin, join(ROOT, path), code).length;
 
 lintTest("the lint rule reports each packed form", () => {
@@ -78,6 +78,6 @@ lintTest("the lint rule allows `Object` where no `any` comes of it", () => {
 lintTest("the lint rules look only at the published code", () => {
   for (const code of ["a = b = 0;", "Object(x).field;"]) {
     assert.equal(findings(code, "transports/tcp.ts"), 1, code);
-    assert.equal(findings(code, "tests/lib/address_test.ts"), 0, code);
+    assert.equal(findings(code, "tests/base/address_test.ts"), 0, code);
   }
 });

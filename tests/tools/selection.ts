@@ -11,7 +11,7 @@ import { UsageError } from "./command_line.ts";
  * Returns the files that the names select, or all files if there is no name.
  *
  * A name is a test file or a folder. It may begin with `tests/` or `lib/`, or with neither, so
- * `entity`, `tests/entity/` and `lib/entity` are the same.
+ * `entity`, `tests/entity/` and `lib/services/entity` are the same.
  *
  * @param files All test files, as paths below the root of the project.
  * @throws {UsageError} If a name selects nothing.
@@ -24,7 +24,11 @@ export function selectFiles(files: readonly string[], names: readonly string[]):
 
 function filesOf(files: readonly string[], name: string): readonly string[] {
   const path = posix.normalize(name.replaceAll("\\", "/")).replace(/\/$/, "");
-  const candidates = [path, `tests/${path}`, path.replace(/^lib\//, "tests/")];
+  const candidates = [
+    path,
+    `tests/${path}`,
+    path.replace(/^lib\/(?:(?:actors|base|databases|operations|services)\/)?/, "tests/"),
+  ];
   for (const candidate of candidates) {
     const found = files.filter((file) => file === candidate || file.startsWith(`${candidate}/`));
     if (found.length > 0) return found;

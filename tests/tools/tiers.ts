@@ -85,7 +85,7 @@ export const SLOW: readonly string[] = [
   "tests/worker/worker_paths_test.ts",
   "tests/worker/workers_test.ts",
   "tests/workflow/check/",
-  "tests/world/runtime_test.ts",
+  "tests/platform/runtime_test.ts",
 ];
 
 /**
@@ -192,7 +192,7 @@ export const PUSH_ALSO_ON_BUN: readonly string[] = [
   "tests/system/",
   "tests/transports/",
   "tests/worker/",
-  "tests/world/",
+  "tests/platform/",
 ];
 
 /**

@@ -55,8 +55,12 @@ test("tiers: the first tier has tests of every room, also on Bun", () => {
   const quick = selectTier("quick", { runtime: "bun", files: FILES, read: () => "" }).flatMap((
     { files },
   ) => files);
-  const rooms = readdirSync(`${ROOT}lib`).filter((name) => !name.includes("."));
+  const rooms = readdirSync(`${ROOT}lib`).flatMap((name) =>
+    /^(?:actors|base|databases|operations|services)$/.test(name)
+      ? readdirSync(`${ROOT}lib/${name}`)
+      : name
+  ).filter((name) => !name.includes("."));
   const others = rooms.filter((room) => !quick.some((file) => file.startsWith(`tests/${room}/`)));
   // These rooms are tested through the gateway, the transports and the command line.
-  assert.deepEqual(others.sort(), ["client", "contracts", "http", "offline", "survey"]);
+  assert.deepEqual(others.sort(), ["client", "contracts", "http", "queries", "storage_readers"]);
 });

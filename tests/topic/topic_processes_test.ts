@@ -1,12 +1,12 @@
 /** A topic across processes of both runtimes, some of which are killed or stopped. */
 
 import assert from "node:assert/strict";
-import { ownerOf } from "../../lib/service/key_owners.ts";
+import { ownerOf } from "../../lib/services/hosting/key_owners.ts";
 import { ProcessCluster, type Runtime } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { eventually, mixedTest } from "../harness.ts";
 import { Ear } from "./topic_script.ts";
-import { hostOf } from "../../lib/system/services/service_host.ts";
+import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 
 const WAIT = { timeoutMs: 20_000 };
 const script = new URL("./topic_script.ts", import.meta.url);

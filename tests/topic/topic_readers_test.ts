@@ -1,12 +1,12 @@
 /** Readers of a topic that stop, start, wait or lag, and when they are evicted. */
 
 import assert from "node:assert/strict";
-import { ownerOf } from "../../lib/service/key_owners.ts";
+import { ownerOf } from "../../lib/services/hosting/key_owners.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
-import { sleep, systemClock } from "../../lib/world/clock.ts";
+import { sleep, systemClock } from "../../lib/base/platform/clock.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
-import { hostOf } from "../../lib/system/services/service_host.ts";
+import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 
 test("a reader that is stopped and started handles one message at a time", async () => {
   await using system = await pul.actorSystem();

@@ -1,11 +1,11 @@
 /** Topics on one node: modes, callbacks, loops, readers that come, go, fail and are slow. */
 
 import assert from "node:assert/strict";
-import { ownerOf } from "../../lib/service/key_owners.ts";
-import { silentLogger } from "../../lib/world/logger.ts";
+import { ownerOf } from "../../lib/services/hosting/key_owners.ts";
+import { silentLogger } from "../../lib/base/platform/logger.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
-import { hostOf } from "../../lib/system/services/service_host.ts";
+import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 
 const MODES: readonly pul.PublishMode[] = [
   "fire-and-forget",

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import { silentLogger } from "../../lib/world/logger.ts";
+import { silentLogger } from "../../lib/base/platform/logger.ts";
 import { eventually, test } from "../harness.ts";
 import { head, RawHttp, settled } from "./raw_http.ts";
 

@@ -2,13 +2,13 @@
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import type { Connection } from "../../lib/contracts/transport.ts";
-import { PulsingRuntimeError } from "../../lib/errors.ts";
-import { MAX_BYTES, MAX_PACKETS, type Packet } from "../../lib/postgres/mailbox.ts";
+import type { Connection } from "../../lib/base/contracts/transport.ts";
+import { PulsingRuntimeError } from "../../lib/base/errors.ts";
+import { MAX_BYTES, MAX_PACKETS, type Packet } from "../../lib/databases/postgres/mailbox.ts";
 import { ManualClock } from "../../lib/testing/time/manual_clock.ts";
-import { sleep } from "../../lib/world/clock.ts";
-import { silentLogger } from "../../lib/world/logger.ts";
-import { randomFraction, randomInteger, seededRandom } from "../../lib/world/random.ts";
+import { sleep } from "../../lib/base/platform/clock.ts";
+import { silentLogger } from "../../lib/base/platform/logger.ts";
+import { randomFraction, randomInteger, seededRandom } from "../../lib/base/platform/random.ts";
 import { PostgresTransport } from "../../transports/postgres.ts";
 import { WINDOW_BYTES } from "../../transports/postgres/packet_connection.ts";
 import { test } from "../harness.ts";

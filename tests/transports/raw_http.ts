@@ -5,7 +5,7 @@
  */
 
 import { connect, type Socket } from "node:net";
-import { parseHostPort } from "../../lib/address.ts";
+import { parseHostPort } from "../../lib/base/address.ts";
 import { eventually } from "../harness.ts";
 
 /** One connection, and all text that has arrived on it. */

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { connect, type Socket } from "node:net";
 import * as pul from "../../mod.ts";
-import { parseHostPort } from "../../lib/address.ts";
-import { MAGIC } from "../../lib/wire/frame.ts";
+import { parseHostPort } from "../../lib/base/address.ts";
+import { MAGIC } from "../../lib/actors/wire/frame.ts";
 import { eventually, test } from "../harness.ts";
 
 class Echo {

@@ -1,5 +1,5 @@
-import { DEFAULT_LIMITS } from "../../lib/limits.ts";
-import { CurrentActor } from "../../lib/worker/current_actor.ts";
+import { DEFAULT_LIMITS } from "../../lib/base/limits.ts";
+import { CurrentActor } from "../../lib/actors/worker/current_actor.ts";
 import { workerLauncher } from "../../transports/threads/worker_launch.ts";
 import { eventually, test } from "../harness.ts";
 

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { FrameKind, type FrameSink } from "../../lib/wire/frame.ts";
+import { FrameKind, type FrameSink } from "../../lib/actors/wire/frame.ts";
 
 /** A frame that arrived. */
 export interface CollectedFrame {

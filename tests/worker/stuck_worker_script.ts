@@ -7,7 +7,7 @@
 
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import process from "node:process";
-import { sleep } from "../../lib/world/clock.ts";
+import { sleep } from "../../lib/base/platform/clock.ts";
 import * as pul from "../../mod.ts";
 import { blockFor } from "../system/blocking.ts";
 

@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { currentEnvelope } from "../../lib/actor/current_call.ts";
+import { currentEnvelope } from "../../lib/actors/actor/current_call.ts";
 import * as pul from "../../mod.ts";
 import { eventually, longTest, test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
 import * as pul from "../../mod.ts";
-import { MemoryStorage } from "../../lib/entity/storage/memory_storage.ts";
-import { WARNINGS } from "../../lib/workflow/warnings.ts";
+import { MemoryStorage } from "../../lib/services/entity/storage/memory_storage.ts";
+import { WARNINGS } from "../../lib/services/workflow/warnings.ts";
 import { test } from "../harness.ts";
 import { fail, never, ONCE, pause, Rig } from "./rig.ts";
 

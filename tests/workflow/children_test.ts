@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import { Envelope } from "../../lib/actor/calls/envelope.ts";
-import { TraceChain } from "../../lib/actor/calls/trace_chain.ts";
-import { runAcrossTurns } from "../../lib/actor/current_call.ts";
-import { MemoryStorage } from "../../lib/entity/storage/memory_storage.ts";
+import { Envelope } from "../../lib/actors/actor/calls/envelope.ts";
+import { TraceChain } from "../../lib/actors/actor/calls/trace_chain.ts";
+import { runAcrossTurns } from "../../lib/actors/actor/current_call.ts";
+import { MemoryStorage } from "../../lib/services/entity/storage/memory_storage.ts";
 import { test } from "../harness.ts";
 import { type Body, fail, never, ONCE, pause } from "./rig.ts";
 import { Kid, stateOf, Team } from "./team.ts";

@@ -1,7 +1,7 @@
 /** A storage of runs that lists its requests. */
 
 import type * as pul from "../../mod.ts";
-import { MemoryStorage } from "../../lib/entity/storage/memory_storage.ts";
+import { MemoryStorage } from "../../lib/services/entity/storage/memory_storage.ts";
 
 /** Records in memory, which outlast the nodes that open them. */
 export class CountedStorage {

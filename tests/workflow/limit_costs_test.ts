@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import type * as pul from "../../mod.ts";
-import { SLOTS_KEY } from "../../lib/entity/key.ts";
-import { MemoryStorage } from "../../lib/entity/storage/memory_storage.ts";
+import { SLOTS_KEY } from "../../lib/services/entity/key.ts";
+import { MemoryStorage } from "../../lib/services/entity/storage/memory_storage.ts";
 import { test } from "../harness.ts";
 import { pause, Rig } from "./rig.ts";
 

@@ -1,7 +1,7 @@
 /** What callers without a type checker get wrong, and a change of code before an open wait. */
 
 import assert from "node:assert/strict";
-import { withoutValues } from "../../lib/workflow/journal/journal_records.ts";
+import { withoutValues } from "../../lib/services/workflow/journal/journal_records.ts";
 import { test } from "../harness.ts";
 import { type Body, DAY, Rig } from "./rig.ts";
 

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
-import { followRun } from "../../lib/workflow/workflow.ts";
-import type { FollowedEvent } from "../../lib/workflow/workflow_types.ts";
+import { followRun } from "../../lib/services/workflow/workflow.ts";
+import type { FollowedEvent } from "../../lib/services/workflow/workflow_types.ts";
 import { test } from "../harness.ts";
 
 /** Starts two nodes, whose workflow emits "a" in a step of the given name, waits, and emits "b". */

@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import { MemoryStorage } from "../../lib/entity/storage/memory_storage.ts";
-import { hostOf } from "../../lib/system/services/service_host.ts";
+import { MemoryStorage } from "../../lib/services/entity/storage/memory_storage.ts";
+import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
-import { callRun } from "../../lib/workflow/messages/run_calls.ts";
-import { sleep } from "../../lib/world/clock.ts";
+import { callRun } from "../../lib/services/workflow/messages/run_calls.ts";
+import { sleep } from "../../lib/base/platform/clock.ts";
 import { test } from "../harness.ts";
 import { type Body, never, ONCE, pause } from "./rig.ts";
 

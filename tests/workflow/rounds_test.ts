@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import { WARNINGS } from "../../lib/workflow/warnings.ts";
+import { WARNINGS } from "../../lib/services/workflow/warnings.ts";
 import { eventually, test } from "../harness.ts";
 import { CountedStorage } from "./counted_storage.ts";
 import { type Body, fail, never, ONCE, pause, Rig } from "./rig.ts";

@@ -3,11 +3,11 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { chat } from "../../lib/ai/mod.ts";
-import { MemoryStorage } from "../../lib/entity/storage/memory_storage.ts";
-import { workflowRows } from "../../lib/survey/workflow_queries.ts";
-import { hostOf } from "../../lib/system/services/service_host.ts";
+import { MemoryStorage } from "../../lib/services/entity/storage/memory_storage.ts";
+import { workflowRows } from "../../lib/operations/queries/workflow_queries.ts";
+import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
-import { NO_RUNS } from "../../lib/workflow/workflow.ts";
+import { NO_RUNS } from "../../lib/services/workflow/workflow.ts";
 import { test } from "../harness.ts";
 import { type Body, DAY } from "./rig.ts";
 

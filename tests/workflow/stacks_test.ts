@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
-import { failureOf } from "../../lib/queue/workers/job_conversion.ts";
-import { inspectRun } from "../../lib/survey/run_values.ts";
-import { Values } from "../../lib/workflow/journal/values.ts";
+import { failureOf } from "../../lib/services/queue/workers/job_conversion.ts";
+import { inspectRun } from "../../lib/operations/queries/run_values.ts";
+import { Values } from "../../lib/services/workflow/journal/values.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
 import { type Body, DAY, ONCE, Rig } from "./rig.ts";

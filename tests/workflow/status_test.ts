@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import type * as pul from "../../mod.ts";
-import { RecordCodec } from "../../lib/entity/storage/record_codec.ts";
-import { hostOf } from "../../lib/system/services/service_host.ts";
-import type { RunSummary } from "../../lib/workflow/run/run_fields.ts";
+import { RecordCodec } from "../../lib/services/entity/storage/record_codec.ts";
+import { hostOf } from "../../lib/actors/system/services/service_host.ts";
+import type { RunSummary } from "../../lib/services/workflow/run/run_fields.ts";
 import { test } from "../harness.ts";
 import { CountedStorage } from "./counted_storage.ts";
 import { type Body, DAY, fail, never, ONCE, pause, Rig } from "./rig.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import { MemoryStorage } from "../../lib/entity/storage/memory_storage.ts";
+import { MemoryStorage } from "../../lib/services/entity/storage/memory_storage.ts";
 import { test } from "../harness.ts";
 import { DAY, fail, never, ONCE, pause, Rig } from "./rig.ts";
 

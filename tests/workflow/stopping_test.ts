@@ -1,7 +1,7 @@
 /** `run.signal`, steps that are not cancellable or have a signal, and a cancel with force. */
 
 import assert from "node:assert/strict";
-import { WARNINGS } from "../../lib/workflow/warnings.ts";
+import { WARNINGS } from "../../lib/services/workflow/warnings.ts";
 import { test } from "../harness.ts";
 import { DAY, fail, never, pause, Rig } from "./rig.ts";
 

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import { WARNINGS } from "../../lib/workflow/warnings.ts";
+import { WARNINGS } from "../../lib/services/workflow/warnings.ts";
 import { test } from "../harness.ts";
 import { DAY, Rig } from "./rig.ts";
 

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import type * as pul from "../../mod.ts";
-import { WARNINGS } from "../../lib/workflow/warnings.ts";
+import { WARNINGS } from "../../lib/services/workflow/warnings.ts";
 import { test } from "../harness.ts";
 import { type Body, DAY, never, pause, Rig } from "./rig.ts";
 

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import { Envelope } from "../../lib/actor/calls/envelope.ts";
-import { TraceChain } from "../../lib/actor/calls/trace_chain.ts";
-import { runAcrossTurns } from "../../lib/actor/current_call.ts";
-import { MemoryStorage } from "../../lib/entity/storage/memory_storage.ts";
+import { Envelope } from "../../lib/actors/actor/calls/envelope.ts";
+import { TraceChain } from "../../lib/actors/actor/calls/trace_chain.ts";
+import { runAcrossTurns } from "../../lib/actors/actor/current_call.ts";
+import { MemoryStorage } from "../../lib/services/entity/storage/memory_storage.ts";
 import { test } from "../harness.ts";
 
 test("a workflow takes an event, retries a step, sleeps and streams", async () => {

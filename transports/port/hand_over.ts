@@ -5,7 +5,7 @@
  */
 
 import process from "node:process";
-import { oldRuntimeError } from "../../lib/world/runtime.ts";
+import { oldRuntimeError } from "../../lib/base/platform/runtime.ts";
 
 /**
  * Throws on runtimes that cannot do this, such as Bun 1.3 and Deno 2.5. Otherwise the other side

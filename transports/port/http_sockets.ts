@@ -6,9 +6,9 @@
  */
 
 import type { Duplex } from "node:stream";
-import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
-import type { Trust } from "../../lib/contracts/tls_credentials.ts";
-import type { ListenOptions } from "../../lib/contracts/transport.ts";
+import { loadOutsideCalls } from "../../lib/base/platform/async_scope.ts";
+import type { Trust } from "../../lib/base/contracts/tls_credentials.ts";
+import type { ListenOptions } from "../../lib/base/contracts/transport.ts";
 import { checkHandOver } from "./hand_over.ts";
 import { fail } from "./refusal.ts";
 import type { WebServer } from "./web_server.ts";

@@ -6,11 +6,15 @@
 
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
-import { backgroundClock } from "../../lib/world/clock.ts";
-import { isTrusted, type Trust, type TrustFault } from "../../lib/contracts/tls_credentials.ts";
-import { asError } from "../../lib/errors.ts";
-import type { ListenOptions } from "../../lib/contracts/transport.ts";
+import { loadOutsideCalls } from "../../lib/base/platform/async_scope.ts";
+import { backgroundClock } from "../../lib/base/platform/clock.ts";
+import {
+  isTrusted,
+  type Trust,
+  type TrustFault,
+} from "../../lib/base/contracts/tls_credentials.ts";
+import { asError } from "../../lib/base/errors.ts";
+import type { ListenOptions } from "../../lib/base/contracts/transport.ts";
 import type { HttpSockets } from "./http_sockets.ts";
 import { joinBytes, type Protocol, protocolOf } from "./protocol.ts";
 import { SocketConnection } from "../sockets/socket_connection.ts";

@@ -15,11 +15,11 @@
  */
 
 import { createServer, type Server } from "node:net";
-import { formatHostPort, parseHostPort } from "../../lib/address.ts";
-import { asError, PulsingRuntimeError } from "../../lib/errors.ts";
-import { PendingConnections } from "../../lib/world/pending_connections.ts";
-import type { Listener, ListenOptions } from "../../lib/contracts/transport.ts";
-import { checkPermission, isOutOfFiles, reasonOf } from "../../lib/world/runtime.ts";
+import { formatHostPort, parseHostPort } from "../../lib/base/address.ts";
+import { asError, PulsingRuntimeError } from "../../lib/base/errors.ts";
+import { PendingConnections } from "../../lib/base/platform/pending_connections.ts";
+import type { Listener, ListenOptions } from "../../lib/base/contracts/transport.ts";
+import { checkPermission, isOutOfFiles, reasonOf } from "../../lib/base/platform/runtime.ts";
 import { checkHandOver } from "./hand_over.ts";
 import { HttpSockets } from "./http_sockets.ts";
 import { IncomingSockets } from "./incoming_sockets.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { MAGIC } from "../../lib/wire/frame.ts";
+import { MAGIC } from "../../lib/actors/wire/frame.ts";
 
 /** The protocols on the port of a node; what is neither of the others is treated as HTTP. */
 export type Protocol = "pulsing" | "tls" | "http";

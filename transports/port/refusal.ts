@@ -5,8 +5,8 @@
  */
 
 import type { Duplex } from "node:stream";
-import { asError } from "../../lib/errors.ts";
-import type { ListenOptions } from "../../lib/contracts/transport.ts";
+import { asError } from "../../lib/base/errors.ts";
+import type { ListenOptions } from "../../lib/base/contracts/transport.ts";
 
 /** Answers with a status and closes the socket. */
 export function refuse(socket: Duplex, status: string): void {

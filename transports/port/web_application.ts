@@ -10,10 +10,10 @@ import type {
   AcceptedSocket,
   HttpApplication,
   SocketEvents,
-} from "../../lib/contracts/http_handler.ts";
-import { backgroundClock, type Timer } from "../../lib/world/clock.ts";
-import { PendingConnections } from "../../lib/world/pending_connections.ts";
-import { endsWithin, systemClock } from "../../lib/world/clock.ts";
+} from "../../lib/base/contracts/http_handler.ts";
+import { backgroundClock, type Timer } from "../../lib/base/platform/clock.ts";
+import { PendingConnections } from "../../lib/base/platform/pending_connections.ts";
+import { endsWithin, systemClock } from "../../lib/base/platform/clock.ts";
 import { makeUpgradeServer, type UpgradeServer, type WebSocketLike } from "../websockets/ws.ts";
 import { answerOnSocket, toRequest } from "./fetch_handler_adapter.ts";
 import { refuse } from "./refusal.ts";

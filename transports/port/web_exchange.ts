@@ -5,10 +5,10 @@
  */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { HttpApplication } from "../../lib/contracts/http_handler.ts";
-import { afterMicrotasks } from "../../lib/world/after_microtasks.ts";
+import type { HttpApplication } from "../../lib/base/contracts/http_handler.ts";
+import { afterMicrotasks } from "../../lib/base/platform/after_microtasks.ts";
 import { toRequest } from "./fetch_handler_adapter.ts";
-import { systemClock } from "../../lib/world/clock.ts";
+import { systemClock } from "../../lib/base/platform/clock.ts";
 
 /** A response yields to the event loop this often, even if its client takes all bytes at once. */
 const CHUNKS_PER_TURN = 64;

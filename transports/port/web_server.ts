@@ -6,8 +6,8 @@
 
 import { createServer, type IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
-import { WEBSOCKET_PATH } from "../../lib/wire/node_url.ts";
-import type { ListenOptions } from "../../lib/contracts/transport.ts";
+import { WEBSOCKET_PATH } from "../../lib/actors/wire/node_url.ts";
+import type { ListenOptions } from "../../lib/base/contracts/transport.ts";
 import type { HttpSocket } from "./http_sockets.ts";
 import { answerWith, notFound } from "./fetch_handler_adapter.ts";
 import { WebApplication } from "./web_application.ts";

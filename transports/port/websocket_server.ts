@@ -6,8 +6,8 @@
 
 import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
-import { WEBSOCKET_PATH } from "../../lib/wire/node_url.ts";
-import type { Connection, ListenOptions } from "../../lib/contracts/transport.ts";
+import { WEBSOCKET_PATH } from "../../lib/actors/wire/node_url.ts";
+import type { Connection, ListenOptions } from "../../lib/base/contracts/transport.ts";
 import type { HttpSocket } from "./http_sockets.ts";
 import { joinBytes, protocolOf } from "./protocol.ts";
 import { fail, refuse } from "./refusal.ts";

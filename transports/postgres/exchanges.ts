@@ -1,10 +1,10 @@
 /** The loop that carries the packets of one host to and from its mailbox, one exchange at a time. */
 
-import { asError } from "../../lib/errors.ts";
-import type { Mailbox, OpenMailbox, Packet } from "../../lib/postgres/mailbox.ts";
-import { Backoff } from "../../lib/world/backoff.ts";
-import { type Clock, endsWithin, sleep } from "../../lib/world/clock.ts";
-import { StoppableClock } from "../../lib/world/stoppable_clock.ts";
+import { asError } from "../../lib/base/errors.ts";
+import type { Mailbox, OpenMailbox, Packet } from "../../lib/databases/postgres/mailbox.ts";
+import { Backoff } from "../../lib/base/platform/backoff.ts";
+import { type Clock, endsWithin, sleep } from "../../lib/base/platform/clock.ts";
+import { StoppableClock } from "../../lib/base/platform/stoppable_clock.ts";
 import { PollPace } from "./poll_pace.ts";
 
 /** The pause between exchanges while notifications arrive. Only lost ones make them necessary. */

@@ -15,9 +15,9 @@
  * @module
  */
 
-import type { Connection, ConnectionHandler } from "../../lib/contracts/transport.ts";
-import type { Packet } from "../../lib/postgres/mailbox.ts";
-import type { Clock } from "../../lib/world/clock.ts";
+import type { Connection, ConnectionHandler } from "../../lib/base/contracts/transport.ts";
+import type { Packet } from "../../lib/databases/postgres/mailbox.ts";
+import type { Clock } from "../../lib/base/platform/clock.ts";
 import { UnsentBytes } from "./unsent_bytes.ts";
 
 /** The most bytes of a segment. */

@@ -39,8 +39,8 @@ import {
   RelativeDistinguishedNames,
   Time,
 } from "pkijs";
-import type { CertificateRequest, Credentials } from "../../lib/contracts/tls_credentials.ts";
-import { fromHex } from "../../lib/world/hex.ts";
+import type { CertificateRequest, Credentials } from "../../lib/base/contracts/tls_credentials.ts";
+import { fromHex } from "../../lib/base/platform/hex.ts";
 
 const SERVER_NAME = "pulsing.internal";
 const AUTHORITY_NAME = "Pulsing cluster";

@@ -4,8 +4,8 @@
  * @module
  */
 
-import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
-import type { Certifier } from "../../lib/contracts/tls_credentials.ts";
+import { loadOutsideCalls } from "../../lib/base/platform/async_scope.ts";
+import type { Certifier } from "../../lib/base/contracts/tls_credentials.ts";
 
 let loaded: Promise<Certifier> | undefined;
 

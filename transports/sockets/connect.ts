@@ -5,10 +5,10 @@
  */
 
 import { connect, type Socket } from "node:net";
-import { parseHostPort } from "../../lib/address.ts";
-import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
-import type { Trust } from "../../lib/contracts/tls_credentials.ts";
-import type { DialOptions } from "../../lib/contracts/transport.ts";
+import { parseHostPort } from "../../lib/base/address.ts";
+import { loadOutsideCalls } from "../../lib/base/platform/async_scope.ts";
+import type { Trust } from "../../lib/base/contracts/tls_credentials.ts";
+import type { DialOptions } from "../../lib/base/contracts/transport.ts";
 import { checkDial, unreachable } from "./unreachable.ts";
 
 /** A connected socket, and how far the certificate of the other end is trusted, if it has TLS. */

@@ -6,10 +6,10 @@
 
 import { lookup } from "node:dns/promises";
 import { isIP } from "node:net";
-import { formatHostPort, parseHostPort } from "../../lib/address.ts";
-import { asError, PulsingRuntimeError } from "../../lib/errors.ts";
-import type { DialOptions } from "../../lib/contracts/transport.ts";
-import { checkPermission, reasonOf } from "../../lib/world/runtime.ts";
+import { formatHostPort, parseHostPort } from "../../lib/base/address.ts";
+import { asError, PulsingRuntimeError } from "../../lib/base/errors.ts";
+import type { DialOptions } from "../../lib/base/contracts/transport.ts";
+import { checkPermission, reasonOf } from "../../lib/base/platform/runtime.ts";
 
 /**
  * Implements {@link Transport.lookup} with the resolver of the machine, which reads its hosts file.

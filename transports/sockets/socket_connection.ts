@@ -5,9 +5,9 @@
  */
 
 import type { Duplex } from "node:stream";
-import type { Trust } from "../../lib/contracts/tls_credentials.ts";
-import { freeBytes } from "../../lib/world/byte_allocation.ts";
-import type { Connection, ConnectionHandler } from "../../lib/contracts/transport.ts";
+import type { Trust } from "../../lib/base/contracts/tls_credentials.ts";
+import { freeBytes } from "../../lib/base/platform/byte_allocation.ts";
+import type { Connection, ConnectionHandler } from "../../lib/base/contracts/transport.ts";
 
 /** How many bytes may be in the send buffer before a writer should wait. */
 const HIGH_WATER_BYTES = 1_048_576;

@@ -17,11 +17,11 @@ import {
   type Credentials,
   PeerWithoutPassphraseError,
   type Trust,
-} from "../../lib/contracts/tls_credentials.ts";
-import { asError, PulsingRuntimeError } from "../../lib/errors.ts";
+} from "../../lib/base/contracts/tls_credentials.ts";
+import { asError, PulsingRuntimeError } from "../../lib/base/errors.ts";
 import { unreachable } from "./unreachable.ts";
-import { toHex } from "../../lib/world/hex.ts";
-import { oldRuntimeError } from "../../lib/world/runtime.ts";
+import { toHex } from "../../lib/base/platform/hex.ts";
+import { oldRuntimeError } from "../../lib/base/platform/runtime.ts";
 
 /** The application protocol of nodes. */
 const PULSING_ALPN = "pulsing/1";

@@ -4,8 +4,8 @@
  * @module
  */
 
-import { asError, PulsingRuntimeError } from "../../lib/errors.ts";
-import { checkPermission, reasonOf } from "../../lib/world/runtime.ts";
+import { asError, PulsingRuntimeError } from "../../lib/base/errors.ts";
+import { checkPermission, reasonOf } from "../../lib/base/platform/runtime.ts";
 
 /** @throws The error of a dial, if Deno does not allow a connection to `host`. */
 export function checkDial(address: string, host: string = address): void {

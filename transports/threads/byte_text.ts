@@ -8,7 +8,7 @@
  */
 
 import { Buffer } from "node:buffer";
-import { allocateBytes } from "../../lib/world/byte_allocation.ts";
+import { allocateBytes } from "../../lib/base/platform/byte_allocation.ts";
 
 /** The longest array that is sent as a string. */
 export const MAX_TEXT_BYTES = 256;

@@ -1,5 +1,5 @@
 /**
- * Starts and runs the keeper thread; see `lib/queue/workers/lease_keeper.ts`.
+ * Starts and runs the keeper thread; see `lib/services/queue/workers/lease_keeper.ts`.
  *
  * The thread only counts missed heartbeats. It loads the rest of the library when it must act. If
  * the whole process is frozen, it does not count either, and the leases end as they should.
@@ -9,8 +9,12 @@
 
 import { once } from "node:events";
 import { parentPort, Worker, workerData } from "node:worker_threads";
-import type { Heartbeat, KeeperAccess, KeeperThread } from "../../lib/contracts/lease_keeper.ts";
-import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
+import type {
+  Heartbeat,
+  KeeperAccess,
+  KeeperThread,
+} from "../../lib/base/contracts/lease_keeper.ts";
+import { loadOutsideCalls } from "../../lib/base/platform/async_scope.ts";
 import { endThread } from "./end_thread.ts";
 import { startUrl, threadEnvironment } from "./start_url.ts";
 
@@ -95,7 +99,7 @@ class Keeper {
     this.#relieved = new AbortController();
     const { signal } = this.#relieved;
     const { standIn } = await loadOutsideCalls(() =>
-      import("../../lib/queue/workers/keeper_renewals.ts")
+      import("../../lib/services/queue/workers/keeper_renewals.ts")
     );
     await loadOutsideCalls(() => import("../../mod.ts")); // it sets the transports
     await standIn(access, () => this.#last, signal);

@@ -22,8 +22,8 @@
  */
 
 import type { MessagePort } from "node:worker_threads";
-import { uint32At } from "../../lib/wire/big_endian.ts";
-import type { Connection, ConnectionHandler } from "../../lib/contracts/transport.ts";
+import { uint32At } from "../../lib/actors/wire/big_endian.ts";
+import type { Connection, ConnectionHandler } from "../../lib/base/contracts/transport.ts";
 import { bytesOf, DRAFT, draftAsText, MAX_TEXT_BYTES } from "./byte_text.ts";
 
 /** Bytes in flight in one direction from which a writer should wait. */

@@ -5,7 +5,7 @@
  */
 
 import { SHARE_ENV } from "node:worker_threads";
-import { isGranted } from "../../lib/world/runtime.ts";
+import { isGranted } from "../../lib/base/platform/runtime.ts";
 
 /** An entry module among the sources, or among the bundles of the npm package. */
 const OWN_FILE = /\/(?:threads\/|dist\/pulsing_)(?:worker|keeper)_entry\.m?[jt]s$/;

@@ -12,8 +12,8 @@
  */
 
 import { type MessagePort, parentPort, workerData } from "node:worker_threads";
-import type { PeerSide, WorkerHost } from "../../lib/contracts/worker_thread.ts";
-import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
+import type { PeerSide, WorkerHost } from "../../lib/base/contracts/worker_thread.ts";
+import { loadOutsideCalls } from "../../lib/base/platform/async_scope.ts";
 import { endThread } from "./end_thread.ts";
 import { PortConnection } from "./message_port.ts";
 import type { WorkerStart } from "./worker_launch.ts";
@@ -48,6 +48,6 @@ function runWorker({ settings, port }: WorkerStart): void {
   };
 
   // If this fails, the unhandled rejection ends the thread, and the process gets the error.
-  void loadOutsideCalls(() => import("../../lib/system/workers/worker_system.ts"))
+  void loadOutsideCalls(() => import("../../lib/actors/system/workers/worker_system.ts"))
     .then(({ beginWorker }) => beginWorker(settings, host));
 }

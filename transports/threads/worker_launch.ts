@@ -15,8 +15,8 @@ import type {
   WorkerLauncher,
   WorkerSettings,
   WorkerThread,
-} from "../../lib/contracts/worker_thread.ts";
-import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
+} from "../../lib/base/contracts/worker_thread.ts";
+import { loadOutsideCalls } from "../../lib/base/platform/async_scope.ts";
 import { PortConnection } from "./message_port.ts";
 import { startUrl, threadEnvironment } from "./start_url.ts";
 import { ENTRY_URL } from "./worker_entry.ts";

@@ -4,8 +4,8 @@
  * @module
  */
 
-import { PulsingRuntimeError } from "../../lib/errors.ts";
-import { upgradeUrlOf } from "../../lib/wire/node_url.ts";
+import { PulsingRuntimeError } from "../../lib/base/errors.ts";
+import { upgradeUrlOf } from "../../lib/actors/wire/node_url.ts";
 import { unreachable } from "../sockets/unreachable.ts";
 
 /** Makes the error of a dial from that of the WebSocket library. */

@@ -4,11 +4,11 @@
  * @module
  */
 
-import { parseHostPort } from "../../lib/address.ts";
-import { type Credentials, isTrusted } from "../../lib/contracts/tls_credentials.ts";
-import { isNodeUrl, upgradeUrlOf } from "../../lib/wire/node_url.ts";
-import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
-import type { Connection, DialOptions } from "../../lib/contracts/transport.ts";
+import { parseHostPort } from "../../lib/base/address.ts";
+import { type Credentials, isTrusted } from "../../lib/base/contracts/tls_credentials.ts";
+import { isNodeUrl, upgradeUrlOf } from "../../lib/actors/wire/node_url.ts";
+import { loadOutsideCalls } from "../../lib/base/platform/async_scope.ts";
+import type { Connection, DialOptions } from "../../lib/base/contracts/transport.ts";
 import { type Dialled, dialSocket } from "../sockets/connect.ts";
 import { SocketConnection } from "../sockets/socket_connection.ts";
 import { checkDial } from "../sockets/unreachable.ts";

@@ -4,8 +4,8 @@
  * @module
  */
 
-import type { Trust } from "../../lib/contracts/tls_credentials.ts";
-import type { Connection, ConnectionHandler } from "../../lib/contracts/transport.ts";
+import type { Trust } from "../../lib/base/contracts/tls_credentials.ts";
+import type { Connection, ConnectionHandler } from "../../lib/base/contracts/transport.ts";
 import type { SocketEnd } from "../sockets/socket_connection.ts";
 import { MAX_PAYLOAD_BYTES, type WebSocketLike } from "./ws.ts";
 

@@ -11,7 +11,7 @@
 
 import { Buffer } from "node:buffer";
 import { Duplex } from "node:stream";
-import type { Connection } from "../../lib/contracts/transport.ts";
+import type { Connection } from "../../lib/base/contracts/transport.ts";
 
 /** Starts a connection and makes a stream of it, which owns it. Both directions have backpressure. */
 export function tunnelOf(connection: Connection): Duplex {

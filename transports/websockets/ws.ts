@@ -6,8 +6,8 @@
 
 import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
-import { loadOutsideCalls } from "../../lib/world/async_scope.ts";
-import { checkPermission } from "../../lib/world/runtime.ts";
+import { loadOutsideCalls } from "../../lib/base/platform/async_scope.ts";
+import { checkPermission } from "../../lib/base/platform/runtime.ts";
 
 /**
  * The longest WebSocket message in bytes; longer writes are sent as several messages.

@@ -9,8 +9,8 @@
  */
 
 import { asSchema, type UIMessageChunk, uiMessageChunkSchema } from "ai";
-import { controlOf, type EmittedItem } from "../../workflow/run_control.ts";
-import type { WorkflowContext } from "../../workflow/workflow_types.ts";
+import { controlOf, type EmittedItem } from "../../services/workflow/run_control.ts";
+import type { WorkflowContext } from "../../services/workflow/workflow_types.ts";
 import type { AgentState } from "../agent_state.ts";
 import { isToolResult } from "./answer_message.ts";
 import type { RunStreams, StreamedCall } from "../model/streamed_calls.ts";

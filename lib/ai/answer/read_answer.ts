@@ -1,10 +1,10 @@
 /** `readAnswer`: the end of a `streamText` in a workflow. */
 
 import * as ai from "ai";
-import { isPulsingError } from "../../errors.ts";
-import { callback, checkOptions, type OptionTable, text } from "../../options.ts";
-import { controlOf, type InternalStepOptions, SAVES } from "../../workflow/run_control.ts";
-import type { StepContext, WorkflowContext } from "../../workflow/workflow_types.ts";
+import { isPulsingError } from "../../base/errors.ts";
+import { callback, checkOptions, type OptionTable, text } from "../../base/options.ts";
+import { controlOf, type InternalStepOptions, SAVES } from "../../services/workflow/run_control.ts";
+import type { StepContext, WorkflowContext } from "../../services/workflow/workflow_types.ts";
 import { agentOf, type AgentState } from "../agent_state.ts";
 import { chunksOf, type Reading } from "./answer_chunks.ts";
 import { fitForModel, messageOf } from "./answer_message.ts";

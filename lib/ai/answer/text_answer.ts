@@ -6,8 +6,8 @@ import {
   type EmittedItem,
   type InternalStepOptions,
   SAVES,
-} from "../../workflow/run_control.ts";
-import type { StepContext, WorkflowContext } from "../../workflow/workflow_types.ts";
+} from "../../services/workflow/run_control.ts";
+import type { StepContext, WorkflowContext } from "../../services/workflow/workflow_types.ts";
 import { agentOf } from "../agent_state.ts";
 import { isChunk } from "./answer_chunks.ts";
 import { fitForModel, messageOf } from "./answer_message.ts";

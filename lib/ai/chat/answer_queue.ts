@@ -8,12 +8,12 @@
  */
 
 import { hasEnded, SEARCHED_STEPS } from "../../client/chat/run_events.ts";
-import { servicesOf } from "../../entity/entity.ts";
-import type { StoredMap } from "../../entity/stored_collections.ts";
-import { type ErrorKind, isPulsingError } from "../../errors.ts";
-import { context } from "../../system/global.ts";
-import { startNew } from "../../workflow/workflow.ts";
-import type { RunState } from "../../workflow/workflow_types.ts";
+import { servicesOf } from "../../services/entity/entity.ts";
+import type { StoredMap } from "../../services/entity/stored_collections.ts";
+import { type ErrorKind, isPulsingError } from "../../base/errors.ts";
+import { context } from "../../actors/system/global.ts";
+import { startNew } from "../../services/workflow/workflow.ts";
+import type { RunState } from "../../services/workflow/workflow_types.ts";
 import type { HistoryStart, ReadHistory } from "../history/history_start.ts";
 import type { Transcript } from "../history/transcript.ts";
 import type { PlacedTurn } from "../history/turn.ts";

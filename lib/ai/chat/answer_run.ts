@@ -2,11 +2,15 @@
 
 import type { UIMessage } from "ai";
 import { approvalEvent } from "../../client/chat/answer_stream.ts";
-import { asError, isPulsingError } from "../../errors.ts";
-import { isWorthRepeating } from "../../failed_calls.ts";
-import { propertiesOf } from "../../properties.ts";
-import { causeChain } from "../../workflow/journal/error_fields.ts";
-import type { RunProgress, RunStatus, WorkflowRun } from "../../workflow/workflow_types.ts";
+import { asError, isPulsingError } from "../../base/errors.ts";
+import { isWorthRepeating } from "../../base/failed_calls.ts";
+import { propertiesOf } from "../../base/properties.ts";
+import { causeChain } from "../../services/workflow/journal/error_fields.ts";
+import type {
+  RunProgress,
+  RunStatus,
+  WorkflowRun,
+} from "../../services/workflow/workflow_types.ts";
 import type { Failure } from "../history/turn.ts";
 import { isFinal } from "../model/model_errors.ts";
 import { RULE_STEP_SUFFIX } from "../tools/approvals.ts";

@@ -3,9 +3,9 @@
  */
 
 import type * as ai from "ai";
-import { servicesOf } from "../../entity/entity.ts";
-import { controlOf } from "../../workflow/run_control.ts";
-import type { StepContext, WorkflowContext } from "../../workflow/workflow_types.ts";
+import { servicesOf } from "../../services/entity/entity.ts";
+import { controlOf } from "../../services/workflow/run_control.ts";
+import type { StepContext, WorkflowContext } from "../../services/workflow/workflow_types.ts";
 import { agentOf } from "../agent_state.ts";
 import { fitForModel } from "../answer/answer_message.ts";
 import { readAnswer } from "../answer/read_answer.ts";

@@ -1,7 +1,7 @@
 /** Checks the messages that an app appends. One that the SDK cannot read would fail each answer. */
 
 import { isToolUIPart, safeValidateUIMessages, type UIMessage } from "ai";
-import { check, checkArgument, list, object, oneOf } from "../../options.ts";
+import { check, checkArgument, list, object, oneOf } from "../../base/options.ts";
 import { closedCall } from "../answer/answer_message.ts";
 import { JSON_DATA, toJson } from "../history/json.ts";
 import { withoutModelOutputs } from "../history/model_outputs.ts";

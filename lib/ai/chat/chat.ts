@@ -1,9 +1,9 @@
 /** `chat`: a workflow that answers messages, with their history and the routes of `useChat`. */
 
 import type * as ai from "ai";
-import { DEFAULT_BACKEND, entity, servicesOf } from "../../entity/entity.ts";
-import type { EntityClass } from "../../entity/entity_types.ts";
-import { isPulsingError } from "../../errors.ts";
+import { DEFAULT_BACKEND, entity, servicesOf } from "../../services/entity/entity.ts";
+import type { EntityClass } from "../../services/entity/entity_types.ts";
+import { isPulsingError } from "../../base/errors.ts";
 import { HttpError } from "../../http/http_error.ts";
 import {
   anything,
@@ -17,10 +17,10 @@ import {
   type OptionTable,
   readOptionBag,
   withDefault,
-} from "../../options.ts";
-import { ARGUMENT_RULES } from "../../workflow/run_control.ts";
-import { workflow, WORKFLOW_OPTIONS } from "../../workflow/workflow.ts";
-import type { WorkflowContext } from "../../workflow/workflow_types.ts";
+} from "../../base/options.ts";
+import { ARGUMENT_RULES } from "../../services/workflow/run_control.ts";
+import { workflow, WORKFLOW_OPTIONS } from "../../services/workflow/workflow.ts";
+import type { WorkflowContext } from "../../services/workflow/workflow_types.ts";
 import type { HistoryBounds } from "../history/history.ts";
 import { answerIn } from "./answer_workflow.ts";
 import { Handle } from "./chat_handle.ts";

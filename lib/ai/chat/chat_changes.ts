@@ -6,9 +6,13 @@
  */
 
 import type { ChatChange } from "../../client/chat/page_protocol.ts";
-import { quietChanges } from "../../entity/entity.ts";
-import { WORKFLOW_PREFIX } from "../../entity/key.ts";
-import { hasEndedForGood, pauseOf, type RunSummary } from "../../workflow/run/run_fields.ts";
+import { quietChanges } from "../../services/entity/entity.ts";
+import { WORKFLOW_PREFIX } from "../../services/entity/key.ts";
+import {
+  hasEndedForGood,
+  pauseOf,
+  type RunSummary,
+} from "../../services/workflow/run/run_fields.ts";
 import { versionOf } from "../history/edits.ts";
 import { currentAnswers } from "./answer_queue.ts";
 import type { ConversationState } from "./conversation.ts";

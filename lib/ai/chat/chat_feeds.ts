@@ -7,12 +7,12 @@
  * @module
  */
 
-import { isWorthRepeating } from "../../failed_calls.ts";
+import { isWorthRepeating } from "../../base/failed_calls.ts";
 import { HttpError } from "../../http/http_error.ts";
-import { outsideCalls } from "../../service/run_outside_call.ts";
-import type { ServiceHost } from "../../system/services/service_host.ts";
-import { machineOf, type Timer } from "../../world/clock.ts";
-import { beforeTermination } from "../../world/termination.ts";
+import { outsideCalls } from "../../services/hosting/run_outside_call.ts";
+import type { ServiceHost } from "../../actors/system/services/service_host.ts";
+import { machineOf, type Timer } from "../../base/platform/clock.ts";
+import { beforeTermination } from "../../base/platform/termination.ts";
 import { followChat } from "./chat_changes.ts";
 import { eventOf, KEEP_ALIVE, KEEP_ALIVE_MS, STREAM_HEADERS } from "./responses.ts";
 import type { UserChat } from "./user_chat.ts";

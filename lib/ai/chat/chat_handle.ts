@@ -5,7 +5,7 @@
 import type { UIMessage } from "ai";
 import { approvalEvent } from "../../client/chat/answer_stream.ts";
 import { hasEnded, SEARCHED_STEPS } from "../../client/chat/run_events.ts";
-import { PulsingRuntimeError } from "../../errors.ts";
+import { PulsingRuntimeError } from "../../base/errors.ts";
 import { HttpError } from "../../http/http_error.ts";
 import {
   abortSignal,
@@ -19,8 +19,8 @@ import {
   readOptionBag,
   required,
   text as anyText,
-} from "../../options.ts";
-import { randomId } from "../../world/random.ts";
+} from "../../base/options.ts";
+import { randomId } from "../../base/platform/random.ts";
 import { JSON_DATA } from "../history/json.ts";
 import {
   isAskingForApprovals,

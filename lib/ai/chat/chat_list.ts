@@ -1,7 +1,7 @@
 /** The entity that lists the chats of one user. Its fields are stored, so their names are fixed. */
 
-import { type StoredMap, storedMap } from "../../entity/stored_collections.ts";
-import { context } from "../../system/global.ts";
+import { type StoredMap, storedMap } from "../../services/entity/stored_collections.ts";
+import { context } from "../../actors/system/global.ts";
 import { newestFirst } from "../history/turn.ts";
 
 /** A chat, with the time of its last new message in milliseconds since 1970. */

@@ -1,8 +1,12 @@
 /** The types of the arguments and the result of `chat`. */
 
 import type * as ai from "ai";
-import type { EntityAtOptions } from "../../entity/entity_types.ts";
-import type { Workflow, WorkflowContext, WorkflowOptions } from "../../workflow/workflow_types.ts";
+import type { EntityAtOptions } from "../../services/entity/entity_types.ts";
+import type {
+  Workflow,
+  WorkflowContext,
+  WorkflowOptions,
+} from "../../services/workflow/workflow_types.ts";
 
 // `deno doc` would ask for the types of the SDK to be exported if they were named directly.
 /** @internal */

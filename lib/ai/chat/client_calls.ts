@@ -11,7 +11,7 @@
 
 import { approvalEvent } from "../../client/chat/answer_stream.ts";
 import type { Chunk, ShownChunks } from "../../client/chat/shown_chunks.ts";
-import type { RunProgress } from "../../workflow/workflow_types.ts";
+import type { RunProgress } from "../../services/workflow/workflow_types.ts";
 import { outputEvent } from "../tools/client_tools.ts";
 import { isEventOfUser } from "./answer_run.ts";
 import { toJson } from "../history/json.ts";

@@ -3,14 +3,14 @@
 import { withdrawAnswered } from "../../client/chat/answer_stream.ts";
 import { hasEnded, runEvents } from "../../client/chat/run_events.ts";
 import { type Chunk, ShownChunks } from "../../client/chat/shown_chunks.ts";
-import { PulsingRuntimeError } from "../../errors.ts";
-import { isWorthRepeating } from "../../failed_calls.ts";
+import { PulsingRuntimeError } from "../../base/errors.ts";
+import { isWorthRepeating } from "../../base/failed_calls.ts";
 import type {
   OutputEvent,
   RunProgress,
   RunState,
   RunStatus,
-} from "../../workflow/workflow_types.ts";
+} from "../../services/workflow/workflow_types.ts";
 import { isChunk } from "../answer/answer_chunks.ts";
 import { NO_RESULT } from "../answer/answer_message.ts";
 import { type AnswerRun, failureText, isPausedAndCancelled, waitMark } from "./answer_run.ts";

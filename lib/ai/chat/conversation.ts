@@ -13,14 +13,14 @@
 
 import type { UIMessage } from "ai";
 import type { MessagePage } from "../../client/chat/page_protocol.ts";
-import { entity, servicesOf } from "../../entity/entity.ts";
-import type { Entities, EntityProxy } from "../../entity/entity_types.ts";
-import { WORKFLOW_PREFIX } from "../../entity/key.ts";
-import { type StoredMap, storedMap } from "../../entity/stored_collections.ts";
-import { context } from "../../system/global.ts";
-import type { Workflows } from "../../workflow/workflow_types.ts";
-import { Backoff } from "../../world/backoff.ts";
-import { randomId } from "../../world/random.ts";
+import { entity, servicesOf } from "../../services/entity/entity.ts";
+import type { Entities, EntityProxy } from "../../services/entity/entity_types.ts";
+import { WORKFLOW_PREFIX } from "../../services/entity/key.ts";
+import { type StoredMap, storedMap } from "../../services/entity/stored_collections.ts";
+import { context } from "../../actors/system/global.ts";
+import type { Workflows } from "../../services/workflow/workflow_types.ts";
+import { Backoff } from "../../base/platform/backoff.ts";
+import { randomId } from "../../base/platform/random.ts";
 import { type Edits, firstEditedSince, versionOf } from "../history/edits.ts";
 import type { HistoryBounds } from "../history/history.ts";
 import { type CutState, HistoryStart } from "../history/history_start.ts";

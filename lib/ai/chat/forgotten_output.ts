@@ -7,8 +7,8 @@
  * @module
  */
 
-import { propertiesOf } from "../../properties.ts";
-import type { OutputEvent } from "../../workflow/workflow_types.ts";
+import { propertiesOf } from "../../base/properties.ts";
+import type { OutputEvent } from "../../services/workflow/workflow_types.ts";
 
 export function withoutForgotten(events: readonly OutputEvent[]): OutputEvent[] {
   const end = endOfForgetting(events);

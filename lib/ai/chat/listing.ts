@@ -1,7 +1,7 @@
 /** Keeps a chat's row in its user's list up to date: its time and its title. */
 
 import type { UIMessage } from "ai";
-import type { EntityProxy } from "../../entity/entity_types.ts";
+import type { EntityProxy } from "../../services/entity/entity_types.ts";
 import type { Transcript } from "../history/transcript.ts";
 import { messagesOf } from "../history/turn.ts";
 import type { ChatList, ChatRow } from "./chat_list.ts";

@@ -1,15 +1,15 @@
 /** How the routes of a chat call its entities from their node. */
 
 import { type RunSource, SEARCHED_STEPS } from "../../client/chat/run_events.ts";
-import { hostsWithout } from "../../entity/entity.ts";
-import type { EntityAtOptions } from "../../entity/entity_types.ts";
-import { isPulsingError } from "../../errors.ts";
-import { isWorthRepeating } from "../../failed_calls.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
-import type { ServiceHost } from "../../system/services/service_host.ts";
-import { followRun } from "../../workflow/workflow.ts";
-import { Backoff, backoffMs } from "../../world/backoff.ts";
-import { machineOf, sleep } from "../../world/clock.ts";
+import { hostsWithout } from "../../services/entity/entity.ts";
+import type { EntityAtOptions } from "../../services/entity/entity_types.ts";
+import { isPulsingError } from "../../base/errors.ts";
+import { isWorthRepeating } from "../../base/failed_calls.ts";
+import type { ActorSystem } from "../../actors/system/actor_system.ts";
+import type { ServiceHost } from "../../actors/system/services/service_host.ts";
+import { followRun } from "../../services/workflow/workflow.ts";
+import { Backoff, backoffMs } from "../../base/platform/backoff.ts";
+import { machineOf, sleep } from "../../base/platform/clock.ts";
 import type { AnswerRun } from "./answer_run.ts";
 
 /** The pauses before these repeats take 5 s together. Bun closes a silent connection after 10 s. */

@@ -5,7 +5,16 @@ import { approvalEvent } from "../../client/chat/answer_stream.ts";
 import type { PageRequest } from "../../client/chat/page_protocol.ts";
 import type { Chunk } from "../../client/chat/shown_chunks.ts";
 import { badRequest, HttpError } from "../../http/http_error.ts";
-import { boolean, type Check, check, isObject, isText, list, oneOf, text } from "../../options.ts";
+import {
+  boolean,
+  type Check,
+  check,
+  isObject,
+  isText,
+  list,
+  oneOf,
+  text,
+} from "../../base/options.ts";
 import { countValues } from "../history/json.ts";
 import { type ClientResult, outputEvent } from "../tools/client_tools.ts";
 import type { ChatInput } from "./chat_types.ts";

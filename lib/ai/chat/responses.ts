@@ -3,8 +3,8 @@
 import { UI_MESSAGE_STREAM_HEADERS } from "ai";
 import type { Chunk } from "../../client/chat/shown_chunks.ts";
 import type { HttpError } from "../../http/http_error.ts";
-import type { ServiceHost } from "../../system/services/service_host.ts";
-import type { Timer } from "../../world/clock.ts";
+import type { ServiceHost } from "../../actors/system/services/service_host.ts";
+import type { Timer } from "../../base/platform/clock.ts";
 import { toJson } from "../history/json.ts";
 import type { ClientStream } from "./client_stream.ts";
 import { asOneWait } from "./node_calls.ts";

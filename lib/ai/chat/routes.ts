@@ -1,7 +1,7 @@
 /** The HTTP routes of a chat, which `openChat` and the SDK's `DefaultChatTransport` call. */
 
 import type { UIMessage } from "ai";
-import { isPulsingError } from "../../errors.ts";
+import { isPulsingError } from "../../base/errors.ts";
 import {
   badRequest,
   HttpError,
@@ -11,8 +11,8 @@ import {
   wrongMethod,
 } from "../../http/http_error.ts";
 import { readPlainJson } from "../../http/request_body.ts";
-import { checkOption, integer } from "../../options.ts";
-import type { ServiceHost } from "../../system/services/service_host.ts";
+import { checkOption, integer } from "../../base/options.ts";
+import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 import { MAX_OPEN_ANSWERS } from "./admission.ts";
 import { ChatFeeds } from "./chat_feeds.ts";
 import type { ChatParts } from "./conversation.ts";

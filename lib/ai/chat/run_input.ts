@@ -9,7 +9,7 @@
  */
 
 import type { FileUIPart, TextUIPart, UIMessage } from "ai";
-import type { ArgumentRules } from "../../workflow/run_control.ts";
+import type { ArgumentRules } from "../../services/workflow/run_control.ts";
 import { hasFiles, noteFor, STAND_IN_URL, withoutFiles, withUrls } from "../history/file_parts.ts";
 import type { Transcript } from "../history/transcript.ts";
 import type { ChatInput, ChatOptions } from "./chat_types.ts";

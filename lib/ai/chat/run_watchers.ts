@@ -9,9 +9,9 @@
  */
 
 import { hasEnded, runEvents } from "../../client/chat/run_events.ts";
-import { outsideCalls, startInBackground } from "../../service/run_outside_call.ts";
-import type { ServiceHost } from "../../system/services/service_host.ts";
-import type { Timer } from "../../world/clock.ts";
+import { outsideCalls, startInBackground } from "../../services/hosting/run_outside_call.ts";
+import type { ServiceHost } from "../../actors/system/services/service_host.ts";
+import type { Timer } from "../../base/platform/clock.ts";
 import { isPausedAndCancelled, waitsForUser } from "./answer_run.ts";
 import type { ChatParts } from "./conversation.ts";
 import { retryInterrupted, runSource, systemOf } from "./node_calls.ts";

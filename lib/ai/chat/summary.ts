@@ -1,8 +1,8 @@
 /** Calls a chat's `summarize` so that neither its output nor its failure reaches the answer. */
 
-import { check, checkArgument, isText } from "../../options.ts";
-import { controlOf } from "../../workflow/run_control.ts";
-import type { WorkflowContext } from "../../workflow/workflow_types.ts";
+import { check, checkArgument, isText } from "../../base/options.ts";
+import { controlOf } from "../../services/workflow/run_control.ts";
+import type { WorkflowContext } from "../../services/workflow/workflow_types.ts";
 import { agentOf } from "../agent_state.ts";
 import { toModelMessages } from "../history/model_outputs.ts";
 import type { ChatOptions } from "./chat_types.ts";

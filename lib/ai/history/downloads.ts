@@ -1,7 +1,7 @@
 /** Downloads the files of one request to a model, within the rules of its chat. */
 
-import { untilAborted } from "../../system/services/waiting.ts";
-import { abortAfter, type Clock } from "../../world/clock.ts";
+import { untilAborted } from "../../actors/system/services/waiting.ts";
+import { abortAfter, type Clock } from "../../base/platform/clock.ts";
 
 /** The time for one file, with its redirects. */
 const TIMEOUT_MS = 30_000;

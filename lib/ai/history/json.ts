@@ -1,7 +1,7 @@
 /** Writes and measures the values of a chat as JSON. */
 
-import { type Check, check } from "../../options.ts";
-import { clientJsonOf } from "../../own_fields.ts";
+import { type Check, check } from "../../base/options.ts";
+import { clientJsonOf } from "../../base/own_fields.ts";
 
 /** An entity can store a cycle, but a chat with one could neither be read nor answered. */
 export const JSON_DATA: Check = check("data that JSON can hold, without a cycle", (value) => {

@@ -9,7 +9,7 @@
  */
 
 import type { LanguageModelMiddleware, UIMessage } from "ai";
-import type { LogFields } from "../../world/logger.ts";
+import type { LogFields } from "../../base/platform/logger.ts";
 import { isFinal } from "../model/model_errors.ts";
 import type { Model, ModelRequest } from "../model_parts.ts";
 import { type DownloadRules, Downloads } from "./downloads.ts";

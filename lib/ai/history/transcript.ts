@@ -1,7 +1,7 @@
 /** The stored messages of a chat. A read loads only the turns that it needs. */
 
 import type { UIMessage } from "ai";
-import type { StoredMap } from "../../entity/stored_collections.ts";
+import type { StoredMap } from "../../services/entity/stored_collections.ts";
 import { type Edits, withEdit } from "./edits.ts";
 import { hasFiles, urlsOf, withUrlLengths, withUrls } from "./file_parts.ts";
 import { countValues, sizeOf } from "./json.ts";

@@ -1,7 +1,7 @@
 /** A turn: the unit in which a chat stores its messages. Its fields are a stored format. */
 
 import type { UIMessage } from "ai";
-import { isObject } from "../../options.ts";
+import { isObject } from "../../base/options.ts";
 
 /** A message of a turn. In place of its URL, each file has the length of that URL, or `""`. */
 export interface StoredMessage extends UIMessage {

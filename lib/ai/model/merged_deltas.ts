@@ -8,8 +8,8 @@
  * @module
  */
 
-import type { RunControl } from "../../workflow/run_control.ts";
-import type { Timer } from "../../world/clock.ts";
+import type { RunControl } from "../../services/workflow/run_control.ts";
+import type { Timer } from "../../base/platform/clock.ts";
 import { type DeltaPart, isContinuation, type ModelPart } from "../model_parts.ts";
 
 /** Once this many parts are held, they are passed on without waiting for the tick. */

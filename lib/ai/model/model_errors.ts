@@ -1,12 +1,12 @@
 /** Decides whether and when a call of a model is repeated, and restores its stored error. */
 
 import { APICallError, TypeValidationError } from "ai";
-import { isObject } from "../../options.ts";
-import { causeChain } from "../../workflow/journal/error_fields.ts";
-import { type InternalStepOptions, KEEPS_SLOT } from "../../workflow/run_control.ts";
-import { stepBackoffOf } from "../../workflow/step_options.ts";
-import type { StepOptions } from "../../workflow/workflow_types.ts";
-import { backoffMs } from "../../world/backoff.ts";
+import { isObject } from "../../base/options.ts";
+import { causeChain } from "../../services/workflow/journal/error_fields.ts";
+import { type InternalStepOptions, KEEPS_SLOT } from "../../services/workflow/run_control.ts";
+import { stepBackoffOf } from "../../services/workflow/step_options.ts";
+import type { StepOptions } from "../../services/workflow/workflow_types.ts";
+import { backoffMs } from "../../base/platform/backoff.ts";
 
 type Pause = number | "never" | undefined;
 

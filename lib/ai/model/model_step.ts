@@ -13,15 +13,15 @@ import {
   type ToolSet,
   wrapLanguageModel,
 } from "ai";
-import { propertiesOf } from "../../properties.ts";
+import { propertiesOf } from "../../base/properties.ts";
 import {
   type Callee,
   CALLS,
   controlOf,
   type StepWatcher,
   WATCHER,
-} from "../../workflow/run_control.ts";
-import type { StepOptions } from "../../workflow/workflow_types.ts";
+} from "../../services/workflow/run_control.ts";
+import type { StepOptions } from "../../services/workflow/workflow_types.ts";
 import {
   appendPart,
   fromStored,

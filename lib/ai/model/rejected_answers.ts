@@ -7,8 +7,8 @@
  * @module
  */
 
-import { propertiesOf } from "../../properties.ts";
-import type { RunControl } from "../../workflow/run_control.ts";
+import { propertiesOf } from "../../base/properties.ts";
+import type { RunControl } from "../../services/workflow/run_control.ts";
 import type { Generated, ModelPart } from "../model_parts.ts";
 
 /** Blames the model's step that has just settled, if the SDK rejects its structured answer. */

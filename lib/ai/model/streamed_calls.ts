@@ -8,7 +8,11 @@
  */
 
 import type { UIMessageChunk } from "ai";
-import { controlOf, type EmittedItem, type StepWatcher } from "../../workflow/run_control.ts";
+import {
+  controlOf,
+  type EmittedItem,
+  type StepWatcher,
+} from "../../services/workflow/run_control.ts";
 import { appendPart, type ModelPart, type Streamed } from "../model_parts.ts";
 import type { Steps } from "../steps.ts";
 import { markOf } from "./plain_history.ts";

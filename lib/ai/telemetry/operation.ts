@@ -9,9 +9,9 @@
  */
 
 import type { Telemetry, TelemetryOptions } from "ai";
-import { controlOf, type RunControl } from "../../workflow/run_control.ts";
-import type { WorkflowContext } from "../../workflow/workflow_types.ts";
-import { AsyncScope } from "../../world/async_scope.ts";
+import { controlOf, type RunControl } from "../../services/workflow/run_control.ts";
+import type { WorkflowContext } from "../../services/workflow/workflow_types.ts";
+import { AsyncScope } from "../../base/platform/async_scope.ts";
 import { denialOf } from "../decision.ts";
 import { registeredIntegrations, type Wrapper } from "./registered_integrations.ts";
 import { type Hook, type OperationEvent, Report, type Span } from "./report.ts";

@@ -9,8 +9,8 @@
  */
 
 import type { Telemetry } from "ai";
-import type { RunControl } from "../../workflow/run_control.ts";
-import { outsideScopes } from "../../world/async_scope.ts";
+import type { RunControl } from "../../services/workflow/run_control.ts";
+import { outsideScopes } from "../../base/platform/async_scope.ts";
 
 /** Makes the one integration that the SDK finds in place of the registered ones. */
 export type Wrapper = (registered: readonly Telemetry[]) => Telemetry;

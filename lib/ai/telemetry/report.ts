@@ -11,8 +11,8 @@
  */
 
 import type { GenerateTextAbortEvent, Telemetry, TelemetryOptions } from "ai";
-import { controlOf } from "../../workflow/run_control.ts";
-import type { WorkflowContext } from "../../workflow/workflow_types.ts";
+import { controlOf } from "../../services/workflow/run_control.ts";
+import type { WorkflowContext } from "../../services/workflow/workflow_types.ts";
 
 /**
  * The subject of a start and an end event: an operation, a round of its loop, or a call in that.

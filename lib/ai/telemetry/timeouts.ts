@@ -9,7 +9,7 @@
  */
 
 import { type GenerateTextStartEvent, getChunkTimeoutMs, getFirstChunkTimeoutMs } from "ai";
-import type { RecordedTimeout, RunControl } from "../../workflow/run_control.ts";
+import type { RecordedTimeout, RunControl } from "../../services/workflow/run_control.ts";
 import type { ModelPart } from "../model_parts.ts";
 
 type Read = () => Promise<ModelPart | undefined>;

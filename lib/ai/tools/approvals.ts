@@ -27,8 +27,8 @@ import {
   type UIMessageChunk,
 } from "ai";
 import { approvalEvent } from "../../client/chat/answer_stream.ts";
-import { propertiesOf } from "../../properties.ts";
-import { controlOf } from "../../workflow/run_control.ts";
+import { propertiesOf } from "../../base/properties.ts";
+import { controlOf } from "../../services/workflow/run_control.ts";
 import { type Decision, decisionChunks, deniedError } from "../decision.ts";
 import { isSameData, plainData, plainInput, restoreInput } from "../plain_data.ts";
 import { type EmitChunk, type Steps, withSignal } from "../steps.ts";

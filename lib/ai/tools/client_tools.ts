@@ -1,8 +1,8 @@
 /** The tools without `execute`, which the client of a chat runs while the run waits. */
 
 import { asSchema, type Tool, type ToolExecutionOptions } from "ai";
-import { PulsingBusinessError } from "../../errors.ts";
-import type { WorkflowContext } from "../../workflow/workflow_types.ts";
+import { PulsingBusinessError } from "../../base/errors.ts";
+import type { WorkflowContext } from "../../services/workflow/workflow_types.ts";
 import { withSignal } from "../steps.ts";
 
 type Tools = Readonly<Record<string, Tool>>;

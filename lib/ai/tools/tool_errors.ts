@@ -1,7 +1,7 @@
 /** How the error of a tool is stored, and which text of it the model and the client get. */
 
-import { isPulsingError } from "../../errors.ts";
-import { propertiesOf } from "../../properties.ts";
+import { isPulsingError } from "../../base/errors.ts";
+import { propertiesOf } from "../../base/properties.ts";
 
 /** Whether a client may read the text of every error of a tool. */
 interface Exposure {

@@ -1,10 +1,14 @@
 /** A tool whose calls are steps, or workflow code. */
 
 import type { ProviderMetadata, Tool, ToolExecutionOptions, UIMessageChunk } from "ai";
-import { PulsingRuntimeError } from "../../errors.ts";
-import { type Callee, CALLS, controlOf, SAVES } from "../../workflow/run_control.ts";
-import type { StepContext, StepOptions, WorkflowContext } from "../../workflow/workflow_types.ts";
-import { AsyncScope } from "../../world/async_scope.ts";
+import { PulsingRuntimeError } from "../../base/errors.ts";
+import { type Callee, CALLS, controlOf, SAVES } from "../../services/workflow/run_control.ts";
+import type {
+  StepContext,
+  StepOptions,
+  WorkflowContext,
+} from "../../services/workflow/workflow_types.ts";
+import { AsyncScope } from "../../base/platform/async_scope.ts";
 import type { Approvals, Decided } from "./approvals.ts";
 import { reportTool, reportToolAtOnce } from "../telemetry/operation.ts";
 import { plainData, plainInput } from "../plain_data.ts";

@@ -1,7 +1,7 @@
 /** `pulsing actors` */
 
-import { isReachable } from "../../cluster/membership/member.ts";
-import { asError } from "../../errors.ts";
+import { isReachable } from "../../actors/cluster/membership/member.ts";
+import { asError } from "../../base/errors.ts";
 import {
   ACTOR_SORTS,
   type ActorRow,
@@ -9,14 +9,14 @@ import {
   isMatch,
   poolText,
   sortActors,
-} from "../../survey/actor_rows.ts";
-import { runningGap } from "../../survey/causes.ts";
-import { age, bytes, sum } from "../../survey/number_formats.ts";
-import { coreOf, findNode } from "../../survey/node_lookup.ts";
-import { gapIn } from "../../survey/snapshot.ts";
-import { Survey } from "../../survey/survey.ts";
-import { sleep } from "../../world/clock.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
+} from "../../operations/queries/actor_rows.ts";
+import { runningGap } from "../../operations/queries/causes.ts";
+import { age, bytes, sum } from "../../operations/queries/number_formats.ts";
+import { coreOf, findNode } from "../../operations/queries/node_lookup.ts";
+import { gapIn } from "../../operations/queries/snapshot.ts";
+import { Survey } from "../../operations/queries/survey.ts";
+import { sleep } from "../../base/platform/clock.ts";
+import type { ActorSystem } from "../../actors/system/actor_system.ts";
 import type { Command, Invocation } from "../command.ts";
 import { CommandError } from "../exit_codes.ts";
 import { ACTOR_COLUMNS, ACTOR_RATES, figure } from "../text/cluster_tables.ts";

@@ -1,11 +1,11 @@
 /** `pulsing backup` and `pulsing restore` */
 
-import type { BackupSummary } from "../../contracts/backups.ts";
-import { bytes, counted } from "../../survey/number_formats.ts";
-import { holdUntilIdle } from "../../system/holds/holding.ts";
-import { loadBackups } from "../../system/services/lazy_backups.ts";
-import { hostOf } from "../../system/services/service_host.ts";
-import { untilAborted } from "../../system/services/waiting.ts";
+import type { BackupSummary } from "../../base/contracts/backups.ts";
+import { bytes, counted } from "../../operations/queries/number_formats.ts";
+import { holdUntilIdle } from "../../actors/system/holds/holding.ts";
+import { loadBackups } from "../../actors/system/services/lazy_backups.ts";
+import { hostOf } from "../../actors/system/services/service_host.ts";
+import { untilAborted } from "../../actors/system/services/waiting.ts";
 import type { Command, Invocation } from "../command.ts";
 import { CommandError } from "../exit_codes.ts";
 import { openInput, withFile, writeWhole } from "../machine/files.ts";

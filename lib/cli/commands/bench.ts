@@ -1,11 +1,11 @@
 /** `pulsing bench` */
 
-import { SYSTEM_ACTOR_PATH } from "../../address.ts";
-import { count, counted, duration } from "../../survey/number_formats.ts";
-import { findActor } from "../../survey/node_lookup.ts";
-import { errorOf, isStream, type PlainError } from "../../survey/plain_value.ts";
-import { timeLimit } from "../../survey/timeout_signal.ts";
-import { sleep } from "../../world/clock.ts";
+import { SYSTEM_ACTOR_PATH } from "../../base/address.ts";
+import { count, counted, duration } from "../../operations/queries/number_formats.ts";
+import { findActor } from "../../operations/queries/node_lookup.ts";
+import { errorOf, isStream, type PlainError } from "../../operations/queries/plain_value.ts";
+import { timeLimit } from "../../operations/queries/timeout_signal.ts";
+import { sleep } from "../../base/platform/clock.ts";
 import { parseValue } from "../arguments.ts";
 import type { Command } from "../command.ts";
 import { CommandError } from "../exit_codes.ts";

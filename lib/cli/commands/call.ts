@@ -1,9 +1,9 @@
 /** `pulsing call` */
 
-import { findEntity } from "../../survey/entity_queries.ts";
-import { findActor } from "../../survey/node_lookup.ts";
-import { isStream } from "../../survey/plain_value.ts";
-import { timeLimit } from "../../survey/timeout_signal.ts";
+import { findEntity } from "../../operations/queries/entity_queries.ts";
+import { findActor } from "../../operations/queries/node_lookup.ts";
+import { isStream } from "../../operations/queries/plain_value.ts";
+import { timeLimit } from "../../operations/queries/timeout_signal.ts";
 import type { Command, Invocation } from "../command.ts";
 import { outcomeOf } from "../exit_codes.ts";
 import { explanationOf, factsOf } from "../failed_call.ts";

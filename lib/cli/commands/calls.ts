@@ -1,13 +1,13 @@
 /** `pulsing calls` */
 
-import { actorName } from "../../survey/actor_rows.ts";
-import { cancelRunning, runnerName, runningGap } from "../../survey/causes.ts";
-import { findNode } from "../../survey/node_lookup.ts";
-import { age, count, duration } from "../../survey/number_formats.ts";
-import { gapIn, type Located } from "../../survey/snapshot.ts";
-import { Survey } from "../../survey/survey.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
-import type { RunningReport } from "../../system/diagnostic_reports.ts";
+import { actorName } from "../../operations/queries/actor_rows.ts";
+import { cancelRunning, runnerName, runningGap } from "../../operations/queries/causes.ts";
+import { findNode } from "../../operations/queries/node_lookup.ts";
+import { age, count, duration } from "../../operations/queries/number_formats.ts";
+import { gapIn, type Located } from "../../operations/queries/snapshot.ts";
+import { Survey } from "../../operations/queries/survey.ts";
+import type { ActorSystem } from "../../actors/system/actor_system.ts";
+import type { RunningReport } from "../../actors/system/diagnostic_reports.ts";
 import type { Command, Invocation } from "../command.ts";
 import { CommandError, type Outcome } from "../exit_codes.ts";
 import { toned } from "../text/style.ts";

@@ -1,7 +1,7 @@
 /** `pulsing dashboard` */
 
-import { loadOutsideCalls } from "../../world/async_scope.ts";
-import { sleep } from "../../world/clock.ts";
+import { loadOutsideCalls } from "../../base/platform/async_scope.ts";
+import { sleep } from "../../base/platform/clock.ts";
 import type { Command } from "../command.ts";
 import { toned } from "../text/style.ts";
 

@@ -4,13 +4,13 @@
  * @module
  */
 
-import { entity as entitiesNamed } from "../../entity/entity.ts";
+import { entity as entitiesNamed } from "../../services/entity/entity.ts";
 import type {
   EntityManagement,
   KeysOptions,
   TransferProgress,
-} from "../../entity/backup/entity_management.ts";
-import { WORKFLOW_PREFIX } from "../../entity/key.ts";
+} from "../../services/entity/backup/entity_management.ts";
+import { WORKFLOW_PREFIX } from "../../services/entity/key.ts";
 import {
   type EntityClass,
   entityClasses,
@@ -20,11 +20,15 @@ import {
   parsePrefixes,
   shownKey,
   storedEntity,
-} from "../../survey/entity_queries.ts";
-import { bytes, counted } from "../../survey/number_formats.ts";
-import { preview } from "../../survey/plain_value.ts";
-import { collectionsOf, collectionSummary, PAGE_ITEMS } from "../../survey/stored_items.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
+} from "../../operations/queries/entity_queries.ts";
+import { bytes, counted } from "../../operations/queries/number_formats.ts";
+import { preview } from "../../operations/queries/plain_value.ts";
+import {
+  collectionsOf,
+  collectionSummary,
+  PAGE_ITEMS,
+} from "../../operations/queries/stored_items.ts";
+import type { ActorSystem } from "../../actors/system/actor_system.ts";
 import { type Action, chooseAction } from "../action.ts";
 import { type Command, type Invocation, withoutHosts } from "../command.ts";
 import { CommandError } from "../exit_codes.ts";

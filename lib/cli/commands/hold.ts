@@ -1,14 +1,14 @@
 /** `pulsing hold` and `pulsing resume` */
 
-import type { HoldOptions } from "../../contracts/holds.ts";
-import { HOST_PREFIX, WORKFLOW_PREFIX } from "../../entity/key.ts";
-import { distinctHolds } from "../../survey/holds.ts";
-import { counted, sum } from "../../survey/number_formats.ts";
-import { subjectOf } from "../../system/holds/hold_list.ts";
-import * as holding from "../../system/holds/holding.ts";
-import type { HoldAnswer } from "../../system/holds/node_holds.ts";
-import { hostOf } from "../../system/services/service_host.ts";
-import { untilAborted } from "../../system/services/waiting.ts";
+import type { HoldOptions } from "../../base/contracts/holds.ts";
+import { HOST_PREFIX, WORKFLOW_PREFIX } from "../../services/entity/key.ts";
+import { distinctHolds } from "../../operations/queries/holds.ts";
+import { counted, sum } from "../../operations/queries/number_formats.ts";
+import { subjectOf } from "../../actors/system/holds/hold_list.ts";
+import * as holding from "../../actors/system/holds/holding.ts";
+import type { HoldAnswer } from "../../actors/system/holds/node_holds.ts";
+import { hostOf } from "../../actors/system/services/service_host.ts";
+import { untilAborted } from "../../actors/system/services/waiting.ts";
 import { type Flags, misused } from "../arguments.ts";
 import type { Command, CommandVisitor, Invocation } from "../command.ts";
 import type { Output } from "../output.ts";

@@ -1,11 +1,11 @@
 /** `pulsing log` */
 
-import { counted } from "../../survey/number_formats.ts";
-import { gapIn, type Located, type Snapshot } from "../../survey/snapshot.ts";
-import { Survey } from "../../survey/survey.ts";
-import type { WarningReport } from "../../system/node_report.ts";
-import type { Visitor } from "../../system/visitor.ts";
-import { sleep } from "../../world/clock.ts";
+import { counted } from "../../operations/queries/number_formats.ts";
+import { gapIn, type Located, type Snapshot } from "../../operations/queries/snapshot.ts";
+import { Survey } from "../../operations/queries/survey.ts";
+import type { WarningReport } from "../../actors/system/node_report.ts";
+import type { Visitor } from "../../actors/system/visitor.ts";
+import { sleep } from "../../base/platform/clock.ts";
 import type { Command, Invocation } from "../command.ts";
 import { logLine } from "../text/trouble_lines.ts";
 

@@ -5,8 +5,8 @@
  */
 
 import type { UpstreamStatus } from "../../openai/mod.ts";
-import type { InitOptions } from "../../system/options/init_options.ts";
-import { loadOutsideCalls } from "../../world/async_scope.ts";
+import type { InitOptions } from "../../actors/system/options/init_options.ts";
+import { loadOutsideCalls } from "../../base/platform/async_scope.ts";
 import { apiKeys } from "../api_keys.ts";
 import { clusterOptions, DEFAULT_ADDRESS } from "../cluster_options.ts";
 import type { Command, Invocation } from "../command.ts";

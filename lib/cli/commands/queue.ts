@@ -1,15 +1,15 @@
 /** `pulsing queue` */
 
-import type { QueueDeadLetters } from "../../contracts/jobs.ts";
-import type { QueueRecord, QueueStats } from "../../contracts/queues.ts";
-import { hasQueue, type StoredNames } from "../../offline/storage_reader.ts";
-import { compareText } from "../../survey/actor_rows.ts";
-import { ago, counted } from "../../survey/number_formats.ts";
-import { allNames, mayHaveQueue, omittedIn } from "../../survey/queue_queries.ts";
-import { gapIn, type Snapshot } from "../../survey/snapshot.ts";
-import { Survey } from "../../survey/survey.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
-import { within } from "../../system/services/waiting.ts";
+import type { QueueDeadLetters } from "../../base/contracts/jobs.ts";
+import type { QueueRecord, QueueStats } from "../../base/contracts/queues.ts";
+import { hasQueue, type StoredNames } from "../../operations/storage_readers/storage_reader.ts";
+import { compareText } from "../../operations/queries/actor_rows.ts";
+import { ago, counted } from "../../operations/queries/number_formats.ts";
+import { allNames, mayHaveQueue, omittedIn } from "../../operations/queries/queue_queries.ts";
+import { gapIn, type Snapshot } from "../../operations/queries/snapshot.ts";
+import { Survey } from "../../operations/queries/survey.ts";
+import type { ActorSystem } from "../../actors/system/actor_system.ts";
+import { within } from "../../actors/system/services/waiting.ts";
 import { misused } from "../arguments.ts";
 import type { Command, Invocation } from "../command.ts";
 import { CommandError } from "../exit_codes.ts";

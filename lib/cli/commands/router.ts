@@ -4,11 +4,11 @@
  * @module
  */
 
-import { withListenHost } from "../../address.ts";
-import { looksLikeUrl } from "../../wire/node_url.ts";
+import { withListenHost } from "../../base/address.ts";
+import { looksLikeUrl } from "../../actors/wire/node_url.ts";
 import type { OpenaiOptions } from "../../openai/mod.ts";
-import { hasStorageLinks } from "../../system/options/storage_links.ts";
-import { loadOutsideCalls } from "../../world/async_scope.ts";
+import { hasStorageLinks } from "../../actors/system/options/storage_links.ts";
+import { loadOutsideCalls } from "../../base/platform/async_scope.ts";
 import { apiKeys, userOf } from "../api_keys.ts";
 import { type Arguments, misused } from "../arguments.ts";
 import { clusterOptions, DEFAULT_ADDRESS } from "../cluster_options.ts";

@@ -1,15 +1,15 @@
 /** `pulsing run` */
 
-import { actorName } from "../../survey/actor_rows.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
-import { actorSystem, init, shutdown } from "../../system/global.ts";
-import type { InitOptions } from "../../system/options/init_options.ts";
-import { hasStorageLinks } from "../../system/options/storage_links.ts";
-import type { PythonDeclaration, PythonOptions } from "../../system/python_declaration.ts";
-import { python } from "../../system/remote.ts";
-import { untilAborted } from "../../system/services/waiting.ts";
-import { loadOutsideCalls } from "../../world/async_scope.ts";
-import { sleep } from "../../world/clock.ts";
+import { actorName } from "../../operations/queries/actor_rows.ts";
+import type { ActorSystem } from "../../actors/system/actor_system.ts";
+import { actorSystem, init, shutdown } from "../../actors/system/global.ts";
+import type { InitOptions } from "../../actors/system/options/init_options.ts";
+import { hasStorageLinks } from "../../actors/system/options/storage_links.ts";
+import type { PythonDeclaration, PythonOptions } from "../../actors/system/python_declaration.ts";
+import { python } from "../../actors/system/remote.ts";
+import { untilAborted } from "../../actors/system/services/waiting.ts";
+import { loadOutsideCalls } from "../../base/platform/async_scope.ts";
+import { sleep } from "../../base/platform/clock.ts";
 import { misused } from "../arguments.ts";
 import type { Command, Invocation } from "../command.ts";
 import { clusterOptions, DEFAULT_ADDRESS } from "../cluster_options.ts";

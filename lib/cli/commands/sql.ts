@@ -1,6 +1,6 @@
 /** `pulsing sql` */
 
-import { loadOutsideCalls } from "../../world/async_scope.ts";
+import { loadOutsideCalls } from "../../base/platform/async_scope.ts";
 import type { Command } from "../command.ts";
 
 export const sql: Command = {

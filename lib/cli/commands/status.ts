@@ -1,12 +1,12 @@
 /** `pulsing status` */
 
-import { labelsText } from "../../link/handshake/labels.ts";
-import { runningGap } from "../../survey/causes.ts";
-import { heldWork } from "../../survey/holds.ts";
-import type { NodeRow } from "../../survey/snapshot.ts";
-import { Survey } from "../../survey/survey.ts";
-import { TROUBLE_QUERY, troublesIn, uncheckedIn } from "../../survey/troubles.ts";
-import { sleep } from "../../world/clock.ts";
+import { labelsText } from "../../actors/link/handshake/labels.ts";
+import { runningGap } from "../../operations/queries/causes.ts";
+import { heldWork } from "../../operations/queries/holds.ts";
+import type { NodeRow } from "../../operations/queries/snapshot.ts";
+import { Survey } from "../../operations/queries/survey.ts";
+import { TROUBLE_QUERY, troublesIn, uncheckedIn } from "../../operations/queries/troubles.ts";
+import { sleep } from "../../base/platform/clock.ts";
 import type { Command } from "../command.ts";
 import { STORAGE_FLAG } from "../storage_flag.ts";
 import { alarm, headline, NODE_COLUMNS } from "../text/cluster_tables.ts";

@@ -1,15 +1,15 @@
 /** `pulsing status --storage`: what a storage holds, and what of it needs attention. */
 
-import { WORKFLOW_PREFIX } from "../../entity/key.ts";
-import { entityClasses } from "../../survey/entity_queries.ts";
-import { troubleOfHold, UNFINISHED_RESTORE } from "../../survey/holds.ts";
-import { counted, sum } from "../../survey/number_formats.ts";
-import { allNames } from "../../survey/queue_queries.ts";
-import { RUN_STATES, type RunTally, tallyRuns } from "../../survey/run_lists.ts";
-import { Survey } from "../../survey/survey.ts";
-import { failedJobs, type Trouble } from "../../survey/troubles.ts";
-import { hostOf } from "../../system/services/service_host.ts";
-import { loadOutsideCalls } from "../../world/async_scope.ts";
+import { WORKFLOW_PREFIX } from "../../services/entity/key.ts";
+import { entityClasses } from "../../operations/queries/entity_queries.ts";
+import { troubleOfHold, UNFINISHED_RESTORE } from "../../operations/queries/holds.ts";
+import { counted, sum } from "../../operations/queries/number_formats.ts";
+import { allNames } from "../../operations/queries/queue_queries.ts";
+import { RUN_STATES, type RunTally, tallyRuns } from "../../operations/queries/run_lists.ts";
+import { Survey } from "../../operations/queries/survey.ts";
+import { failedJobs, type Trouble } from "../../operations/queries/troubles.ts";
+import { hostOf } from "../../actors/system/services/service_host.ts";
+import { loadOutsideCalls } from "../../base/platform/async_scope.ts";
 import { misused } from "../arguments.ts";
 import type { CommandVisitor, Invocation } from "../command.ts";
 import { hashedQueuesNote } from "../storage_flag.ts";
@@ -59,7 +59,9 @@ export async function storedStatus(invocation: Invocation): Promise<void> {
 
 async function heldIn({ system, stored }: CommandVisitor, now: number): Promise<Trouble[]> {
   if (!stored?.names.hasHolds) return [];
-  const { readHolds } = await loadOutsideCalls(() => import("../../offline/read_only_system.ts"));
+  const { readHolds } = await loadOutsideCalls(() =>
+    import("../../operations/storage_readers/read_only_system.ts")
+  );
   const { holds, restore } = await readHolds(hostOf(system), stored.storage);
   if (restore !== undefined) return [UNFINISHED_RESTORE];
   return holds.map((hold) => troubleOfHold(hold, now));

@@ -1,15 +1,15 @@
 /** `pulsing top` */
 
-import { ACTOR_SORTS, type ActorSort } from "../../survey/actor_rows.ts";
-import { runningGap } from "../../survey/causes.ts";
-import { omittedIn } from "../../survey/queue_queries.ts";
-import { gapIn, type Snapshot } from "../../survey/snapshot.ts";
-import { Survey } from "../../survey/survey.ts";
-import { sleep } from "../../world/clock.ts";
+import { ACTOR_SORTS, type ActorSort } from "../../operations/queries/actor_rows.ts";
+import { runningGap } from "../../operations/queries/causes.ts";
+import { omittedIn } from "../../operations/queries/queue_queries.ts";
+import { gapIn, type Snapshot } from "../../operations/queries/snapshot.ts";
+import { Survey } from "../../operations/queries/survey.ts";
+import { sleep } from "../../base/platform/clock.ts";
 import type { Command, Invocation } from "../command.ts";
 import { Screen } from "../screen.ts";
 import { topScreen } from "../text/top_screen.ts";
-import type { Visitor } from "../../system/visitor.ts";
+import type { Visitor } from "../../actors/system/visitor.ts";
 import { nodeJson } from "./status.ts";
 
 /** How often the screen looks for changes of the members, and the shortest time to measure rates. */

@@ -1,10 +1,10 @@
 /** `pulsing topic` */
 
-import { counted } from "../../survey/number_formats.ts";
-import { allNames, omittedIn } from "../../survey/queue_queries.ts";
-import { gapIn, type Snapshot } from "../../survey/snapshot.ts";
-import { Survey } from "../../survey/survey.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
+import { counted } from "../../operations/queries/number_formats.ts";
+import { allNames, omittedIn } from "../../operations/queries/queue_queries.ts";
+import { gapIn, type Snapshot } from "../../operations/queries/snapshot.ts";
+import { Survey } from "../../operations/queries/survey.ts";
+import type { ActorSystem } from "../../actors/system/actor_system.ts";
 import type { Command, Invocation } from "../command.ts";
 import { CommandError, type Outcome } from "../exit_codes.ts";
 import { figure } from "../text/cluster_tables.ts";

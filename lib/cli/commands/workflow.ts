@@ -1,17 +1,32 @@
 /** `pulsing workflow` */
 
-import { WORKFLOW_PREFIX } from "../../entity/key.ts";
-import { problemOfDecision } from "../../survey/agent_steps.ts";
-import { parseKey } from "../../survey/entity_queries.ts";
-import { countPaused, RUN_STATES, runCounts, runRows, tallyRuns } from "../../survey/run_lists.ts";
-import { CANCEL_IS_KEPT, cancelRun, retryRun, type SteeredRun } from "../../survey/run_steering.ts";
-import { readTree } from "../../survey/run_tree.ts";
-import { inspectRun, readOutline } from "../../survey/run_values.ts";
-import { Survey } from "../../survey/survey.ts";
-import { findWorkflow, withPausedCounts, workflowRows } from "../../survey/workflow_queries.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
-import { workflow as workflowNamed } from "../../workflow/workflow.ts";
-import type { RunStatus, WorkflowRun } from "../../workflow/workflow_types.ts";
+import { WORKFLOW_PREFIX } from "../../services/entity/key.ts";
+import { problemOfDecision } from "../../operations/queries/agent_steps.ts";
+import { parseKey } from "../../operations/queries/entity_queries.ts";
+import {
+  countPaused,
+  RUN_STATES,
+  runCounts,
+  runRows,
+  tallyRuns,
+} from "../../operations/queries/run_lists.ts";
+import {
+  CANCEL_IS_KEPT,
+  cancelRun,
+  retryRun,
+  type SteeredRun,
+} from "../../operations/queries/run_steering.ts";
+import { readTree } from "../../operations/queries/run_tree.ts";
+import { inspectRun, readOutline } from "../../operations/queries/run_values.ts";
+import { Survey } from "../../operations/queries/survey.ts";
+import {
+  findWorkflow,
+  withPausedCounts,
+  workflowRows,
+} from "../../operations/queries/workflow_queries.ts";
+import type { ActorSystem } from "../../actors/system/actor_system.ts";
+import { workflow as workflowNamed } from "../../services/workflow/workflow.ts";
+import type { RunStatus, WorkflowRun } from "../../services/workflow/workflow_types.ts";
 import { type Action, chooseAction } from "../action.ts";
 import { type Command, type Invocation, withoutHosts } from "../command.ts";
 import { CommandError } from "../exit_codes.ts";

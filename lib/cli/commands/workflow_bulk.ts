@@ -7,13 +7,13 @@
  * @module
  */
 
-import { isPulsingError } from "../../errors.ts";
-import { parseKey, shownKey } from "../../survey/entity_queries.ts";
-import { RUN_STATES, runRows, type TypedFilter } from "../../survey/run_lists.ts";
-import { changeListedRun, type Verb } from "../../survey/run_steering.ts";
-import { findWorkflow, shownState } from "../../survey/workflow_queries.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
-import type { ListedState, RunRow } from "../../workflow/workflow_types.ts";
+import { isPulsingError } from "../../base/errors.ts";
+import { parseKey, shownKey } from "../../operations/queries/entity_queries.ts";
+import { RUN_STATES, runRows, type TypedFilter } from "../../operations/queries/run_lists.ts";
+import { changeListedRun, type Verb } from "../../operations/queries/run_steering.ts";
+import { findWorkflow, shownState } from "../../operations/queries/workflow_queries.ts";
+import type { ActorSystem } from "../../actors/system/actor_system.ts";
+import type { ListedState, RunRow } from "../../services/workflow/workflow_types.ts";
 import type { Invocation } from "../command.ts";
 import { CommandError } from "../exit_codes.ts";
 import { linesOf } from "../input_values.ts";

@@ -6,7 +6,7 @@
 
 import { randomUUID } from "node:crypto";
 import { open, rename, rm } from "node:fs/promises";
-import { asError } from "../../errors.ts";
+import { asError } from "../../base/errors.ts";
 import { CommandError } from "../exit_codes.ts";
 
 const CHUNK_BYTES = 262_144;

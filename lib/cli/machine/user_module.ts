@@ -2,8 +2,8 @@
 
 import { existsSync } from "node:fs";
 import { pathToFileURL } from "node:url";
-import { asError } from "../../errors.ts";
-import { placeOf } from "../../world/thrown_place.ts";
+import { asError } from "../../base/errors.ts";
+import { placeOf } from "../../base/platform/thrown_place.ts";
 import { CommandError } from "../exit_codes.ts";
 
 /** @throws {CommandError} There is no such file. */

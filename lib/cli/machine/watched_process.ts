@@ -11,8 +11,8 @@ import { spawn } from "node:child_process";
 import { type FSWatcher, readdirSync, watch } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import process from "node:process";
-import { endsWithin, systemClock } from "../../world/clock.ts";
-import { systemEnvironment } from "../../world/environment.ts";
+import { endsWithin, systemClock } from "../../base/platform/clock.ts";
+import { systemEnvironment } from "../../base/platform/environment.ts";
 
 /** The variable with the watcher's pid. By the pid, the node's own children know to ignore it. */
 const WATCHER = "PULSING_WATCHER";

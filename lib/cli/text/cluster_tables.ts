@@ -1,7 +1,7 @@
 /** The tables that several commands print. */
 
-import { actorName, type ActorRow, labelOf } from "../../survey/actor_rows.ts";
-import { delayTone } from "../../survey/causes.ts";
+import { actorName, type ActorRow, labelOf } from "../../operations/queries/actor_rows.ts";
+import { delayTone } from "../../operations/queries/causes.ts";
 import {
   age,
   bytes,
@@ -10,7 +10,7 @@ import {
   duration,
   percent,
   shortId,
-} from "../../survey/number_formats.ts";
+} from "../../operations/queries/number_formats.ts";
 import {
   type GroupRow,
   groupRows,
@@ -18,8 +18,8 @@ import {
   type Snapshot,
   STATE_TONES,
   stateCounts,
-} from "../../survey/snapshot.ts";
-import type { QueueFigures } from "../../system/node_report.ts";
+} from "../../operations/queries/snapshot.ts";
+import type { QueueFigures } from "../../actors/system/node_report.ts";
 import { type Line, type Tone, toned } from "./style.ts";
 import { type Column, table } from "./table.ts";
 

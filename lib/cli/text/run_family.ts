@@ -1,10 +1,16 @@
 /** The parent and the children of a run as text, and the commands that lead on from it. */
 
-import { shownKey } from "../../survey/entity_queries.ts";
-import { tokensText, topSpenders } from "../../survey/run_tokens.ts";
-import { type Branch, causeIn, isChild, linesOf, type RunTree } from "../../survey/run_tree.ts";
-import { eventsOfWait, isOpenWait, timeTaken } from "../../survey/workflow_queries.ts";
-import type { RunAddress, RunStatus } from "../../workflow/workflow_types.ts";
+import { shownKey } from "../../operations/queries/entity_queries.ts";
+import { tokensText, topSpenders } from "../../operations/queries/run_tokens.ts";
+import {
+  type Branch,
+  causeIn,
+  isChild,
+  linesOf,
+  type RunTree,
+} from "../../operations/queries/run_tree.ts";
+import { eventsOfWait, isOpenWait, timeTaken } from "../../operations/queries/workflow_queries.ts";
+import type { RunAddress, RunStatus } from "../../services/workflow/workflow_types.ts";
 import { type Line, quoted, toned } from "./style.ts";
 import { tonedState } from "./workflow_tables.ts";
 

@@ -1,11 +1,20 @@
 /** One run as text: its state, its tokens, and its steps with what they have said. */
 
-import { bytes, count, counted } from "../../survey/number_formats.ts";
-import { preview, shortened, wholeText } from "../../survey/plain_value.ts";
-import { type Passage, passagesOfRun, passagesOfSteps } from "../../survey/run_passages.ts";
-import { spentBy, tokensText, topSpenders, totalText } from "../../survey/run_tokens.ts";
-import { blockedElsewhere, branchAt, type RunTree } from "../../survey/run_tree.ts";
-import type { InspectedRun, InspectedStep } from "../../survey/run_values.ts";
+import { bytes, count, counted } from "../../operations/queries/number_formats.ts";
+import { preview, shortened, wholeText } from "../../operations/queries/plain_value.ts";
+import {
+  type Passage,
+  passagesOfRun,
+  passagesOfSteps,
+} from "../../operations/queries/run_passages.ts";
+import {
+  spentBy,
+  tokensText,
+  topSpenders,
+  totalText,
+} from "../../operations/queries/run_tokens.ts";
+import { blockedElsewhere, branchAt, type RunTree } from "../../operations/queries/run_tree.ts";
+import type { InspectedRun, InspectedStep } from "../../operations/queries/run_values.ts";
 import {
   failuresOf,
   outlookOf,
@@ -15,7 +24,7 @@ import {
   stepLabel,
   timeTaken,
   untakenIn,
-} from "../../survey/workflow_queries.ts";
+} from "../../operations/queries/workflow_queries.ts";
 import { figure } from "./cluster_tables.ts";
 import { descendantLines } from "./run_family.ts";
 import { type Line, toned } from "./style.ts";

@@ -1,6 +1,6 @@
 /** Colours and widths of text on a terminal. */
 
-import { escapeControls } from "../../world/text_escaping.ts";
+import { escapeControls } from "../../base/platform/text_escaping.ts";
 
 const CODES = { bold: 1, dim: 2, bad: 31, good: 32, warn: 33, accent: 36 } as const;
 

@@ -1,9 +1,9 @@
 /** One frame of `top`. */
 
-import type { ActorSort } from "../../survey/actor_rows.ts";
-import { count } from "../../survey/number_formats.ts";
-import { type Snapshot, unhealthyFirst } from "../../survey/snapshot.ts";
-import { failingFirst } from "../../system/telemetry/listed_services.ts";
+import type { ActorSort } from "../../operations/queries/actor_rows.ts";
+import { count } from "../../operations/queries/number_formats.ts";
+import { type Snapshot, unhealthyFirst } from "../../operations/queries/snapshot.ts";
+import { failingFirst } from "../../actors/system/telemetry/listed_services.ts";
 import type { WindowSize } from "../terminal.ts";
 import {
   ACTOR_COLUMNS,

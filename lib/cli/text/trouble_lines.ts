@@ -1,11 +1,11 @@
 /** Deaths, blocks, errors and log entries as text. */
 
-import { actorName, type ActorRow, labelOf } from "../../survey/actor_rows.ts";
-import { blockCause, delayTone, recentBlocks } from "../../survey/causes.ts";
-import { ago, duration } from "../../survey/number_formats.ts";
-import type { Located, Snapshot } from "../../survey/snapshot.ts";
-import type { Trouble } from "../../survey/troubles.ts";
-import type { WarningReport } from "../../system/node_report.ts";
+import { actorName, type ActorRow, labelOf } from "../../operations/queries/actor_rows.ts";
+import { blockCause, delayTone, recentBlocks } from "../../operations/queries/causes.ts";
+import { ago, duration } from "../../operations/queries/number_formats.ts";
+import type { Located, Snapshot } from "../../operations/queries/snapshot.ts";
+import type { Trouble } from "../../operations/queries/troubles.ts";
+import type { WarningReport } from "../../actors/system/node_report.ts";
 import { type Line, toned } from "./style.ts";
 
 /** The most problems of one kind that are shown, so that the others stay on the screen. */

@@ -1,8 +1,8 @@
 /** Workflows and lists of runs as text. */
 
-import { shownKey } from "../../survey/entity_queries.ts";
-import { age } from "../../survey/number_formats.ts";
-import { RUN_STATES } from "../../survey/run_lists.ts";
+import { shownKey } from "../../operations/queries/entity_queries.ts";
+import { age } from "../../operations/queries/number_formats.ts";
+import { RUN_STATES } from "../../operations/queries/run_lists.ts";
 import {
   nextRunText,
   pauseText,
@@ -12,8 +12,8 @@ import {
   type Stateful,
   timeTaken,
   type WorkflowRow,
-} from "../../survey/workflow_queries.ts";
-import type { ListedState, RunCounts, RunRow } from "../../workflow/workflow_types.ts";
+} from "../../operations/queries/workflow_queries.ts";
+import type { ListedState, RunCounts, RunRow } from "../../services/workflow/workflow_types.ts";
 import { alarm, figure } from "./cluster_tables.ts";
 import { type Line, toned } from "./style.ts";
 import { type Column, table } from "./table.ts";

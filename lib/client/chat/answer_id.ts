@@ -1,6 +1,6 @@
 /** The ids that a page gives to the answers that it asks for. */
 
-import type { Random } from "../../world/random.ts";
+import type { Random } from "../../base/platform/random.ts";
 
 /** Returns 32 hexadecimal digits. `randomId` needs `toHex` or `Buffer`, which many browsers lack. */
 export function newAnswerId(random: Random): string {

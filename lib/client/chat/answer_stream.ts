@@ -11,10 +11,10 @@
  * @module
  */
 
-import { isWorthRepeating } from "../../failed_calls.ts";
-import type { FollowedEvent, RunProgress } from "../../workflow/workflow_types.ts";
-import { Backoff } from "../../world/backoff.ts";
-import { type Clock, sleep } from "../../world/clock.ts";
+import { isWorthRepeating } from "../../base/failed_calls.ts";
+import type { FollowedEvent, RunProgress } from "../../services/workflow/workflow_types.ts";
+import { Backoff } from "../../base/platform/backoff.ts";
+import { type Clock, sleep } from "../../base/platform/clock.ts";
 import { runEvents, type RunSource, SEARCHED_STEPS } from "./run_events.ts";
 import { type Approval, type Chunk, ShownChunks } from "./shown_chunks.ts";
 import type { ClientRun } from "../client_run.ts";

@@ -8,8 +8,8 @@
  * @module
  */
 
-import { sleep, type Timers } from "../../world/clock.ts";
-import type { Random } from "../../world/random.ts";
+import { sleep, type Timers } from "../../base/platform/clock.ts";
+import type { Random } from "../../base/platform/random.ts";
 import { ChatServer } from "./chat_server.ts";
 import type { ChatMessage } from "./chat_transport.ts";
 import { KnownMessages } from "./known_messages.ts";

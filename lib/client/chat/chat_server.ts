@@ -1,8 +1,8 @@
 /** The requests of a page to the routes of its chat. They notice a lost or silent connection. */
 
-import { backoffMs } from "../../world/backoff.ts";
-import { sleep, type Timers } from "../../world/clock.ts";
-import { type Random, randomFraction } from "../../world/random.ts";
+import { backoffMs } from "../../base/platform/backoff.ts";
+import { sleep, type Timers } from "../../base/platform/clock.ts";
+import { type Random, randomFraction } from "../../base/platform/random.ts";
 import type { OpenChatOptions } from "./open_chat_types.ts";
 
 /** A connection counts as lost after this time without a byte. The server writes every 5 s. */

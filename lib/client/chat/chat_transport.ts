@@ -1,11 +1,11 @@
 /** Connects the `useChat` of the AI SDK to the runs of a workflow, without importing the SDK. */
 
-import { isPulsingError } from "../../errors.ts";
-import { anything, callback, checkOptions, oneOf, type OptionTable } from "../../options.ts";
-import { propertiesOf } from "../../properties.ts";
-import { systemClock } from "../../world/clock.ts";
-import { warnOnConsole } from "../../world/console_warning.ts";
-import { systemRandom } from "../../world/random.ts";
+import { isPulsingError } from "../../base/errors.ts";
+import { anything, callback, checkOptions, oneOf, type OptionTable } from "../../base/options.ts";
+import { propertiesOf } from "../../base/properties.ts";
+import { systemClock } from "../../base/platform/clock.ts";
+import { warnOnConsole } from "../../base/platform/console_warning.ts";
+import { systemRandom } from "../../base/platform/random.ts";
 import type { ClientEntities } from "../client_proxy.ts";
 import type { ClientRun } from "../client_run.ts";
 import { newAnswerId } from "./answer_id.ts";

@@ -1,6 +1,6 @@
 /** What `openChat` does for the older versions of the AI SDK that some frameworks bring. */
 
-import { propertiesOf } from "../../properties.ts";
+import { propertiesOf } from "../../base/properties.ts";
 import type { ChatMessage } from "./chat_transport.ts";
 import type { SdkChat } from "./open_chat_types.ts";
 

@@ -1,7 +1,7 @@
 /** `openChat`: connects the AI SDK's chat object of any framework to the routes of `chat`. */
 
-import { systemTimers } from "../../world/clock.ts";
-import { systemRandom } from "../../world/random.ts";
+import { systemTimers } from "../../base/platform/clock.ts";
+import { systemRandom } from "../../base/platform/random.ts";
 import { ChatPage } from "./chat_page.ts";
 import type { ChatConnection, OpenChatInit, OpenChatOptions, SdkChat } from "./open_chat_types.ts";
 

@@ -1,6 +1,6 @@
 /** The transport of a page: turns the SDK's requests into streams of answers, and ends them. */
 
-import type { Random } from "../../world/random.ts";
+import type { Random } from "../../base/platform/random.ts";
 import { newAnswerId } from "./answer_id.ts";
 import type { ChatServer } from "./chat_server.ts";
 import type { ChatRequest, ChatTransport } from "./chat_transport.ts";

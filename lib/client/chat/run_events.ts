@@ -8,16 +8,16 @@
  * @module
  */
 
-import { type ErrorKind, isPulsingError } from "../../errors.ts";
-import { isWorthRepeating } from "../../failed_calls.ts";
+import { type ErrorKind, isPulsingError } from "../../base/errors.ts";
+import { isWorthRepeating } from "../../base/failed_calls.ts";
 import type {
   FollowedEvent,
   OutputEvent,
   RunProgress,
   RunStatus,
-} from "../../workflow/workflow_types.ts";
-import { Backoff } from "../../world/backoff.ts";
-import { type Clock, sleep } from "../../world/clock.ts";
+} from "../../services/workflow/workflow_types.ts";
+import { Backoff } from "../../base/platform/backoff.ts";
+import { type Clock, sleep } from "../../base/platform/clock.ts";
 
 /** The pauses between polls: growing while the run may wait for its user, and else `quiet`. */
 const POLL_MS = { first: 20, longest: 1_000, quiet: 5_000 };

@@ -9,8 +9,8 @@
  * @module
  */
 
-import { propertiesOf } from "../../properties.ts";
-import type { OutputEvent } from "../../workflow/workflow_types.ts";
+import { propertiesOf } from "../../base/properties.ts";
+import type { OutputEvent } from "../../services/workflow/workflow_types.ts";
 
 /** The SDK's `UIMessageChunk`, without its types: this entry point must load without the SDK. */
 export interface Chunk {

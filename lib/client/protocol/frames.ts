@@ -11,8 +11,8 @@
  * @module
  */
 
-import { type ErrorKind, PulsingRuntimeError } from "../../errors.ts";
-import { uint32At } from "../../wire/big_endian.ts";
+import { type ErrorKind, PulsingRuntimeError } from "../../base/errors.ts";
+import { uint32At } from "../../actors/wire/big_endian.ts";
 
 /** The version of this protocol. A gateway refuses all others. */
 export const VERSION = 1;

@@ -7,7 +7,7 @@
  * @module
  */
 
-import type { StreamSource } from "../../actor/reply_stream.ts";
+import type { StreamSource } from "../../actors/actor/reply_stream.ts";
 import { violation } from "./frames.ts";
 
 /** How far a sender may be ahead of the consumer, plus one item. A result begins with this credit. */

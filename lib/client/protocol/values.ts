@@ -7,16 +7,16 @@
  * @module
  */
 
-import { isStream } from "../../actor/reply_stream.ts";
-import { CODEC_LIMITS } from "../../codec_limits.ts";
-import { PulsingRuntimeError } from "../../errors.ts";
-import { addFields, withoutOrigin } from "../../own_fields.ts";
-import { ByteWriter } from "../../wire/byte_writer.ts";
-import type { CodecHooks, ErrorRules } from "../../wire/codec_hooks.ts";
-import { Decoder } from "../../wire/decoder.ts";
-import { Encoder } from "../../wire/encoder.ts";
-import { FULL_ERRORS } from "../../wire/full_errors.ts";
-import { malformed } from "../../wire/malformed.ts";
+import { isStream } from "../../actors/actor/reply_stream.ts";
+import { CODEC_LIMITS } from "../../base/codec_limits.ts";
+import { PulsingRuntimeError } from "../../base/errors.ts";
+import { addFields, withoutOrigin } from "../../base/own_fields.ts";
+import { ByteWriter } from "../../actors/wire/byte_writer.ts";
+import type { CodecHooks, ErrorRules } from "../../actors/wire/codec_hooks.ts";
+import { Decoder } from "../../actors/wire/decoder.ts";
+import { Encoder } from "../../actors/wire/encoder.ts";
+import { FULL_ERRORS } from "../../actors/wire/full_errors.ts";
+import { malformed } from "../../actors/wire/malformed.ts";
 
 /** Gives a stream in the arguments its id. */
 export type DetachUpload = (stream: object) => number;

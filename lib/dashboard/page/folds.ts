@@ -1,6 +1,6 @@
 /** Texts and values that unfold. The script keeps a fold open for as long as its id is on the page. */
 
-import { preview, wholeText } from "../../survey/plain_value.ts";
+import { preview, wholeText } from "../../operations/queries/plain_value.ts";
 import { type Html, markup, type Part } from "./html.ts";
 import { verbatim } from "./parts.ts";
 

@@ -1,15 +1,15 @@
 /** The banner that every view has during a hold, and the buttons that hold and resume work. */
 
-import type { HoldOptions } from "../../contracts/holds.ts";
+import type { HoldOptions } from "../../base/contracts/holds.ts";
 import {
   hasUnfinishedRestore,
   heldProcessesIn,
   holdsIn,
   UNFINISHED_RESTORE,
-} from "../../survey/holds.ts";
-import { ago } from "../../survey/number_formats.ts";
-import { covers, isTotal, subjectOf } from "../../system/holds/hold_list.ts";
-import { hostOf } from "../../system/services/service_host.ts";
+} from "../../operations/queries/holds.ts";
+import { ago } from "../../operations/queries/number_formats.ts";
+import { covers, isTotal, subjectOf } from "../../actors/system/holds/hold_list.ts";
+import { hostOf } from "../../actors/system/services/service_host.ts";
 import type { Scene } from "../view.ts";
 import { markup, type Part } from "./html.ts";
 import { button, type Column, toned } from "./parts.ts";

@@ -1,6 +1,6 @@
 /** HTML in which users' text stays text. */
 
-import { escapeInLines } from "../../world/text_escaping.ts";
+import { escapeInLines } from "../../base/platform/text_escaping.ts";
 
 /** Markup that {@link markup} has made. It is a class, so no value of a node can pass for one. */
 export class Html {

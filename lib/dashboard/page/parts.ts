@@ -1,6 +1,6 @@
 /** The building blocks of all views. */
 
-import { count } from "../../survey/number_formats.ts";
+import { count } from "../../operations/queries/number_formats.ts";
 import { linkTo, type Place } from "../place.ts";
 import type { SteeringCommand } from "../steering.ts";
 import { type Html, markup, type Part } from "./html.ts";

@@ -1,7 +1,7 @@
 /** What surrounds every view: the tabs, the health of the members, holds, and the age of the figures. */
 
-import { count } from "../../survey/number_formats.ts";
-import { gapIn, STATE_TONES, stateCounts } from "../../survey/snapshot.ts";
+import { count } from "../../operations/queries/number_formats.ts";
+import { gapIn, STATE_TONES, stateCounts } from "../../operations/queries/snapshot.ts";
 import { linkTo, TABS } from "../place.ts";
 import type { Scene } from "../view.ts";
 import { holdBanner } from "./holds.ts";

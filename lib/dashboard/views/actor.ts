@@ -1,11 +1,11 @@
 /** One actor: its instances, a form to call it, and its calls followed over the nodes. */
 
-import { SYSTEM_NAMESPACE } from "../../address.ts";
-import { actorName, type ActorRow, formOf, labelOf } from "../../survey/actor_rows.ts";
-import { callTrees, type TreeCall } from "../../survey/call_trees.ts";
-import { counted, duration } from "../../survey/number_formats.ts";
-import type { Located } from "../../survey/snapshot.ts";
-import type { ErrorReport } from "../../system/diagnostic_reports.ts";
+import { SYSTEM_NAMESPACE } from "../../base/address.ts";
+import { actorName, type ActorRow, formOf, labelOf } from "../../operations/queries/actor_rows.ts";
+import { callTrees, type TreeCall } from "../../operations/queries/call_trees.ts";
+import { counted, duration } from "../../operations/queries/number_formats.ts";
+import type { Located } from "../../operations/queries/snapshot.ts";
+import type { ErrorReport } from "../../actors/system/diagnostic_reports.ts";
 import { type Html, markup } from "../page/html.ts";
 import { card, empty, link, note, table, time, toned } from "../page/parts.ts";
 import type { Scene, View } from "../view.ts";

@@ -7,9 +7,9 @@ import {
   labelOf,
   poolText,
   processText,
-} from "../../survey/actor_rows.ts";
-import { count, duration, percent, shortId } from "../../survey/number_formats.ts";
-import { HOT } from "../../system/telemetry/actor_load.ts";
+} from "../../operations/queries/actor_rows.ts";
+import { count, duration, percent, shortId } from "../../operations/queries/number_formats.ts";
+import { HOT } from "../../actors/system/telemetry/actor_load.ts";
 import { markup } from "../page/html.ts";
 import { card, type Column, figure, link, search, table, time, toned } from "../page/parts.ts";
 import type { Place } from "../place.ts";

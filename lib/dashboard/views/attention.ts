@@ -1,8 +1,8 @@
 /** The top of the first screen: what is wrong, with a link to where it can be seen. */
 
-import { count } from "../../survey/number_formats.ts";
-import { type Trouble, troublesIn, uncheckedIn } from "../../survey/troubles.ts";
-import { hostOf } from "../../system/services/service_host.ts";
+import { count } from "../../operations/queries/number_formats.ts";
+import { type Trouble, troublesIn, uncheckedIn } from "../../operations/queries/troubles.ts";
+import { hostOf } from "../../actors/system/services/service_host.ts";
 import { markup, type Part } from "../page/html.ts";
 import { card, link, note, toned } from "../page/parts.ts";
 import { linkTo, type Place, placeOfRun } from "../place.ts";

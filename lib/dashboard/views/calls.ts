@@ -1,10 +1,10 @@
 /** The calls, streams, jobs and steps that are running, the oldest first. */
 
-import { actorName } from "../../survey/actor_rows.ts";
-import { runnerName, runningGap } from "../../survey/causes.ts";
-import { age, count, counted, duration } from "../../survey/number_formats.ts";
-import { gapIn, type Snapshot } from "../../survey/snapshot.ts";
-import { LONG_MS } from "../../survey/troubles.ts";
+import { actorName } from "../../operations/queries/actor_rows.ts";
+import { runnerName, runningGap } from "../../operations/queries/causes.ts";
+import { age, count, counted, duration } from "../../operations/queries/number_formats.ts";
+import { gapIn, type Snapshot } from "../../operations/queries/snapshot.ts";
+import { LONG_MS } from "../../operations/queries/troubles.ts";
 import { markup, type Part } from "../page/html.ts";
 import { button, card, type Column, link, note, search, table, toned } from "../page/parts.ts";
 import { type Place, placeOfRun } from "../place.ts";

@@ -1,22 +1,22 @@
 /** Entities by class, and what is stored for one. */
 
-import type { InspectedEntity } from "../../entity/protocol.ts";
-import { asError } from "../../errors.ts";
+import type { InspectedEntity } from "../../services/entity/protocol.ts";
+import { asError } from "../../base/errors.ts";
 import {
   awakeKeys,
   type EntityClass,
   entityClasses,
   firstKeys,
   storedEntity,
-} from "../../survey/entity_queries.ts";
-import { bytes, count } from "../../survey/number_formats.ts";
-import { plainValue } from "../../survey/plain_value.ts";
+} from "../../operations/queries/entity_queries.ts";
+import { bytes, count } from "../../operations/queries/number_formats.ts";
+import { plainValue } from "../../operations/queries/plain_value.ts";
 import {
   collectionsOf,
   collectionSummary,
   PAGE_ITEMS,
   type ShownCollection,
-} from "../../survey/stored_items.ts";
+} from "../../operations/queries/stored_items.ts";
 import { foldedValue } from "../page/folds.ts";
 import { type Html, markup } from "../page/html.ts";
 import {

@@ -1,14 +1,14 @@
 /** The failed jobs of one group, the newest first, each with its record and its stack. */
 
-import type { DeadJob, DeadJobPlace, JobFailure } from "../../contracts/jobs.ts";
-import { asError } from "../../errors.ts";
-import { count, counted } from "../../survey/number_formats.ts";
-import { plainValue } from "../../survey/plain_value.ts";
-import { mayHaveQueue } from "../../survey/queue_queries.ts";
-import { groupRows } from "../../survey/snapshot.ts";
-import { timeLimit } from "../../survey/timeout_signal.ts";
-import { hostOf } from "../../system/services/service_host.ts";
-import { untilAborted } from "../../system/services/waiting.ts";
+import type { DeadJob, DeadJobPlace, JobFailure } from "../../base/contracts/jobs.ts";
+import { asError } from "../../base/errors.ts";
+import { count, counted } from "../../operations/queries/number_formats.ts";
+import { plainValue } from "../../operations/queries/plain_value.ts";
+import { mayHaveQueue } from "../../operations/queries/queue_queries.ts";
+import { groupRows } from "../../operations/queries/snapshot.ts";
+import { timeLimit } from "../../operations/queries/timeout_signal.ts";
+import { hostOf } from "../../actors/system/services/service_host.ts";
+import { untilAborted } from "../../actors/system/services/waiting.ts";
 import { type Html, markup, type Part } from "../page/html.ts";
 import { button, card, empty, link, note, time, toned, verbatim } from "../page/parts.ts";
 import type { Place } from "../place.ts";

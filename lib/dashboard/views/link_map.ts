@@ -1,7 +1,7 @@
 /** The members on a circle, with the links between them. */
 
-import { count } from "../../survey/number_formats.ts";
-import { type NodeRow, STATE_TONES } from "../../survey/snapshot.ts";
+import { count } from "../../operations/queries/number_formats.ts";
+import { type NodeRow, STATE_TONES } from "../../operations/queries/snapshot.ts";
 import { type Html, markup } from "../page/html.ts";
 import { card } from "../page/parts.ts";
 import { linkTo } from "../place.ts";

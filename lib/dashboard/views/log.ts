@@ -1,9 +1,14 @@
 /** What has happened on all nodes: deaths, blocked loops, warnings and dead letters. */
 
-import { actorName } from "../../survey/actor_rows.ts";
-import { blockCause, delayTone, recentBlocks, type RepeatedBlock } from "../../survey/causes.ts";
-import { count, duration, shortId, sum } from "../../survey/number_formats.ts";
-import type { Snapshot } from "../../survey/snapshot.ts";
+import { actorName } from "../../operations/queries/actor_rows.ts";
+import {
+  blockCause,
+  delayTone,
+  recentBlocks,
+  type RepeatedBlock,
+} from "../../operations/queries/causes.ts";
+import { count, duration, shortId, sum } from "../../operations/queries/number_formats.ts";
+import type { Snapshot } from "../../operations/queries/snapshot.ts";
 import { markup, type Part } from "../page/html.ts";
 import { card, type Column, empty, figure, note, table, time, toned } from "../page/parts.ts";
 import type { View } from "../view.ts";

@@ -1,8 +1,12 @@
 /** The models of each router, with its queue and the state, load and speed of each server. */
 
-import { count, duration, percent, shortId } from "../../survey/number_formats.ts";
-import type { Located, NodeRow } from "../../survey/snapshot.ts";
-import type { DownServer, ModelFigures, ModelServerFigures } from "../../system/node_report.ts";
+import { count, duration, percent, shortId } from "../../operations/queries/number_formats.ts";
+import type { Located, NodeRow } from "../../operations/queries/snapshot.ts";
+import type {
+  DownServer,
+  ModelFigures,
+  ModelServerFigures,
+} from "../../actors/system/node_report.ts";
 import { markup, type Part } from "../page/html.ts";
 import { card, type Column, empty, figure, search, table, toned } from "../page/parts.ts";
 import type { View } from "../view.ts";

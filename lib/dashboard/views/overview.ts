@@ -1,10 +1,23 @@
 /** The first screen: what needs attention, totals, members, the busiest actors and the last warnings. */
 
-import { labelsText } from "../../link/handshake/labels.ts";
-import { delayTone } from "../../survey/causes.ts";
-import { age, bytes, count, counted, duration, percent, sum } from "../../survey/number_formats.ts";
-import { type NodeRow, STATE_TONES, type Totals, unhealthyFirst } from "../../survey/snapshot.ts";
-import { TROUBLE_QUERY } from "../../survey/troubles.ts";
+import { labelsText } from "../../actors/link/handshake/labels.ts";
+import { delayTone } from "../../operations/queries/causes.ts";
+import {
+  age,
+  bytes,
+  count,
+  counted,
+  duration,
+  percent,
+  sum,
+} from "../../operations/queries/number_formats.ts";
+import {
+  type NodeRow,
+  STATE_TONES,
+  type Totals,
+  unhealthyFirst,
+} from "../../operations/queries/snapshot.ts";
+import { TROUBLE_QUERY } from "../../operations/queries/troubles.ts";
 import { holdControl } from "../page/holds.ts";
 import { type Html, markup } from "../page/html.ts";
 import { card, type Column, figure, link, table, toned } from "../page/parts.ts";

@@ -1,8 +1,13 @@
 /** Queues with the lag and the failed jobs of each group, and topics. */
 
-import { count } from "../../survey/number_formats.ts";
-import { allNames, omittedIn } from "../../survey/queue_queries.ts";
-import { gapIn, type GroupRow, groupRows, type Snapshot } from "../../survey/snapshot.ts";
+import { count } from "../../operations/queries/number_formats.ts";
+import { allNames, omittedIn } from "../../operations/queries/queue_queries.ts";
+import {
+  gapIn,
+  type GroupRow,
+  groupRows,
+  type Snapshot,
+} from "../../operations/queries/snapshot.ts";
 import { holdColumns } from "../page/holds.ts";
 import { markup, type Part } from "../page/html.ts";
 import { card, type Column, figure, link, note, search, table, toned } from "../page/parts.ts";

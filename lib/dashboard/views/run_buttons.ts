@@ -1,9 +1,9 @@
 /** The buttons of a run, and those that answer its waits. */
 
-import { requestOf } from "../../survey/run_passages.ts";
-import type { InspectedStep, Outline } from "../../survey/run_values.ts";
-import { isOpenWait } from "../../survey/workflow_queries.ts";
-import type { RunStatus } from "../../workflow/workflow_types.ts";
+import { requestOf } from "../../operations/queries/run_passages.ts";
+import type { InspectedStep, Outline } from "../../operations/queries/run_values.ts";
+import { isOpenWait } from "../../operations/queries/workflow_queries.ts";
+import type { RunStatus } from "../../services/workflow/workflow_types.ts";
 import { type Html, markup, type Part } from "../page/html.ts";
 import { button } from "../page/parts.ts";
 import type { SteeringCommand } from "../steering.ts";

@@ -1,11 +1,16 @@
 /** One run: its values, its tokens and a page of its timeline. */
 
-import { parseKey } from "../../survey/entity_queries.ts";
-import { count } from "../../survey/number_formats.ts";
-import { passagesOfRun, passagesOfSteps } from "../../survey/run_passages.ts";
-import { spentBy, topSpenders, totalText } from "../../survey/run_tokens.ts";
-import { blockedElsewhere, isChild, readTree, type RunTree } from "../../survey/run_tree.ts";
-import { inspectRun, type Outline, readOutline } from "../../survey/run_values.ts";
+import { parseKey } from "../../operations/queries/entity_queries.ts";
+import { count } from "../../operations/queries/number_formats.ts";
+import { passagesOfRun, passagesOfSteps } from "../../operations/queries/run_passages.ts";
+import { spentBy, topSpenders, totalText } from "../../operations/queries/run_tokens.ts";
+import {
+  blockedElsewhere,
+  isChild,
+  readTree,
+  type RunTree,
+} from "../../operations/queries/run_tree.ts";
+import { inspectRun, type Outline, readOutline } from "../../operations/queries/run_values.ts";
 import {
   findWorkflow,
   pauseText,
@@ -13,10 +18,10 @@ import {
   stepLabel,
   timeTaken,
   untakenIn,
-} from "../../survey/workflow_queries.ts";
-import { hostOf } from "../../system/services/service_host.ts";
-import { workflow } from "../../workflow/workflow.ts";
-import type { WorkflowRun } from "../../workflow/workflow_types.ts";
+} from "../../operations/queries/workflow_queries.ts";
+import { hostOf } from "../../actors/system/services/service_host.ts";
+import { workflow } from "../../services/workflow/workflow.ts";
+import type { WorkflowRun } from "../../services/workflow/workflow_types.ts";
 import { type Html, markup, type Part } from "../page/html.ts";
 import { card, empty, link, note, time, toned } from "../page/parts.ts";
 import { type Place, placeOfStep } from "../place.ts";

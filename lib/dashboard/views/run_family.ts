@@ -1,10 +1,10 @@
 /** The parent of a run and the runs below its children, each as a link. */
 
-import { shownKey } from "../../survey/entity_queries.ts";
-import { tokensText } from "../../survey/run_tokens.ts";
-import { type Branch, causeIn, linesOf, type RunTree } from "../../survey/run_tree.ts";
-import { timeTaken } from "../../survey/workflow_queries.ts";
-import type { RunAddress, RunStatus } from "../../workflow/workflow_types.ts";
+import { shownKey } from "../../operations/queries/entity_queries.ts";
+import { tokensText } from "../../operations/queries/run_tokens.ts";
+import { type Branch, causeIn, linesOf, type RunTree } from "../../operations/queries/run_tree.ts";
+import { timeTaken } from "../../operations/queries/workflow_queries.ts";
+import type { RunAddress, RunStatus } from "../../services/workflow/workflow_types.ts";
 import { type Html, markup } from "../page/html.ts";
 import { link, toned } from "../page/parts.ts";
 import { statePill } from "./run_list.ts";

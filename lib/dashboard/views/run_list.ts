@@ -1,11 +1,16 @@
 /** The runs of one workflow: their numbers by state, and one page of them, the newest first. */
 
-import { parseKey, shownKey } from "../../survey/entity_queries.ts";
-import { count, counted, sum } from "../../survey/number_formats.ts";
-import { RUN_STATES, runOverview } from "../../survey/run_lists.ts";
-import { RUN_TONES, shownState, type Stateful, timeTaken } from "../../survey/workflow_queries.ts";
-import { hostOf } from "../../system/services/service_host.ts";
-import type { RunCounts, RunFilter, RunRow } from "../../workflow/workflow_types.ts";
+import { parseKey, shownKey } from "../../operations/queries/entity_queries.ts";
+import { count, counted, sum } from "../../operations/queries/number_formats.ts";
+import { RUN_STATES, runOverview } from "../../operations/queries/run_lists.ts";
+import {
+  RUN_TONES,
+  shownState,
+  type Stateful,
+  timeTaken,
+} from "../../operations/queries/workflow_queries.ts";
+import { hostOf } from "../../actors/system/services/service_host.ts";
+import type { RunCounts, RunFilter, RunRow } from "../../services/workflow/workflow_types.ts";
 import { type Html, markup, type Part } from "../page/html.ts";
 import { card, type Column, link, note, search, table, time, toned } from "../page/parts.ts";
 import { linkTo, type Place } from "../place.ts";

@@ -1,8 +1,8 @@
 /** The texts and values of a run or a step: folded in the timeline, or whole on pages of their own. */
 
-import { bytes, count } from "../../survey/number_formats.ts";
-import { shortened, wholeText } from "../../survey/plain_value.ts";
-import type { Passage } from "../../survey/run_passages.ts";
+import { bytes, count } from "../../operations/queries/number_formats.ts";
+import { shortened, wholeText } from "../../operations/queries/plain_value.ts";
+import type { Passage } from "../../operations/queries/run_passages.ts";
 import { fold, foldedValue } from "../page/folds.ts";
 import { type Html, markup, type Part } from "../page/html.ts";
 import { link, note } from "../page/parts.ts";

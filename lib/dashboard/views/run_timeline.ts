@@ -6,13 +6,13 @@ import {
   RUN_TONES,
   stepLabel,
   timeTaken,
-} from "../../survey/workflow_queries.ts";
-import { counted } from "../../survey/number_formats.ts";
-import { passagesOfSteps } from "../../survey/run_passages.ts";
-import { tokensText } from "../../survey/run_tokens.ts";
-import { branchAt, isChild, type RunTree } from "../../survey/run_tree.ts";
-import type { InspectedRun, InspectedStep } from "../../survey/run_values.ts";
-import type { StepStatus } from "../../workflow/workflow_types.ts";
+} from "../../operations/queries/workflow_queries.ts";
+import { counted } from "../../operations/queries/number_formats.ts";
+import { passagesOfSteps } from "../../operations/queries/run_passages.ts";
+import { tokensText } from "../../operations/queries/run_tokens.ts";
+import { branchAt, isChild, type RunTree } from "../../operations/queries/run_tree.ts";
+import type { InspectedRun, InspectedStep } from "../../operations/queries/run_values.ts";
+import type { StepStatus } from "../../services/workflow/workflow_types.ts";
 import { type Html, markup, type Part } from "../page/html.ts";
 import { toned } from "../page/parts.ts";
 import { placeOfStep } from "../place.ts";

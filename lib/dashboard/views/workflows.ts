@@ -5,7 +5,7 @@ import {
   withPausedCounts,
   type WorkflowRow,
   workflowRows,
-} from "../../survey/workflow_queries.ts";
+} from "../../operations/queries/workflow_queries.ts";
 import { holdColumns } from "../page/holds.ts";
 import { markup } from "../page/html.ts";
 import { card, type Column, figure, link, table, toned } from "../page/parts.ts";

@@ -9,7 +9,7 @@
 
 import { overLimit } from "../../http/http_error.ts";
 import { Quota } from "../../http/quota.ts";
-import type { ServiceHost } from "../../system/services/service_host.ts";
+import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 import type { GatewayLimits } from "../gateway_limits.ts";
 
 /** Counts such checks by client. */

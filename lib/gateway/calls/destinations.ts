@@ -1,19 +1,19 @@
 /** Passes a call that is allowed to its actor, entity, run, topic or queue. */
 
-import type { ActorRef } from "../../actor/actor_ref.ts";
-import { ReplyStream } from "../../actor/reply_stream.ts";
-import { isPulsingError } from "../../errors.ts";
+import type { ActorRef } from "../../actors/actor/actor_ref.ts";
+import { ReplyStream } from "../../actors/actor/reply_stream.ts";
+import { isPulsingError } from "../../base/errors.ts";
 import type { ClientCall } from "../../http/client_call.ts";
 import { badRequest, HttpError, notFound, notHandled } from "../../http/http_error.ts";
-import type { QueueWriter } from "../../contracts/queues.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
-import { hostOf } from "../../system/services/service_host.ts";
-import type { TopicWriter } from "../../contracts/topics.ts";
-import type { RunStatus } from "../../workflow/workflow_types.ts";
+import type { QueueWriter } from "../../base/contracts/queues.ts";
+import type { ActorSystem } from "../../actors/system/actor_system.ts";
+import { hostOf } from "../../actors/system/services/service_host.ts";
+import type { TopicWriter } from "../../base/contracts/topics.ts";
+import type { RunStatus } from "../../services/workflow/workflow_types.ts";
 import type { Rule, Target } from "../exposure.ts";
 import type { GatewaySettings } from "../gateway_options.ts";
-import { entity } from "../../entity/entity.ts";
-import { workflow } from "../../workflow/workflow.ts";
+import { entity } from "../../services/entity/entity.ts";
+import { workflow } from "../../services/workflow/workflow.ts";
 import { callRun, publicStatus, withPublicPause } from "./run_calls.ts";
 import { isListing, listPage } from "./run_listing.ts";
 

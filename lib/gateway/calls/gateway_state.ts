@@ -1,12 +1,12 @@
 /** What the calls of one gateway on one system share. */
 
-import { isPulsingError } from "../../errors.ts";
+import { isPulsingError } from "../../base/errors.ts";
 import type { HttpApp, Identity } from "../../http/http_app.ts";
 import { HttpError, notHandled } from "../../http/http_error.ts";
 import { Quota } from "../../http/quota.ts";
-import { originOf } from "../../world/pending_connections.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
-import { hostOf, type ServiceHost } from "../../system/services/service_host.ts";
+import { originOf } from "../../base/platform/pending_connections.ts";
+import type { ActorSystem } from "../../actors/system/actor_system.ts";
+import { hostOf, type ServiceHost } from "../../actors/system/services/service_host.ts";
 import type { Rule, Target } from "../exposure.ts";
 import type { GatewaySettings } from "../gateway_options.ts";
 import { AbandonedChecks } from "./abandoned_checks.ts";

@@ -6,19 +6,19 @@
  * @module
  */
 
-import { ReplyStream } from "../../actor/reply_stream.ts";
-import { PulsingTimeoutError } from "../../errors.ts";
+import { ReplyStream } from "../../actors/actor/reply_stream.ts";
+import { PulsingTimeoutError } from "../../base/errors.ts";
 import { ClientCall } from "../../http/client_call.ts";
 import { badRequest, decide, HttpError, notHandled } from "../../http/http_error.ts";
-import type { Timer } from "../../world/clock.ts";
+import type { Timer } from "../../base/platform/clock.ts";
 import { hasMethods, type Target } from "../exposure.ts";
 import { validate } from "../schema.ts";
 import { type Encoded, expired, type Items } from "./resumable_stream.ts";
 import { isListing, listedPrefix } from "./run_listing.ts";
 import { checkRunArguments, firstIndexOf, followsRun, operationsOf } from "./run_calls.ts";
 import type { Caller, GatewayState, Work } from "./gateway_state.ts";
-import type { ObservedWork } from "../../actor/call_observer.ts";
-import { CHANGES } from "../../actor/classes/methods.ts";
+import type { ObservedWork } from "../../actors/actor/call_observer.ts";
+import { CHANGES } from "../../actors/actor/classes/methods.ts";
 
 /** The most arguments of a call. Far more would overflow the stack and fail the actor. */
 const MAX_ARGUMENTS = 256;

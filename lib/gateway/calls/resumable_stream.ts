@@ -10,7 +10,7 @@
  */
 
 import { HttpError } from "../../http/http_error.ts";
-import type { Clock, Timer } from "../../world/clock.ts";
+import type { Clock, Timer } from "../../base/platform/clock.ts";
 
 /** What keeping an item costs on top of its length. */
 const ITEM_BYTES = 64;

@@ -6,10 +6,10 @@
  * @module
  */
 
-import { runAcrossTurns } from "../../actor/current_call.ts";
-import { ReplyStream } from "../../actor/reply_stream.ts";
-import { asError, isPulsingError, PulsingBusinessError } from "../../errors.ts";
-import { isRefusalKind } from "../../failed_calls.ts";
+import { runAcrossTurns } from "../../actors/actor/current_call.ts";
+import { ReplyStream } from "../../actors/actor/reply_stream.ts";
+import { asError, isPulsingError, PulsingBusinessError } from "../../base/errors.ts";
+import { isRefusalKind } from "../../base/failed_calls.ts";
 import type { ClientCall } from "../../http/client_call.ts";
 import { badRequest, HttpError, notHandled } from "../../http/http_error.ts";
 import {
@@ -21,15 +21,15 @@ import {
   nonEmptyText,
   readOptions,
   required,
-} from "../../options.ts";
-import { propertiesOf } from "../../properties.ts";
-import { followRun } from "../../workflow/workflow.ts";
+} from "../../base/options.ts";
+import { propertiesOf } from "../../base/properties.ts";
+import { followRun } from "../../services/workflow/workflow.ts";
 import type {
   FollowedEvent,
   RunProgress,
   RunRow,
   WorkflowRun,
-} from "../../workflow/workflow_types.ts";
+} from "../../services/workflow/workflow_types.ts";
 import type { Target } from "../exposure.ts";
 import { checkedFilter } from "./run_listing.ts";
 

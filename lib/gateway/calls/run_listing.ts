@@ -4,12 +4,12 @@
  * @module
  */
 
-import type { EntityKey } from "../../actor/entity_context.ts";
-import { checkOptions, integer } from "../../options.ts";
-import { propertiesOf } from "../../properties.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
-import { RUN_FILTER, workflow } from "../../workflow/workflow.ts";
-import type { RunFilter, RunRow } from "../../workflow/workflow_types.ts";
+import type { EntityKey } from "../../actors/actor/entity_context.ts";
+import { checkOptions, integer } from "../../base/options.ts";
+import { propertiesOf } from "../../base/properties.ts";
+import type { ActorSystem } from "../../actors/system/actor_system.ts";
+import { RUN_FILTER, workflow } from "../../services/workflow/workflow.ts";
+import type { RunFilter, RunRow } from "../../services/workflow/workflow_types.ts";
 import type { Target } from "../exposure.ts";
 
 /** The rows of a page without a `limit`. */

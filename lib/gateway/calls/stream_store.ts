@@ -1,7 +1,7 @@
 /** The resumable streams of a gateway, by their random ids. */
 
-import type { ServiceHost } from "../../system/services/service_host.ts";
-import { randomId } from "../../world/random.ts";
+import type { ServiceHost } from "../../actors/system/services/service_host.ts";
+import { randomId } from "../../base/platform/random.ts";
 import type { Target } from "../exposure.ts";
 import type { GatewaySettings } from "../gateway_options.ts";
 import { type Encoded, expired, type Items, ResumableStream } from "./resumable_stream.ts";

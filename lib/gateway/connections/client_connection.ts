@@ -11,16 +11,16 @@ import {
   type Welcome,
 } from "../../client/protocol/frames.ts";
 import { encode } from "../../client/protocol/values.ts";
-import { asError } from "../../errors.ts";
+import { asError } from "../../base/errors.ts";
 import { HttpError } from "../../http/http_error.ts";
 import { tooSlow } from "../../http/request_body.ts";
-import type { AcceptedSocket, SocketEvents } from "../../contracts/http_handler.ts";
-import { propertiesOf } from "../../properties.ts";
-import type { Timer } from "../../world/clock.ts";
+import type { AcceptedSocket, SocketEvents } from "../../base/contracts/http_handler.ts";
+import { propertiesOf } from "../../base/properties.ts";
+import type { Timer } from "../../base/platform/clock.ts";
 import type { Caller, GatewayState, Work } from "../calls/gateway_state.ts";
 import { decode } from "./restricted_decoder.ts";
 import { ConnectionCalls, encodeFailure } from "./connection_calls.ts";
-import { type AsyncValues, runWithValues } from "../../world/async_scope.ts";
+import { type AsyncValues, runWithValues } from "../../base/platform/async_scope.ts";
 
 /** The longest frame before the user is known. */
 const MAX_HELLO_BYTES = 16_384;

@@ -1,7 +1,7 @@
 /** The calls, streams and uploads on one connection of a client. */
 
-import { joinTraceContext } from "../../actor/calls/trace_chain.ts";
-import { ReplyStream, toWebStream } from "../../actor/reply_stream.ts";
+import { joinTraceContext } from "../../actors/actor/calls/trace_chain.ts";
+import { ReplyStream, toWebStream } from "../../actors/actor/reply_stream.ts";
 import { type CallBody, Frame, violation } from "../../client/protocol/frames.ts";
 import { ItemReceiver, ItemSender, WINDOW_BYTES } from "../../client/protocol/item_flow.ts";
 import { encode, encodeAnswer, encodeExposedAnswer } from "../../client/protocol/values.ts";

@@ -6,14 +6,14 @@ import { type HonoRequest, wantsWebSocket } from "../../http/http_app.ts";
 import { badRequest, notFound } from "../../http/http_error.ts";
 import { keepOpen, STREAM_HEADERS } from "../../http/long_response_settings.ts";
 import { inTime, readBytes } from "../../http/request_body.ts";
-import type { AcceptedSocket } from "../../contracts/http_handler.ts";
-import { PendingConnections } from "../../world/pending_connections.ts";
-import { randomId } from "../../world/random.ts";
+import type { AcceptedSocket } from "../../base/contracts/http_handler.ts";
+import { PendingConnections } from "../../base/platform/pending_connections.ts";
+import { randomId } from "../../base/platform/random.ts";
 import type { GatewayState } from "../calls/gateway_state.ts";
 import { acceptWebSocket, remoteAddressOf } from "../server_differences.ts";
 import { ClientConnection } from "./client_connection.ts";
 import { ResponseSocket } from "./response_socket.ts";
-import { captureValues } from "../../world/async_scope.ts";
+import { captureValues } from "../../base/platform/async_scope.ts";
 
 /** Connections whose user is not known yet. One more closes the oldest of the busiest address. */
 const MAX_UNIDENTIFIED = 1_024;

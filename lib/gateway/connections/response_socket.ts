@@ -1,6 +1,6 @@
 /** The body of a response as the sending half of a socket. */
 
-import type { AcceptedSocket } from "../../contracts/http_handler.ts";
+import type { AcceptedSocket } from "../../base/contracts/http_handler.ts";
 
 /** Unread bytes that outlast the socket, so that its client can learn why it was closed. */
 const LAST_BYTES = 65_536;

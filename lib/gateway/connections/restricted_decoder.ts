@@ -8,9 +8,9 @@
  */
 
 import { badRequest } from "../../http/http_error.ts";
-import { DEFAULT_LIMITS } from "../../limits.ts";
-import { Ext } from "../../wire/codec_hooks.ts";
-import { Decoder } from "../../wire/decoder.ts";
+import { DEFAULT_LIMITS } from "../../base/limits.ts";
+import { Ext } from "../../actors/wire/codec_hooks.ts";
+import { Decoder } from "../../actors/wire/decoder.ts";
 
 /** Makes the stream for an id in the arguments; `form` is `"web"` for a `ReadableStream`. */
 export type AttachUpload = (id: number, form?: string) => unknown;

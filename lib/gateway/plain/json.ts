@@ -1,10 +1,10 @@
 /** The JSON that plain HTTP clients get. */
 
 import { checkPlain } from "../../client/protocol/values.ts";
-import { isCollectionIterator } from "../../world/is_collection_iterator.ts";
-import { PulsingRuntimeError } from "../../errors.ts";
+import { isCollectionIterator } from "../../base/platform/is_collection_iterator.ts";
+import { PulsingRuntimeError } from "../../base/errors.ts";
 import type { HttpError } from "../../http/http_error.ts";
-import { clientJsonOf } from "../../own_fields.ts";
+import { clientJsonOf } from "../../base/own_fields.ts";
 
 /**
  * Writes a value as one line of JSON.

@@ -1,6 +1,6 @@
 /** A call as one HTTP request with JSON. */
 
-import { traceContextOf } from "../../actor/calls/trace_chain.ts";
+import { traceContextOf } from "../../actors/actor/calls/trace_chain.ts";
 import { type HonoRequest, wantsWebSocket } from "../../http/http_app.ts";
 import { badRequest } from "../../http/http_error.ts";
 import { parseJson, readJson } from "../../http/request_body.ts";

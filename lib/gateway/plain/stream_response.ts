@@ -3,7 +3,7 @@
 import type { Context } from "../../http/http_app.ts";
 import { type HttpError, toHttpError } from "../../http/http_error.ts";
 import { STREAM_HEADERS } from "../../http/long_response_settings.ts";
-import type { Timer } from "../../world/clock.ts";
+import type { Timer } from "../../base/platform/clock.ts";
 import type { Caller, GatewayState } from "../calls/gateway_state.ts";
 import type { OpenStream, Operation } from "../calls/operation.ts";
 import { errorJson } from "./json.ts";

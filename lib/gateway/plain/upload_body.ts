@@ -1,11 +1,11 @@
 /** The body of a request as a stream for an actor. It is read only as fast as the actor reads. */
 
-import { toWebStream } from "../../actor/reply_stream.ts";
+import { toWebStream } from "../../actors/actor/reply_stream.ts";
 import { openBody } from "../../http/body_stream.ts";
 import type { HonoRequest } from "../../http/http_app.ts";
 import { HttpError, overLimit } from "../../http/http_error.ts";
 import { inTime, parseJson, readText } from "../../http/request_body.ts";
-import { LineDecoder } from "../../world/text_decoding.ts";
+import { LineDecoder } from "../../base/platform/text_decoding.ts";
 import type { GatewayState } from "../calls/gateway_state.ts";
 import type { Operation } from "../calls/operation.ts";
 import { checkShape } from "../../http/shape_check.ts";

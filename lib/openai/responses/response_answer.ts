@@ -5,7 +5,7 @@
  */
 
 import type { HttpError } from "../../http/http_error.ts";
-import type { Clock } from "../../world/clock.ts";
+import type { Clock } from "../../base/platform/clock.ts";
 import { errorBody, invalidAnswer } from "../api_error.ts";
 import type { StreamFormat, WholeFormat } from "../chat.ts";
 import { event } from "../chunks.ts";

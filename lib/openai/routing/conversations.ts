@@ -6,7 +6,7 @@
  * @module
  */
 
-import { checksumOf } from "../../world/checksum.ts";
+import { checksumOf } from "../../base/platform/checksum.ts";
 import { type Fields, isFields, isText } from "../type_guards.ts";
 
 /** The most conversations that are remembered. The one that has rested longest makes room. */

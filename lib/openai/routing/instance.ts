@@ -1,7 +1,7 @@
 /** One model on one server, with what a router has measured of it. */
 
-import type { ActorRef } from "../../actor/actor_ref.ts";
-import type { ModelServerFigures } from "../../system/node_report.ts";
+import type { ActorRef } from "../../actors/actor/actor_ref.ts";
+import type { ModelServerFigures } from "../../actors/system/node_report.ts";
 import type { Usage } from "../model.ts";
 import type { ServerFacts } from "../routed_model.ts";
 import { isCount, isFields } from "../type_guards.ts";

@@ -1,9 +1,9 @@
 /** The instances of all models of a router, kept equal to the names of the cluster. */
 
-import type { ActorRef } from "../../actor/actor_ref.ts";
-import type { ActorPath } from "../../address.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
-import { hostOf } from "../../system/services/service_host.ts";
+import type { ActorRef } from "../../actors/actor/actor_ref.ts";
+import type { ActorPath } from "../../base/address.ts";
+import type { ActorSystem } from "../../actors/system/actor_system.ts";
+import { hostOf } from "../../actors/system/services/service_host.ts";
 import { DEFAULT_SLOTS } from "../options.ts";
 import type { ModelSource, RoutedModel } from "../routed_model.ts";
 import { Instance } from "./instance.ts";

@@ -1,6 +1,6 @@
 /** The option `prefixAffinity`: a chat prefers the instance that has seen most of its beginning. */
 
-import { CacheAwarePolicy } from "../../cluster/policies/cache_aware.ts";
+import { CacheAwarePolicy } from "../../actors/cluster/policies/cache_aware.ts";
 import { type ChatMessage, messageText } from "../model.ts";
 import type { Instance } from "./instance.ts";
 

@@ -1,6 +1,6 @@
 /** The requests that wait for a slot, in an order in which their users take turns. */
 
-import type { Clock } from "../../world/clock.ts";
+import type { Clock } from "../../base/platform/clock.ts";
 import { queueFull, queueTimedOut } from "../api_error.ts";
 import type { ServerSlot, SlotRequest } from "./slot_request.ts";
 

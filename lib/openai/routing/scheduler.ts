@@ -7,10 +7,10 @@
  * @module
  */
 
-import type { ActorSystem } from "../../system/actor_system.ts";
-import type { ModelFigures } from "../../system/node_report.ts";
-import { hostOf, type ServiceHost } from "../../system/services/service_host.ts";
-import type { Timer } from "../../world/clock.ts";
+import type { ActorSystem } from "../../actors/system/actor_system.ts";
+import type { ModelFigures } from "../../actors/system/node_report.ts";
+import { hostOf, type ServiceHost } from "../../actors/system/services/service_host.ts";
+import type { Timer } from "../../base/platform/clock.ts";
 import { allBusy, draining } from "../api_error.ts";
 import type { RoutedModel } from "../routed_model.ts";
 import { availableOf, type Candidate, leastFilled } from "./balancer.ts";

@@ -1,8 +1,8 @@
 /** The load and the health of one server, as one router has seen them. */
 
-import type { NodeId } from "../../address.ts";
-import { backoffMs } from "../../world/backoff.ts";
-import type { Logger } from "../../world/logger.ts";
+import type { NodeId } from "../../base/address.ts";
+import { backoffMs } from "../../base/platform/backoff.ts";
+import type { Logger } from "../../base/platform/logger.ts";
 
 /** Failures in a row that set a server aside. A single one may be the fault of its request. */
 const FAILURES_IN_A_ROW = 2;

@@ -1,6 +1,6 @@
 /** What a request asks of the scheduler, and what it gets. */
 
-import type { ActorId } from "../../address.ts";
+import type { ActorId } from "../../base/address.ts";
 import type { ChatMessage } from "../model.ts";
 import type { RoutedModel } from "../routed_model.ts";
 import type { Turn } from "./conversations.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { ActorSystem, NamedActor } from "../../system/actor_system.ts";
+import type { ActorSystem, NamedActor } from "../../actors/system/actor_system.ts";
 import type { ModelSource, RoutedModel, Routing } from "../routed_model.ts";
 import { offersIn } from "./offer_format.ts";
 

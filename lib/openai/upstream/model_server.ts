@@ -4,9 +4,9 @@
  * @module
  */
 
-import { asError } from "../../errors.ts";
-import { propertiesOf } from "../../properties.ts";
-import { type DirectAnswer, sendDirectly } from "../../world/direct_request.ts";
+import { asError } from "../../base/errors.ts";
+import { propertiesOf } from "../../base/properties.ts";
+import { type DirectAnswer, sendDirectly } from "../../base/platform/direct_request.ts";
 import { type ForwardedPiece, type ForwardedRequest, isStreamed } from "../forwarded_routes.ts";
 import type { ChatDelta, ChatRequest, Embeddings, EmbedOptions } from "../model.ts";
 import { type Fields, isText } from "../type_guards.ts";

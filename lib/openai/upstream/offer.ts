@@ -4,11 +4,11 @@
  * @module
  */
 
-import { currentContext } from "../../actor/context.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
-import { hostOf } from "../../system/services/service_host.ts";
-import { endsWithin } from "../../world/clock.ts";
-import { randomId } from "../../world/random.ts";
+import { currentContext } from "../../actors/actor/context.ts";
+import type { ActorSystem } from "../../actors/system/actor_system.ts";
+import { hostOf } from "../../actors/system/services/service_host.ts";
+import { endsWithin } from "../../base/platform/clock.ts";
+import { randomId } from "../../base/platform/random.ts";
 import {
   FORWARDED_ROUTES,
   forwardedHeaders,

@@ -8,9 +8,9 @@
  * @module
  */
 
-import { MAX_TEXT } from "../../actor/metadata.ts";
-import type { ActorPath } from "../../address.ts";
-import type { NamedActor } from "../../system/actor_system.ts";
+import { MAX_TEXT } from "../../actors/actor/metadata.ts";
+import type { ActorPath } from "../../base/address.ts";
+import type { NamedActor } from "../../actors/system/actor_system.ts";
 import type { ModelSource, ServerFacts } from "../routed_model.ts";
 import { isCount } from "../type_guards.ts";
 

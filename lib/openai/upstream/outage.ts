@@ -7,12 +7,12 @@
  * @module
  */
 
-import { MAX_TEXT } from "../../actor/metadata.ts";
-import type { ActorPath } from "../../address.ts";
-import type { ActorSystem, NamedActor } from "../../system/actor_system.ts";
-import type { DownServer } from "../../system/node_report.ts";
-import { hostOf } from "../../system/services/service_host.ts";
-import { randomId } from "../../world/random.ts";
+import { MAX_TEXT } from "../../actors/actor/metadata.ts";
+import type { ActorPath } from "../../base/address.ts";
+import type { ActorSystem, NamedActor } from "../../actors/system/actor_system.ts";
+import type { DownServer } from "../../actors/system/node_report.ts";
+import { hostOf } from "../../actors/system/services/service_host.ts";
+import { randomId } from "../../base/platform/random.ts";
 
 const NAMESPACE = "upstream-outages/";
 

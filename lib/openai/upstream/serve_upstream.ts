@@ -4,7 +4,7 @@
  * @module
  */
 
-import { loadOutsideCalls } from "../../world/async_scope.ts";
+import { loadOutsideCalls } from "../../base/platform/async_scope.ts";
 import { type Upstream, type UpstreamOptions, upstreamSettingsOf } from "./upstream_options.ts";
 
 /**

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { PulsingBusinessError } from "../../errors.ts";
+import { PulsingBusinessError } from "../../base/errors.ts";
 import { HttpError } from "../../http/http_error.ts";
 import { type Fields, isCount, isFields, isText } from "../type_guards.ts";
 

@@ -4,10 +4,10 @@
  * @module
  */
 
-import { asError } from "../../errors.ts";
-import { hostOf, type ServiceHost } from "../../system/services/service_host.ts";
-import { abortAfter, sleep } from "../../world/clock.ts";
-import { RateLimitedWarnings } from "../../world/rate_limited_warnings.ts";
+import { asError } from "../../base/errors.ts";
+import { hostOf, type ServiceHost } from "../../actors/system/services/service_host.ts";
+import { abortAfter, sleep } from "../../base/platform/clock.ts";
+import { RateLimitedWarnings } from "../../base/platform/rate_limited_warnings.ts";
 import { ModelServer } from "./model_server.ts";
 import { Offer, type OfferHost, type OfferTerms } from "./offer.ts";
 import { OutageNotice } from "./outage.ts";

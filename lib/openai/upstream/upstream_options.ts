@@ -17,9 +17,9 @@ import {
   required,
   secret,
   withDefault,
-} from "../../options.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
-import { getSystem } from "../../system/global.ts";
+} from "../../base/options.ts";
+import type { ActorSystem } from "../../actors/system/actor_system.ts";
+import { getSystem } from "../../actors/system/global.ts";
 import { MAX_ID_LENGTH } from "./offer_format.ts";
 
 /** Options of `serveUpstream`. */

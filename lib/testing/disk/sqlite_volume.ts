@@ -7,7 +7,7 @@
  * @module
  */
 
-import type { SimulatedStorage, SqliteDatabase } from "../../world/simulated_machine.ts";
+import type { SimulatedStorage, SqliteDatabase } from "../../base/platform/simulated_machine.ts";
 import type { NodeClock } from "../time/node_clock.ts";
 import { type Command, UndoableDatabase } from "./undoable_database.ts";
 import type { VirtualDisk } from "./virtual_disk.ts";

@@ -1,7 +1,7 @@
 /** `UndoableDatabase`: one SQLite database in memory, which can lose its last transaction. */
 
-import { oldRuntimeError } from "../../world/runtime.ts";
-import type { SqliteDatabase } from "../../world/simulated_machine.ts";
+import { oldRuntimeError } from "../../base/platform/runtime.ts";
+import type { SqliteDatabase } from "../../base/platform/simulated_machine.ts";
 
 /** One use of a database. */
 export interface Command {

@@ -1,13 +1,13 @@
 /** `VirtualDisk`: the files of one simulated host, and the faults of its disk. */
 
-import { PulsingRuntimeError } from "../../errors.ts";
-import { sleep } from "../../world/clock.ts";
-import { type Random, randomInteger } from "../../world/random.ts";
+import { PulsingRuntimeError } from "../../base/errors.ts";
+import { sleep } from "../../base/platform/clock.ts";
+import { type Random, randomInteger } from "../../base/platform/random.ts";
 import { MS } from "../argument_checks.ts";
 import { currentOwner } from "../code_owner.ts";
 import type { Stage } from "../stage.ts";
 import { describe } from "../trace/describe.ts";
-import { checkArgument } from "../../options.ts";
+import { checkArgument } from "../../base/options.ts";
 import type { NodeDisk } from "./node_disk.ts";
 
 const LATENCY_MS = 1;

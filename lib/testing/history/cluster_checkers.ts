@@ -1,6 +1,6 @@
 /** Checkers of members and names: functions that look for errors in a history. */
 
-import type { NodeId } from "../../address.ts";
+import type { NodeId } from "../../base/address.ts";
 import { violation } from "./checkers.ts";
 import type { HistoryEntry } from "./history.ts";
 

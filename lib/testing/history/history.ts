@@ -6,10 +6,10 @@
  * @module
  */
 
-import type { ActorId, ActorPath, NodeId } from "../../address.ts";
-import type { MemberStatus } from "../../cluster/membership/member.ts";
-import { PulsingRuntimeError } from "../../errors.ts";
-import { escapeControls } from "../../world/text_escaping.ts";
+import type { ActorId, ActorPath, NodeId } from "../../base/address.ts";
+import type { MemberStatus } from "../../actors/cluster/membership/member.ts";
+import { PulsingRuntimeError } from "../../base/errors.ts";
+import { escapeControls } from "../../base/platform/text_escaping.ts";
 import { describe } from "../trace/describe.ts";
 
 /**

@@ -8,7 +8,7 @@
  * @module
  */
 
-import { anything, checkOptions } from "../../options.ts";
+import { anything, checkOptions } from "../../base/options.ts";
 import { isSameValue } from "../same_value.ts";
 import { violation } from "./checkers.ts";
 import type { HistoryEntry, RegisterOperation } from "./history.ts";

@@ -1,8 +1,8 @@
 /** `ViewRecorder`: records changes in the members and names that one node sees. */
 
-import type { ActorId, ActorPath, NodeId } from "../../address.ts";
-import type { Member } from "../../cluster/membership/member.ts";
-import type { ActorSystem, NamedActor } from "../../system/actor_system.ts";
+import type { ActorId, ActorPath, NodeId } from "../../base/address.ts";
+import type { Member } from "../../actors/cluster/membership/member.ts";
+import type { ActorSystem, NamedActor } from "../../actors/system/actor_system.ts";
 import type { History } from "./history.ts";
 
 /** A named actor that the node sees. */

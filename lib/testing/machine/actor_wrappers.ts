@@ -1,14 +1,14 @@
 /** Wraps the actors of a simulated node, and the references through which it calls actors. */
 
-import type { ActorTarget } from "../../actor/actor_ref.ts";
-import type { Envelope } from "../../actor/calls/envelope.ts";
-import { tellPromise } from "../../actor/calls/tell_promise.ts";
-import type { ActorCell } from "../../actor/cell/actor_cell.ts";
-import { LocalStream } from "../../actor/cell/local_stream.ts";
-import { ReplyStream } from "../../actor/reply_stream.ts";
-import { SYSTEM_ACTOR_PATH } from "../../address.ts";
-import { InboundCall } from "../../link/calls/inbound_call.ts";
-import { isRuntimeActor } from "../../system/services/runtime_actor_marks.ts";
+import type { ActorTarget } from "../../actors/actor/actor_ref.ts";
+import type { Envelope } from "../../actors/actor/calls/envelope.ts";
+import { tellPromise } from "../../actors/actor/calls/tell_promise.ts";
+import type { ActorCell } from "../../actors/actor/cell/actor_cell.ts";
+import { LocalStream } from "../../actors/actor/cell/local_stream.ts";
+import { ReplyStream } from "../../actors/actor/reply_stream.ts";
+import { SYSTEM_ACTOR_PATH } from "../../base/address.ts";
+import { InboundCall } from "../../actors/link/calls/inbound_call.ts";
+import { isRuntimeActor } from "../../actors/system/services/runtime_actor_marks.ts";
 import { describe, describeCall, describeError, shortPath } from "../trace/describe.ts";
 import type { ShownActor } from "../trace/change_tracker.ts";
 import type { Departure, Outcome, Recorder } from "../trace/recorder.ts";

@@ -2,8 +2,8 @@
 
 import modules from "node:module";
 import process from "node:process";
-import { propertiesOf } from "../../properties.ts";
-import type { Clock } from "../../world/clock.ts";
+import { propertiesOf } from "../../base/properties.ts";
+import type { Clock } from "../../base/platform/clock.ts";
 import { currentOwner, type Owner } from "../code_owner.ts";
 
 /** The part of `bun:test` that is used here. */

@@ -7,8 +7,8 @@
  * @module
  */
 
-import { setSimulatedCode } from "../../system/global.ts";
-import { randomFraction, randomId } from "../../world/random.ts";
+import { setSimulatedCode } from "../../actors/system/global.ts";
+import { randomFraction, randomId } from "../../base/platform/random.ts";
 import { currentOwner } from "../code_owner.ts";
 import { describe } from "../trace/describe.ts";
 import { replaceSockets, watchRealWork } from "./outside_world.ts";

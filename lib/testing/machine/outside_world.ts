@@ -4,8 +4,8 @@ import fs, * as fsByName from "node:fs";
 import fsPromises, * as fsPromisesByName from "node:fs/promises";
 import net from "node:net";
 import process from "node:process";
-import { escapeControls } from "../../world/text_escaping.ts";
-import { PulsingRuntimeError } from "../../errors.ts";
+import { escapeControls } from "../../base/platform/text_escaping.ts";
+import { PulsingRuntimeError } from "../../base/errors.ts";
 import { currentOwner, type Owner } from "../code_owner.ts";
 import type { Stage } from "../stage.ts";
 import {

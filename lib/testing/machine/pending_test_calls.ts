@@ -7,8 +7,8 @@
  * @module
  */
 
-import { PulsingRuntimeError } from "../../errors.ts";
-import type { Clock } from "../../world/clock.ts";
+import { PulsingRuntimeError } from "../../base/errors.ts";
+import type { Clock } from "../../base/platform/clock.ts";
 import type { ClusterTime, Demand } from "../cluster_time.ts";
 
 const MAX_LISTED = 5;

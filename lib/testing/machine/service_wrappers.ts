@@ -1,8 +1,8 @@
 /** Wraps the system of a simulated node, and the writers and readers of its queues and topics. */
 
-import { SYSTEM_ACTOR_PATH } from "../../address.ts";
-import { propertiesOf } from "../../properties.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
+import { SYSTEM_ACTOR_PATH } from "../../base/address.ts";
+import { propertiesOf } from "../../base/properties.ts";
+import type { ActorSystem } from "../../actors/system/actor_system.ts";
 import { describe, describeError } from "../trace/describe.ts";
 import type { Channel } from "../trace/recorder.ts";
 import { currentOwner, type Owner, runAs } from "../code_owner.ts";

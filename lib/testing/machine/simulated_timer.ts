@@ -4,8 +4,8 @@
  * @module
  */
 
-import { captureScopes } from "../../world/async_scope.ts";
-import type { Clock, Timer } from "../../world/clock.ts";
+import { captureScopes } from "../../base/platform/async_scope.ts";
+import type { Clock, Timer } from "../../base/platform/clock.ts";
 import { type Owner, runAs } from "../code_owner.ts";
 
 /** The longest delay. The runtimes treat a longer one, or one that is not positive, as 1 ms. */

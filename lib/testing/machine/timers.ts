@@ -2,7 +2,7 @@
 
 import timers, * as timersByName from "node:timers";
 import timerPromises, * as timerPromisesByName from "node:timers/promises";
-import { type Clock, sleep } from "../../world/clock.ts";
+import { type Clock, sleep } from "../../base/platform/clock.ts";
 import { currentOwner } from "../code_owner.ts";
 import { wantsRealTimers, withRealTimers } from "../time/real_time.ts";
 import {

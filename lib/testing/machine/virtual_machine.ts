@@ -1,12 +1,12 @@
 /** `VirtualMachine`: the process of a simulated node, from one start to the next end. */
 
-import type { ActorTarget } from "../../actor/actor_ref.ts";
-import { ActorCell } from "../../actor/cell/actor_cell.ts";
-import type { ActorSystem } from "../../system/actor_system.ts";
-import { hostOf, removeNode } from "../../system/services/service_host.ts";
-import type { Logger } from "../../world/logger.ts";
-import type { SimulatedMachine, SimulatedStorage } from "../../world/simulated_machine.ts";
-import type { Random } from "../../world/random.ts";
+import type { ActorTarget } from "../../actors/actor/actor_ref.ts";
+import { ActorCell } from "../../actors/actor/cell/actor_cell.ts";
+import type { ActorSystem } from "../../actors/system/actor_system.ts";
+import { hostOf, removeNode } from "../../actors/system/services/service_host.ts";
+import type { Logger } from "../../base/platform/logger.ts";
+import type { SimulatedMachine, SimulatedStorage } from "../../base/platform/simulated_machine.ts";
+import type { Random } from "../../base/platform/random.ts";
 import type { VirtualDisk } from "../disk/virtual_disk.ts";
 import type { Stage } from "../stage.ts";
 import type { NodeClock } from "../time/node_clock.ts";

@@ -6,8 +6,8 @@
  * @module
  */
 
-import { FrameKind, LENGTH_BYTES, MAGIC } from "../../wire/frame.ts";
-import { joined } from "../../world/byte_allocation.ts";
+import { FrameKind, LENGTH_BYTES, MAGIC } from "../../actors/wire/frame.ts";
+import { joined } from "../../base/platform/byte_allocation.ts";
 
 /** Decides how many times the next control frame arrives: 0, 1 or 2. */
 export type DrawCopies = () => number;

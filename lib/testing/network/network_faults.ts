@@ -1,7 +1,7 @@
 /** The faults that a test causes in the network of its cluster. */
 
 import { checkDelay } from "../test_cluster_options.ts";
-import { checkArgument, number, typed } from "../../options.ts";
+import { checkArgument, number, typed } from "../../base/options.ts";
 import type { Delay, Route, RouteConditions } from "./route.ts";
 import type { VirtualHost, VirtualNetwork } from "./virtual_network.ts";
 

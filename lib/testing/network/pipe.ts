@@ -1,6 +1,6 @@
 /** `Pipe`: one direction of a connection in the simulated network. */
 
-import type { Clock } from "../../world/clock.ts";
+import type { Clock } from "../../base/platform/clock.ts";
 import { FrameFaults } from "./frame_faults.ts";
 import type { Delay, Route } from "./route.ts";
 

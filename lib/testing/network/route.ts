@@ -1,7 +1,7 @@
 /** `Route`: the path from one host of the simulated network to another one, with its faults. */
 
-import type { Clock } from "../../world/clock.ts";
-import { type Random, randomFraction, seededRandom } from "../../world/random.ts";
+import type { Clock } from "../../base/platform/clock.ts";
+import { type Random, randomFraction, seededRandom } from "../../base/platform/random.ts";
 
 /** The latency of a simulated network. Writes get random delays in this range. */
 export interface Delay {

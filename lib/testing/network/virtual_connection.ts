@@ -1,6 +1,6 @@
 /** `VirtualConnection`: one end of a connection in the simulated network. */
 
-import type { Connection, ConnectionHandler } from "../../contracts/transport.ts";
+import type { Connection, ConnectionHandler } from "../../base/contracts/transport.ts";
 import type { NodeClock } from "../time/node_clock.ts";
 import type { Pipe } from "./pipe.ts";
 

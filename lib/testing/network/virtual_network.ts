@@ -9,17 +9,17 @@
  * @module
  */
 
-import { formatHostPort, parseHostPort } from "../../address.ts";
-import type { Clock } from "../../world/clock.ts";
-import { PulsingRuntimeError } from "../../errors.ts";
-import { type Random, seededRandom } from "../../world/random.ts";
+import { formatHostPort, parseHostPort } from "../../base/address.ts";
+import type { Clock } from "../../base/platform/clock.ts";
+import { PulsingRuntimeError } from "../../base/errors.ts";
+import { type Random, seededRandom } from "../../base/platform/random.ts";
 import type {
   Connection,
   DialOptions,
   Listener,
   ListenOptions,
   Transport,
-} from "../../contracts/transport.ts";
+} from "../../base/contracts/transport.ts";
 import { NodeClock } from "../time/node_clock.ts";
 import { Pipe } from "./pipe.ts";
 import { DEFAULT_CONDITIONS, Route, type RouteConditions } from "./route.ts";

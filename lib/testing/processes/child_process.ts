@@ -11,7 +11,7 @@ import { type ChildProcess as Child, exec, execFile, spawn } from "node:child_pr
 import process from "node:process";
 import type { Readable } from "node:stream";
 import { fileURLToPath } from "node:url";
-import { PulsingRuntimeError } from "../../errors.ts";
+import { PulsingRuntimeError } from "../../base/errors.ts";
 
 /** The runtime of a process. */
 export type Runtime = "deno" | "bun" | "node";

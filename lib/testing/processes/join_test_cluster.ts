@@ -1,9 +1,9 @@
 /** `joinTestCluster`: makes a script a node of the `ProcessCluster` that has started it. */
 
-import { isPulsingError, PulsingRuntimeError } from "../../errors.ts";
-import { ActorSystem } from "../../system/actor_system.ts";
-import type { InitOptions } from "../../system/options/init_options.ts";
-import { randomInteger, systemRandom } from "../../world/random.ts";
+import { isPulsingError, PulsingRuntimeError } from "../../base/errors.ts";
+import { ActorSystem } from "../../actors/system/actor_system.ts";
+import type { InitOptions } from "../../actors/system/options/init_options.ts";
+import { randomInteger, systemRandom } from "../../base/platform/random.ts";
 import { ANY_PORT } from "./process_protocol.ts";
 
 /** Ports below those that systems hand out by themselves. */

@@ -1,8 +1,8 @@
 /** `NodeProcess`: one node of a `ProcessCluster`, with its process. */
 
-import type { NodeId } from "../../address.ts";
-import { type Clock, endsWithin } from "../../world/clock.ts";
-import { PulsingRuntimeError } from "../../errors.ts";
+import type { NodeId } from "../../base/address.ts";
+import { type Clock, endsWithin } from "../../base/platform/clock.ts";
+import { PulsingRuntimeError } from "../../base/errors.ts";
 import type { ChildProcess, Runtime } from "./child_process.ts";
 import { ANY_PORT, type NodeReport, readReport } from "./process_protocol.ts";
 import type { Launch, OutputStream } from "./process_cluster_options.ts";

@@ -1,14 +1,14 @@
 /** `ProcessCluster`: a cluster of real processes that a test controls. */
 
-import { type Clock, systemClock } from "../../world/clock.ts";
-import type { Member } from "../../cluster/membership/member.ts";
-import { PulsingRuntimeError } from "../../errors.ts";
-import { randomId, systemRandom } from "../../world/random.ts";
-import { LABELS, type Labels } from "../../link/handshake/labels.ts";
-import { readOptions } from "../../options.ts";
-import type { InitOptions } from "../../system/options/init_options.ts";
-import { ActorSystem } from "../../system/actor_system.ts";
-import { SystemActor } from "../../system/system_actor.ts";
+import { type Clock, systemClock } from "../../base/platform/clock.ts";
+import type { Member } from "../../actors/cluster/membership/member.ts";
+import { PulsingRuntimeError } from "../../base/errors.ts";
+import { randomId, systemRandom } from "../../base/platform/random.ts";
+import { LABELS, type Labels } from "../../actors/link/handshake/labels.ts";
+import { readOptions } from "../../base/options.ts";
+import type { InitOptions } from "../../actors/system/options/init_options.ts";
+import { ActorSystem } from "../../actors/system/actor_system.ts";
+import { SystemActor } from "../../actors/system/system_actor.ts";
 import type { Runtime } from "./child_process.ts";
 import { NodeProcess, type ProcessNode } from "./node_process.ts";
 import {

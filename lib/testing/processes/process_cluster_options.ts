@@ -1,7 +1,7 @@
 /** Options of `ProcessCluster`, and how it starts its processes. */
 
-import { LABELS } from "../../link/handshake/labels.ts";
-import { anything, checkOption, list, type OptionTable, readOptions } from "../../options.ts";
+import { LABELS } from "../../actors/link/handshake/labels.ts";
+import { anything, checkOption, list, type OptionTable, readOptions } from "../../base/options.ts";
 import type { ChildProcess, Runtime, RuntimeVersions } from "./child_process.ts";
 import type { TestNodeOptions } from "./join_test_cluster.ts";
 import { type NodeSettings, SETTINGS_VARIABLE, writeSettings } from "./process_protocol.ts";

@@ -7,7 +7,7 @@
  * @module
  */
 
-import type { NodeId } from "../../address.ts";
+import type { NodeId } from "../../base/address.ts";
 
 /** The address of a node that is to choose its port. */
 export const ANY_PORT = "127.0.0.1:0";

@@ -1,6 +1,6 @@
 /** How reports write times, counts and lists. */
 
-import { escapeControls } from "../../world/text_escaping.ts";
+import { escapeControls } from "../../base/platform/text_escaping.ts";
 
 /** The width of a report. Only its paths and commands are wider, so that they can be copied. */
 export const COLUMNS = 100;

@@ -1,7 +1,7 @@
 /** Causes one planned fault in a cluster, and ends it. */
 
-import { isPulsingError } from "../../errors.ts";
-import { type Clock, endsWithin, sleep } from "../../world/clock.ts";
+import { isPulsingError } from "../../base/errors.ts";
+import { type Clock, endsWithin, sleep } from "../../base/platform/clock.ts";
 import type { ClusterParts } from "../cluster_parts.ts";
 import { DEFAULT_CONDITIONS } from "../network/route.ts";
 import type { VirtualNode } from "../virtual_node.ts";

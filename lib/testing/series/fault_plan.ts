@@ -1,7 +1,7 @@
 /** Draws the faults of `chaos`, all before the first one begins, so that any can be left out. */
 
-import { anything, callback, checkOption, checkOptions } from "../../options.ts";
-import { type Random, randomInteger, shuffled } from "../../world/random.ts";
+import { anything, callback, checkOption, checkOptions } from "../../base/options.ts";
+import { type Random, randomInteger, shuffled } from "../../base/platform/random.ts";
 import { countFrom, MS } from "../argument_checks.ts";
 import { groupsText } from "../network/network_faults.ts";
 import { seconds } from "../report/text_formatting.ts";

@@ -7,9 +7,9 @@ import {
   orNull,
   readOptions,
   withDefault,
-} from "../../options.ts";
-import { sleep, type Timer } from "../../world/clock.ts";
-import { type Random, randomInteger } from "../../world/random.ts";
+} from "../../base/options.ts";
+import { sleep, type Timer } from "../../base/platform/clock.ts";
+import { type Random, randomInteger } from "../../base/platform/random.ts";
 import { countFrom, MS } from "../argument_checks.ts";
 import { type ClusterParts, partsOf } from "../cluster_parts.ts";
 import { derivedRandom, PART } from "../derived_random.ts";

@@ -8,7 +8,7 @@ import {
   isText,
   type OptionTable,
   readOptions,
-} from "../../options.ts";
+} from "../../base/options.ts";
 import { countFrom, MS } from "../argument_checks.ts";
 import type { SimulationSummary } from "./summary.ts";
 

@@ -4,8 +4,8 @@ import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, relative, resolve } from "node:path";
 import process from "node:process";
-import { systemEnvironment } from "../../world/environment.ts";
-import { escapeInLines } from "../../world/text_escaping.ts";
+import { systemEnvironment } from "../../base/platform/environment.ts";
+import { escapeInLines } from "../../base/platform/text_escaping.ts";
 
 const TEST_FILE = /(?:^|[._/\\])(?:test|spec)\.[cm]?[jt]sx?$/;
 

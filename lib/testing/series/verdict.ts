@@ -2,7 +2,7 @@
 
 import type { Stage } from "../stage.ts";
 import { messageOf } from "../trace/describe.ts";
-import { callback, checkArgument } from "../../options.ts";
+import { callback, checkArgument } from "../../base/options.ts";
 
 /** On a terminal, assertions colour their messages. A report would show that as escapes. */
 // deno-lint-ignore no-control-regex -- it finds a control sequence

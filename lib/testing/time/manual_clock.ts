@@ -1,6 +1,6 @@
 /** `ManualClock`: a clock that stands still until a test moves it. */
 
-import type { Clock, Timer } from "../../world/clock.ts";
+import type { Clock, Timer } from "../../base/platform/clock.ts";
 import { nextTurn } from "./next_turn.ts";
 import { TimerHeap } from "./timer_heap.ts";
 

@@ -1,6 +1,6 @@
 /** The pause between two events of a simulation. */
 
-import { pendingImports } from "../../world/async_scope.ts";
+import { pendingImports } from "../../base/platform/async_scope.ts";
 import { realClock } from "./real_time.ts";
 
 /**

@@ -1,7 +1,7 @@
 /** `NodeClock`: the event loop of one simulated node. */
 
-import type { Clock, Timer } from "../../world/clock.ts";
-import type { SimulatedMachine } from "../../world/simulated_machine.ts";
+import type { Clock, Timer } from "../../base/platform/clock.ts";
+import type { SimulatedMachine } from "../../base/platform/simulated_machine.ts";
 
 /** What a node does in one turn of its event loop. */
 type Work = () => void;

@@ -1,6 +1,6 @@
 /** The time of the real machine, for code that runs while the globals are simulated. */
 
-import type { Clock } from "../../world/clock.ts";
+import type { Clock } from "../../base/platform/clock.ts";
 
 const { setImmediate: immediate, setTimeout: timeout, clearTimeout: clear } = globalThis;
 

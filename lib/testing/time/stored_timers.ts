@@ -1,6 +1,6 @@
 /** `StoredTimers`: lets long times pass by jumping from one stored timer to the next. */
 
-import { keyText, SCHEDULE_KEY, WORKFLOW_PREFIX } from "../../entity/key.ts";
+import { keyText, SCHEDULE_KEY, WORKFLOW_PREFIX } from "../../services/entity/key.ts";
 import { checkSpan, type ManualClock } from "./manual_clock.ts";
 
 /** The clock does not jump when a timer is this close. A running step always has such a timer. */

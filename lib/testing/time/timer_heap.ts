@@ -1,6 +1,6 @@
 /** `TimerHeap`: the timers of a manual clock, sorted by their times. */
 
-import type { Timer } from "../../world/clock.ts";
+import type { Timer } from "../../base/platform/clock.ts";
 
 /** The place of a timer that is not in a heap. */
 const NOWHERE = -1;

@@ -1,7 +1,7 @@
 /** `until`: waits until a condition holds in a cluster. */
 
-import { type Clock, endsWithin, sleep } from "../../world/clock.ts";
-import { PulsingRuntimeError } from "../../errors.ts";
+import { type Clock, endsWithin, sleep } from "../../base/platform/clock.ts";
+import { PulsingRuntimeError } from "../../base/errors.ts";
 import {
   anything,
   callback,
@@ -10,7 +10,7 @@ import {
   type OptionTable,
   range,
   typed,
-} from "../../options.ts";
+} from "../../base/options.ts";
 import { MS } from "../argument_checks.ts";
 
 /** How long to wait. */

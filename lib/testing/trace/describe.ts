@@ -1,7 +1,7 @@
 /** Short texts of values, equal on all runtimes. Making one calls no getter of the value. */
 
-import { ActorRef } from "../../actor/actor_ref.ts";
-import { refOfProxy } from "../../actor/classes/proxy.ts";
+import { ActorRef } from "../../actors/actor/actor_ref.ts";
+import { refOfProxy } from "../../actors/actor/classes/proxy.ts";
 
 const MAX_ITEMS = 6;
 const MAX_FIELDS = 32;

@@ -1,6 +1,6 @@
 /** The public fields of an actor at one moment, and how two such moments differ. */
 
-import { propertiesOf } from "../../properties.ts";
+import { propertiesOf } from "../../base/properties.ts";
 import { describe, entriesOf } from "./describe.ts";
 
 /** An object or map with a longer text is compared entry by entry, down to some depth. */

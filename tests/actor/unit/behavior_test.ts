@@ -10,7 +10,7 @@ import {
   stateful,
   stateless,
   stop,
-} from "../../../lib/actor/behavior.ts";
+} from "../../../lib/actors/actor/behavior.ts";
 import * as pul from "../../../mod.ts";
 import { eventually, test } from "../../harness.ts";
 

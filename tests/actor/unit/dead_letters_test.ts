@@ -1,7 +1,7 @@
 /** The iteration over dead letters: order, losses of slow readers, and the end. */
 
 import assert from "node:assert/strict";
-import { type DeadLetter, DeadLetters } from "../../../lib/actor/dead_letters.ts";
+import { type DeadLetter, DeadLetters } from "../../../lib/actors/actor/dead_letters.ts";
 import { test } from "../../harness.ts";
 
 function letter(n: number): () => DeadLetter {

@@ -1,9 +1,9 @@
 /** The mailbox: order, capacity and waiting senders. */
 
 import assert from "node:assert/strict";
-import { Envelope } from "../../../lib/actor/calls/envelope.ts";
-import { Mailbox } from "../../../lib/actor/mailbox.ts";
-import { seededRandom } from "../../../lib/world/random.ts";
+import { Envelope } from "../../../lib/actors/actor/calls/envelope.ts";
+import { Mailbox } from "../../../lib/actors/actor/mailbox.ts";
+import { seededRandom } from "../../../lib/base/platform/random.ts";
 import { test } from "../../harness.ts";
 
 function numbered(n: number, accepted: unknown[] = []): Envelope {

@@ -1,9 +1,13 @@
 /** Written streams: order, buffer, ends, and what one end notices when the other is gone. */
 
 import assert from "node:assert/strict";
-import { isPulsingError, PulsingActorError, PulsingBusinessError } from "../../../lib/errors.ts";
-import { writtenStream } from "../../../lib/actor/stream_writer.ts";
-import { MAX_WAITING_READS, MAX_WAITING_WRITES } from "../../../lib/fixed_limits.ts";
+import {
+  isPulsingError,
+  PulsingActorError,
+  PulsingBusinessError,
+} from "../../../lib/base/errors.ts";
+import { writtenStream } from "../../../lib/actors/actor/stream_writer.ts";
+import { MAX_WAITING_READS, MAX_WAITING_WRITES } from "../../../lib/base/fixed_limits.ts";
 import { test } from "../../harness.ts";
 
 const isKind = (kind: Parameters<typeof isPulsingError>[1]) => (error: unknown) =>

@@ -8,9 +8,9 @@ import {
   resolveSupervision,
   type RestartCause,
   type Supervision,
-} from "../../../lib/actor/supervision.ts";
-import { PulsingActorError, PulsingBusinessError } from "../../../lib/errors.ts";
-import { type Random, seededRandom } from "../../../lib/world/random.ts";
+} from "../../../lib/actors/actor/supervision.ts";
+import { PulsingActorError, PulsingBusinessError } from "../../../lib/base/errors.ts";
+import { type Random, seededRandom } from "../../../lib/base/platform/random.ts";
 import { test } from "../../harness.ts";
 
 const NOMINAL: Random = { next: () => 0x8000_0000 }; // the middle of the jitter

@@ -5,7 +5,7 @@ import * as ai from "ai";
 import { convertArrayToReadableStream, MockLanguageModelV4 } from "ai/test";
 import * as pul from "../../../mod.ts";
 import { durable } from "../../../lib/ai/mod.ts";
-import { inspectRun } from "../../../lib/survey/run_values.ts";
+import { inspectRun } from "../../../lib/operations/queries/run_values.ts";
 import { test } from "../../harness.ts";
 import { repetitions } from "../../tools/test_length.ts";
 import { never, pause } from "../../workflow/rig.ts";

@@ -10,7 +10,7 @@ import {
   versionOf,
   withEdit,
 } from "../../../lib/ai/history/edits.ts";
-import { quietChanges, servicesOf } from "../../../lib/entity/entity.ts";
+import { quietChanges, servicesOf } from "../../../lib/services/entity/entity.ts";
 import { SimulatedStorage } from "../../entity/check/simulated_storage.ts";
 import { test } from "../../harness.ts";
 import { Draws } from "../../robustness/simulation/draws.ts";

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import * as ai from "ai";
-import { servicesOf } from "../../../lib/entity/entity.ts";
-import { sleep } from "../../../lib/world/clock.ts";
+import { servicesOf } from "../../../lib/services/entity/entity.ts";
+import { sleep } from "../../../lib/base/platform/clock.ts";
 import { test } from "../../harness.ts";
 import { proseInDeltas } from "../prose.ts";
 import type { Line } from "../script.ts";

@@ -3,8 +3,8 @@
 import * as ai from "ai";
 import { ChatPage } from "../../../lib/client/chat/chat_page.ts";
 import type { ChatConnection, ChatPageState, OpenChatOptions } from "../../../lib/client/mod.ts";
-import type { Timer } from "../../../lib/world/clock.ts";
-import { seededRandom } from "../../../lib/world/random.ts";
+import type { Timer } from "../../../lib/base/platform/clock.ts";
+import { seededRandom } from "../../../lib/base/platform/random.ts";
 import { linesOf, type Site } from "./site.ts";
 
 const STEP_MS = 50;

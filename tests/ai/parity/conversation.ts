@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import * as ai from "ai";
 import * as pul from "../../../mod.ts";
 import { durable, readAnswer } from "../../../lib/ai/mod.ts";
-import { controlOf } from "../../../lib/workflow/run_control.ts";
+import { controlOf } from "../../../lib/services/workflow/run_control.ts";
 import { messageOf } from "../script.ts";
 import { type Provider, serveModel, type Turn } from "./providers.ts";
 

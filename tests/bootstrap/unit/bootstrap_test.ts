@@ -1,10 +1,10 @@
 /** How long calls of `bootstrap` wait, and what happens when no call waits any more. */
 
 import assert from "node:assert/strict";
-import { type BootstrapOptions, Bootstrapper } from "../../../lib/bootstrap/bootstrap.ts";
-import type { StartOptions } from "../../../lib/bootstrap/bootstrap_retries.ts";
-import { findStart, type WantedLaunchers } from "../../../lib/bootstrap/launchers.ts";
-import { PulsingRuntimeError } from "../../../lib/errors.ts";
+import { type BootstrapOptions, Bootstrapper } from "../../../lib/actors/bootstrap/bootstrap.ts";
+import type { StartOptions } from "../../../lib/actors/bootstrap/bootstrap_retries.ts";
+import { findStart, type WantedLaunchers } from "../../../lib/actors/bootstrap/launchers.ts";
+import { PulsingRuntimeError } from "../../../lib/base/errors.ts";
 import { ManualClock } from "../../../lib/testing/mod.ts";
 import * as pul from "../../../mod.ts";
 import { test } from "../../harness.ts";

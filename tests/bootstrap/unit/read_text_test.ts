@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { writeFile } from "node:fs/promises";
-import { rayToken } from "../../../lib/bootstrap/ray/credentials.ts";
-import { readText } from "../../../lib/bootstrap/ray/read_text.ts";
+import { rayToken } from "../../../lib/actors/bootstrap/ray/credentials.ts";
+import { readText } from "../../../lib/actors/bootstrap/ray/read_text.ts";
 import { test } from "../../harness.ts";
 import { temporaryFolder } from "../../tools/temporary_folder.ts";
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { ChangeNotifier } from "../../../lib/cluster/change_notifier.ts";
+import { ChangeNotifier } from "../../../lib/actors/cluster/change_notifier.ts";
 import { ManualClock } from "../../../lib/testing/mod.ts";
 import { test } from "../../harness.ts";
 

@@ -1,12 +1,12 @@
 /** Members, registry entries and views for the tests of this folder. */
 
-import { GossipView } from "../../../lib/cluster/views/gossip_view.ts";
-import type { ClusterMessage } from "../../../lib/cluster/messages.ts";
-import type { Member, MemberStatus } from "../../../lib/cluster/membership/member.ts";
-import type { RegistryEntry } from "../../../lib/cluster/gossip/owned_names.ts";
-import type { ClusterSettings } from "../../../lib/cluster/settings.ts";
-import { type Limits, resolveLimits } from "../../../lib/limits.ts";
-import { seededRandom } from "../../../lib/world/random.ts";
+import { GossipView } from "../../../lib/actors/cluster/views/gossip_view.ts";
+import type { ClusterMessage } from "../../../lib/actors/cluster/messages.ts";
+import type { Member, MemberStatus } from "../../../lib/actors/cluster/membership/member.ts";
+import type { RegistryEntry } from "../../../lib/actors/cluster/gossip/owned_names.ts";
+import type { ClusterSettings } from "../../../lib/actors/cluster/settings.ts";
+import { type Limits, resolveLimits } from "../../../lib/base/limits.ts";
+import { seededRandom } from "../../../lib/base/platform/random.ts";
 import { DEFAULT_CLUSTER_SETTINGS as SETTINGS } from "../default_settings.ts";
 
 /** The id for a number; like random ids, they differ in their first digits. */

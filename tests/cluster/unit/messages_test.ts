@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as fc from "../../tools/properties.ts";
-import { type ClusterMessage, readMessage } from "../../../lib/cluster/messages.ts";
+import { type ClusterMessage, readMessage } from "../../../lib/actors/cluster/messages.ts";
 import { test } from "../../harness.ts";
 import { entry, id, member } from "./fixtures.ts";
 

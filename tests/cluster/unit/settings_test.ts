@@ -7,7 +7,7 @@ import {
   type ClusterPreset,
   type ClusterSettings,
   resolveClusterSettings,
-} from "../../../lib/cluster/settings.ts";
+} from "../../../lib/actors/cluster/settings.ts";
 import { test } from "../../harness.ts";
 import { DEFAULT_CLUSTER_SETTINGS } from "../default_settings.ts";
 
@@ -29,7 +29,10 @@ test("resolveClusterSettings accepts presets, and settings that differ from them
 });
 
 test("the table in the doc comment of ClusterSettings is correct", () => {
-  const source = readFileSync(new URL("../../../lib/cluster/settings.ts", import.meta.url), "utf8");
+  const source = readFileSync(
+    new URL("../../../lib/actors/cluster/settings.ts", import.meta.url),
+    "utf8",
+  );
   for (const name of Object.keys(CLUSTER_PRESETS.lan) as (keyof ClusterSettings)[]) {
     const row = [...source.matchAll(/^ \* \| `(\w+)` +\|(.*)\|$/gm)].find(([, of]) => of === name);
     const values = row?.[2]?.split("|").map((text) => Number(text.replaceAll(" ", "")));

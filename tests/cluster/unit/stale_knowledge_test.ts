@@ -1,11 +1,11 @@
 /** What a node tells others after a long pause. */
 
 import assert from "node:assert/strict";
-import { GossipView } from "../../../lib/cluster/views/gossip_view.ts";
-import type { ClusterMessage } from "../../../lib/cluster/messages.ts";
-import type { Member } from "../../../lib/cluster/membership/member.ts";
-import { DEFAULT_LIMITS } from "../../../lib/limits.ts";
-import { seededRandom } from "../../../lib/world/random.ts";
+import { GossipView } from "../../../lib/actors/cluster/views/gossip_view.ts";
+import type { ClusterMessage } from "../../../lib/actors/cluster/messages.ts";
+import type { Member } from "../../../lib/actors/cluster/membership/member.ts";
+import { DEFAULT_LIMITS } from "../../../lib/base/limits.ts";
+import { seededRandom } from "../../../lib/base/platform/random.ts";
 import { test } from "../../harness.ts";
 import { DEFAULT_CLUSTER_SETTINGS } from "../default_settings.ts";
 

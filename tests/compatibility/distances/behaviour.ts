@@ -4,8 +4,8 @@
  * @module
  */
 
-import type { ActorProxy } from "../../../lib/actor/classes/proxy.ts";
-import { endsWithin } from "../../../lib/world/clock.ts";
+import type { ActorProxy } from "../../../lib/actors/actor/classes/proxy.ts";
+import { endsWithin } from "../../../lib/base/platform/clock.ts";
 import * as pul from "../../../mod.ts";
 import { ANSWER_CASES } from "./answer_cases.ts";
 import { CALL_CASES } from "./call_cases.ts";

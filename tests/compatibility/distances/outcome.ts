@@ -10,7 +10,7 @@
  * @module
  */
 
-import { refOfProxy } from "../../../lib/actor/classes/proxy.ts";
+import { refOfProxy } from "../../../lib/actors/actor/classes/proxy.ts";
 import * as pul from "../../../mod.ts";
 
 /** What can be read of an error of the family; what is not set is not shown. */

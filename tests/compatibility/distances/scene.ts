@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { ActorClass, ActorProxy } from "../../../lib/actor/classes/proxy.ts";
+import type { ActorClass, ActorProxy } from "../../../lib/actors/actor/classes/proxy.ts";
 import { until } from "../../../lib/testing/time/wait_until.ts";
 import * as pul from "../../../mod.ts";
 import { shown } from "./outcome.ts";

@@ -1,7 +1,7 @@
 /** Today's `key_owners.ts` as the tests of the first release call it: with a system, not its host. */
 
-import * as today from "../../../lib/service/key_owners.ts";
-import { hostOf, type ServiceHost } from "../../../lib/system/services/service_host.ts";
+import * as today from "../../../lib/services/hosting/key_owners.ts";
+import { hostOf, type ServiceHost } from "../../../lib/actors/system/services/service_host.ts";
 import type { ActorSystem } from "../../../mod.ts";
 
 type WithSystem = (system: ActorSystem, ...rest: never[]) => unknown;

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import OpenAI from "openai";
-import { hostOf } from "../../../lib/system/services/service_host.ts";
+import { hostOf } from "../../../lib/actors/system/services/service_host.ts";
 import { eventually, runtime } from "../../harness.ts";
 import { Gate, Replica } from "../../system/replica.ts";
 import { isLong } from "../../tools/test_length.ts";

@@ -1,7 +1,7 @@
 /** Errors with and without a stored stack, between today's code and the releases. */
 
 import assert from "node:assert/strict";
-import { inspectRun } from "../../../lib/survey/run_values.ts";
+import { inspectRun } from "../../../lib/operations/queries/run_values.ts";
 import { runtime } from "../../harness.ts";
 import { temporaryFolder } from "../../tools/temporary_folder.ts";
 import type { start } from "./bulk_host.ts";

@@ -1,8 +1,8 @@
 /** Entities, jobs and gateways of the second release, with those of today. */
 
 import assert from "node:assert/strict";
-import { bucketKey } from "../../../lib/queue/bucket_name.ts";
-import { rendezvousOwner } from "../../../lib/service/rendezvous.ts";
+import { bucketKey } from "../../../lib/services/queue/bucket_name.ts";
+import { rendezvousOwner } from "../../../lib/services/hosting/rendezvous.ts";
 import * as pul from "../../../mod.ts";
 import { eventually, runtime } from "../../harness.ts";
 import { NatsProcess, whyNoNats } from "../../nats/nats_server.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { RELOAD_ADVICE } from "../../../lib/world/package_copies.ts";
+import { RELOAD_ADVICE } from "../../../lib/base/platform/package_copies.ts";
 import { OUTDATED, type OutdatedTests } from "./outdated_tests.ts";
 
 /** The tests of one release. All paths are below the root of the project. */
@@ -62,16 +62,16 @@ const FIRST: Suite = {
   excluded: [],
   replaced: [
     ...["mod.ts", "lib/system/messaging.ts", "lib/testing/mod.ts"],
-    "lib/errors.ts",
     ...["transports/memory.ts", "transports/tcp.ts", "transports/websocket.ts"],
   ],
   probes: {
-    "lib/actor/context.ts": "lib/actor/current_call.ts",
-    "lib/actor/proxy.ts": "lib/actor/classes/proxy.ts",
+    "lib/errors.ts": "lib/base/errors.ts",
+    "lib/actor/context.ts": "lib/actors/actor/current_call.ts",
+    "lib/actor/proxy.ts": "lib/actors/actor/classes/proxy.ts",
     "lib/system/key_owners.ts": "tests/compatibility/released/key_owners.ts",
-    "lib/system/spawning.ts": "lib/system/spawning.ts",
-    "lib/transport.ts": "lib/contracts/transport.ts",
-    "lib/wire/message.ts": "lib/wire/typed_message.ts",
+    "lib/system/spawning.ts": "lib/actors/system/spawning.ts",
+    "lib/transport.ts": "lib/base/contracts/transport.ts",
+    "lib/wire/message.ts": "lib/actors/wire/typed_message.ts",
     "tests/leak/bare_node.ts": "tests/robustness/leak/bare_node.ts",
   },
   tools: [
@@ -98,7 +98,7 @@ const FIRST: Suite = {
     [
       "tests/integration/life_faults_test.ts",
       "\ntest(",
-      '\nawait (await import("../../../lib/system/services/lazy_services.ts")).loadServices();\ntest(',
+      '\nawait (await import("../../../lib/actors/system/services/lazy_services.ts")).loadServices();\ntest(',
     ],
   ],
   outdated: OUTDATED.first,
@@ -123,17 +123,18 @@ const V0_2_0: Suite = {
     ...["cli", "client", "dashboard", "gateway", "openai"].map((name) => `lib/${name}/mod.ts`),
   ],
   probes: {
-    "lib/actor/calls/envelope.ts": "lib/actor/calls/envelope.ts",
-    "lib/actor/calls/trace_chain.ts": "lib/actor/calls/trace_chain.ts",
-    "lib/actor/classes/proxy.ts": "lib/actor/classes/proxy.ts",
-    "lib/actor/current_call.ts": "lib/actor/current_call.ts",
+    "lib/errors.ts": "lib/base/errors.ts",
+    "lib/actor/calls/envelope.ts": "lib/actors/actor/calls/envelope.ts",
+    "lib/actor/calls/trace_chain.ts": "lib/actors/actor/calls/trace_chain.ts",
+    "lib/actor/classes/proxy.ts": "lib/actors/actor/classes/proxy.ts",
+    "lib/actor/current_call.ts": "lib/actors/actor/current_call.ts",
     "lib/cli/command_line.ts": "lib/cli/command_line.ts",
     "lib/entity/node_entities.ts": "tests/compatibility/released/probes.ts",
-    "lib/service/key_owners.ts": "lib/service/key_owners.ts",
-    "lib/system/services/service_host.ts": "lib/system/services/service_host.ts",
-    "lib/system/spawning.ts": "lib/system/spawning.ts",
+    "lib/service/key_owners.ts": "lib/services/hosting/key_owners.ts",
+    "lib/system/services/service_host.ts": "lib/actors/system/services/service_host.ts",
+    "lib/system/spawning.ts": "lib/actors/system/spawning.ts",
     "lib/testing/time/manual_clock.ts": "lib/testing/time/manual_clock.ts",
-    "lib/world/clock.ts": "lib/world/clock.ts",
+    "lib/world/clock.ts": "lib/base/platform/clock.ts",
     "tests/leak/bare_node.ts": "tests/robustness/leak/bare_node.ts",
   },
   tools: [
@@ -163,8 +164,8 @@ const V0_3_0: Suite = {
   replaced: [...V0_2_0.replaced, "lib/ai/mod.ts"],
   probes: {
     ...V0_2_0.probes,
-    "lib/system/telemetry/service_totals.ts": "lib/system/telemetry/service_totals.ts",
-    "lib/workflow/workflow.ts": "lib/workflow/workflow.ts",
+    "lib/system/telemetry/service_totals.ts": "lib/actors/system/telemetry/service_totals.ts",
+    "lib/workflow/workflow.ts": "lib/services/workflow/workflow.ts",
   },
   tools: [
     ...V0_2_0.tools,
@@ -196,8 +197,8 @@ const V0_4_0: Suite = {
       Object.entries(V0_3_0.probes).filter(([file]) => file.startsWith("lib/")),
     ),
     "lib/dashboard/dashboard.ts": "lib/dashboard/dashboard.ts",
-    "lib/survey/run_values.ts": "lib/survey/run_values.ts",
-    "lib/workflow/run/load_permits.ts": "lib/workflow/run/load_permits.ts",
+    "lib/survey/run_values.ts": "lib/operations/queries/run_values.ts",
+    "lib/workflow/run/load_permits.ts": "lib/services/workflow/run/load_permits.ts",
     "tests/robustness/leak/bare_node.ts": "tests/robustness/leak/bare_node.ts",
   },
   tools: [

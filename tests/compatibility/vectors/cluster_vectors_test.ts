@@ -1,15 +1,15 @@
 /** The bytes of cluster messages are frozen, and so are the hashes that two nodes compare. */
 
 import assert from "node:assert/strict";
-import { AntiEntropy } from "../../../lib/cluster/gossip/anti_entropy.ts";
-import { type ClusterMessage, readMessage } from "../../../lib/cluster/messages.ts";
-import { Loads } from "../../../lib/cluster/gossip/loads.ts";
-import type { Member, MemberUpdate } from "../../../lib/cluster/membership/member.ts";
-import { Membership } from "../../../lib/cluster/membership/membership.ts";
-import type { RegistryEntry } from "../../../lib/cluster/gossip/owned_names.ts";
-import { Registry } from "../../../lib/cluster/gossip/registry.ts";
-import { seededRandom } from "../../../lib/world/random.ts";
-import { decodeValue, encodeValue } from "../../../lib/wire/codec.ts";
+import { AntiEntropy } from "../../../lib/actors/cluster/gossip/anti_entropy.ts";
+import { type ClusterMessage, readMessage } from "../../../lib/actors/cluster/messages.ts";
+import { Loads } from "../../../lib/actors/cluster/gossip/loads.ts";
+import type { Member, MemberUpdate } from "../../../lib/actors/cluster/membership/member.ts";
+import { Membership } from "../../../lib/actors/cluster/membership/membership.ts";
+import type { RegistryEntry } from "../../../lib/actors/cluster/gossip/owned_names.ts";
+import { Registry } from "../../../lib/actors/cluster/gossip/registry.ts";
+import { seededRandom } from "../../../lib/base/platform/random.ts";
+import { decodeValue, encodeValue } from "../../../lib/actors/wire/codec.ts";
 import { DEFAULT_CLUSTER_SETTINGS as SETTINGS } from "../../cluster/default_settings.ts";
 import { test } from "../../harness.ts";
 import vectors from "./cluster.json" with { type: "json" };

@@ -2,20 +2,20 @@
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import { ReplyStream } from "../../../lib/actor/reply_stream.ts";
-import { writtenStream } from "../../../lib/actor/stream_writer.ts";
-import { DEFAULT_LIMITS, resolveLimits } from "../../../lib/limits.ts";
-import { ByteWriter } from "../../../lib/wire/byte_writer.ts";
+import { ReplyStream } from "../../../lib/actors/actor/reply_stream.ts";
+import { writtenStream } from "../../../lib/actors/actor/stream_writer.ts";
+import { DEFAULT_LIMITS, resolveLimits } from "../../../lib/base/limits.ts";
+import { ByteWriter } from "../../../lib/actors/wire/byte_writer.ts";
 import {
   type CodecHooks,
   Decoder,
   decodeValue,
   Encoder,
   encodeValue,
-} from "../../../lib/wire/codec.ts";
-import { FULL_ERRORS } from "../../../lib/wire/full_errors.ts";
-import { Message } from "../../../lib/wire/typed_message.ts";
-import { ZeroCopyDescriptor } from "../../../lib/wire/zero_copy.ts";
+} from "../../../lib/actors/wire/codec.ts";
+import { FULL_ERRORS } from "../../../lib/actors/wire/full_errors.ts";
+import { Message } from "../../../lib/actors/wire/typed_message.ts";
+import { ZeroCopyDescriptor } from "../../../lib/actors/wire/zero_copy.ts";
 import { test } from "../../harness.ts";
 import vectors from "./codec.json" with { type: "json" };
 

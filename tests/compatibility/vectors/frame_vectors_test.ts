@@ -1,28 +1,31 @@
 /** The bytes of every frame kind are frozen; a change is a change of the protocol. */
 
 import assert from "node:assert/strict";
-import { formatTraceparent, parseTraceparent } from "../../../lib/actor/calls/trace_chain.ts";
-import { systemClock } from "../../../lib/world/clock.ts";
+import {
+  formatTraceparent,
+  parseTraceparent,
+} from "../../../lib/actors/actor/calls/trace_chain.ts";
+import { systemClock } from "../../../lib/base/platform/clock.ts";
 import {
   PulsingBusinessError,
   PulsingRuntimeError,
   PulsingTimeoutError,
-} from "../../../lib/errors.ts";
-import { type Limits, resolveLimits } from "../../../lib/limits.ts";
-import { Backlog } from "../../../lib/link/backlog.ts";
-import { BulkSender } from "../../../lib/link/bulk/sender.ts";
-import { type CallHead, readCallHead } from "../../../lib/link/calls/call_head.ts";
-import { FrameWriter } from "../../../lib/link/frame_writer.ts";
-import type { OutboundCall } from "../../../lib/link/calls/outbound_call_data.ts";
-import { HeadReader } from "../../../lib/link/frames/head_reader.ts";
-import { ReceivedNames, SentNames } from "../../../lib/link/frames/interned_names.ts";
-import { Outbox } from "../../../lib/link/frames/outbox.ts";
-import type { StreamLink } from "../../../lib/link/streams/stream_link.ts";
-import { SlabPool } from "../../../lib/link/frames/slab_pool.ts";
-import { StreamTable } from "../../../lib/link/streams/stream_table.ts";
-import { type CodecHooks, Decoder, type RefRecord } from "../../../lib/wire/codec.ts";
-import { FrameKind, FrameReader, type FrameSink } from "../../../lib/wire/frame.ts";
-import { fromErrorRecord } from "../../../lib/wire/wire_error.ts";
+} from "../../../lib/base/errors.ts";
+import { type Limits, resolveLimits } from "../../../lib/base/limits.ts";
+import { Backlog } from "../../../lib/actors/link/backlog.ts";
+import { BulkSender } from "../../../lib/actors/link/bulk/sender.ts";
+import { type CallHead, readCallHead } from "../../../lib/actors/link/calls/call_head.ts";
+import { FrameWriter } from "../../../lib/actors/link/frame_writer.ts";
+import type { OutboundCall } from "../../../lib/actors/link/calls/outbound_call_data.ts";
+import { HeadReader } from "../../../lib/actors/link/frames/head_reader.ts";
+import { ReceivedNames, SentNames } from "../../../lib/actors/link/frames/interned_names.ts";
+import { Outbox } from "../../../lib/actors/link/frames/outbox.ts";
+import type { StreamLink } from "../../../lib/actors/link/streams/stream_link.ts";
+import { SlabPool } from "../../../lib/actors/link/frames/slab_pool.ts";
+import { StreamTable } from "../../../lib/actors/link/streams/stream_table.ts";
+import { type CodecHooks, Decoder, type RefRecord } from "../../../lib/actors/wire/codec.ts";
+import { FrameKind, FrameReader, type FrameSink } from "../../../lib/actors/wire/frame.ts";
+import { fromErrorRecord } from "../../../lib/actors/wire/wire_error.ts";
 import { test } from "../../harness.ts";
 import vectors from "./frames.json" with { type: "json" };
 import { HandingConnection, RecordingConnection } from "./recording_connection.ts";

@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { isPulsingError } from "../../../lib/errors.ts";
-import type { Link } from "../../../lib/link/link.ts";
-import type { PassphraseProofs } from "../../../lib/link/handshake/passphrase_proofs.ts";
+import { isPulsingError } from "../../../lib/base/errors.ts";
+import type { Link } from "../../../lib/actors/link/link.ts";
+import type { PassphraseProofs } from "../../../lib/actors/link/handshake/passphrase_proofs.ts";
 import {
   decodeIntroduction,
   decodeRejection,
@@ -14,12 +14,12 @@ import {
   isRejected,
   type Rejection,
   WRONG_PASSPHRASE,
-} from "../../../lib/link/handshake/handshake_messages.ts";
-import { openLink } from "../../../lib/link/handshake/link_opening.ts";
-import { deriveKey, secretOf } from "../../../lib/link/handshake/passphrase.ts";
+} from "../../../lib/actors/link/handshake/handshake_messages.ts";
+import { openLink } from "../../../lib/actors/link/handshake/link_opening.ts";
+import { deriveKey, secretOf } from "../../../lib/actors/link/handshake/passphrase.ts";
 import { ManualClock } from "../../../lib/testing/mod.ts";
-import { encodeValue } from "../../../lib/wire/codec.ts";
-import { FrameKind, MAGIC } from "../../../lib/wire/frame.ts";
+import { encodeValue } from "../../../lib/actors/wire/codec.ts";
+import { FrameKind, MAGIC } from "../../../lib/actors/wire/frame.ts";
 import { memory, MemoryNetwork } from "../../../transports/memory.ts";
 import { proofsWith } from "../../link/proofs.ts";
 import { makeCredentials } from "../../transports/contract/secured_transport.ts";

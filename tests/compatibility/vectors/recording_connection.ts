@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Connection, ConnectionHandler } from "../../../lib/contracts/transport.ts";
+import type { Connection, ConnectionHandler } from "../../../lib/base/contracts/transport.ts";
 
 /** Records one side of a conversation. */
 export class RecordingConnection implements Connection {

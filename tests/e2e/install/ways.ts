@@ -226,7 +226,7 @@ function assertUnchanged(checkout: string): void {
 async function checkStacks(project: Project, runtime: keyof typeof RUN) {
   project.write({ "stacks.mjs": STACKS });
   const script = runtime === "Node" // the others do not read the source maps of packages
-    ? ["--enable-source-maps", "stacks.mjs", "lib.actor.context.ts:"]
+    ? ["--enable-source-maps", "stacks.mjs", "lib.actors.actor.context.ts:"]
     : ["stacks.mjs", "currentContext"];
   const command: Command = [...RUN[runtime], ...script];
   await project.run(...command);

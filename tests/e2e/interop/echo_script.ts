@@ -1,6 +1,6 @@
 /** Listens like a node, prints its address and echoes every byte. */
 
-import type { Connection } from "../../../lib/contracts/transport.ts";
+import type { Connection } from "../../../lib/base/contracts/transport.ts";
 import { tcp } from "../../../transports/tcp.ts";
 
 function echo(connection: Connection): void {

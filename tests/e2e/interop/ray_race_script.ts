@@ -6,9 +6,9 @@
  */
 
 import process from "node:process";
-import { GcsClient } from "../../../lib/bootstrap/ray/gcs_client.ts";
-import { RaySeedLog } from "../../../lib/bootstrap/ray/seed_log.ts";
-import { sleep } from "../../../lib/world/clock.ts";
+import { GcsClient } from "../../../lib/actors/bootstrap/ray/gcs_client.ts";
+import { RaySeedLog } from "../../../lib/actors/bootstrap/ray/seed_log.ts";
+import { sleep } from "../../../lib/base/platform/clock.ts";
 import * as pul from "../../../mod.ts";
 
 const [, , index = "", size = "", rounds = ""] = process.argv;

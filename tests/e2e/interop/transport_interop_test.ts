@@ -1,7 +1,7 @@
 /** The bytes of one runtime's transports arrive unchanged at the other's and come back. */
 
 import assert from "node:assert/strict";
-import { MAGIC } from "../../../lib/wire/frame.ts";
+import { MAGIC } from "../../../lib/actors/wire/frame.ts";
 import { tcp } from "../../../transports/tcp.ts";
 import { websocket } from "../../../transports/websocket.ts";
 import { eventually, test } from "../../harness.ts";

@@ -9,7 +9,7 @@ import {
   type Runtime,
   runtimeCommand,
 } from "../../../lib/testing/processes/child_process.ts";
-import { endsWithin, systemClock } from "../../../lib/world/clock.ts";
+import { endsWithin, systemClock } from "../../../lib/base/platform/clock.ts";
 import { freePort } from "../../transports/loopback.ts";
 import type { Balancer } from "./balancer.ts";
 

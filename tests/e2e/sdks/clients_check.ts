@@ -15,7 +15,7 @@ import {
   type RuntimeCommand,
   runtimeCommand,
 } from "../../../lib/testing/processes/child_process.ts";
-import { endsWithin, systemClock } from "../../../lib/world/clock.ts";
+import { endsWithin, systemClock } from "../../../lib/base/platform/clock.ts";
 import { groupWith } from "../../tools/check_groups.ts";
 import { startScript } from "../../tools/other_runtime.ts";
 import { isLong } from "../../tools/test_length.ts";

@@ -16,7 +16,7 @@ import {
   messageText,
   openai,
 } from "../../../lib/openai/mod.ts";
-import { sleep } from "../../../lib/world/clock.ts";
+import { sleep } from "../../../lib/base/platform/clock.ts";
 
 const KEEP_ALIVE_MS = 200;
 

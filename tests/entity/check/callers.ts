@@ -1,7 +1,7 @@
 /** Load on entities, with a record of every call. The same for simulated and real nodes. */
 
 import * as pul from "../../../mod.ts";
-import { type Clock, sleep } from "../../../lib/world/clock.ts";
+import { type Clock, sleep } from "../../../lib/base/platform/clock.ts";
 import type { Draws } from "../../robustness/simulation/draws.ts";
 
 /** The deadline within which no call of a rolling restart may fail. */

@@ -1,7 +1,7 @@
 /** Load on ledgers. */
 
 import * as pul from "../../../mod.ts";
-import type { InspectedEntity } from "../../../lib/entity/protocol.ts";
+import type { InspectedEntity } from "../../../lib/services/entity/protocol.ts";
 import { Callers } from "./callers.ts";
 import { type Ledger, type Sight, WITNESS } from "./ledger.ts";
 import { type Call, type Outcome, violationsOf } from "./ledger_rules.ts";

@@ -8,7 +8,7 @@
 
 import * as pul from "../../../mod.ts";
 import { ProcessCluster, type Runtime } from "../../../lib/testing/mod.ts";
-import { sleep, systemClock as clock } from "../../../lib/world/clock.ts";
+import { sleep, systemClock as clock } from "../../../lib/base/platform/clock.ts";
 import { readArguments, UsageError } from "../../tools/command_line.ts";
 import { NatsCluster } from "../../nats/nats_cluster.ts";
 import { whyNoNats } from "../../nats/nats_server.ts";

@@ -1,9 +1,9 @@
 /** A storage that all simulated nodes reach over a slow and unreliable connection. */
 
 import type * as pul from "../../../mod.ts";
-import { MemoryStorage } from "../../../lib/entity/storage/memory_storage.ts";
-import { RecordCodec } from "../../../lib/entity/storage/record_codec.ts";
-import { sleep } from "../../../lib/world/clock.ts";
+import { MemoryStorage } from "../../../lib/services/entity/storage/memory_storage.ts";
+import { RecordCodec } from "../../../lib/services/entity/storage/record_codec.ts";
+import { sleep } from "../../../lib/base/platform/clock.ts";
 import type { Draws } from "../../robustness/simulation/draws.ts";
 import type { Ledger } from "./ledger.ts";
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { backendOf } from "../../../lib/entity/storage/backends.ts";
-import { MemoryStorage } from "../../../lib/entity/storage/memory_storage.ts";
+import { backendOf } from "../../../lib/services/entity/storage/backends.ts";
+import { MemoryStorage } from "../../../lib/services/entity/storage/memory_storage.ts";
 import { entityStorageChecks } from "../../../lib/testing/entity_storage_checks.ts";
 import {
   type EntityOpening,

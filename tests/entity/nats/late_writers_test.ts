@@ -1,7 +1,7 @@
 /** A writer stops before each of its requests in turn. Another takes over, and then it goes on. */
 
 import assert from "node:assert/strict";
-import type { ItemChange } from "../../../lib/entity/storage/entity_storage.ts";
+import type { ItemChange } from "../../../lib/services/entity/storage/entity_storage.ts";
 import { StallingProxy } from "./stalling_proxy.ts";
 import {
   commit,

@@ -1,13 +1,13 @@
 /** Opens the storage of the class "Cart" on NATS servers for a test. */
 
 import assert from "node:assert/strict";
-import { openNatsStorage } from "../../../lib/entity/storage/nats/storage.ts";
+import { openNatsStorage } from "../../../lib/services/entity/storage/nats/storage.ts";
 import type {
   EntityRecord,
   EntityStorage,
   ItemChange,
-} from "../../../lib/entity/storage/entity_storage.ts";
-import type { NatsClient } from "../../../lib/nats/client.ts";
+} from "../../../lib/services/entity/storage/entity_storage.ts";
+import type { NatsClient } from "../../../lib/databases/nats/client.ts";
 import { silentLogger, systemClock, systemRandom } from "../../../mod.ts";
 import { SLOW_DIAL, test as testWithServer } from "../../nats/buckets.ts";
 import type { NatsProcess } from "../../nats/nats_server.ts";

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { cpSync, rmSync } from "node:fs";
 import type { StoredMsg } from "@nats-io/jetstream";
 import { headers } from "@nats-io/transport-node";
-import { RecordCodec } from "../../../lib/entity/storage/record_codec.ts";
+import { RecordCodec } from "../../../lib/services/entity/storage/record_codec.ts";
 import * as pul from "../../../mod.ts";
 import { eventually } from "../../harness.ts";
 import { SLOW_DIAL } from "../../nats/buckets.ts";

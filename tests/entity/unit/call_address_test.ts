@@ -1,16 +1,16 @@
 /** The form of a call to an entity on the wire, which released nodes share. */
 
 import assert from "node:assert/strict";
-import type { ActorTarget } from "../../../lib/actor/actor_ref.ts";
-import type { CallOptions } from "../../../lib/actor/calls/call_options.ts";
-import { Envelope } from "../../../lib/actor/calls/envelope.ts";
-import type { CellNode } from "../../../lib/actor/cell/cell_node.ts";
+import type { ActorTarget } from "../../../lib/actors/actor/actor_ref.ts";
+import type { CallOptions } from "../../../lib/actors/actor/calls/call_options.ts";
+import { Envelope } from "../../../lib/actors/actor/calls/envelope.ts";
+import type { CellNode } from "../../../lib/actors/actor/cell/cell_node.ts";
 import {
   addressOf,
   askHost,
   RefusedAddresses,
   takeAddress,
-} from "../../../lib/entity/call_address.ts";
+} from "../../../lib/services/entity/call_address.ts";
 import { test } from "../../harness.ts";
 
 const KEY = '"a b"';

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { Snapshot } from "../../../lib/entity/instance/change_check.ts";
-import { deepFreeze } from "../../../lib/entity/instance/guarded_state.ts";
+import { Snapshot } from "../../../lib/services/entity/instance/change_check.ts";
+import { deepFreeze } from "../../../lib/services/entity/instance/guarded_state.ts";
 import { test } from "../../harness.ts";
 
 function sample() {

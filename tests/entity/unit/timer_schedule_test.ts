@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { loadCron } from "../../../lib/entity/cron.ts";
+import { loadCron } from "../../../lib/services/entity/cron.ts";
 import {
   afterRun,
   delayed,
@@ -7,7 +7,7 @@ import {
   type Schedule,
   type Timers,
   withTimer,
-} from "../../../lib/entity/timer_schedule.ts";
+} from "../../../lib/services/entity/timer_schedule.ts";
 import { test } from "../../harness.ts";
 
 function set(timers: Timers, when: Schedule, now: number): Timers {

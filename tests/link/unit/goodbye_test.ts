@@ -1,8 +1,8 @@
 /** A link ends once, after everything that was on its way, whichever side closes it. */
 
 import assert from "node:assert/strict";
-import { Goodbye } from "../../../lib/link/goodbye.ts";
-import { GOODBYE_MS } from "../../../lib/fixed_limits.ts";
+import { Goodbye } from "../../../lib/actors/link/goodbye.ts";
+import { GOODBYE_MS } from "../../../lib/base/fixed_limits.ts";
 import { ManualClock } from "../../../lib/testing/mod.ts";
 import { test } from "../../harness.ts";
 

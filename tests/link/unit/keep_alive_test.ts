@@ -7,7 +7,7 @@ import {
   type KeepAliveAction,
   type KeptLink,
   Silence,
-} from "../../../lib/link/keep_alive.ts";
+} from "../../../lib/actors/link/keep_alive.ts";
 import { ManualClock } from "../../../lib/testing/mod.ts";
 import { test } from "../../harness.ts";
 

@@ -1,9 +1,9 @@
 /** How much one link may read in a turn of the event loop. */
 
 import assert from "node:assert/strict";
-import { ReadTurns } from "../../../lib/link/read_turns.ts";
+import { ReadTurns } from "../../../lib/actors/link/read_turns.ts";
 import { ManualClock } from "../../../lib/testing/time/manual_clock.ts";
-import { FrameKind } from "../../../lib/wire/frame.ts";
+import { FrameKind } from "../../../lib/actors/wire/frame.ts";
 import { test } from "../../harness.ts";
 
 function framesPerTurn(kind: FrameKind, bytes: number): number {

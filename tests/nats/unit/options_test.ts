@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { natsOptions } from "../../../lib/nats/options.ts";
+import { natsOptions } from "../../../lib/databases/nats/options.ts";
 import { test } from "../../harness.ts";
 
 test("natsOptions refuses unknown names and wrong values", () => {

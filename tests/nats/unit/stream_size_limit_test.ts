@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import * as fc from "../../tools/properties.ts";
-import { admit } from "../../../lib/nats/stream_size_limit.ts";
+import { admit } from "../../../lib/databases/nats/stream_size_limit.ts";
 import { test } from "../../harness.ts";
 
 const STREAM = { maxBytes: 3_200, numWriters: 4 };

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { Batcher } from "../../../lib/postgres/batcher.ts";
-import { systemClock } from "../../../lib/world/clock.ts";
+import { Batcher } from "../../../lib/databases/postgres/batcher.ts";
+import { systemClock } from "../../../lib/base/platform/clock.ts";
 import { test } from "../../harness.ts";
 
 test("Batcher: a batch ends at a key that it has and at its size, and fails alone", async () => {

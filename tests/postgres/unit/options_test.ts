@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
 import * as fc from "../../tools/properties.ts";
-import { bytesOfName, nameOfBytes } from "../../../lib/postgres/names.ts";
-import { postgresOptions } from "../../../lib/postgres/options.ts";
+import { bytesOfName, nameOfBytes } from "../../../lib/databases/postgres/names.ts";
+import { postgresOptions } from "../../../lib/databases/postgres/options.ts";
 import { test } from "../../harness.ts";
 
 function read(url: string | undefined, variables: Record<string, string> = {}) {

@@ -4,8 +4,8 @@
  * @module
  */
 
-import { type Clock, sleep, systemClock } from "../../../lib/world/clock.ts";
-import { systemRandom } from "../../../lib/world/random.ts";
+import { type Clock, sleep, systemClock } from "../../../lib/base/platform/clock.ts";
+import { systemRandom } from "../../../lib/base/platform/random.ts";
 import { ProcessCluster, type Runtime } from "../../../lib/testing/mod.ts";
 import type * as pul from "../../../mod.ts";
 import { startStorageCluster } from "../../postgres/storage_cluster.ts";

@@ -6,8 +6,8 @@
  * @module
  */
 
-import { sleep } from "../../../lib/world/clock.ts";
-import { randomInteger } from "../../../lib/world/random.ts";
+import { sleep } from "../../../lib/base/platform/clock.ts";
+import { randomInteger } from "../../../lib/base/platform/random.ts";
 import type * as pul from "../../../mod.ts";
 import { ATTEMPTS, type JobEvent } from "./job_history.ts";
 import { rounds, type UserParts } from "./queue_users.ts";

@@ -8,9 +8,9 @@
 
 import assert from "node:assert/strict";
 import process from "node:process";
-import { bucketOf } from "../../../lib/queue/record_bucket.ts";
+import { bucketOf } from "../../../lib/services/queue/record_bucket.ts";
 import type { Runtime } from "../../../lib/testing/mod.ts";
-import { sleep, systemClock } from "../../../lib/world/clock.ts";
+import { sleep, systemClock } from "../../../lib/base/platform/clock.ts";
 import * as pul from "../../../mod.ts";
 import { PostgresProcess, whyNoPostgres } from "../../postgres/server.ts";
 import { group } from "../../tools/check_groups.ts";

@@ -1,8 +1,8 @@
 /** A process of the check: owns buckets of the queue, and writes and reads it. */
 
 import process from "node:process";
-import { systemClock } from "../../../lib/world/clock.ts";
-import { systemRandom } from "../../../lib/world/random.ts";
+import { systemClock } from "../../../lib/base/platform/clock.ts";
+import { systemRandom } from "../../../lib/base/platform/random.ts";
 import { joinTestCluster } from "../../../lib/testing/mod.ts";
 import { SoakTransport } from "../../robustness/soak/soak_transport.ts";
 import { Journal } from "./journal.ts";

@@ -4,8 +4,8 @@
  * @module
  */
 
-import { type Clock, sleep } from "../../../lib/world/clock.ts";
-import { type Random, randomInteger } from "../../../lib/world/random.ts";
+import { type Clock, sleep } from "../../../lib/base/platform/clock.ts";
+import { type Random, randomInteger } from "../../../lib/base/platform/random.ts";
 import type * as pul from "../../../mod.ts";
 import { type FailedWork, type QueueEvent, recordName } from "./queue_history.ts";
 

@@ -5,7 +5,7 @@
  */
 
 import { inspect } from "node:util";
-import { type Clock, endsWithin } from "../../../lib/world/clock.ts";
+import { type Clock, endsWithin } from "../../../lib/base/platform/clock.ts";
 import type { Violation } from "./checker.ts";
 
 /** Longer than any timeout of a writer or reader. */

@@ -5,15 +5,15 @@
 
 import assert from "node:assert/strict";
 import * as fc from "../../tools/properties.ts";
-import { systemClock } from "../../../lib/world/clock.ts";
-import { isPulsingError } from "../../../lib/errors.ts";
-import { silentLogger } from "../../../lib/world/logger.ts";
+import { systemClock } from "../../../lib/base/platform/clock.ts";
+import { isPulsingError } from "../../../lib/base/errors.ts";
+import { silentLogger } from "../../../lib/base/platform/logger.ts";
 import type {
   Backend,
   BucketOpening,
   BucketStorage,
   ReadLimits,
-} from "../../../lib/queue/storage.ts";
+} from "../../../lib/services/queue/storage.ts";
 import { test } from "../../harness.ts";
 
 /** A backend with a location of its own, for one test. */

@@ -1,4 +1,4 @@
-import { openNatsBucket } from "../../../lib/queue/nats/storage.ts";
+import { openNatsBucket } from "../../../lib/services/queue/nats/storage.ts";
 import { skip } from "../../harness.ts";
 import { SLOW_DIAL } from "../../nats/buckets.ts";
 import { NatsProcess, whyNoNats } from "../../nats/nats_server.ts";

@@ -1,6 +1,6 @@
 /** A PostgreSQL server as the place of buckets. */
 
-import { openPostgresBucket } from "../../../lib/queue/postgres/storage.ts";
+import { openPostgresBucket } from "../../../lib/services/queue/postgres/storage.ts";
 import { PgBouncerProcess, PostgresProcess, type Settings } from "../../postgres/server.ts";
 import type { StoragePlace } from "./bucket_storage_contract.ts";
 

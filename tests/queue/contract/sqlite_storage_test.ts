@@ -1,4 +1,4 @@
-import { openSqliteBucket } from "../../../lib/queue/sqlite/storage.ts";
+import { openSqliteBucket } from "../../../lib/services/queue/sqlite/storage.ts";
 import { temporaryFolder } from "../../tools/temporary_folder.ts";
 import { bucketStorageContract, type StoragePlace } from "./bucket_storage_contract.ts";
 import { storageUpkeepContract } from "./storage_upkeep_contract.ts";

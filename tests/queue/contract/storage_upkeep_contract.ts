@@ -1,7 +1,7 @@
 /** The tests for backends whose storages have `upkeep`. */
 
 import assert from "node:assert/strict";
-import type { BucketStorage } from "../../../lib/queue/storage.ts";
+import type { BucketStorage } from "../../../lib/services/queue/storage.ts";
 import { test } from "../../harness.ts";
 import { ALL, bytesOf, isNotOwner, Opener, type StoragePlace } from "./bucket_storage_contract.ts";
 

@@ -1,8 +1,8 @@
 /** What leaves the log in which a backend without a table keeps the state of jobs. */
 
 import assert from "node:assert/strict";
-import { batchesOf } from "../../../lib/queue/batch_scan.ts";
-import { openMemoryBucket } from "../../../lib/queue/memory_storage.ts";
+import { batchesOf } from "../../../lib/services/queue/batch_scan.ts";
+import { openMemoryBucket } from "../../../lib/services/queue/memory_storage.ts";
 import * as pul from "../../../mod.ts";
 import { test } from "../../harness.ts";
 import { Shelf } from "../../robustness/simulation/shelf.ts";

@@ -2,14 +2,14 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../../mod.ts";
-import { bucketActor } from "../../../lib/queue/bucket/bucket.ts";
-import { keepAtOwners } from "../../../lib/queue/bucket/node_query_actor.ts";
-import { actorOn } from "../../../lib/service/key_owners.ts";
+import { bucketActor } from "../../../lib/services/queue/bucket/bucket.ts";
+import { keepAtOwners } from "../../../lib/services/queue/bucket/node_query_actor.ts";
+import { actorOn } from "../../../lib/services/hosting/key_owners.ts";
 import { TestCluster } from "../../../lib/testing/mod.ts";
 import { test } from "../../harness.ts";
 import { Shelf } from "../../robustness/simulation/shelf.ts";
 import { jobCluster, numbered } from "../job_cluster.ts";
-import { hostOf } from "../../../lib/system/services/service_host.ts";
+import { hostOf } from "../../../lib/actors/system/services/service_host.ts";
 
 test("a job runs once, whichever write fails and whether or not it was stored", async () => {
   using shelf = new Shelf("failing", () => true);

@@ -1,9 +1,9 @@
 /** Withdrawing a job before any group has begun it. */
 
 import assert from "node:assert/strict";
-import { bucketActor } from "../../../lib/queue/bucket/bucket.ts";
-import { actorOn } from "../../../lib/service/key_owners.ts";
-import { hostOf } from "../../../lib/system/services/service_host.ts";
+import { bucketActor } from "../../../lib/services/queue/bucket/bucket.ts";
+import { actorOn } from "../../../lib/services/hosting/key_owners.ts";
+import { hostOf } from "../../../lib/actors/system/services/service_host.ts";
 import * as pul from "../../../mod.ts";
 import { inThisProcess } from "../../cli/running_command.ts";
 import { test } from "../../harness.ts";

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { systemClock } from "../../../lib/world/clock.ts";
-import { silentLogger } from "../../../lib/world/logger.ts";
-import { BucketLog, isVolatile, KnownBatches } from "../../../lib/queue/bucket_log.ts";
-import { openMemoryBucket } from "../../../lib/queue/memory_storage.ts";
-import { openSqliteBucket } from "../../../lib/queue/sqlite/storage.ts";
+import { systemClock } from "../../../lib/base/platform/clock.ts";
+import { silentLogger } from "../../../lib/base/platform/logger.ts";
+import { BucketLog, isVolatile, KnownBatches } from "../../../lib/services/queue/bucket_log.ts";
+import { openMemoryBucket } from "../../../lib/services/queue/memory_storage.ts";
+import { openSqliteBucket } from "../../../lib/services/queue/sqlite/storage.ts";
 import type * as pul from "../../../mod.ts";
 import { test } from "../../harness.ts";
 import { temporaryFolder } from "../../tools/temporary_folder.ts";

@@ -1,16 +1,16 @@
 /** News between the cluster parts of nodes. */
 
 import assert from "node:assert/strict";
-import { GossipView } from "../../../lib/cluster/views/gossip_view.ts";
-import { type ClusterMessage, readMessage } from "../../../lib/cluster/messages.ts";
-import { HeadView } from "../../../lib/cluster/views/head_view.ts";
-import { MAX_INCARNATION, type Member } from "../../../lib/cluster/membership/member.ts";
-import type { ViewOptions, ViewTables } from "../../../lib/cluster/views/view_tables.ts";
-import type { ClusterView } from "../../../lib/cluster/views/cluster_view.ts";
-import { FollowerView } from "../../../lib/cluster/views/follower_view.ts";
-import { resolveLimits } from "../../../lib/limits.ts";
-import { seededRandom } from "../../../lib/world/random.ts";
-import { decodeValue, encodeValue } from "../../../lib/wire/codec.ts";
+import { GossipView } from "../../../lib/actors/cluster/views/gossip_view.ts";
+import { type ClusterMessage, readMessage } from "../../../lib/actors/cluster/messages.ts";
+import { HeadView } from "../../../lib/actors/cluster/views/head_view.ts";
+import { MAX_INCARNATION, type Member } from "../../../lib/actors/cluster/membership/member.ts";
+import type { ViewOptions, ViewTables } from "../../../lib/actors/cluster/views/view_tables.ts";
+import type { ClusterView } from "../../../lib/actors/cluster/views/cluster_view.ts";
+import { FollowerView } from "../../../lib/actors/cluster/views/follower_view.ts";
+import { resolveLimits } from "../../../lib/base/limits.ts";
+import { seededRandom } from "../../../lib/base/platform/random.ts";
+import { decodeValue, encodeValue } from "../../../lib/actors/wire/codec.ts";
 import { DEFAULT_CLUSTER_SETTINGS as settings } from "../../cluster/default_settings.ts";
 import { entry, id, member } from "../../cluster/unit/fixtures.ts";
 import vectors from "../../compatibility/vectors/cluster.json" with { type: "json" };

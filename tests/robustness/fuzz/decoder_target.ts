@@ -1,11 +1,16 @@
 /** Bodies of messages: bytes to values, and back. */
 
 import assert from "node:assert/strict";
-import { resolveLimits } from "../../../lib/limits.ts";
-import { ByteWriter } from "../../../lib/wire/byte_writer.ts";
-import { type CodecHooks, Decoder, Encoder, type RefRecord } from "../../../lib/wire/codec.ts";
-import { isPulsingError } from "../../../lib/errors.ts";
-import type { StreamForm } from "../../../lib/wire/codec_hooks.ts";
+import { resolveLimits } from "../../../lib/base/limits.ts";
+import { ByteWriter } from "../../../lib/actors/wire/byte_writer.ts";
+import {
+  type CodecHooks,
+  Decoder,
+  Encoder,
+  type RefRecord,
+} from "../../../lib/actors/wire/codec.ts";
+import { isPulsingError } from "../../../lib/base/errors.ts";
+import type { StreamForm } from "../../../lib/actors/wire/codec_hooks.ts";
 import codec from "../../compatibility/vectors/codec.json" with { type: "json" };
 import type { Dice } from "./dice.ts";
 import { fromHex, outcomeOf, type Target } from "./target.ts";

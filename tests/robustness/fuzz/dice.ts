@@ -9,7 +9,7 @@ import {
   randomFraction,
   randomInteger,
   seededRandom,
-} from "../../../lib/world/random.ts";
+} from "../../../lib/base/platform/random.ts";
 
 /** Numbers at which code goes another way. */
 export const EDGES: readonly number[] = [

@@ -4,8 +4,8 @@
  * @module
  */
 
-import { FrameKind, FrameReader, MAGIC } from "../../../lib/wire/frame.ts";
-import type { Connection, ConnectionHandler } from "../../../lib/contracts/transport.ts";
+import { FrameKind, FrameReader, MAGIC } from "../../../lib/actors/wire/frame.ts";
+import type { Connection, ConnectionHandler } from "../../../lib/base/contracts/transport.ts";
 
 /** Takes what is written, and counts it. */
 export class FakeConnection implements Connection {

@@ -1,8 +1,8 @@
 /** The first bytes of a connection. */
 
 import assert from "node:assert/strict";
-import { isPulsingError } from "../../../lib/errors.ts";
-import { judge } from "../../../lib/link/handshake/compatibility.ts";
+import { isPulsingError } from "../../../lib/base/errors.ts";
+import { judge } from "../../../lib/actors/link/handshake/compatibility.ts";
 import {
   decodeIntroduction,
   decodeRejection,
@@ -11,12 +11,12 @@ import {
   HandshakeRejected,
   type Introduction,
   PROTOCOL,
-} from "../../../lib/link/handshake/handshake_messages.ts";
-import { openLink } from "../../../lib/link/handshake/link_opening.ts";
+} from "../../../lib/actors/link/handshake/handshake_messages.ts";
+import { openLink } from "../../../lib/actors/link/handshake/link_opening.ts";
 import { ManualClock } from "../../../lib/testing/mod.ts";
 import { memory, MemoryNetwork } from "../../../transports/memory.ts";
-import { encodeValue } from "../../../lib/wire/codec.ts";
-import { MAGIC } from "../../../lib/wire/frame.ts";
+import { encodeValue } from "../../../lib/actors/wire/codec.ts";
+import { MAGIC } from "../../../lib/actors/wire/frame.ts";
 import { proofsWith } from "../../link/proofs.ts";
 import { rawFrame } from "../hostile/raw_peer.ts";
 import { BareNode } from "../leak/bare_node.ts";

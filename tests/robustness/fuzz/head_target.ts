@@ -1,11 +1,11 @@
 /** What stands in front of a call's body. */
 
 import assert from "node:assert/strict";
-import { resolveLimits } from "../../../lib/limits.ts";
-import { readCallHead, writeCallHead } from "../../../lib/link/calls/call_head.ts";
-import { HeadReader } from "../../../lib/link/frames/head_reader.ts";
-import { ReceivedNames, SentNames } from "../../../lib/link/frames/interned_names.ts";
-import { Outbox } from "../../../lib/link/frames/outbox.ts";
+import { resolveLimits } from "../../../lib/base/limits.ts";
+import { readCallHead, writeCallHead } from "../../../lib/actors/link/calls/call_head.ts";
+import { HeadReader } from "../../../lib/actors/link/frames/head_reader.ts";
+import { ReceivedNames, SentNames } from "../../../lib/actors/link/frames/interned_names.ts";
+import { Outbox } from "../../../lib/actors/link/frames/outbox.ts";
 import { RecordingConnection } from "../../compatibility/vectors/recording_connection.ts";
 import { outcomeOf, type Target } from "./target.ts";
 import { callHead, INTERNED, utf8 } from "./wire_bytes.ts";

@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../../mod.ts";
-import { isPulsingError } from "../../../lib/errors.ts";
-import { Link } from "../../../lib/link/link.ts";
-import { PROTOCOL } from "../../../lib/link/handshake/handshake_messages.ts";
+import { isPulsingError } from "../../../lib/base/errors.ts";
+import { Link } from "../../../lib/actors/link/link.ts";
+import { PROTOCOL } from "../../../lib/actors/link/handshake/handshake_messages.ts";
 import { ManualClock } from "../../../lib/testing/mod.ts";
-import { FrameKind, FrameReader } from "../../../lib/wire/frame.ts";
+import { FrameKind, FrameReader } from "../../../lib/actors/wire/frame.ts";
 import { rawFrame } from "../hostile/raw_peer.ts";
 import { BareNode, recordingLogger } from "../leak/bare_node.ts";
 import frames from "../../compatibility/vectors/frames.json" with { type: "json" };

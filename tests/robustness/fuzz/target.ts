@@ -5,7 +5,7 @@
  */
 
 import assert from "node:assert/strict";
-import { type ErrorKind, isPulsingError } from "../../../lib/errors.ts";
+import { type ErrorKind, isPulsingError } from "../../../lib/base/errors.ts";
 import type { Dice } from "./dice.ts";
 
 /** A reader of bytes from peers. */

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { FrameKind } from "../../../lib/wire/frame.ts";
+import { FrameKind } from "../../../lib/actors/wire/frame.ts";
 import type { Dice } from "./dice.ts";
 
 const TEXTS: readonly string[] = [

@@ -5,14 +5,14 @@
  */
 
 import * as pul from "../../../mod.ts";
-import type { ActorClass } from "../../../lib/actor/classes/proxy.ts";
-import type { PassphraseProofs } from "../../../lib/link/handshake/passphrase_proofs.ts";
-import { encodeValue } from "../../../lib/wire/codec.ts";
-import { FrameKind, MAGIC } from "../../../lib/wire/frame.ts";
+import type { ActorClass } from "../../../lib/actors/actor/classes/proxy.ts";
+import type { PassphraseProofs } from "../../../lib/actors/link/handshake/passphrase_proofs.ts";
+import { encodeValue } from "../../../lib/actors/wire/codec.ts";
+import { FrameKind, MAGIC } from "../../../lib/actors/wire/frame.ts";
 import {
   encodeIntroduction,
   type Introduction,
-} from "../../../lib/link/handshake/handshake_messages.ts";
+} from "../../../lib/actors/link/handshake/handshake_messages.ts";
 import { eventually } from "../../harness.ts";
 import { BareNode, recordingLogger } from "../leak/bare_node.ts";
 import { fields, rawFrame, RawPeer } from "./raw_peer.ts";

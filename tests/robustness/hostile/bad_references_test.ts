@@ -2,11 +2,16 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../../mod.ts";
-import { readMember } from "../../../lib/cluster/membership/member.ts";
-import { readCaller } from "../../../lib/link/calls/caller_address.ts";
-import { ByteWriter } from "../../../lib/wire/byte_writer.ts";
-import { type CodecHooks, Encoder, encodeValue, type RefRecord } from "../../../lib/wire/codec.ts";
-import { FrameKind } from "../../../lib/wire/frame.ts";
+import { readMember } from "../../../lib/actors/cluster/membership/member.ts";
+import { readCaller } from "../../../lib/actors/link/calls/caller_address.ts";
+import { ByteWriter } from "../../../lib/actors/wire/byte_writer.ts";
+import {
+  type CodecHooks,
+  Encoder,
+  encodeValue,
+  type RefRecord,
+} from "../../../lib/actors/wire/codec.ts";
+import { FrameKind } from "../../../lib/actors/wire/frame.ts";
 import { eventually, test } from "../../harness.ts";
 import { BareNode } from "../leak/bare_node.ts";
 import { fields, rawFrame, RawPeer } from "./raw_peer.ts";

@@ -5,7 +5,7 @@
  */
 
 import { connect, createServer, type Server, type Socket } from "node:net";
-import { parseHostPort } from "../../../lib/address.ts";
+import { parseHostPort } from "../../../lib/base/address.ts";
 
 /** Which way nothing passes any more. */
 export type Swallowed = "nothing" | "to" | "from" | "both";

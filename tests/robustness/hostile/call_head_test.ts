@@ -2,14 +2,14 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../../mod.ts";
-import { checkCallOptions } from "../../../lib/actor/calls/call_options.ts";
-import { CallFlag, readCallHead, writeCallHead } from "../../../lib/link/calls/call_head.ts";
-import { MAX_HEADER_LENGTH, MAX_WAITING_ACTORS } from "../../../lib/fixed_limits.ts";
-import { HeadReader } from "../../../lib/link/frames/head_reader.ts";
-import { ReceivedNames, type SentNames } from "../../../lib/link/frames/interned_names.ts";
-import { ByteWriter } from "../../../lib/wire/byte_writer.ts";
-import { encodeValue } from "../../../lib/wire/codec.ts";
-import { FrameKind } from "../../../lib/wire/frame.ts";
+import { checkCallOptions } from "../../../lib/actors/actor/calls/call_options.ts";
+import { CallFlag, readCallHead, writeCallHead } from "../../../lib/actors/link/calls/call_head.ts";
+import { MAX_HEADER_LENGTH, MAX_WAITING_ACTORS } from "../../../lib/base/fixed_limits.ts";
+import { HeadReader } from "../../../lib/actors/link/frames/head_reader.ts";
+import { ReceivedNames, type SentNames } from "../../../lib/actors/link/frames/interned_names.ts";
+import { ByteWriter } from "../../../lib/actors/wire/byte_writer.ts";
+import { encodeValue } from "../../../lib/actors/wire/codec.ts";
+import { FrameKind } from "../../../lib/actors/wire/frame.ts";
 import { eventually, test } from "../../harness.ts";
 import { BareNode, recordingLogger } from "../leak/bare_node.ts";
 import { fields, rawFrame, RawPeer } from "./raw_peer.ts";

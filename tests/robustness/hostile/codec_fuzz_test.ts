@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import * as fc from "../../tools/properties.ts";
-import { isPulsingError } from "../../../lib/errors.ts";
-import { DEFAULT_LIMITS, resolveLimits } from "../../../lib/limits.ts";
-import { Decoder, decodeValue, encodeValue } from "../../../lib/wire/codec.ts";
-import { FrameReader } from "../../../lib/wire/frame.ts";
-import { Message } from "../../../lib/wire/typed_message.ts";
+import { isPulsingError } from "../../../lib/base/errors.ts";
+import { DEFAULT_LIMITS, resolveLimits } from "../../../lib/base/limits.ts";
+import { Decoder, decodeValue, encodeValue } from "../../../lib/actors/wire/codec.ts";
+import { FrameReader } from "../../../lib/actors/wire/frame.ts";
+import { Message } from "../../../lib/actors/wire/typed_message.ts";
 import { FrameCollector } from "../../wire/frame_collector.ts";
 import { test } from "../../harness.ts";
 

@@ -2,12 +2,12 @@
 
 import assert from "node:assert/strict";
 import * as fc from "../../tools/properties.ts";
-import { isPulsingError } from "../../../lib/errors.ts";
-import { DEFAULT_LIMITS } from "../../../lib/limits.ts";
-import { ByteWriter } from "../../../lib/wire/byte_writer.ts";
-import { decodeValue, Encoder, encodeValue } from "../../../lib/wire/codec.ts";
-import { Ext } from "../../../lib/wire/codec_hooks.ts";
-import { ZeroCopyDescriptor } from "../../../lib/wire/zero_copy.ts";
+import { isPulsingError } from "../../../lib/base/errors.ts";
+import { DEFAULT_LIMITS } from "../../../lib/base/limits.ts";
+import { ByteWriter } from "../../../lib/actors/wire/byte_writer.ts";
+import { decodeValue, Encoder, encodeValue } from "../../../lib/actors/wire/codec.ts";
+import { Ext } from "../../../lib/actors/wire/codec_hooks.ts";
+import { ZeroCopyDescriptor } from "../../../lib/actors/wire/zero_copy.ts";
 import { test } from "../../harness.ts";
 
 /** The bytes of a descriptor with fields of any kind. */

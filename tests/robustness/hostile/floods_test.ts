@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../../mod.ts";
-import { encodeValue } from "../../../lib/wire/codec.ts";
-import { FrameKind } from "../../../lib/wire/frame.ts";
+import { encodeValue } from "../../../lib/actors/wire/codec.ts";
+import { FrameKind } from "../../../lib/actors/wire/frame.ts";
 import { eventually, test } from "../../harness.ts";
 import { Arena, askOf, callOf, EMPTY, tellOf, turns } from "./arena.ts";
 import { fields, rawFrame, type RawPeer } from "./raw_peer.ts";

@@ -7,8 +7,8 @@ import {
   decodeRejection,
   encodeIntroduction,
   type Introduction,
-} from "../../../lib/link/handshake/handshake_messages.ts";
-import { FrameKind, MAGIC } from "../../../lib/wire/frame.ts";
+} from "../../../lib/actors/link/handshake/handshake_messages.ts";
+import { FrameKind, MAGIC } from "../../../lib/actors/wire/frame.ts";
 import { eventually, test } from "../../harness.ts";
 import { proofsWith } from "../../link/proofs.ts";
 import { BareNode } from "../leak/bare_node.ts";

@@ -5,9 +5,9 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../../mod.ts";
-import { encodeRejection } from "../../../lib/link/handshake/handshake_messages.ts";
-import { decodeValue } from "../../../lib/wire/codec.ts";
-import { FrameKind } from "../../../lib/wire/frame.ts";
+import { encodeRejection } from "../../../lib/actors/link/handshake/handshake_messages.ts";
+import { decodeValue } from "../../../lib/actors/wire/codec.ts";
+import { FrameKind } from "../../../lib/actors/wire/frame.ts";
 import { eventually, test } from "../../harness.ts";
 import { BareNode } from "../leak/bare_node.ts";
 import { Arena, controlOf, EMPTY, turns } from "./arena.ts";

@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import * as fc from "../../tools/properties.ts";
 import * as pul from "../../../mod.ts";
-import type { Link } from "../../../lib/link/link.ts";
-import { encodeValue } from "../../../lib/wire/codec.ts";
-import { FrameKind } from "../../../lib/wire/frame.ts";
+import type { Link } from "../../../lib/actors/link/link.ts";
+import { encodeValue } from "../../../lib/actors/wire/codec.ts";
+import { FrameKind } from "../../../lib/actors/wire/frame.ts";
 import { eventually, test } from "../../harness.ts";
 import { repetitions } from "../../tools/test_length.ts";
 import { BareNode, recordingLogger } from "../leak/bare_node.ts";

@@ -2,8 +2,11 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../../mod.ts";
-import { encodeRejection, type Rejection } from "../../../lib/link/handshake/handshake_messages.ts";
-import { FrameKind } from "../../../lib/wire/frame.ts";
+import {
+  encodeRejection,
+  type Rejection,
+} from "../../../lib/actors/link/handshake/handshake_messages.ts";
+import { FrameKind } from "../../../lib/actors/wire/frame.ts";
 import { eventually, test } from "../../harness.ts";
 import { proofsWith } from "../../link/proofs.ts";
 import { recordingLogger } from "../leak/bare_node.ts";

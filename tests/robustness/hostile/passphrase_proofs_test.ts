@@ -2,16 +2,16 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../../mod.ts";
-import type { PassphraseProofs } from "../../../lib/link/handshake/passphrase_proofs.ts";
+import type { PassphraseProofs } from "../../../lib/actors/link/handshake/passphrase_proofs.ts";
 import {
   decodeRejection,
   encodeIntroduction,
   encodeRejection,
   type Introduction,
   isRejected,
-} from "../../../lib/link/handshake/handshake_messages.ts";
-import { encodeValue } from "../../../lib/wire/codec.ts";
-import { FrameKind, MAGIC } from "../../../lib/wire/frame.ts";
+} from "../../../lib/actors/link/handshake/handshake_messages.ts";
+import { encodeValue } from "../../../lib/actors/wire/codec.ts";
+import { FrameKind, MAGIC } from "../../../lib/actors/wire/frame.ts";
 import { ManualClock } from "../../../lib/testing/mod.ts";
 import { test } from "../../harness.ts";
 import { proofsWith } from "../../link/proofs.ts";

@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../../mod.ts";
-import { decodeIntroduction } from "../../../lib/link/handshake/handshake_messages.ts";
-import { readMessage } from "../../../lib/cluster/messages.ts";
-import { decodeValue, encodeValue } from "../../../lib/wire/codec.ts";
-import { FrameKind } from "../../../lib/wire/frame.ts";
-import { fromErrorValue } from "../../../lib/wire/wire_error.ts";
+import { decodeIntroduction } from "../../../lib/actors/link/handshake/handshake_messages.ts";
+import { readMessage } from "../../../lib/actors/cluster/messages.ts";
+import { decodeValue, encodeValue } from "../../../lib/actors/wire/codec.ts";
+import { FrameKind } from "../../../lib/actors/wire/frame.ts";
+import { fromErrorValue } from "../../../lib/actors/wire/wire_error.ts";
 import { eventually, test } from "../../harness.ts";
 import { Arena, askOf, callOf } from "./arena.ts";
 import { fields, rawFrame } from "./raw_peer.ts";

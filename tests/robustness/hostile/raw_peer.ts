@@ -5,15 +5,19 @@
  */
 
 import assert from "node:assert/strict";
-import { randomId, systemRandom } from "../../../lib/world/random.ts";
+import { randomId, systemRandom } from "../../../lib/base/platform/random.ts";
 import {
   encodeIntroduction,
   type Introduction,
   PROTOCOL,
-} from "../../../lib/link/handshake/handshake_messages.ts";
-import type { Connection, ConnectionHandler, Transport } from "../../../lib/contracts/transport.ts";
-import { ByteWriter } from "../../../lib/wire/byte_writer.ts";
-import { FrameKind, FrameReader, type FrameSink, MAGIC } from "../../../lib/wire/frame.ts";
+} from "../../../lib/actors/link/handshake/handshake_messages.ts";
+import type {
+  Connection,
+  ConnectionHandler,
+  Transport,
+} from "../../../lib/base/contracts/transport.ts";
+import { ByteWriter } from "../../../lib/actors/wire/byte_writer.ts";
+import { FrameKind, FrameReader, type FrameSink, MAGIC } from "../../../lib/actors/wire/frame.ts";
 import { eventually } from "../../harness.ts";
 
 /** A frame that arrived. */

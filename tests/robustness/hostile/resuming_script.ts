@@ -7,9 +7,9 @@
 import type { Buffer } from "node:buffer";
 import process from "node:process";
 import { connect } from "node:tls";
-import { parseHostPort } from "../../../lib/address.ts";
-import type { Credentials } from "../../../lib/contracts/tls_credentials.ts";
-import { FrameKind, MAGIC } from "../../../lib/wire/frame.ts";
+import { parseHostPort } from "../../../lib/base/address.ts";
+import type { Credentials } from "../../../lib/base/contracts/tls_credentials.ts";
+import { FrameKind, MAGIC } from "../../../lib/actors/wire/frame.ts";
 import { rawFrame } from "./raw_peer.ts";
 
 const [, , address = "", shown = ""] = process.argv;

@@ -5,7 +5,7 @@
  */
 
 import { connect, type Socket } from "node:net";
-import { parseHostPort } from "../../../lib/address.ts";
+import { parseHostPort } from "../../../lib/base/address.ts";
 
 /** A socket that says little, or nothing. */
 export class Sloth implements Disposable {

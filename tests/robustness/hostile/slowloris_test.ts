@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../../mod.ts";
-import { MAGIC } from "../../../lib/wire/frame.ts";
+import { MAGIC } from "../../../lib/actors/wire/frame.ts";
 import { eventually, test } from "../../harness.ts";
 import { proofsWith } from "../../link/proofs.ts";
 import { BareNode } from "../leak/bare_node.ts";

@@ -3,15 +3,15 @@
 import assert from "node:assert/strict";
 import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
-import { parseHostPort } from "../../../lib/address.ts";
-import type { Credentials } from "../../../lib/contracts/tls_credentials.ts";
+import { parseHostPort } from "../../../lib/base/address.ts";
+import type { Credentials } from "../../../lib/base/contracts/tls_credentials.ts";
 import {
   decodeRejection,
   encodeIntroduction,
-} from "../../../lib/link/handshake/handshake_messages.ts";
-import { secretOf } from "../../../lib/link/handshake/passphrase.ts";
-import type { Transport } from "../../../lib/contracts/transport.ts";
-import { FrameKind, MAGIC } from "../../../lib/wire/frame.ts";
+} from "../../../lib/actors/link/handshake/handshake_messages.ts";
+import { secretOf } from "../../../lib/actors/link/handshake/passphrase.ts";
+import type { Transport } from "../../../lib/base/contracts/transport.ts";
+import { FrameKind, MAGIC } from "../../../lib/actors/wire/frame.ts";
 import * as pul from "../../../mod.ts";
 import {
   makeCredentials,

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../../mod.ts";
-import { GossipView } from "../../../lib/cluster/views/gossip_view.ts";
-import { resolveClusterSettings } from "../../../lib/cluster/settings.ts";
+import { GossipView } from "../../../lib/actors/cluster/views/gossip_view.ts";
+import { resolveClusterSettings } from "../../../lib/actors/cluster/settings.ts";
 import { ManualClock } from "../../../lib/testing/mod.ts";
 import { eventually, test } from "../../harness.ts";
 import { repetitions } from "../../tools/test_length.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../../mod.ts";
-import { sleep, systemClock } from "../../../lib/world/clock.ts";
+import { sleep, systemClock } from "../../../lib/base/platform/clock.ts";
 import { test } from "../../harness.ts";
 import { collect } from "./collector.ts";
 

@@ -4,32 +4,32 @@
  * @module
  */
 
-import type { ActorCell } from "../../../lib/actor/cell/actor_cell.ts";
-import type { ActorRef } from "../../../lib/actor/actor_ref.ts";
-import type { ActorClass } from "../../../lib/actor/classes/proxy.ts";
-import { definitionOf } from "../../../lib/actor/classes/remote_class.ts";
-import type { ClassSpawnOptions } from "../../../lib/actor/spawn_options.ts";
-import type { Clock } from "../../../lib/world/clock.ts";
-import type { Random } from "../../../lib/world/random.ts";
-import type { GossipOptions } from "../../../lib/cluster/settings.ts";
-import type { Limits } from "../../../lib/limits.ts";
+import type { ActorCell } from "../../../lib/actors/actor/cell/actor_cell.ts";
+import type { ActorRef } from "../../../lib/actors/actor/actor_ref.ts";
+import type { ActorClass } from "../../../lib/actors/actor/classes/proxy.ts";
+import { definitionOf } from "../../../lib/actors/actor/classes/remote_class.ts";
+import type { ClassSpawnOptions } from "../../../lib/actors/actor/spawn_options.ts";
+import type { Clock } from "../../../lib/base/platform/clock.ts";
+import type { Random } from "../../../lib/base/platform/random.ts";
+import type { GossipOptions } from "../../../lib/actors/cluster/settings.ts";
+import type { Limits } from "../../../lib/base/limits.ts";
 import {
   type LogFields,
   type Logger,
   type LogLevel,
   silentLogger,
-} from "../../../lib/world/logger.ts";
-import type { PassphraseProofs } from "../../../lib/link/handshake/passphrase_proofs.ts";
-import type { NodeCertificates } from "../../../lib/link/handshake/node_certificates.ts";
-import type { ActorSystem } from "../../../lib/system/actor_system.ts";
-import { ClusterNetwork } from "../../../lib/system/network/cluster_network.ts";
-import { NodeParts } from "../../../lib/system/node_parts.ts";
-import { resolveOptions } from "../../../lib/system/options/init_option_checks.ts";
-import { Workers } from "../../../lib/system/workers/workers.ts";
-import type { Listener, Transport } from "../../../lib/contracts/transport.ts";
-import { NodeLog } from "../../../lib/system/node_log.ts";
-import { systemClock } from "../../../lib/world/clock.ts";
-import { randomOf } from "../../world/random_of_clock.ts";
+} from "../../../lib/base/platform/logger.ts";
+import type { PassphraseProofs } from "../../../lib/actors/link/handshake/passphrase_proofs.ts";
+import type { NodeCertificates } from "../../../lib/actors/link/handshake/node_certificates.ts";
+import type { ActorSystem } from "../../../lib/actors/system/actor_system.ts";
+import { ClusterNetwork } from "../../../lib/actors/system/network/cluster_network.ts";
+import { NodeParts } from "../../../lib/actors/system/node_parts.ts";
+import { resolveOptions } from "../../../lib/actors/system/options/init_option_checks.ts";
+import { Workers } from "../../../lib/actors/system/workers/workers.ts";
+import type { Listener, Transport } from "../../../lib/base/contracts/transport.ts";
+import { NodeLog } from "../../../lib/actors/system/node_log.ts";
+import { systemClock } from "../../../lib/base/platform/clock.ts";
+import { randomOf } from "../../platform/random_of_clock.ts";
 
 /** What a bare node is made of. */
 export interface BareNodeOptions {

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { type Clock, systemClock, type Timer } from "../../../lib/world/clock.ts";
+import { type Clock, systemClock, type Timer } from "../../../lib/base/platform/clock.ts";
 
 /** The machine's clock with its timers counted. */
 export class CountedClock implements Clock {

@@ -1,11 +1,11 @@
 /** What a stream keeps of the items that its consumer has read. */
 
 import assert from "node:assert/strict";
-import { DEFAULT_LIMITS } from "../../../lib/limits.ts";
-import { InboundLoad } from "../../../lib/link/inbound_load.ts";
-import { InboundStream } from "../../../lib/link/streams/inbound_stream.ts";
-import type { StreamLink } from "../../../lib/link/streams/stream_link.ts";
-import { sleep, systemClock } from "../../../lib/world/clock.ts";
+import { DEFAULT_LIMITS } from "../../../lib/base/limits.ts";
+import { InboundLoad } from "../../../lib/actors/link/inbound_load.ts";
+import { InboundStream } from "../../../lib/actors/link/streams/inbound_stream.ts";
+import type { StreamLink } from "../../../lib/actors/link/streams/stream_link.ts";
+import { sleep, systemClock } from "../../../lib/base/platform/clock.ts";
 import { collect } from "./collector.ts";
 import { test } from "../../harness.ts";
 

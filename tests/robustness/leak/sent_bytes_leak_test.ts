@@ -1,11 +1,11 @@
 /** A large message that has left is not kept by the call that waits for its answer. */
 
-import { systemClock } from "../../../lib/world/clock.ts";
-import { resolveLimits } from "../../../lib/limits.ts";
-import { BulkSender, type BulkTransfer } from "../../../lib/link/bulk/sender.ts";
-import { Outbox } from "../../../lib/link/frames/outbox.ts";
-import { SlabPool } from "../../../lib/link/frames/slab_pool.ts";
-import { FrameKind } from "../../../lib/wire/frame.ts";
+import { systemClock } from "../../../lib/base/platform/clock.ts";
+import { resolveLimits } from "../../../lib/base/limits.ts";
+import { BulkSender, type BulkTransfer } from "../../../lib/actors/link/bulk/sender.ts";
+import { Outbox } from "../../../lib/actors/link/frames/outbox.ts";
+import { SlabPool } from "../../../lib/actors/link/frames/slab_pool.ts";
+import { FrameKind } from "../../../lib/actors/wire/frame.ts";
 import { collect } from "./collector.ts";
 import { eventually, test } from "../../harness.ts";
 import { RecordingConnection } from "../../compatibility/vectors/recording_connection.ts";

@@ -1,7 +1,7 @@
 /** An end of a stream message that everybody has forgotten ends the other end. */
 
 import assert from "node:assert/strict";
-import { isPulsingError } from "../../../lib/errors.ts";
+import { isPulsingError } from "../../../lib/base/errors.ts";
 import { StreamMessage } from "../../../lib/system/messaging.ts";
 import { collect } from "./collector.ts";
 import { eventually, test } from "../../harness.ts";

@@ -9,8 +9,8 @@ import { readdirSync } from "node:fs";
 import { connect } from "node:net";
 import process from "node:process";
 import { connect as connectTls } from "node:tls";
-import { parseHostPort } from "../../../lib/address.ts";
-import type { Connection } from "../../../lib/contracts/transport.ts";
+import { parseHostPort } from "../../../lib/base/address.ts";
+import type { Connection } from "../../../lib/base/contracts/transport.ts";
 import * as pul from "../../../mod.ts";
 import { collect } from "./collector.ts";
 import {

@@ -1,7 +1,7 @@
 /** Writers and readers of one topic, of which each message is counted. */
 
 import assert from "node:assert/strict";
-import { sleep } from "../../../lib/world/clock.ts";
+import { sleep } from "../../../lib/base/platform/clock.ts";
 import type { TopicReader } from "../../../mod.ts";
 import type { Trial } from "./trial.ts";
 

@@ -5,8 +5,12 @@
  * the node and not in it.
  */
 
-import type { Clock, Timer } from "../../../lib/world/clock.ts";
-import type { Connection, ConnectionHandler, Transport } from "../../../lib/contracts/transport.ts";
+import type { Clock, Timer } from "../../../lib/base/platform/clock.ts";
+import type {
+  Connection,
+  ConnectionHandler,
+  Transport,
+} from "../../../lib/base/contracts/transport.ts";
 import { TappedConnection } from "./tapped_connection.ts";
 
 /** Counts what one node has. */

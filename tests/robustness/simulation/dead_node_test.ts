@@ -1,9 +1,9 @@
 /** A node that is gone stays gone for those who have found it out. */
 
 import assert from "node:assert/strict";
-import type { NodeId } from "../../../lib/address.ts";
-import { isGone } from "../../../lib/cluster/membership/member.ts";
-import { CLUSTER_PRESETS } from "../../../lib/cluster/settings.ts";
+import type { NodeId } from "../../../lib/base/address.ts";
+import { isGone } from "../../../lib/actors/cluster/membership/member.ts";
+import { CLUSTER_PRESETS } from "../../../lib/actors/cluster/settings.ts";
 import { test } from "../../harness.ts";
 import { Model, type ModelNode } from "./model.ts";
 

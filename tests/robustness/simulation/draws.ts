@@ -1,7 +1,12 @@
 /** What a seed decides. */
 
 import assert from "node:assert/strict";
-import { type Random, randomInteger, seededRandom, shuffled } from "../../../lib/world/random.ts";
+import {
+  type Random,
+  randomInteger,
+  seededRandom,
+  shuffled,
+} from "../../../lib/base/platform/random.ts";
 
 /** Choices that follow from a seed and from what they are for. */
 export class Draws {

@@ -1,7 +1,7 @@
 /** Head mode under everything that can go wrong at once. */
 
 import assert from "node:assert/strict";
-import { type Random, randomInteger } from "../../../lib/world/random.ts";
+import { type Random, randomInteger } from "../../../lib/base/platform/random.ts";
 import {
   convergence,
   noResurrection,

@@ -1,7 +1,7 @@
 /** Nodes that come, leave and come back. */
 
 import assert from "node:assert/strict";
-import { seededRandom } from "../../../lib/world/random.ts";
+import { seededRandom } from "../../../lib/base/platform/random.ts";
 import { type InitOptions, isPulsingError } from "../../../mod.ts";
 import type { Scenario } from "./scenario.ts";
 import type { Trial } from "./trial.ts";

@@ -1,6 +1,6 @@
 /** Calls that go on while something happens. */
 
-import { sleep } from "../../../lib/world/clock.ts";
+import { sleep } from "../../../lib/base/platform/clock.ts";
 import type { Outcome, Trial } from "./trial.ts";
 
 /** Callers on some nodes, each with one call after the other. */

@@ -5,13 +5,18 @@
  * and what arrives, or killed. All of it follows from the seed.
  */
 
-import type { NodeId } from "../../../lib/address.ts";
-import { GossipView } from "../../../lib/cluster/views/gossip_view.ts";
-import type { ClusterMessage } from "../../../lib/cluster/messages.ts";
-import { isReachable, type MemberStatus } from "../../../lib/cluster/membership/member.ts";
-import type { ClusterSettings } from "../../../lib/cluster/settings.ts";
-import { DEFAULT_LIMITS } from "../../../lib/limits.ts";
-import { type Random, randomFraction, randomId, seededRandom } from "../../../lib/world/random.ts";
+import type { NodeId } from "../../../lib/base/address.ts";
+import { GossipView } from "../../../lib/actors/cluster/views/gossip_view.ts";
+import type { ClusterMessage } from "../../../lib/actors/cluster/messages.ts";
+import { isReachable, type MemberStatus } from "../../../lib/actors/cluster/membership/member.ts";
+import type { ClusterSettings } from "../../../lib/actors/cluster/settings.ts";
+import { DEFAULT_LIMITS } from "../../../lib/base/limits.ts";
+import {
+  type Random,
+  randomFraction,
+  randomId,
+  seededRandom,
+} from "../../../lib/base/platform/random.ts";
 import { DEFAULT_CLUSTER_SETTINGS } from "../../cluster/default_settings.ts";
 
 /** What a model is made of. */

@@ -5,15 +5,15 @@
  * fields, members and kinds that nobody knows yet, and there are frames of unknown kinds.
  */
 
-import { decodeValue, encodeValue } from "../../../lib/wire/codec.ts";
+import { decodeValue, encodeValue } from "../../../lib/actors/wire/codec.ts";
 import {
   FrameKind,
   FrameReader,
   type FrameSink,
   LENGTH_BYTES,
   MAGIC,
-} from "../../../lib/wire/frame.ts";
-import type { Connection, Transport } from "../../../lib/contracts/transport.ts";
+} from "../../../lib/actors/wire/frame.ts";
+import type { Connection, Transport } from "../../../lib/base/contracts/transport.ts";
 import { TappedConnection } from "./tapped_connection.ts";
 
 /** A kind that no version has. */

@@ -1,7 +1,7 @@
 /** Those who use one queue of a simulated cluster, and what the checker says of what they saw. */
 
 import assert from "node:assert/strict";
-import { seededRandom } from "../../../lib/world/random.ts";
+import { seededRandom } from "../../../lib/base/platform/random.ts";
 import type { QueueStorageOptions } from "../../../mod.ts";
 import { checkQueue, evidence, type QueuePromise, unreadBy } from "../../queue/check/checker.ts";
 import {

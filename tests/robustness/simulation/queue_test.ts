@@ -3,14 +3,14 @@
 import assert from "node:assert/strict";
 import "../../../mod.ts";
 import type * as pul from "../../../mod.ts";
-import { silentLogger } from "../../../lib/world/logger.ts";
-import { bucketKey } from "../../../lib/queue/bucket_name.ts";
-import { isGone, ownerOf } from "../../../lib/service/key_owners.ts";
+import { silentLogger } from "../../../lib/base/platform/logger.ts";
+import { bucketKey } from "../../../lib/services/queue/bucket_name.ts";
+import { isGone, ownerOf } from "../../../lib/services/hosting/key_owners.ts";
 import { TestCluster } from "../../../lib/testing/mod.ts";
 import { test } from "../../harness.ts";
 import { repetitions } from "../../tools/test_length.ts";
 import { Shelf } from "./shelf.ts";
-import { hostOf } from "../../../lib/system/services/service_host.ts";
+import { hostOf } from "../../../lib/actors/system/services/service_host.ts";
 
 interface Numbered extends pul.QueueRecord {
   readonly n: number;

@@ -1,7 +1,7 @@
 /** Workers on several nodes share the rate limit of their group. */
 
 import assert from "node:assert/strict";
-import { sleep } from "../../../lib/world/clock.ts";
+import { sleep } from "../../../lib/base/platform/clock.ts";
 import type * as pul from "../../../mod.ts";
 import { overfullWindow, usedShare } from "../../queue/check/rate_checker.ts";
 import { mend, strike } from "./queue_scenarios.ts";

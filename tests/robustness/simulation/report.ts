@@ -10,10 +10,10 @@
  * @module
  */
 
-import type { ClusterPreset } from "../../../lib/cluster/settings.ts";
-import { seededRandom } from "../../../lib/world/random.ts";
+import type { ClusterPreset } from "../../../lib/actors/cluster/settings.ts";
+import { seededRandom } from "../../../lib/base/platform/random.ts";
 import { TestCluster, type TestClusterOptions } from "../../../lib/testing/mod.ts";
-import { encodeValue } from "../../../lib/wire/codec.ts";
+import { encodeValue } from "../../../lib/actors/wire/codec.ts";
 import { median } from "../../tools/median.ts";
 import { Model, PLAIN_SWIM } from "./model.ts";
 import { stallSome } from "./stalls.ts";

@@ -1,10 +1,10 @@
 /** A log of seeds that the nodes of a simulated cluster share. */
 
 import * as pul from "../../../mod.ts";
-import { Elector } from "../../../lib/bootstrap/election/elector.ts";
-import type { SeedLog, SeedRecord } from "../../../lib/bootstrap/election/seed_log.ts";
-import { sleep } from "../../../lib/world/clock.ts";
-import { randomInteger } from "../../../lib/world/random.ts";
+import { Elector } from "../../../lib/actors/bootstrap/election/elector.ts";
+import type { SeedLog, SeedRecord } from "../../../lib/actors/bootstrap/election/seed_log.ts";
+import { sleep } from "../../../lib/base/platform/clock.ts";
+import { randomInteger } from "../../../lib/base/platform/random.ts";
 import type { TestClusterOptions } from "../../../lib/testing/mod.ts";
 
 const LONGEST_TRIP_MS = 20;

@@ -1,6 +1,6 @@
 /** Nodes that stand still in turns. */
 
-import { type Random, randomFraction, randomInteger } from "../../../lib/world/random.ts";
+import { type Random, randomFraction, randomInteger } from "../../../lib/base/platform/random.ts";
 
 const [SHORTEST_MS, LONGEST_MS] = [1_000, 5_000];
 

@@ -1,6 +1,6 @@
 /** A connection around another one, for tests that look at or change what passes. */
 
-import type { Connection, ConnectionHandler } from "../../../lib/contracts/transport.ts";
+import type { Connection, ConnectionHandler } from "../../../lib/base/contracts/transport.ts";
 
 /** What is done with what passes a connection; the default is to pass it on. */
 export interface Tap {

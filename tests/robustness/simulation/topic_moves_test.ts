@@ -1,16 +1,16 @@
 /** A topic whose broker cannot be reached, moves, or is one of two. */
 
 import assert from "node:assert/strict";
-import { sleep, systemClock } from "../../../lib/world/clock.ts";
-import { findOn, ownerOf } from "../../../lib/service/key_owners.ts";
+import { sleep, systemClock } from "../../../lib/base/platform/clock.ts";
+import { findOn, ownerOf } from "../../../lib/services/hosting/key_owners.ts";
 import { TestCluster } from "../../../lib/testing/mod.ts";
-import { TopicBroker } from "../../../lib/topic/broker/topic_broker.ts";
-import { brokerPath, topicKey } from "../../../lib/topic/broker_address.ts";
+import { TopicBroker } from "../../../lib/services/topic/broker/topic_broker.ts";
+import { brokerPath, topicKey } from "../../../lib/services/topic/broker_address.ts";
 import "../../../mod.ts";
 import type { InitOptions, PublishOptions, TopicReader } from "../../../mod.ts";
 import { test } from "../../harness.ts";
 import { Belongings } from "./belongings.ts";
-import { hostOf } from "../../../lib/system/services/service_host.ts";
+import { hostOf } from "../../../lib/actors/system/services/service_host.ts";
 
 const ALL: PublishOptions = { mode: "wait-all", timeoutMs: 60_000 };
 

@@ -1,11 +1,11 @@
 /** Topics whose broker moves, dies, or cannot be reached. */
 
-import { ownerOf } from "../../../lib/service/key_owners.ts";
+import { ownerOf } from "../../../lib/services/hosting/key_owners.ts";
 import type { InitOptions } from "../../../mod.ts";
 import { Audience } from "./audience.ts";
 import type { Scenario } from "./scenario.ts";
 import type { Trial } from "./trial.ts";
-import { hostOf } from "../../../lib/system/services/service_host.ts";
+import { hostOf } from "../../../lib/actors/system/services/service_host.ts";
 
 /** How long a node takes to notice that a broker has given it up, in milliseconds. */
 const SEEN_AGAIN_MS = 10_000;

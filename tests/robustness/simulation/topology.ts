@@ -1,8 +1,8 @@
 /** Simulated clusters in which not every node can dial every other one. */
 
 import { TestCluster } from "../../../lib/testing/mod.ts";
-import type { Connection, Transport } from "../../../lib/contracts/transport.ts";
-import { type Clock, sleep } from "../../../lib/world/clock.ts";
+import type { Connection, Transport } from "../../../lib/base/contracts/transport.ts";
+import { type Clock, sleep } from "../../../lib/base/platform/clock.ts";
 import * as pul from "../../../mod.ts";
 import { TappedConnection } from "./tapped_connection.ts";
 

@@ -17,8 +17,8 @@ import {
   type TestCluster,
   type TestClusterOptions,
 } from "../../../lib/testing/mod.ts";
-import type { Clock } from "../../../lib/world/clock.ts";
-import type { Transport } from "../../../lib/contracts/transport.ts";
+import type { Clock } from "../../../lib/base/platform/clock.ts";
+import type { Transport } from "../../../lib/base/contracts/transport.ts";
 import type { ActorSystem, InitOptions } from "../../../mod.ts";
 import { Belongings } from "./belongings.ts";
 import { Draws } from "./draws.ts";

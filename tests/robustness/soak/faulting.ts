@@ -4,8 +4,8 @@
  * @module
  */
 
-import { type Clock, sleep } from "../../../lib/world/clock.ts";
-import { seededRandom } from "../../../lib/world/random.ts";
+import { type Clock, sleep } from "../../../lib/base/platform/clock.ts";
+import { seededRandom } from "../../../lib/base/platform/random.ts";
 import type { ProcessCluster } from "../../../lib/testing/mod.ts";
 import { type Fault, type FaultChoice, type FaultKind, nextFault } from "./faults.ts";
 

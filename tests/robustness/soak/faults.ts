@@ -4,7 +4,7 @@
  * @module
  */
 
-import { type Random, randomInteger } from "../../../lib/world/random.ts";
+import { type Random, randomInteger } from "../../../lib/base/platform/random.ts";
 
 /** What is done to a node. */
 export type FaultKind =

@@ -4,8 +4,8 @@
  * @module
  */
 
-import { type Clock, sleep } from "../../../lib/world/clock.ts";
-import { type Random, randomInteger } from "../../../lib/world/random.ts";
+import { type Clock, sleep } from "../../../lib/base/platform/clock.ts";
+import { type Random, randomInteger } from "../../../lib/base/platform/random.ts";
 import * as pul from "../../../mod.ts";
 import type { Ending, Ledger } from "./ledger.ts";
 import { Service, Temporary } from "./service.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as fc from "../../tools/properties.ts";
-import { seededRandom } from "../../../lib/world/random.ts";
+import { seededRandom } from "../../../lib/base/platform/random.ts";
 import { test } from "../../harness.ts";
 import { Executions } from "./executions.ts";
 import { FAULT_KINDS, nextFault, SPARED_NODES } from "./faults.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { sleep } from "../../../lib/world/clock.ts";
+import { sleep } from "../../../lib/base/platform/clock.ts";
 import { ProcessCluster, type Runtime } from "../../../lib/testing/mod.ts";
 import * as pul from "../../../mod.ts";
 import { DONE, type Job, JobLog, JOBS, ROLLING_OPTIONS, Worker } from "./rolling_service.ts";

@@ -4,8 +4,8 @@
  * @module
  */
 
-import { type Clock, sleep, systemClock } from "../../../lib/world/clock.ts";
-import { seededRandom } from "../../../lib/world/random.ts";
+import { type Clock, sleep, systemClock } from "../../../lib/base/platform/clock.ts";
+import { seededRandom } from "../../../lib/base/platform/random.ts";
 import { ProcessCluster, type Runtime } from "../../../lib/testing/mod.ts";
 import type * as pul from "../../../mod.ts";
 import { Faulting } from "./faulting.ts";

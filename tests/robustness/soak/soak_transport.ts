@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Certifier } from "../../../lib/contracts/tls_credentials.ts";
+import type { Certifier } from "../../../lib/base/contracts/tls_credentials.ts";
 import * as pul from "../../../mod.ts";
 import { ConnectionSet } from "../../link/connection_set.ts";
 

@@ -8,10 +8,13 @@
 
 import { connect } from "node:net";
 import process from "node:process";
-import { parseHostPort } from "../../../lib/address.ts";
-import { randomId, systemRandom } from "../../../lib/world/random.ts";
-import { encodeIntroduction, PROTOCOL } from "../../../lib/link/handshake/handshake_messages.ts";
-import { FrameKind, MAGIC } from "../../../lib/wire/frame.ts";
+import { parseHostPort } from "../../../lib/base/address.ts";
+import { randomId, systemRandom } from "../../../lib/base/platform/random.ts";
+import {
+  encodeIntroduction,
+  PROTOCOL,
+} from "../../../lib/actors/link/handshake/handshake_messages.ts";
+import { FrameKind, MAGIC } from "../../../lib/actors/wire/frame.ts";
 import { askOf, EMPTY, tellOf } from "../hostile/arena.ts";
 import { rawFrame } from "../hostile/raw_peer.ts";
 

@@ -1,9 +1,9 @@
 /** Twelve real processes, Deno and Bun mixed: they form, lose a third, stand still, and roll. */
 
 import assert from "node:assert/strict";
-import { suspicionBounds } from "../../../lib/cluster/membership/suspicion.ts";
-import { resolveClusterSettings } from "../../../lib/cluster/settings.ts";
-import { sleep } from "../../../lib/world/clock.ts";
+import { suspicionBounds } from "../../../lib/actors/cluster/membership/suspicion.ts";
+import { resolveClusterSettings } from "../../../lib/actors/cluster/settings.ts";
+import { sleep } from "../../../lib/base/platform/clock.ts";
 import { ProcessCluster, type Runtime } from "../../../lib/testing/mod.ts";
 import * as pul from "../../../mod.ts";
 import { mixedTest } from "../../harness.ts";

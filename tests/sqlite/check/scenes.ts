@@ -13,7 +13,7 @@ import { appendFileSync, globSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
-import { LogSync } from "../../../lib/sqlite/log_sync.ts";
+import { LogSync } from "../../../lib/databases/sqlite/log_sync.ts";
 import * as pul from "../../../mod.ts";
 
 const LIFETIME_MS = 120_000;

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { TestCluster } from "../../../lib/testing/mod.ts";
-import { seededRandom } from "../../../lib/world/random.ts";
+import { seededRandom } from "../../../lib/base/platform/random.ts";
 import * as pul from "../../../mod.ts";
 import { test } from "../../harness.ts";
 import { repetitions } from "../../tools/test_length.ts";

@@ -1,10 +1,10 @@
 /** `system.hold`, `system.resume` and `PULSING_HOLD` in simulated clusters. */
 
 import assert from "node:assert/strict";
-import { untilWorkHasEnded } from "../../../lib/system/holds/holding.ts";
-import { hostOf } from "../../../lib/system/services/service_host.ts";
+import { untilWorkHasEnded } from "../../../lib/actors/system/holds/holding.ts";
+import { hostOf } from "../../../lib/actors/system/services/service_host.ts";
 import { TestCluster, type TestClusterOptions } from "../../../lib/testing/mod.ts";
-import { type LogEntry, loggerOf } from "../../../lib/world/logger.ts";
+import { type LogEntry, loggerOf } from "../../../lib/base/platform/logger.ts";
 import * as pul from "../../../mod.ts";
 import { test } from "../../harness.ts";
 import { allOf, App, put, runAt } from "./app.ts";

@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { changeOwnHolds } from "../../../lib/system/holds/holding.ts";
-import { NodeHolds } from "../../../lib/system/holds/node_holds.ts";
-import { hostOf } from "../../../lib/system/services/service_host.ts";
-import { StorageWatch } from "../../../lib/system/services/storage_watch.ts";
+import { changeOwnHolds } from "../../../lib/actors/system/holds/holding.ts";
+import { NodeHolds } from "../../../lib/actors/system/holds/node_holds.ts";
+import { hostOf } from "../../../lib/actors/system/services/service_host.ts";
+import { StorageWatch } from "../../../lib/actors/system/services/storage_watch.ts";
 import { TestCluster } from "../../../lib/testing/mod.ts";
 import * as pul from "../../../mod.ts";
 import { eventually, test } from "../../harness.ts";

@@ -10,7 +10,7 @@ import {
 } from "@opentelemetry/sdk-trace-node";
 import * as pul from "../../../mod.ts";
 import { gateway } from "../../../lib/gateway/mod.ts";
-import { currentOrigin } from "../../../lib/system/node_log.ts";
+import { currentOrigin } from "../../../lib/actors/system/node_log.ts";
 import { eventually, test } from "../../harness.ts";
 import { spanTree } from "./span_tree.ts";
 

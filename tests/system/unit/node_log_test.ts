@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../../mod.ts";
-import { inRoom } from "../../../lib/world/logger.ts";
+import { inRoom } from "../../../lib/base/platform/logger.ts";
 import { eventually, test } from "../../harness.ts";
 import { Cruncher } from "../telemetry/cruncher.ts";
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { systemClock } from "../../../lib/world/clock.ts";
+import { systemClock } from "../../../lib/base/platform/clock.ts";
 import { memory, MemoryNetwork } from "../../../transports/memory.ts";
 import { test } from "../../harness.ts";
 import { transportContract } from "./transport_contract.ts";

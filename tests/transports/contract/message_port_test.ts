@@ -2,13 +2,13 @@
 
 import assert from "node:assert/strict";
 import { MessageChannel } from "node:worker_threads";
-import { parseHostPort } from "../../../lib/address.ts";
-import { PulsingRuntimeError } from "../../../lib/errors.ts";
+import { parseHostPort } from "../../../lib/base/address.ts";
+import { PulsingRuntimeError } from "../../../lib/base/errors.ts";
 import type {
   ConnectionHandler,
   ListenOptions,
   Transport,
-} from "../../../lib/contracts/transport.ts";
+} from "../../../lib/base/contracts/transport.ts";
 import { PortConnection } from "../../../transports/threads/message_port.ts";
 import { eventually, test } from "../../harness.ts";
 import { transportContract } from "./transport_contract.ts";

@@ -1,7 +1,7 @@
 /** The contract of transports, through a real PostgreSQL server. */
 
-import { systemClock } from "../../../lib/world/clock.ts";
-import { silentLogger } from "../../../lib/world/logger.ts";
+import { systemClock } from "../../../lib/base/platform/clock.ts";
+import { silentLogger } from "../../../lib/base/platform/logger.ts";
 import { type PostgresTransport, postgresTransport } from "../../../transports/postgres.ts";
 import { check, shared, skip } from "../../harness.ts";
 import { PostgresProcess, whyNoPostgres } from "../../postgres/server.ts";

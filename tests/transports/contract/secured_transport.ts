@@ -4,9 +4,12 @@
  * @module
  */
 
-import type { CertificateRequest, Credentials } from "../../../lib/contracts/tls_credentials.ts";
-import { randomId, systemRandom } from "../../../lib/world/random.ts";
-import type { Transport } from "../../../lib/contracts/transport.ts";
+import type {
+  CertificateRequest,
+  Credentials,
+} from "../../../lib/base/contracts/tls_credentials.ts";
+import { randomId, systemRandom } from "../../../lib/base/platform/random.ts";
+import type { Transport } from "../../../lib/base/contracts/transport.ts";
 import { tcp } from "../../../transports/tcp.ts";
 
 const HOUR_MS = 3_600_000;

@@ -1,4 +1,4 @@
-import { formatHostPort, parseHostPort } from "../../../lib/address.ts";
+import { formatHostPort, parseHostPort } from "../../../lib/base/address.ts";
 import { tcp } from "../../../transports/tcp.ts";
 import { websocket } from "../../../transports/websocket.ts";
 import { makeCredentials, withCredentials } from "./secured_transport.ts";

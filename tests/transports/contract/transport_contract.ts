@@ -4,16 +4,16 @@
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import { parseHostPort } from "../../../lib/address.ts";
-import { isPulsingError } from "../../../lib/errors.ts";
+import { parseHostPort } from "../../../lib/base/address.ts";
+import { isPulsingError } from "../../../lib/base/errors.ts";
 import type {
   Connection,
   ConnectionHandler,
   DialOptions,
   Listener,
   Transport,
-} from "../../../lib/contracts/transport.ts";
-import { MAGIC } from "../../../lib/wire/frame.ts";
+} from "../../../lib/base/contracts/transport.ts";
+import { MAGIC } from "../../../lib/actors/wire/frame.ts";
 import { eventually, test as anyTest } from "../../harness.ts";
 import { repetitions } from "../../tools/test_length.ts";
 import { freePort } from "../loopback.ts";

@@ -1,5 +1,5 @@
-import { systemClock } from "../../../lib/world/clock.ts";
-import { seededRandom } from "../../../lib/world/random.ts";
+import { systemClock } from "../../../lib/base/platform/clock.ts";
+import { seededRandom } from "../../../lib/base/platform/random.ts";
 import { VirtualNetwork } from "../../../lib/testing/network/virtual_network.ts";
 import { transportContract } from "./transport_contract.ts";
 

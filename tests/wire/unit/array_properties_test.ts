@@ -1,8 +1,13 @@
 /** Named properties of lists: those of a text match are sent, others are not lost in silence. */
 
 import assert from "node:assert/strict";
-import { encodeValue } from "../../../lib/wire/codec.ts";
-import { isMatch, matchNames, namesOf, toMatch } from "../../../lib/wire/array_properties.ts";
+import { encodeValue } from "../../../lib/actors/wire/codec.ts";
+import {
+  isMatch,
+  matchNames,
+  namesOf,
+  toMatch,
+} from "../../../lib/actors/wire/array_properties.ts";
 import { test } from "../../harness.ts";
 
 class Page extends Array<number> {

@@ -1,7 +1,7 @@
 /** How the buffer of a writer grows. */
 
 import assert from "node:assert/strict";
-import { ByteWriter } from "../../../lib/wire/byte_writer.ts";
+import { ByteWriter } from "../../../lib/actors/wire/byte_writer.ts";
 import { test } from "../../harness.ts";
 
 test("ByteWriter does not double the room for one large value", () => {

@@ -4,10 +4,10 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { decode as libraryDecode, encode as libraryEncode } from "@msgpack/msgpack";
 import * as fc from "../../tools/properties.ts";
-import { isPulsingError, PulsingBusinessError } from "../../../lib/errors.ts";
-import { DEFAULT_LIMITS, resolveLimits } from "../../../lib/limits.ts";
-import { ByteWriter } from "../../../lib/wire/byte_writer.ts";
-import { Decoder, decodeValue, Encoder, encodeValue } from "../../../lib/wire/codec.ts";
+import { isPulsingError, PulsingBusinessError } from "../../../lib/base/errors.ts";
+import { DEFAULT_LIMITS, resolveLimits } from "../../../lib/base/limits.ts";
+import { ByteWriter } from "../../../lib/actors/wire/byte_writer.ts";
+import { Decoder, decodeValue, Encoder, encodeValue } from "../../../lib/actors/wire/codec.ts";
 import { shown } from "../../compatibility/distances/outcome.ts";
 import { test } from "../../harness.ts";
 

@@ -1,10 +1,10 @@
 /** An iterator is sent with all of its items, as often as its message is sent. */
 
 import assert from "node:assert/strict";
-import { isPulsingError } from "../../../lib/errors.ts";
-import { resolveLimits } from "../../../lib/limits.ts";
-import { ByteWriter } from "../../../lib/wire/byte_writer.ts";
-import { type CodecHooks, Decoder, Encoder } from "../../../lib/wire/codec.ts";
+import { isPulsingError } from "../../../lib/base/errors.ts";
+import { resolveLimits } from "../../../lib/base/limits.ts";
+import { ByteWriter } from "../../../lib/actors/wire/byte_writer.ts";
+import { type CodecHooks, Decoder, Encoder } from "../../../lib/actors/wire/codec.ts";
 import { test } from "../../harness.ts";
 
 const HOOKS: CodecHooks = {

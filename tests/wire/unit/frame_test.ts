@@ -1,8 +1,8 @@
 /** Frames are found however their bytes are split, and bytes that were taken do not change. */
 
 import assert from "node:assert/strict";
-import { ByteWriter } from "../../../lib/wire/byte_writer.ts";
-import { FrameReader } from "../../../lib/wire/frame.ts";
+import { ByteWriter } from "../../../lib/actors/wire/byte_writer.ts";
+import { FrameReader } from "../../../lib/actors/wire/frame.ts";
 import { FrameCollector } from "../frame_collector.ts";
 import { test } from "../../harness.ts";
 

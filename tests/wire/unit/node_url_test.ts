@@ -1,10 +1,10 @@
 /** The URLs of nodes behind proxies. */
 
 import assert from "node:assert/strict";
-import { parseHostPort } from "../../../lib/address.ts";
-import { fromWireAddress, toWireAddress, upgradeUrlOf } from "../../../lib/wire/node_url.ts";
-import { resolveOptions } from "../../../lib/system/options/init_option_checks.ts";
-import { variableOptions } from "../../../lib/system/options/environment_options.ts";
+import { parseHostPort } from "../../../lib/base/address.ts";
+import { fromWireAddress, toWireAddress, upgradeUrlOf } from "../../../lib/actors/wire/node_url.ts";
+import { resolveOptions } from "../../../lib/actors/system/options/init_option_checks.ts";
+import { variableOptions } from "../../../lib/actors/system/options/environment_options.ts";
 import { test } from "../../harness.ts";
 
 test("the URL of a node is requested as it is, and /pulsing if it has no path", () => {

@@ -2,7 +2,11 @@
 
 import assert from "node:assert/strict";
 import * as fc from "../../tools/properties.ts";
-import { type BufferLayout, checkLayout, type DType } from "../../../lib/wire/tensor_layout.ts";
+import {
+  type BufferLayout,
+  checkLayout,
+  type DType,
+} from "../../../lib/actors/wire/tensor_layout.ts";
 import { test } from "../../harness.ts";
 
 const ITEM_BYTES: Readonly<Record<DType, number>> = {

@@ -7,8 +7,8 @@ import {
   detachTransferred,
   isTransferred,
   transfer,
-} from "../../../lib/wire/transfer.ts";
-import { ZeroCopyDescriptor } from "../../../lib/wire/zero_copy.ts";
+} from "../../../lib/actors/wire/transfer.ts";
+import { ZeroCopyDescriptor } from "../../../lib/actors/wire/zero_copy.ts";
 import { test } from "../../harness.ts";
 
 test("transfer detaches the buffers at once and moves their content", () => {

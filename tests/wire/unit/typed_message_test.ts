@@ -1,12 +1,12 @@
 /** `Message`: its content, and how it is sent. */
 
 import assert from "node:assert/strict";
-import { isPulsingError } from "../../../lib/errors.ts";
-import { DEFAULT_LIMITS, resolveLimits } from "../../../lib/limits.ts";
-import { ByteWriter } from "../../../lib/wire/byte_writer.ts";
-import { Decoder, decodeValue, Encoder, encodeValue } from "../../../lib/wire/codec.ts";
-import { Message, type MessageStream } from "../../../lib/wire/typed_message.ts";
-import { writtenStream } from "../../../lib/actor/stream_writer.ts";
+import { isPulsingError } from "../../../lib/base/errors.ts";
+import { DEFAULT_LIMITS, resolveLimits } from "../../../lib/base/limits.ts";
+import { ByteWriter } from "../../../lib/actors/wire/byte_writer.ts";
+import { Decoder, decodeValue, Encoder, encodeValue } from "../../../lib/actors/wire/codec.ts";
+import { Message, type MessageStream } from "../../../lib/actors/wire/typed_message.ts";
+import { writtenStream } from "../../../lib/actors/actor/stream_writer.ts";
 import { test } from "../../harness.ts";
 import { sourceFiles } from "../../tools/source_file.ts";
 
@@ -190,12 +190,16 @@ test("keepStreamMessage passes on a stream message as it is; other messages are 
   upload.stream(); // not taken before
 });
 
-test("the files of lib/wire have no import cycles", () => {
+test("the files of lib/actors/wire have no import cycles", () => {
   const imports = new Map(
-    sourceFiles("lib/wire").map(({ path, text }) => [path, runTimeImports(path, text)] as const),
+    sourceFiles("lib/actors/wire").map(({ path, text }) =>
+      [path, runTimeImports(path, text)] as const
+    ),
   );
   const cycles = [...imports.keys()].filter((path) => reachedFrom(path, imports).has(path));
-  assert.ok([...imports.values()].some((paths) => paths.includes("lib/wire/typed_message.ts")));
+  assert.ok(
+    [...imports.values()].some((paths) => paths.includes("lib/actors/wire/typed_message.ts")),
+  );
   assert.deepEqual(cycles, []);
 });
 

@@ -1,8 +1,8 @@
 /** What cannot be sent is refused with its place in the message, and with what to send instead. */
 
 import assert from "node:assert/strict";
-import { isPulsingError } from "../../../lib/errors.ts";
-import { encodeValue } from "../../../lib/wire/codec.ts";
+import { isPulsingError } from "../../../lib/base/errors.ts";
+import { encodeValue } from "../../../lib/actors/wire/codec.ts";
 import { test } from "../../harness.ts";
 
 const REFUSED: readonly (readonly [what: string, value: unknown, advice: RegExp])[] = [

@@ -10,9 +10,13 @@ import {
   PulsingSystemError,
   PulsingTimeoutError,
   PulsingUnsupportedError,
-} from "../../../lib/errors.ts";
-import { FULL_ERRORS } from "../../../lib/wire/full_errors.ts";
-import { fromErrorRecord, fromErrorValue, toErrorRecord } from "../../../lib/wire/wire_error.ts";
+} from "../../../lib/base/errors.ts";
+import { FULL_ERRORS } from "../../../lib/actors/wire/full_errors.ts";
+import {
+  fromErrorRecord,
+  fromErrorValue,
+  toErrorRecord,
+} from "../../../lib/actors/wire/wire_error.ts";
 import { test } from "../../harness.ts";
 
 const HOSTILE = { toString: 1, valueOf: 1 };

@@ -2,22 +2,22 @@
 
 import assert from "node:assert/strict";
 import { crc32 } from "node:zlib";
-import { isPulsingError } from "../../../lib/errors.ts";
-import { type Limits, resolveLimits } from "../../../lib/limits.ts";
-import { ByteWriter } from "../../../lib/wire/byte_writer.ts";
+import { isPulsingError } from "../../../lib/base/errors.ts";
+import { type Limits, resolveLimits } from "../../../lib/base/limits.ts";
+import { ByteWriter } from "../../../lib/actors/wire/byte_writer.ts";
 import {
   type CodecHooks,
   Decoder,
   decodeValue,
   Encoder,
   encodeValue,
-} from "../../../lib/wire/codec.ts";
+} from "../../../lib/actors/wire/codec.ts";
 import {
   zerocopy,
   type ZeroCopyContext,
   ZeroCopyDescriptor,
   type ZeroCopyMode,
-} from "../../../lib/wire/zero_copy.ts";
+} from "../../../lib/actors/wire/zero_copy.ts";
 import { test } from "../../harness.ts";
 
 /** A tensor that remembers the arguments of its method. */

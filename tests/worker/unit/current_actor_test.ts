@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { CurrentActor } from "../../../lib/worker/current_actor.ts";
+import { CurrentActor } from "../../../lib/actors/worker/current_actor.ts";
 import { test } from "../../harness.ts";
 
 test("CurrentActor: the other thread sees which actor is set, until it is cleared", () => {

@@ -3,16 +3,16 @@
 import assert from "node:assert/strict";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import * as fc from "../../tools/properties.ts";
-import type { ActorPath } from "../../../lib/address.ts";
-import type { ChangeListener } from "../../../lib/cluster/change_notifier.ts";
-import type { Member, MemberRecord } from "../../../lib/cluster/membership/member.ts";
-import type { RegistryEntry } from "../../../lib/cluster/gossip/owned_names.ts";
-import type { Link } from "../../../lib/link/link.ts";
+import type { ActorPath } from "../../../lib/base/address.ts";
+import type { ChangeListener } from "../../../lib/actors/cluster/change_notifier.ts";
+import type { Member, MemberRecord } from "../../../lib/actors/cluster/membership/member.ts";
+import type { RegistryEntry } from "../../../lib/actors/cluster/gossip/owned_names.ts";
+import type { Link } from "../../../lib/actors/link/link.ts";
 import { ManualClock } from "../../../lib/testing/time/manual_clock.ts";
-import { MirroredView } from "../../../lib/worker/mirrored_view.ts";
-import { ViewFeed } from "../../../lib/worker/view_feed.ts";
+import { MirroredView } from "../../../lib/actors/worker/mirrored_view.ts";
+import { ViewFeed } from "../../../lib/actors/worker/view_feed.ts";
 import { eventually, test } from "../../harness.ts";
-import { hastyClock } from "../../world/hasty_clock.ts";
+import { hastyClock } from "../../platform/hasty_clock.ts";
 
 const id = (digit: string | number) => `${digit}`.padStart(32, "0");
 const member = (digit: number, status: Member["status"] = "alive"): Member => ({

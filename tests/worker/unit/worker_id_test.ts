@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { isId } from "../../../lib/address.ts";
-import { seededRandom } from "../../../lib/world/random.ts";
+import { isId } from "../../../lib/base/address.ts";
+import { seededRandom } from "../../../lib/base/platform/random.ts";
 import {
   MAX_WORKERS,
   newActorId,
@@ -8,7 +8,7 @@ import {
   placedPrefix,
   workerId,
   workerIdIn,
-} from "../../../lib/worker/worker_id.ts";
+} from "../../../lib/actors/worker/worker_id.ts";
 import { test } from "../../harness.ts";
 
 test("worker_id: an actor id names the worker that has spawned it, and is an id like any other", () => {

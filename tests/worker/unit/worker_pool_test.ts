@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { ManualClock } from "../../../lib/testing/time/manual_clock.ts";
-import type { RelayedActor } from "../../../lib/worker/pool_worker.ts";
-import { WorkerPool } from "../../../lib/worker/worker_pool.ts";
-import type { WorkerSettings, WorkerThread } from "../../../lib/contracts/worker_thread.ts";
+import type { RelayedActor } from "../../../lib/actors/worker/pool_worker.ts";
+import { WorkerPool } from "../../../lib/actors/worker/worker_pool.ts";
+import type { WorkerSettings, WorkerThread } from "../../../lib/base/contracts/worker_thread.ts";
 import { memory, MemoryNetwork, silentLogger } from "../../../mod.ts";
 import { test } from "../../harness.ts";
 import { BareNode } from "../../robustness/leak/bare_node.ts";

@@ -1,11 +1,11 @@
 /** The checker finds faults that are planted in the runtime of workflows, and in its storage. */
 
-import { Attempt } from "../../../lib/workflow/attempt/attempt.ts";
-import { Reporter } from "../../../lib/workflow/attempt/reporter.ts";
-import { PriorityQueue } from "../../../lib/workflow/execution/priority_queue.ts";
-import { OpenAttempts } from "../../../lib/workflow/run/open_attempts.ts";
-import { RunKeeper } from "../../../lib/workflow/run/run_keeper.ts";
-import { RunReader } from "../../../lib/workflow/run/run_reader.ts";
+import { Attempt } from "../../../lib/services/workflow/attempt/attempt.ts";
+import { Reporter } from "../../../lib/services/workflow/attempt/reporter.ts";
+import { PriorityQueue } from "../../../lib/services/workflow/execution/priority_queue.ts";
+import { OpenAttempts } from "../../../lib/services/workflow/run/open_attempts.ts";
+import { RunKeeper } from "../../../lib/services/workflow/run/run_keeper.ts";
+import { RunReader } from "../../../lib/services/workflow/run/run_reader.ts";
 import { find, replaced } from "../../entity/check/planting.ts";
 import type { Tamper } from "../../entity/check/simulated_storage.ts";
 import { simulatorTest } from "../../harness.ts";

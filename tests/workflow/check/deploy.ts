@@ -9,7 +9,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import * as pul from "../../../mod.ts";
 import { ProcessCluster } from "../../../lib/testing/mod.ts";
-import { sleep, systemClock as clock } from "../../../lib/world/clock.ts";
+import { sleep, systemClock as clock } from "../../../lib/base/platform/clock.ts";
 import { whyNoPostgres } from "../../postgres/server.ts";
 import { PostgresSetup } from "../../postgres/setup.ts";
 import { startStorageCluster } from "../../postgres/storage_cluster.ts";

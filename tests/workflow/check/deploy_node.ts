@@ -4,7 +4,7 @@ import { appendFileSync } from "node:fs";
 import process from "node:process";
 import * as pul from "../../../mod.ts";
 import { joinTestCluster, type TestNodeOptions } from "../../../lib/testing/mod.ts";
-import { sleep } from "../../../lib/world/clock.ts";
+import { sleep } from "../../../lib/base/platform/clock.ts";
 
 /** The argument of the process, as JSON. */
 export interface NodeSettings {

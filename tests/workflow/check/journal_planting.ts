@@ -1,8 +1,8 @@
 /** Plants faults in journals. Each lasts until the result of its function is disposed. */
 
-import { History } from "../../../lib/workflow/journal/history.ts";
-import { Journal } from "../../../lib/workflow/journal/journal.ts";
-import type { JournalRecord } from "../../../lib/workflow/journal/journal_records.ts";
+import { History } from "../../../lib/services/workflow/journal/history.ts";
+import { Journal } from "../../../lib/services/workflow/journal/journal.ts";
+import type { JournalRecord } from "../../../lib/services/workflow/journal/journal_records.ts";
 import { replaced } from "../../entity/check/planting.ts";
 
 type NewRecord = Parameters<Journal["add"]>[0];

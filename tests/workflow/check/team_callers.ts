@@ -1,8 +1,8 @@
 /** Load on trees of runs. Each key of the callers stands for a series of trees, one at a time. */
 
 import * as pul from "../../../mod.ts";
-import { SLOTS_KEY } from "../../../lib/entity/key.ts";
-import type { InspectedEntity } from "../../../lib/entity/protocol.ts";
+import { SLOTS_KEY } from "../../../lib/services/entity/key.ts";
+import type { InspectedEntity } from "../../../lib/services/entity/protocol.ts";
 import { type Call, Callers, IN_BACKOFF } from "../../entity/check/callers.ts";
 import {
   isOpen,

@@ -1,13 +1,13 @@
 /** The checker finds faults that are planted in children and limits. */
 
-import { ChildRuns } from "../../../lib/workflow/children/child_runs.ts";
-import { ParentReport } from "../../../lib/workflow/children/parent_report.ts";
-import { ChildTable } from "../../../lib/workflow/journal/child_table.ts";
-import { FairShares } from "../../../lib/workflow/limits/fair_shares.ts";
-import { RunSlot } from "../../../lib/workflow/limits/run_slot.ts";
-import { SlotBook } from "../../../lib/workflow/limits/slot_book.ts";
-import { Relations } from "../../../lib/workflow/run/relations.ts";
-import { RunKeeper } from "../../../lib/workflow/run/run_keeper.ts";
+import { ChildRuns } from "../../../lib/services/workflow/children/child_runs.ts";
+import { ParentReport } from "../../../lib/services/workflow/children/parent_report.ts";
+import { ChildTable } from "../../../lib/services/workflow/journal/child_table.ts";
+import { FairShares } from "../../../lib/services/workflow/limits/fair_shares.ts";
+import { RunSlot } from "../../../lib/services/workflow/limits/run_slot.ts";
+import { SlotBook } from "../../../lib/services/workflow/limits/slot_book.ts";
+import { Relations } from "../../../lib/services/workflow/run/relations.ts";
+import { RunKeeper } from "../../../lib/services/workflow/run/run_keeper.ts";
 import { find, replaced } from "../../entity/check/planting.ts";
 import { simulatorTest } from "../../harness.ts";
 import { teams } from "./teams.ts";

@@ -1,9 +1,9 @@
 /** Trees of runs under limits, as a subject of the entity checks. */
 
 import * as pul from "../../../mod.ts";
-import { hostOf } from "../../../lib/system/services/service_host.ts";
-import { sleep, systemClock } from "../../../lib/world/clock.ts";
-import { systemRandom } from "../../../lib/world/random.ts";
+import { hostOf } from "../../../lib/actors/system/services/service_host.ts";
+import { sleep, systemClock } from "../../../lib/base/platform/clock.ts";
+import { systemRandom } from "../../../lib/base/platform/random.ts";
 import type { Subject } from "../../entity/check/subjects.ts";
 import { ENTITY, TeamCallers, WORKFLOW } from "./team_callers.ts";
 import { LIMITS, type TeamNote, type TeamPlan, type TeamResult } from "./team_rules.ts";

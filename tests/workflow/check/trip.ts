@@ -1,8 +1,8 @@
 /** The workflow of the checks. It follows a plan, and keeps a trail of every outcome that it gets. */
 
 import * as pul from "../../../mod.ts";
-import { type Clock, sleep } from "../../../lib/world/clock.ts";
-import { type Random, randomId, randomInteger } from "../../../lib/world/random.ts";
+import { type Clock, sleep } from "../../../lib/base/platform/clock.ts";
+import { type Random, randomId, randomInteger } from "../../../lib/base/platform/random.ts";
 import type { Trace } from "./trace.ts";
 
 export const LEGS = [

@@ -1,9 +1,9 @@
 /** Workflows as a subject of the entity checks, which bring the nodes, the storage and the faults. */
 
 import * as pul from "../../../mod.ts";
-import { hostOf } from "../../../lib/system/services/service_host.ts";
-import { systemClock } from "../../../lib/world/clock.ts";
-import { systemRandom } from "../../../lib/world/random.ts";
+import { hostOf } from "../../../lib/actors/system/services/service_host.ts";
+import { systemClock } from "../../../lib/base/platform/clock.ts";
+import { systemRandom } from "../../../lib/base/platform/random.ts";
 import type { Subject } from "../../entity/check/subjects.ts";
 import type { Trace } from "./trace.ts";
 import { type Plan, Trip } from "./trip.ts";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { abortsSignal } from "../../../lib/workflow/execution/cancellation.ts";
+import { abortsSignal } from "../../../lib/services/workflow/execution/cancellation.ts";
 import { test } from "../../harness.ts";
 
 const cancelIndex = 5;

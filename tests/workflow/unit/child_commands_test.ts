@@ -3,7 +3,7 @@ import {
   type ChildCommand,
   decideCommand,
   type ExistingRun,
-} from "../../../lib/workflow/children/child_commands.ts";
+} from "../../../lib/services/workflow/children/child_commands.ts";
 import { test } from "../../harness.ts";
 
 const ID = { uid: "parent", step: "ask#1", birth: 3, round: 9 };

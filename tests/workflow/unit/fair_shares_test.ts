@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { FairShares } from "../../../lib/workflow/limits/fair_shares.ts";
+import { FairShares } from "../../../lib/services/workflow/limits/fair_shares.ts";
 import { test } from "../../harness.ts";
 
 /** Each letter is one run of the key with that name. */

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import type { Child } from "../../../lib/workflow/journal/child_table.ts";
-import { type Entry, History } from "../../../lib/workflow/journal/history.ts";
-import type { Journal } from "../../../lib/workflow/journal/journal.ts";
+import type { Child } from "../../../lib/services/workflow/journal/child_table.ts";
+import { type Entry, History } from "../../../lib/services/workflow/journal/history.ts";
+import type { Journal } from "../../../lib/services/workflow/journal/journal.ts";
 import { test } from "../../harness.ts";
 
 type NewRecord = Parameters<Journal["add"]>[0];

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { requireNewHosts } from "../../../lib/workflow/journal/journal_format.ts";
+import { requireNewHosts } from "../../../lib/services/workflow/journal/journal_format.ts";
 import { test } from "../../harness.ts";
 
 function runBeside(commonJournalFormat: number) {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { loadCron, nextCronTime } from "../../../lib/entity/cron.ts";
-import { planSchedule } from "../../../lib/workflow/schedule/planned_times.ts";
+import { loadCron, nextCronTime } from "../../../lib/services/entity/cron.ts";
+import { planSchedule } from "../../../lib/services/workflow/schedule/planned_times.ts";
 import { test } from "../../harness.ts";
 
 test("planSchedule finds the latest of a year of missed seconds", async () => {

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
-import { PulsingBusinessError } from "../../../lib/errors.ts";
+import { PulsingBusinessError } from "../../../lib/base/errors.ts";
 import {
   decideUnasked,
   firstMissed,
   isBinding,
   isPastRecords,
   type UnaskedFacts,
-} from "../../../lib/workflow/execution/replay_rules.ts";
+} from "../../../lib/services/workflow/execution/replay_rules.ts";
 import { test } from "../../harness.ts";
 
 const OPEN = {

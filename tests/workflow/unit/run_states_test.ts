@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import type { Execution } from "../../../lib/workflow/execution/execution.ts";
-import type { ReplayCrashGuard } from "../../../lib/workflow/execution/replay_crash_guard.ts";
+import type { Execution } from "../../../lib/services/workflow/execution/execution.ts";
+import type { ReplayCrashGuard } from "../../../lib/services/workflow/execution/replay_crash_guard.ts";
 import {
   type CodeEvent,
   type CodeState,
@@ -8,7 +8,7 @@ import {
   type InstanceState,
   nextCodeState,
   nextInstanceState,
-} from "../../../lib/workflow/run/run_states.ts";
+} from "../../../lib/services/workflow/run/run_states.ts";
 import { test } from "../../harness.ts";
 
 // The transitions only pass these on.

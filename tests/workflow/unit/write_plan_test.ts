@@ -6,7 +6,7 @@ import {
   planWrite,
   type RunFacts,
   type WriteFacts,
-} from "../../../lib/workflow/run/write_plan.ts";
+} from "../../../lib/services/workflow/run/write_plan.ts";
 import { test } from "../../harness.ts";
 
 const IDLE = {

@@ -1,7 +1,7 @@
 /** The signal of a group of calls behaves as any other. */
 
 import assert from "node:assert/strict";
-import { callGroup, whenAborted } from "../../../../lib/actor/calls/call_group.ts";
+import { callGroup, whenAborted } from "../../../../lib/actors/actor/calls/call_group.ts";
 import { test } from "../../../harness.ts";
 
 test("an abort reaches the callbacks that are left, in order, with or without a group", () => {

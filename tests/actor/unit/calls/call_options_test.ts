@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { PulsingTimeoutError } from "../../../../lib/errors.ts";
-import { withCallOptions } from "../../../../lib/actor/calls/call_options.ts";
+import { PulsingTimeoutError } from "../../../../lib/base/errors.ts";
+import { withCallOptions } from "../../../../lib/actors/actor/calls/call_options.ts";
 import { ManualClock } from "../../../../lib/testing/mod.ts";
-import { type Clock, systemClock } from "../../../../lib/world/clock.ts";
+import { type Clock, systemClock } from "../../../../lib/base/platform/clock.ts";
 import { test } from "../../../harness.ts";
 
 test("a call that is slow to send times out at its deadline, not after it", async () => {

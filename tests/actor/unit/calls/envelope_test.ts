@@ -1,8 +1,8 @@
 /** The callbacks for the case that the caller of a message gives up. */
 
 import assert from "node:assert/strict";
-import { Envelope } from "../../../../lib/actor/calls/envelope.ts";
-import { seededRandom } from "../../../../lib/world/random.ts";
+import { Envelope } from "../../../../lib/actors/actor/calls/envelope.ts";
+import { seededRandom } from "../../../../lib/base/platform/random.ts";
 import { test } from "../../../harness.ts";
 
 test("Envelope calls the callbacks that are left at a cancel, once and in their order", () => {

@@ -5,8 +5,8 @@ import {
   formatTraceparent,
   parseTraceparent,
   TraceChain,
-} from "../../../../lib/actor/calls/trace_chain.ts";
-import { type Random, seededRandom } from "../../../../lib/world/random.ts";
+} from "../../../../lib/actors/actor/calls/trace_chain.ts";
+import { type Random, seededRandom } from "../../../../lib/base/platform/random.ts";
 import { test } from "../../../harness.ts";
 
 const TRACE = "0af7651916cd43dd8448eb211c80319c";

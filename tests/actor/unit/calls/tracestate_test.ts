@@ -3,7 +3,7 @@ import {
   formatTraceparent,
   parseTraceparent,
   traceContextOf,
-} from "../../../../lib/actor/calls/trace_chain.ts";
+} from "../../../../lib/actors/actor/calls/trace_chain.ts";
 import { test } from "../../../harness.ts";
 
 const PARENT = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { type Activity, LoopWatch } from "../../../../lib/actor/cell/loop_watch.ts";
-import type { Clock } from "../../../../lib/world/clock.ts";
+import { type Activity, LoopWatch } from "../../../../lib/actors/actor/cell/loop_watch.ts";
+import type { Clock } from "../../../../lib/base/platform/clock.ts";
 import { test } from "../../../harness.ts";
 
 const [ONE, TWO] = ["one", "two"].map((method) => ({ cell: { label: "a" }, method })) as [

@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
-import { ActorRef, type ActorTarget } from "../../../../lib/actor/actor_ref.ts";
-import { type AnyProxy, refOfProxy } from "../../../../lib/actor/classes/proxy.ts";
-import { ReplyStream } from "../../../../lib/actor/reply_stream.ts";
+import { ActorRef, type ActorTarget } from "../../../../lib/actors/actor/actor_ref.ts";
+import { type AnyProxy, refOfProxy } from "../../../../lib/actors/actor/classes/proxy.ts";
+import { ReplyStream } from "../../../../lib/actors/actor/reply_stream.ts";
 import { faultsOfGlances } from "../../glances.ts";
 import { test } from "../../../harness.ts";
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import * as fc from "../../../tools/properties.ts";
-import type { NodeAddress } from "../../../../lib/bootstrap/election/dialable_node.ts";
+import type { NodeAddress } from "../../../../lib/actors/bootstrap/election/dialable_node.ts";
 import {
   countFailedRound,
   handover,
@@ -11,13 +11,13 @@ import {
   newcomerStep,
   NO_FAILED_ROUNDS,
   type Step,
-} from "../../../../lib/bootstrap/election/election.ts";
+} from "../../../../lib/actors/bootstrap/election/election.ts";
 import {
   decodeRecord,
   encodeRecord,
   MAX_FALLBACKS,
   type SeedRecord,
-} from "../../../../lib/bootstrap/election/seed_log.ts";
+} from "../../../../lib/actors/bootstrap/election/seed_log.ts";
 import { test } from "../../../harness.ts";
 
 type Status = Members[number]["status"];

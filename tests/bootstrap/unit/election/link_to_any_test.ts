@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { linkToAny } from "../../../../lib/bootstrap/election/link_to_any.ts";
-import type { NodeAddress } from "../../../../lib/bootstrap/election/dialable_node.ts";
-import { PulsingRuntimeError } from "../../../../lib/errors.ts";
+import { linkToAny } from "../../../../lib/actors/bootstrap/election/link_to_any.ts";
+import type { NodeAddress } from "../../../../lib/actors/bootstrap/election/dialable_node.ts";
+import { PulsingRuntimeError } from "../../../../lib/base/errors.ts";
 import { ManualClock } from "../../../../lib/testing/mod.ts";
 import { test } from "../../../harness.ts";
 

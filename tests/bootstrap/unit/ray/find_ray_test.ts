@@ -1,6 +1,10 @@
 import assert from "node:assert/strict";
-import { rayCertificates, rayToken } from "../../../../lib/bootstrap/ray/credentials.ts";
-import { findRay, isInsideRay, type ReadText } from "../../../../lib/bootstrap/ray/find_ray.ts";
+import { rayCertificates, rayToken } from "../../../../lib/actors/bootstrap/ray/credentials.ts";
+import {
+  findRay,
+  isInsideRay,
+  type ReadText,
+} from "../../../../lib/actors/bootstrap/ray/find_ray.ts";
 import { test } from "../../../harness.ts";
 
 type Texts = Readonly<Record<string, string>>;

@@ -6,8 +6,8 @@ import {
   encodeFields,
   numberOf,
   textOf,
-} from "../../../../lib/bootstrap/ray/protobuf.ts";
-import { isPulsingError } from "../../../../lib/errors.ts";
+} from "../../../../lib/actors/bootstrap/ray/protobuf.ts";
+import { isPulsingError } from "../../../../lib/base/errors.ts";
 import { test } from "../../../harness.ts";
 
 test("encodeFields writes the same bytes as Google's library", () => {

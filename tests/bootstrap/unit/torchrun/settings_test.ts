@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import {
   isInsideTorchrun,
   readTorchrunSettings,
-} from "../../../../lib/bootstrap/torchrun/settings.ts";
+} from "../../../../lib/actors/bootstrap/torchrun/settings.ts";
 import { test } from "../../../harness.ts";
 
 /** The variables that torch 2.13 sets for the second of three processes on one machine. */

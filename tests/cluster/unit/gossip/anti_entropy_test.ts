@@ -2,14 +2,17 @@
 
 import assert from "node:assert/strict";
 import * as fc from "../../../tools/properties.ts";
-import { AntiEntropy } from "../../../../lib/cluster/gossip/anti_entropy.ts";
-import type { ClusterMessage } from "../../../../lib/cluster/messages.ts";
-import { Loads } from "../../../../lib/cluster/gossip/loads.ts";
-import { isReachable, type MemberStatus } from "../../../../lib/cluster/membership/member.ts";
-import { Membership } from "../../../../lib/cluster/membership/membership.ts";
-import type { RegistryEntry } from "../../../../lib/cluster/gossip/owned_names.ts";
-import { Registry } from "../../../../lib/cluster/gossip/registry.ts";
-import { seededRandom } from "../../../../lib/world/random.ts";
+import { AntiEntropy } from "../../../../lib/actors/cluster/gossip/anti_entropy.ts";
+import type { ClusterMessage } from "../../../../lib/actors/cluster/messages.ts";
+import { Loads } from "../../../../lib/actors/cluster/gossip/loads.ts";
+import {
+  isReachable,
+  type MemberStatus,
+} from "../../../../lib/actors/cluster/membership/member.ts";
+import { Membership } from "../../../../lib/actors/cluster/membership/membership.ts";
+import type { RegistryEntry } from "../../../../lib/actors/cluster/gossip/owned_names.ts";
+import { Registry } from "../../../../lib/actors/cluster/gossip/registry.ts";
+import { seededRandom } from "../../../../lib/base/platform/random.ts";
 import { test } from "../../../harness.ts";
 import { DEFAULT_CLUSTER_SETTINGS as SETTINGS } from "../../default_settings.ts";
 import { entry, id, member } from "../fixtures.ts";

@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import * as fc from "../../../tools/properties.ts";
-import { FullComparisons } from "../../../../lib/cluster/gossip/full_comparisons.ts";
-import type { ClusterMessage } from "../../../../lib/cluster/messages.ts";
-import type { GossipView } from "../../../../lib/cluster/views/gossip_view.ts";
+import { FullComparisons } from "../../../../lib/actors/cluster/gossip/full_comparisons.ts";
+import type { ClusterMessage } from "../../../../lib/actors/cluster/messages.ts";
+import type { GossipView } from "../../../../lib/actors/cluster/views/gossip_view.ts";
 import { test } from "../../../harness.ts";
 import { entry, id, member, settle, viewOf } from "../fixtures.ts";
 

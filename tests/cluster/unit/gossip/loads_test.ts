@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as fc from "../../../tools/properties.ts";
-import { type Load, Loads, readLoad } from "../../../../lib/cluster/gossip/loads.ts";
+import { type Load, Loads, readLoad } from "../../../../lib/actors/cluster/gossip/loads.ts";
 import { test } from "../../../harness.ts";
 import { id } from "../fixtures.ts";
 

@@ -2,10 +2,13 @@
 
 import assert from "node:assert/strict";
 import * as fc from "../../../tools/properties.ts";
-import { OwnedNames, type RegistryEntry } from "../../../../lib/cluster/gossip/owned_names.ts";
+import {
+  OwnedNames,
+  type RegistryEntry,
+} from "../../../../lib/actors/cluster/gossip/owned_names.ts";
 import { test } from "../../../harness.ts";
 import { entry, id } from "../fixtures.ts";
-import { cpuMsOf } from "../../../world/cpu_time.ts";
+import { cpuMsOf } from "../../../platform/cpu_time.ts";
 
 /** The changes of an owner, which start and stop a few names. */
 const HISTORY = fc.array(fc.integer({ min: 0, max: 3 }), { minLength: 1, maxLength: 14 })

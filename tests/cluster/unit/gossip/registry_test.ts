@@ -2,8 +2,12 @@
 
 import assert from "node:assert/strict";
 import * as fc from "../../../tools/properties.ts";
-import { readEntry, type Registration, Registry } from "../../../../lib/cluster/gossip/registry.ts";
-import type { RegistryEntry } from "../../../../lib/cluster/gossip/owned_names.ts";
+import {
+  readEntry,
+  type Registration,
+  Registry,
+} from "../../../../lib/actors/cluster/gossip/registry.ts";
+import type { RegistryEntry } from "../../../../lib/actors/cluster/gossip/owned_names.ts";
 import { test } from "../../../harness.ts";
 import { entry, id } from "../fixtures.ts";
 

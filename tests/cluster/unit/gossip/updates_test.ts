@@ -1,9 +1,9 @@
 /** How messages with many updates are split. */
 
 import assert from "node:assert/strict";
-import { splitMessage } from "../../../../lib/cluster/gossip/updates.ts";
-import type { ClusterMessage, Updates } from "../../../../lib/cluster/messages.ts";
-import { encodeValue } from "../../../../lib/wire/codec.ts";
+import { splitMessage } from "../../../../lib/actors/cluster/gossip/updates.ts";
+import type { ClusterMessage, Updates } from "../../../../lib/actors/cluster/messages.ts";
+import { encodeValue } from "../../../../lib/actors/wire/codec.ts";
 import { test } from "../../../harness.ts";
 import { entry, member } from "../fixtures.ts";
 

@@ -9,7 +9,7 @@ import {
   type Member,
   readMember,
   supersedes,
-} from "../../../../lib/cluster/membership/member.ts";
+} from "../../../../lib/actors/cluster/membership/member.ts";
 import { test } from "../../../harness.ts";
 import { id, member } from "../fixtures.ts";
 

@@ -1,9 +1,9 @@
 /** How the status of members changes, and how long members are remembered. */
 
 import assert from "node:assert/strict";
-import type { MemberUpdate } from "../../../../lib/cluster/membership/member.ts";
-import { Membership } from "../../../../lib/cluster/membership/membership.ts";
-import { seededRandom } from "../../../../lib/world/random.ts";
+import type { MemberUpdate } from "../../../../lib/actors/cluster/membership/member.ts";
+import { Membership } from "../../../../lib/actors/cluster/membership/membership.ts";
+import { seededRandom } from "../../../../lib/base/platform/random.ts";
 import { test } from "../../../harness.ts";
 import { withZone } from "../../../link/unit/handshake/zone_field.ts";
 import { DEFAULT_CLUSTER_SETTINGS as SETTINGS } from "../../default_settings.ts";

@@ -1,9 +1,12 @@
 /** Which nodes are refused for their status as a member. */
 
 import assert from "node:assert/strict";
-import type { Member } from "../../../../lib/cluster/membership/member.ts";
-import { judgePeer } from "../../../../lib/cluster/membership/peer_admission.ts";
-import { type Introduction, PROTOCOL } from "../../../../lib/link/handshake/handshake_messages.ts";
+import type { Member } from "../../../../lib/actors/cluster/membership/member.ts";
+import { judgePeer } from "../../../../lib/actors/cluster/membership/peer_admission.ts";
+import {
+  type Introduction,
+  PROTOCOL,
+} from "../../../../lib/actors/link/handshake/handshake_messages.ts";
 import { test } from "../../../harness.ts";
 import { id, member } from "../fixtures.ts";
 

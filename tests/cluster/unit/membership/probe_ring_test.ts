@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import * as fc from "../../../tools/properties.ts";
-import { ProbeRing } from "../../../../lib/cluster/membership/probe_ring.ts";
-import { seededRandom } from "../../../../lib/world/random.ts";
+import { ProbeRing } from "../../../../lib/actors/cluster/membership/probe_ring.ts";
+import { seededRandom } from "../../../../lib/base/platform/random.ts";
 import { test } from "../../../harness.ts";
 import { id, numberOf } from "../fixtures.ts";
 

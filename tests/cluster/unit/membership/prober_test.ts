@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import * as fc from "../../../tools/properties.ts";
-import type { NodeId } from "../../../../lib/address.ts";
-import type { ClusterMessage } from "../../../../lib/cluster/messages.ts";
-import type { ClusterSettings } from "../../../../lib/cluster/settings.ts";
-import { Prober } from "../../../../lib/cluster/membership/prober.ts";
+import type { NodeId } from "../../../../lib/base/address.ts";
+import type { ClusterMessage } from "../../../../lib/actors/cluster/messages.ts";
+import type { ClusterSettings } from "../../../../lib/actors/cluster/settings.ts";
+import { Prober } from "../../../../lib/actors/cluster/membership/prober.ts";
 import { test } from "../../../harness.ts";
 import { DEFAULT_CLUSTER_SETTINGS as SETTINGS } from "../../default_settings.ts";
 import { id, numberOf } from "../fixtures.ts";

@@ -5,8 +5,8 @@ import {
   Suspicion,
   suspicionBounds,
   suspicionTimeoutMs,
-} from "../../../../lib/cluster/membership/suspicion.ts";
-import { CLUSTER_PRESETS } from "../../../../lib/cluster/settings.ts";
+} from "../../../../lib/actors/cluster/membership/suspicion.ts";
+import { CLUSTER_PRESETS } from "../../../../lib/actors/cluster/settings.ts";
 import { test } from "../../../harness.ts";
 import { id } from "../fixtures.ts";
 

@@ -6,8 +6,8 @@ import {
   type CacheAwareOptions,
   CacheAwarePolicy,
   worthOf,
-} from "../../../../lib/cluster/policies/cache_aware.ts";
-import type { Candidate, PolicyCall } from "../../../../lib/cluster/policies/policies.ts";
+} from "../../../../lib/actors/cluster/policies/cache_aware.ts";
+import type { Candidate, PolicyCall } from "../../../../lib/actors/cluster/policies/policies.ts";
 import { test } from "../../../harness.ts";
 
 const [a, b, c] = [candidate("a"), candidate("b"), candidate("c")];

@@ -5,10 +5,10 @@ import * as fc from "../../../tools/properties.ts";
 import {
   type ConsistentHashOptions,
   ConsistentHashPolicy,
-} from "../../../../lib/cluster/policies/consistent_hash.ts";
-import type { Candidate, PolicyCall } from "../../../../lib/cluster/policies/policies.ts";
+} from "../../../../lib/actors/cluster/policies/consistent_hash.ts";
+import type { Candidate, PolicyCall } from "../../../../lib/actors/cluster/policies/policies.ts";
 import { test } from "../../../harness.ts";
-import { cpuMsOf } from "../../../world/cpu_time.ts";
+import { cpuMsOf } from "../../../platform/cpu_time.ts";
 
 const three = candidates("http://w1:8000", "http://w2:8000", "http://w3:8000");
 

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import * as fc from "../../../tools/properties.ts";
-import { HashRing } from "../../../../lib/cluster/policies/consistent_hash.ts";
-import { seededRandom, shuffled } from "../../../../lib/world/random.ts";
+import { HashRing } from "../../../../lib/actors/cluster/policies/consistent_hash.ts";
+import { seededRandom, shuffled } from "../../../../lib/base/platform/random.ts";
 import { test } from "../../../harness.ts";
 
 const WORKERS = ["http://w1:8000", "http://w2:8000", "http://w3:8000"];

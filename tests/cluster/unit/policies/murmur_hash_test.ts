@@ -6,7 +6,7 @@ import {
   compareHashes,
   type Hash64,
   murmurHash64A,
-} from "../../../../lib/cluster/policies/murmur_hash.ts";
+} from "../../../../lib/actors/cluster/policies/murmur_hash.ts";
 import { test } from "../../../harness.ts";
 
 const SEED = 4_193_360_111;

@@ -8,8 +8,8 @@ import {
   PowerOfTwoPolicy,
   RandomPolicy,
   RoundRobinPolicy,
-} from "../../../../lib/cluster/policies/policies.ts";
-import { type Random, seededRandom } from "../../../../lib/world/random.ts";
+} from "../../../../lib/actors/cluster/policies/policies.ts";
+import { type Random, seededRandom } from "../../../../lib/base/platform/random.ts";
 import { test } from "../../../harness.ts";
 
 const [a, b, c] = ["a", "b", "c"].map((nodeId) => ({ nodeId, actorId: `${nodeId}1` })) as [

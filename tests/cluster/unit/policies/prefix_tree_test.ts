@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import * as fc from "../../../tools/properties.ts";
-import { PrefixTree } from "../../../../lib/cluster/policies/prefix_tree.ts";
-import { randomInteger, seededRandom } from "../../../../lib/world/random.ts";
+import { PrefixTree } from "../../../../lib/actors/cluster/policies/prefix_tree.ts";
+import { randomInteger, seededRandom } from "../../../../lib/base/platform/random.ts";
 import { test } from "../../../harness.ts";
 
 /** Short texts of few characters that share beginnings; some have half a surrogate pair. */

@@ -1,15 +1,15 @@
 /** What a follower learns from its head, and what it tells it. */
 
 import assert from "node:assert/strict";
-import type { NodeId } from "../../../../lib/address.ts";
-import type { SummaryRow } from "../../../../lib/cluster/messages.ts";
-import { HeadView } from "../../../../lib/cluster/views/head_view.ts";
-import type { Member, MemberStatus } from "../../../../lib/cluster/membership/member.ts";
-import type { ClusterView } from "../../../../lib/cluster/views/cluster_view.ts";
-import type { ViewOptions } from "../../../../lib/cluster/views/view_tables.ts";
-import { FollowerView } from "../../../../lib/cluster/views/follower_view.ts";
-import { DEFAULT_LIMITS } from "../../../../lib/limits.ts";
-import { seededRandom } from "../../../../lib/world/random.ts";
+import type { NodeId } from "../../../../lib/base/address.ts";
+import type { SummaryRow } from "../../../../lib/actors/cluster/messages.ts";
+import { HeadView } from "../../../../lib/actors/cluster/views/head_view.ts";
+import type { Member, MemberStatus } from "../../../../lib/actors/cluster/membership/member.ts";
+import type { ClusterView } from "../../../../lib/actors/cluster/views/cluster_view.ts";
+import type { ViewOptions } from "../../../../lib/actors/cluster/views/view_tables.ts";
+import { FollowerView } from "../../../../lib/actors/cluster/views/follower_view.ts";
+import { DEFAULT_LIMITS } from "../../../../lib/base/limits.ts";
+import { seededRandom } from "../../../../lib/base/platform/random.ts";
 import { test } from "../../../harness.ts";
 import { DEFAULT_CLUSTER_SETTINGS } from "../../default_settings.ts";
 

@@ -2,20 +2,20 @@
 
 import assert from "node:assert/strict";
 import * as fc from "../../../tools/properties.ts";
-import type { GossipView } from "../../../../lib/cluster/views/gossip_view.ts";
-import type { ClusterMessage, Updates } from "../../../../lib/cluster/messages.ts";
+import type { GossipView } from "../../../../lib/actors/cluster/views/gossip_view.ts";
+import type { ClusterMessage, Updates } from "../../../../lib/actors/cluster/messages.ts";
 import {
   isReachable,
   MAX_INCARNATION,
   type Member,
   readMember,
-} from "../../../../lib/cluster/membership/member.ts";
+} from "../../../../lib/actors/cluster/membership/member.ts";
 import {
   type Random,
   randomFraction,
   randomInteger,
   seededRandom,
-} from "../../../../lib/world/random.ts";
+} from "../../../../lib/base/platform/random.ts";
 import { test } from "../../../harness.ts";
 import { DEFAULT_CLUSTER_SETTINGS as SETTINGS } from "../../default_settings.ts";
 import { entry, id, member, sent, settle, viewOf } from "../fixtures.ts";

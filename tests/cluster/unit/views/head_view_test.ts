@@ -1,13 +1,13 @@
 /** What a head accepts from its followers, and what it tells them. */
 
 import assert from "node:assert/strict";
-import type { NodeId } from "../../../../lib/address.ts";
-import type { ClusterMessage, OutgoingMessage } from "../../../../lib/cluster/messages.ts";
-import { HeadView } from "../../../../lib/cluster/views/head_view.ts";
-import type { Member, MemberStatus } from "../../../../lib/cluster/membership/member.ts";
-import type { RegistryEntry } from "../../../../lib/cluster/gossip/owned_names.ts";
-import { DEFAULT_LIMITS } from "../../../../lib/limits.ts";
-import { seededRandom } from "../../../../lib/world/random.ts";
+import type { NodeId } from "../../../../lib/base/address.ts";
+import type { ClusterMessage, OutgoingMessage } from "../../../../lib/actors/cluster/messages.ts";
+import { HeadView } from "../../../../lib/actors/cluster/views/head_view.ts";
+import type { Member, MemberStatus } from "../../../../lib/actors/cluster/membership/member.ts";
+import type { RegistryEntry } from "../../../../lib/actors/cluster/gossip/owned_names.ts";
+import { DEFAULT_LIMITS } from "../../../../lib/base/limits.ts";
+import { seededRandom } from "../../../../lib/base/platform/random.ts";
 import { test } from "../../../harness.ts";
 import { DEFAULT_CLUSTER_SETTINGS } from "../../default_settings.ts";
 

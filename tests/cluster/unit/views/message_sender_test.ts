@@ -1,14 +1,14 @@
 /** In which turns and in which order the parts of long messages are sent. */
 
 import assert from "node:assert/strict";
-import type { ClusterMessage } from "../../../../lib/cluster/messages.ts";
-import { MessageSender } from "../../../../lib/cluster/views/message_sender.ts";
-import { DEFAULT_LIMITS } from "../../../../lib/limits.ts";
-import { systemClock } from "../../../../lib/world/clock.ts";
-import { silentLogger } from "../../../../lib/world/logger.ts";
-import { RateLimitedWarnings } from "../../../../lib/world/rate_limited_warnings.ts";
+import type { ClusterMessage } from "../../../../lib/actors/cluster/messages.ts";
+import { MessageSender } from "../../../../lib/actors/cluster/views/message_sender.ts";
+import { DEFAULT_LIMITS } from "../../../../lib/base/limits.ts";
+import { systemClock } from "../../../../lib/base/platform/clock.ts";
+import { silentLogger } from "../../../../lib/base/platform/logger.ts";
+import { RateLimitedWarnings } from "../../../../lib/base/platform/rate_limited_warnings.ts";
 import { eventually, test } from "../../../harness.ts";
-import { hastyClock } from "../../../world/hasty_clock.ts";
+import { hastyClock } from "../../../platform/hasty_clock.ts";
 import { entry, id } from "../fixtures.ts";
 
 const entries = Array.from({ length: 20 }, (_, n) => entry(1, n + 1, "live", `actors/${n}`));

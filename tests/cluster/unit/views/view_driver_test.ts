@@ -1,7 +1,7 @@
 /** The warning about long pauses. */
 
 import assert from "node:assert/strict";
-import { silentLogger } from "../../../../lib/world/logger.ts";
+import { silentLogger } from "../../../../lib/base/platform/logger.ts";
 import { TestCluster } from "../../../../lib/testing/mod.ts";
 import { test } from "../../../harness.ts";
 

@@ -5,10 +5,10 @@
  */
 
 import assert from "node:assert/strict";
-import { INDEX_PAGE } from "../../../../lib/entity/storage/run_index.ts";
-import { runSearch } from "../../../../lib/entity/workflow_support.ts";
-import { hostOf } from "../../../../lib/system/services/service_host.ts";
-import { NO_RUNS } from "../../../../lib/workflow/workflow.ts";
+import { INDEX_PAGE } from "../../../../lib/services/entity/storage/run_index.ts";
+import { runSearch } from "../../../../lib/services/entity/workflow_support.ts";
+import { hostOf } from "../../../../lib/actors/system/services/service_host.ts";
+import { NO_RUNS } from "../../../../lib/services/workflow/workflow.ts";
 import * as pul from "../../../../mod.ts";
 import { eventually } from "../../../harness.ts";
 import { startNode, type Version } from "../node_process.ts";

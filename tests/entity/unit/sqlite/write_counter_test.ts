@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync, symlinkSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
-import { WriteCounter } from "../../../../lib/entity/storage/sqlite/write_counter.ts";
+import { WriteCounter } from "../../../../lib/services/entity/storage/sqlite/write_counter.ts";
 import * as pul from "../../../../mod.ts";
 import { test } from "../../../harness.ts";
 import { temporaryFolder } from "../../../tools/temporary_folder.ts";

@@ -1,13 +1,13 @@
 /** When large messages are sent, and when that is reported. */
 
 import assert from "node:assert/strict";
-import { Goodbye } from "../../../../lib/link/goodbye.ts";
-import { resolveLimits } from "../../../../lib/limits.ts";
-import { BulkSender } from "../../../../lib/link/bulk/sender.ts";
-import { Outbox } from "../../../../lib/link/frames/outbox.ts";
-import { SlabPool } from "../../../../lib/link/frames/slab_pool.ts";
+import { Goodbye } from "../../../../lib/actors/link/goodbye.ts";
+import { resolveLimits } from "../../../../lib/base/limits.ts";
+import { BulkSender } from "../../../../lib/actors/link/bulk/sender.ts";
+import { Outbox } from "../../../../lib/actors/link/frames/outbox.ts";
+import { SlabPool } from "../../../../lib/actors/link/frames/slab_pool.ts";
 import { ManualClock } from "../../../../lib/testing/mod.ts";
-import { FrameKind } from "../../../../lib/wire/frame.ts";
+import { FrameKind } from "../../../../lib/actors/wire/frame.ts";
 import { test } from "../../../harness.ts";
 import { RecordingConnection } from "../../../compatibility/vectors/recording_connection.ts";
 

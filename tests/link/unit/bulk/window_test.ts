@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import * as fc from "../../../tools/properties.ts";
-import { isPulsingError } from "../../../../lib/errors.ts";
-import { BulkWindow } from "../../../../lib/link/bulk/window.ts";
+import { isPulsingError } from "../../../../lib/base/errors.ts";
+import { BulkWindow } from "../../../../lib/actors/link/bulk/window.ts";
 import { test } from "../../../harness.ts";
 
 const CHUNK = 65_536;

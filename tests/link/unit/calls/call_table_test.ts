@@ -1,8 +1,8 @@
 /** The table of open calls, compared with a `Map`. */
 
 import assert from "node:assert/strict";
-import { CallTable } from "../../../../lib/link/calls/call_table.ts";
-import { randomInteger, seededRandom } from "../../../../lib/world/random.ts";
+import { CallTable } from "../../../../lib/actors/link/calls/call_table.ts";
+import { randomInteger, seededRandom } from "../../../../lib/base/platform/random.ts";
 import { test } from "../../../harness.ts";
 
 test("CallTable holds what a Map holds, also when ids share a slot or exceed 32 bits", () => {

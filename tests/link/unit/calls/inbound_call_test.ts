@@ -1,8 +1,8 @@
 /** When the answer to a call of another node is sent, and when it is dropped. */
 
 import assert from "node:assert/strict";
-import type { CallHead } from "../../../../lib/link/calls/call_head.ts";
-import { InboundCall, type ReplyLink } from "../../../../lib/link/calls/inbound_call.ts";
+import type { CallHead } from "../../../../lib/actors/link/calls/call_head.ts";
+import { InboundCall, type ReplyLink } from "../../../../lib/actors/link/calls/inbound_call.ts";
 import { ManualClock } from "../../../../lib/testing/mod.ts";
 import * as pul from "../../../../mod.ts";
 import { test } from "../../../harness.ts";

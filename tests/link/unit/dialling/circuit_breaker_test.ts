@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import * as fc from "../../../tools/properties.ts";
-import { isPulsingError, PulsingRuntimeError } from "../../../../lib/errors.ts";
-import { DEFAULT_LIMITS, resolveLimits } from "../../../../lib/limits.ts";
+import { isPulsingError, PulsingRuntimeError } from "../../../../lib/base/errors.ts";
+import { DEFAULT_LIMITS, resolveLimits } from "../../../../lib/base/limits.ts";
 import {
   type Circuit,
   CircuitBreakers,
@@ -13,12 +13,12 @@ import {
   onAttempt,
   onFailure,
   onProbe,
-} from "../../../../lib/link/dialling/circuit_breaker.ts";
+} from "../../../../lib/actors/link/dialling/circuit_breaker.ts";
 import {
   HandshakeRejected,
   isRejected,
   type Rejection,
-} from "../../../../lib/link/handshake/handshake_messages.ts";
+} from "../../../../lib/actors/link/handshake/handshake_messages.ts";
 import { ManualClock } from "../../../../lib/testing/mod.ts";
 import { test } from "../../../harness.ts";
 

@@ -1,10 +1,10 @@
 /** One dial for each node, and the number of messages that may wait for it. */
 
 import assert from "node:assert/strict";
-import { isPulsingError } from "../../../../lib/errors.ts";
-import { resolveLimits } from "../../../../lib/limits.ts";
-import type { Link } from "../../../../lib/link/link.ts";
-import { Dials } from "../../../../lib/link/dialling/dials.ts";
+import { isPulsingError } from "../../../../lib/base/errors.ts";
+import { resolveLimits } from "../../../../lib/base/limits.ts";
+import type { Link } from "../../../../lib/actors/link/link.ts";
+import { Dials } from "../../../../lib/actors/link/dialling/dials.ts";
 import { test } from "../../../harness.ts";
 
 const dialsFor = (maxPendingCalls: number) => new Dials(resolveLimits({ maxPendingCalls }));

@@ -1,12 +1,12 @@
 /** Dials to a member whose own address is still on its way. */
 
 import assert from "node:assert/strict";
-import { DEFAULT_LIMITS as limits } from "../../../../lib/limits.ts";
-import type { Dial, Dialler } from "../../../../lib/link/dialling/dialler.ts";
-import { NodeDialler } from "../../../../lib/link/dialling/node_dialler.ts";
-import type { Link } from "../../../../lib/link/link.ts";
+import { DEFAULT_LIMITS as limits } from "../../../../lib/base/limits.ts";
+import type { Dial, Dialler } from "../../../../lib/actors/link/dialling/dialler.ts";
+import { NodeDialler } from "../../../../lib/actors/link/dialling/node_dialler.ts";
+import type { Link } from "../../../../lib/actors/link/link.ts";
 import { ManualClock } from "../../../../lib/testing/time/manual_clock.ts";
-import { silentLogger as logger } from "../../../../lib/world/logger.ts";
+import { silentLogger as logger } from "../../../../lib/base/platform/logger.ts";
 import { test } from "../../../harness.ts";
 
 const [WILDCARD, LOCATED] = ["0.0.0.0:7000", "10.0.0.2:7000"];

@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import * as fc from "../../../tools/properties.ts";
-import { DeliveryOrder } from "../../../../lib/link/frames/delivery_order.ts";
+import { DeliveryOrder } from "../../../../lib/actors/link/frames/delivery_order.ts";
 import { test } from "../../../harness.ts";
-import { cpuMsOf } from "../../../world/cpu_time.ts";
+import { cpuMsOf } from "../../../platform/cpu_time.ts";
 
 test("DeliveryOrder: a message waits for the large one before it in its lane, and for no other", () => {
   const order = new DeliveryOrder();

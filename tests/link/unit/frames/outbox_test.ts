@@ -1,9 +1,9 @@
 /** Which calls share a write. */
 
 import assert from "node:assert/strict";
-import { Outbox } from "../../../../lib/link/frames/outbox.ts";
-import { FrameKind, LENGTH_BYTES } from "../../../../lib/wire/frame.ts";
-import { systemClock } from "../../../../lib/world/clock.ts";
+import { Outbox } from "../../../../lib/actors/link/frames/outbox.ts";
+import { FrameKind, LENGTH_BYTES } from "../../../../lib/actors/wire/frame.ts";
+import { systemClock } from "../../../../lib/base/platform/clock.ts";
 import { test } from "../../../harness.ts";
 import { RecordingConnection } from "../../../compatibility/vectors/recording_connection.ts";
 

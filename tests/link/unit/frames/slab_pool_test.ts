@@ -1,8 +1,8 @@
 /** How large messages are cut and copied, and how the memory of the copies is reused. */
 
 import assert from "node:assert/strict";
-import { resolveLimits } from "../../../../lib/limits.ts";
-import { HEAD_ROOM, type Piece, SlabPool } from "../../../../lib/link/frames/slab_pool.ts";
+import { resolveLimits } from "../../../../lib/base/limits.ts";
+import { HEAD_ROOM, type Piece, SlabPool } from "../../../../lib/actors/link/frames/slab_pool.ts";
 import { test } from "../../../harness.ts";
 
 const CHUNK_BYTES = 1_000;

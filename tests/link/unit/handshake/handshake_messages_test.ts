@@ -1,16 +1,16 @@
 /** Which nodes refuse each other, and how introductions are read. */
 
 import assert from "node:assert/strict";
-import { isPulsingError } from "../../../../lib/errors.ts";
-import { judge } from "../../../../lib/link/handshake/compatibility.ts";
+import { isPulsingError } from "../../../../lib/base/errors.ts";
+import { judge } from "../../../../lib/actors/link/handshake/compatibility.ts";
 import {
   decodeIntroduction,
   decodeRejection,
   encodeIntroduction,
   type Introduction,
   type NodeRole,
-} from "../../../../lib/link/handshake/handshake_messages.ts";
-import { encodeValue } from "../../../../lib/wire/codec.ts";
+} from "../../../../lib/actors/link/handshake/handshake_messages.ts";
+import { encodeValue } from "../../../../lib/actors/wire/codec.ts";
 import { test } from "../../../harness.ts";
 
 function introductionOf(digit: string, role: NodeRole | undefined): Introduction {

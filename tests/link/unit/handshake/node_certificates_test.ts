@@ -1,8 +1,11 @@
 /** A node always has a valid certificate. */
 
 import assert from "node:assert/strict";
-import type { CertificateRequest, Credentials } from "../../../../lib/contracts/tls_credentials.ts";
-import { NodeCertificates } from "../../../../lib/link/handshake/node_certificates.ts";
+import type {
+  CertificateRequest,
+  Credentials,
+} from "../../../../lib/base/contracts/tls_credentials.ts";
+import { NodeCertificates } from "../../../../lib/actors/link/handshake/node_certificates.ts";
 import { ManualClock } from "../../../../lib/testing/mod.ts";
 import { test } from "../../../harness.ts";
 import { recordingLogger } from "../../../robustness/leak/bare_node.ts";

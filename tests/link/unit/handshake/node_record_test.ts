@@ -6,7 +6,7 @@ import {
   type NodeRecord,
   nodeRecordIn,
   readNodeRecord,
-} from "../../../../lib/link/handshake/node_record.ts";
+} from "../../../../lib/actors/link/handshake/node_record.ts";
 import { test } from "../../../harness.ts";
 import { withZone } from "./zone_field.ts";
 

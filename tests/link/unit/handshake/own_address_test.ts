@@ -1,8 +1,8 @@
 /** A node tells only addresses of a family that it listens on. */
 
 import assert from "node:assert/strict";
-import { OwnAddress } from "../../../../lib/link/handshake/own_address.ts";
-import { silentLogger } from "../../../../lib/world/logger.ts";
+import { OwnAddress } from "../../../../lib/actors/link/handshake/own_address.ts";
+import { silentLogger } from "../../../../lib/base/platform/logger.ts";
 import { test } from "../../../harness.ts";
 
 test("a node on 0.0.0.0 that is seen over IPv6 takes the IPv4 address of that interface", () => {

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { createHmac, hkdfSync, scryptSync } from "node:crypto";
-import { seededRandom } from "../../../../lib/world/random.ts";
+import { seededRandom } from "../../../../lib/base/platform/random.ts";
 import {
   drawNonce,
   makeSecret,
@@ -10,8 +10,8 @@ import {
   type PassphraseProofs,
   type Secret,
   type Side,
-} from "../../../../lib/link/handshake/passphrase_proofs.ts";
-import { deriveKey, secretOf } from "../../../../lib/link/handshake/passphrase.ts";
+} from "../../../../lib/actors/link/handshake/passphrase_proofs.ts";
+import { deriveKey, secretOf } from "../../../../lib/actors/link/handshake/passphrase.ts";
 import { test } from "../../../harness.ts";
 import { proofsWith } from "../../proofs.ts";
 

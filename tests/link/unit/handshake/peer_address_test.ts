@@ -6,7 +6,7 @@ import {
   dialableAddress,
   hostOf,
   isDialable,
-} from "../../../../lib/link/handshake/peer_address.ts";
+} from "../../../../lib/actors/link/handshake/peer_address.ts";
 import { test } from "../../../harness.ts";
 
 test("hostOf reads what the sockets of both runtimes report, and nothing else", () => {

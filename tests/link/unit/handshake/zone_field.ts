@@ -1,6 +1,6 @@
 /** A field that tests add to the record that nodes tell about themselves. */
 
-import { OPTIONAL_FIELDS } from "../../../../lib/link/handshake/node_record.ts";
+import { OPTIONAL_FIELDS } from "../../../../lib/actors/link/handshake/node_record.ts";
 
 /** Adds the field `zone`, a text, until it is disposed of. */
 export function withZone(): Disposable {

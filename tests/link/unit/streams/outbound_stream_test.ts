@@ -1,11 +1,11 @@
 /** Which items of an async generator share a write. */
 
 import assert from "node:assert/strict";
-import { Outbox } from "../../../../lib/link/frames/outbox.ts";
-import { OutboundStream } from "../../../../lib/link/streams/outbound_stream.ts";
-import type { StreamLink } from "../../../../lib/link/streams/stream_link.ts";
-import { FrameKind, LENGTH_BYTES } from "../../../../lib/wire/frame.ts";
-import { systemClock } from "../../../../lib/world/clock.ts";
+import { Outbox } from "../../../../lib/actors/link/frames/outbox.ts";
+import { OutboundStream } from "../../../../lib/actors/link/streams/outbound_stream.ts";
+import type { StreamLink } from "../../../../lib/actors/link/streams/stream_link.ts";
+import { FrameKind, LENGTH_BYTES } from "../../../../lib/actors/wire/frame.ts";
+import { systemClock } from "../../../../lib/base/platform/clock.ts";
 import { test } from "../../../harness.ts";
 import { RecordingConnection } from "../../../compatibility/vectors/recording_connection.ts";
 

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
-import { systemClock } from "../../../../lib/world/clock.ts";
-import { silentLogger } from "../../../../lib/world/logger.ts";
-import { BucketLog, isVolatile } from "../../../../lib/queue/bucket_log.ts";
-import { openMemoryBucket } from "../../../../lib/queue/memory_storage.ts";
-import type { OpenBucket } from "../../../../lib/queue/bucket/open_log.ts";
-import { openFromParts } from "../../../../lib/queue/bucket/open_from_parts.ts";
-import type { BucketPart } from "../../../../lib/queue/bucket/takeover.ts";
+import { systemClock } from "../../../../lib/base/platform/clock.ts";
+import { silentLogger } from "../../../../lib/base/platform/logger.ts";
+import { BucketLog, isVolatile } from "../../../../lib/services/queue/bucket_log.ts";
+import { openMemoryBucket } from "../../../../lib/services/queue/memory_storage.ts";
+import type { OpenBucket } from "../../../../lib/services/queue/bucket/open_log.ts";
+import { openFromParts } from "../../../../lib/services/queue/bucket/open_from_parts.ts";
+import type { BucketPart } from "../../../../lib/services/queue/bucket/takeover.ts";
 import { test } from "../../../harness.ts";
 
 const FORMER = "1".repeat(32);

@@ -5,7 +5,7 @@ import {
   decideStep,
   type OwnershipFacts,
   type OwnershipStep,
-} from "../../../../lib/queue/bucket/ownership_step.ts";
+} from "../../../../lib/services/queue/bucket/ownership_step.ts";
 import { test } from "../../../harness.ts";
 
 const MINE: OwnershipFacts = {

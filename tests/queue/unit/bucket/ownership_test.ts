@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import "../../../../mod.ts";
-import { Ownership } from "../../../../lib/queue/bucket/ownership.ts";
+import { Ownership } from "../../../../lib/services/queue/bucket/ownership.ts";
 import { TestCluster } from "../../../../lib/testing/mod.ts";
 import { test } from "../../../harness.ts";
-import { hostOf } from "../../../../lib/system/services/service_host.ts";
+import { hostOf } from "../../../../lib/actors/system/services/service_host.ts";
 
 test("a bucket is offered again if its next owner receives it but fails to store it", async () => {
   await using cluster = await TestCluster.start(1);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import * as fc from "../../../tools/properties.ts";
-import { shares } from "../../../../lib/queue/clients/limit_shares.ts";
+import { shares } from "../../../../lib/services/queue/clients/limit_shares.ts";
 import { test } from "../../../harness.ts";
 
 test("shares: a full bucket does not keep the others from being read", () => {

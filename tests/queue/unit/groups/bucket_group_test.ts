@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import { silentLogger } from "../../../../lib/world/logger.ts";
-import { BucketGroup } from "../../../../lib/queue/groups/bucket_group.ts";
-import { BucketLog } from "../../../../lib/queue/bucket_log.ts";
-import type { BucketStorage } from "../../../../lib/queue/storage.ts";
-import { seededRandom } from "../../../../lib/world/random.ts";
-import type { ServiceHost } from "../../../../lib/system/services/service_host.ts";
+import { silentLogger } from "../../../../lib/base/platform/logger.ts";
+import { BucketGroup } from "../../../../lib/services/queue/groups/bucket_group.ts";
+import { BucketLog } from "../../../../lib/services/queue/bucket_log.ts";
+import type { BucketStorage } from "../../../../lib/services/queue/storage.ts";
+import { seededRandom } from "../../../../lib/base/platform/random.ts";
+import type { ServiceHost } from "../../../../lib/actors/system/services/service_host.ts";
 import { ManualClock } from "../../../../lib/testing/mod.ts";
 import { test } from "../../../harness.ts";
 

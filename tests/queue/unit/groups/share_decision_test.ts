@@ -4,7 +4,7 @@ import {
   type Shares,
   withoutReaders,
   withReader,
-} from "../../../../lib/queue/groups/share_decision.ts";
+} from "../../../../lib/services/queue/groups/share_decision.ts";
 import { test } from "../../../harness.ts";
 
 test("a reader that joins or leaves moves as few buckets as possible", () => {

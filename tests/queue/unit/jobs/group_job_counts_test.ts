@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
-import type { BucketLog } from "../../../../lib/queue/bucket_log.ts";
-import { backlogOf } from "../../../../lib/queue/jobs/group_job_counts.ts";
-import { GroupLedger } from "../../../../lib/queue/jobs/group_ledger.ts";
-import type { Step } from "../../../../lib/queue/jobs/group_rows.ts";
-import type { JobStore } from "../../../../lib/queue/jobs/job_store.ts";
-import { Labels } from "../../../../lib/queue/jobs/labels.ts";
-import { MemoryTable } from "../../../../lib/queue/state/memory_table.ts";
-import type { StateTable } from "../../../../lib/queue/storage.ts";
+import type { BucketLog } from "../../../../lib/services/queue/bucket_log.ts";
+import { backlogOf } from "../../../../lib/services/queue/jobs/group_job_counts.ts";
+import { GroupLedger } from "../../../../lib/services/queue/jobs/group_ledger.ts";
+import type { Step } from "../../../../lib/services/queue/jobs/group_rows.ts";
+import type { JobStore } from "../../../../lib/services/queue/jobs/job_store.ts";
+import { Labels } from "../../../../lib/services/queue/jobs/labels.ts";
+import { MemoryTable } from "../../../../lib/services/queue/state/memory_table.ts";
+import type { StateTable } from "../../../../lib/services/queue/storage.ts";
 import { test } from "../../../harness.ts";
 
 test("the counts of a group show a step only when it is stored", async () => {

@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../../../mod.ts";
-import { HeldLeases } from "../../../../lib/queue/workers/held_leases.ts";
-import type { HolderCalls } from "../../../../lib/queue/workers/holder_calls.ts";
-import { hostOf } from "../../../../lib/system/services/service_host.ts";
-import { type Clock, systemClock, type Timer } from "../../../../lib/world/clock.ts";
+import { HeldLeases } from "../../../../lib/services/queue/workers/held_leases.ts";
+import type { HolderCalls } from "../../../../lib/services/queue/workers/holder_calls.ts";
+import { hostOf } from "../../../../lib/actors/system/services/service_host.ts";
+import { type Clock, systemClock, type Timer } from "../../../../lib/base/platform/clock.ts";
 import { test } from "../../../harness.ts";
 import { jobCluster } from "../../job_cluster.ts";
 

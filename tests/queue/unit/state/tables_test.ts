@@ -1,14 +1,18 @@
 /** The three state tables behave alike. */
 
 import assert from "node:assert/strict";
-import { Labels, NEVER } from "../../../../lib/queue/jobs/labels.ts";
-import { openMemoryBucket } from "../../../../lib/queue/memory_storage.ts";
-import { openSqliteBucket } from "../../../../lib/queue/sqlite/storage.ts";
-import { LoggedTable } from "../../../../lib/queue/state/logged_table.ts";
-import { MemoryTable } from "../../../../lib/queue/state/memory_table.ts";
-import { type Changes, LAST_KEY, numberKey } from "../../../../lib/queue/state/typed_rows.ts";
-import type { BucketStorage } from "../../../../lib/queue/storage.ts";
-import { randomInteger, seededRandom } from "../../../../lib/world/random.ts";
+import { Labels, NEVER } from "../../../../lib/services/queue/jobs/labels.ts";
+import { openMemoryBucket } from "../../../../lib/services/queue/memory_storage.ts";
+import { openSqliteBucket } from "../../../../lib/services/queue/sqlite/storage.ts";
+import { LoggedTable } from "../../../../lib/services/queue/state/logged_table.ts";
+import { MemoryTable } from "../../../../lib/services/queue/state/memory_table.ts";
+import {
+  type Changes,
+  LAST_KEY,
+  numberKey,
+} from "../../../../lib/services/queue/state/typed_rows.ts";
+import type { BucketStorage } from "../../../../lib/services/queue/storage.ts";
+import { randomInteger, seededRandom } from "../../../../lib/base/platform/random.ts";
 import { isNotOwner, Opener } from "../../contract/bucket_storage_contract.ts";
 import { test } from "../../../harness.ts";
 import { temporaryFolder } from "../../../tools/temporary_folder.ts";

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import { BucketLog } from "../../../../lib/queue/bucket_log.ts";
-import { grantKeyOf } from "../../../../lib/queue/group_offsets.ts";
-import { openMemoryBucket } from "../../../../lib/queue/memory_storage.ts";
-import { BucketIdleness } from "../../../../lib/queue/upkeep/bucket_idleness.ts";
-import { systemClock } from "../../../../lib/world/clock.ts";
-import { silentLogger } from "../../../../lib/world/logger.ts";
+import { BucketLog } from "../../../../lib/services/queue/bucket_log.ts";
+import { grantKeyOf } from "../../../../lib/services/queue/group_offsets.ts";
+import { openMemoryBucket } from "../../../../lib/services/queue/memory_storage.ts";
+import { BucketIdleness } from "../../../../lib/services/queue/upkeep/bucket_idleness.ts";
+import { systemClock } from "../../../../lib/base/platform/clock.ts";
+import { silentLogger } from "../../../../lib/base/platform/logger.ts";
 import { test } from "../../../harness.ts";
 
 test("a queue or group that was used under an owner without jobs does not count as idle", async () => {

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import type { ActorRef } from "../../../../lib/actor/actor_ref.ts";
-import { RoundRobinPolicy } from "../../../../lib/cluster/policies/policies.ts";
+import type { ActorRef } from "../../../../lib/actors/actor/actor_ref.ts";
+import { RoundRobinPolicy } from "../../../../lib/actors/cluster/policies/policies.ts";
 import {
   ResolveBuilder,
   type ResolveSteps,
-} from "../../../../lib/system/builders/resolve_builder.ts";
+} from "../../../../lib/actors/system/builders/resolve_builder.ts";
 import { test } from "../../../harness.ts";
 
 test("ResolveBuilder: each method returns a new object and leaves the old one unchanged", async () => {

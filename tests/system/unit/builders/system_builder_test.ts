@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { SystemBuilder } from "../../../../lib/system/builders/system_builder.ts";
-import type { InitOptions } from "../../../../lib/system/options/init_options.ts";
+import { SystemBuilder } from "../../../../lib/actors/system/builders/system_builder.ts";
+import type { InitOptions } from "../../../../lib/actors/system/options/init_options.ts";
 import { test } from "../../../harness.ts";
 
 test("SystemBuilder: each method returns a new object and leaves the old one unchanged", async () => {

@@ -1,9 +1,9 @@
 /** The options that PULSING_* variables set, and those that override them. */
 
 import assert from "node:assert/strict";
-import type { InitOptions } from "../../../../lib/system/options/init_options.ts";
-import { withVariables } from "../../../../lib/system/options/environment_options.ts";
-import { resolveOptions } from "../../../../lib/system/options/init_option_checks.ts";
+import type { InitOptions } from "../../../../lib/actors/system/options/init_options.ts";
+import { withVariables } from "../../../../lib/actors/system/options/environment_options.ts";
+import { resolveOptions } from "../../../../lib/actors/system/options/init_option_checks.ts";
 import * as pul from "../../../../mod.ts";
 import { test } from "../../../harness.ts";
 

@@ -1,8 +1,8 @@
 /** Options that cannot work are refused before the system opens anything. */
 
 import assert from "node:assert/strict";
-import type { InitOptions } from "../../../../lib/system/options/init_options.ts";
-import { resolveOptions } from "../../../../lib/system/options/init_option_checks.ts";
+import type { InitOptions } from "../../../../lib/actors/system/options/init_options.ts";
+import { resolveOptions } from "../../../../lib/actors/system/options/init_option_checks.ts";
 import { test } from "../../../harness.ts";
 
 const addr = "a:1";

@@ -1,9 +1,9 @@
 /** The PULSING_ZEROCOPY variables: their values, and what overrides them. */
 
 import assert from "node:assert/strict";
-import { silentLogger } from "../../../../lib/world/logger.ts";
-import { resolveOptions } from "../../../../lib/system/options/init_option_checks.ts";
-import { zeroCopyVariables } from "../../../../lib/system/options/zero_copy_options.ts";
+import { silentLogger } from "../../../../lib/base/platform/logger.ts";
+import { resolveOptions } from "../../../../lib/actors/system/options/init_option_checks.ts";
+import { zeroCopyVariables } from "../../../../lib/actors/system/options/zero_copy_options.ts";
 import { test } from "../../../harness.ts";
 import { recordingLogger } from "../../../robustness/leak/bare_node.ts";
 

@@ -9,8 +9,8 @@ import {
   isCounted,
   leastLoaded,
   type RecentSpawns,
-} from "../../../../lib/system/placement/node_load.ts";
-import { seededRandom } from "../../../../lib/world/random.ts";
+} from "../../../../lib/actors/system/placement/node_load.ts";
+import { seededRandom } from "../../../../lib/base/platform/random.ts";
 import { test } from "../../../harness.ts";
 
 test("estimateActors: the reported number, and what was spawned since", () => {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { IteratorSource, ReplyStream } from "../../../../lib/actor/reply_stream.ts";
-import { InFlightCalls } from "../../../../lib/system/resolving/in_flight_calls.ts";
+import { IteratorSource, ReplyStream } from "../../../../lib/actors/actor/reply_stream.ts";
+import { InFlightCalls } from "../../../../lib/actors/system/resolving/in_flight_calls.ts";
 import { test } from "../../../harness.ts";
 
 async function* items(failure?: Error): AsyncGenerator<number> {

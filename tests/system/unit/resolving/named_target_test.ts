@@ -1,15 +1,18 @@
 import assert from "node:assert/strict";
-import type { ActorTarget } from "../../../../lib/actor/actor_ref.ts";
-import type { CallOptions } from "../../../../lib/actor/calls/call_options.ts";
-import type { Terminated, Watcher } from "../../../../lib/actor/termination_notice.ts";
-import type { OnRefused } from "../../../../lib/actor/calls/refusal.ts";
-import { actorStopped } from "../../../../lib/actor/cell/stopped_target.ts";
-import { RoundRobinPolicy } from "../../../../lib/cluster/policies/policies.ts";
-import { isPulsingError, PulsingRuntimeError } from "../../../../lib/errors.ts";
-import type { RemoteActor } from "../../../../lib/link/calls/remote_target.ts";
-import { InFlightCalls } from "../../../../lib/system/resolving/in_flight_calls.ts";
-import { NamedTarget, type NameQuery } from "../../../../lib/system/resolving/named_target.ts";
-import type { Resolver } from "../../../../lib/system/resolving/resolver.ts";
+import type { ActorTarget } from "../../../../lib/actors/actor/actor_ref.ts";
+import type { CallOptions } from "../../../../lib/actors/actor/calls/call_options.ts";
+import type { Terminated, Watcher } from "../../../../lib/actors/actor/termination_notice.ts";
+import type { OnRefused } from "../../../../lib/actors/actor/calls/refusal.ts";
+import { actorStopped } from "../../../../lib/actors/actor/cell/stopped_target.ts";
+import { RoundRobinPolicy } from "../../../../lib/actors/cluster/policies/policies.ts";
+import { isPulsingError, PulsingRuntimeError } from "../../../../lib/base/errors.ts";
+import type { RemoteActor } from "../../../../lib/actors/link/calls/remote_target.ts";
+import { InFlightCalls } from "../../../../lib/actors/system/resolving/in_flight_calls.ts";
+import {
+  NamedTarget,
+  type NameQuery,
+} from "../../../../lib/actors/system/resolving/named_target.ts";
+import type { Resolver } from "../../../../lib/actors/system/resolving/resolver.ts";
 import { ManualClock } from "../../../../lib/testing/mod.ts";
 import { test } from "../../../harness.ts";
 

@@ -2,15 +2,15 @@
 
 import assert from "node:assert/strict";
 import * as fc from "../../../tools/properties.ts";
-import type { ActorRef } from "../../../../lib/actor/actor_ref.ts";
-import type { LocatedActor } from "../../../../lib/cluster/name_lookup.ts";
+import type { ActorRef } from "../../../../lib/actors/actor/actor_ref.ts";
+import type { LocatedActor } from "../../../../lib/actors/cluster/name_lookup.ts";
 import { ManualClock } from "../../../../lib/testing/mod.ts";
 import {
   difference,
   type InstanceEvent,
   type InstanceSource,
   subscribe,
-} from "../../../../lib/system/resolving/subscription.ts";
+} from "../../../../lib/actors/system/resolving/subscription.ts";
 import { test } from "../../../harness.ts";
 
 const PATH = "actors/name";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { Family, MAX_SERIES } from "../../../../lib/system/telemetry/metric.ts";
-import { prometheusText } from "../../../../lib/system/telemetry/prometheus.ts";
+import { Family, MAX_SERIES } from "../../../../lib/actors/system/telemetry/metric.ts";
+import { prometheusText } from "../../../../lib/actors/system/telemetry/prometheus.ts";
 import { test } from "../../../harness.ts";
 
 test("prometheusText: buckets are cumulative and include their bound, and labels are escaped", () => {

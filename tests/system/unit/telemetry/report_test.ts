@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import * as pul from "../../../../mod.ts";
-import { hostOf } from "../../../../lib/system/services/service_host.ts";
+import { hostOf } from "../../../../lib/actors/system/services/service_host.ts";
 import { TestCluster } from "../../../../lib/testing/mod.ts";
-import { sleep } from "../../../../lib/world/clock.ts";
+import { sleep } from "../../../../lib/base/platform/clock.ts";
 import { test } from "../../../harness.ts";
 
 class Clerk {

@@ -1,8 +1,8 @@
 /** What reports say of running work, last errors and dead members, and how work is cancelled. */
 
 import assert from "node:assert/strict";
-import { Survey } from "../../../../lib/survey/survey.ts";
-import { hostOf } from "../../../../lib/system/services/service_host.ts";
+import { Survey } from "../../../../lib/operations/queries/survey.ts";
+import { hostOf } from "../../../../lib/actors/system/services/service_host.ts";
 import { TestCluster } from "../../../../lib/testing/mod.ts";
 import * as pul from "../../../../mod.ts";
 import { test } from "../../../harness.ts";

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import { isPulsingError } from "../../../../lib/errors.ts";
-import { seededRandom } from "../../../../lib/world/random.ts";
+import { isPulsingError } from "../../../../lib/base/errors.ts";
+import { seededRandom } from "../../../../lib/base/platform/random.ts";
 import { ManualClock } from "../../../../lib/testing/mod.ts";
 import { VirtualNetwork } from "../../../../lib/testing/network/virtual_network.ts";
-import type { Connection } from "../../../../lib/contracts/transport.ts";
-import { FrameKind, MAGIC } from "../../../../lib/wire/frame.ts";
+import type { Connection } from "../../../../lib/base/contracts/transport.ts";
+import { FrameKind, MAGIC } from "../../../../lib/actors/wire/frame.ts";
 import { test } from "../../../harness.ts";
 
 /** One end of a connection with its events: the first byte of what arrives, `closed`, `drain`. */

@@ -5,7 +5,7 @@ import * as pul from "../../../../mod.ts";
 import { simulate, type SimulationRun, sometimes } from "../../../../lib/testing/mod.ts";
 import { planFaults } from "../../../../lib/testing/series/fault_plan.ts";
 import { shrink } from "../../../../lib/testing/series/shrink.ts";
-import { seededRandom } from "../../../../lib/world/random.ts";
+import { seededRandom } from "../../../../lib/base/platform/random.ts";
 import { runtime, skip, test } from "../../../harness.ts";
 import { counterFrom, onStart, PATIENT, pause, reportOf } from "../counter.ts";
 

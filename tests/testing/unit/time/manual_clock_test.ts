@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import * as fc from "../../../tools/properties.ts";
-import { sleep } from "../../../../lib/world/clock.ts";
+import { sleep } from "../../../../lib/base/platform/clock.ts";
 import type * as pul from "../../../../mod.ts";
 import { ManualClock } from "../../../../lib/testing/mod.ts";
 import { test } from "../../../harness.ts";

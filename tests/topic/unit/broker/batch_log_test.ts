@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import * as fc from "../../../tools/properties.ts";
-import { MAX_TOPIC_HISTORY, MAX_TOPIC_HISTORY_BYTES } from "../../../../lib/fixed_limits.ts";
-import { BatchLog } from "../../../../lib/topic/broker/batch_log.ts";
+import { MAX_TOPIC_HISTORY, MAX_TOPIC_HISTORY_BYTES } from "../../../../lib/base/fixed_limits.ts";
+import { BatchLog } from "../../../../lib/services/topic/broker/batch_log.ts";
 import { test } from "../../../harness.ts";
 
 /** A log of batches with these numbers of messages, one batch each millisecond. */

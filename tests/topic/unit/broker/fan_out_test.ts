@@ -4,12 +4,12 @@ import type {
   Delivery,
   PublishedBatch,
   ReaderEntry,
-} from "../../../../lib/topic/broker_protocol.ts";
-import { FanOut, HISTORY_MS } from "../../../../lib/topic/broker/fan_out.ts";
-import { Inbox } from "../../../../lib/topic/session/inbox.ts";
-import { SessionReaders } from "../../../../lib/topic/session/session_readers.ts";
-import type { SessionState } from "../../../../lib/topic/broker/session_state.ts";
-import { RecordWriter } from "../../../../lib/service/encoded_records.ts";
+} from "../../../../lib/services/topic/broker_protocol.ts";
+import { FanOut, HISTORY_MS } from "../../../../lib/services/topic/broker/fan_out.ts";
+import { Inbox } from "../../../../lib/services/topic/session/inbox.ts";
+import { SessionReaders } from "../../../../lib/services/topic/session/session_readers.ts";
+import type { SessionState } from "../../../../lib/services/topic/broker/session_state.ts";
+import { RecordWriter } from "../../../../lib/services/hosting/encoded_records.ts";
 import type { PublishMode } from "../../../../mod.ts";
 import { test } from "../../../harness.ts";
 

@@ -1,11 +1,11 @@
 /** Readers that are stopped while their session talks to the broker. */
 
 import assert from "node:assert/strict";
-import { FanOut } from "../../../../lib/topic/broker/fan_out.ts";
-import { Inbox } from "../../../../lib/topic/session/inbox.ts";
-import { SessionReaders } from "../../../../lib/topic/session/session_readers.ts";
-import { ReaderChanges } from "../../../../lib/topic/session/reader_changes.ts";
-import { RecordWriter } from "../../../../lib/service/encoded_records.ts";
+import { FanOut } from "../../../../lib/services/topic/broker/fan_out.ts";
+import { Inbox } from "../../../../lib/services/topic/session/inbox.ts";
+import { SessionReaders } from "../../../../lib/services/topic/session/session_readers.ts";
+import { ReaderChanges } from "../../../../lib/services/topic/session/reader_changes.ts";
+import { RecordWriter } from "../../../../lib/services/hosting/encoded_records.ts";
 import { test } from "../../../harness.ts";
 
 /** The readers of a session. */

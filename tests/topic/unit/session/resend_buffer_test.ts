@@ -1,12 +1,15 @@
 import assert from "node:assert/strict";
-import type { Clock } from "../../../../lib/world/clock.ts";
+import type { Clock } from "../../../../lib/base/platform/clock.ts";
 import {
   MAX_WAITING_PUBLICATION_BYTES,
   MAX_WAITING_PUBLICATIONS,
-} from "../../../../lib/fixed_limits.ts";
-import { readRecords } from "../../../../lib/service/encoded_records.ts";
+} from "../../../../lib/base/fixed_limits.ts";
+import { readRecords } from "../../../../lib/services/hosting/encoded_records.ts";
 import { ManualClock } from "../../../../lib/testing/mod.ts";
-import { PUBLISH_TIMEOUT_MS, ResendBuffer } from "../../../../lib/topic/session/resend_buffer.ts";
+import {
+  PUBLISH_TIMEOUT_MS,
+  ResendBuffer,
+} from "../../../../lib/services/topic/session/resend_buffer.ts";
 import { test } from "../../../harness.ts";
 
 const bufferAt = (clock: Clock, maxMessageBytes = Infinity) =>

@@ -1,9 +1,9 @@
 /** The checker finds faults that are planted in retries, in lists of events and in rounds. */
 
-import { History } from "../../../../lib/workflow/journal/history.ts";
-import { Journal } from "../../../../lib/workflow/journal/journal.ts";
-import { keyOf } from "../../../../lib/workflow/journal/step_keys.ts";
-import { RunKeeper } from "../../../../lib/workflow/run/run_keeper.ts";
+import { History } from "../../../../lib/services/workflow/journal/history.ts";
+import { Journal } from "../../../../lib/services/workflow/journal/journal.ts";
+import { keyOf } from "../../../../lib/services/workflow/journal/step_keys.ts";
+import { RunKeeper } from "../../../../lib/services/workflow/run/run_keeper.ts";
 import { find, replaced } from "../../../entity/check/planting.ts";
 import { simulatorTest } from "../../../harness.ts";
 import { afterApplied, whenAdded } from "../journal_planting.ts";

@@ -6,10 +6,10 @@
  */
 
 import * as pul from "../../../../mod.ts";
-import { idInRound } from "../../../../lib/workflow/journal/rounds.ts";
-import { keyedId } from "../../../../lib/workflow/journal/step_keys.ts";
-import { type Clock, sleep } from "../../../../lib/world/clock.ts";
-import { type Random, randomId, randomInteger } from "../../../../lib/world/random.ts";
+import { idInRound } from "../../../../lib/services/workflow/journal/rounds.ts";
+import { keyedId } from "../../../../lib/services/workflow/journal/step_keys.ts";
+import { type Clock, sleep } from "../../../../lib/base/platform/clock.ts";
+import { type Random, randomId, randomInteger } from "../../../../lib/base/platform/random.ts";
 import type { Trace } from "../trace.ts";
 import type { Entry, ErrandNote, Got } from "./errand_notes.ts";
 

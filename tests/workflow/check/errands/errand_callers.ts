@@ -1,7 +1,7 @@
 /** Load on errands. Each key of the callers stands for a series of runs. */
 
 import * as pul from "../../../../mod.ts";
-import type { InspectedEntity } from "../../../../lib/entity/protocol.ts";
+import type { InspectedEntity } from "../../../../lib/services/entity/protocol.ts";
 import { type Call as AnyCall, Callers, IN_BACKOFF } from "../../../entity/check/callers.ts";
 import type { Trace } from "../trace.ts";
 import { read } from "../trip_callers.ts";

@@ -1,9 +1,9 @@
 /** The checker finds faults that are planted in pauses, versions and the retry of children. */
 
-import { ReplayGate } from "../../../../lib/workflow/execution/replay_gate.ts";
-import { Journal } from "../../../../lib/workflow/journal/journal.ts";
-import { Pause } from "../../../../lib/workflow/run/pause.ts";
-import { RunKeeper } from "../../../../lib/workflow/run/run_keeper.ts";
+import { ReplayGate } from "../../../../lib/services/workflow/execution/replay_gate.ts";
+import { Journal } from "../../../../lib/services/workflow/journal/journal.ts";
+import { Pause } from "../../../../lib/services/workflow/run/pause.ts";
+import { RunKeeper } from "../../../../lib/services/workflow/run/run_keeper.ts";
 import { findIn, replaced } from "../../../entity/check/planting.ts";
 import { simulatorTest } from "../../../harness.ts";
 import { afterApplied, whenAdded } from "../journal_planting.ts";

@@ -1,8 +1,8 @@
 /** The hosts of drawn programs, on one storage whose commits the referee sees. Node 0 only calls. */
 
 import * as pul from "../../../../mod.ts";
-import { SLOTS_KEY } from "../../../../lib/entity/key.ts";
-import { RecordCodec } from "../../../../lib/entity/storage/record_codec.ts";
+import { SLOTS_KEY } from "../../../../lib/services/entity/key.ts";
+import { RecordCodec } from "../../../../lib/services/entity/storage/record_codec.ts";
 import { SimulatedStorage } from "../../../entity/check/simulated_storage.ts";
 import type { Trial } from "../../../robustness/simulation/trial.ts";
 import { type Host, Interpreter, Programs, type Release } from "./interpreter.ts";

@@ -1,7 +1,7 @@
 /** The workflow that runs a program, as the code of one release would. */
 
 import * as pul from "../../../../mod.ts";
-import { sleep } from "../../../../lib/world/clock.ts";
+import { sleep } from "../../../../lib/base/platform/clock.ts";
 import type { Call, Program } from "./program.ts";
 
 export const Programs: pul.Workflows<[Program], void> = pul.workflow<

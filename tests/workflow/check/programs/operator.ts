@@ -1,8 +1,8 @@
 /** Starts programs and calls their runs. It looks only at commits, since a call could wake a run. */
 
 import * as pul from "../../../../mod.ts";
-import { nameOf } from "../../../../lib/workflow/journal/history.ts";
-import { sleep } from "../../../../lib/world/clock.ts";
+import { nameOf } from "../../../../lib/services/workflow/journal/history.ts";
+import { sleep } from "../../../../lib/base/platform/clock.ts";
 import type { Trial } from "../../../robustness/simulation/trial.ts";
 import { Programs } from "./interpreter.ts";
 import type { Program } from "./program.ts";

@@ -1,9 +1,9 @@
 /** What runs promise under changing code, checked at each commit and at each call of a step. */
 
 import type * as pul from "../../../../mod.ts";
-import { nameOf } from "../../../../lib/workflow/journal/history.ts";
-import type { JournalRecord } from "../../../../lib/workflow/journal/journal_records.ts";
-import type { RunSummary } from "../../../../lib/workflow/run/run_fields.ts";
+import { nameOf } from "../../../../lib/services/workflow/journal/history.ts";
+import type { JournalRecord } from "../../../../lib/services/workflow/journal/journal_records.ts";
+import type { RunSummary } from "../../../../lib/services/workflow/run/run_fields.ts";
 import type { Trial } from "../../../robustness/simulation/trial.ts";
 import type { Case } from "./cases.ts";
 import type { Defect, Host, Witness } from "./interpreter.ts";

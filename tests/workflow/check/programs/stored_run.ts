@@ -1,8 +1,8 @@
 /** A run as its commits show it. It uses none of the runtime's rules, in which faults are planted. */
 
 import type * as pul from "../../../../mod.ts";
-import type { JournalRecord } from "../../../../lib/workflow/journal/journal_records.ts";
-import type { RunSummary } from "../../../../lib/workflow/run/run_fields.ts";
+import type { JournalRecord } from "../../../../lib/services/workflow/journal/journal_records.ts";
+import type { RunSummary } from "../../../../lib/services/workflow/run/run_fields.ts";
 import { isOpen } from "../team_rules.ts";
 
 const BEGINNINGS = ["attempt", "child", "sleep", "wait"];

@@ -1,0 +1,172 @@
+/**
+ * Detects call cycles: an actor asks itself, directly or through others, and would wait forever.
+ *
+ * @module
+ */
+
+import type { ActorId } from "../../../base/address.ts";
+import type { Clock } from "../../../base/platform/clock.ts";
+import { PulsingRuntimeError } from "../../../base/errors.ts";
+import type { Envelope } from "./envelope.ts";
+import { isAwaited, type Wait } from "./await_detection.ts";
+
+/** An actor that handles no other message until its current call is done. */
+export interface WaitingActor {
+  readonly actorId: ActorId;
+  /** The actor's path or id. */
+  readonly label: string;
+  /** Identifies the call that the actor is handling. */
+  readonly serial: number;
+}
+
+/**
+ * Yields the actors that wait while a message is handled, the nearest first.
+ *
+ * The first one handles the message, the second one waits for the first one's answer, and so on. An
+ * actor that sent a `tell` does not wait, so the sequence ends there. Interleaved actors are left
+ * out, because they handle other messages meanwhile. For an actor that is starting or stopping, the
+ * handlers that wait for the start or stop are yielded as well.
+ *
+ * @param follows Whether a wait for a start or a stop counts.
+ * @param includesAll Whether interleaved actors are yielded, too.
+ */
+export function* waitingActors(
+  message: Envelope | undefined,
+  follows: (wait: Wait) => boolean = always,
+  includesAll = false,
+): Generator<WaitingActor> {
+  let last = message;
+  for (let one = message; one !== undefined && !one.isDone; one = one.from) {
+    last = one;
+    const { cell } = one;
+    if (cell?.isSequential || includesAll && cell !== undefined) {
+      yield { actorId: cell.actorId, label: cell.label, serial: one.serial };
+    }
+    const waits = cell?.waits;
+    if (waits !== undefined) {
+      for (const wait of waits) {
+        if (follows(wait)) yield* waitingActors(wait.from, follows, includesAll);
+      }
+    }
+    if (!one.wantsReply) return;
+  }
+  if (last?.isDone === false) yield* last.remoteWaitingActors;
+}
+
+/** An actor that may wait for itself. */
+export interface SequentialActor {
+  readonly node: { readonly clock: Clock };
+  readonly actorId: ActorId;
+  readonly label: string;
+  /** Whether the actor handles other messages while it waits, if its options say so. */
+  readonly canInterleave: boolean;
+  /** Whether the actor is handling the call with this serial. */
+  isHandling(serial: number): boolean;
+}
+
+/**
+ * Fails an ask if the called actor is itself waiting for the answer, here or on another node.
+ *
+ * An ask that the handler does not await is not a cycle. Such a handler returns soon, so the check
+ * runs in a later turn of the event loop. A handler that keeps working for longer looks like one
+ * that waits, unless it is known whether the last ask, spawn or stop in the cycle is awaited.
+ */
+export function breakCycle(ask: Envelope, actor: SequentialActor): void {
+  const waiting = (follows: (wait: Wait) => boolean) =>
+    ask.from === undefined ? ask.remoteWaitingActors : waitingActors(ask.from, follows);
+  if (cycleOf(waiting(always), actor.actorId, always) === undefined) return;
+  const check = () => actor.node.clock.defer(failInCycle);
+  const failInCycle = () => {
+    const before = waiting((wait) => isAwaitedNow(wait, check));
+    const labels = cycleOf(before, actor.actorId, (serial) => actor.isHandling(serial));
+    if (ask.isDone || ask.isCancelled || labels === undefined) return;
+    const error = callCycle(actor, labels);
+    ask.cancel(error);
+    ask.refuse(error);
+  };
+  ask.whenAwaited(check);
+}
+
+/** An actor whose stop waits for its handlers. */
+export interface StoppingActor extends SequentialActor {
+  /** Whether the actor is running the call or hook with this serial. */
+  isWorkingOn(serial: number): boolean;
+}
+
+/**
+ * Detects a deadlock in which a stop waits for a handler that itself waits for the stop.
+ *
+ * @param stopped Settles when the actor has stopped.
+ * @param wait The wait of the handler.
+ * @returns A promise for the handler, which rejects if the handler awaits it; `undefined` when
+ * there is no cycle.
+ */
+export function unlessInCycle(
+  stopped: Promise<void>,
+  wait: Wait,
+  actor: StoppingActor,
+): Promise<void> | undefined {
+  const { actorId, label, node } = actor;
+  if (cycleOf(waitingActors(wait.from, always, true), actorId, always) === undefined) return;
+  return new Promise((resolve, reject) => {
+    stopped.then(resolve, reject);
+    const check = () => node.clock.defer(failInCycle);
+    const failInCycle = () => {
+      if (!isAwaitedNow(wait, check)) return;
+      const before = waitingActors(wait.from, (other) => isAwaitedNow(other, check), true);
+      const labels = cycleOf(before, actorId, (serial) => actor.isWorkingOn(serial));
+      if (labels !== undefined) reject(stopCycle(label, labels));
+    };
+    check();
+  });
+}
+
+/** Whether a handler awaits a start or a stop. If not, the callback runs once it does. */
+function isAwaitedNow(wait: Wait, callback: () => void): boolean {
+  if (isAwaited(wait)) return true;
+  wait.promise?.whenAwaited(callback);
+  return false;
+}
+
+/**
+ * Finds the cycle from an actor through the actors that wait and back.
+ *
+ * @returns The labels, beginning with the actor's; `undefined` when there is no cycle.
+ */
+function cycleOf(
+  before: Iterable<WaitingActor>,
+  actorId: ActorId,
+  isHandling: (serial: number) => boolean,
+): readonly string[] | undefined {
+  const labels: string[] = [];
+  for (const waiting of before) {
+    labels.unshift(waiting.label);
+    if (waiting.actorId === actorId && isHandling(waiting.serial)) return labels;
+  }
+  return undefined;
+}
+
+function always(): boolean {
+  return true;
+}
+
+function callCycle(
+  { label, canInterleave }: SequentialActor,
+  labels: readonly string[],
+): PulsingRuntimeError {
+  const advice = labels.length === 1 ? "call the method on this instead, or " : "";
+  const option = canInterleave ? `, or give "${label}" the concurrency "interleaved"` : "";
+  return new PulsingRuntimeError(
+    `Cannot ask actor "${label}": it waits for the answer to this very call, ` +
+      `${[...labels, label].join(" → ")}; ${advice}do not await the call${option}`,
+    { kind: "call-cycle", actor: label },
+  );
+}
+
+function stopCycle(actor: string, labels: readonly string[]): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    `Cannot wait for the stop of actor "${actor}": it waits for the end of this very call, ` +
+      `${[...labels, actor].join(" → ")}; do not await the stop`,
+    { kind: "call-cycle", actor },
+  );
+}

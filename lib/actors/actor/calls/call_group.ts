@@ -1,0 +1,37 @@
+/** Calls that are cancelled together, and how a call listens to its signal. */
+
+import { Line } from "../../../base/platform/line.ts";
+
+/** The calls that wait with the signal of each group. */
+const groups = new WeakMap<AbortSignal, Line<() => void>>();
+
+/**
+ * Makes a controller whose signal is meant for a great many calls.
+ *
+ * They share one listener, since adding and removing one for each call took a sixth of the time of
+ * an item of `$map`. Only for signals of this package: users can count the listeners of theirs.
+ */
+export function callGroup(): AbortController {
+  const controller = new AbortController();
+  const calls = new Line<() => void>();
+  groups.set(controller.signal, calls);
+  controller.signal.addEventListener("abort", () => {
+    while (calls.size > 0) calls.shift()?.();
+  });
+  return controller;
+}
+
+/**
+ * Calls back when a signal aborts.
+ *
+ * @returns Removes the callback.
+ */
+export function whenAborted(signal: AbortSignal, callback: () => void): () => void {
+  const calls = groups.get(signal);
+  if (calls === undefined) {
+    signal.addEventListener("abort", callback, { once: true });
+    return () => signal.removeEventListener("abort", callback);
+  }
+  const place = calls.add(callback);
+  return () => calls.delete(place);
+}

@@ -1,0 +1,371 @@
+/** A message to an actor, with everything that is needed to answer or cancel it. */
+
+import type { ActorId, NodeId } from "../../../base/address.ts";
+import type { Random } from "../../../base/platform/random.ts";
+import type { ActorRef } from "../actor_ref.ts";
+import type { EntityScope } from "../entity_context.ts";
+import type { WaitingActor } from "./ask_cycle.ts";
+import type { Wait } from "./await_detection.ts";
+import { TraceChain, type TracePoint } from "./trace_chain.ts";
+import { ReplyStream } from "../reply_stream.ts";
+import { type AsyncValues, runWithValues } from "../../../base/platform/async_scope.ts";
+
+type OnCancel = (reason: unknown) => void;
+
+interface RareState {
+  isAbandoned: boolean;
+  serial: number;
+  deadline: number;
+  isCancellable: boolean;
+  isCancelled: boolean;
+  reason: unknown;
+  /** Makes `reason` when it is first read. */
+  makeReason: (() => Error) | undefined;
+  controller: AbortController | undefined;
+  /**
+   * The first cancel callback. Creating a set for it took a tenth of the time of a call to a
+   * worker.
+   */
+  onCancel: OnCancel | undefined;
+  moreOnCancel: Set<OnCancel> | undefined;
+  point: TracePoint | undefined;
+  headers: CallHeaders | undefined;
+  observed: ObservedCall | undefined;
+}
+
+/** The header in which one observer passes notes to the next. The receiving observer removes it. */
+export const NOTES_HEADER = ":observed";
+
+let lastSerial = 0;
+
+/**
+ * Strings by name that travel with a call, for interceptors.
+ *
+ * @category Calls
+ */
+export type CallHeaders = Readonly<Record<string, string>>;
+
+/** What a message knows of the cell that handles it. */
+export interface HandlingActor {
+  readonly actorId: ActorId;
+  readonly nodeId: NodeId;
+  readonly label: string;
+  readonly ref: ActorRef;
+  readonly isSequential: boolean;
+  readonly waits: readonly Wait[] | undefined;
+  readonly entity: EntityScope | undefined;
+  readonly node: { readonly system: unknown; readonly random: Random };
+  readonly runner: { isOfHooks(envelope: Envelope): boolean };
+}
+
+/** What produces the items of a stream. */
+export type Producer = AsyncIterator<unknown> | Iterator<unknown>;
+
+/** One message, from its arrival to its end. */
+export interface ObservedCall {
+  /** Gives the message to the runner of its actor. */
+  handle(cell: HandlingActor): void;
+  /** The answer is a stream. Returns the producer to use. */
+  stream(producer: Producer): Producer;
+  /** Notes the error with which the call is going to end. */
+  failed(error: unknown): void;
+  /** The call or its stream has ended. Only the first time counts. */
+  end(): void;
+}
+
+/**
+ * One message to one actor.
+ *
+ * This class is a `tell`, which has no answer. One subclass answers a promise in this thread,
+ * another one answers a caller on another node. The actor treats them alike: it calls
+ * {@link Envelope.succeed} or {@link Envelope.fail} exactly once.
+ */
+export class Envelope {
+  /** The method to call; `undefined` when `payload` goes to `receive`. */
+  method: string | undefined;
+  /** The arguments of the method in an array, or the message. */
+  payload: unknown;
+  /** The actor that handles the message; set when it begins. */
+  cell: HandlingActor | undefined = undefined;
+  /** The message whose handler sent this one. Cleared when this message is done. */
+  from: Envelope | undefined = undefined;
+  /** The `AsyncLocalStorage` values of a sender in this thread. Cleared when this message is done. */
+  values: AsyncValues | undefined = undefined;
+  /** Whether the actor has finished with the message. */
+  isDone = false;
+  #chain: TraceChain | undefined = undefined;
+  /** State that most messages do not need. Kept apart, so that a `tell` stays a small object. */
+  #rare: RareState | undefined = undefined;
+
+  constructor(method: string | undefined, payload: unknown) {
+    this.method = method;
+    this.payload = payload;
+  }
+
+  /** Sets the message whose handler sends this one; `undefined` when no actor sends it. */
+  sentDuring(from: Envelope | undefined): void {
+    if (from === undefined) return;
+    this.from = from;
+    this.#chain = from.chain;
+  }
+
+  /** Marks the message as finished and releases the message that led to it. */
+  done(): void {
+    this.#rare?.observed?.end();
+    this.isDone = true;
+    this.from = undefined;
+    this.values = undefined;
+  }
+
+  /** Identifies the message in this process. */
+  get serial(): number {
+    const state = this.#state;
+    if (state.serial === 0) {
+      lastSerial++;
+      state.serial = lastSerial;
+    }
+    return state.serial;
+  }
+
+  /** The actors on other nodes that wait for the answer, the nearest first. */
+  get remoteWaitingActors(): readonly WaitingActor[] {
+    return [];
+  }
+
+  /** A reference to the actor that sent the message. */
+  get callerRef(): ActorRef | undefined {
+    return this.from?.cell?.ref;
+  }
+
+  /** The call chain that the message belongs to; begins one if there is none. */
+  get chain(): TraceChain {
+    this.#chain ??= new TraceChain();
+    return this.#chain;
+  }
+
+  set chain(chain: TraceChain) {
+    this.#chain = chain;
+  }
+
+  /** Whether the message has a chain: it continues one, or its own was created on first use. */
+  get hasChain(): boolean {
+    return this.#chain !== undefined;
+  }
+
+  /** The user of the call chain, as JSON. */
+  get userJson(): string | undefined {
+    return this.#chain?.userJson;
+  }
+
+  /** The position of the message in its call chain. */
+  tracePoint(random: Random): TracePoint {
+    const state = this.#state;
+    state.point ??= this.chain.point(random);
+    return state.point;
+  }
+
+  /** Sets the position of the message, and so the trace of the calls that its handler makes. */
+  setTracePoint(point: TracePoint): void {
+    this.#chain = new TraceChain(point, this.userJson);
+    this.#state.point = point;
+  }
+
+  /** Set while the node measures or traces its calls. */
+  get observed(): ObservedCall | undefined {
+    return this.#rare?.observed;
+  }
+
+  set observed(call: ObservedCall | undefined) {
+    this.#state.observed = call;
+  }
+
+  /** The headers that the sender gave. */
+  get headers(): CallHeaders | undefined {
+    return this.#rare?.headers;
+  }
+
+  set headers(headers: CallHeaders | undefined) {
+    if (headers !== undefined || this.#rare !== undefined) this.#state.headers = headers;
+  }
+
+  /**
+   * The headers that the user's code sees: without {@link NOTES_HEADER}, which remains on a thread
+   * that has no observer.
+   */
+  get shownHeaders(): CallHeaders | undefined {
+    const { headers } = this;
+    if (headers?.[NOTES_HEADER] === undefined) return headers;
+    const { [NOTES_HEADER]: _, ...others } = headers;
+    return Object.keys(others).length === 0 ? undefined : others;
+  }
+
+  /** Whether the caller may give up. Calls made by the handler are then cancelled, too. */
+  get isCancellable(): boolean {
+    return this.#rare !== undefined && this.#rare.isCancellable;
+  }
+
+  /** Marks the message as one whose caller may give up. */
+  allowCancel(): void {
+    this.#state.isCancellable = true;
+  }
+
+  /**
+   * Updates the deadline and the cancellation of the message if its answer is a stream.
+   *
+   * A deadline applies only to the opening of a stream, so it is removed. When the consumer of the
+   * stream leaves, calls made by the producer are cancelled.
+   */
+  answered(value: unknown): void {
+    if (typeof value !== "object" || !(value instanceof ReplyStream)) return;
+    const state = this.#state;
+    state.isCancellable = true;
+    state.deadline = 0;
+  }
+
+  /** Whether the sender waits for an answer. */
+  get wantsReply(): boolean {
+    return false;
+  }
+
+  /** Whether the sender is a part of this node that logs the failure of the call. */
+  get isLoggedBySender(): boolean {
+    return false;
+  }
+
+  /** For the run of a stored timer: its planned time, in milliseconds since 1970. */
+  get plannedAt(): number | undefined {
+    return undefined;
+  }
+
+  /** Runs a callback once the sender awaits the answer, or at once if it may already be waiting. */
+  whenAwaited(callback: () => void): void {
+    callback();
+  }
+
+  /** Whether an error comes from a stream in the message, and so from the sender. */
+  isStreamError(_error: unknown): boolean {
+    return false;
+  }
+
+  /** The deadline for the answer, on the node's monotonic clock; 0 without one. */
+  get deadline(): number {
+    return this.#rare?.deadline ?? 0;
+  }
+
+  set deadline(deadline: number) {
+    if (deadline !== 0) this.#state.deadline = deadline;
+  }
+
+  /** Whether the caller has given up. */
+  get isCancelled(): boolean {
+    return this.#rare !== undefined && this.#rare.isCancelled;
+  }
+
+  /** Why the caller has given up. */
+  get reason(): unknown {
+    const state = this.#rare;
+    if (state?.makeReason !== undefined) state.reason ??= state.makeReason();
+    return state?.reason;
+  }
+
+  /** Aborts when the caller gives up. Created on first use. */
+  get signal(): AbortSignal {
+    const state = this.#state;
+    if (state.controller === undefined) {
+      state.controller = new AbortController();
+      if (state.isCancelled) state.controller.abort(this.reason);
+    }
+    return state.controller.signal;
+  }
+
+  /** Notifies a sender that waits for room in the mailbox: its message was accepted or refused. */
+  accepted(_refusal?: Error): void {}
+
+  /**
+   * Adds a callback for the case that the caller gives up.
+   *
+   * @returns Removes the callback.
+   */
+  whenCancelled(callback: (reason: unknown) => void): () => void {
+    const state = this.#state;
+    if (state.onCancel === undefined && state.moreOnCancel === undefined) {
+      state.onCancel = callback;
+    } else {
+      state.moreOnCancel ??= new Set();
+      state.moreOnCancel.add(callback);
+    }
+    return () => {
+      if (state.onCancel === callback) state.onCancel = undefined;
+      else state.moreOnCancel?.delete(callback);
+    };
+  }
+
+  /** Cancels the message because its caller has given up. Only the first reason counts. */
+  cancel(reason: unknown): void {
+    const state = this.#state;
+    if (state.isCancelled) return;
+    state.isCancelled = true;
+    state.reason = reason;
+    const { controller } = state;
+    // The handler's listeners must not see the values of whoever has stopped the actor.
+    if (controller !== undefined) runWithValues(this.values, () => controller.abort(reason));
+    state.onCancel?.(reason);
+    if (state.moreOnCancel === undefined) return;
+    for (const callback of state.moreOnCancel) callback(reason);
+  }
+
+  /**
+   * Whether the object that handles the message has ended. Its code may still run, without effect.
+   */
+  get isAbandoned(): boolean {
+    return this.#rare !== undefined && this.#rare.isAbandoned;
+  }
+
+  /**
+   * Marks the object that handles the message as ended.
+   *
+   * @param error Creates the error on demand, since capturing a stack costs more than a whole stop.
+   */
+  abandon(error: () => Error): void {
+    const state = this.#state;
+    const isObserved = (state.controller ?? state.onCancel ?? state.moreOnCancel) !== undefined;
+    if (!isObserved && !state.isCancelled) state.makeReason = error;
+    this.cancel(isObserved ? error() : undefined);
+    state.isAbandoned = true;
+  }
+
+  get #state(): RareState {
+    this.#rare ??= {
+      isAbandoned: false,
+      serial: 0,
+      deadline: 0,
+      isCancellable: false,
+      isCancelled: false,
+      reason: undefined,
+      makeReason: undefined,
+      controller: undefined,
+      onCancel: undefined,
+      moreOnCancel: undefined,
+      point: undefined,
+      headers: undefined,
+      observed: undefined,
+    };
+    return this.#rare;
+  }
+
+  /** Answers with a value. */
+  succeed(_value: unknown): void {}
+
+  /** Answers with an error. */
+  fail(_error: unknown): void {}
+
+  /** Whether the sender has a fallback for the case that no actor handles the message. */
+  get hasFallback(): boolean {
+    return false;
+  }
+
+  /** Answers that no actor has handled the message and none will. */
+  refuse(error: Error): void {
+    this.fail(error);
+  }
+}

@@ -1,0 +1,61 @@
+/** Asks whose answer settles a promise in the same thread. */
+
+import { inMicrotask } from "../../../base/platform/microtask.ts";
+import { GATEWAY_HEADER } from "./call_user.ts";
+import { Envelope } from "./envelope.ts";
+import type { OnRefused } from "./refusal.ts";
+import { ObservedPromise } from "./await_detection.ts";
+
+/** A message whose answer settles a promise in this thread. */
+export class LocalAsk extends Envelope {
+  #resolve: ((value: unknown) => void) | undefined = undefined;
+  #reject: ((error: unknown) => void) | undefined = undefined;
+  /** A field, not a subclass: V8 slows down code that sees more than four classes of envelopes. */
+  readonly #onRefused: OnRefused | undefined;
+  /** Settles with the answer. */
+  reply: Promise<unknown>;
+
+  /** @param onRefused The fallback for the case that no actor handles the message. */
+  constructor(method: string | undefined, payload: unknown, onRefused?: OnRefused) {
+    super(method, payload);
+    this.#onRefused = onRefused;
+    this.reply = new Promise((resolve, reject) => {
+      this.#resolve = resolve;
+      this.#reject = reject;
+    });
+  }
+
+  override get wantsReply(): boolean {
+    return true;
+  }
+
+  override get isLoggedBySender(): boolean {
+    return this.headers?.[GATEWAY_HEADER] !== undefined;
+  }
+
+  /** Replaces `reply`, so it must be called before the sender gets that promise. */
+  override whenAwaited(callback: () => void): void {
+    const observed = ObservedPromise.of(this.reply);
+    observed.whenAwaited(callback);
+    this.reply = observed;
+  }
+
+  override succeed(value: unknown): void {
+    this.answered(value);
+    this.#resolve?.(value);
+  }
+
+  override fail(error: unknown): void {
+    this.#reject?.(error);
+  }
+
+  override get hasFallback(): boolean {
+    return this.#onRefused !== undefined && !this.isCancelled;
+  }
+
+  /** The sender may not have the promise yet; see `rejectSoon` for why that matters. */
+  override refuse(error: Error): void {
+    if (this.hasFallback) this.succeed(this.#onRefused?.(error));
+    else inMicrotask(() => this.fail(error));
+  }
+}

@@ -1,0 +1,516 @@
+/**
+ * One actor of this node: its identity, its mailbox and its state.
+ *
+ * ```text
+ *   ask, tell ──► ActorCell ──► Mailbox ──► Dispatcher: runs the cell in turns
+ *                   │  │                         │
+ *                   │  └──► ActorRunner ◄────────┘   runs the user's code for each message
+ *                   └─────► ActorLifecycle           starts, restarts and stops the actor
+ * ```
+ *
+ * @module
+ */
+
+import type { ActorId, ActorPath, NodeId } from "../../../base/address.ts";
+import { machineOf, type Timer } from "../../../base/platform/clock.ts";
+import { asActorError, type PulsingRuntimeError } from "../../../base/errors.ts";
+import type { ActorHooks } from "../actor_interfaces.ts";
+import { ActorRef, type ActorTarget } from "../actor_ref.ts";
+import { breakCycle } from "../calls/ask_cycle.ts";
+import type { CallOptions } from "../calls/call_options.ts";
+import type { Envelope } from "../calls/envelope.ts";
+import type { OnRefused } from "../calls/refusal.ts";
+import type { Wait } from "../calls/await_detection.ts";
+import type { Terminated, TerminationReason, Watcher } from "../termination_notice.ts";
+import { Mailbox, mailboxFull } from "../mailbox.ts";
+import { type Metadata, metadataOf } from "../metadata.ts";
+import { FLUSH } from "../classes/methods.ts";
+import type { EndMode } from "../stop_options.ts";
+import type { ActorBody } from "./actor_body.ts";
+import { ActorLifecycle, type CellState } from "./actor_lifecycle.ts";
+import { ActorRunner } from "./actor_runner.ts";
+import type { CellNode, CellOptions } from "./cell_node.ts";
+import type { Runnable } from "./dispatcher.ts";
+import {
+  askIntercepted,
+  askLocally,
+  type Inbox,
+  tellIntercepted,
+  tellLocally,
+} from "./local_call.ts";
+import { refuse, refuseAll } from "./call_failure.ts";
+import { actorStopped } from "./stopped_target.ts";
+import { GatedTarget } from "../current_call.ts";
+import type { EntityScope } from "../entity_context.ts";
+
+/** One actor of this node. */
+export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnable, Watcher {
+  readonly node: CellNode;
+  readonly actorId: ActorId;
+  readonly path: ActorPath | undefined;
+  readonly className: string | undefined;
+  /** When it was spawned, in whole milliseconds on the node's clock. */
+  readonly spawnedAt: number;
+  /**
+   * Creates the user's object. Kept only if the actor can restart, since it retains the
+   * constructor's arguments.
+   */
+  #makeBody: (() => ActorBody) | undefined;
+  #startSignal: AbortSignal | undefined;
+  readonly #mailbox: Mailbox;
+  #runner: ActorRunner;
+  #state: CellState = "starting";
+  /** Whether the dispatcher has scheduled a turn for the actor. */
+  #isScheduled = false;
+  // Created on first use, which keeps spawning cheap.
+  #lifecycle: ActorLifecycle | undefined = undefined;
+  #ref: ActorRef | undefined = undefined;
+
+  /** @param makeBody Creates the user's object; called for the start and for each restart. */
+  constructor(node: CellNode, actorId: ActorId, makeBody: () => ActorBody, options: CellOptions) {
+    super();
+    this.node = node;
+    this.actorId = actorId;
+    this.path = options.path;
+    this.className = options.className;
+    this.spawnedAt = node.roughTime;
+    this.#makeBody = makeBody;
+    this.#startSignal = options.signal;
+    const capacity = options.mailboxCapacity ?? node.limits.mailboxCapacity;
+    this.#mailbox = new Mailbox(capacity, node.limits.mailboxWaiters, options.mailboxOverflow);
+    this.#runner = new ActorRunner(this);
+    if (options.supervision !== undefined || options.parent !== undefined) {
+      this.#lifecycle = new ActorLifecycle(this, options.supervision, options.parent);
+    }
+    machineOf(node.clock)?.adoptTarget(this);
+  }
+
+  get nodeId(): NodeId {
+    return this.node.nodeId;
+  }
+
+  get address(): string | undefined {
+    return this.node.address;
+  }
+
+  /** The name for errors and logs: the path, or the id of an anonymous actor. */
+  get label(): string {
+    return this.path ?? this.actorId;
+  }
+
+  /** A reference to this actor. */
+  get ref(): ActorRef {
+    this.#ref ??= new ActorRef(this);
+    return this.#ref;
+  }
+
+  /** `undefined` unless the actor is an entity. */
+  get entity(): EntityScope | undefined {
+    return undefined;
+  }
+
+  get state(): CellState {
+    return this.#state;
+  }
+
+  /** Runs the user's code; a restart replaces it. */
+  get runner(): ActorRunner {
+    return this.#runner;
+  }
+
+  /** The hooks of the user's object; `undefined` while there is none. */
+  get hooks(): ActorHooks | undefined {
+    return this.#runner.hooks;
+  }
+
+  /** Restarts, children and watches. */
+  get lifecycle(): ActorLifecycle {
+    this.#lifecycle ??= new ActorLifecycle(this, undefined, undefined);
+    return this.#lifecycle;
+  }
+
+  /** How often the actor has been restarted. */
+  get restartCount(): number {
+    return this.#lifecycle?.restartCount ?? 0;
+  }
+
+  /** {@link ActorCell.restartCount} plus the restarts of its instance within a worker. */
+  get totalRestarts(): number {
+    return this.restartCount + (this.#lifecycle?.restartsInWorker ?? 0);
+  }
+
+  /** Messages that wait, including those whose senders wait for a place in the mailbox. */
+  get mailboxLength(): number {
+    return this.#mailbox.length;
+  }
+
+  /** The messages in the mailbox, in their order. */
+  get queued(): readonly Envelope[] {
+    return this.#mailbox.peek();
+  }
+
+  /** The message that is handled next. */
+  get nextQueued(): Envelope | undefined {
+    return this.#mailbox.first;
+  }
+
+  /** Messages that are not finished: waiting ones, running ones, and calls with an open stream. */
+  get inFlight(): number {
+    return this.#mailbox.length + this.#runner.runningCalls;
+  }
+
+  get mustWait(): boolean {
+    return this.#mailbox.isFull && this.#mailbox.overflow === "wait";
+  }
+
+  /** Whether the next message waits until the current one is answered. */
+  get isSequential(): boolean {
+    return this.#isInStart || this.#runner.isSequential;
+  }
+
+  /** Whether other messages could be handled while one waits, by the option `concurrency`. */
+  get canInterleave(): boolean {
+    return !this.#isInStart && this.className !== undefined;
+  }
+
+  /** The handlers that wait for the start or the stop of the actor. */
+  get waits(): readonly Wait[] | undefined {
+    return this.#lifecycle?.waits;
+  }
+
+  /** Whether the actor is handling the call with this serial. */
+  isHandling(serial: number): boolean {
+    // If `onStart` asks its own actor, the actor waits for itself.
+    return this.#runner.isRunning(serial) || this.#isInStart && this.#runner.isHook(serial);
+  }
+
+  /** Whether the actor is running the call or hook with this serial. */
+  isWorkingOn(serial: number): boolean {
+    return this.#runner.isRunning(serial) || this.#runner.isHook(serial);
+  }
+
+  get watcherId(): string {
+    return this.actorId;
+  }
+
+  /**
+   * Returns the facts from the `metadata` hook; a promise when the hook is async.
+   *
+   * @throws {PulsingActorError} The hook threw, or returned something other than strings by name.
+   */
+  metadata(): Metadata | Promise<Metadata> {
+    return metadataOf(this.hooks, this.label);
+  }
+
+  askNow(
+    method: string | undefined,
+    payload: unknown,
+    given?: CallOptions,
+    onRefused?: OnRefused,
+  ): Promise<unknown> {
+    const { interceptors, withTimeout } = this.node;
+    const options = withTimeout === undefined ? given : withTimeout(this, given);
+    if (interceptors === undefined) {
+      return askLocally(this, method, payload, options, onRefused);
+    }
+    return askIntercepted(this, interceptors, { method, payload, options }, onRefused);
+  }
+
+  tellNow(
+    method: string | undefined,
+    payload: unknown,
+    options?: CallOptions,
+    onRefused?: OnRefused,
+  ): Promise<void> {
+    const { interceptors } = this.node;
+    if (interceptors === undefined) return tellLocally(this, method, payload, options, onRefused);
+    return tellIntercepted(this, interceptors, { method, payload, options }, onRefused);
+  }
+
+  /** Sends the actor a message after a delay, unless it has stopped or restarted by then. */
+  tellLater(delayMs: number, method: string, args: unknown[]): Timer {
+    if (this.#state === "stopped") return NO_TIMER; // code of a stopped actor may still run
+    // Start a new trace. Otherwise an actor that repeats its work this way would export one endless
+    // trace.
+    const tell = () => {
+      void this.tell(method, args);
+    };
+    return this.#runner.delay(delayMs, () => this.#apart(tell, `delayed ${method}`));
+  }
+
+  watch(watcher: Watcher): void {
+    if (this.#state !== "stopped") return this.lifecycle.watches.addWatcher(watcher);
+    const notice = this.#notice;
+    queueMicrotask(() => watcher.terminated(notice));
+  }
+
+  unwatch(watcher: Watcher): void {
+    this.#lifecycle?.watches.removeWatcher(watcher);
+  }
+
+  /**
+   * Handles the notice that a watched actor has ended. `onTerminated` runs before other messages.
+   */
+  terminated(notice: Terminated): void {
+    if (!this.#lifecycle?.watches.deleteWatched(notice.id)) return;
+    this.#runner.addSignal(notice);
+    this.wake();
+  }
+
+  /**
+   * Puts a message in the mailbox.
+   *
+   * @returns The error with which the message was refused; `undefined` when the mailbox took it.
+   */
+  post(envelope: Envelope): PulsingRuntimeError | undefined {
+    if (envelope.method === FLUSH) return answerFlush(envelope);
+    if (this.#state === "stopping" || this.#state === "stopped" || this.#lifecycle?.draining) {
+      return refuse(this, envelope, this.stoppedError());
+    }
+    this.node.observer?.arrived(this, envelope);
+    if (envelope.wantsReply && this.isSequential) breakCycle(envelope, this);
+    if (!this.#mailbox.push(envelope)) {
+      const { overflow } = this.#mailbox;
+      const oldest = overflow === "drop-oldest" ? this.#mailbox.shift() : undefined;
+      const refusal = refuse(this, oldest ?? envelope, mailboxFull(this, overflow));
+      if (oldest === undefined) return refusal;
+      this.#mailbox.push(envelope);
+    }
+    if (!this.#isScheduled && this.#state === "running") this.#schedule();
+    return undefined;
+  }
+
+  /** Empties the mailbox. The caller becomes responsible for answering the messages. */
+  takeQueued(): readonly Envelope[] {
+    return this.#mailbox.drain();
+  }
+
+  get hasWork(): boolean {
+    const hasMessages = this.#mailbox.length > 0 || this.#runner.hasSignal;
+    const isReady = hasMessages && this.#state === "running" && !this.#runner.isBusy;
+    this.#isScheduled = isReady;
+    return isReady;
+  }
+
+  runTurn(budget: number): number {
+    const { isResting } = this.node.loop; // once for a turn, which has many tells
+    let handled = 0;
+    while (handled < budget && this.#state === "running" && !this.#runner.isBusy) {
+      const signal = this.#runner.nextSignal();
+      const envelope = signal ?? this.#mailbox.shift();
+      if (envelope === undefined) break;
+      handled++;
+      if (signal !== undefined) this.#handleSignal(signal);
+      else if (isResting) this.#handle(envelope);
+      else {
+        this.handle(envelope);
+        if (this.node.dispatcher.isOutOfTime) break;
+      }
+    }
+    this.node.counters.messages += handled;
+    this.#lifecycle?.draining?.check();
+    return handled;
+  }
+
+  /** Runs a message whose turn has come, and times it unless the {@link LoopWatch} is resting. */
+  handle(envelope: Envelope): void {
+    const { loop } = this.node;
+    if (loop.isResting) this.#handle(envelope);
+    else loop.time(envelope, this.#handle.bind(this, envelope), envelope.from);
+  }
+
+  #handle(envelope: Envelope): void {
+    if (envelope.isCancelled) skip(envelope);
+    else if (envelope.observed === undefined) this.#runner.handle(envelope);
+    else envelope.observed.handle(this);
+  }
+
+  /** Schedules a turn if the actor can handle messages. Called whenever that may have changed. */
+  wake(): void {
+    if (!this.#isScheduled && this.#state === "running" && this.hasWork) this.#schedule();
+    this.#lifecycle?.draining?.check();
+  }
+
+  /**
+   * Waits for the calls and streams that are running.
+   *
+   * @returns Resolves when they may have ended, so call this method again to check. `undefined` if
+   *   nothing is running and no message is about to be handled.
+   */
+  whenIdle(): Promise<void> | undefined {
+    if (this.#runner.runningCalls > 0) return this.#runner.whenIdle();
+    if (this.#mailbox.length === 0) return undefined;
+    if (this.#state === "restarting") return this.#lifecycle?.restarted;
+    if (this.#state !== "running") return undefined;
+    return new Promise((resolve) => this.node.clock.defer(resolve));
+  }
+
+  /**
+   * Starts the actor: runs the constructor and `onStart`, then handles messages.
+   *
+   * @throws What the constructor or `onStart` threw, as an actor error; the actor is stopped then.
+   */
+  start(): Promise<void> {
+    const signal = this.#startSignal;
+    this.#startSignal = undefined;
+    if (this.#lifecycle !== undefined) return this.#lifecycle.start(signal);
+    try {
+      this.instantiate();
+    } catch (error) {
+      this.end();
+      throw asActorError(error, this.path);
+    }
+    if (this.#state === "stopped") { // by the constructor that has just returned
+      this.#runner.end();
+      return SETTLED;
+    }
+    if (typeof this.hooks?.onStart === "function") return this.lifecycle.start(signal);
+    this.run();
+    return SETTLED;
+  }
+
+  /** Stops an actor whose start takes too long; `start` rejects as for a stopped actor. */
+  abandonStart(): void {
+    this.#lifecycle?.abandonStart();
+    this.#logFailure(this.stop());
+  }
+
+  /** Stops the actor on its own request; with the restart policy `"always"` it restarts instead. */
+  stopItself(): void {
+    this.#logFailure(this.lifecycle.stopItself()); // not awaited: it waits for the current call
+  }
+
+  /**
+   * Stops the actor: running calls may finish, queued messages are refused, `onStop` runs.
+   *
+   * Idempotent. Calls that run longer than `limits.shutdownTimeoutMs` fail, and their
+   * `context().signal` aborts.
+   *
+   * @param waiter The message whose handler waits for the stop.
+   * @returns Resolves when the actor has ended and its name is free.
+   * @throws {PulsingRuntimeError} kind `"call-cycle"`: the stop waits for that same handler. The
+   *   actor stops anyway.
+   */
+  stop(reason?: TerminationReason, waiter?: Envelope): Promise<void> {
+    if (this.#state === "stopped") return SETTLED;
+    const isInTurn = this.node.dispatcher.current === this;
+    const isQuiet = this.#lifecycle === undefined && !isInTurn && this.#runner.runningCalls === 0;
+    if (!isQuiet || typeof this.hooks?.onStop === "function") {
+      return this.lifecycle.stop(reason, waiter);
+    }
+    this.end();
+    return SETTLED;
+  }
+
+  /** Ends the actor at once: no hook runs, and running calls fail. */
+  kill(): void {
+    this.lifecycle.kill();
+  }
+
+  terminate(mode: EndMode, options?: CallOptions): Promise<void> {
+    return this.node.terminate(this, mode, options);
+  }
+
+  /** Handles an error of the user's code. The restart policy decides what follows. */
+  failed(error: unknown): void {
+    this.#lifecycle?.failed(error);
+  }
+
+  /**
+   * Handles the end of the user's object when it lives in a worker or in another process.
+   *
+   * @param reason Why it ended; `"node-lost"` counts as a failure for the restart policy.
+   * @param error What it failed with; when it was lost, running calls fail with this error.
+   */
+  endedInWorker(reason: TerminationReason, error: Error | undefined): void {
+    this.lifecycle.endedInWorker(reason, error);
+  }
+
+  /** Creates the user's object; throws what its constructor throws. */
+  instantiate(): void {
+    const makeBody = this.#makeBody as () => ActorBody; // only a restart calls this a second time
+    if (this.#lifecycle?.canRestart !== true) this.#makeBody = undefined;
+    this.#runner.begin(makeBody());
+  }
+
+  /** Begins to handle messages. */
+  run(): void {
+    this.#state = "running";
+    this.wake();
+  }
+
+  /** Changes the state unless the actor has ended. A stopping actor refuses the queued messages. */
+  enter(state: "restarting" | "stopping"): void {
+    if (this.#state === "stopped") return;
+    this.#state = state;
+    if (state === "stopping") this.#refuseQueued();
+  }
+
+  /** Ends the user's object and prepares for a new one. */
+  endRunner(): void {
+    this.#runner.end();
+    this.#runner = new ActorRunner(this);
+  }
+
+  /** Ends the actor. The queued messages are refused, and its name is free. */
+  end(cause?: Error): void {
+    this.#state = "stopped";
+    this.#refuseQueued(cause);
+    this.#runner.end();
+    this.node.release(this);
+  }
+
+  /** The error for messages to this actor once it has stopped. */
+  stoppedError(cause?: Error): PulsingRuntimeError {
+    return actorStopped(this.label, this.nodeId, cause ?? this.#lifecycle?.failure);
+  }
+
+  get #isInStart(): boolean {
+    return this.#state === "starting" || this.#state === "restarting";
+  }
+
+  get #notice(): Terminated {
+    const { actorId: id, nodeId, path } = this;
+    const notice = this.#lifecycle?.notice;
+    return notice ?? { id, nodeId, reason: "stopped", ...(path !== undefined && { path }) };
+  }
+
+  /** Runs `onTerminated` in its own trace, not in that of the message that woke the dispatcher. */
+  #handleSignal(signal: Envelope): void {
+    const hook = { cell: this, method: "onTerminated" };
+    this.node.loop.run(hook, () => this.#apart(() => this.#runner.handleSignal(signal)));
+  }
+
+  #apart(body: () => void, name?: string): void {
+    const { observer } = this.node;
+    if (observer === undefined) body();
+    else observer.apart(body, name);
+  }
+
+  #schedule(): void {
+    this.#isScheduled = true;
+    this.node.dispatcher.schedule(this);
+  }
+
+  #refuseQueued(cause?: Error): void {
+    if (this.#mailbox.length > 0) refuseAll(this, this.#mailbox.drain(), cause);
+  }
+
+  #logFailure(stopped: Promise<void>): void {
+    stopped.catch((error) => this.node.logger.error("stop failed", { error }));
+  }
+}
+
+const NO_TIMER: Timer = Object.freeze({ cancel: () => {} });
+const SETTLED: Promise<void> = Promise.resolve();
+
+function answerFlush(envelope: Envelope): undefined {
+  envelope.succeed(undefined);
+  envelope.done();
+}
+
+/** Fails a message whose caller gave up before the actor handled it. */
+function skip(envelope: Envelope): void {
+  envelope.fail(envelope.reason);
+  envelope.done();
+}

@@ -1,0 +1,519 @@
+/**
+ * Runs the user's code of one actor: its methods, hooks and streams.
+ *
+ * A restart replaces the runner together with the user's object. The {@link ActorCell} stays, with
+ * its mailbox, name and id.
+ *
+ * @module
+ */
+
+import { isCollectionIterator } from "../../../base/platform/is_collection_iterator.ts";
+import type { Timer } from "../../../base/platform/clock.ts";
+import type { ActorHooks } from "../actor_interfaces.ts";
+import { Envelope } from "../calls/envelope.ts";
+import { incomingCall } from "../calls/intercepted_call.ts";
+import type { Interceptors } from "../calls/interceptors.ts";
+import { LocalAsk } from "../calls/local_ask.ts";
+import { isThenable, type Method } from "../classes/methods.ts";
+import {
+  enterTurn,
+  leaveTurn,
+  resumeCall,
+  runAcrossTurns,
+  runInCall,
+  valuesOfCall,
+} from "../current_call.ts";
+import type { Terminated } from "../termination_notice.ts";
+import { DelayedTimers } from "../delayed_calls.ts";
+import { Mailbox } from "../mailbox.ts";
+import { isStream, iteratorOf, ReplyStream } from "../reply_stream.ts";
+import type { ActorBody, ActorProcess } from "./actor_body.ts";
+import type { ActorCell } from "./actor_cell.ts";
+import { AnswerHold } from "./answer_hold.ts";
+import {
+  closeLateStream,
+  failCall,
+  isCallersError,
+  logFailure,
+  logLateFailure,
+} from "./call_failure.ts";
+import { LocalStream } from "./local_stream.ts";
+import { type RunningCall, RunningCalls } from "./running_calls.ts";
+import { callInterrupted, type Interruption } from "./stopped_target.ts";
+import { captureValues } from "../../../base/platform/async_scope.ts";
+
+/** Runs one object of the user, from its constructor to its end. */
+export class ActorRunner {
+  readonly cell: ActorCell;
+  /** The user's object; `undefined` until its constructor has returned, and after its end. */
+  #body: ActorBody | undefined = undefined;
+  // The other parts are created on first use, which keeps spawning cheap.
+  #running: RunningCalls | undefined = undefined;
+  #signals: Mailbox | undefined = undefined;
+  #timers: DelayedTimers | undefined = undefined;
+  #hookEnvelope: Envelope | undefined = undefined;
+  #answerHold: AnswerHold | undefined = undefined;
+  #hasHandledMessage = false;
+  /** Whether an interceptor holds back the messages in the mailbox. */
+  #isHeld = false;
+
+  constructor(cell: ActorCell) {
+    this.cell = cell;
+  }
+
+  /** Sets the user's object. */
+  begin(body: ActorBody): void {
+    this.#body = body;
+  }
+
+  /** The hooks of the user's object; `undefined` while there is none. */
+  get hooks(): ActorHooks | undefined {
+    return this.#body?.hooks;
+  }
+
+  /** Whether the user's object lives in a worker, where its calls run. */
+  get isInWorker(): boolean {
+    return this.#body?.isInWorker === true;
+  }
+
+  /** The process of the user's object, if that is not the node's. */
+  get process(): ActorProcess | undefined {
+    return this.#body?.process;
+  }
+
+  /** Whether the next message waits until the current one is answered. */
+  get isSequential(): boolean {
+    return this.#body?.isSequential ?? false;
+  }
+
+  /** Whether the next message has to wait. */
+  get isBusy(): boolean {
+    if (this.#isHeld || this.#body?.isBusy === true) return true;
+    const running = this.runningCalls;
+    if (running === 0) return false;
+    if (this.isSequential || this.#answerHold?.isHolding === true) return true;
+    return running >= this.cell.node.limits.runningCalls;
+  }
+
+  /** Whether another message may start while the current ones are still running. */
+  get hasRoom(): boolean {
+    return !this.#isHeld && this.runningCalls < this.cell.node.limits.runningCalls;
+  }
+
+  /** Whether every call so far has ended within its turn, so that a stop has nothing to wait for. */
+  get hasOnlySyncCalls(): boolean {
+    return this.#running === undefined && !this.isInWorker;
+  }
+
+  /** Calls and streams that have not ended. */
+  get runningCalls(): number {
+    return this.#running?.size ?? 0;
+  }
+
+  /** The calls and streams that have not ended, as a list. */
+  get running(): readonly RunningCall[] {
+    return this.#running?.list() ?? [];
+  }
+
+  /** The part of {@link ActorRunner.runningCalls} that are streams. */
+  get openStreams(): number {
+    return this.#running?.streams ?? 0;
+  }
+
+  /** Whether the object has handled a message without failing. */
+  get hasHandledMessage(): boolean {
+    return this.#hasHandledMessage;
+  }
+
+  /**
+   * Notes that the object has handled a message without failing.
+   *
+   * @param message Omitted for an error that does not count as a failure. In a worker only answered
+   *   messages count, since a tell may still crash the worker.
+   */
+  handledMessage(message?: Envelope): void {
+    this.#hasHandledMessage ||= !this.isInWorker || message?.wantsReply === true;
+  }
+
+  /** Whether a call with this serial is running. */
+  isRunning(serial: number): boolean {
+    for (const running of this.#running ?? []) if (running.serial === serial) return true;
+    return false;
+  }
+
+  /** The envelope for the context of hooks, which handle no message. */
+  get hookEnvelope(): Envelope {
+    if (this.#hookEnvelope === undefined) {
+      this.#hookEnvelope = new Envelope(undefined, undefined);
+      this.#hookEnvelope.cell = this.cell;
+    }
+    return this.#hookEnvelope;
+  }
+
+  /** Whether a serial is that of {@link ActorRunner.hookEnvelope}. */
+  isHook(serial: number): boolean {
+    return this.#hookEnvelope?.serial === serial;
+  }
+
+  /** Whether an envelope is {@link ActorRunner.hookEnvelope}. */
+  isOfHooks(envelope: Envelope): boolean {
+    return this.#hookEnvelope === envelope;
+  }
+
+  /** Resolves when all running calls and streams have ended. There must be one. */
+  whenIdle(): Promise<void> | undefined {
+    return this.#running?.whenIdle();
+  }
+
+  /** See {@link RunningCalls.failStream}. */
+  failStream(envelope: Envelope, error: Error): void {
+    this.#running?.failStream(envelope, error);
+  }
+
+  /** See {@link RunningCalls.failUnawaitedStreams}. */
+  failUnawaitedStreams(error: Error): void {
+    this.#running?.failUnawaitedStreams(error);
+  }
+
+  /** Calls `run` after a delay, unless the object has ended by then. */
+  delay(delayMs: number, run: () => void): Timer {
+    const { node, label } = this.cell;
+    this.#timers ??= new DelayedTimers();
+    return this.#timers.add(node, label, delayMs, run);
+  }
+
+  /** Whether a notice waits for `onTerminated`. */
+  get hasSignal(): boolean {
+    return this.#signals !== undefined && this.#signals.length > 0;
+  }
+
+  /** Queues the notice that a watched actor has ended. */
+  addSignal(notice: Terminated): void {
+    const signal = new Envelope(undefined, notice);
+    signal.cell = this.cell;
+    this.#signals ??= new Mailbox(Infinity, 0);
+    this.#signals.push(signal); // at most one for each watch
+  }
+
+  /** Removes and returns the oldest notice. Notices are handled before messages. */
+  nextSignal(): Envelope | undefined {
+    return this.#signals?.shift();
+  }
+
+  /**
+   * Calls a hook in the context of the actor.
+   *
+   * @returns Settles as the hook does; `undefined` if it has succeeded without a promise.
+   */
+  runHook<A>(
+    method: "onStart" | "onStop",
+    hook: (hooks: ActorHooks, argument: A) => unknown,
+    argument: A,
+  ): Promise<unknown> | undefined {
+    const { hooks } = this;
+    if (hooks === undefined) return undefined;
+    try {
+      const result = this.cell.node.loop.isResting
+        ? runAcrossTurns(this.hookEnvelope, hook, hooks, argument)
+        : timeHook(this, method, hook, hooks, argument);
+      return Object(result) === result ? Promise.resolve(result) : undefined;
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  /** Runs `onTerminated` for a notice. */
+  handleSignal(signal: Envelope): void {
+    const body = this.#body as ActorBody; // a running actor has one
+    const notice = signal.payload as Terminated; // set by `addSignal`
+    this.#running ??= new RunningCalls();
+    const running = this.#running;
+    running.add(signal, this.cell.node.loop.now);
+    const hook = runAcrossTurns(signal, async () => {
+      if (typeof body.hooks.onTerminated === "function") await body.hooks.onTerminated(notice);
+    });
+    void hook.then(() => this.endCall(signal), (error) => {
+      this.endCall(signal);
+      const { node, label } = this.cell;
+      node.logger.error("actor's onTerminated failed", { actor: label, error });
+      this.failed(signal, error);
+    });
+  }
+
+  /** Calls the method for a message and answers with its result. */
+  handle(envelope: Envelope): void {
+    const body = this.#body as ActorBody; // a running actor has one
+    envelope.cell = this.cell;
+    const previous = enterTurn(envelope);
+    try {
+      const method = body.lookup(envelope);
+      const { interceptors } = this.cell.node;
+      if (interceptors === undefined) {
+        this.#succeed(envelope, this.#run(body, method, envelope));
+      } else {
+        const running = this.#addRunning(envelope); // before the call, which may fail at once
+        const result = this.#runIntercepted(interceptors, body, method, envelope);
+        this.#answerLater(envelope, result, running);
+      }
+    } catch (error) {
+      failCall(this.cell, envelope, error);
+    } finally {
+      leaveTurn(previous);
+    }
+  }
+
+  /** Removes a call that has ended. */
+  endCall(envelope: Envelope): void {
+    envelope.done();
+    if (this.#running?.remove(envelope)) this.cell.wake();
+  }
+
+  /** Reports an error of the user's code. The restart policy decides what follows. */
+  failed(envelope: Envelope, error: unknown): void {
+    if (this.#body === undefined || isCallersError(envelope, error)) return;
+    if (this.#body.isFailure?.(error) === false) return;
+    const previous = enterTurn(envelope); // so that the log has the trace of an async call too
+    try {
+      const { state } = this.cell;
+      this.cell.failed(error);
+      if (this.cell.state === state) logFailure(this.cell, envelope, error); // else a restart has
+    } finally {
+      leaveTurn(previous);
+    }
+  }
+
+  /** See {@link ActorBody.drain}. */
+  drainInWorker(): Promise<void> | undefined {
+    return this.#body?.drain?.();
+  }
+
+  /** Waits for the running calls, and fails those that take too long. */
+  finishCalls(): Promise<void> | undefined {
+    return this.#running && this.#finish(this.#running);
+  }
+
+  async #finish(running: RunningCalls): Promise<void> {
+    const { node, label } = this.cell;
+    running.failStreams(() => this.cell.stoppedError());
+    const error = () => this.#interrupted("was stopped");
+    const left = await running.finish(node.clock, node.stopTime.callsMs, error);
+    if (left === 0) return;
+    const text = "calls did not end within shutdownTimeoutMs of a stop, and were given up";
+    node.logger.warn(text, { actor: label, calls: left });
+  }
+
+  /** Fails the running calls at once, because the actor is interrupted. */
+  interruptCalls(why: Interruption, cause?: Error): void {
+    this.#running?.abandon(() => this.#interrupted(why, cause));
+  }
+
+  /** Fails the running calls at once with an error. */
+  failCalls(error: Error): void {
+    this.#running?.abandon(() => error);
+  }
+
+  /** Ends the object. The signal of its hooks aborts, and its timers are cancelled. */
+  end(): void {
+    this.#hookEnvelope?.abandon(() => this.cell.stoppedError());
+    this.#timers?.clear(); // after the abort, whose listeners may set timers
+    this.#timers = undefined;
+    this.#signals = undefined;
+    this.#hookEnvelope = undefined;
+    this.#running = undefined;
+    this.#body = undefined;
+  }
+
+  #run(body: ActorBody, method: Method, envelope: Envelope): unknown {
+    try {
+      if (body.isInWorker) return body.run(method, envelope); // the user's code runs there
+      // Also for a method that returns a plain value: it may have started a timer or a promise.
+      return runInCall(envelope, runMethod, body, method);
+    } catch (error) {
+      this.failed(envelope, error); // at once, so that the next message is for the new object
+      throw error;
+    }
+  }
+
+  #runIntercepted(
+    interceptors: Interceptors,
+    body: ActorBody,
+    method: Method,
+    envelope: Envelope,
+  ): Promise<unknown> {
+    const call = incomingCall(this.cell, envelope, this.cell.node.random);
+    // When the caller gives up, the call ends without waiting for the interceptors.
+    const unbind = envelope.whenCancelled((reason) => {
+      if (!this.#running?.has(envelope)) return;
+      this.#isHeld = false;
+      envelope.fail(reason);
+      this.endCall(envelope);
+    });
+    const run = (payload: unknown) => {
+      unbind();
+      if (envelope.isCancelled) throw envelope.reason;
+      if (this.#body === undefined) throw this.#interrupted("failed in another call");
+      envelope.payload = payload;
+      envelope.values = captureValues(); // a stream also sees what the interceptors have set
+      const result = body.run(method, envelope);
+      this.#holdFor(envelope)?.follow(envelope, result);
+      return result;
+    };
+    const gate = {
+      hold: () => {
+        this.#isHeld = true;
+      },
+      release: () => {
+        this.#isHeld = false;
+        this.cell.wake();
+      },
+      failed: (error: unknown) => {
+        const running = this.#running;
+        running?.exclude(envelope);
+        this.failed(envelope, error); // at once, so that the next message is for the new object
+        if (this.cell.state === "running") running?.include(envelope, this.cell.node.loop.now);
+      },
+    };
+    return resumeCall(valuesOfCall(envelope), () => interceptors.runIncoming(call, run, gate));
+  }
+
+  #succeed(envelope: Envelope, value: unknown): void {
+    if (typeof value === "object" && value !== null) return this.#answer(envelope, value);
+    const { clone } = this.cell.node;
+    envelope.succeed(clone === undefined ? value : clone(value)); // functions and symbols throw
+    if (!this.#hasHandledMessage) this.handledMessage(envelope);
+    envelope.done();
+  }
+
+  /** Answers with an object. If one of its getters throws, no answer is sent. */
+  #answer(envelope: Envelope, result: object): void {
+    // A thenable or an iterable may begin its work when it is opened, so that needs the context.
+    if (isThenable(result)) {
+      const promise = result.constructor === Promise
+        ? result
+        : resumeCall(valuesOfCall(envelope), adopt.bind(undefined, result));
+      this.#answerLater(envelope, promise, this.#addRunning(envelope), (error) => {
+        this.failed(envelope, error);
+      });
+      return this.#holdFor(envelope)?.pause();
+    }
+    const iterator = isStream(result)
+      ? resumeCall(valuesOfCall(envelope), iteratorOf.bind(undefined, result))
+      : messageIterator(envelope, result);
+    if (iterator === undefined) {
+      const value = this.#body === undefined ? result : this.#body.unwrap(envelope, result);
+      const { clone } = this.cell.node;
+      envelope.succeed(clone === undefined ? value : clone(value));
+      if (!this.#hasHandledMessage) this.handledMessage(envelope);
+      return envelope.done();
+    }
+    this.#running ??= new RunningCalls();
+    const running = this.#running;
+    const stream = new LocalStream(this, envelope, iterator);
+    if (!envelope.wantsReply) {
+      void stream.cancel();
+      return;
+    }
+    running.addStream(envelope, stream, this.cell.node.loop.now);
+    envelope.succeed(new ReplyStream(stream));
+  }
+
+  /**
+   * Adds a call that is answered later; returns `undefined` when the call has ended its own actor.
+   */
+  #addRunning(envelope: Envelope): RunningCalls | undefined {
+    if (this.#body === undefined) return undefined;
+    this.#running ??= new RunningCalls();
+    const running = this.#running;
+    running.add(envelope, this.cell.node.loop.now);
+    return running;
+  }
+
+  /**
+   * @param running The collection that contains the call.
+   * @param failed Called when the call fails; this may be a failure of the actor.
+   */
+  #answerLater(
+    envelope: Envelope,
+    result: PromiseLike<unknown>,
+    running: RunningCalls | undefined,
+    failed?: (error: unknown) => void,
+  ): void {
+    void Promise.resolve(result).then((value) => {
+      this.#resumed(envelope);
+      if (!running?.has(envelope)) {
+        closeLateStream(this.cell, envelope, value);
+        return;
+      }
+      try {
+        this.#succeed(envelope, value);
+      } catch (error) {
+        failCall(this.cell, envelope, error);
+      }
+      if (!running.isStream(envelope)) this.endCall(envelope);
+      else this.cell.wake(); // a drain waits for calls, but not for streams
+    }, (error) => {
+      this.#resumed(envelope);
+      if (!running?.has(envelope)) return logLateFailure(this.cell, envelope, error);
+      failCall(this.cell, envelope, error);
+      this.endCall(envelope);
+      failed?.(error);
+    });
+    if (running === undefined) throw this.#interrupted("was killed");
+  }
+
+  /** Returns the hold for a call whose answer is copied, and could be changed before that. */
+  #holdFor(envelope: Envelope): AnswerHold | undefined {
+    const isCopied = envelope instanceof LocalAsk
+      ? this.cell.node.clone !== undefined
+      : envelope.wantsReply;
+    if (!isCopied || this.isInWorker || this.isSequential) return undefined;
+    this.#answerHold ??= new AnswerHold(this.cell);
+    return this.#answerHold.isNeeded ? this.#answerHold : undefined;
+  }
+
+  #resumed(envelope: Envelope): void {
+    this.#answerHold?.release(envelope);
+    const { loop } = this.cell.node;
+    if (!loop.isResting) loop.resumed(envelope);
+  }
+
+  #interrupted(why: Interruption, cause?: Error): Error {
+    return callInterrupted(this.cell.label, this.cell.nodeId, why, cause);
+  }
+}
+
+/**
+ * Calls the method of a message. A closure instead would take a third of the time of a tell on Bun.
+ */
+function runMethod(envelope: Envelope, body: ActorBody, method: Method): unknown {
+  return body.run(method, envelope);
+}
+
+/**
+ * Runs and times a hook. It is separate so that other hooks skip its closure, which costs 5 % of a
+ * spawn.
+ */
+function timeHook<A>(
+  { cell, hookEnvelope }: ActorRunner,
+  method: string,
+  hook: (hooks: ActorHooks, argument: A) => unknown,
+  hooks: ActorHooks,
+  argument: A,
+): unknown {
+  const run = () => runAcrossTurns(hookEnvelope, hook, hooks, argument);
+  return cell.node.loop.time({ cell, method }, run);
+}
+
+function adopt(thenable: PromiseLike<unknown>): Promise<unknown> {
+  return Promise.resolve(thenable);
+}
+
+/**
+ * Returns the iterator if a raw message was answered with a collection's iterator, which is sent as
+ * a stream.
+ *
+ * This does not apply to methods: their return type promises the caller an iterator.
+ */
+function messageIterator({ method }: Envelope, result: object): Iterator<unknown> | undefined {
+  return method === undefined && isCollectionIterator(result) ? result : undefined;
+}

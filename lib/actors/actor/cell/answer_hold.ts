@@ -1,0 +1,73 @@
+/**
+ * Keeps an actor's next message waiting until the result of a call has been copied.
+ *
+ * The result of an async method, or one that passes interceptors, is encoded some microtasks after
+ * the method has returned it. A message that ran in between could change it.
+ *
+ * @module
+ */
+
+import { inMicrotask, noteSplitWork } from "../../../base/platform/microtask.ts";
+import type { Envelope } from "../calls/envelope.ts";
+import type { ActorCell } from "./actor_cell.ts";
+
+/** The holds of one object. None lasts beyond the current turn of the event loop. */
+export class AnswerHold {
+  /** False for actors of the runtime, which do not change what they have returned. */
+  readonly isNeeded: boolean;
+  readonly #cell: ActorCell;
+  #pauses = 0;
+  /** The calls whose results are on their way through the interceptors. */
+  #returning: Set<Envelope> | undefined = undefined;
+  readonly #endPause = (): void => {
+    this.#pauses--;
+    if (this.#cell.nextQueued !== undefined || this.#cell.runner.hasSignal) this.#cell.wake();
+  };
+
+  constructor(cell: ActorCell) {
+    this.#cell = cell;
+    this.isNeeded = !cell.node.isRuntimeActor(cell);
+  }
+
+  /** Whether the next message has to wait. */
+  get isHolding(): boolean {
+    return this.#pauses > 0 || (this.#returning !== undefined && this.#returning.size > 0);
+  }
+
+  /** Holds for one microtask, so that a promise that is settled already runs its callbacks first. */
+  pause(): void {
+    if (this.#cell.nextQueued !== undefined) noteSplitWork();
+    this.#pauses++;
+    inMicrotask(this.#endPause);
+  }
+
+  /**
+   * Holds from the moment at which a method has its result until {@link AnswerHold.release}.
+   *
+   * An interceptor may wait for anything, even for this actor. So the hold ends with the turn.
+   */
+  follow(envelope: Envelope, result: unknown): void {
+    if (!(result instanceof Promise)) return this.#hold(envelope, result);
+    result.then((value) => this.#hold(envelope, value), () => {}); // the interceptors get the error
+    this.pause();
+  }
+
+  /** Ends the hold of a call that is about to be answered. */
+  release(envelope: Envelope): void {
+    if (this.#returning?.delete(envelope)) this.#cell.wake();
+  }
+
+  #hold(envelope: Envelope, value: unknown): void {
+    if (typeof value !== "object" || value === null || envelope.isDone) return;
+    if (this.#returning === undefined) {
+      this.#returning = new Set();
+      this.#cell.node.clock.defer(() => this.#releaseAll());
+    }
+    this.#returning.add(envelope);
+  }
+
+  #releaseAll(): void {
+    this.#returning = undefined;
+    this.#cell.wake();
+  }
+}

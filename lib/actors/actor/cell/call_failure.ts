@@ -1,0 +1,176 @@
+/** Failed and refused calls: answers the caller with the error, and keeps a record of it. */
+
+import {
+  asActorError,
+  asError,
+  isPulsingError,
+  type PulsingActorError,
+  type PulsingError,
+  type PulsingRuntimeError,
+} from "../../../base/errors.ts";
+import type { Envelope } from "../calls/envelope.ts";
+import { Refusal } from "../calls/refusal.ts";
+import { deadLetterOf } from "../dead_letters.ts";
+import { iteratorOf } from "../reply_stream.ts";
+import type { ActorCell } from "./actor_cell.ts";
+import { enterTurn, leaveTurn, runAcrossTurns } from "../current_call.ts";
+
+const MAX_ERROR_LENGTH = 300;
+
+/** The latest failure of an actor. It holds texts only: an error could keep much memory alive. */
+interface LastError {
+  readonly at: number;
+  readonly method: string | undefined;
+  readonly text: string;
+}
+
+const lastErrors = new WeakMap<ActorCell, LastError>();
+
+/** The latest failure of a call or a stream of an actor, if it has had one. */
+export function lastErrorOf(cell: ActorCell): LastError | undefined {
+  return lastErrors.get(cell);
+}
+
+/** Remembers the failure of a call or a stream, unless its caller has caused it. */
+export function noteError(
+  cell: ActorCell,
+  envelope: Envelope,
+  error: unknown,
+  failure: Error,
+): void {
+  if (isCallersError(envelope, error)) return;
+  const { name, errorName = name, message }: Error & { errorName?: string | undefined } = failure;
+  const at = cell.node.clock.wallTime();
+  const { method } = envelope;
+  const whole = `${errorName}: ${message}`;
+  const isShort = whole.length <= MAX_ERROR_LENGTH;
+  const text = isShort ? whole : [...whole.slice(0, MAX_ERROR_LENGTH - 1), "…"].join("");
+  lastErrors.set(cell, { at, method, text });
+}
+
+/** The error that a caller gets for a thrown value. It names the call in which that was thrown. */
+export function callErrorOf(cell: ActorCell, envelope: Envelope, thrown: unknown): PulsingError {
+  const error = asActorError(thrown, cell.label);
+  if (!isThrownBy(cell, envelope, error)) return error;
+  const origin = { className: cell.className, method: envelope.method, nodeId: cell.nodeId };
+  for (const [name, value] of Object.entries(origin)) {
+    if (value !== undefined) Reflect.set(error, name, value);
+  }
+  return error;
+}
+
+/**
+ * Whether an error wraps one of this call's own code, which may run in a worker or in Python.
+ * Otherwise the call only passes it on, or the error is one of the family.
+ */
+function isThrownBy(
+  cell: ActorCell,
+  envelope: Envelope,
+  error: PulsingError,
+): error is PulsingActorError {
+  if (!isPulsingError(error, "actor-error") || error.actor !== cell.label) return false;
+  const { nodeId = cell.nodeId, method = envelope.method } = error;
+  return nodeId === cell.nodeId && method === envelope.method;
+}
+
+/** Logs a failure that only the caller would hear of, if it looks like a bug in the method. */
+export function logFailure(cell: ActorCell, envelope: Envelope, thrown: unknown): void {
+  // These have entries of their own.
+  if (!envelope.wantsReply || envelope.isCancelled || envelope.isLoggedBySender) return;
+  if (cell.runner.isInWorker || cell.node.isRuntimeActor(cell)) return;
+  if (Refusal.errorOf(thrown) !== undefined) return;
+  const error = callErrorOf(cell, envelope, thrown);
+  if (isThrownBy(cell, envelope, error) && error.errorName !== "AbortError") {
+    cell.node.failures.add(error);
+  }
+}
+
+/** Answers a message with an error and logs the error. */
+export function failCall(cell: ActorCell, envelope: Envelope, error: unknown): void {
+  const refusal = Refusal.errorOf(error);
+  envelope.observed?.failed(refusal ?? error);
+  if (refusal !== undefined) {
+    envelope.refuse(refusal);
+    return envelope.done();
+  }
+  const { label: actor, node: { logger } } = cell;
+  const { method } = envelope;
+  const failure = callErrorOf(cell, envelope, error);
+  noteError(cell, envelope, error, failure);
+  const previous = enterTurn(envelope); // so that the entry has the trace of the call
+  if (!envelope.wantsReply) {
+    logger.error("a tell failed", { actor, method, error: failure });
+  } else if (envelope.isCancelled) logLateFailure(cell, envelope, error);
+  else logger.debug("a call failed", { actor, method, error: failure });
+  leaveTurn(previous);
+  envelope.fail(failure);
+  envelope.done();
+}
+
+/** Logs an error that no caller gets, because the caller has given up. */
+export function logLateFailure(cell: ActorCell, envelope: Envelope, error: unknown): void {
+  if (isCallersError(envelope, error)) return;
+  const { method } = envelope;
+  const previous = enterTurn(envelope);
+  cell.node.logger.warn("a call failed after it was given up", {
+    actor: cell.label,
+    method,
+    error,
+  });
+  leaveTurn(previous);
+}
+
+/** Closes a stream that was returned after the caller had given up. */
+export async function closeLateStream(
+  cell: ActorCell,
+  envelope: Envelope,
+  answer: unknown,
+): Promise<void> {
+  if (typeof answer !== "object" || answer === null) return;
+  try {
+    await runAcrossTurns(envelope, () => iteratorOf(answer)?.return?.());
+  } catch (error) {
+    logLateFailure(cell, envelope, error);
+  }
+}
+
+/**
+ * Whether the caller is responsible for an error: it gave up, or a stream in its message failed.
+ */
+export function isCallersError(envelope: Envelope, error: unknown): boolean {
+  if (envelope.isStreamError(error)) return true;
+  if (!envelope.isCancelled) return false;
+  return error === envelope.reason || asError(error).name === "AbortError";
+}
+
+/** Refuses one message, and returns the error. */
+export function refuse(
+  cell: ActorCell,
+  envelope: Envelope,
+  error: PulsingRuntimeError,
+): PulsingRuntimeError {
+  if (!envelope.hasFallback) cell.node.deadLetters.add(() => deadLetterOf(envelope, cell, error));
+  notify(cell, envelope, error);
+  return error;
+}
+
+/**
+ * Refuses the messages of a mailbox, in their order.
+ *
+ * @param cause The failure that has ended the actor.
+ */
+export function refuseAll(cell: ActorCell, envelopes: readonly Envelope[], cause?: Error): void {
+  const error = cell.stoppedError(cause); // one for all: its stack is most of the cost
+  const dead = envelopes.filter(({ hasFallback }) => !hasFallback);
+  cell.node.deadLetters.addAll(dead, (envelope) => deadLetterOf(envelope, cell, error));
+  for (const envelope of envelopes) notify(cell, envelope, error);
+}
+
+function notify(cell: ActorCell, envelope: Envelope, error: Error): void {
+  const { method, wantsReply, observed } = envelope;
+  if (!wantsReply) cell.node.logger.debug("dead letter", { actor: cell.label, method, error });
+  observed?.failed(error);
+  observed?.end();
+  envelope.accepted(error);
+  envelope.refuse(error);
+}

@@ -1,0 +1,118 @@
+/** What an {@link ActorCell} needs to know: its node, and its own options. */
+
+import type { ActorPath, NodeId } from "../../../base/address.ts";
+import type { Clock } from "../../../base/platform/clock.ts";
+import type { Limits } from "../../../base/limits.ts";
+import type { Logger } from "../../../base/platform/logger.ts";
+import type { Random } from "../../../base/platform/random.ts";
+import type { ActorTarget } from "../actor_ref.ts";
+import type { CallOptions } from "../calls/call_options.ts";
+import type { ActorCell } from "./actor_cell.ts";
+import type { DeadLetters } from "../dead_letters.ts";
+import type { Terminated } from "../termination_notice.ts";
+import type { Dispatcher } from "./dispatcher.ts";
+import type { FailureLog } from "./failure_log.ts";
+import type { LoopWatch } from "./loop_watch.ts";
+import type { Interceptors } from "../calls/interceptors.ts";
+import type { MailboxOverflow } from "../mailbox.ts";
+import type { EndMode } from "../stop_options.ts";
+import type { Supervision } from "../supervision.ts";
+import type { CallObserver } from "../call_observer.ts";
+
+/** Copies a value. An argument list is copied faster, since it has no extra properties. */
+export type Clone = (value: unknown, role?: "arguments") => unknown;
+
+/** Counters of a node since its start. */
+export interface NodeCounters {
+  /** Messages that actors have taken from their mailboxes. */
+  messages: number;
+  /** Actors that have been spawned. */
+  spawned: number;
+  /** Actors that have ended, for whatever reason. */
+  ended: number;
+  /** Restarts of actors. */
+  restarts: number;
+}
+
+/** Adds the default timeout of a system to the options of a call, unless it has a deadline. */
+export type WithTimeout = (
+  target: Pick<ActorTarget, "path" | "className">,
+  options: CallOptions | undefined,
+) => CallOptions | undefined;
+
+/** The time that each part of a stop may take from now on, in milliseconds. */
+export interface StopTime {
+  /** The time for running calls. */
+  readonly callsMs: number;
+  /** The time for a hook. */
+  readonly hookMs: number;
+  /** The time for calls and hooks together, if the actor lives in a worker. */
+  readonly workerMs: number;
+}
+
+/** The node of a cell. */
+export interface CellNode {
+  readonly nodeId: NodeId;
+  /** The `host:port` of the node; `undefined` when it does not listen. */
+  readonly address: string | undefined;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly limits: Limits;
+  readonly random: Random;
+  readonly dispatcher: Dispatcher;
+  readonly loop: LoopWatch;
+  readonly counters: NodeCounters;
+  readonly deadLetters: DeadLetters;
+  readonly failures: FailureLog;
+  /** The interceptors; `undefined` when there are none. */
+  readonly interceptors: Interceptors | undefined;
+  /** Measures and traces calls; absent while nothing asks for that. */
+  readonly observer?: CallObserver | undefined;
+  /** Adds the default timeout of the system to a call; absent without one. */
+  readonly withTimeout?: WithTimeout | undefined;
+  /** The time limits for stopping an actor. */
+  readonly stopTime: StopTime;
+  /** The time in whole milliseconds, read at most once in a turn of the event loop. */
+  readonly roughTime: number;
+  /** The actor system, for `context().system`. */
+  readonly system: unknown;
+  /** Copies messages and answers; absent when they are passed by reference. */
+  readonly clone?: Clone;
+  /** Called when an actor begins a restart. */
+  readonly onRestart?: ((cell: ActorCell) => void) | undefined;
+  /** Called when the new object of a restart has started. */
+  readonly onRecovery?: ((cell: ActorCell) => void) | undefined;
+  /** Whether an actor belongs to the runtime, as those of queues and topics do. */
+  isRuntimeActor(cell: ActorCell): boolean;
+  /** Removes an actor that has ended, which frees its name. */
+  release(cell: ActorCell): void;
+  /** Remembers how an actor ended, for watchers that come later. */
+  ended(notice: Terminated): void;
+  /** Ends an actor, wherever it runs; see {@link ActorTarget.terminate}. */
+  terminate(target: ActorTarget, mode: EndMode, options: CallOptions | undefined): Promise<void>;
+  /** Starts a child actor. */
+  spawnChild(parent: ActorCell, actor: unknown, options: object | undefined): Promise<unknown>;
+}
+
+/** The options of a cell. */
+export interface CellOptions {
+  readonly path: ActorPath | undefined;
+  /** The name of the actor's class; `undefined` for an actor with `receive`. */
+  readonly className: string | undefined;
+  /** `undefined` for the limit of the node. */
+  readonly mailboxCapacity: number | undefined;
+  /** What happens to a message when the mailbox is full. */
+  readonly mailboxOverflow: MailboxOverflow;
+  /** The restart policy; `undefined` when the actor is never restarted. */
+  readonly supervision: Supervision | undefined;
+  /** Cancels the start. */
+  readonly signal?: AbortSignal | undefined;
+  /** The actor that started this one as its child. */
+  readonly parent?: ActorCell | undefined;
+}
+
+/** The part of a node that has nothing to do with its actors. */
+export type NodeBasics = Pick<
+  CellNode,
+  "nodeId" | "address" | "clock" | "logger" | "limits" | "random"
+>;

@@ -1,0 +1,159 @@
+/** The scheduler that lets the actors of a node take turns. */
+
+import type { Clock } from "../../../base/platform/clock.ts";
+import type { Limits } from "../../../base/limits.ts";
+import type { Logger } from "../../../base/platform/logger.ts";
+import { inMicrotask } from "../../../base/platform/microtask.ts";
+import { TimeSlice, TurnQuota } from "../../../base/platform/time_slice.ts";
+import { outsideCalls } from "../current_call.ts";
+import type { LoopWatch } from "./loop_watch.ts";
+
+/** The maximum number of stops that complete in one turn of the event loop. */
+const ENDS_PER_TURN = 1_024;
+
+/** Milliseconds of work after which the event loop gets a turn, however few messages that were. */
+const TURN_MS = 10;
+
+/** Messages between two looks at the clock, while the {@link LoopWatch} times none of them. */
+const MESSAGES_PER_LOOK = 64;
+
+/** A timer that is this many milliseconds late shows that those messages are slow. */
+const LATE_MS = 50;
+
+/** What the dispatcher needs to know about the time that messages take. */
+type Timing = Pick<LoopWatch, "busyMs" | "delayMs" | "isResting">;
+
+/** Something that handles messages in turns. */
+export interface Runnable {
+  /**
+   * Handles up to `budget` messages.
+   *
+   * @returns How many it has handled. It gets another turn if {@link Runnable.hasWork} is still
+   * true.
+   */
+  runTurn(budget: number): number;
+  /** Whether it can handle more messages now. */
+  readonly hasWork: boolean;
+}
+
+/**
+ * Runs actors as microtasks, in the same turn of the event loop in which they got a message.
+ *
+ * Two limits keep this fair. An actor handles at most `throughput` messages before the next actor
+ * runs. All actors together handle at most `turnMessages`, or fewer slow ones, before the event loop
+ * runs I/O and timers, even if each message comes from a promise that the previous one resolved.
+ */
+export class Dispatcher {
+  /** Spreads stops over several turns, since tens of thousands of actors may stop at once. */
+  readonly ends: TurnQuota;
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #throughput: number;
+  readonly #turnMessages: number;
+  #ready: Runnable[] = [];
+  #current: Runnable | undefined = undefined;
+  #isScheduled = false;
+  #handled = 0;
+  readonly #timing: Timing;
+  /** The value of `busyMs` at which the event loop gets its next turn. */
+  #yieldsAt = TURN_MS;
+  /** The value of `#handled` at the next look at the clock. */
+  #looksAt = MESSAGES_PER_LOOK;
+  readonly #slice: TimeSlice;
+  readonly #run = (): void => this.#runAll();
+  readonly #resume = (): void => this.#beginTurn();
+  readonly #queueRun = (): void => this.#queue();
+  /** Called with each actor before its turn, and with `undefined` after it. */
+  onTurn: ((runnable: Runnable | undefined) => void) | undefined = undefined;
+
+  constructor(clock: Clock, limits: Limits, logger: Logger, timing: Timing) {
+    this.#clock = clock;
+    this.#timing = timing;
+    this.#slice = new TimeSlice(clock);
+    this.ends = new TurnQuota(clock, ENDS_PER_TURN);
+    this.#logger = logger;
+    this.#throughput = limits.throughput;
+    this.#turnMessages = limits.turnMessages;
+  }
+
+  /** The actor whose turn it is. */
+  get current(): Runnable | undefined {
+    return this.#current;
+  }
+
+  /** Whether the work since the last turn of the event loop has used up its time. */
+  get isOutOfTime(): boolean {
+    return this.#timing.busyMs >= this.#yieldsAt;
+  }
+
+  /** Schedules a turn. The caller makes sure that nothing is scheduled twice. */
+  schedule(runnable: Runnable): void {
+    this.#ready.push(runnable);
+    if (!this.#isScheduled) this.#scheduleRun();
+  }
+
+  /**
+   * Counts a spawn, or an item of a stream within this thread. They all share one time slice.
+   *
+   * @returns Resolves when the work may go on; `undefined` if it need not wait.
+   */
+  countStep(): Promise<void> | undefined {
+    const isSlow = this.isOutOfTime && !this.#timing.isResting;
+    return isSlow ? this.#slice.pause() : this.#slice.step();
+  }
+
+  #scheduleRun(): void {
+    this.#isScheduled = true;
+    outsideCalls(this.#queueRun);
+  }
+
+  #queue(): void {
+    if (this.#mustYield()) this.#clock.defer(this.#resume);
+    else inMicrotask(this.#run);
+  }
+
+  #mustYield(): boolean {
+    if (this.#handled >= this.#looksAt) {
+      this.#looksAt = this.#handled + MESSAGES_PER_LOOK;
+      if (this.#timing.delayMs > LATE_MS) this.#yieldsAt = 0;
+    }
+    return this.#handled >= this.#turnMessages || this.isOutOfTime;
+  }
+
+  #beginTurn(): void {
+    this.#handled = 0;
+    this.#looksAt = MESSAGES_PER_LOOK;
+    this.#yieldsAt = this.#timing.busyMs + TURN_MS;
+    this.#runAll();
+  }
+
+  #runAll(): void {
+    this.#runReady();
+    this.#isScheduled = false;
+    if (this.#ready.length > 0) this.#scheduleRun();
+  }
+
+  #runReady(): void {
+    const ready = this.#ready;
+    for (let index = 0; index < ready.length; index++) {
+      const runnable = ready[index] as Runnable; // exists: the index is below the length
+      this.#current = runnable;
+      this.onTurn?.(runnable);
+      try {
+        this.#handled += runnable.runTurn(this.#throughput);
+      } catch (error) {
+        // A bug in this package. The other actors must still get their turns.
+        this.#logger.error("an actor's turn failed", { error });
+      }
+      this.#current = undefined;
+      this.onTurn?.(undefined);
+      if (runnable.hasWork) ready.push(runnable);
+      if (this.#mustYield()) {
+        this.#ready = ready.slice(index + 1);
+        return;
+      }
+    }
+    // V8 frees the storage of an array whose length is set to 0, which takes 70 ns for each call.
+    while (ready.length > 0) ready.pop();
+  }
+}

@@ -1,0 +1,253 @@
+/** The source of a stream whose producer runs in this thread. */
+
+import { asActorError } from "../../../base/errors.ts";
+import type { ActorCell } from "./actor_cell.ts";
+import type { ActorRunner } from "./actor_runner.ts";
+import { callErrorOf, logLateFailure, noteError } from "./call_failure.ts";
+import { isRunningCall, resumeCall, valuesOfCall } from "../current_call.ts";
+import type { Envelope } from "../calls/envelope.ts";
+import { LocalAsk } from "../calls/local_ask.ts";
+import { StreamEnd, type StreamSource } from "../reply_stream.ts";
+import type { AsyncValues } from "../../../base/platform/async_scope.ts";
+
+type Step = IteratorResult<unknown, undefined>;
+
+/** Runs an actor's generator item by item, in the context of the call. */
+export class LocalStream implements StreamSource<unknown> {
+  readonly #cell: ActorCell;
+  readonly #runner: ActorRunner;
+  readonly #envelope: Envelope;
+  /** The async context of the call. The producer runs in it, whoever reads or closes the stream. */
+  readonly #values: AsyncValues | undefined;
+  readonly #iterator: AsyncIterator<unknown> | Iterator<unknown>;
+  readonly #isAsync: boolean;
+  readonly #isAsyncGenerator: boolean;
+  readonly #isReadHere: boolean;
+  readonly #step = () => this.#iterator.next();
+  readonly #next = () => {
+    this.#requests++;
+    const { loop } = this.#cell.node;
+    return loop.isResting ? this.#iterator.next() : loop.time(this.#envelope, this.#step);
+  };
+  readonly #end = new StreamEnd();
+  #requests = 0;
+  #isOver = false;
+  /** Whether the producer's code is running synchronously, so that `#lastStep` is not set yet. */
+  #isRequesting = false;
+  #failure: Error | undefined = undefined;
+  #closing: Promise<void> | undefined = undefined;
+  /** Settles the read that waits for the producer. */
+  #endWait: ((last: Step | Promise<Step>) => void) | undefined = undefined;
+  /** The newest request to the producer, until it is answered. */
+  #lastStep: PromiseLike<unknown> | undefined = undefined;
+
+  constructor(
+    runner: ActorRunner,
+    envelope: Envelope,
+    iterator: AsyncIterator<unknown> | Iterator<unknown>,
+  ) {
+    this.#cell = runner.cell;
+    this.#runner = runner;
+    this.#envelope = envelope;
+    this.#values = valuesOfCall(envelope);
+    this.#iterator = envelope.observed?.stream(iterator) ?? iterator;
+    this.#isAsync = Symbol.asyncIterator in iterator;
+    this.#isAsyncGenerator = Reflect.get(iterator, Symbol.toStringTag) === "AsyncGenerator";
+    this.#isReadHere = envelope instanceof LocalAsk;
+    envelope.whenCancelled(() => {
+      void this.#close();
+    });
+    if (envelope.isCancelled) void this.#close();
+  }
+
+  /** Whether it is read by another node or thread, or within a call. */
+  get isAwaited(): boolean {
+    return !this.#isReadHere || isRunningCall(this.#envelope.from);
+  }
+
+  /** Whether the producer works on an item. Otherwise it waits for its reader. */
+  get isProducing(): boolean {
+    return this.#lastStep !== undefined;
+  }
+
+  /** How many items it has produced. */
+  get items(): number {
+    return Math.max(0, this.#requests - Number(this.isProducing));
+  }
+
+  pull(): Promise<Step> {
+    // A link pauses its producers by itself.
+    const pause = this.#isReadHere ? this.#cell.node.dispatcher.countStep() : undefined;
+    return pause === undefined ? this.#pull() : pause.then(() => this.#pull());
+  }
+
+  async cancel(reason?: unknown): Promise<void> {
+    const isWaiting = this.#endWait !== undefined;
+    this.#envelope.cancel(reason ?? new DOMException("The stream was cancelled", "AbortError"));
+    // While the producer works on an item, its `finally` blocks have to wait, perhaps forever.
+    if (!isWaiting) await this.#closing;
+  }
+
+  /** Whether {@link LocalStream.pushWhile} may be used. */
+  get canPush(): boolean {
+    return this.#isAsync && this.#cell.node.clone === undefined;
+  }
+
+  /**
+   * Gives items to `take` until it returns `false`. It must not throw.
+   *
+   * Unlike `pull` this enters the context of the call only once, and makes no promise for each item.
+   *
+   * @returns The last step, as `pull` does. If it has an item, `take` has received that already.
+   */
+  pushWhile(take: (item: unknown) => boolean): Promise<Step> {
+    if (this.#isOver) return Promise.resolve(this.#last());
+    return this.#unlessClosed(this.#request(async () => {
+      for (;;) {
+        const step = await this.#next();
+        if (this.#isOver || step.done) return step;
+        const wantsMore = take(step.value);
+        if (!wantsMore || this.#isOver) return step;
+      }
+    }));
+  }
+
+  whenEnded(callback: () => void): void {
+    this.#end.when(callback);
+  }
+
+  /** Ends the stream with an error for its consumer. The `finally` blocks of the producer run. */
+  fail(error: Error): void {
+    if (this.#isOver) return;
+    this.#failure = error;
+    this.#envelope.observed?.failed(error);
+    void this.cancel(error);
+  }
+
+  /** Not an async function, which would cost a second promise and a microtask for each item. */
+  #pull(): Promise<Step> {
+    if (this.#isOver) return Promise.resolve(this.#last());
+    try {
+      const step = this.#request(this.#next);
+      return "then" in step ? this.#unlessClosed(step) : Promise.resolve(this.#produced(step));
+    } catch (error) {
+      return Promise.reject(this.#failed(error));
+    }
+  }
+
+  /**
+   * Asks the producer for an item or for its end, in the context of the call.
+   *
+   * An async generator that is busy queues such a request, and V8 (seen in 15.0) then runs it without
+   * any async context. So the request waits here instead.
+   */
+  #request<R>(request: () => R | PromiseLike<R>): R | PromiseLike<R> {
+    const busy = this.#isAsyncGenerator ? this.#lastStep : undefined;
+    this.#isRequesting = true;
+    try {
+      return resumeCall(this.#values, busy ? () => busy.then(request, request) : request);
+    } finally {
+      this.#isRequesting = false;
+    }
+  }
+
+  /** Waits for an item or for the end of the stream. */
+  #unlessClosed(
+    step: IteratorResult<unknown> | PromiseLike<IteratorResult<unknown>>,
+  ): Promise<Step> {
+    return new Promise((resolve, reject) => {
+      this.#endWait = resolve;
+      const answer = Promise.resolve(step);
+      this.#lastStep = answer;
+      answer.then((result) => {
+        this.#answered(answer);
+        try {
+          resolve(this.#produced(result));
+        } catch (error) {
+          reject(this.#failed(error)); // the iterator gave no object
+        }
+      }, (error) => {
+        this.#answered(answer);
+        if (!this.#isOver) return reject(this.#failed(error));
+        logLateFailure(this.#cell, this.#envelope, error);
+        reject(asActorError(error, this.#cell.label));
+      });
+    });
+  }
+
+  #answered(step: Promise<unknown>): void {
+    if (step !== this.#lastStep) return;
+    this.#lastStep = undefined;
+    this.#endWait = undefined;
+  }
+
+  #produced(result: IteratorResult<unknown>): Step | Promise<Step> {
+    if (this.#isOver) return this.#last();
+    if (!result.done) return this.#isolated(result);
+    this.#runner.handledMessage(this.#envelope);
+    this.#finish();
+    return { done: true, value: undefined };
+  }
+
+  /** Ends the stream after an error of the producer, and returns the error for the consumer. */
+  #failed(thrown: unknown): Error {
+    const error = this.#cell.entity?.explain(thrown) ?? thrown;
+    this.#envelope.observed?.failed(error);
+    const failure = callErrorOf(this.#cell, this.#envelope, error);
+    noteError(this.#cell, this.#envelope, error, failure);
+    this.#finish();
+    this.#runner.failed(this.#envelope, error);
+    return failure;
+  }
+
+  #isolated(result: IteratorResult<unknown>): Step | Promise<Step> {
+    const { clone } = this.#cell.node;
+    // The result is not done.
+    if (clone === undefined) return result as IteratorYieldResult<unknown>;
+    try {
+      return { done: false, value: clone(result.value) };
+    } catch (error) {
+      this.fail(asActorError(error, this.#cell.label));
+      return this.#last();
+    }
+  }
+
+  #last(): Step | Promise<Step> {
+    const failure = this.#failure;
+    if (failure === undefined) return { done: true, value: undefined };
+    this.#failure = undefined;
+    return Promise.reject(failure);
+  }
+
+  #close(): Promise<void> {
+    if (this.#isOver) return this.#closing ?? Promise.resolve();
+    this.#isOver = true;
+    this.#end.reach();
+    this.#endWait?.(this.#last());
+    this.#closing = this.#runFinally();
+    return this.#closing;
+  }
+
+  async #runFinally(): Promise<void> {
+    try {
+      // A producer that cancels its own stream must return first. No other cancel may wait here,
+      // or the next call would run before the `finally` blocks.
+      if (this.#isRequesting) await undefined;
+      await this.#request(() => this.#iterator.return?.());
+      if (this.#failure === undefined) this.#runner.handledMessage(this.#envelope);
+    } catch (error) {
+      this.#cell.node.logger.warn("a stream's finally block failed", {
+        actor: this.#cell.label,
+        error,
+      });
+    }
+    this.#runner.endCall(this.#envelope);
+  }
+
+  #finish(): void {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    this.#end.reach();
+    this.#runner.endCall(this.#envelope);
+  }
+}

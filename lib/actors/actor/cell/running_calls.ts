@@ -1,0 +1,165 @@
+/**
+ * Tracks the calls of an actor that go on after its turn, and fails those that outlast its stop.
+ *
+ * @module
+ */
+
+import { type Clock, endsWithin } from "../../../base/platform/clock.ts";
+import type { Envelope } from "../calls/envelope.ts";
+import type { LocalStream } from "./local_stream.ts";
+
+/** The least number of calls that end before the map of calls is replaced. */
+const RENEW_AFTER = 512;
+
+/** A call or a stream that has not ended. */
+export interface RunningCall {
+  readonly envelope: Envelope;
+  /** When it began, on the node's clock; see `LoopWatch.now`. */
+  readonly beganAt: number;
+  readonly stream: LocalStream | undefined;
+}
+
+/** The async calls and streams of one actor that have not ended. */
+export class RunningCalls {
+  /** The messages of the calls, each with the time at which it began. */
+  #envelopes = new Map<Envelope, number>();
+  #removals = 0;
+  readonly #streams = new Map<Envelope, LocalStream>();
+  readonly #excluded = new Set<Envelope>();
+  #idle: PromiseWithResolvers<void> | undefined = undefined;
+  #failure: (() => Error) | undefined = undefined;
+
+  get size(): number {
+    return this.#envelopes.size;
+  }
+
+  get streams(): number {
+    return this.#streams.size;
+  }
+
+  add(envelope: Envelope, now: number): void {
+    this.#envelopes.set(envelope, now);
+  }
+
+  addStream(envelope: Envelope, stream: LocalStream, now: number): void {
+    if (!this.#envelopes.has(envelope)) this.add(envelope, now);
+    this.#streams.set(envelope, stream);
+    if (this.#failure !== undefined) stream.fail(this.#failure());
+  }
+
+  /** Whether the call still waits for its answer. */
+  has(envelope: Envelope): boolean {
+    return this.#envelopes.has(envelope) || this.#excluded.has(envelope);
+  }
+
+  /**
+   * Excludes a call from {@link RunningCalls.abandon}: the actor failed in it, and its caller gets
+   * that error.
+   */
+  exclude(envelope: Envelope): void {
+    if (this.remove(envelope)) this.#excluded.add(envelope);
+  }
+
+  /** Undoes {@link RunningCalls.exclude}, when the failure did not end the actor's object. */
+  include(envelope: Envelope, now: number): void {
+    if (this.#excluded.delete(envelope)) this.add(envelope, now);
+  }
+
+  /** Iterates over the messages of the calls. */
+  [Symbol.iterator](): IterableIterator<Envelope> {
+    return this.#envelopes.keys();
+  }
+
+  list(): readonly RunningCall[] {
+    return [...this.#envelopes].map(([envelope, beganAt]) => (
+      { envelope, beganAt, stream: this.#streams.get(envelope) }
+    ));
+  }
+
+  /** Whether the call has returned a stream, which ends by itself. */
+  isStream(envelope: Envelope): boolean {
+    return this.#streams.has(envelope);
+  }
+
+  /**
+   * Removes a call that has ended.
+   *
+   * @returns `false` when the call was abandoned before.
+   */
+  remove(envelope: Envelope): boolean {
+    if (this.#streams.size > 0) this.#streams.delete(envelope);
+    if (this.#excluded.size > 0) this.#excluded.delete(envelope);
+    if (!this.#envelopes.delete(envelope)) return false;
+    this.#removals++;
+    if (this.#removals > RENEW_AFTER + 4 * this.size) this.#renew();
+    if (this.#envelopes.size === 0) this.#resolveIdle();
+    return true;
+  }
+
+  /** Resolves when all calls have ended. */
+  whenIdle(): Promise<void> {
+    this.#idle ??= Promise.withResolvers();
+    return this.#idle.promise;
+  }
+
+  /** Fails the stream of a call, if it has one. */
+  failStream(envelope: Envelope, error: Error): void {
+    this.#streams.get(envelope)?.fail(error);
+  }
+
+  /** Fails the streams that are read outside of any call, so that nobody waits for their end. */
+  failUnawaitedStreams(error: Error): void {
+    for (const stream of [...this.#streams.values()]) if (!stream.isAwaited) stream.fail(error);
+  }
+
+  /** Fails all streams, and those that calls still return, because the actor stops. */
+  failStreams(error: () => Error): void {
+    this.#failure = error;
+    for (const stream of this.#streams.values()) stream.fail(error());
+  }
+
+  /**
+   * Waits until all calls have ended, and abandons those that take too long.
+   *
+   * @returns How many calls were abandoned.
+   */
+  async finish(clock: Clock, timeoutMs: number, error: () => Error): Promise<number> {
+    if (this.#envelopes.size === 0) return 0;
+    await endsWithin(clock, this.whenIdle(), timeoutMs);
+    const left = this.#envelopes.size;
+    this.abandon(error);
+    return left;
+  }
+
+  /** Fails all calls at once. Their signals abort, and later results are dropped. */
+  abandon(error: () => Error): void {
+    const streams = new Map(this.#streams);
+    const abandoned = [...this];
+    this.#streams.clear();
+    this.#envelopes.clear();
+    for (const envelope of abandoned) {
+      const stream = streams.get(envelope);
+      if (stream === undefined) envelope.fail(error());
+      else stream.fail(error());
+      envelope.abandon(error);
+      envelope.done();
+    }
+    this.#resolveIdle();
+  }
+
+  /**
+   * Replaces the map of calls with a copy.
+   *
+   * In V8 the discarded storage of a long-lived, busy map keeps finished calls alive until a full
+   * garbage collection. That took a quarter of the time of async calls.
+   */
+  #renew(): void {
+    this.#envelopes = new Map(this.#envelopes);
+    this.#removals = 0;
+  }
+
+  #resolveIdle(): void {
+    this.#idle?.resolve();
+    this.#idle = undefined;
+  }
+}

@@ -1,0 +1,95 @@
+/** The watchers of an actor, and the actors that it watches itself. */
+
+import type { ActorId, ActorPath } from "../../../base/address.ts";
+import { PulsingRuntimeError } from "../../../base/errors.ts";
+import type { ActorTarget } from "../actor_ref.ts";
+import type { Watcher } from "../termination_notice.ts";
+import type { ActorCell } from "./actor_cell.ts";
+
+/** The watches of one actor, in both directions. */
+export class Watches {
+  readonly #cell: ActorCell;
+  // Created on first use: an empty map takes some 200 bytes, and most actors need only one.
+  /** By {@link Watcher.watcherId}. */
+  #watchers: Map<string, Watcher> | undefined = undefined;
+  #watched: Map<ActorId, ActorTarget> | undefined = undefined;
+
+  constructor(cell: ActorCell) {
+    this.#cell = cell;
+  }
+
+  /** Watchers and watched actors together. */
+  get size(): number {
+    return (this.#watchers?.size ?? 0) + (this.#watched?.size ?? 0);
+  }
+
+  /** Adds a watcher, which is notified when this actor ends. */
+  addWatcher(watcher: Watcher): void {
+    this.#watchers ??= new Map();
+    this.#watchers.set(watcher.watcherId, watcher);
+  }
+
+  /** Undoes {@link Watches.addWatcher}. */
+  removeWatcher(watcher: Watcher): void {
+    this.#watchers?.delete(watcher.watcherId);
+  }
+
+  /** Removes and returns all watchers. */
+  takeWatchers(): readonly Watcher[] {
+    if (this.#watchers === undefined) return [];
+    const watchers = [...this.#watchers.values()];
+    this.#watchers = undefined;
+    return watchers;
+  }
+
+  /**
+   * Makes this actor watch another one.
+   *
+   * @throws {PulsingRuntimeError} kind `"limit-exceeded"`: it watches `limits.watches` actors.
+   */
+  watch(target: ActorTarget): void {
+    const { state, label, node } = this.#cell;
+    if (state === "stopped" || this.isWatching(target.actorId)) return;
+    this.#watched ??= new Map();
+    const watched = this.#watched;
+    if (watched.size >= node.limits.watches) throw tooManyWatches(label);
+    target.watch(this.#cell); // first: it may throw
+    watched.set(target.actorId, target);
+  }
+
+  /** Undoes {@link Watches.watch}. */
+  unwatch(target: ActorTarget): void {
+    if (this.deleteWatched(target.actorId)) target.unwatch(this.#cell);
+  }
+
+  /** Undoes {@link Watches.watch} for every watched actor with a path. */
+  unwatchPath(path: ActorPath | undefined): void {
+    for (const target of [...this.#watched?.values() ?? []]) {
+      if (target.path === path) this.unwatch(target);
+    }
+  }
+
+  /** Undoes {@link Watches.watch} for all actors. */
+  unwatchAll(): void {
+    if (this.#watched === undefined) return;
+    for (const target of this.#watched.values()) target.unwatch(this.#cell);
+    this.#watched.clear();
+  }
+
+  /** Whether this actor watches another one. */
+  isWatching(actorId: ActorId): boolean {
+    return this.#watched?.has(actorId) ?? false;
+  }
+
+  /** Removes a watched actor that has ended; `false` when it is not watched. */
+  deleteWatched(actorId: ActorId): boolean {
+    return this.#watched?.delete(actorId) ?? false;
+  }
+}
+
+function tooManyWatches(label: string): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    `Cannot watch from actor "${label}": it already watches too many actors, unwatch some first`,
+    { kind: "limit-exceeded", actor: label },
+  );
+}

@@ -1,0 +1,241 @@
+/**
+ * The message that the running code handles, and how a call that is sent later keeps its sender.
+ *
+ * @module
+ */
+
+import {
+  AsyncScope,
+  type AsyncValues,
+  captureValues,
+  runWithValues,
+} from "../../base/platform/async_scope.ts";
+import type { Clock } from "../../base/platform/clock.ts";
+import type { ActorOperations } from "./actor_ref.ts";
+import { type CallOptions, outerCall } from "./calls/call_options.ts";
+import type { Envelope } from "./calls/envelope.ts";
+import type { OnRefused } from "./calls/refusal.ts";
+import type { OutputGate } from "./entity_context.ts";
+import type { Watcher } from "./termination_notice.ts";
+
+const scope = new AsyncScope<Envelope | undefined>();
+let current: Envelope | undefined;
+/** False until an entity has run, so that other programs only pay for checking this flag. */
+let hasGates = false;
+
+/** Returns the message that the running code handles, if there is one. */
+export function currentEnvelope(): Envelope | undefined {
+  return current ?? scope.get();
+}
+
+/**
+ * Whether a message is being handled, so that somebody may wait for what its handler does.
+ *
+ * Nobody waits for code outside actors, for hooks, or for work that continues after the answer.
+ *
+ * @param envelope The current message of the code.
+ */
+export function isRunningCall(envelope: Envelope | undefined): boolean {
+  return envelope !== undefined && !envelope.isDone && !envelope.isAbandoned &&
+    envelope.cell?.runner.isOfHooks(envelope) !== true;
+}
+
+/**
+ * Makes a message the current one until {@link leaveTurn}. Async work does not inherit it.
+ *
+ * This is for the runtime's own steps, such as a log entry or the start of a restart. The user's
+ * code runs in {@link runAcrossTurns}.
+ *
+ * @returns The argument for {@link leaveTurn}.
+ */
+export function enterTurn(envelope: Envelope): Envelope | undefined {
+  const previous = current;
+  current = envelope;
+  return previous;
+}
+
+/** Ends what {@link enterTurn} began. */
+export function leaveTurn(previous: Envelope | undefined): void {
+  current = previous;
+}
+
+/** Runs code with a current message, or with none. All async work that it starts inherits that. */
+export function runAcrossTurns<A extends unknown[], R>(
+  envelope: Envelope | undefined,
+  body: (...args: A) => R,
+  ...args: A
+): R {
+  const previous = current;
+  current = undefined;
+  try {
+    return scope.run(envelope, body, ...args);
+  } finally {
+    current = previous;
+  }
+}
+
+/** Like {@link runAcrossTurns}, with the `AsyncLocalStorage` values of the message's sender. */
+export function runInCall<A, B, R>(
+  envelope: Envelope,
+  body: (envelope: Envelope, a: A, b: B) => R,
+  a: A,
+  b: B,
+): R {
+  const previous = current;
+  current = undefined;
+  try {
+    return scope.runOver(envelope.values, envelope, body, a, b);
+  } finally {
+    current = previous;
+  }
+}
+
+/** Returns the values that a message's handler has, for {@link resumeCall}. */
+export function valuesOfCall(envelope: Envelope): AsyncValues | undefined {
+  return runInCall(envelope, captureValues, undefined, undefined);
+}
+
+/** Like {@link runAcrossTurns}, for a message that is resumed many times. */
+export function resumeCall<R>(values: AsyncValues | undefined, body: () => R): R {
+  const previous = current;
+  current = undefined;
+  try {
+    return runWithValues(values, body);
+  } finally {
+    current = previous;
+  }
+}
+
+/**
+ * Runs code that belongs to no single caller, and the callbacks that it registers.
+ *
+ * It has no current message, and none of the user's `AsyncLocalStorage` values.
+ */
+export function outsideCalls<R>(body: () => R): R {
+  return runWithValues(undefined, body);
+}
+
+/** What a {@link Sender} needs of its node. */
+export interface SenderNode {
+  readonly clock: Clock;
+}
+
+/**
+ * Captures the sender of a call that has to wait or may be sent again.
+ *
+ * @param options The options of the call. Its timeout begins now.
+ */
+export function captureSender(node: SenderNode, options?: CallOptions): Sender {
+  return new Sender(node, options);
+}
+
+/**
+ * The message, async values and deadline of the code that has made a call.
+ *
+ * A delayed call may finally be sent while an unrelated message is being handled. It still belongs
+ * to its original sender.
+ */
+export class Sender {
+  /** The message that the sender was handling; `undefined` if the sender is not an actor. */
+  readonly from: Envelope | undefined = currentEnvelope();
+  readonly #clock: Clock;
+  /** The sender's async context, which includes the active span of OpenTelemetry. */
+  readonly #values: AsyncValues | undefined = captureValues();
+  readonly #options: CallOptions | undefined;
+  readonly #deadline: number;
+
+  constructor({ clock }: SenderNode, options: CallOptions | undefined) {
+    const timeoutMs = options?.timeoutMs ?? Infinity;
+    this.#clock = clock;
+    this.#options = options;
+    this.#deadline = timeoutMs === Infinity ? Infinity : clock.now() + timeoutMs;
+  }
+
+  /** Aborts when the sender gives up, or the caller of the message that it handles. */
+  get signal(): AbortSignal | undefined {
+    const own = this.#options?.signal;
+    const outer = outerCall(this.from)?.signal;
+    return own && outer ? AbortSignal.any([own, outer]) : own ?? outer;
+  }
+
+  /** Milliseconds until the timeout of the call: 0 after it, and Infinity without one. */
+  timeLeft(): number {
+    return this.#deadline === Infinity ? Infinity : Math.max(0, this.#deadline - this.#clock.now());
+  }
+
+  /** The options of the call, with the time that is left as their timeout. */
+  optionsLeft(): CallOptions | undefined {
+    const timeoutMs = this.timeLeft();
+    return timeoutMs === Infinity ? this.#options : { ...this.#options, timeoutMs };
+  }
+
+  /**
+   * Sends the call on behalf of its sender. The call has already passed the output gate of an
+   * entity.
+   */
+  run<R>(send: () => R): R {
+    return this.resume(() => withoutGate(send));
+  }
+
+  /** Runs code on behalf of the sender. Its calls are new, so they have to pass the output gate. */
+  resume<R>(body: () => R): R {
+    return runWithValues(this.#values, () => runAcrossTurns(this.from, body));
+  }
+}
+
+/** The gate that a message must pass if the running code is that of an entity. */
+export function currentGate(): OutputGate | undefined {
+  return hasGates ? currentEnvelope()?.cell?.entity?.gate : undefined;
+}
+
+/** Lets {@link currentGate} look for gates from now on. */
+export function enableGates(): void {
+  hasGates = true;
+}
+
+/** Sends a message that has passed its gate already. */
+export function withoutGate<R>(send: () => R): R {
+  const hadGates = hasGates;
+  hasGates = false;
+  try {
+    return send();
+  } finally {
+    hasGates ||= hadGates;
+  }
+}
+
+/**
+ * The base class of targets that deliver messages. It passes an entity's messages through its
+ * {@link OutputGate}.
+ */
+export abstract class GatedTarget implements ActorOperations {
+  ask(
+    method: string | undefined,
+    payload: unknown,
+    options?: CallOptions,
+    onRefused?: OnRefused,
+  ): Promise<unknown> {
+    return currentGate()?.ask(this, method, payload, options, onRefused) ??
+      this.askNow(method, payload, options, onRefused);
+  }
+
+  tell(
+    method: string | undefined,
+    payload: unknown,
+    options?: CallOptions,
+    onRefused?: OnRefused,
+  ): Promise<void> {
+    return currentGate()?.tell(this, method, payload, options) ??
+      this.tellNow(method, payload, options, onRefused);
+  }
+
+  /** Sends an ask that no gate holds back. Only {@link GatedTarget.ask} calls it. */
+  abstract askNow(...call: Parameters<ActorOperations["ask"]>): Promise<unknown>;
+
+  /** Sends a tell that no gate holds back. Only {@link GatedTarget.tell} calls it. */
+  abstract tellNow(...call: Parameters<ActorOperations["tell"]>): Promise<void>;
+
+  abstract watch(watcher: Watcher): void;
+
+  abstract unwatch(watcher: Watcher): void;
+}

@@ -1,0 +1,405 @@
+/** Answers that consist of a sequence of items. */
+
+import { isCollectionIterator } from "../../base/platform/is_collection_iterator.ts";
+import { refuseClones, showAs } from "./inspect_hooks.ts";
+
+const UNCLONEABLE = /* @__PURE__ */ Symbol(
+  "a stream of an actor, which only messages to actors can carry",
+);
+
+/**
+ * The source of the items of a {@link ReplyStream}.
+ *
+ * Streams of this thread, of other nodes and of interceptors have different sources.
+ *
+ * @category Streams
+ */
+export interface StreamSource<T> {
+  /**
+   * Requests the next item.
+   *
+   * The producer runs only on request, or ahead within its window.
+   *
+   * @returns The item, or `done` after the last one. Rejects once if the producer has failed.
+   */
+  pull(): Promise<IteratorResult<T, undefined>>;
+  /** Stops the producer and resolves when its `finally` blocks have run. Idempotent. */
+  cancel(reason?: unknown): Promise<void>;
+  /** Called when reading begins. The reader then reads to the end or cancels. */
+  claim?(): void;
+  /**
+   * Calls back when the producer has ended or the stream was cancelled; at once if it has ended.
+   *
+   * The call that returned the stream counts as in flight until then. Without this method it counts
+   * only until the stream is open. The stream of a link passes the error that has ended it.
+   */
+  whenEnded?(callback: (error?: Error) => void): void;
+}
+
+/**
+ * The items that a generator method yields, read at the pace of the consumer.
+ *
+ * No item is lost, repeated or reordered. The producer runs ahead by one window at most
+ * (`limits.streamWindowItems`, `limits.streamWindowBytes`). An error arrives after the items that
+ * were yielded before it. The `finally` blocks of the producer run when the consumer leaves a
+ * `for await` loop early, calls `cancel()` or disposes the stream. A stream has one consumer: a
+ * second loop continues where the first one stopped.
+ *
+ * It can also be read as a web stream, with `getReader`, `pipeTo`, `pipeThrough` and `tee`.
+ *
+ * These methods lock it and follow the web standard: `tee` reads at the pace of its faster branch,
+ * and an error discards the items queued further down the pipe. Unlike a `ReadableStream`, it can
+ * be cancelled and disposed of while it is locked.
+ *
+ * Over a link, the producer also waits while the link is congested. Items are sent in batches, so a
+ * producer that blocks its event loop can delay its last few items.
+ *
+ * A `ReadableStream` in an argument or inside an object keeps its type and its `"byob"` readers. A
+ * Node `Readable` there becomes a `ReplyStream` only where the runtime has no such class. If its
+ * sender gives up or is lost, a `Readable` is destroyed with the error. That does not crash the
+ * process, even without an `"error"` listener, so use `pipeline` or `for await` to get the error.
+ *
+ * @typeParam T The type of an item.
+ * @category Streams
+ *
+ * @example Read the first items, and cancel the rest
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * await using system = await pul.actorSystem();
+ * const numbers = await system.spawn({ receive: () => [1, 2, 3].values().map((n) => n * n) });
+ * await using stream = await numbers.ask("squares") as pul.ReplyStream<number>;
+ * assert.deepEqual(await stream.next(), { done: false, value: 1 });
+ * ```
+ */
+export class ReplyStream<T> implements AsyncIterable<T>, AsyncDisposable {
+  #source: StreamSource<T>;
+
+  /**
+   * Makes a stream. You get streams from calls instead.
+   *
+   * @param source The source of the items.
+   */
+  constructor(source: StreamSource<T>) {
+    this.#source = source;
+    refuseClones(this, UNCLONEABLE);
+    // At the top level, this would keep the class in each bundle of the client.
+    if (!(Symbol.toStringTag in this)) showAs(ReplyStream.prototype, "ReplyStream");
+  }
+
+  /** The source of the items; for code that extends the runtime. */
+  get source(): StreamSource<T> {
+    return this.#source;
+  }
+
+  /** Iterates over the items. Leaving the iteration early cancels the stream. */
+  [Symbol.asyncIterator](): AsyncIterator<T, undefined> {
+    const source = this.#source;
+    source.claim?.();
+    return {
+      next: () => source.pull(),
+      return: async () => {
+        await source.cancel();
+        return { done: true, value: undefined };
+      },
+    };
+  }
+
+  /** Reads the next item, as `next` of an async generator does. */
+  next(): Promise<IteratorResult<T, undefined>> {
+    this.#source.claim?.();
+    return this.#source.pull();
+  }
+
+  /** Cancels the stream, as `return` of an async generator does. */
+  async return(): Promise<IteratorResult<T, undefined>> {
+    await this.cancel();
+    return { done: true, value: undefined };
+  }
+
+  /** Cancels the stream and rejects with the error, as `throw` of an async generator does. */
+  async throw(error?: unknown): Promise<IteratorResult<T, undefined>> {
+    await this.cancel(error);
+    throw error;
+  }
+
+  /**
+   * Stops the producer, whose `finally` blocks run. Idempotent.
+   *
+   * @param reason The reason with which the producer's `context().signal` aborts.
+   */
+  cancel(reason?: unknown): Promise<void> {
+    return this.#source.cancel(reason);
+  }
+
+  /** Returns the items as a web stream. Cancelling it cancels this stream. */
+  toReadableStream(): ReadableStream<T> {
+    this.#source.claim?.();
+    return toWebStream(this.#source);
+  }
+
+  /** Locks the stream to a reader, as `ReadableStream` does. */
+  getReader(options?: { readonly mode?: undefined }): ReadableStreamDefaultReader<T> {
+    return this.#web.getReader(options as never) as never; // the overload without a mode
+  }
+
+  /** Writes the items to a web stream, at its pace, as `ReadableStream` does. */
+  pipeTo(
+    destination: WritableStream<T>,
+    options?: Parameters<ReadableStream["pipeTo"]>[1],
+  ): Promise<void> {
+    return this.#web.pipeTo(destination, options);
+  }
+
+  /** Sends the items through a transform, as `ReadableStream` does. */
+  pipeThrough<U>(
+    transform: { readonly writable: WritableStream<T>; readonly readable: ReadableStream<U> },
+    options?: Parameters<ReadableStream["pipeTo"]>[1],
+  ): ReadableStream<U> {
+    return this.#web.pipeThrough(transform, options);
+  }
+
+  /** Returns two web streams with the same items. The producer ends when both are cancelled. */
+  tee(): [ReadableStream<T>, ReadableStream<T>] {
+    return this.#web.tee();
+  }
+
+  /** Cancels the stream. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.cancel();
+  }
+
+  /**
+   * The stream as a web stream, created on first use. From then on every read goes through it, so
+   * its lock applies to all of them.
+   */
+  get #web(): ReadableStream<T> {
+    const source = this.#source instanceof WebSource ? this.#source : new WebSource(this.#source);
+    this.#source = source;
+    return source.stream;
+  }
+}
+
+const STREAM_METHODS = [
+  "next",
+  "return",
+  "throw",
+  "cancel",
+  "toReadableStream",
+  "getReader",
+  "pipeTo",
+  "pipeThrough",
+  "tee",
+  Symbol.asyncIterator,
+  Symbol.asyncDispose,
+] as const;
+
+/**
+ * Creates the stream methods for the promise of a call whose answer may be a stream.
+ *
+ * @param streamOf Returns the stream of such a promise, the same one each time.
+ */
+export function streamMethods<P>(streamOf: (promise: P) => ReplyStream<unknown>): object {
+  return Object.fromEntries(STREAM_METHODS.map((name) => [
+    name,
+    function (this: P, ...args: unknown[]) {
+      const stream = streamOf(this);
+      return Reflect.apply(stream[name], stream, args);
+    },
+  ]));
+}
+
+/** Reads a source through a web stream, which may hold an item that a released reader asked for. */
+class WebSource<T> implements StreamSource<T> {
+  readonly stream: ReadableStream<T>;
+  readonly #source: StreamSource<T>;
+  #reader: { read(): Promise<unknown>; releaseLock(): void } | undefined = undefined;
+  #reads = 0;
+
+  constructor(source: StreamSource<T>) {
+    source.claim?.();
+    this.#source = source;
+    this.stream = toWebStream(source);
+  }
+
+  /** @throws {TypeError} Another reader has the lock. */
+  claim(): void {
+    if (this.#reader === undefined) this.stream.getReader().releaseLock();
+  }
+
+  async pull(): Promise<IteratorResult<T, undefined>> {
+    this.#reader ??= this.stream.getReader();
+    const reader = this.#reader;
+    this.#reads++;
+    try {
+      return await reader.read() as IteratorResult<T, undefined>; // no value comes with `done`
+    } finally {
+      this.#reads--;
+      if (this.#reads === 0) {
+        reader.releaseLock();
+        this.#reader = undefined;
+      }
+    }
+  }
+
+  /**
+   * Cancels the source directly: a locked web stream refuses to be cancelled, but the producer must
+   * still end.
+   */
+  cancel(reason?: unknown): Promise<void> {
+    return this.#source.cancel(reason);
+  }
+
+  whenEnded(callback: (error?: Error) => void): void {
+    whenStreamEnds({ source: this.#source }, callback);
+  }
+}
+
+/** Makes a web stream that reads a source at the pace of its reader. */
+export function toWebStream<T>(source: StreamSource<T>): ReadableStream<T> {
+  return new ReadableStream<T>({
+    async pull(controller) {
+      const result = await source.pull();
+      if (result.done) controller.close();
+      else controller.enqueue(result.value);
+    },
+    cancel: (reason) => source.cancel(reason),
+  }, { highWaterMark: 0 });
+}
+
+/**
+ * Returns the iterator of a value that is answered as a stream, not as a single value.
+ *
+ * These are sync and async generators, every other `AsyncIterable`, and `ReadableStream`. Arrays,
+ * strings, maps and sets are single values, and so are their iterators.
+ *
+ * @returns `undefined` when the value is not a stream.
+ */
+export function iteratorOf(value: object): AsyncIterator<unknown> | Iterator<unknown> | undefined {
+  if (Symbol.asyncIterator in value) {
+    return (value as AsyncIterable<unknown>)[Symbol.asyncIterator]();
+  }
+  return isGenerator(value) ? value : undefined; // a generator is its own iterator
+}
+
+/**
+ * Whether a value is answered as a stream. Unlike {@link iteratorOf} this does not lock a web
+ * stream.
+ */
+export function isStream(value: object): boolean {
+  return Symbol.asyncIterator in value || isGenerator(value);
+}
+
+function isGenerator(value: object): value is Iterator<unknown> {
+  return Symbol.iterator in value && "next" in value && typeof value.next === "function" &&
+    !isCollectionIterator(value);
+}
+
+/** Calls back when a stream has ended; see {@link StreamSource.whenEnded}. */
+export function whenStreamEnds(
+  { source }: Pick<ReplyStream<unknown>, "source">,
+  callback: (error?: Error) => void,
+): void {
+  if (source.whenEnded === undefined) callback();
+  else source.whenEnded(callback);
+}
+
+/** The callbacks for the end of a stream. */
+export class StreamEnd {
+  #isReached = false;
+  #callbacks: (() => void)[] | undefined = undefined;
+
+  /** Calls back at the end, or at once after it. */
+  when(callback: () => void): void {
+    if (this.#isReached) {
+      callback();
+    } else {
+      this.#callbacks ??= [];
+      this.#callbacks.push(callback);
+    }
+  }
+
+  /** Marks the stream as ended. Idempotent. */
+  reach(): void {
+    this.#isReached = true;
+    const callbacks = this.#callbacks;
+    this.#callbacks = undefined;
+    for (const callback of callbacks ?? []) callback();
+  }
+}
+
+/** Takes the items from an iterator that has no other consumer. */
+export class IteratorSource implements StreamSource<unknown> {
+  readonly #iterator: AsyncIterator<unknown> | Iterator<unknown>;
+  readonly #end = new StreamEnd();
+
+  constructor(iterator: AsyncIterator<unknown> | Iterator<unknown>) {
+    this.#iterator = iterator;
+  }
+
+  async pull(): Promise<IteratorResult<unknown, undefined>> {
+    try {
+      const result = await this.#iterator.next();
+      if (!result.done) return result;
+    } catch (error) {
+      this.#end.reach();
+      throw error;
+    }
+    this.#end.reach();
+    return { done: true, value: undefined };
+  }
+
+  async cancel(): Promise<void> {
+    this.#end.reach();
+    await this.#iterator.return?.();
+  }
+
+  whenEnded(callback: () => void): void {
+    this.#end.when(callback);
+  }
+}
+
+/** A stream that a signal can cancel. The listener is removed when the stream ends. */
+export class AbortableSource<T> implements StreamSource<T> {
+  readonly #iterator: AsyncIterator<T, undefined>;
+  readonly #stream: ReplyStream<T>;
+  readonly #signal: AbortSignal;
+  readonly #onAbort = (): void => {
+    void this.#stream.cancel(this.#signal.reason);
+  };
+
+  constructor(stream: ReplyStream<T>, signal: AbortSignal) {
+    this.#stream = stream;
+    this.#iterator = stream[Symbol.asyncIterator]();
+    this.#signal = signal;
+    signal.addEventListener("abort", this.#onAbort, { once: true });
+    if (signal.aborted) this.#onAbort();
+  }
+
+  async pull(): Promise<IteratorResult<T, undefined>> {
+    this.#signal.throwIfAborted();
+    try {
+      const result = await this.#iterator.next();
+      this.#signal.throwIfAborted();
+      if (result.done) this.#forget();
+      return result;
+    } catch (error) {
+      this.#forget();
+      throw error;
+    }
+  }
+
+  async cancel(reason?: unknown): Promise<void> {
+    this.#forget();
+    await this.#stream.cancel(reason);
+  }
+
+  whenEnded(callback: () => void): void {
+    whenStreamEnds(this.#stream, callback);
+  }
+
+  #forget(): void {
+    this.#signal.removeEventListener("abort", this.#onAbort);
+  }
+}

@@ -1,0 +1,274 @@
+/** `bootstrap`: joins the cluster of all processes that Ray or torchrun has started. */
+
+import { type Clock, systemClock } from "../../base/platform/clock.ts";
+import {
+  type Environment,
+  hintIfHidden,
+  systemEnvironment,
+} from "../../base/platform/environment.ts";
+import { asError, isPulsingError, PulsingRuntimeError } from "../../base/errors.ts";
+import {
+  consoleLogger,
+  type LogEntry,
+  type Logger,
+  loggerOf,
+  writeEntry,
+} from "../../base/platform/logger.ts";
+import { variableLogger } from "../system/node_log.ts";
+import { anything, checkOptions, duration, type OptionTable } from "../../base/options.ts";
+import type { ActorSystem } from "../system/actor_system.ts";
+import { getSystem, isInitialized, shutdownSignal } from "../system/global.ts";
+import { BootstrapRetries, type FailedTry, type Launcher } from "./bootstrap_retries.ts";
+import { findStart } from "./launchers.ts";
+
+/**
+ * Options of {@link bootstrap}.
+ *
+ * @category Launchers
+ */
+export interface BootstrapOptions {
+  /**
+   * Whether to join through Ray. Set it to `true` for a program that Ray has not started, on a
+   * machine where Ray runs.
+   *
+   * @default joins through Ray if Ray has started this process
+   */
+  readonly ray?: boolean;
+  /**
+   * Whether to join through torchrun. If both Ray and torchrun have started the process, Ray is
+   * used.
+   *
+   * With `true` in a process that torchrun has not started, {@link Bootstrap.lastReport} tells
+   * which environment variable is missing.
+   *
+   * @default joins through torchrun if torchrun has started this process
+   */
+  readonly torchrun?: boolean;
+  /**
+   * Called once with the global system, when it has joined. It is never called after `bootstrap`
+   * has returned `false`.
+   *
+   * If it throws, `bootstrap` rejects with that error. Without a `waitTimeoutMs` the error is
+   * logged instead, because the promise may have resolved already.
+   */
+  readonly onReady?: (system: ActorSystem) => void;
+  /**
+   * How long to wait, in milliseconds. With 0 it tries once, for at most ten seconds.
+   *
+   * @default `bootstrap` waits for the first try, and goes on trying for ten minutes in the
+   * background
+   */
+  readonly waitTimeoutMs?: number;
+  /** Cancels the call, which then rejects with the signal's reason. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/**
+ * The result so far of the last call of {@link bootstrap}.
+ *
+ * @category Launchers
+ */
+export interface BootstrapReport {
+  /**
+   * What has started this process.
+   *
+   * `"existing"` means that there was a global system already, `undefined` that neither Ray nor
+   * torchrun has started the process.
+   */
+  readonly via: Launcher | "existing" | undefined;
+  /** The latest failed tries, the oldest first. */
+  readonly failures: readonly FailedTry[];
+  /** Why there is no system. `undefined` if there is one, or before the end of the first try. */
+  readonly error: Error | undefined;
+}
+
+/**
+ * The type of {@link bootstrap}.
+ *
+ * @category Launchers
+ */
+export interface Bootstrap {
+  /**
+   * Starts the global system, and joins the processes that Ray or torchrun has started.
+   *
+   * @param options How long to wait, and what to call then.
+   * @returns `true` if the system has joined. `false` if it has not joined in time, or if neither
+   * Ray nor torchrun has started this process; then it has also stopped trying. `null` without a
+   * `waitTimeoutMs`.
+   * @throws The reason of the signal; with a `waitTimeoutMs` also the error of `onReady`.
+   */
+  (options?: BootstrapOptions): Promise<boolean | null>;
+  /** What the last call has tried, and why it failed; `undefined` before the first call. */
+  readonly lastReport: BootstrapReport | undefined;
+}
+
+/** What a {@link Bootstrapper} works with. */
+export interface BootstrapperOptions {
+  readonly clock: Clock;
+  readonly environment: Environment;
+  readonly logger: Logger;
+  /** Finds out how to join, from the environment variables. */
+  readonly findStart: typeof findStart;
+}
+
+/**
+ * How long to try in the background, in milliseconds.
+ *
+ * The tries keep the process alive, so they must end at some time.
+ */
+const BACKGROUND_MS = 600_000;
+const OPTIONS = {
+  ray: anything,
+  torchrun: anything,
+  onReady: anything,
+  waitTimeoutMs: duration,
+  signal: anything,
+} satisfies OptionTable<BootstrapOptions>;
+
+/** Handles all calls of `bootstrap` in one process. Calls at the same time share the same tries. */
+export class Bootstrapper {
+  readonly #options: BootstrapperOptions;
+  #run: BootstrapRetries | undefined = undefined;
+  /** The run of the last call. `"nothing"`: neither Ray nor torchrun has started the process. */
+  #last: BootstrapRetries | "existing" | "nothing" | undefined = undefined;
+
+  constructor(options: BootstrapperOptions) {
+    this.#options = options;
+  }
+
+  /** See {@link Bootstrap.lastReport}. */
+  get lastReport(): BootstrapReport | undefined {
+    const last = this.#last;
+    if (last === undefined) return undefined;
+    if (last === "existing") return { via: last, failures: [], error: undefined };
+    if (last === "nothing") {
+      return { via: undefined, failures: [], error: noLauncher(this.#options) };
+    }
+    const { launcher: via, failures, isReady } = last;
+    return { via, failures, error: isReady ? undefined : failures.at(-1)?.error };
+  }
+
+  /** See {@link Bootstrap}. */
+  async bootstrap(options: BootstrapOptions = {}): Promise<boolean | null> {
+    checkOptions("bootstrap", options, OPTIONS);
+    const { waitTimeoutMs, signal = new AbortController().signal } = options;
+    signal.throwIfAborted();
+    const run = isInitialized() ? "existing" : await this.#runFor(options);
+    this.#last = run;
+    if (run instanceof BootstrapRetries) return await this.#waitFor(run, options, signal);
+    if (run === "existing") this.#callOnReady(getSystem(), options);
+    return waitTimeoutMs === undefined ? null : run === "existing";
+  }
+
+  /** Returns the current run, or a new one if there is none that this call can share. */
+  async #runFor(options: BootstrapOptions): Promise<BootstrapRetries | "nothing"> {
+    const until = shutdownSignal();
+    const wanted = { ray: choiceOf(options.ray), torchrun: choiceOf(options.torchrun) };
+    const { clock, environment } = this.#options;
+    const start = await this.#options.findStart(environment, wanted);
+    if (start === undefined) return "nothing";
+    if (this.#run?.isOpen && this.#run.launcher === start.launcher) return this.#run;
+    this.#run = new BootstrapRetries(start, clock, until, this.#run);
+    return this.#run;
+  }
+
+  async #waitFor(
+    run: BootstrapRetries,
+    options: BootstrapOptions,
+    signal: AbortSignal,
+  ): Promise<boolean | null> {
+    const { waitTimeoutMs } = options;
+    if (waitTimeoutMs === undefined) {
+      const background = this.#inBackground(run, options, signal);
+      if (await run.wait(0, signal) !== undefined) await background;
+      else this.#warnOfRetries(run);
+      return null;
+    }
+    const system = await run.wait(waitTimeoutMs, signal);
+    if (system !== undefined) this.#callOnReady(system, options);
+    return system !== undefined;
+  }
+
+  #callOnReady(system: ActorSystem, { onReady, waitTimeoutMs }: BootstrapOptions): void {
+    try {
+      onReady?.(system);
+    } catch (error) {
+      if (waitTimeoutMs !== undefined) throw error;
+      this.#options.logger.error("onReady failed", { error: asError(error) });
+    }
+  }
+
+  /** Logs that the tries go on, because they keep the process alive. */
+  #warnOfRetries({ launcher: via, failures, isEnded }: BootstrapRetries): void {
+    const error = failures.at(-1)?.error;
+    if (isEnded || !isPulsingError(error) || !error.retryable) return;
+    const text = "no other process was joined yet, it is tried for ten minutes or until shutdown()";
+    this.#options.logger.warn(text, { via, error });
+  }
+
+  async #inBackground(
+    run: BootstrapRetries,
+    options: BootstrapOptions,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const system = await run.wait(BACKGROUND_MS, signal).catch(() => undefined); // was cancelled
+    if (system !== undefined) return this.#callOnReady(system, options);
+    if (run.isEnded || signal.aborted) return;
+    const { launcher: via, failures } = run;
+    const error = failures.at(-1)?.error;
+    this.#options.logger.error("no other process was joined", { via, error });
+  }
+}
+
+const bootstrapper = new Bootstrapper({
+  clock: systemClock,
+  environment: systemEnvironment,
+  logger: loggerOf(writeLog, "cluster"),
+  findStart,
+});
+
+/** Reads the variables late: a mistake in them fails the start of a system, not the import. */
+function writeLog(entry: LogEntry): void {
+  try {
+    writeEntry(variableLogger(systemEnvironment), entry);
+  } catch {
+    writeEntry(consoleLogger("warn"), entry);
+  }
+}
+
+/**
+ * Joins the cluster of all processes that Ray or torchrun has started.
+ *
+ * No configuration is needed: it finds out from environment variables what has started the process.
+ * If there is a global system already, it uses that. Several calls at the same time share one
+ * start.
+ *
+ * @category Launchers
+ *
+ * @example Join, or find out why that failed
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * const isReady = await pul.bootstrap({ waitTimeoutMs: 30_000 });
+ * if (!isReady) assert.match(`${pul.bootstrap.lastReport?.error}`, /neither Ray nor torchrun/);
+ * ```
+ */
+export const bootstrap: Bootstrap = Object.defineProperty(
+  (options?: BootstrapOptions) => bootstrapper.bootstrap(options),
+  "lastReport",
+  { get: () => bootstrapper.lastReport },
+) as Bootstrap; // `defineProperty` has added `lastReport`
+
+/** An explicit `true` requests the launcher also if it has not started the process. */
+function choiceOf(option: boolean | undefined): boolean | "requested" {
+  return option === true ? "requested" : option ?? true;
+}
+
+function noLauncher({ environment }: BootstrapperOptions): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    "Cannot bootstrap: neither Ray nor torchrun has started this process, call init() instead" +
+      hintIfHidden(environment, "RANK"),
+    { kind: "unsupported" },
+  );
+}

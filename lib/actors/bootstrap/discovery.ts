@@ -1,0 +1,211 @@
+/**
+ * The option `discovery`: a meeting point in PostgreSQL.
+ *
+ * No node is chosen as the first. Each lists itself and then reads the list, so of two nodes at least
+ * one finds the other. It keeps meeting the listed nodes that are no members, which also ends a
+ * partition.
+ *
+ * @module
+ */
+
+import { formatHostPort, hostPortOf, isLoopbackHost, isWildcardHost } from "../../base/address.ts";
+import { asError, isPulsingError, PulsingRuntimeError } from "../../base/errors.ts";
+import { PostgresClient } from "../../databases/postgres/client.ts";
+import { codeOf, postgresError } from "../../databases/postgres/failure.ts";
+import { HEARTBEAT_MS } from "../../databases/postgres/heartbeat.ts";
+import { type ListedNode, listedNodes, NODE_TABLES } from "../../databases/postgres/node_list.ts";
+import { type PostgresOptions, postgresOptions } from "../../databases/postgres/options.ts";
+import type { PostgresNode } from "../../databases/postgres/pool.ts";
+import { SharedSchema } from "../../databases/postgres/shared_schema.ts";
+import { ensureTables } from "../../databases/postgres/tables.ts";
+import type { Newcomer } from "../system/meeting_point.ts";
+import type { Discovery, NodeDirectory } from "../system/options/discovery_options.ts";
+import { untilAborted } from "../system/services/waiting.ts";
+import { abortAfter, sleep } from "../../base/platform/clock.ts";
+import { externalHost } from "../../base/platform/network_interfaces.ts";
+
+/** How many nodes are dialled at a time. Gossip brings the others. */
+const MAX_DIALS = 8;
+/** The pause between two tries to join. */
+const RETRY_MS = 250;
+/** How long the running nodes take to list themselves again after an outage. */
+const RELISTING_MS = 2 * HEARTBEAT_MS;
+/** The code of PostgreSQL for a table that does not exist. */
+const UNDEFINED_TABLE = "42P01";
+
+/** @throws {TypeError | RangeError} The `backendOptions` are wrong. */
+export function databaseMeetingPoint(discovery: Discovery, cluster: string): NodeDirectory {
+  const options = optionsOf(discovery);
+  return {
+    async join(newcomer) {
+      const meeting = new Meeting(options, cluster, newcomer);
+      try {
+        await meeting.join();
+        return meeting;
+      } catch (error) {
+        await meeting[Symbol.asyncDispose]();
+        throw error;
+      }
+    },
+    addresses: (reader) => untilAborted(listedAddresses(options, cluster, reader), reader.signal),
+  };
+}
+
+async function listedAddresses(
+  options: PostgresOptions,
+  cluster: string,
+  node: PostgresNode,
+): Promise<string[]> {
+  const client = new PostgresClient(options, node);
+  try {
+    const nodes = await listedNodes(client, node.nodeId);
+    return nodes.filter((one) => one.cluster === cluster).flatMap(({ addresses }) => addresses);
+  } catch (error) {
+    if (codeOf(error) === UNDEFINED_TABLE) return []; // the first member creates it
+    throw postgresError("find the nodes", client.options.address, error);
+  } finally {
+    await client.close();
+  }
+}
+
+/** One node's part in the list, from its start to its shutdown. */
+class Meeting implements AsyncDisposable {
+  readonly #cluster: string;
+  readonly #newcomer: Newcomer;
+  readonly #shared: SharedSchema;
+  #isMeeting = false;
+
+  constructor(options: PostgresOptions, cluster: string, newcomer: Newcomer) {
+    const { nodeId, clock, logger } = newcomer;
+    const isMember = (other: string) => this.#isMember(other);
+    this.#cluster = cluster;
+    this.#newcomer = newcomer;
+    this.#shared = SharedSchema.join(options, { nodeId, clock, logger, isMember });
+  }
+
+  /** Tries until the node is linked or alone. The row of a node that was killed expires meanwhile. */
+  async join(): Promise<void> {
+    const { clock, joinTimeoutMs, signal } = this.#newcomer;
+    using limit = abortAfter(clock, joinTimeoutMs, [signal]);
+    let failure: Error | undefined;
+    while (!limit.signal.aborted) {
+      try {
+        const isAfterOutage = isPulsingError(failure, "storage-failed");
+        await untilAborted(this.#tryToJoin(isAfterOutage, limit.signal), limit.signal);
+        this.#shared.nodes.onNodes = (others) => this.#meetLater(others);
+        return;
+      } catch (error) {
+        if (limit.signal.aborted) break;
+        failure = asError(error);
+        if (!isPulsingError(error) || !error.retryable) break;
+      }
+      await sleep(clock, RETRY_MS, limit.signal).catch(() => {}); // ends the loop
+    }
+    signal.throwIfAborted();
+    throw joinFailed(failure, this.#shared.client.options.address);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#shared.nodes.onNodes = undefined;
+    await this.#shared.leave();
+  }
+
+  /** After an outage the list is empty or stale. A node that began alone would take all keys. */
+  async #tryToJoin(isAfterOutage: boolean, signal: AbortSignal): Promise<void> {
+    let listed = await this.#announce();
+    if (isAfterOutage && listed.length === 0) {
+      await sleep(this.#newcomer.clock, RELISTING_MS, signal);
+      listed = await this.#announce();
+    }
+    if (listed.some(({ nodeId }) => this.#isMember(nodeId))) return;
+    await this.#meetAny(listed);
+  }
+
+  async #announce(): Promise<ListedNode[]> {
+    const { client, nodes } = this.#shared;
+    try {
+      await ensureTables(client, NODE_TABLES);
+      await this.#shared.prepare();
+      const addresses = addressesOf(this.#newcomer.addr, client.localHost);
+      nodes.listing = { cluster: this.#cluster, addresses };
+      return await nodes.announce();
+    } catch (error) {
+      throw postgresError("list this node", client.options.address, error);
+    }
+  }
+
+  #meetLater(others: readonly ListedNode[]): void {
+    if (this.#isMeeting || this.#newcomer.signal.aborted) return;
+    this.#isMeeting = true;
+    this.#meetAny(others).catch((error) => {
+      this.#newcomer.logger.debug("a listed node cannot be reached", { error });
+    }).finally(() => {
+      this.#isMeeting = false;
+    });
+  }
+
+  /** Links to one of the listed nodes that are no members, if there are any. */
+  async #meetAny(listed: readonly ListedNode[]): Promise<void> {
+    const own = this.#shared.nodes.listing?.addresses ?? [];
+    const meetings = listed
+      .filter(({ nodeId, cluster }) => cluster === this.#cluster && !this.#isMember(nodeId))
+      // A row with the addresses of this node is that of its last run.
+      .map((node) => ({ ...node, addresses: node.addresses.filter((one) => !own.includes(one)) }))
+      .filter(({ addresses }) => addresses.length > 0)
+      .slice(0, MAX_DIALS)
+      .map((node) => this.#meet(node));
+    if (meetings.length === 0) return;
+    await Promise.any(meetings).catch(({ errors }: AggregateError) => {
+      throw errors.find((error) => error?.retryable) ?? errors[0];
+    });
+  }
+
+  async #meet({ nodeId, addresses }: ListedNode): Promise<void> {
+    let failure: unknown;
+    for (const address of addresses) {
+      try {
+        return await this.#newcomer.meet(nodeId, address);
+      } catch (error) {
+        failure = error;
+      }
+    }
+    throw failure;
+  }
+
+  #isMember(nodeId: string): boolean {
+    const { status } = this.#newcomer.members().find((one) => one.nodeId === nodeId) ?? {};
+    return status === "alive" || status === "suspect";
+  }
+}
+
+function optionsOf(discovery: Discovery): PostgresOptions {
+  if (typeof discovery === "string") return postgresOptions({ url: discovery });
+  const { maxBytes: _, ...options } = discovery.backendOptions ?? {};
+  return postgresOptions(options);
+}
+
+/**
+ * Where others can dial a node. One that listens on all interfaces uses the host from which it reaches
+ * the database. If that is the loopback, as with a proxy beside the node, it adds another one.
+ */
+function addressesOf(addr: string, localHost = "127.0.0.1"): string[] {
+  const listens = hostPortOf(addr);
+  if (listens === undefined || !isWildcardHost(listens.host)) return [addr];
+  const isOtherFamily = listens.host === "0.0.0.0" && localHost.includes(":");
+  const first = isOtherFamily ? "127.0.0.1" : localHost;
+  const second = isLoopbackHost(first) ? externalHost() : undefined;
+  const hosts = second === undefined ? [first] : [first, second];
+  return hosts.map((host) => formatHostPort({ host, port: listens.port }));
+}
+
+function joinFailed(cause: Error | undefined, address: string): PulsingRuntimeError {
+  const advice = 'nodes must reach each other, check the network and "advertise"';
+  const isOfDatabase = isPulsingError(cause, "storage-failed");
+  const isRetryable = cause === undefined || isPulsingError(cause) && cause.retryable;
+  const reason = cause?.message ?? "the database or the listed nodes have not answered in time";
+  return new PulsingRuntimeError(
+    `Cannot join the nodes that are listed at ${address}: ${reason}` +
+      (isRetryable && !isOfDatabase ? `; ${advice}` : ""),
+    { kind: "join-failed", retryable: isRetryable, ...(cause && { cause }) },
+  );
+}

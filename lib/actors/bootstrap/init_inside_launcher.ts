@@ -1,0 +1,91 @@
+/** Starts the global system inside Ray or torchrun. The code of each is loaded on its first use. */
+
+import { loadOutsideCalls } from "../../base/platform/async_scope.ts";
+import type { ActorSystem } from "../system/actor_system.ts";
+import type { RayOptions } from "./ray/ray.ts";
+import type { RayHeadOptions } from "./ray/head.ts";
+
+/**
+ * Starts the global system, and joins all other nodes inside the same Ray cluster.
+ *
+ * You need not configure addresses or seeds. The nodes find each other through the head of the Ray
+ * cluster, and elect one of them as the first node. The call resolves when this node is linked to
+ * another one, or was elected. So there are never two separate clusters by accident.
+ *
+ * When the process gets a SIGTERM, the node leaves the cluster, and the process ends. Ray ends the
+ * processes that an actor or a task has started together with it, so start this process from an
+ * actor that lives as long as the node should.
+ *
+ * @param options How to find the head, and options of `init`. `joinTimeoutMs` limits the whole
+ * call.
+ * @returns The global system. If it was started by an equal call before, it is the same system.
+ * @throws {PulsingRuntimeError} Kind `"unsupported"`: Ray has not started this process. Kind
+ * `"join-failed"`, retryable: the head or the other nodes did not answer in time. Kind
+ * `"handshake-failed"`: the head or another node refuses this process. Kind
+ * `"already-initialized"`: the global system was started in another way.
+ * @category Launchers
+ *
+ * @example The error outside of Ray
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * const environment = new Map([["RAY_TMPDIR", "/nowhere"]]);
+ * const error = await pul.initInsideRay({ environment }).catch((error: unknown) => error);
+ * assert.ok(pul.isPulsingError(error, "unsupported"));
+ * ```
+ */
+export async function initInsideRay(options: RayOptions = {}): Promise<ActorSystem> {
+  const { startInsideRay } = await loadOutsideCalls(() => import("./ray/ray.ts"));
+  return await startInsideRay(options);
+}
+
+/**
+ * Deletes what nodes have written to the head of the Ray cluster to find each other.
+ *
+ * This is never necessary: records of nodes that are gone are replaced after some seconds. Running
+ * nodes are not affected, and write their record again.
+ *
+ * @param options How to find the head.
+ * @throws {PulsingRuntimeError} The same errors as {@link initInsideRay}.
+ * @category Launchers
+ *
+ * @example After the last process of a job has ended
+ * ```ts ignore
+ * import * as pul from "@pulsing/core";
+ *
+ * await pul.cleanupRay();
+ * ```
+ */
+export async function cleanupRay(options: RayHeadOptions = {}): Promise<void> {
+  const { deleteSeeds } = await loadOutsideCalls(() => import("./ray/ray.ts"));
+  await deleteSeeds(options);
+}
+
+/**
+ * Starts the global system, and joins all other processes of this torchrun run.
+ *
+ * Rank 0 is the first node of the cluster. For all other ranks the call resolves when they are
+ * linked to it. The processes can start in any order, also after torchrun has restarted them.
+ *
+ * When torchrun ends the process with a SIGTERM, the node leaves the cluster first. The environment
+ * variables `PULSING_PASSPHRASE`, `PULSING_ADDR` and `PULSING_ADVERTISE` work as for `init`.
+ *
+ * @returns The global system. If this function has started it before, it is the same system.
+ * @throws {PulsingRuntimeError} Kind `"unsupported"`: torchrun has not started this process. Kind
+ * `"join-failed"`, retryable: rank 0 did not answer within ten seconds. Kind
+ * `"already-initialized"`: the global system was started in another way.
+ * @category Launchers
+ *
+ * @example The error outside of torchrun
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * await assert.rejects(pul.initInsideTorchrun(), /RANK is not set/);
+ * ```
+ */
+export async function initInsideTorchrun(): Promise<ActorSystem> {
+  const { startInsideTorchrun } = await loadOutsideCalls(() => import("./torchrun/torchrun.ts"));
+  return await startInsideTorchrun();
+}

@@ -1,0 +1,232 @@
+/**
+ * `GcsClient`: a client of the global control store (GCS) on the head of a Ray cluster.
+ *
+ * It uses the key-value store there. The protocol is gRPC with the messages of `gcs_service.proto`.
+ * A gRPC library would have a hundred times the code that these few short calls need.
+ *
+ * @module
+ */
+
+import { type Clock, sleep } from "../../../base/platform/clock.ts";
+import { asError, isPulsingError, PulsingRuntimeError } from "../../../base/errors.ts";
+import {
+  allBytesOf,
+  bytesOf,
+  decodeFields,
+  encodeFields,
+  type Fields,
+  numberOf,
+  type ReadFields,
+  textOf,
+} from "./protobuf.ts";
+import { type Http2Answer, Http2Connection, type Http2Credentials } from "./http2_connection.ts";
+import { toHex } from "../../../base/platform/hex.ts";
+
+/** How long the head may take to answer a call, in milliseconds. */
+const CALL_TIMEOUT_MS = 3_000;
+
+/** The namespace of our keys. Ray itself and the Python package of Pulsing use others. */
+const NAMESPACE = "pulsing-ts";
+
+/** The status code of the store for a key that does not exist. */
+const KEY_NOT_FOUND = 17;
+
+/** Status codes of gRPC. */
+const OK = "0";
+const RETRYABLE: ReadonlySet<string | undefined> = new Set(["1", "4", "8", "14"]);
+const UNIMPLEMENTED = "12";
+const UNAUTHENTICATED = "16";
+
+/** How to connect to the head of a Ray cluster. */
+export interface GcsOptions {
+  /** `host:port`. */
+  readonly address: string;
+  readonly clock: Clock;
+  /** The authentication token, if the cluster needs one. */
+  readonly token?: string | undefined;
+  /** The certificates, if the cluster uses TLS. */
+  readonly credentials?: Http2Credentials | undefined;
+  /** The id of the cluster. With it, calls fail if another cluster has taken over the address. */
+  readonly clusterId?: string | undefined;
+}
+
+/**
+ * One connection to the store. Disposing it closes the connection.
+ *
+ * Only one call at a time is allowed. All calls throw the signal's reason, or a
+ * `PulsingRuntimeError` of one of these kinds:
+ *
+ * - `"node-unreachable"`, retryable: the head does not answer.
+ * - `"handshake-failed"`: the head refuses this process.
+ * - `"unsupported"`: the head does not know the call.
+ * - `"protocol-violation"`: the answer is malformed.
+ */
+export class GcsClient implements Disposable {
+  readonly #options: GcsOptions;
+  readonly #connection: Http2Connection;
+
+  constructor(options: GcsOptions) {
+    this.#options = options;
+    this.#connection = new Http2Connection(options.address, options.credentials);
+  }
+
+  /**
+   * The address of this machine on the connection to the head. It is known after the first call.
+   */
+  get localAddress(): string | undefined {
+    return this.#connection.localAddress;
+  }
+
+  /** The id of the cluster; `undefined` if the version of Ray is too old to have one. */
+  async clusterId(signal: AbortSignal): Promise<string | undefined> {
+    try {
+      const reply = await this.#call("NodeInfoGcsService/GetClusterId", {}, signal);
+      return toHex(bytesOf(reply, 2));
+    } catch (error) {
+      if (isPulsingError(error, "unsupported")) return undefined;
+      throw error;
+    }
+  }
+
+  /** The IP address of the head's machine, as the cluster knows it; `undefined` if it does not. */
+  async headIp(signal: AbortSignal): Promise<string | undefined> {
+    const reply = await this.#call("NodeInfoGcsService/GetAllNodeInfo", {}, signal);
+    const nodes = allBytesOf(reply, 2).map(decodeFields);
+    // Field 7 is the state, where 0 is alive. Field 25 tells whether the node is the head.
+    const head = nodes.find((node) => numberOf(node, 7) === 0 && numberOf(node, 25) === 1);
+    return head && (textOf(head, 2) || undefined);
+  }
+
+  /** The value of a key; `undefined` if the key does not exist. */
+  async get(key: string, signal: AbortSignal): Promise<string | undefined> {
+    const reply = await this.#store("Get", { 1: key, 2: NAMESPACE }, signal);
+    return statusOf(reply).code === KEY_NOT_FOUND ? undefined : textOf(reply, 2);
+  }
+
+  /** Writes a key if it does not exist. Returns whether it has written the key. */
+  async add(key: string, value: string, signal: AbortSignal): Promise<boolean> {
+    const reply = await this.#store("Put", { 1: key, 2: value, 4: NAMESPACE }, signal);
+    return numberOf(reply, 2) === 1;
+  }
+
+  /** Writes a key, whether it exists or not. */
+  async set(key: string, value: string, signal: AbortSignal): Promise<void> {
+    await this.#store("Put", { 1: key, 2: value, 3: true, 4: NAMESPACE }, signal);
+  }
+
+  /** Deletes a key, if it exists. */
+  async delete(key: string, signal: AbortSignal): Promise<void> {
+    await this.#store("Del", { 1: key, 2: NAMESPACE }, signal);
+  }
+
+  /** Deletes all keys with a prefix. */
+  async deleteAll(prefix: string, signal: AbortSignal): Promise<void> {
+    await this.#store("Del", { 1: prefix, 2: NAMESPACE, 3: true }, signal);
+  }
+
+  /** All keys with a prefix. */
+  async keys(prefix: string, signal: AbortSignal): Promise<readonly string[]> {
+    const reply = await this.#store("Keys", { 1: prefix, 2: NAMESPACE }, signal);
+    return allBytesOf(reply, 2).map((key) => new TextDecoder().decode(key));
+  }
+
+  /** Closes the connection. */
+  [Symbol.dispose](): void {
+    this.#connection[Symbol.dispose]();
+  }
+
+  async #store(name: string, fields: Fields, signal: AbortSignal): Promise<ReadFields> {
+    const reply = await this.#call(`InternalKVGcsService/InternalKV${name}`, fields, signal);
+    const { code, message } = statusOf(reply);
+    if (code === 0 || code === KEY_NOT_FOUND) return reply;
+    throw this.#failure("protocol-violation", `it answers "${message}" (${code})`);
+  }
+
+  async #call(path: string, fields: Fields, signal: AbortSignal): Promise<ReadFields> {
+    const { clock } = this.#options;
+    const ended = new AbortController();
+    const limit = AbortSignal.any([ended.signal, signal]);
+    const late = sleep(clock, CALL_TIMEOUT_MS, limit).then(() => ended.abort(ended), () => {});
+    try {
+      const request = [`/ray.rpc.${path}`, this.#headers, framed(encodeFields(fields))] as const;
+      return this.#read(await this.#connection.post(...request, limit));
+    } catch (error) {
+      signal.throwIfAborted();
+      if (isPulsingError(error)) throw error;
+      const why = error === ended
+        ? `no answer within ${CALL_TIMEOUT_MS} ms`
+        : asError(error).message;
+      throw this.#failure("node-unreachable", why, error);
+    } finally {
+      ended.abort();
+      await late;
+    }
+  }
+
+  get #headers(): Readonly<Record<string, string>> {
+    const { token, clusterId } = this.#options;
+    return {
+      "content-type": "application/grpc",
+      "te": "trailers",
+      "grpc-timeout": `${CALL_TIMEOUT_MS}m`,
+      ...(token !== undefined && { authorization: `Bearer ${token}` }),
+      ...(clusterId !== undefined && { ray_cluster_id: clusterId }),
+    };
+  }
+
+  #read({ headers, body }: Http2Answer): ReadFields {
+    const status = headers["grpc-status"]?.toString();
+    const text = decodeURIComponent(headers["grpc-message"]?.toString() ?? "");
+    if (status === OK) return decodeFields(this.#unframed(body));
+    if (status === UNIMPLEMENTED) throw this.#failure("unsupported", "it does not know the call");
+    if (status === UNAUTHENTICATED) throw this.#failure("handshake-failed", this.#refusal(text));
+    if (status === undefined) {
+      const why = "the answer has no status, as from a program that is no Ray head, or wants TLS";
+      throw this.#failure("node-unreachable", why);
+    }
+    const kind = RETRYABLE.has(status) ? "node-unreachable" : "protocol-violation";
+    throw this.#failure(kind, `it answers "${text}" (${status})`);
+  }
+
+  #unframed(body: Uint8Array): Uint8Array {
+    const isWhole = body.length >= 5 && body[0] === 0 &&
+      new DataView(body.buffer, body.byteOffset).getUint32(1) === body.length - 5;
+    if (isWhole) return body.subarray(5);
+    throw this.#failure("protocol-violation", "its answer is cut or compressed");
+  }
+
+  #refusal(text: string): string {
+    if (text.includes("ClusterID")) return "another Ray cluster has taken its place";
+    return this.#options.token === undefined
+      ? "it wants a token, set RAY_AUTH_TOKEN or RAY_AUTH_TOKEN_PATH"
+      : "it does not accept the token of RAY_AUTH_TOKEN, RAY_AUTH_TOKEN_PATH or ~/.ray/auth_token";
+  }
+
+  #failure(
+    kind: "node-unreachable" | "handshake-failed" | "protocol-violation" | "unsupported",
+    why: string,
+    cause?: unknown,
+  ): PulsingRuntimeError {
+    const { address } = this.#options;
+    return new PulsingRuntimeError(`Cannot ask the Ray head at ${address}: ${why}`, {
+      kind,
+      retryable: kind === "node-unreachable",
+      address,
+      ...(cause !== undefined && { cause }),
+    });
+  }
+}
+
+/** The status that the store returns in its answer, besides that of gRPC. */
+function statusOf(reply: ReadFields): { readonly code: number; readonly message: string } {
+  const status = decodeFields(bytesOf(reply, 1));
+  return { code: numberOf(status, 1), message: textOf(status, 2) };
+}
+
+/** Adds the header of gRPC: one byte for "not compressed", and the length. */
+function framed(message: Uint8Array): Uint8Array {
+  const frame = new Uint8Array(5 + message.length);
+  new DataView(frame.buffer).setUint32(1, message.length);
+  frame.set(message, 5);
+  return frame;
+}

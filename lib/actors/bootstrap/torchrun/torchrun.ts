@@ -1,0 +1,80 @@
+/** Starts the global system in a process that torchrun has started. */
+
+import { formatHostPort } from "../../../base/address.ts";
+import { systemEnvironment } from "../../../base/platform/environment.ts";
+import type { ActorSystem } from "../../system/actor_system.ts";
+import { defaultTransport } from "../../system/options/named_transports.ts";
+import { init, shutdown, shutdownSignal } from "../../system/global.ts";
+import type { InitOptions } from "../../system/options/init_options.ts";
+import { variableOptions } from "../../system/options/environment_options.ts";
+import { shutDownOnSigterm } from "../shutdown_on_signal.ts";
+import { SharedStart } from "../shared_start.ts";
+import { TorchrunMeetingPoint } from "./meeting_point.ts";
+import { readTorchrunSettings, type TorchrunSettings } from "./settings.ts";
+
+/**
+ * Options of {@link startInsideTorchrun}: those of `init` that do not tell how to find other nodes.
+ */
+export interface TorchrunOptions
+  extends Omit<InitOptions, "seeds" | "discovery" | "isHeadNode" | "headAddr" | "meetingPoint"> {
+  /**
+   * Cancels the call, which then rejects with the signal's reason.
+   *
+   * The start itself goes on only if another call waits for it.
+   */
+  readonly signal?: AbortSignal;
+}
+
+const shared = new SharedStart();
+
+/**
+ * See `initInsideTorchrun`.
+ *
+ * If torchrun has a store, the nodes find each other there. Otherwise rank 0 listens on
+ * `MASTER_PORT`, and the others dial it.
+ *
+ * @param options Options of `init`. `joinTimeoutMs` limits the whole call.
+ */
+export function startInsideTorchrun(options: TorchrunOptions = {}): Promise<ActorSystem> {
+  const { signal, ...rest } = options;
+  return shared.begin({ options: rest, signal }, (cancelled) => start(rest, cancelled));
+}
+
+async function start(options: InitOptions, signal: AbortSignal): Promise<ActorSystem> {
+  const { environment = systemEnvironment } = options;
+  const settings = readTorchrunSettings(environment);
+  const { addr = listenAddress(settings) } = variableOptions(environment);
+  const until = shutdownSignal();
+  const end = () => {
+    // If the system shuts down already, another call of `shutdown` could end the next system.
+    if (!until.aborted) void shutdown();
+  };
+  signal.addEventListener("abort", end, { once: true });
+  try {
+    const system = await init({ addr, ...options, ...joinOptions(settings) });
+    shutDownOnSigterm(system);
+    return system;
+  } catch (error) {
+    signal.throwIfAborted();
+    throw error;
+  } finally {
+    signal.removeEventListener("abort", end);
+  }
+}
+
+/** The options of `init` that tell how to find the other nodes. */
+function joinOptions(settings: TorchrunSettings): InitOptions {
+  if (settings.hasStore) {
+    return { meetingPoint: new TorchrunMeetingPoint(settings, defaultTransport()) };
+  }
+  const first = listenAddress(settings, settings.masterPort);
+  if (settings.rank === 0) return { addr: first };
+  // On one machine rank 0 listens at 127.0.0.1. The name of the machine may mean another address.
+  return { seeds: [settings.isOneMachine ? first : settings.master] };
+}
+
+/** Where a node listens. If all processes are on one machine, others cannot reach the port. */
+function listenAddress({ isOneMachine, masterHost }: TorchrunSettings, port = 0): string {
+  const every = masterHost.includes(":") ? "::" : "0.0.0.0";
+  return formatHostPort({ host: isOneMachine ? "127.0.0.1" : every, port });
+}

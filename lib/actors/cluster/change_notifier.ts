@@ -1,0 +1,110 @@
+/** Tells others in the same process that members, names or links have changed. */
+
+import type { ActorPath } from "../../base/address.ts";
+import type { Clock } from "../../base/platform/clock.ts";
+
+/** Called at a change. `paths` is `undefined` if members or any name may have changed. */
+export type ChangeListener = (paths?: readonly ActorPath[]) => void;
+
+/** Calls listeners at every change. */
+export class ChangeNotifier {
+  readonly #clock: Clock;
+  readonly #listeners = new Set<ChangeListener>();
+  /** Listeners that care about one name only. */
+  readonly #byPath = new Map<ActorPath, Set<() => void>>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Whether somebody waits for a change of one name. */
+  get isNameAwaited(): boolean {
+    return this.#byPath.size > 0;
+  }
+
+  /**
+   * Calls the listeners.
+   *
+   * @param paths The names that have changed, if nothing else has.
+   */
+  notify(paths?: readonly ActorPath[]): void {
+    for (const path of paths ?? [...this.#byPath.keys()]) {
+      const listeners = this.#byPath.get(path);
+      for (const listener of [...listeners ?? []]) if (listeners?.has(listener)) listener();
+    }
+    for (const listener of [...this.#listeners]) listener(paths);
+  }
+
+  /** Adds a listener; the returned function removes it. */
+  listen(listener: ChangeListener): () => void {
+    this.#listeners.add(listener);
+    return () => {
+      this.#listeners.delete(listener);
+    };
+  }
+
+  /**
+   * Waits for the next change.
+   *
+   * @param timeoutMs How long to wait at most; then the promise resolves as well.
+   * @throws The signal's reason if it aborts first.
+   */
+  async next(timeoutMs: number, signal?: AbortSignal): Promise<void> {
+    await this.until(() => true, timeoutMs, signal);
+  }
+
+  /**
+   * Waits for a change after which a condition holds.
+   *
+   * @param check Looks at the condition. It runs at once with each change, so that nothing can come
+   * between the change and what the check does.
+   * @param timeoutMs How long to wait at most; then the check runs a last time.
+   * @param path The only name that the condition depends on. Changes of others skip the check.
+   * @returns Whether the condition holds.
+   * @throws The signal's reason if it aborts first.
+   * @throws What the check throws.
+   */
+  until(
+    check: () => boolean,
+    timeoutMs: number,
+    signal?: AbortSignal,
+    path?: ActorPath,
+  ): Promise<boolean> {
+    return new Promise((resolve, reject) => {
+      if (signal?.aborted) return reject(signal.reason);
+      const stop = () => {
+        stopListening();
+        timer.cancel();
+        signal?.removeEventListener("abort", onAbort);
+      };
+      const look = (isLast: boolean) => {
+        try {
+          const holds = check();
+          if (!holds && !isLast) return;
+          resolve(holds);
+        } catch (error) {
+          reject(error);
+        }
+        stop();
+      };
+      const onChange = () => look(false);
+      const onAbort = () => {
+        stop();
+        reject(signal?.reason);
+      };
+      const timer = this.#clock.setTimer(() => look(true), timeoutMs);
+      const stopListening = path === undefined
+        ? this.listen(onChange)
+        : this.#listenTo(path, onChange);
+      signal?.addEventListener("abort", onAbort, { once: true });
+    });
+  }
+
+  #listenTo(path: ActorPath, listener: () => void): () => void {
+    const listeners = this.#byPath.get(path) ?? new Set();
+    this.#byPath.set(path, listeners.add(listener));
+    return () => {
+      if (listeners.delete(listener) && listeners.size === 0) this.#byPath.delete(path);
+    };
+  }
+}

@@ -1,0 +1,166 @@
+/**
+ * Compares what two nodes know about members and names, to find what gossip has missed.
+ *
+ * ```text
+ * one node                             another node
+ *    │ ── sync ───────────────────────────► │   two hashes for each of 16 buckets of members
+ *    │ ◄── summary ──────────────────────── │   for each bucket that differs: its members, and a
+ *    │                                      │   hash of the names of each
+ *    │ ── names ──────────────────────────► │   for each member whose names differ: their numbers
+ *    │ ◄── names ────────────────────────── │   entries that are missing on the left, more numbers
+ *    │ ── names ──────────────────────────► │   entries that are missing on the right
+ * ```
+ *
+ * If two nodes know the same, only the small `sync` is sent. A member's bucket is the first digit
+ * of its id, so one change in a large cluster does not lead to a comparison of all members.
+ *
+ * @module
+ */
+
+import type { NodeId } from "../../../base/address.ts";
+import type { ClusterMessage, SummaryRow } from "../messages.ts";
+import type { Loads } from "./loads.ts";
+import {
+  isReachable,
+  type MemberRecord,
+  type MemberUpdate,
+  supersedes,
+} from "../membership/member.ts";
+import type { Membership } from "../membership/membership.ts";
+import { mix, type NameList, type RegistryEntry } from "./owned_names.ts";
+import type { Registry } from "./registry.ts";
+
+/** The number of buckets. It is part of the protocol. */
+export const BUCKETS = 16;
+
+/** Maximum number of lists in one message; the next comparison finds what is left out. */
+const MAX_LISTS = 4_096;
+
+/** Makes and answers the messages of a comparison. */
+export class AntiEntropy {
+  readonly #membership: Membership;
+  readonly #registry: Registry;
+  readonly #loads: Loads;
+
+  constructor(membership: Membership, registry: Registry, loads: Loads) {
+    this.#membership = membership;
+    this.#registry = registry;
+    this.#loads = loads;
+  }
+
+  /** Hashes of what this node knows: two numbers of 32 bits for each bucket. */
+  digest(): readonly number[] {
+    const digest = Array<number>(2 * BUCKETS).fill(0);
+    for (const member of this.#membership.all) {
+      if (!isReachable(member)) continue;
+      const names = this.#registry.of(member.nodeId);
+      const known = mix(wordOf(member.nodeId, 8) ^ mix(member.incarnation + 1));
+      const named = mix(mix(known ^ (names?.hash ?? 0)) + (names?.floor ?? 0));
+      const place = 2 * bucketOf(member.nodeId);
+      digest[place] = (digest[place] ?? 0) ^ known;
+      digest[place + 1] = (digest[place + 1] ?? 0) ^ named;
+    }
+    return digest;
+  }
+
+  /** Answers a `sync`: one `summary` for each bucket whose hashes differ. */
+  answerSync(theirs: readonly number[]): readonly ClusterMessage[] {
+    const ours = this.digest();
+    const messages: ClusterMessage[] = [];
+    for (let bucket = 0; bucket < BUCKETS; bucket++) {
+      const one = 2 * bucket;
+      const two = 2 * bucket + 1;
+      if (ours[one] === theirs[one] && ours[two] === theirs[two]) continue;
+      messages.push({ kind: "summary", bucket, rows: this.#rows(bucket) });
+    }
+    return messages;
+  }
+
+  /**
+   * Answers a `summary` whose members have been merged.
+   *
+   * @returns Members that the sender does not know, and lists for the names that differ;
+   * `undefined` if there are none.
+   */
+  answerSummary(bucket: number, rows: readonly SummaryRow[]): ClusterMessage | undefined {
+    const members: MemberUpdate[] = [];
+    const lists: NameList[] = [];
+    const seen = new Set<NodeId>();
+    for (const { member, floor, hash } of rows) {
+      const known = this.#membership.get(member.nodeId);
+      if (known === undefined || seen.has(member.nodeId)) continue;
+      seen.add(member.nodeId);
+      const isNewer = supersedes(known, member) && this.#membership.isFresh(member.nodeId);
+      if (isNewer) members.push(this.#refutable(known));
+      const isSame = this.#registry.compareHash(member.nodeId, floor, hash);
+      if (!isSame && lists.length < MAX_LISTS) lists.push(this.#list(known));
+    }
+    for (const member of this.#membership.all) {
+      if (bucketOf(member.nodeId) !== bucket || seen.has(member.nodeId)) continue;
+      if (!isReachable(member) || !this.#membership.isFresh(member.nodeId)) continue;
+      members.push(member);
+      if (this.#registry.of(member.nodeId) !== undefined) lists.push(this.#list(member));
+    }
+    if (members.length === 0 && lists.length === 0) return undefined;
+    return { kind: "names", members, lists: lists.slice(0, MAX_LISTS), answer: true };
+  }
+
+  /**
+   * Answers a `names` message.
+   *
+   * @param wantsLists Whether the sender also wants the lists of this node.
+   * @returns The entries that the sender lacks, and those lists; `undefined` if there are none.
+   */
+  answerNames(theirs: readonly NameList[], wantsLists: boolean): ClusterMessage | undefined {
+    const entries: RegistryEntry[] = [];
+    const lists: NameList[] = [];
+    const seen = new Set<NodeId>(); // one list of each owner, or a message could be amplified
+    for (const list of theirs.slice(0, MAX_LISTS)) {
+      const member = this.#membership.get(list.owner);
+      if (member === undefined || seen.has(list.owner)) continue;
+      seen.add(list.owner);
+      for (const entry of this.#registry.compare(list)) entries.push(entry);
+      if (wantsLists) lists.push(this.#list(member));
+    }
+    if (entries.length === 0 && lists.length === 0) return undefined;
+    return { kind: "names", entries, lists, answer: false };
+  }
+
+  #rows(bucket: number): readonly SummaryRow[] {
+    const rows: SummaryRow[] = [];
+    for (const member of this.#membership.all) {
+      if (bucketOf(member.nodeId) !== bucket || !this.#membership.isFresh(member.nodeId)) continue;
+      const names = this.#registry.of(member.nodeId);
+      const load = this.#loads.get(member.nodeId);
+      const row = { member, floor: names?.floor ?? 0, hash: names?.hash ?? 0 };
+      rows.push(load === undefined ? row : { ...row, load });
+    }
+    return rows;
+  }
+
+  #list({ nodeId }: MemberRecord): NameList {
+    return this.#registry.of(nodeId)?.list() ?? { owner: nodeId, floor: 0, versions: [] };
+  }
+
+  /** Reports a dead member as suspect, so that it can refute if another node still reaches it. */
+  #refutable(known: MemberRecord): MemberUpdate {
+    if (known.status !== "dead") return known;
+    return { ...known, status: "suspect", by: this.#membership.self.nodeId };
+  }
+}
+
+/** The bucket of a member. */
+export function bucketOf(nodeId: NodeId): number {
+  return wordOf(nodeId, 1);
+}
+
+/** The first digits of an id as a number. */
+function wordOf(nodeId: NodeId, digits: number): number {
+  // `parseInt` took 3 % of the time of a cluster of 100 nodes (`bench/simulation.ts`).
+  let word = 0;
+  for (let at = 0; at < digits; at++) {
+    const code = nodeId.charCodeAt(at);
+    word = word << 4 | (code & 15) + (code > 0x39 ? 9 : 0);
+  }
+  return word;
+}

@@ -1,0 +1,113 @@
+/**
+ * Decides which updates a node sends to which others, and when.
+ *
+ * Updates travel in two ways: in rounds of `gossip` messages to a few random members, and with all
+ * other messages, such as probes.
+ *
+ * @module
+ */
+
+import type { NodeId } from "../../../base/address.ts";
+import type { Limits } from "../../../base/limits.ts";
+import type { Reachability } from "../membership/reachability.ts";
+import { supersedes } from "../membership/member.ts";
+import type { Membership } from "../membership/membership.ts";
+import type { ClusterMessage, OutgoingMessage, Updates } from "../messages.ts";
+import type { ClusterSettings } from "../settings.ts";
+import { UpdateQueue } from "./update_queue.ts";
+import { NO_UPDATES, type Update } from "./updates.ts";
+
+/** Size of the updates that a probe or its answer carries, so that it fits into one packet. */
+const PIGGYBACK_BYTES = 1_024;
+
+/** How much sooner the next round comes while there are more updates than fit into one. */
+const BACKLOG_SPEEDUP = 8;
+
+/** What the dissemination of updates depends on. */
+export interface DisseminationOptions {
+  readonly membership: Membership;
+  readonly reachability: Reachability;
+  readonly limits: Limits;
+  readonly settings: ClusterSettings;
+  /** Sends a message. */
+  send(message: OutgoingMessage): void;
+}
+
+/** Sends each update a limited number of times, to different members. */
+export class Dissemination {
+  readonly #options: DisseminationOptions;
+  readonly #queue = new UpdateQueue();
+  #nextRoundAt = 0;
+
+  constructor(options: DisseminationOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Adds an update to send, if there are other members; members that join later get it by a
+   * comparison.
+   */
+  add(update: Update): void {
+    if (this.#options.membership.ring.size > 0) this.#queue.add(update);
+  }
+
+  /** Drops all updates. */
+  clear(): void {
+    this.#queue.clear();
+  }
+
+  /** When {@link Dissemination.gossip} has to be called next; `Infinity` without updates. */
+  get nextRoundAt(): number {
+    return this.#queue.isEmpty ? Infinity : this.#nextRoundAt;
+  }
+
+  /** Sends updates to random members, if a round is due. */
+  gossip(now: number): void {
+    const { membership: { ring }, settings: { gossipIntervalMs, gossipFanout } } = this.#options;
+    if (ring.size === 0) this.clear();
+    if (this.nextRoundAt > now) return;
+    for (const nodeId of this.#options.reachability.sample(gossipFanout, 1)) {
+      if (!this.#queue.isEmpty) this.send(nodeId, { kind: "gossip" });
+    }
+    const speedup = this.#queue.hasUnsent ? BACKLOG_SPEEDUP : 1;
+    this.#nextRoundAt = now + gossipIntervalMs / speedup;
+  }
+
+  /**
+   * Sends a message, with as many updates as it can carry.
+   *
+   * A receiver that this node does not consider alive is told so, so that it can refute.
+   *
+   * @param first Updates that the message carries in any case.
+   */
+  send(to: NodeId, message: ClusterMessage, first: Updates = NO_UPDATES): void {
+    const { membership, limits: { maxGossipBytes }, send } = this.#options;
+    const isGossip = message.kind === "gossip";
+    const maxBytes = isGossip ? maxGossipBytes : Math.min(PIGGYBACK_BYTES, maxGossipBytes);
+    const updates = this.#queue.take(this.#maxSends(), maxBytes, (update) => this.#isTrue(update));
+    const receiver = membership.get(to);
+    const ofReceiver = receiver === undefined || receiver.status === "alive" ? [] : [receiver];
+    const members = [...ofReceiver, ...first.members ?? [], ...updates.members ?? []];
+    const loads = [...first.loads ?? [], ...updates.loads ?? []];
+    const carried = {
+      ...updates,
+      ...(members.length > 0 && { members }),
+      ...(loads.length > 0 && { loads }),
+    };
+    send({ to, addr: receiver?.addr, message: { ...message, ...carried } });
+  }
+
+  /** How often each update is sent, so that all members get it with high probability. */
+  #maxSends(): number {
+    const { membership: { ring }, settings: { retransmitMultiplier } } = this.#options;
+    const digits = String(ring.size + 1).length; // equals ceil(log10(members + 1))
+    return retransmitMultiplier * digits;
+  }
+
+  /** Whether an update about a member agrees with what this node knows at present. */
+  #isTrue(update: Update): boolean {
+    if (update.kind !== "member") return true;
+    const known = this.#options.membership.get(update.member.nodeId);
+    return known !== undefined && !supersedes(known, update.member);
+  }
+}

@@ -1,0 +1,129 @@
+/** Dials several seeds at the same time, so that one that does not answer delays no other. */
+
+import type { NodeBasics } from "../../actor/cell/cell_node.ts";
+import { endsWithin } from "../../../base/platform/clock.ts";
+import { asError } from "../../../base/errors.ts";
+import type { Random } from "../../../base/platform/random.ts";
+import { isRejected } from "../../link/handshake/handshake_messages.ts";
+import type { Links } from "../../link/links.ts";
+import type { RefusingSeeds } from "../../link/dialling/refusal_log.ts";
+import type { InitialSync } from "./initial_sync.ts";
+import { type Candidate, lookUpSeeds } from "./seeds.ts";
+
+/** Time until the next dial starts if the one before it has not ended, in milliseconds. */
+const DIAL_INTERVAL_MS = 250;
+
+/** What dialling seeds depends on. */
+export interface SeedDialsOptions {
+  readonly node: NodeBasics;
+  readonly links: Links;
+  readonly random: Random;
+  /** `host:port` each. */
+  readonly seeds: readonly string[];
+  /** Aborts all dials. */
+  readonly signal: AbortSignal;
+  /** Warns of seeds that refuse this node. */
+  readonly refusing: RefusingSeeds;
+  /** Gets what a linked seed knows. */
+  readonly initialSync: InitialSync;
+}
+
+interface Failure {
+  readonly seed: string;
+  readonly error: Error;
+}
+
+/** The dials of all seeds; disposing of it aborts them. */
+export class SeedDials implements Disposable {
+  readonly #options: SeedDialsOptions;
+  readonly #disposed = new AbortController();
+  /** The dials that have not ended, by their target. */
+  readonly #pending = new Map<string, Promise<void>>();
+  /** The last failure of each target, or of a seed that could not be looked up. */
+  readonly #failures = new Map<string, Failure>();
+  #hasAnswer = false;
+
+  constructor(options: SeedDialsOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Dials each address to which no dial is pending.
+   *
+   * An address that leads back to this node does not count as failed. It is dialled again the next
+   * time, because a load balancer may then lead to another node.
+   *
+   * A dial ends when the seed has sent its members and names.
+   *
+   * @returns Resolves when a seed has answered, or when each dial has ended or run for
+   *   {@link DIAL_INTERVAL_MS}.
+   */
+  async dialAll(): Promise<void> {
+    const { node } = this.#options;
+    const found = await lookUpSeeds({ ...this.#options, own: node.address });
+    const targets = new Set(found.candidates.map(({ target }) => target));
+    for (const target of this.#failures.keys()) {
+      if (!targets.has(target)) this.#failures.delete(target);
+    }
+    for (const [seed, error] of found.failures) this.#failures.set(seed, { seed, error });
+    for (const candidate of found.candidates) {
+      if (this.#hasAnswer) return;
+      if (this.#pending.has(candidate.target)) continue;
+      const dialling = this.#dial(candidate);
+      this.#pending.set(candidate.target, dialling);
+      await endsWithin(node.clock, dialling, DIAL_INTERVAL_MS);
+    }
+  }
+
+  /** Whether a seed has sent its members and names. */
+  get hasAnswer(): boolean {
+    return this.#hasAnswer;
+  }
+
+  /** Whether all addresses lead back to this node. */
+  get leadBackHere(): boolean {
+    return this.#pending.size + this.#failures.size === 0;
+  }
+
+  /** Waits until no dial is pending. */
+  async settled(): Promise<void> {
+    await Promise.all(this.#pending.values());
+  }
+
+  /** The errors of each seed. */
+  get failures(): ReadonlyMap<string, readonly Error[]> {
+    return new Map(
+      [...Map.groupBy(this.#failures.values(), ({ seed }) => seed)]
+        .map(([seed, failures]) => [seed, failures.map(({ error }) => error)]),
+    );
+  }
+
+  [Symbol.dispose](): void {
+    this.#disposed.abort();
+  }
+
+  async #dial({ seed, target }: Candidate): Promise<void> {
+    const { links, initialSync, refusing, signal } = this.#options;
+    const ended = AbortSignal.any([signal, this.#disposed.signal]);
+    try {
+      const { nodeId } = await links.dial(target, ended);
+      await initialSync.of(nodeId, ended);
+      this.#hasAnswer = true;
+      this.#failures.delete(target);
+    } catch (thrown) {
+      if (this.#disposed.signal.aborted) return;
+      if (isRejected(thrown, "self")) {
+        this.#failures.delete(target);
+        return;
+      }
+      const error = asError(thrown);
+      refusing.failed(seed, error);
+      // The error of a dial that was cut off by the deadline says less than the one before it.
+      if (!signal.aborted || !this.#failures.has(target)) {
+        this.#failures.set(target, { seed, error });
+      }
+    } finally {
+      this.#pending.delete(target);
+    }
+  }
+}

@@ -1,0 +1,140 @@
+/** The messages with which the nodes of a cluster exchange members, names and loads. */
+
+import { isIdText, type NodeId } from "../../base/address.ts";
+import { isNodeUrl, toWireAddress } from "../wire/node_url.ts";
+import { type Load, readLoad } from "./gossip/loads.ts";
+import type { NameList, RegistryEntry } from "./gossip/owned_names.ts";
+import { readEntry } from "./gossip/registry.ts";
+import { type MemberUpdate, readMember } from "./membership/member.ts";
+import { isCount, isObject } from "../../base/options.ts";
+
+/** Updates, which every message can carry. */
+export interface Updates {
+  readonly members?: readonly MemberUpdate[];
+  readonly entries?: readonly RegistryEntry[];
+  readonly loads?: readonly Load[];
+}
+
+/** What the sender of a `summary` knows about one member. */
+export interface SummaryRow {
+  readonly member: MemberUpdate;
+  /** All changes of the member's names up to this number are known. */
+  readonly floor: number;
+  /** Hash of the member's live names. */
+  readonly hash: number;
+  readonly load?: Load;
+}
+
+/** A message between the cluster parts of two nodes, with updates. */
+export type ClusterMessage =
+  & Updates
+  & (
+    /** Only carries updates. */
+    | { readonly kind: "gossip" }
+    /** Answered with an `ack` that has the same number. */
+    | { readonly kind: "probe"; readonly seq: number }
+    | { readonly kind: "ack"; readonly seq: number }
+    /** Asks the receiver to probe `target`; answered with `ack`, or with `nack` if that fails. */
+    | { readonly kind: "probe-for"; readonly seq: number; readonly target: NodeId }
+    | { readonly kind: "nack"; readonly seq: number }
+    /** Hashes of what the sender knows; answered with a `summary` for each bucket that differs. */
+    | { readonly kind: "sync"; readonly digest: readonly number[] }
+    /** The members of one bucket; answered with `names` if the receiver knows something else. */
+    | { readonly kind: "summary"; readonly bucket: number; readonly rows: readonly SummaryRow[] }
+    /**
+     * The numbers of the names that the sender knows. The answer has the entries that the sender
+     * lacks and, with `answer`, the receiver's own lists.
+     */
+    | { readonly kind: "names"; readonly lists: readonly NameList[]; readonly answer: boolean }
+  );
+
+/** A message with its receiver. */
+export interface OutgoingMessage {
+  readonly to: NodeId;
+  /**
+   * Where to dial the receiver if there is no link to it.
+   *
+   * With `undefined`, the message is only sent over an open link.
+   */
+  readonly addr: string | undefined;
+  readonly message: ClusterMessage;
+}
+
+/** A message as it is sent: with the addresses of its members in their wire form. */
+export function wireMessageOf(message: ClusterMessage): ClusterMessage {
+  const { members } = message;
+  const sent = members === undefined ? message : { ...message, members: members.map(wireMemberOf) };
+  if (sent.kind !== "summary") return sent;
+  return { ...sent, rows: sent.rows.map((row) => ({ ...row, member: wireMemberOf(row.member) })) };
+}
+
+function wireMemberOf(member: MemberUpdate): MemberUpdate {
+  return isNodeUrl(member.addr) ? { ...member, addr: toWireAddress(member.addr) } : member;
+}
+
+/**
+ * Reads a message from another node; malformed parts are skipped.
+ *
+ * @returns `undefined` if nothing of the message can be used, or if its kind is unknown.
+ */
+export function readMessage(value: unknown): ClusterMessage | undefined {
+  if (!isObject(value)) return undefined;
+  const body = readBody(value);
+  if (body === undefined) return undefined;
+  const { members, entries, loads } = value;
+  return {
+    ...body,
+    ...(Array.isArray(members) && { members: readAll(members, readMember) }),
+    ...(Array.isArray(entries) && { entries: readAll(entries, readEntry) }),
+    ...(Array.isArray(loads) && { loads: readAll(loads, readLoad) }),
+  };
+}
+
+function readBody(record: Record<string, unknown>): ClusterMessage | undefined {
+  const { kind, seq, target, digest, bucket, rows, lists, answer } = record;
+  switch (kind) {
+    case "gossip":
+      return { kind };
+    case "probe":
+    case "ack":
+    case "nack":
+      return isCount(seq) ? { kind, seq } : undefined;
+    case "probe-for":
+      return isCount(seq) && isIdText(target) ? { kind, seq, target } : undefined;
+    case "sync":
+      return isNumbers(digest) ? { kind, digest } : undefined;
+    case "summary":
+      if (!isCount(bucket) || !Array.isArray(rows)) return undefined;
+      return { kind, bucket, rows: readAll(rows, readRow) };
+    case "names":
+      if (!Array.isArray(lists)) return undefined;
+      return { kind, lists: readAll(lists, readList), answer: answer === true };
+    default:
+      return undefined; // a kind of a later version
+  }
+}
+
+function readRow(value: unknown): SummaryRow | undefined {
+  if (!isObject(value)) return undefined;
+  const { member, floor, hash, load } = value;
+  const update = readMember(member);
+  if (update === undefined || !isCount(floor) || !Number.isInteger(hash)) return undefined;
+  const loadOfMember = readLoad(load);
+  const row = { member: update, floor, hash: hash as number }; // an integer is a number
+  return loadOfMember === undefined ? row : { ...row, load: loadOfMember };
+}
+
+function readList(value: unknown): NameList | undefined {
+  if (!isObject(value)) return undefined;
+  const { owner, floor, versions } = value;
+  if (!isIdText(owner) || !isCount(floor) || !isNumbers(versions)) return undefined;
+  return { owner, floor, versions };
+}
+
+function readAll<T>(values: readonly unknown[], read: (value: unknown) => T | undefined): T[] {
+  return values.map(read).filter((one) => one !== undefined);
+}
+
+function isNumbers(value: unknown): value is number[] {
+  return Array.isArray(value) && value.every((one) => Number.isSafeInteger(one));
+}

@@ -1,0 +1,182 @@
+/** Finds named actors anywhere in the cluster. */
+
+import type { Metadata } from "../actor/metadata.ts";
+import type { ActorId, ActorPath, NodeId } from "../../base/address.ts";
+import { PulsingRuntimeError } from "../../base/errors.ts";
+import type { RemoteActor } from "../link/calls/remote_target.ts";
+import type { ChangeNotifier } from "./change_notifier.ts";
+import type { RegistryEntry } from "./gossip/owned_names.ts";
+import { Policies } from "./policies/policies.ts";
+import { isRestartMark, restartMarkOf } from "./restart_mark.ts";
+import type { ClusterView } from "./views/cluster_view.ts";
+
+/** What is read of a view. */
+type KnownNames = Pick<
+  ClusterView,
+  "revision" | "member" | "instances" | "entries" | "entryWithId"
+>;
+
+/** Which instance of a name to find, and how long to wait for it. */
+export interface ResolveRequest {
+  readonly nodeId?: NodeId;
+  readonly timeoutMs?: number | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** One instance of a name. */
+export interface NamedInstance {
+  readonly nodeId: NodeId;
+  readonly actorId: ActorId;
+  readonly className?: string;
+  readonly metadata: Readonly<Record<string, string>>;
+}
+
+/** What the registry needs to know of an actor of this node. */
+export type NamedCell = Pick<RemoteActor, "path" | "actorId" | "nodeId" | "className">;
+
+/** A name with its instances. */
+export interface NamedActors {
+  readonly path: ActorPath;
+  readonly instances: readonly NamedInstance[];
+}
+
+/** One instance of a name with everything that is needed to call it. */
+export interface LocatedActor extends RemoteActor {
+  readonly metadata: Readonly<Record<string, string>>;
+}
+
+/** What looking up names depends on. */
+export interface NameLookupOptions {
+  readonly changes: ChangeNotifier;
+  /** Aborts when the node leaves the cluster. */
+  readonly signal: AbortSignal;
+  /** The view at this moment. */
+  view(): KnownNames;
+}
+
+/** What has been looked up in one revision of a view. */
+interface Cache {
+  readonly view: KnownNames;
+  readonly revision: number;
+  readonly marks: Map<ActorId, boolean>;
+  list?: readonly NamedActors[];
+}
+
+/** The names in the cluster, as this node sees them. */
+export class NameLookup {
+  readonly #options: NameLookupOptions;
+  readonly #policies = new Policies();
+  #cached: Cache | undefined = undefined;
+
+  constructor(options: NameLookupOptions) {
+    this.#options = options;
+  }
+
+  /** All names; the same array until something changes. */
+  all(): readonly NamedActors[] {
+    const cache = this.#cache();
+    cache.list ??= namesIn(cache.view);
+    return cache.list;
+  }
+
+  /**
+   * Finds an instance of a name; takes turns if there are several.
+   *
+   * @throws {PulsingRuntimeError} kind `"actor-not-found"`: there is none in time; kind
+   * `"shutdown"`: the node leaves the cluster.
+   * @throws The reason of the request's signal.
+   */
+  async resolve(path: ActorPath, request: ResolveRequest = {}): Promise<RemoteActor> {
+    const { changes, signal: left } = this.#options;
+    const { timeoutMs = 0, signal } = request;
+    let found: RemoteActor | undefined;
+    const look = () => {
+      found = this.#choose(path, request.nodeId);
+      if (found === undefined) left.throwIfAborted();
+      return found !== undefined;
+    };
+    signal?.throwIfAborted();
+    if (!look() && timeoutMs > 0) await changes.until(look, timeoutMs, signal, path);
+    if (found === undefined) throw notFound(path, request);
+    return found;
+  }
+
+  /** The instances of a name on reachable members, sorted by node id. */
+  instances(path: ActorPath): readonly LocatedActor[] {
+    const view = this.#options.view();
+    return view.instances(path).map((entry) => located(entry, view));
+  }
+
+  /** Whether a named actor is restarting, as far as this node has heard. */
+  isRestarting(actorId: ActorId): boolean {
+    const { view, marks } = this.#cache(); // without it, a lazy call takes a third longer
+    if (!marks.has(actorId)) marks.set(actorId, view.instances(restartMarkOf(actorId)).length > 0);
+    return marks.get(actorId) === true;
+  }
+
+  /** Leaves out the actors that are restarting, unless all of them are. */
+  preferRunning<A extends { readonly actorId: ActorId }>(actors: readonly A[]): readonly A[] {
+    if (actors.length < 2) return actors;
+    const running = actors.filter(({ actorId }) => !this.isRestarting(actorId));
+    return running.length > 0 ? running : actors;
+  }
+
+  /** Finds a named actor of another node or thread by its id. */
+  withId(actorId: ActorId): RemoteActor | undefined {
+    const view = this.#options.view();
+    const entry = view.entryWithId(actorId);
+    return entry === undefined ? undefined : located(entry, view);
+  }
+
+  /** Frees what is kept for names that are gone. */
+  cleanUp(): void {
+    const view = this.#options.view();
+    this.#policies.prune((path) => view.instances(path).length === 0);
+  }
+
+  #cache(): Cache {
+    const view = this.#options.view();
+    if (this.#cached?.view !== view || this.#cached.revision !== view.revision) {
+      this.#cached = { view, revision: view.revision, marks: new Map() };
+    }
+    return this.#cached;
+  }
+
+  #choose(path: ActorPath, nodeId: NodeId | undefined): RemoteActor | undefined {
+    const view = this.#options.view();
+    const instances = view.instances(path)
+      .filter((entry) => nodeId === undefined || entry.nodeId === nodeId);
+    const chosen = this.#policies.choose(path, this.preferRunning(instances));
+    return chosen === undefined ? undefined : located(chosen, view);
+  }
+}
+
+const NO_METADATA: Metadata = Object.freeze({});
+
+function namesIn(view: KnownNames): readonly NamedActors[] {
+  const byPath = new Map<ActorPath, NamedInstance[]>();
+  for (const { path, nodeId, actorId, className, metadata = {} } of view.entries()) {
+    if (isRestartMark(path)) continue;
+    const instances = byPath.get(path) ?? [];
+    instances.push({ nodeId, actorId, metadata, ...(className !== undefined && { className }) });
+    byPath.set(path, instances);
+  }
+  return [...byPath].map(([path, instances]) => ({ path, instances }));
+}
+
+function located(entry: RegistryEntry, view: KnownNames): LocatedActor {
+  const { path, actorId, nodeId, className, metadata = NO_METADATA } = entry;
+  const address = view.member(nodeId)?.addr || undefined; // empty if the node does not listen
+  return { path, actorId, nodeId, className, metadata, address };
+}
+
+function notFound(path: ActorPath, { timeoutMs = 0, nodeId }: ResolveRequest): PulsingRuntimeError {
+  const where = nodeId === undefined ? "in the cluster" : `on node ${nodeId}`;
+  const waited = timeoutMs > 0 ? ` after ${timeoutMs} ms` : ", pass timeoutMs to wait for it";
+  return new PulsingRuntimeError(`Cannot resolve "${path}": not found ${where}${waited}`, {
+    kind: "actor-not-found",
+    retryable: true,
+    actor: path,
+    ...(nodeId !== undefined && { nodeId }),
+  });
+}

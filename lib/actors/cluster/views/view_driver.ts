@@ -1,0 +1,191 @@
+/**
+ * Connects a {@link ClusterView} with the clock and the links of its node.
+ *
+ * It tells the view the events, sends the messages that the view makes, and calls the view again
+ * when something is due. All decisions are made by the view.
+ *
+ * @module
+ */
+
+import type { NodeBasics } from "../../actor/cell/cell_node.ts";
+import type { NodeId } from "../../../base/address.ts";
+import type { Timer } from "../../../base/platform/clock.ts";
+import { PulsingRuntimeError } from "../../../base/errors.ts";
+import { RateLimitedWarnings } from "../../../base/platform/rate_limited_warnings.ts";
+import { isRejected } from "../../link/handshake/handshake_messages.ts";
+import type { Link } from "../../link/link.ts";
+import type { Links } from "../../link/links.ts";
+import type { ClusterMessage, OutgoingMessage } from "../messages.ts";
+import type { InMemory } from "../gossip/loads.ts";
+import { type Deaths, MemberLog } from "./member_log.ts";
+import { MessageSender } from "./message_sender.ts";
+import type { ReachWarnings } from "./reach_warnings.ts";
+import type { ClusterView } from "./cluster_view.ts";
+
+/** A timer that is later than this is logged as a warning, in milliseconds. */
+const LONG_PAUSE_MS = 2_000;
+/** How often a node counts what it has in memory, in milliseconds. */
+const COUNT_EVERY_MS = 2_000;
+
+/** What a view is connected with. */
+export interface ViewDriverOptions {
+  readonly node: NodeBasics;
+  readonly links: Links;
+  readonly reach: ReachWarnings;
+  /** The number of actors on this node. */
+  actors(): number;
+  /** Counts the data that only this node has, in its memory. */
+  inMemory(): InMemory;
+  readonly deaths: Deaths;
+  /** A member has died or left. */
+  onGone(nodeId: NodeId): void;
+  /** Members or names have changed. */
+  onChange(): void;
+  /** Called with each tick, to clean up what is kept for names. */
+  onTick(): void;
+}
+
+/**
+ * Runs the current view. A first view covers the time before the node listens, and is then
+ * replaced.
+ */
+export class ViewDriver<V extends ClusterView> {
+  readonly #options: ViewDriverOptions;
+  readonly #log: MemberLog;
+  readonly #warnings: RateLimitedWarnings;
+  readonly #sender: MessageSender;
+  #view: V;
+  #timer: Timer | undefined = undefined;
+  #timerAt = Infinity;
+  #revision = -1;
+  #inMemory: InMemory = {};
+  #countAt = -Infinity;
+  #isStopped = false;
+
+  constructor(view: V, options: ViewDriverOptions) {
+    this.#view = view;
+    this.#options = options;
+    const { clock, logger } = options.node;
+    this.#log = new MemberLog(logger, options.deaths);
+    this.#warnings = new RateLimitedWarnings(clock, logger);
+    this.#sender = new MessageSender(options.node, this.#warnings);
+  }
+
+  /** The current view. */
+  get view(): V {
+    return this.#view;
+  }
+
+  /** Replaces the view, now that the node has an address, and starts its timer. */
+  start(view: V): void {
+    this.#view = view;
+    this.#afterEvent();
+  }
+
+  /** Tells the view an event, with the current time. */
+  handle(event: (view: V, now: number) => void): void {
+    event(this.#view, this.#options.links.silenceClock.now());
+    this.#afterEvent();
+  }
+
+  /** Tells all linked nodes that this one leaves, and stops the timer. */
+  stop(): void {
+    this.#isStopped = true;
+    this.#timer?.cancel();
+    this.#sender.flush(); // a node that joins through this one still gets all names
+    const message = this.#view.leave();
+    for (const link of this.#options.links.all) this.#send(link, message);
+    this.#afterEvent();
+  }
+
+  /** Does what the view wants after an event: sends messages, reports changes, sets the timer. */
+  #afterEvent(): void {
+    const { node, links, onGone, onChange } = this.#options;
+    for (const outgoing of this.#view.takeOutgoing()) this.#deliver(outgoing);
+    for (const member of this.#view.takeGone()) {
+      const { nodeId, status } = member;
+      if (nodeId === node.nodeId) continue;
+      this.#log.gone(member, this.#view.lostWith?.(member));
+      onGone(nodeId);
+      if (status === "dead") links.cut(nodeId, declaredDead(nodeId));
+    }
+    if (this.#view.revision !== this.#revision) {
+      this.#revision = this.#view.revision;
+      this.#log.changed(this.#view);
+      this.#options.reach.changed(this.#view);
+      onChange();
+    }
+    this.#setTimer();
+  }
+
+  /** Sets the timer, unless it fires early enough; an early tick has nothing to do. */
+  #setTimer(): void {
+    const { node: { address }, links: { silenceClock: clock } } = this.#options;
+    const tickAt = this.#view.nextTickAt();
+    if (this.#isStopped || address === undefined || tickAt >= this.#timerAt) return;
+    this.#timer?.cancel();
+    this.#timerAt = tickAt;
+    // Rounded up: a tick that is a fraction of a millisecond early would be repeated again and
+    // again.
+    const delayMs = Math.max(0, Math.ceil(tickAt - clock.now()));
+    this.#timer = clock.setTimer(() => {
+      this.#warnOfPause(clock.now() - this.#timerAt);
+      this.#timerAt = Infinity;
+      this.handle((view, now) => this.#tick(view, now));
+    }, delayMs);
+  }
+
+  #warnOfPause(lateMs: number): void {
+    if (lateMs < LONG_PAUSE_MS || this.#options.links.all.length === 0) return;
+    const text = "this node was blocked for so long that others may declare it dead: " +
+      "move long computations to a worker";
+    this.#warnings.warn("stall", text, { ms: Math.round(lateMs) });
+  }
+
+  #tick(view: V, now: number): void {
+    if (now >= this.#countAt) {
+      this.#countAt = now + COUNT_EVERY_MS;
+      this.#inMemory = this.#options.inMemory();
+    }
+    view.updateLoad(this.#options.actors(), this.#inMemory);
+    view.tick(now);
+    this.#options.onTick();
+    for (const addr of view.takeSharedAddresses?.() ?? []) this.#options.reach.shared(view, addr);
+    const ignored = view.takeIgnored();
+    if (ignored === undefined) return;
+    const text =
+      "cluster updates ignored because a table is full: raise maxMembers or maxRegistryEntries";
+    this.#options.node.logger.warn(text, { ...ignored });
+  }
+
+  /** Sends a message over the open link, or dials if it has an address. */
+  #deliver({ to, addr, message }: OutgoingMessage): void {
+    const { links } = this.#options;
+    const open = links.get(to);
+    if (open !== undefined) return this.#send(open, message);
+    if (addr === undefined) return;
+    const link = links.probe(to, addr === "" ? undefined : addr);
+    if (!(link instanceof Promise)) return this.#send(link, message);
+    link.then((open) => this.#send(open, message), (error) => this.#unreachable(to, error));
+  }
+
+  #unreachable(nodeId: NodeId, error: unknown): void {
+    if (this.#isStopped) return;
+    this.#log.unlinked(nodeId, error);
+    const failure = isRejected(error, "other-node") ? "other-node" : "unreachable";
+    this.handle((view, now) => view.unreachable(nodeId, now, failure));
+  }
+
+  #send(link: Link, message: ClusterMessage): void {
+    this.#log.linked(link.nodeId);
+    this.#sender.send(link, message);
+  }
+}
+
+function declaredDead(nodeId: NodeId): PulsingRuntimeError {
+  return new PulsingRuntimeError(`Cannot use link to node ${nodeId}: it was declared dead`, {
+    kind: "node-lost",
+    retryable: true,
+    nodeId,
+  });
+}

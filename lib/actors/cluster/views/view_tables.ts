@@ -1,0 +1,268 @@
+/** The tables that all views of a node have: members, names and loads. */
+
+import type { ActorId, ActorPath, NodeId } from "../../../base/address.ts";
+import type { Limits } from "../../../base/limits.ts";
+import type { NodeRecordChanges } from "../../link/handshake/node_record.ts";
+import type { Random } from "../../../base/platform/random.ts";
+import { AntiEntropy } from "../gossip/anti_entropy.ts";
+import { FullComparisons } from "../gossip/full_comparisons.ts";
+import type { ClusterMessage, OutgoingMessage, Updates } from "../messages.ts";
+import { NO_UPDATES, type Update } from "../gossip/updates.ts";
+import { type InMemory, Loads } from "../gossip/loads.ts";
+import { isGone, isReachable, type MemberRecord } from "../membership/member.ts";
+import { Membership } from "../membership/membership.ts";
+import { Reachability, type SilenceOf } from "../membership/reachability.ts";
+import { SharedAddresses } from "../membership/shared_addresses.ts";
+import type { Ignored } from "./cluster_view.ts";
+import type { RegistryEntry } from "../gossip/owned_names.ts";
+import { type Registration, Registry } from "../gossip/registry.ts";
+import type { ClusterSettings } from "../settings.ts";
+import { lossText } from "./member_log.ts";
+import { RunningTime } from "./running_time.ts";
+import { WithdrawnNames } from "./withdrawn_names.ts";
+
+/** What a view is made of. */
+export interface ViewOptions {
+  /** This node. */
+  readonly self: MemberRecord;
+  readonly limits: Limits;
+  readonly settings: ClusterSettings;
+  readonly random: Random;
+  /** The current time. */
+  readonly now: number;
+  /** Reads the links of the node; absent if the view is only told its messages. */
+  readonly silenceOf?: SilenceOf;
+}
+
+/** The part of a `ClusterView` that does not depend on how updates reach other nodes. */
+export abstract class ViewTables {
+  readonly settings: ClusterSettings;
+  readonly time: RunningTime;
+  readonly membership: Membership;
+  readonly reachability: Reachability;
+  readonly addresses: SharedAddresses;
+  readonly registry: Registry;
+  readonly loads: Loads;
+  readonly antiEntropy: AntiEntropy;
+  readonly fullComparisons: FullComparisons = new FullComparisons();
+  /** Owners of names that were not members at the last cleanup. */
+  #unknownOwners: ReadonlySet<NodeId> = new Set();
+  /** The revision of the members when the changed paths were last taken. */
+  #takenMembers = -1;
+  #outgoing: OutgoingMessage[] = [];
+  #gone: MemberRecord[] = [];
+  readonly #losses = new WeakMap<MemberRecord, string>();
+  #ignored: Ignored | undefined = undefined;
+  /** The names that only this node knows; `undefined` until its names are withdrawn. */
+  #withdrawn: WithdrawnNames | undefined = undefined;
+
+  constructor({ self, limits, settings, random, silenceOf = () => undefined }: ViewOptions) {
+    const { maxMembers, maxRegistryEntries } = limits;
+    this.settings = settings;
+    this.time = new RunningTime(settings.stallThresholdMs);
+    this.membership = new Membership({ self, maxMembers, settings, random });
+    this.reachability = new Reachability(this.membership.ring, settings, silenceOf);
+    this.addresses = new SharedAddresses(this.membership, settings.probeIntervalMs);
+    const isOwnerGone = (owner: NodeId) => isGone(this.member(owner));
+    this.registry = new Registry(self.nodeId, maxRegistryEntries, isOwnerGone);
+    this.loads = new Loads(self.nodeId);
+    this.antiEntropy = new AntiEntropy(this.membership, this.registry, this.loads);
+  }
+
+  /** Sends an update to the other nodes, at once or later. */
+  abstract broadcast(update: Update): void;
+
+  /** Begins an event at a time of the clock, and returns its running time. */
+  advance(at: number): number {
+    this.time.advance(at);
+    return this.time.now;
+  }
+
+  get self(): MemberRecord {
+    return this.membership.self;
+  }
+
+  get members(): readonly MemberRecord[] {
+    return this.membership.all;
+  }
+
+  get revision(): number {
+    const { membership, registry, fullComparisons } = this;
+    const withdrawn = this.#withdrawn?.revision ?? 0;
+    return membership.revision + registry.revision + withdrawn + fullComparisons.ended;
+  }
+
+  member(nodeId: NodeId): MemberRecord | undefined {
+    return this.membership.get(nodeId);
+  }
+
+  instances(path: ActorPath): readonly RegistryEntry[] {
+    const found = this.registry.at(path).filter(({ nodeId }) => isReachable(this.member(nodeId)));
+    const own = this.#withdrawn?.at(path);
+    return (own === undefined ? found : [...found, own])
+      .sort((one, other) => one.nodeId < other.nodeId ? -1 : 1);
+  }
+
+  entries(): readonly RegistryEntry[] {
+    const entries: RegistryEntry[] = [...this.#withdrawn?.entries() ?? []];
+    for (const owner of this.registry.owners()) {
+      if (!isReachable(this.member(owner))) continue;
+      for (const entry of this.registry.of(owner)?.entries() ?? []) {
+        if (entry.state === "live") entries.push(entry);
+      }
+    }
+    return entries;
+  }
+
+  entryWithId(actorId: ActorId): RegistryEntry | undefined {
+    for (const owner of this.registry.owners()) {
+      const entry = this.registry.of(owner)?.withId(actorId);
+      if (entry !== undefined && isReachable(this.member(owner))) return entry;
+    }
+    return undefined;
+  }
+
+  takeChangedPaths(): readonly ActorPath[] | undefined {
+    const { registry: { changed }, membership: { revision } } = this;
+    if (revision !== this.#takenMembers) changed.addAll();
+    this.#takenMembers = revision;
+    return changed.take();
+  }
+
+  actorsOf(nodeId: NodeId): number | undefined {
+    return this.loads.get(nodeId)?.actors;
+  }
+
+  register(registration: Registration): void {
+    if (this.#withdrawn !== undefined) return this.#withdrawn.add(registration);
+    this.broadcast({ kind: "entry", entry: this.registry.register(registration) });
+  }
+
+  unregister(path: ActorPath, actorId: ActorId): void {
+    this.#withdrawn?.delete(path, actorId);
+    const entry = this.registry.unregister(path, actorId);
+    if (entry !== undefined) this.broadcast({ kind: "entry", entry });
+  }
+
+  withdrawNames(most: number): boolean {
+    const { registry, self: { nodeId } } = this;
+    this.#withdrawn ??= new WithdrawnNames(nodeId, registry.changed);
+    const withdrawn = this.#withdrawn;
+    // A node keeps no stopped entries of its own, so the table is empty in the end.
+    const own = registry.of(nodeId);
+    for (const entry of [...own?.entries().take(most) ?? []]) {
+      this.unregister(entry.path, entry.actorId);
+      withdrawn.add(entry);
+    }
+    return (own?.size ?? 0) > 0;
+  }
+
+  updateLoad(actors: number, inMemory?: InMemory): void {
+    const load = this.loads.updateOwn(actors, inMemory);
+    if (load !== undefined) this.broadcast({ kind: "load", load });
+  }
+
+  updateSelf(changes: NodeRecordChanges): void {
+    this.broadcast({ kind: "member", member: this.membership.updateSelf(changes) });
+  }
+
+  leave(): ClusterMessage {
+    return { kind: "gossip", members: [this.membership.leave()] };
+  }
+
+  takeOutgoing(): readonly OutgoingMessage[] {
+    if (this.#outgoing.length === 0) return NONE;
+    const outgoing = this.#outgoing;
+    this.#outgoing = [];
+    return outgoing;
+  }
+
+  takeGone(): readonly MemberRecord[] {
+    return this.#gone.length === 0 ? NONE : this.#gone.splice(0);
+  }
+
+  lostWith(member: MemberRecord): string | undefined {
+    return this.#losses.get(member);
+  }
+
+  takeSharedAddresses(): readonly string[] {
+    return this.addresses.takeFound();
+  }
+
+  takeIgnored(): Ignored | undefined {
+    const ignored = this.#ignored;
+    this.#ignored = undefined;
+    return ignored;
+  }
+
+  hasStateOf(nodeId: NodeId): boolean {
+    return this.fullComparisons.hasEnded(nodeId);
+  }
+
+  /** Sends a message when the current event has been handled. */
+  send(message: OutgoingMessage): void {
+    this.#outgoing.push(message);
+  }
+
+  /** Sends a message over the open link; without one, it is dropped. */
+  sendOverLink(to: NodeId, message: ClusterMessage | undefined): void {
+    if (message !== undefined) this.send({ to, addr: undefined, message });
+  }
+
+  /**
+   * The load that this node has announced last.
+   *
+   * It is sent with each comparison, since hashes do not contain loads: a node that has joined
+   * later would not notice that it is missing.
+   */
+  get ownLoad(): Updates {
+    const load = this.loads.get(this.self.nodeId);
+    return load === undefined ? NO_UPDATES : { loads: [load] };
+  }
+
+  /** Declares an expired suspect dead, or postpones that if its data still arrives. */
+  declareDeadIfSilent(nodeId: NodeId, now: number): MemberRecord | undefined {
+    if (!this.reachability.isHeard(nodeId)) return this.membership.declareDead(nodeId, now);
+    this.membership.postponeDeath(nodeId, now);
+    return undefined;
+  }
+
+  /** Declares a member dead at whose address another node answers, unless both may be alive. */
+  declareDeadIfReplaced(nodeId: NodeId, now: number): MemberRecord | undefined {
+    const isReplaced = !this.reachability.isLinked(nodeId) && this.addresses.isReplaced(nodeId);
+    return isReplaced ? this.membership.declareReplaced(nodeId, now) : undefined;
+  }
+
+  /** Notes that a member has died or left. */
+  memberGone(member: MemberRecord): void {
+    if (member.status === "dead") {
+      const names = this.registry.of(member.nodeId)?.entries() ?? [];
+      this.#losses.set(member, lossText(this.loads.get(member.nodeId), names));
+    }
+    this.loads.forget(member.nodeId);
+    this.registry.ownerGone(member.nodeId);
+    this.#gone.push(member);
+  }
+
+  /**
+   * Forgets members that have been gone for a long time, and the names of nodes that are not
+   * members.
+   */
+  cleanUp(now: number, retentionMs: number): void {
+    this.membership.forget(now, retentionMs);
+    this.addresses.cleanUp();
+    const unknownOwners = new Set<NodeId>();
+    for (const owner of this.registry.owners()) {
+      if (this.member(owner) !== undefined) continue;
+      // Names can arrive before their member, so they are kept until the second cleanup.
+      if (this.#unknownOwners.has(owner)) this.registry.purge(owner);
+      else unknownOwners.add(owner);
+    }
+    this.#unknownOwners = unknownOwners;
+    const members = this.membership.takeIgnored();
+    const entries = this.registry.takeIgnored();
+    if (members + entries > 0) this.#ignored = { members, entries };
+  }
+}
+
+const NONE: readonly never[] = Object.freeze([]);

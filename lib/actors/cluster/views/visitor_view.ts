@@ -1,0 +1,157 @@
+/**
+ * The view of a visitor: a node that uses a cluster without being a member of it.
+ *
+ * A visitor has no address, so members neither list it nor send it updates. It asks one of them
+ * with the messages of a comparison, which every version answers, and copies what that member
+ * believes. It never says anything about a member: a laptop on a bad network must not make a node
+ * suspect.
+ *
+ * @module
+ */
+
+import type { NodeId } from "../../../base/address.ts";
+import { completeRecord } from "../../link/handshake/node_record.ts";
+import { bucketOf, BUCKETS } from "../gossip/anti_entropy.ts";
+import { isReachable, type MemberRecord } from "../membership/member.ts";
+import { type ClusterMessage, readMessage, type SummaryRow } from "../messages.ts";
+import type { ClusterView } from "./cluster_view.ts";
+import { ViewTables } from "./view_tables.ts";
+
+/** What a member has answered to one question so far. */
+interface Answer {
+  readonly summaries: Map<number, readonly SummaryRow[]>;
+  missingNames: number;
+}
+
+/** A copy of the view of whichever member has answered last. */
+export class VisitorView extends ViewTables implements ClusterView {
+  readonly #answers = new Map<NodeId, Answer>();
+  /** What the linked members have said about themselves in their handshakes. */
+  readonly #linked = new Map<NodeId, MemberRecord>();
+  #answered = 0;
+
+  /** The members, without the visitor itself. */
+  override get members(): readonly MemberRecord[] {
+    return super.members.filter((member) => member !== this.self);
+  }
+
+  override get revision(): number {
+    return super.revision + this.#answered;
+  }
+
+  /** Requests a member's state. The summaries of an answer that is not complete yet still count. */
+  requestState(nodeId: NodeId): void {
+    const isOpen = (this.#answers.get(nodeId)?.summaries.size ?? BUCKETS) < BUCKETS;
+    if (!isOpen) this.#answers.set(nodeId, { summaries: new Map(), missingNames: 0 });
+    // Send no hashes, since they do not show that a member has become suspect.
+    this.sendOverLink(nodeId, { kind: "sync", digest: [] });
+  }
+
+  override hasStateOf(nodeId: NodeId): boolean {
+    const answer = this.#answers.get(nodeId);
+    return answer?.summaries.size === BUCKETS && answer.missingNames <= 0;
+  }
+
+  receive(from: NodeId, value: unknown, now: number): void {
+    const message = readMessage(value);
+    const farewell = message?.members?.find((one) => one.nodeId === from && one.status === "left");
+    if (farewell !== undefined) {
+      this.#adopt(this.members.map((member) => member.nodeId === from ? farewell : member), now);
+    }
+    const answer = this.#answers.get(from);
+    if (message === undefined || answer === undefined) return;
+    for (const entry of message.entries ?? []) {
+      if (isReachable(this.member(entry.nodeId))) this.registry.merge(entry);
+    }
+    if (message.kind === "summary" && message.bucket < BUCKETS) {
+      if (answer.summaries.size === BUCKETS) return; // a late answer to a repeated question
+      answer.summaries.set(message.bucket, message.rows);
+      if (answer.summaries.size < BUCKETS) return;
+      const rows = [...answer.summaries.values()].flat();
+      this.#adoptRows(rows, now);
+      answer.missingNames = this.#askForNames(from, rows);
+    } else if (message.kind === "names") {
+      this.antiEntropy.answerNames(message.lists, false); // removes the names that have stopped
+      answer.missingNames--;
+    }
+    if (this.hasStateOf(from)) this.#answered++;
+  }
+
+  /** Changes the status of the members to which there is no link, while no member answers. */
+  markUnlinked(status: "suspect" | "dead", now: number): void {
+    const marked = this.members.map((member) =>
+      isReachable(member) && !this.#linked.has(member.nodeId) ? { ...member, status } : member
+    );
+    this.#adopt(marked, now);
+  }
+
+  linkUp(peer: MemberRecord): void {
+    this.#linked.set(peer.nodeId, peer);
+    this.membership.complete(peer);
+  }
+
+  linkLost(nodeId: NodeId): void {
+    this.#linked.delete(nodeId);
+    this.#answers.delete(nodeId);
+  }
+
+  override leave(): ClusterMessage {
+    return { kind: "gossip" };
+  }
+
+  nextTickAt(): number {
+    return Infinity;
+  }
+
+  // A visitor has no updates to send, and nobody suspects it.
+
+  override broadcast(): void {}
+
+  unreachable(): void {}
+
+  refute(): void {}
+
+  tick(): void {}
+
+  #adoptRows(rows: readonly SummaryRow[], now: number): void {
+    const told = new Map(rows.map(({ member }) => [member.nodeId, this.#corrected(member)]));
+    // An informant that has just started, such as a new head, does not know all members yet.
+    const untold = this.members.filter(({ nodeId }) =>
+      !told.has(nodeId) && this.#linked.has(nodeId)
+    );
+    this.#adopt([...told.values(), ...untold], now);
+    for (const { load } of rows) {
+      if (load !== undefined && isReachable(this.member(load.nodeId))) this.loads.merge(load);
+    }
+  }
+
+  /** Adds what a member has told the visitor itself: that it has left, or its labels. */
+  #corrected(told: MemberRecord): MemberRecord {
+    const known = this.member(told.nodeId);
+    if (known?.status === "left") return known;
+    return completeRecord(told, this.#linked.get(told.nodeId) ?? told);
+  }
+
+  #adopt(members: readonly MemberRecord[], now: number): void {
+    for (const gone of this.membership.adopt(members, now)) {
+      this.registry.purge(gone.nodeId);
+      this.memberGone(gone);
+    }
+  }
+
+  /** Returns the number of answers to expect. */
+  #askForNames(to: NodeId, rows: readonly SummaryRow[]): number {
+    const { registry } = this;
+    const differing = rows
+      .filter(({ member }) => isReachable(this.member(member.nodeId)))
+      .filter(({ member, floor, hash }) => !registry.compareHash(member.nodeId, floor, hash))
+      .map(({ member: { nodeId: owner } }) =>
+        registry.of(owner)?.list() ?? { owner, floor: 0, versions: [] }
+      );
+    const buckets = Map.groupBy(differing, ({ owner }) => bucketOf(owner));
+    for (const lists of buckets.values()) {
+      this.sendOverLink(to, { kind: "names", lists, answer: true });
+    }
+    return buckets.size;
+  }
+}

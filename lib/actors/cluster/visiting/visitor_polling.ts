@@ -1,0 +1,175 @@
+/** Keeps a {@link VisitorView} up to date by polling one member, and another if that one fails. */
+
+import { asError, isPulsingError } from "../../../base/errors.ts";
+import type { Link } from "../../link/link.ts";
+import { Backoff } from "../../../base/platform/backoff.ts";
+import { sleep } from "../../../base/platform/clock.ts";
+import type { ChangeNotifier } from "../change_notifier.ts";
+import type { VisitorView } from "../views/visitor_view.ts";
+import { InformantSearch, type SearchOptions } from "./informant_search.ts";
+import { MemberLinks } from "./member_links.ts";
+
+const ASK_INTERVAL_MS = 1_000;
+
+/** The polling interval per member, and its maximum. The answer grows with the cluster. */
+const LARGE_CLUSTER = { perMemberMs: 30, maxMs: 3_000 };
+
+/** A visitor that is new, or waits for a name, asks so many times more often. */
+const HURRY = 10;
+
+/** How long a visitor counts as new. Often its members are starting at the same time. */
+const NEW_MS = 3_000;
+
+/** The time for one search. Members that cannot be reached for this long count as dead. */
+const LOST_AFTER_MS = 5_000;
+
+/** The least time for the last search of a start. A timeout would hide why the others have failed. */
+const LAST_SEARCH_MS = 1_000;
+
+/** What {@link VisitorPolling} depends on. */
+export interface VisitorPollingOptions extends Omit<SearchOptions, "ask" | "members"> {
+  readonly changes: ChangeNotifier;
+  readonly view: VisitorView;
+  /** Runs an event of the view, and then does what the view wants. */
+  handle(event: (now: number) => void): void;
+}
+
+/** The contact of a visitor with its cluster. */
+export class VisitorPolling {
+  readonly #options: VisitorPollingOptions & SearchOptions;
+  readonly #memberLinks: MemberLinks;
+  /** The link to the member that has answered last. */
+  #informant: Link | undefined = undefined;
+  #searching: Promise<void> | undefined = undefined;
+  #failure: Error | undefined = undefined;
+  /** When the first search of the current outage failed. */
+  #failedAt: number | undefined = undefined;
+  #hasWarned = false;
+  #newUntil = 0;
+
+  constructor(options: VisitorPollingOptions) {
+    this.#options = {
+      ...options,
+      members: () => options.view.members,
+      ask: (link, signal) => this.#ask(link, signal),
+    };
+    this.#memberLinks = new MemberLinks(this.#options);
+  }
+
+  /** Why no member answers; `undefined` while one does. */
+  get failure(): Error | undefined {
+    return this.#failure;
+  }
+
+  /**
+   * Waits for the members and names, and links to the members. Polls until the signal aborts.
+   *
+   * @param timeoutMs How long to try; with 0 this returns at once and the visitor keeps trying.
+   * @throws {PulsingRuntimeError} kind `"join-failed"`; its cause has the error of each address.
+   */
+  async begin(timeoutMs: number): Promise<void> {
+    if (timeoutMs > 0) {
+      await this.#searchWithin(timeoutMs);
+      await this.#memberLinks.dial();
+    }
+    const { node, signal } = this.#options;
+    signal.throwIfAborted();
+    Promise.all([this.#poll(), this.#memberLinks.keep()]).catch((error) => {
+      if (!signal.aborted) node.logger.error("stopped following the cluster", { error });
+    });
+  }
+
+  /**
+   * Tries each address once, and returns when the view is complete. Joins a search that is running.
+   *
+   * @throws As {@link VisitorPolling.begin}.
+   */
+  search(timeoutMs: number): Promise<void> {
+    this.#searching ??= this.#search(timeoutMs).finally(() => {
+      this.#searching = undefined;
+    });
+    return this.#searching;
+  }
+
+  async #search(timeoutMs: number): Promise<void> {
+    const { node: { clock, logger }, signal } = this.#options;
+    try {
+      this.#informant = await new InformantSearch(this.#options).run(timeoutMs);
+    } catch (error) {
+      this.#informant = undefined;
+      if (!signal.aborted) this.#onFailure(asError(error));
+      throw error;
+    }
+    if (this.#hasWarned) logger.info("the cluster answers");
+    this.#hasWarned = false;
+    this.#failure = undefined;
+    this.#failedAt = undefined;
+    this.#newUntil = clock.now() + NEW_MS;
+  }
+
+  async #searchWithin(timeoutMs: number): Promise<void> {
+    const { node: { clock, limits }, signal } = this.#options;
+    const deadline = clock.now() + timeoutMs;
+    const backoff = new Backoff(limits.reconnectMinMs, ASK_INTERVAL_MS);
+    let searchMs = timeoutMs;
+    for (;;) {
+      try {
+        return await this.search(searchMs);
+      } catch (error) {
+        // The last try starts shortly before the deadline.
+        const remainingMs = deadline - clock.now() - limits.reconnectMinMs;
+        const isWorthRepeating = isPulsingError(error, "join-failed") && error.retryable;
+        if (remainingMs <= 0 || !isWorthRepeating) throw error;
+        await sleep(clock, Math.min(backoff.next(), remainingMs), signal);
+      }
+      searchMs = Math.max(LAST_SEARCH_MS, deadline - clock.now());
+    }
+  }
+
+  async #poll(): Promise<never> {
+    const { signal } = this.#options;
+    for (;;) {
+      await this.#pause();
+      if (this.#informant !== undefined && await this.#ask(this.#informant, signal)) continue;
+      await this.search(LOST_AFTER_MS).catch(() => {}); // `failure` has the error
+    }
+  }
+
+  async #pause(): Promise<void> {
+    const { node: { clock }, view, signal } = this.#options;
+    const { perMemberMs, maxMs } = LARGE_CLUSTER;
+    const pacedMs = Math.min(maxMs, perMemberMs * view.members.length);
+    const stepMs = Math.max(ASK_INTERVAL_MS, pacedMs) / HURRY;
+    for (let step = 0; step < HURRY; step++) {
+      await sleep(clock, stepMs, signal);
+      if (this.#isInHurry()) return;
+    }
+  }
+
+  /** During an outage it is not: each try dials all addresses. */
+  #isInHurry(): boolean {
+    const { node: { clock }, changes } = this.#options;
+    if (this.#failure !== undefined) return false;
+    return !this.#informant?.isOpen || clock.now() < this.#newUntil || changes.isNameAwaited;
+  }
+
+  async #ask(link: Link, signal: AbortSignal): Promise<boolean> {
+    if (!link.isOpen) return false;
+    const { view, changes, handle } = this.#options;
+    handle(() => view.requestState(link.nodeId));
+    const isOver = () => view.hasStateOf(link.nodeId) || !link.isOpen;
+    await changes.until(isOver, ASK_INTERVAL_MS, signal);
+    return view.hasStateOf(link.nodeId);
+  }
+
+  #onFailure(error: Error): void {
+    const { node: { clock, logger }, view, handle } = this.#options;
+    this.#failure = error;
+    this.#failedAt ??= clock.now();
+    const isLost = clock.now() - this.#failedAt >= LOST_AFTER_MS;
+    handle((now) => view.markUnlinked(isLost ? "dead" : "suspect", now));
+    if (!isLost || this.#hasWarned) return;
+    this.#hasWarned = true;
+    logger.warn("no member answers, still trying", { error });
+  }
+}

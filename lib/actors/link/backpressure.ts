@@ -1,0 +1,77 @@
+/**
+ * What a link does while its connection is full: streams pause, and the peer is not read.
+ *
+ * Calls that find no room wait in `backlog.ts`.
+ *
+ * @module
+ */
+
+import type { Limits } from "../../base/limits.ts";
+import type { Connection } from "../../base/contracts/transport.ts";
+import type { Outbox } from "./frames/outbox.ts";
+
+/** Pauses the senders of this node, and pauses reading from a peer that does not read. */
+export class Backpressure {
+  readonly #connection: Connection;
+  readonly #outbox: Outbox;
+  readonly #limits: Limits;
+  readonly #isCalling: () => boolean;
+  #waiting: (() => void)[] = [];
+  #isReadPaused = false;
+
+  /** @param isCalling Whether calls of this node wait for the peer. */
+  constructor(connection: Connection, outbox: Outbox, limits: Limits, isCalling: () => boolean) {
+    this.#connection = connection;
+    this.#outbox = outbox;
+    this.#limits = limits;
+    this.#isCalling = isCalling;
+  }
+
+  /** Whether so many bytes wait to be sent that senders should pause. */
+  get isCongested(): boolean {
+    return this.#outbox.bufferedBytes >= this.#limits.outboxHighWaterBytes;
+  }
+
+  /** Whether nothing is read from the peer because it does not read. */
+  get isReadPaused(): boolean {
+    return this.#isReadPaused;
+  }
+
+  /** Calls back once, when the link is not congested any more or has ended. */
+  whenRoom(callback: () => void): void {
+    this.#waiting.push(callback);
+  }
+
+  /**
+   * Stops reading when `outboxCapacityBytes` or more wait to be sent.
+   *
+   * Otherwise a peer that asks and does not read the answers would fill the memory of this node. A
+   * node with calls of its own to the peer keeps reading up to `maxHeldBytes`: the peer may have
+   * stopped reading until its own answers are taken, and both would wait forever.
+   */
+  pauseReadIfFull(): void {
+    if (!this.#outbox.isBlocked) return;
+    const { frameBytes } = this.#outbox;
+    if (frameBytes < this.#limits.outboxCapacityBytes) return;
+    if (frameBytes < this.#limits.maxHeldBytes && this.#isCalling()) return;
+    this.#isReadPaused = true;
+    this.#connection.pause();
+  }
+
+  /** Resumes reading and the senders if there is room; called after each write and drain. */
+  onRoom(): void {
+    if (this.#isReadPaused && !this.isCongested) {
+      this.#isReadPaused = false;
+      this.#connection.resume();
+    }
+    if (this.#waiting.length === 0 || this.isCongested) return;
+    const waiting = this.#waiting;
+    this.#waiting = [];
+    for (const callback of waiting) callback();
+  }
+
+  /** Resumes all senders, which then find that the link has ended. */
+  close(): void {
+    for (const callback of this.#waiting.splice(0)) callback();
+  }
+}

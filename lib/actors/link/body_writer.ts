@@ -1,0 +1,230 @@
+/** Encodes the values in the frames of one link, and sends large ones separately. */
+
+import { PulsingRuntimeError } from "../../base/errors.ts";
+import type { Limits } from "../../base/limits.ts";
+import { type CodecHooks, Encoder } from "../wire/codec.ts";
+import { FrameKind, LENGTH_BYTES } from "../wire/frame.ts";
+import { copyBytes } from "../../base/platform/byte_allocation.ts";
+import type { Backlog } from "./backlog.ts";
+import type { BulkMessage, BulkSender, BulkTransfer } from "./bulk/sender.ts";
+import type { ByteCounters } from "./sent_byte_counters.ts";
+import type { CallHead } from "./calls/call_head.ts";
+import type { Outbox } from "./frames/outbox.ts";
+import type { OutboundStream } from "./streams/outbound_stream.ts";
+import type { StreamTable } from "./streams/stream_table.ts";
+
+/** What was sent with a body. */
+export interface Sent {
+  /** Bytes of the body and its buffers. */
+  readonly bytes: number;
+  /** The rest of the message, when it is large or waits for room. */
+  readonly transfer: BulkTransfer | undefined;
+  /** Whether buffers were transferred with the message, so that it cannot be sent again. */
+  readonly hasTransferredBuffers?: boolean;
+  /** The streams in the message, if there are any. */
+  readonly streams?: readonly OutboundStream[];
+}
+
+/** The parts of a link that bodies need. */
+export interface BodyWriterParts {
+  readonly outbox: Outbox;
+  readonly bulk: BulkSender;
+  readonly backlog: Backlog;
+  readonly streams: StreamTable;
+  readonly hooks: CodecHooks;
+  readonly limits: Limits;
+  readonly counters: ByteCounters;
+}
+
+/**
+ * Writes bodies into the frames of the outbox.
+ *
+ * A value that cannot be encoded throws and leaves nothing of its frame. The streams in a value
+ * start when its last byte was sent, and are stopped when that never happens.
+ */
+export class BodyWriter {
+  readonly #outbox: Outbox;
+  readonly #bulk: BulkSender;
+  readonly #backlog: Backlog;
+  readonly #streams: StreamTable;
+  readonly #hooks: CodecHooks;
+  readonly #encoder: Encoder;
+  readonly #limits: Limits;
+  readonly #counters: ByteCounters;
+
+  constructor({ outbox, bulk, backlog, streams, hooks, limits, counters }: BodyWriterParts) {
+    this.#outbox = outbox;
+    this.#bulk = bulk;
+    this.#backlog = backlog;
+    this.#streams = streams;
+    this.#hooks = hooks;
+    this.#limits = limits;
+    this.#counters = counters;
+    this.#encoder = new Encoder(limits, hooks);
+  }
+
+  /**
+   * Whether there is room for answers.
+   *
+   * They have more room than calls, but a peer that asks and does not read must not fill the memory
+   * of this node.
+   */
+  get canAnswer(): boolean {
+    return this.#outbox.bufferedBytes < this.#limits.maxHeldBytes;
+  }
+
+  /** @throws {PulsingRuntimeError} kind `"limit-exceeded"`: no room for an answer. */
+  checkRoomForAnswer(): void {
+    if (!this.canAnswer) throw noRoomForAnswer();
+  }
+
+  /**
+   * Writes a value behind the fields of a frame, and ends the frame.
+   *
+   * @param mark Where the frame began.
+   * @param call The call whose payload the value is. Only calls wait for room.
+   */
+  write(kind: FrameKind, mark: number, value: unknown, call?: CallHead): Sent {
+    if (typeof value !== "object") return this.#encode(kind, mark, value, call); // has no streams
+    // This message may be sent by code that runs while another one is encoded.
+    const outer = this.#streams.takeOpened();
+    try {
+      const sent = this.#encode(kind, mark, value, call);
+      const streams = this.#streams.startOpened(sent.transfer);
+      return streams.length === 0 ? sent : { ...sent, streams };
+    } catch (error) {
+      this.#streams.stopOpened();
+      throw error;
+    } finally {
+      this.#streams.giveBackOpened(outer);
+    }
+  }
+
+  #encode(kind: FrameKind, mark: number, value: unknown, call?: CallHead): Sent {
+    const { writer } = this.#outbox;
+    const bodyMark = writer.mark();
+    const encoder = this.#encoder.isBusy ? new Encoder(this.#limits, this.#hooks) : this.#encoder;
+    const role = call?.method === undefined ? undefined : "arguments";
+    let buffers: readonly Uint8Array[];
+    try {
+      buffers = value === undefined ? NO_BUFFERS : encoder.encode(value, writer, "outOfBand", role);
+    } catch (error) {
+      this.#outbox.abandon(mark);
+      throw error;
+    }
+    const bytes = writer.mark() - bodyMark;
+    if (buffers.length > 0 || bytes >= this.#limits.chunkThresholdBytes) {
+      return this.#sendLarge(kind, mark, bodyMark, buffers, call);
+    }
+    if (call !== undefined && this.#backlog.holdsSmall(call.target)) {
+      return { bytes, transfer: this.#holdSmall(kind, mark, bytes, call) };
+    }
+    this.#endSmall(mark, bytes);
+    if (call !== undefined) this.#outbox.countCall();
+    if (bytes >= SENT_SHORT.length) return { bytes, transfer: undefined };
+    return SENT_SHORT[bytes] as Sent; // the index is below the length
+  }
+
+  #endSmall(mark: number, bodyBytes: number): void {
+    this.#outbox.end(mark);
+    this.#counters.bytesInline += bodyBytes;
+    this.#bulk.smallSent();
+  }
+
+  /** Moves the frame of a call from the outbox to the backlog. */
+  #holdSmall(kind: FrameKind, mark: number, bodyBytes: number, { target }: CallHead): BulkTransfer {
+    const outbox = this.#outbox;
+    const frame = copyBytes(this.#written(mark + FIELDS_OFFSET, outbox.writer.mark()));
+    outbox.abandon(mark);
+    const refusal = this.#backlog.refusal();
+    if (refusal !== undefined) throw refusal;
+    const send = (): undefined => {
+      const mark = outbox.begin(kind);
+      outbox.writer.append(frame);
+      this.#endSmall(mark, bodyBytes);
+    };
+    return this.#backlog.add({ target, bytes: frame.length, isLarge: false, send });
+  }
+
+  /** Removes a frame whose body turned out to be large, and sends it as a large message. */
+  #sendLarge(
+    kind: FrameKind,
+    mark: number,
+    bodyMark: number,
+    buffers: readonly Uint8Array[],
+    call: CallHead | undefined,
+  ): Sent {
+    const { writer } = this.#outbox;
+    const bulk = this.#bulk;
+    const head = this.#written(mark + FIELDS_OFFSET, bodyMark);
+    const segments = [this.#written(bodyMark, writer.mark()), ...buffers];
+    const bytes = segments.reduce((sum, segment) => sum + segment.length, 0);
+    const mustWait = call !== undefined && this.#backlog.holdsLarge();
+    let message: BulkMessage;
+    try {
+      const refusal = this.#refusal(kind, bytes) ?? (mustWait && this.#backlog.refusal());
+      if (refusal) throw refusal;
+      message = mustWait ? bulk.keep(kind, head, segments) : bulk.take(kind, head, segments);
+    } finally {
+      this.#outbox.abandon(mark);
+      writer.trim();
+    }
+    const send = () => bulk.send(message);
+    const transfer = mustWait
+      ? this.#backlog.add({ target: call.target, bytes, isLarge: true, send })
+      : send();
+    return { bytes, transfer, hasTransferredBuffers: message.hasTransferredBuffers };
+  }
+
+  /** The bytes between two marks of the current frame; valid until the next write. */
+  #written(from: number, to: number): Uint8Array {
+    const { writer } = this.#outbox;
+    return writer.bytes.subarray(writer.indexOf(from), writer.indexOf(to));
+  }
+
+  #refusal(kind: FrameKind, bytes: number): PulsingRuntimeError | undefined {
+    if (bytes > this.#limits.maxMessageBytes) return this.#tooLarge(bytes);
+    if (this.#bulk.queuedBytes < this.#limits.maxHeldBytes) return undefined;
+    if (kind === FrameKind.reply) return noRoomForAnswer();
+    // The backlog bounds calls, and the credit of a stream bounds its items.
+    return kind === FrameKind.control ? this.#noRoom() : undefined;
+  }
+
+  #tooLarge(bytes: number): PulsingRuntimeError {
+    return new PulsingRuntimeError(
+      `Cannot send message of ${bytes} bytes: the limit "maxMessageBytes" is ` +
+        `${this.#limits.maxMessageBytes}, send it as a stream of parts`,
+      { kind: "limit-exceeded" },
+    );
+  }
+
+  #noRoom(): PulsingRuntimeError {
+    return new PulsingRuntimeError(
+      'Cannot send message: what waits to be sent has reached the limit "maxHeldBytes"',
+      { kind: "limit-exceeded", retryable: true },
+    );
+  }
+}
+
+/** Where the fields of a frame begin: behind its length and its kind. */
+const FIELDS_OFFSET = LENGTH_BYTES + 1;
+
+/**
+ * Cached results for short bodies, by length, so that calls and stream items need not allocate
+ * them.
+ */
+const SENT_SHORT: readonly Sent[] = Array.from(
+  { length: 64 },
+  (_, bytes) => ({ bytes, transfer: undefined }),
+);
+
+const NO_BUFFERS: readonly Uint8Array[] = Object.freeze([]);
+
+/** The error for an answer that cannot be sent. It is not retryable, since the call was handled. */
+function noRoomForAnswer(): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    "Cannot send answer: too many bytes wait to be sent to the node that called, " +
+      'which should call less at the same time or read faster (limit "maxHeldBytes")',
+    { kind: "limit-exceeded" },
+  );
+}

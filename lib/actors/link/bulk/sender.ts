@@ -1,0 +1,347 @@
+/**
+ * Sends large messages: in chunks, between which small frames are sent, or as whole buffers over a
+ * connection that can hand those over.
+ *
+ * ```text
+ * bulk   = id count length{count} kind head   announces a message: the lengths of its body and its
+ *                                             buffers, and the kind and head of the frame it is
+ * chunk  = id bytes                           the next bytes of the body, then of the buffers
+ * handed = id body?                           the connection hands over the buffers next; a short
+ *                                             body is in this frame, a long one is the first buffer
+ * drop   = id                                 the rest of the message is not sent
+ * ```
+ *
+ * @module
+ */
+
+import type { Limits } from "../../../base/limits.ts";
+import { FrameKind } from "../../wire/frame.ts";
+import { claimTransferred, detachTransferred, type OutgoingBytes } from "../../wire/transfer.ts";
+import type { Clock } from "../../../base/platform/clock.ts";
+import { copyBytes } from "../../../base/platform/byte_allocation.ts";
+import type { ByteCounters } from "../sent_byte_counters.ts";
+import type { Outbox } from "../frames/outbox.ts";
+import { HEAD_ROOM, type Piece, type SlabPool } from "../frames/slab_pool.ts";
+import {
+  type BulkContent,
+  contentInBuffers,
+  contentInPieces,
+  type WholeBuffers,
+} from "./content.ts";
+import { BulkWindow } from "./window.ts";
+
+/** A message that is too large for one frame. */
+export interface BulkMessage {
+  readonly kind: FrameKind;
+  /** The fields in front of the body. */
+  readonly head: Uint8Array;
+  /** Bytes of the body, then of each of its out-of-band buffers. */
+  readonly lengths: readonly number[];
+  /**
+   * The bytes of the body and of its out-of-band buffers. The sender of the message can write to
+   * its buffers until they are sent.
+   */
+  readonly content: BulkContent;
+  /** Whether buffers were transferred with the message, so that it cannot be sent again. */
+  readonly hasTransferredBuffers: boolean;
+  /** Whether its first bytes are sent as soon as it is passed to {@link BulkSender.send}. */
+  isImmediate: boolean;
+}
+
+/** A message that is not sent at once: it is large, or it waits for room. */
+export interface BulkTransfer {
+  /** Whether nothing of it has been sent yet, so that the peer does not know of it. */
+  readonly isWithheld?: boolean;
+  /** Calls back once: `true` when the last byte was sent, `false` when it never will be. */
+  whenSettled(callback: (isSent: boolean) => void): void;
+  /** Gives up the rest of the message, if any is left to be sent. */
+  drop(): void;
+}
+
+interface Sending extends BulkTransfer {
+  readonly id: number;
+  /**
+   * The unsent content. It is released as it is sent, since the owner may keep the transfer for a
+   * long time.
+   */
+  content: BulkContent;
+  readonly onSettled: ((isSent: boolean) => void)[];
+  /** Set once it has settled. A stream asks for that some microtasks after it has sent an item. */
+  isSent: boolean | undefined;
+  /** The number of pieces that were sent. */
+  sentPieces: number;
+  /** Bytes of the next piece that were sent. */
+  sentOfNext: number;
+  bytesLeft: number;
+}
+
+/** Chunks that may always be in flight while no small messages share the link. */
+const UNSHARED_CHUNKS = 4;
+
+/**
+ * The longest chunk that waits for later frames, so that they share one write. Most bodies with
+ * out-of-band buffers are this short.
+ */
+const MAX_JOINED_BYTES = HEAD_ROOM / 2;
+
+/** The parts of a link and its node that large messages need. */
+export interface BulkSenderParts {
+  readonly outbox: Outbox;
+  readonly slabs: SlabPool;
+  readonly limits: Limits;
+  readonly counters: ByteCounters;
+  /** Measures how long chunks are in flight. */
+  readonly clock: Clock;
+}
+
+/** Sends several large messages at a time, a chunk of each in turn. */
+export class BulkSender {
+  readonly #outbox: Outbox;
+  readonly #slabs: SlabPool;
+  readonly #limits: Limits;
+  readonly #counters: ByteCounters;
+  readonly #clock: Clock;
+  readonly #window: BulkWindow;
+  readonly #active: Sending[] = [];
+  /** Messages above `limits.maxBulkTransfers`. */
+  readonly #waiting: Sending[] = [];
+  /** The index in `#active` of the message whose turn is next. */
+  #turn = 0;
+  #lastId = 0;
+  #queuedBytes = 0;
+  readonly #onIdle: (() => void)[] = [];
+
+  constructor({ outbox, slabs, limits, counters, clock }: BulkSenderParts) {
+    this.#outbox = outbox;
+    this.#slabs = slabs;
+    this.#limits = limits;
+    this.#counters = counters;
+    this.#clock = clock;
+    this.#window = new BulkWindow(UNSHARED_CHUNKS * limits.chunkBytes);
+  }
+
+  /**
+   * Prepares a message, which must be passed to {@link BulkSender.send} in the same turn.
+   *
+   * The body is copied here, the buffers when they are sent or queued.
+   *
+   * @param segments The body, then its out-of-band buffers.
+   */
+  take(kind: FrameKind, head: Uint8Array, segments: readonly Uint8Array[]): BulkMessage {
+    const isImmediate = this.#isImmediate;
+    // Buffers that are handed over at once need not be detached from their owner first. Each move
+    // creates a new buffer, and a few of 64 MiB in one turn make V8 collect garbage for tens of
+    // milliseconds.
+    const parts = isImmediate && this.#outbox.canHand
+      ? claimTransferred(segments)
+      : detachTransferred(segments);
+    const message = this.#messageOf(kind, head, parts);
+    message.isImmediate = isImmediate;
+    return message;
+  }
+
+  /** Like {@link BulkSender.take}, for a message that is sent later: copies its buffers too. */
+  keep(kind: FrameKind, head: Uint8Array, segments: readonly Uint8Array[]): BulkMessage {
+    const message = this.#messageOf(kind, head, detachTransferred(segments));
+    if (message.content.kind === "pieces") this.#slabs.copyBorrowed(message.content.pieces, 0);
+    return message;
+  }
+
+  /**
+   * Sends as much of a message as there is room for, and copies and queues the rest.
+   *
+   * Announces the message at once, which fixes its place in the order of frames. The part that is
+   * sent at once is copied piece by piece, so the peer can already read the first piece.
+   */
+  send(message: BulkMessage): BulkTransfer {
+    const onSettled: Sending["onSettled"] = [];
+    this.#lastId++;
+    const sending: Sending = {
+      id: this.#lastId,
+      content: message.content,
+      sentPieces: 0,
+      sentOfNext: 0,
+      bytesLeft: message.lengths.reduce((sum, length) => sum + length, 0),
+      onSettled,
+      isSent: undefined,
+      whenSettled: (callback) => {
+        const { isSent } = sending;
+        if (isSent === undefined) onSettled.push(callback);
+        else queueMicrotask(() => callback(isSent));
+      },
+      drop: () => this.#drop(sending),
+    };
+    this.#queuedBytes += sending.bytesLeft;
+    this.#announce(sending.id, message);
+    const { content } = message;
+    if (message.isImmediate) this.#sendNow(sending);
+    if (content.kind === "pieces") this.#slabs.copyBorrowed(content.pieces, sending.sentPieces);
+    if (sending.bytesLeft === 0) {
+      queueMicrotask(() => settle(sending, true)); // the caller adds its callback after the return
+      return sending;
+    }
+    if (this.#active.length < this.#limits.maxBulkTransfers) this.#active.push(sending);
+    else this.#waiting.push(sending);
+    queueMicrotask(() => this.pump());
+    return sending;
+  }
+
+  /** Sends chunks while the window is open and the connection has room. */
+  pump(): void {
+    while (this.#active.length > 0 && this.#hasRoom) {
+      this.#turn %= this.#active.length;
+      const sending = this.#active[this.#turn] as Sending; // the turn is below the length
+      this.#sendNext(sending);
+      if (sending.bytesLeft === 0) this.#remove(sending, true);
+      else this.#turn++;
+    }
+  }
+
+  /** Called when a small message was sent: the next ones should not wait behind many chunks. */
+  smallSent(): void {
+    this.#window.smallSent();
+  }
+
+  /**
+   * Called when the peer has taken bytes of chunks.
+   *
+   * @throws {PulsingRuntimeError} kind `"protocol-violation"`: they were never sent.
+   */
+  taken(bytes: number): void {
+    this.#window.taken(bytes, this.#clock.now());
+    this.pump();
+  }
+
+  /** Bytes of large messages that were not sent yet. */
+  get queuedBytes(): number {
+    return this.#queuedBytes;
+  }
+
+  /**
+   * Calls back once, when no large message is left to be sent; at once when there is none.
+   *
+   * Callbacks run in the order in which they were given.
+   */
+  whenIdle(callback: () => void): void {
+    if (this.#active.length === 0) callback();
+    else this.#onIdle.push(callback);
+  }
+
+  /** Gives up all messages because the link is gone. */
+  close(): void {
+    const all = [...this.#active.splice(0), ...this.#waiting.splice(0)];
+    this.#queuedBytes = 0;
+    for (const sending of all) settle(sending, false);
+  }
+
+  /** Whether the next message is sent, at least its first bytes, before any other code runs. */
+  get #isImmediate(): boolean {
+    return !this.#outbox.isNested && this.#active.length === 0 && this.#hasRoom;
+  }
+
+  get #hasRoom(): boolean {
+    return this.#window.isOpen && this.#outbox.bufferedBytes < this.#limits.chunkBytes;
+  }
+
+  #messageOf(kind: FrameKind, head: Uint8Array, parts: readonly OutgoingBytes[]): BulkMessage {
+    return {
+      kind,
+      head: copyBytes(head),
+      lengths: parts.map(({ bytes }) => bytes.length),
+      content: this.#outbox.canHand
+        ? contentInBuffers(parts, this.#counters)
+        : contentInPieces(parts, this.#slabs, this.#counters),
+      hasTransferredBuffers: parts.some(({ isOwn }) => isOwn),
+      isImmediate: false,
+    };
+  }
+
+  #announce(id: number, message: BulkMessage): void {
+    const mark = this.#outbox.begin(FrameKind.bulk);
+    const { writer } = this.#outbox;
+    writer.varint(id);
+    writer.varint(message.lengths.length);
+    for (const length of message.lengths) writer.varint(length);
+    writer.byte(message.kind);
+    writer.append(message.head);
+    this.#outbox.end(mark);
+  }
+
+  #sendNow(sending: Sending): void {
+    while (sending.bytesLeft > 0 && this.#hasRoom) this.#sendNext(sending);
+  }
+
+  #sendNext(sending: Sending): void {
+    const { content } = sending;
+    if (content.kind === "buffers") this.#handOver(sending, content);
+    else this.#sendChunk(sending, content.pieces);
+  }
+
+  #handOver(sending: Sending, { body, buffers }: WholeBuffers): void {
+    this.#counters.bytesHanded += sending.bytesLeft;
+    this.#subtract(sending, sending.bytesLeft);
+    const mark = this.#outbox.begin(FrameKind.handed);
+    this.#outbox.writer.varint(sending.id);
+    this.#outbox.writer.append(body);
+    this.#outbox.end(mark);
+    this.#outbox.hand(buffers);
+    sending.content = NOTHING;
+  }
+
+  #sendChunk(sending: Sending, pieces: Piece[]): void {
+    const piece = pieces[sending.sentPieces] as Piece; // the caller has checked that one is left
+    const bytes = this.#slabs.chunkOf(piece, sending.sentOfNext, this.#window.isShared);
+    const { length } = bytes;
+    this.#counters.bytesChunked += length;
+    this.#window.sent(length, this.#clock.now());
+    this.#subtract(sending, length);
+    sending.sentOfNext += length;
+    if (sending.sentOfNext === piece.bytes.length) {
+      sending.sentOfNext = 0;
+      pieces[sending.sentPieces++] = SENT_PIECE;
+      if (piece.kind === "copy" && bytes !== piece.bytes) this.#slabs.giveBack(piece.bytes);
+    }
+    const mark = this.#outbox.begin(FrameKind.chunk);
+    this.#outbox.writer.varint(sending.id);
+    if (length > MAX_JOINED_BYTES) {
+      return this.#outbox.endWith(mark, bytes, () => this.#slabs.giveBack(bytes));
+    }
+    this.#outbox.writer.append(bytes);
+    this.#outbox.end(mark);
+    this.#slabs.giveBack(bytes);
+  }
+
+  #subtract(sending: Sending, bytes: number): void {
+    sending.bytesLeft -= bytes;
+    this.#queuedBytes -= bytes;
+  }
+
+  #remove(sending: Sending, isSent: boolean): void {
+    this.#active.splice(this.#active.indexOf(sending), 1);
+    const next = this.#waiting.shift();
+    if (next !== undefined) this.#active.push(next);
+    settle(sending, isSent);
+    if (this.#active.length > 0) return;
+    for (const callback of this.#onIdle.splice(0)) callback();
+  }
+
+  #drop(sending: Sending): void {
+    const waiting = this.#waiting.indexOf(sending);
+    if (waiting >= 0) this.#waiting.splice(waiting, 1);
+    else if (!this.#active.includes(sending)) return;
+    const mark = this.#outbox.begin(FrameKind.drop);
+    this.#outbox.writer.varint(sending.id);
+    this.#outbox.end(mark);
+    this.#subtract(sending, sending.bytesLeft);
+    if (waiting < 0) this.#remove(sending, false);
+    else settle(sending, false);
+  }
+}
+
+const NOTHING: BulkContent = { kind: "pieces", pieces: [] };
+const SENT_PIECE: Piece = { bytes: new Uint8Array(0), kind: "own" };
+
+function settle(sending: Sending, isSent: boolean): void {
+  sending.isSent ??= isSent;
+  for (const callback of sending.onSettled.splice(0)) callback(isSent);
+}

@@ -1,0 +1,203 @@
+/** Takes the calls that the peer sends to actors of this node, and sends their answers. */
+
+import type { ActorRef } from "../../actor/actor_ref.ts";
+import { actorStopped } from "../../actor/cell/stopped_target.ts";
+import { deadLetterOf } from "../../actor/dead_letters.ts";
+import { ReplyStream } from "../../actor/reply_stream.ts";
+import type { NodeId } from "../../../base/address.ts";
+import { PulsingRuntimeError } from "../../../base/errors.ts";
+import { type Body, type BodyReader, sizeOf } from "../body_reader.ts";
+import type { FrameWriter } from "../frame_writer.ts";
+import { actorLane, type DeliveryOrder } from "../frames/delivery_order.ts";
+import type { HeadReader } from "../frames/head_reader.ts";
+import type { ReceivedNames } from "../frames/interned_names.ts";
+import { costOf, type InboundLoad, loadIsFull } from "../inbound_load.ts";
+import type { LinkHost } from "../link_host.ts";
+import type { LinkIds } from "../link_ids.ts";
+import { readCallHead } from "./call_head.ts";
+import { CallTable } from "./call_table.ts";
+import { readCaller } from "./caller_address.ts";
+import { InboundCall, type ReplyLink } from "./inbound_call.ts";
+import { tooManyCalls } from "./pending_calls.ts";
+
+/** The id of a tell, which gets no answer. */
+const NO_CALL = 0;
+
+/** The parts of a link that received calls need. */
+export interface CallReceiverParts {
+  readonly host: LinkHost;
+  readonly link: { readonly nodeId: NodeId; readonly isUp: boolean };
+  readonly writer: FrameWriter;
+  readonly bodies: BodyReader;
+  readonly load: InboundLoad;
+  readonly ids: LinkIds;
+  readonly names: ReceivedNames;
+  readonly order: DeliveryOrder;
+}
+
+/**
+ * Decodes each call at once and gives it to its actor in the order of sending.
+ *
+ * A call is decoded when it arrives, even if it must wait behind a large one: the streams in it
+ * have to be known before their items arrive.
+ */
+export class CallReceiver implements ReplyLink {
+  readonly #parts: CallReceiverParts;
+  /** The asks without an answer, by id. */
+  readonly #calls = new CallTable<InboundCall>();
+
+  constructor(parts: CallReceiverParts) {
+    this.#parts = parts;
+  }
+
+  /** The number of asks that wait for an answer of this node. */
+  get size(): number {
+    return this.#calls.size;
+  }
+
+  /**
+   * Takes an `ask` frame.
+   *
+   * @param bulkId The id of the call as a large message; 0 for a small one.
+   */
+  ask(head: HeadReader, body: Body | undefined, bulkId: number): void {
+    const callId = head.varint();
+    if (!this.#parts.ids.isPeers(callId) || this.#calls.get(callId) !== undefined) {
+      throw new PulsingRuntimeError(
+        `Cannot take call ${callId}: its id is not valid for a new call from this peer`,
+        {
+          kind: "protocol-violation",
+        },
+      );
+    }
+    this.#take(head, callId, body, bulkId);
+  }
+
+  /** Takes a `tell` frame. */
+  tell(head: HeadReader, body: Body | undefined, bulkId: number): void {
+    this.#take(head, NO_CALL, body, bulkId);
+  }
+
+  /** Takes a `cancel` frame: the caller has given up. */
+  cancel(head: HeadReader): void {
+    const call = this.#calls.get(head.varint());
+    call?.cancel(this.#parts.bodies.error(head)); // decoded only if the call is pending
+  }
+
+  answer(callId: number, value: unknown): void {
+    const { link, writer } = this.#parts;
+    this.#calls.take(callId);
+    if (!link.isUp) {
+      cancelStream(value);
+      return;
+    }
+    try {
+      writer.reply(callId, value);
+    } catch (error) {
+      writer.failure(callId, error);
+    }
+  }
+
+  fail(callId: number, error: unknown): void {
+    const { link, writer } = this.#parts;
+    this.#calls.take(callId);
+    if (link.isUp) writer.failure(callId, error);
+  }
+
+  refuse(callId: number, error: unknown): void {
+    const { link, writer } = this.#parts;
+    this.#calls.take(callId);
+    if (link.isUp) writer.refusal(callId, error);
+  }
+
+  drop(callId: number): void {
+    this.#calls.take(callId);
+  }
+
+  callerRef(text: string): ActorRef | undefined {
+    const record = readCaller(text);
+    // The host makes a reference, not a proxy, of a record of the form "ref".
+    return record === undefined ? undefined : this.#parts.host.attachRef(record) as ActorRef;
+  }
+
+  /** Cancels all calls because the link is gone. */
+  close(error: Error): void {
+    for (const call of this.#calls.takeAll()) call.cancel(error);
+  }
+
+  #take(head: HeadReader, callId: number, body: Body | undefined, bulkId: number): void {
+    const { host, bodies, names, load, order } = this.#parts;
+    const bytes = sizeOf(head, body);
+    const callHead = readCallHead(head, names);
+    const { target, method, remainingMs } = callHead;
+    let payload: unknown;
+    try {
+      payload = bodies.read(head, body);
+      if (payload === undefined && method !== undefined) payload = []; // a call without arguments
+      if (method !== undefined && !Array.isArray(payload)) throw noArguments(method);
+    } catch (error) {
+      if (callId === NO_CALL) this.#logUndelivered(target, error);
+      else this.fail(callId, error);
+      return order.skip(bulkId);
+    }
+    const call = new InboundCall(this, callId, callHead, payload, bodies.streams);
+    if (remainingMs > 0) call.endAfter(remainingMs, host.clock);
+    const refusal = this.#refusal;
+    if (refusal !== undefined) {
+      this.#refuse(target, call, refusal);
+      return order.skip(bulkId);
+    }
+    call.hold(load, costOf(bytes, bodies.objects));
+    if (callId !== NO_CALL) this.#calls.add(callId, call);
+    // Most calls need no lane. Unlike a closure, the `bind` below costs them no allocation.
+    if (bulkId === 0 && order.isIdle) return this.#deliver(target, callId, call);
+    order.run(actorLane(target), bulkId, this.#deliver.bind(this, target, callId, call));
+  }
+
+  /** The error for a new call if too many already wait for answers or behind large messages. */
+  get #refusal(): PulsingRuntimeError | undefined {
+    const { load, order, host: { limits: { maxPendingCalls } } } = this.#parts;
+    if (load.isFull) return loadIsFull("call");
+    const isFull = this.#calls.size >= maxPendingCalls || order.deferred >= maxPendingCalls;
+    return isFull ? tooManyCalls() : undefined;
+  }
+
+  #deliver(target: string, callId: number, call: InboundCall): void {
+    const { host, link } = this.#parts;
+    if (!link.isUp) return call.release();
+    if (call.isCancelled) {
+      this.#calls.take(callId);
+      return call.release();
+    }
+    const cell = host.cellWithId(target);
+    if (cell !== undefined) {
+      cell.post(call);
+      return;
+    }
+    const { error } = host.endOf(target);
+    this.#refuse(target, call, actorStopped(target, host.nodeId, error));
+  }
+
+  #refuse(target: string, call: InboundCall, error: PulsingRuntimeError): void {
+    const { host } = this.#parts;
+    if (!call.wantsReply) this.#logUndelivered(target, error);
+    host.deadLetters.add(() => deadLetterOf(call, { label: target, actorId: target }, error));
+    call.refuse(error);
+  }
+
+  #logUndelivered(target: string, error: unknown): void {
+    const { host, link } = this.#parts;
+    host.logger.debug("dead letter", { target, from: link.nodeId, error });
+  }
+}
+
+function cancelStream(value: unknown): void {
+  if (value instanceof ReplyStream) void value.cancel();
+}
+
+function noArguments(method: string): PulsingRuntimeError {
+  return new PulsingRuntimeError(`Cannot call method "${method}": its arguments are not a list`, {
+    kind: "invalid-message",
+    method,
+  });
+}

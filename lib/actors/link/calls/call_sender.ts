@@ -1,0 +1,268 @@
+/** Sends calls to actors of the peer, and settles them when their answers arrive. */
+
+import { rejectSoon } from "../../../base/platform/microtask.ts";
+import {
+  type CallOptions,
+  NO_CALL_OPTIONS,
+  withCallOptions,
+} from "../../actor/calls/call_options.ts";
+import { Envelope } from "../../actor/calls/envelope.ts";
+import { type OnRefused, Refusal, refused } from "../../actor/calls/refusal.ts";
+import { failedTell, tellPromise } from "../../actor/calls/tell_promise.ts";
+import { currentEnvelope } from "../../actor/current_call.ts";
+import type { ActorId, ActorPath, NodeId } from "../../../base/address.ts";
+import type { PulsingRuntimeError } from "../../../base/errors.ts";
+import { FrameKind } from "../../wire/frame.ts";
+import type { Body, BodyReader } from "../body_reader.ts";
+import type { BulkTransfer } from "../bulk/sender.ts";
+import type { FrameWriter } from "../frame_writer.ts";
+import type { HeadReader } from "../frames/head_reader.ts";
+import type { LinkHost } from "../link_host.ts";
+import type { LinkIds } from "../link_ids.ts";
+import {
+  type CallOrigin,
+  outboundAsk,
+  type OutboundCall,
+  outboundTell,
+  relayedCall,
+  type RemoteMessage,
+} from "./outbound_call_data.ts";
+import { type PendingCall, PendingCalls, refuse, tooManyCalls } from "./pending_calls.ts";
+import { askWaiting, isWaiting } from "./ask_cycle_retries.ts";
+
+/** The link on which calls are sent. */
+export interface CallLink {
+  readonly nodeId: NodeId;
+  /** Whether frames can be sent. */
+  readonly isUp: boolean;
+  /** Whether new calls can be sent. */
+  readonly isOpen: boolean;
+  /** Whether so many bytes wait to be sent that senders should pause. */
+  readonly isCongested: boolean;
+  /** Calls back once, when the link is not congested any more. */
+  whenRoom(callback: () => void): void;
+}
+
+/** The parts of a link that sent calls need. */
+export interface CallSenderParts {
+  readonly host: LinkHost;
+  readonly link: CallLink;
+  readonly writer: FrameWriter;
+  readonly bodies: BodyReader;
+  readonly ids: LinkIds;
+  /** Makes the error for calls on a link that is closed. */
+  closedError(): PulsingRuntimeError;
+  /** Makes the error for a message that the end of the link has cut off. */
+  unsentError(): PulsingRuntimeError;
+}
+
+/** Sends asks, tells and relayed messages. */
+export class CallSender {
+  readonly #parts: CallSenderParts;
+  readonly #pending = new PendingCalls();
+
+  constructor(parts: CallSenderParts) {
+    this.#parts = parts;
+  }
+
+  /** The number of asks that wait for an answer of the peer. */
+  get size(): number {
+    return this.#pending.size;
+  }
+
+  pendingAsks(): readonly PendingCall[] {
+    return this.#pending.values();
+  }
+
+  /** Sends an ask; resolves with the answer. */
+  ask(
+    message: RemoteMessage,
+    options: CallOptions | undefined,
+    onRefused: OnRefused | undefined,
+  ): Promise<unknown> {
+    // The rare cases are methods of their own: a closure here would make every call allocate.
+    const from = currentEnvelope();
+    if (options !== undefined || from?.isCancellable === true) {
+      return this.#askWithin(message, options, onRefused, from);
+    }
+    const { host, ids } = this.#parts;
+    const call = outboundAsk(
+      message,
+      from === undefined ? OUTSIDE : { from, remainingMs: 0 },
+      host.random,
+    );
+    if (call.waiting.length > 0 && isWaiting(call)) {
+      return this.#askWaiting(call, onRefused, from, message.className);
+    }
+    return this.#ask(ids.next(), call, onRefused, from, message.className);
+  }
+
+  /**
+   * Sends a tell. Resolves when the link has room for more, or, for a large or queued tell, once it
+   * is sent.
+   */
+  tell(message: RemoteMessage, options: CallOptions | undefined): Promise<void> {
+    const { host, link, writer } = this.#parts;
+    if (!link.isOpen) return failedTell(this.#parts.closedError());
+    let transfer: BulkTransfer | undefined;
+    try {
+      const origin = { from: currentEnvelope(), options, remainingMs: 0 };
+      transfer = writer.tell(outboundTell(message, origin, host.random)).transfer;
+    } catch (error) {
+      return failedTell(error);
+    }
+    if (transfer !== undefined) return tellPromise(this.#whenSent(transfer));
+    if (!link.isCongested) return SETTLED;
+    return new Promise((resolve) => link.whenRoom(resolve));
+  }
+
+  /** Passes a message on, with the sender it came with; see {@link Link.relay}. */
+  relay(target: ActorId, call: Envelope, path: ActorPath | undefined): Promise<unknown> {
+    const { host, link, writer, ids } = this.#parts;
+    return new Promise((resolve, reject) => {
+      const refuse = (error: Error) => reject(new Refusal(error));
+      if (!link.isOpen) return refuse(this.#parts.closedError());
+      try {
+        const outbound = relayedCall(target, call, host.clock, host.random);
+        if (!call.wantsReply) {
+          const { transfer } = writer.tell(outbound);
+          return resolve(transfer && this.#whenSent(transfer));
+        }
+        if (this.#pending.size >= host.limits.maxPendingCalls) return refuse(tooManyCalls());
+        const callId = ids.next();
+        const sent = writer.ask(callId, outbound);
+        this.#pending.add(callId, {
+          resolve,
+          reject,
+          path,
+          className: undefined,
+          method: outbound.method,
+          from: RELAYED,
+          sent,
+          onRefused: refuseRelayed,
+        });
+        call.whenCancelled((reason) => {
+          this.#cancel(callId, reason);
+          reject(reason);
+        });
+      } catch (error) {
+        reject(error);
+      }
+    });
+  }
+
+  /** Takes a `reply` frame. */
+  onReply(head: HeadReader, body: Body | undefined): void {
+    const { bodies } = this.#parts;
+    const call = this.#pending.take(head.varint());
+    try {
+      const value = bodies.read(head, body, call === undefined ? "drop" : "keep");
+      if (call !== undefined && bodies.streams.length > 0) {
+        for (const stream of bodies.streams) stream.openedBy(call);
+      }
+      call?.resolve(value);
+    } catch (error) {
+      call?.reject(error);
+    }
+  }
+
+  /** Takes a `failure` or `refusal` frame. */
+  onFailure(kind: FrameKind, head: HeadReader): void {
+    const call = this.#pending.take(head.varint());
+    if (call === undefined) return; // the caller has given up
+    try {
+      const error = this.#parts.bodies.error(head);
+      if (kind === FrameKind.refusal) refuse(call, error);
+      else call.reject(error);
+    } catch (error) {
+      call.reject(error);
+    }
+  }
+
+  /** Rejects all pending asks because the link is gone. */
+  failAll(error: Error): void {
+    this.#pending.failAll(error, this.#parts.closedError);
+  }
+
+  /** Asks an actor that itself waits for the caller. */
+  #askWaiting(
+    call: OutboundCall,
+    onRefused: OnRefused | undefined,
+    from: Envelope | undefined,
+    className: string | undefined,
+  ): Promise<unknown> {
+    const { host, ids } = this.#parts;
+    const send = (fallback: OnRefused) => this.#ask(ids.next(), call, fallback, from, className);
+    return askWaiting(send, onRefused, host.clock);
+  }
+
+  /** Asks with options, or with a caller that may give up: either can end the wait early. */
+  #askWithin(
+    message: RemoteMessage,
+    options: CallOptions | undefined,
+    onRefused: OnRefused | undefined,
+    from: Envelope | undefined,
+  ): Promise<unknown> {
+    const { host: { clock, random }, link, ids } = this.#parts;
+    const operation = message.method ?? "ask";
+    const target = { path: message.path, actorId: message.target, nodeId: link.nodeId };
+    return withCallOptions(
+      { clock, options: options ?? NO_CALL_OPTIONS, operation, target, from },
+      (deadline) => {
+        const callId = ids.next();
+        const remainingMs = deadline === 0 ? 0 : Math.max(1, deadline - clock.now());
+        const call = outboundAsk(message, { from, options, remainingMs }, random);
+        const reply = this.#ask(callId, call, onRefused, from, message.className);
+        return { reply, cancel: (reason) => this.#cancel(callId, reason) };
+      },
+    );
+  }
+
+  #ask(
+    callId: number,
+    call: OutboundCall,
+    onRefused: OnRefused | undefined,
+    from: Envelope | undefined,
+    className: string | undefined,
+  ): Promise<unknown> {
+    const { host, link, writer } = this.#parts;
+    const { promise, resolve, reject } = Promise.withResolvers(); // saves each call a closure
+    try {
+      if (!link.isOpen) resolve(refused(this.#parts.closedError(), onRefused));
+      else if (this.#pending.size >= host.limits.maxPendingCalls) {
+        resolve(rejectSoon(tooManyCalls()));
+      } else {
+        const sent = writer.ask(callId, call);
+        const { path, method } = call;
+        const pending = { resolve, reject, path, className, method, from, sent, onRefused };
+        this.#pending.add(callId, pending);
+      }
+    } catch (error) {
+      resolve(rejectSoon(error));
+    }
+    return promise;
+  }
+
+  #cancel(callId: number, reason: unknown): void {
+    const { link, writer } = this.#parts;
+    if (this.#pending.giveUp(callId, reason) && link.isUp) writer.cancel(callId, reason);
+  }
+
+  #whenSent(transfer: BulkTransfer): Promise<void> {
+    return new Promise((resolve, reject) =>
+      transfer.whenSettled((isSent) => isSent ? resolve() : reject(this.#parts.unsentError()))
+    );
+  }
+}
+
+const SETTLED: Promise<void> = Promise.resolve();
+
+/** The origin of a call that no actor makes, and that has no options. */
+const OUTSIDE: CallOrigin = { from: undefined, remainingMs: 0 };
+
+/** The origin of a relayed message. It marks the answer as awaited. */
+const RELAYED = new Envelope(undefined, undefined);
+
+function refuseRelayed(error: Error): Promise<never> {
+  return rejectSoon(new Refusal(error));
+}

@@ -1,0 +1,148 @@
+/** A call that arrived over a link. */
+
+import type { ActorRef } from "../../actor/actor_ref.ts";
+import type { WaitingActor } from "../../actor/calls/ask_cycle.ts";
+import { TraceChain, withTracestate } from "../../actor/calls/trace_chain.ts";
+import { USER_HEADER, withoutUser } from "../../actor/calls/call_user.ts";
+import { Envelope } from "../../actor/calls/envelope.ts";
+import { PulsingTimeoutError } from "../../../base/errors.ts";
+import type { Clock, Timer } from "../../../base/platform/clock.ts";
+import type { InboundLoad } from "../inbound_load.ts";
+import { cancelUnread, type InboundStream } from "../streams/inbound_stream.ts";
+import { type CallHead, TRACESTATE_HEADER } from "./call_head.ts";
+
+/** Where a call came from, and where its answer goes. */
+export interface ReplyLink {
+  /** Sends the answer, or an error when the answer cannot be sent. */
+  answer(callId: number, value: unknown): void;
+  /** Sends an error. */
+  fail(callId: number, error: unknown): void;
+  /** Answers that no actor has handled the call and none will. */
+  refuse(callId: number, error: unknown): void;
+  /** Forgets a call without sending an answer: its caller has given up. */
+  drop(callId: number): void;
+  /** Makes a live reference to the calling actor; `undefined` for a malformed text. */
+  callerRef(text: string): ActorRef | undefined;
+}
+
+/** An envelope whose answer goes back over the link; the actor handles it like any other. */
+export class InboundCall extends Envelope {
+  readonly #link: ReplyLink;
+  readonly #callId: number;
+  readonly #head: CallHead;
+  readonly #streams: readonly InboundStream[];
+  #timer: Timer | undefined = undefined;
+  #isAnswered = false;
+  #isLate = false;
+  #load: InboundLoad | undefined = undefined;
+  #cost = 0;
+
+  /**
+   * @param callId The id of an ask; 0 for a tell.
+   * @param streams The streams in the payload.
+   */
+  constructor(
+    link: ReplyLink,
+    callId: number,
+    head: CallHead,
+    payload: unknown,
+    streams: readonly InboundStream[],
+  ) {
+    super(head.method, payload);
+    this.#link = link;
+    this.#callId = callId;
+    this.#head = head;
+    this.#streams = streams;
+    let { headers } = head;
+    const state = headers?.[TRACESTATE_HEADER];
+    if (head.trace !== undefined) {
+      this.chain = new TraceChain(withTracestate(head.trace, state), headers?.[USER_HEADER]);
+    }
+    if (state !== undefined) {
+      const { [TRACESTATE_HEADER]: _, ...others } = { ...headers };
+      headers = others;
+    }
+    this.headers = withoutUser(headers);
+  }
+
+  override get callerRef(): ActorRef | undefined {
+    const { caller } = this.#head;
+    return caller === undefined ? undefined : this.#link.callerRef(caller);
+  }
+
+  override get remoteWaitingActors(): readonly WaitingActor[] {
+    return this.#head.waiting;
+  }
+
+  override get isCancellable(): boolean {
+    return true;
+  }
+
+  /** Adds the call to the load of its link until {@link InboundCall.release}. */
+  hold(load: InboundLoad, cost: number): void {
+    load.add(cost);
+    this.#load = load;
+    this.#cost = cost;
+  }
+
+  /** Cancels the call at its deadline, even if the peer sends no cancel. */
+  endAfter(remainingMs: number, clock: Clock): void {
+    this.deadline = clock.now() + remainingMs;
+    this.#timer = clock.setTimer(() => {
+      // The caller's own timer may fire later: it would accept an answer that is sent from here on.
+      this.#isLate = true;
+      this.cancel(new PulsingTimeoutError(this.method ?? "ask", remainingMs));
+    }, remainingMs);
+  }
+
+  override get wantsReply(): boolean {
+    return this.#callId !== 0;
+  }
+
+  override isStreamError(error: unknown): boolean {
+    return this.#streams.some((stream) => stream.hasFailedWith(error));
+  }
+
+  override succeed(value: unknown): void {
+    this.answered(value);
+    if (this.#mayReply()) this.#link.answer(this.#callId, value);
+    this.release();
+  }
+
+  override fail(error: unknown): void {
+    if (this.#mayReply()) this.#link.fail(this.#callId, error);
+    this.release();
+  }
+
+  override refuse(error: Error): void {
+    if (this.#mayReply()) this.#link.refuse(this.#callId, error);
+    this.release();
+  }
+
+  /** Also releases a message that gets no answer, such as a tell to a generator method. */
+  override done(): void {
+    super.done();
+    this.release();
+  }
+
+  override cancel(reason: unknown): void {
+    this.#timer?.cancel();
+    super.cancel(reason);
+  }
+
+  /** Whether an answer is to be sent: only the first one, and none after the deadline. */
+  #mayReply(): boolean {
+    const isFirst = this.wantsReply && !this.#isAnswered;
+    this.#isAnswered = true;
+    if (isFirst && this.#isLate) this.#link.drop(this.#callId);
+    return isFirst && !this.#isLate;
+  }
+
+  /** Frees what the call holds, and cancels the streams in it that nobody has begun to read. */
+  release(): void {
+    this.#timer?.cancel();
+    this.#load?.add(-this.#cost);
+    this.#load = undefined;
+    cancelUnread(this.#streams);
+  }
+}

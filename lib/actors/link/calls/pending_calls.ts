@@ -1,0 +1,104 @@
+/** The asks of one link that wait for their answer. */
+
+import type { OnRefused } from "../../actor/calls/refusal.ts";
+import type { Envelope } from "../../actor/calls/envelope.ts";
+import { actorStopped } from "../../actor/cell/stopped_target.ts";
+import { type ActorPath, isId } from "../../../base/address.ts";
+import { isPulsingError, PulsingRuntimeError } from "../../../base/errors.ts";
+import type { Sent } from "../body_writer.ts";
+import { CallTable } from "./call_table.ts";
+
+/** An ask that was sent. */
+export interface PendingCall {
+  readonly resolve: (value: unknown) => void;
+  readonly reject: (error: unknown) => void;
+  /** The path of the actor that is asked. */
+  readonly path: ActorPath | undefined;
+  /** The class of the actor that is asked. */
+  readonly className: string | undefined;
+  readonly method: string | undefined;
+  /** The message whose handler asks. */
+  readonly from: Envelope | undefined;
+  readonly sent: Sent;
+  /** Sends the message elsewhere when no actor has handled it. */
+  readonly onRefused: OnRefused | undefined;
+}
+
+/**
+ * Unanswered asks, by id. An ask is removed when its caller gives up, so a late answer is ignored.
+ */
+export class PendingCalls {
+  readonly #calls = new CallTable<PendingCall>();
+
+  get size(): number {
+    return this.#calls.size;
+  }
+
+  values(): readonly PendingCall[] {
+    return this.#calls.values();
+  }
+
+  add(callId: number, call: PendingCall): void {
+    this.#calls.add(callId, call);
+  }
+
+  /** Removes and returns a call; `undefined` when its caller has given up. */
+  take(callId: number): PendingCall | undefined {
+    return this.#calls.take(callId);
+  }
+
+  /**
+   * Removes a call whose caller gives up, and stops what is still being sent of it.
+   *
+   * @returns Whether the peer has to be told: the call was pending, and was already sent.
+   */
+  giveUp(callId: number, reason: unknown): boolean {
+    const call = this.take(callId);
+    if (call === undefined) return false;
+    call.sent.transfer?.drop();
+    for (const stream of call.sent.streams ?? []) stream.fail(reason);
+    return call.sent.transfer?.isWithheld !== true;
+  }
+
+  /**
+   * Rejects all calls because the link is gone.
+   *
+   * @param refusal Makes the error for calls that never left, which may go elsewhere.
+   */
+  failAll(error: Error, refusal: () => Error): void {
+    for (const call of this.#calls.takeAll()) {
+      // Later, so that the node knows of the loss when it looks for another actor.
+      if (call.sent.transfer?.isWithheld) queueMicrotask(() => refuse(call, refusal()));
+      else call.reject(error);
+    }
+  }
+}
+
+/** Settles a call that no actor has handled: it is sent elsewhere if its sender can do that. */
+export function refuse(
+  call: Omit<PendingCall, "className" | "from">,
+  refusal: Error,
+): void {
+  const { resolve, reject, path, sent, onRefused } = call;
+  const error = path === undefined ? refusal : withPath(path, refusal);
+  // A call cannot be resent if its streams have begun, or its transferred buffers are gone.
+  const canBeResent = sent.streams === undefined && sent.hasTransferredBuffers !== true;
+  if (onRefused === undefined || !canBeResent) reject(error);
+  else resolve(onRefused(error));
+}
+
+/** Names the actor by its path: the peer may know only the id of an actor that has stopped. */
+function withPath(path: ActorPath, error: Error): Error {
+  if (!isPulsingError(error, "actor-stopped")) return error;
+  const { actor = "", nodeId = "", cause } = error;
+  return isId(actor) ? actorStopped(path, nodeId, cause as Error | undefined) : error;
+}
+
+/** The error for a call above `limits.maxPendingCalls`, on either side. */
+export function tooManyCalls(): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    "Cannot send call: too many calls on this link are unanswered, await earlier ones first " +
+      '(limit "maxPendingCalls")',
+    { kind: "limit-exceeded", retryable: true },
+  );
+}

@@ -1,0 +1,284 @@
+/** The target of a reference to an actor of another node or another thread. */
+
+import type { ActorTarget } from "../../actor/actor_ref.ts";
+import {
+  type CallOptions,
+  NO_CALL_OPTIONS,
+  withCallOptions,
+} from "../../actor/calls/call_options.ts";
+import { captureSender, currentEnvelope, GatedTarget } from "../../actor/current_call.ts";
+import type { Watcher } from "../../actor/termination_notice.ts";
+import type { EndMode } from "../../actor/stop_options.ts";
+import type { CellNode } from "../../actor/cell/cell_node.ts";
+import type { Envelope } from "../../actor/calls/envelope.ts";
+import { type OnRefused, Refusal } from "../../actor/calls/refusal.ts";
+import {
+  askThrough,
+  type InterceptedMessage,
+  type InterceptedTarget,
+  tellThrough,
+} from "../../actor/calls/intercepted_send.ts";
+import type { Interceptors } from "../../actor/calls/interceptors.ts";
+import { refusedTell, tellPromise } from "../../actor/calls/tell_promise.ts";
+import type { ActorId, ActorPath, NodeId } from "../../../base/address.ts";
+import { machineOf } from "../../../base/platform/clock.ts";
+import { asError } from "../../../base/errors.ts";
+import type { Link } from "../link.ts";
+import type { Addressee } from "../link_host.ts";
+import type { RemoteMessage } from "./outbound_call_data.ts";
+
+/** An actor that is not on this node, and how to reach it. */
+export interface RemoteActor {
+  readonly actorId: ActorId;
+  readonly nodeId: NodeId;
+  readonly path: ActorPath | undefined;
+  /** `host:port` of its node. */
+  readonly address: string | undefined;
+  readonly className: string | undefined;
+}
+
+/** What the calls of a node go through, wherever their actors are. */
+export type CallingNode = Pick<
+  CellNode,
+  "clock" | "random" | "withTimeout" | "interceptors" | "observer" | "terminate"
+>;
+
+/** How references reach the actors of other nodes or threads. */
+export interface RemoteTargetNode {
+  readonly local: CallingNode;
+  /**
+   * Returns the link to an actor, or opens it.
+   *
+   * Messages that wait for a link are sent in the order in which they began to wait.
+   */
+  open(actor: RemoteActor): Link | Promise<Link>;
+  /** Returns the name for an actor on that link, mostly its id. */
+  nameOf(actor: RemoteActor): string;
+  /**
+   * Counts one more message that waits for the link.
+   *
+   * @throws {PulsingRuntimeError} kind `"limit-exceeded"`, retryable: too many wait already.
+   */
+  waitForLink(actor: RemoteActor): void;
+  /** Copies a message that waits for its link, so that its owner may go on changing it. */
+  copy(message: unknown): unknown;
+  /** Tells a watcher, once, when an actor ends. */
+  watch(actor: RemoteActor, watcher: Watcher): void;
+  /** Takes back a {@link RemoteTargetNode.watch}. */
+  unwatch(actor: RemoteActor, watcher: Watcher): void;
+}
+
+/** Sends messages over the link to the actor's node, which the first message opens. */
+export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee {
+  readonly actorId: ActorId;
+  readonly nodeId: NodeId;
+  readonly path: ActorPath | undefined;
+  readonly address: string | undefined;
+  readonly className: string | undefined;
+  readonly #node: RemoteTargetNode;
+
+  constructor(node: RemoteTargetNode, actor: RemoteActor) {
+    super();
+    this.#node = node;
+    this.actorId = actor.actorId;
+    this.nodeId = actor.nodeId;
+    this.path = actor.path;
+    this.address = actor.address;
+    this.className = actor.className;
+    machineOf(node.local.clock)?.adoptTarget(this);
+  }
+
+  askNow(
+    method: string | undefined,
+    payload: unknown,
+    given?: CallOptions,
+    onRefused?: OnRefused,
+  ): Promise<unknown> {
+    const { interceptors, withTimeout } = this.#node.local;
+    const options = withTimeout === undefined ? given : withTimeout(this, given);
+    if (interceptors === undefined) return this.#ask(method, payload, options, onRefused);
+    return this.#askIntercepted(interceptors, { method, payload, options }, onRefused);
+  }
+
+  tellNow(
+    method: string | undefined,
+    payload: unknown,
+    options?: CallOptions,
+    onRefused?: OnRefused,
+  ): Promise<void> {
+    const { interceptors } = this.#node.local;
+    if (interceptors === undefined) return this.#tell(method, payload, options, onRefused);
+    return tellThrough(
+      this.#way(interceptors),
+      { method, payload, options },
+      (payload, options) => this.#tell(method, payload, options, onRefused),
+    );
+  }
+
+  watch(watcher: Watcher): void {
+    this.#node.watch(this, watcher);
+  }
+
+  unwatch(watcher: Watcher): void {
+    this.#node.unwatch(this, watcher);
+  }
+
+  terminate(mode: EndMode, options?: CallOptions): Promise<void> {
+    return this.#node.local.terminate(this, mode, options);
+  }
+
+  /** Passes on a message of another node or thread, whose answer goes back to it. */
+  post(message: Envelope): void {
+    void this.#relay(message).then(
+      (value) => message.succeed(value),
+      (error) => {
+        const refusal = Refusal.errorOf(error);
+        if (refusal === undefined) message.fail(error);
+        else message.refuse(refusal);
+      },
+    ).then(() => message.done());
+  }
+
+  async #relay(message: Envelope): Promise<unknown> {
+    const send = (link: Link) => link.relay(this.#node.nameOf(this), message, this.path);
+    const link = this.#node.open(this);
+    if (!(link instanceof Promise)) return await send(link);
+    this.#node.waitForLink(this);
+    return await link.then(send, refuse);
+  }
+
+  /** Asks through interceptors. Separate, so that other calls allocate no closure. */
+  #askIntercepted(
+    interceptors: Interceptors,
+    message: InterceptedMessage,
+    onRefused: OnRefused | undefined,
+  ): Promise<unknown> {
+    return askThrough(
+      this.#way(interceptors),
+      message,
+      (payload, options) => this.#ask(message.method, payload, options, onRefused),
+    );
+  }
+
+  #way(interceptors: Interceptors): InterceptedTarget {
+    const { random, clock, observer } = this.#node.local;
+    return { interceptors, observer, clock, random, target: this };
+  }
+
+  #ask(
+    method: string | undefined,
+    payload: unknown,
+    options: CallOptions | undefined,
+    onRefused: OnRefused | undefined,
+  ): Promise<unknown> {
+    const { observer } = this.#node.local;
+    if (observer === undefined) return this.#sendAsk(method, payload, options, onRefused);
+    const call = { kind: "ask", target: this, method, options, onRefused } as const;
+    return observer.send(call, this.#sendAsk.bind(this, method, payload));
+  }
+
+  #sendAsk(
+    method: string | undefined,
+    payload: unknown,
+    options: CallOptions | undefined,
+    onRefused: OnRefused | undefined,
+  ): Promise<unknown> {
+    const { path, className } = this;
+    const message = { target: this.#node.nameOf(this), path, className, method, payload };
+    const link = this.#node.open(this);
+    if (!(link instanceof Promise)) return link.ask(message, options, onRefused);
+    return this.#askWhenOpen(link, message, options, onRefused);
+  }
+
+  /** Asks when the link is up; the time until then counts against the timeout of the call. */
+  #askWhenOpen(
+    link: Promise<Link>,
+    message: RemoteMessage,
+    options: CallOptions | undefined,
+    onRefused: OnRefused | undefined,
+  ): Promise<unknown> {
+    const { clock } = this.#node.local;
+    const caller = new AbortController();
+    const { signal } = caller;
+    const wait = {
+      clock,
+      options: options ?? NO_CALL_OPTIONS,
+      operation: message.method ?? "ask",
+      target: this,
+      from: currentEnvelope(),
+    };
+    return withCallOptions(wait, (deadline) => {
+      const reply = this.#whenOpen(
+        link,
+        message.payload,
+        (open, copy) => {
+          signal.throwIfAborted();
+          const left = deadline === 0 ? {} : { timeoutMs: Math.max(1, deadline - clock.now()) };
+          const rest = options && { ...options, signal, ...left };
+          return open.ask({ ...message, payload: copy }, rest, onRefused);
+        },
+        onRefused && ((error) => {
+          signal.throwIfAborted(); // a caller that has given up does not send it elsewhere
+          return onRefused(error);
+        }),
+      );
+      return { reply, cancel: (reason) => caller.abort(reason) };
+    });
+  }
+
+  #tell(
+    method: string | undefined,
+    payload: unknown,
+    options: CallOptions | undefined,
+    onRefused: OnRefused | undefined,
+  ): Promise<void> {
+    const { observer } = this.#node.local;
+    if (observer === undefined) return this.#sendTell(method, payload, options, onRefused);
+    const call = { kind: "tell", target: this, method, options, onRefused } as const;
+    return observer.send(call, this.#sendTell.bind(this, method, payload));
+  }
+
+  #sendTell(
+    method: string | undefined,
+    payload: unknown,
+    options: CallOptions | undefined,
+    onRefused: OnRefused | undefined,
+  ): Promise<void> {
+    const target = this.#node.nameOf(this);
+    const link = this.#node.open(this);
+    const message = { target, method, payload };
+    if (link instanceof Promise) return this.#tellWhenOpen(link, message, options, onRefused);
+    return link.tell(message, options);
+  }
+
+  #tellWhenOpen(
+    link: Promise<Link>,
+    message: RemoteMessage,
+    options: CallOptions | undefined,
+    onRefused: OnRefused | undefined,
+  ): Promise<void> {
+    const send = (open: Link, payload: unknown) => open.tell({ ...message, payload }, options);
+    const onFailure = onRefused && ((error: Error) => refusedTell(error, onRefused));
+    return tellPromise(this.#whenOpen(link, message.payload, send, onFailure));
+  }
+
+  /** Copies the message now and sends the copy when the link is up, for the current actor. */
+  async #whenOpen<R>(
+    link: Promise<Link>,
+    payload: unknown,
+    send: (link: Link, payload: unknown) => Promise<R>,
+    onRefused?: (error: Error) => Promise<R>,
+  ): Promise<R> {
+    this.#node.waitForLink(this); // first, since it limits the number of copies
+    const copy = this.#node.copy(payload);
+    const sender = captureSender(this.#node.local);
+    return await link.then(
+      (open) => sender.run(() => send(open, copy)),
+      onRefused && ((error) => sender.run(() => onRefused(asError(error)))),
+    );
+  }
+}
+
+function refuse(error: unknown): never {
+  throw new Refusal(asError(error));
+}

@@ -1,0 +1,78 @@
+/** Logs refused links that stay refused until somebody changes the settings of a node. */
+
+import { PeerWithoutPassphraseError } from "../../../base/contracts/tls_credentials.ts";
+import { asError, isPulsingError } from "../../../base/errors.ts";
+import type { Logger } from "../../../base/platform/logger.ts";
+import type { RateLimitedWarnings } from "../../../base/platform/rate_limited_warnings.ts";
+import { HandshakeRejected } from "../handshake/handshake_messages.ts";
+
+/**
+ * Reasons of rejections that get a kind of warning of their own.
+ *
+ * A peer may send any text as its reason. The logs remember the kinds of their warnings, so such a
+ * text must not become one.
+ */
+const KNOWN_REASONS: ReadonlySet<string> = new Set(["protocol", "cluster", "passphrase"]);
+
+/**
+ * Says why a link stays refused until somebody changes the settings of a node.
+ *
+ * @returns One of a fixed set of reasons; `undefined` when the link may come up later. Also
+ *   `undefined` when a node has met itself, where nothing has to be changed, and when two nodes
+ *   have one id, which the cluster part logs.
+ */
+export function lastingRefusal(error: unknown): string | undefined {
+  if (!isPulsingError(error, "handshake-failed") || error.retryable) return undefined;
+  if (error instanceof PeerWithoutPassphraseError) return "passphrase";
+  if (!(error instanceof HandshakeRejected)) return "no-node";
+  const { reason } = error;
+  if (reason === "self" || reason === "taken") return undefined;
+  return KNOWN_REASONS.has(reason) ? reason : "other";
+}
+
+/** Logs the peers that this node refuses. */
+export class RefusedPeers {
+  readonly #warnings: RateLimitedWarnings;
+  readonly #logger: Logger;
+
+  constructor(warnings: RateLimitedWarnings, logger: Logger) {
+    this.#warnings = warnings;
+    this.#logger = logger;
+  }
+
+  /** Logs why an incoming connection did not become a link. */
+  refused(thrown: unknown): void {
+    const error = asError(thrown);
+    const lasting = lastingRefusal(error);
+    if (!(error instanceof HandshakeRejected) || lasting === undefined) {
+      return this.#logger.debug("incoming link refused", { error });
+    }
+    const { reason, kind, address } = error;
+    const fields = { reason, kind, address, error };
+    this.#warnings.warn(`refused: ${lasting}`, "incoming link refused", fields);
+  }
+}
+
+/** Logs the seeds that refuse this node: one warning for each seed and reason. */
+export class RefusingSeeds {
+  readonly #logger: Logger;
+  /** The reasons that were logged, by seed. */
+  readonly #logged = new Map<string, Set<string>>();
+
+  constructor(logger: Logger) {
+    this.#logger = logger;
+  }
+
+  /**
+   * Logs why a seed was not reached, if it refuses this node.
+   *
+   * @param seed The seed as the user wrote it, so that there are only as many as were given.
+   */
+  failed(seed: string, error: Error): void {
+    const reason = lastingRefusal(error);
+    const logged = this.#logged.get(seed) ?? new Set();
+    if (reason === undefined || logged.has(reason)) return;
+    this.#logged.set(seed, logged.add(reason));
+    this.#logger.warn("seed refuses this node", { seed, reason, error });
+  }
+}

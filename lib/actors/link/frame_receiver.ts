@@ -1,0 +1,237 @@
+/**
+ * Takes the frames that the peer sends after the handshake, and gives each to its part of the link.
+ *
+ * @module
+ */
+
+import { TERMINATION_REASONS } from "../actor/termination_notice.ts";
+import { PulsingRuntimeError } from "../../base/errors.ts";
+import { FrameKind } from "../wire/frame.ts";
+import type { Body, BodyReader } from "./body_reader.ts";
+import { type BulkArrival, BulkReceiver } from "./bulk/receiver.ts";
+import type { BulkSender } from "./bulk/sender.ts";
+import { CallReceiver } from "./calls/call_receiver.ts";
+import type { CallSender } from "./calls/call_sender.ts";
+import type { FrameWriter } from "./frame_writer.ts";
+import { actorLane, DeliveryOrder, streamLane } from "./frames/delivery_order.ts";
+import { HeadReader } from "./frames/head_reader.ts";
+import { ReceivedNames } from "./frames/interned_names.ts";
+import type { Goodbye } from "./goodbye.ts";
+import type { Link } from "./link.ts";
+import type { LinkHost } from "./link_host.ts";
+import type { LinkIds } from "./link_ids.ts";
+import { InboundWatches } from "./inbound_watches.ts";
+import { ItemReceiver } from "./streams/item_receiver.ts";
+import type { StreamTable } from "./streams/stream_table.ts";
+
+/** The parts of a link that handle its frames. */
+export interface FrameReceiverParts {
+  readonly host: LinkHost;
+  readonly link: Link;
+  readonly writer: FrameWriter;
+  readonly bodies: BodyReader;
+  readonly streams: StreamTable;
+  readonly ids: LinkIds;
+  readonly calls: CallSender;
+  readonly bulk: BulkSender;
+  readonly goodbye: Goodbye;
+}
+
+/**
+ * Decodes the frames of one link.
+ *
+ * A large message takes its place in the order of delivery when it is announced. When its last byte
+ * has arrived, it is handled like a small frame of its kind.
+ */
+export class FrameReceiver {
+  readonly #parts: FrameReceiverParts;
+  readonly #head = new HeadReader();
+  readonly #names: ReceivedNames;
+  readonly #order = new DeliveryOrder();
+  readonly #bulk: BulkReceiver;
+  readonly #calls: CallReceiver;
+  readonly #items: ItemReceiver;
+  readonly #watches: InboundWatches;
+
+  constructor(parts: FrameReceiverParts) {
+    this.#parts = parts;
+    const { host, link, writer, bodies, streams, ids } = parts;
+    const { load } = link;
+    const names = new ReceivedNames(host.limits);
+    this.#names = names;
+    const order = this.#order;
+    this.#bulk = new BulkReceiver(host.limits, (bytes) => writer.taken(bytes));
+    this.#calls = new CallReceiver({ host, link, writer, bodies, load, ids, names, order });
+    this.#items = new ItemReceiver({ writer, bodies, streams, load, order });
+    this.#watches = new InboundWatches({
+      cellWithId: (actorId) => host.cellWithId(actorId),
+      endOf: (actorId) => host.endOf(actorId),
+      terminated: (notice) => writer.terminated(notice),
+      refused: (actorId) => writer.unwatched(actorId),
+      full: (watches) => {
+        const text = "watch refused: the peer watches too many actors";
+        host.warnings.warn("watch refused here", text, { nodeId: link.nodeId, watches });
+      },
+    }, host.limits.watches);
+  }
+
+  /** The number of asks that wait for an answer of this node. */
+  get callCount(): number {
+    return this.#calls.size;
+  }
+
+  /** Whether a large message is arriving. */
+  get isReceivingBulk(): boolean {
+    return this.#bulk.size > 0;
+  }
+
+  /** Takes a frame whose payload is `bytes` from `start` to `end`. */
+  frame(kind: number, bytes: Uint8Array, start: number, end: number): void {
+    this.#handle(kind, this.#headOf(bytes, start, end), undefined, 0);
+  }
+
+  /** Takes a part of a `chunk` frame, of which `left` bytes are still to come. */
+  chunkPart(bytes: Uint8Array, start: number, end: number, left: number): void {
+    this.#chunk(this.#headOf(bytes, start, end), left);
+  }
+
+  /** Takes buffers that the connection hands over. */
+  buffers(buffers: readonly ArrayBuffer[]): void {
+    this.#handleBulk(this.#bulk.handed(buffers));
+  }
+
+  /** Cancels the calls and ends the watches of the peer because the link is gone. */
+  close(error: Error): void {
+    this.#watches.close();
+    this.#calls.close(error);
+    this.#order.close();
+  }
+
+  /**
+   * Handles a frame for an actor, a call or a stream.
+   *
+   * @param body The body of a large message; that of a small one follows the head.
+   * @param bulkId The id of a large message; 0 for a small one.
+   */
+  #handle(kind: number, head: HeadReader, body: Body | undefined, bulkId: number): void {
+    const { streams, calls } = this.#parts;
+    switch (kind as FrameKind) {
+      case FrameKind.ask:
+        return this.#calls.ask(head, body, bulkId);
+      case FrameKind.tell:
+        return this.#calls.tell(head, body, bulkId);
+      case FrameKind.cancel:
+        return this.#calls.cancel(head);
+      case FrameKind.reply:
+        return calls.onReply(head, body);
+      case FrameKind.failure:
+      case FrameKind.refusal:
+        return calls.onFailure(kind as FrameKind, head);
+      case FrameKind.item:
+        return this.#items.item(head, body, bulkId);
+      case FrameKind.end:
+      case FrameKind.fault:
+        return this.#items.end(kind as FrameKind, head);
+      case FrameKind.credit:
+        return streams.outbound(head.varint())?.grant({
+          items: head.varint(),
+          bytes: head.varint(),
+        });
+      case FrameKind.stop:
+        return streams.outbound(head.varint())?.stop();
+      case FrameKind.watch:
+        return this.#watches.add(this.#names.read(head));
+      case FrameKind.unwatch:
+        return this.#watches.remove(this.#names.read(head));
+      case FrameKind.terminated:
+        return this.#terminated(head);
+      default:
+        return this.#handleOther(kind, head, body);
+    }
+  }
+
+  /** Handles a frame for the link or the node. */
+  #handleOther(kind: number, head: HeadReader, body: Body | undefined): void {
+    const { host, link, writer, bodies, bulk, goodbye } = this.#parts;
+    switch (kind as FrameKind) {
+      case FrameKind.intern:
+        return this.#names.learn(head);
+      case FrameKind.bulk:
+        return this.#announced(head);
+      case FrameKind.chunk:
+        return this.#chunk(head, 0);
+      case FrameKind.drop:
+        return this.#order.skip(this.#bulk.drop(head)?.id ?? 0);
+      case FrameKind.handed:
+        return this.#bulk.expect(head);
+      case FrameKind.taken:
+        return bulk.taken(head.varint());
+      case FrameKind.control:
+        return host.onControl(link, bodies.read(head, body, "drop"));
+      case FrameKind.unwatched:
+        return host.onUnwatched(link, this.#names.read(head));
+      case FrameKind.ping:
+        return writer.bare(FrameKind.pong);
+      case FrameKind.pong:
+      case FrameKind.unknown:
+        return;
+      case FrameKind.goodbye:
+        return goodbye.received();
+      case FrameKind.hello:
+      case FrameKind.welcome:
+      case FrameKind.reject:
+      case FrameKind.confirm:
+        throw new PulsingRuntimeError(`Cannot take frame ${kind}: the handshake is over`, {
+          kind: "protocol-violation",
+        });
+      default:
+        return writer.unknown(kind);
+    }
+  }
+
+  #terminated(head: HeadReader): void {
+    const { host, link, bodies } = this.#parts;
+    const id = this.#names.read(head);
+    const reason = TERMINATION_REASONS[head.byte()] ?? "stopped";
+    const error = head.isAtEnd ? undefined : bodies.error(head);
+    host.onTerminated(link, { id, reason, ...(error !== undefined && { error }) });
+  }
+
+  /** Reserves the place of a large message in its lane, if its kind of frame has one. */
+  #announced(head: HeadReader): void {
+    const { id, kind, head: fields } = this.#bulk.announce(head);
+    const reader = readerOf(fields);
+    if (kind === FrameKind.ask) reader.varint(); // the call id
+    if (kind === FrameKind.ask || kind === FrameKind.tell) {
+      reader.byte(); // the flags
+      this.#order.reserve(actorLane(this.#names.read(reader)), id);
+    } else if (kind === FrameKind.item) {
+      this.#order.reserve(streamLane(reader.varint()), id);
+    }
+  }
+
+  #chunk(head: HeadReader, left: number): void {
+    const arrival = this.#bulk.chunk(head, left);
+    if (arrival !== undefined) this.#handleBulk(arrival);
+  }
+
+  #handleBulk({ id, kind, head, body, buffers }: BulkArrival): void {
+    this.#handle(kind, readerOf(head), { bytes: body, buffers }, id);
+  }
+
+  #headOf(bytes: Uint8Array, start: number, end: number): HeadReader {
+    if (this.#bulk.expectsBuffers) {
+      throw new PulsingRuntimeError("Cannot take frame: buffers were to be handed over before it", {
+        kind: "protocol-violation",
+      });
+    }
+    this.#head.reset(bytes, start, end);
+    return this.#head;
+  }
+}
+
+function readerOf(head: Uint8Array): HeadReader {
+  const reader = new HeadReader();
+  reader.reset(head, 0, head.length);
+  return reader;
+}

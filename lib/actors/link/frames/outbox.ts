@@ -1,0 +1,280 @@
+/**
+ * Collects the frames that one link sends, and writes those of one turn to the connection at once.
+ *
+ * @module
+ */
+
+import type { Connection } from "../../../base/contracts/transport.ts";
+import { ByteWriter } from "../../wire/byte_writer.ts";
+import { FrameKind, LENGTH_BYTES } from "../../wire/frame.ts";
+import { inMicrotask, splitWorkCount } from "../../../base/platform/microtask.ts";
+import { afterMicrotasks } from "../../../base/platform/after_microtasks.ts";
+import { HEAD_ROOM } from "./slab_pool.ts";
+
+/** Bytes that are written without waiting for the end of the turn. */
+const FULL_BYTES = 262_144;
+
+/**
+ * The first calls of a larger burst are written ahead of the rest, so that the peer handles them
+ * while this side makes the others. That adds a third to the rate (`bench peers remote-256`).
+ */
+const HEAD_START_CALLS = 128;
+
+/** Rounds of the microtask queue for which a write waits at most. */
+const MAX_ROUNDS = 8;
+
+/** Rounds for which a write waits for the next item of a stream. Each generator takes about four. */
+const ITEM_ROUNDS = 24;
+
+/**
+ * The pending bytes at which a write stops counting rounds, and waits until the microtask queue is
+ * empty instead. Counting doubles the microtasks of a fast producer (`bench peers stream`).
+ */
+const BURST_BYTES = 512;
+
+/**
+ * The pending bytes at which a write stops waiting for items, so that both ends work at the same
+ * time.
+ */
+const BATCH_BYTES = 8_192;
+
+/**
+ * Collects frames and writes them together at the end of the turn of the event loop.
+ *
+ * One write costs as much as encoding some twenty frames. So the outbox waits as long as each round
+ * of the microtask queue adds frames, for up to eight rounds: an answer resolves a promise, whose
+ * owner sends the next call. An async generator needs several rounds for each item, so streams can
+ * ask for more with {@link Outbox.expectItem}. The first calls of a large burst do not wait.
+ *
+ * Encoding a message may run code of the user (a getter, an iterable) that sends another message on
+ * the same link. Such a nested frame gets a buffer of its own, and follows the outermost frame.
+ */
+export class Outbox {
+  /** Takes the bytes of the current frame, after {@link Outbox.begin}. */
+  writer: ByteWriter = new ByteWriter();
+  readonly #connection: Connection;
+  /** The writers of the frames around the current one. */
+  readonly #outer: ByteWriter[] = [];
+  /** Nested frames that are complete and wait for the end of the outermost. */
+  #nested: Uint8Array[] = [];
+  /** The number of frames that have begun and not ended. */
+  #depth = 0;
+  #isBlocked = false;
+  #sentBytes = 0;
+  /** Bytes of buffers that were handed over and that the peer may not have taken. */
+  #handedBytes = 0;
+  #isScheduled = false;
+  #isOpen = true;
+  readonly #onRoom: () => void;
+  #rounds = 0;
+  /** Calls of this turn, including those that were written ahead. */
+  #calls = 0;
+  /** Rounds that are left to wait for the next item of a stream. */
+  #itemRounds = 0;
+  /** Whether the next write has something that must not wait for items. */
+  #isHurried = false;
+  /** Bytes that were pending in the round before. */
+  #pendingBefore = 0;
+  /** The {@link splitWorkCount} of the round before. */
+  #splitsBefore = 0;
+  /** Whether the next write waits until no microtask is left. */
+  #isInBurst = false;
+  readonly #onRound = (): void => this.#writeWhenQuiet();
+  readonly #endBurst = (): void => {
+    if (this.#isInBurst) this.hurry();
+  };
+
+  /** @param onRoom Called after each write and each drain, when there may be room for more. */
+  constructor(connection: Connection, onRoom: () => void) {
+    this.#connection = connection;
+    this.#onRoom = onRoom;
+  }
+
+  /** Whether the connection has reported that it is full, and has not drained since. */
+  get isBlocked(): boolean {
+    return this.#isBlocked;
+  }
+
+  /** Bytes given to the connection so far. */
+  get sentBytes(): number {
+    return this.#sentBytes;
+  }
+
+  /** Bytes that the operating system has not taken yet. */
+  get bufferedBytes(): number {
+    return this.writer.pending + this.#connection.bufferedBytes;
+  }
+
+  /** The buffered bytes without handed-over buffers, whose memory the peer already owns. */
+  get frameBytes(): number {
+    return Math.max(0, this.bufferedBytes - this.#handedBytes);
+  }
+
+  /** Whether many items have followed each other without a wait, and are not written yet. */
+  get isInBurst(): boolean {
+    return this.#isInBurst;
+  }
+
+  /** Whether the current frame is nested in another one. */
+  get isNested(): boolean {
+    return this.#depth > 1;
+  }
+
+  /** Whether the connection can hand over whole buffers without a copy. */
+  get canHand(): boolean {
+    return this.#connection.hand !== undefined;
+  }
+
+  /**
+   * Begins a frame.
+   *
+   * @returns A mark for {@link Outbox.end} or {@link Outbox.abandon}, one of which must follow.
+   */
+  begin(kind: FrameKind): number {
+    if (this.#isInBurst && kind !== FrameKind.item) this.hurry(); // only items wait that long
+    this.#depth++;
+    if (this.#depth > 1) {
+      this.#outer.push(this.writer);
+      this.writer = new ByteWriter();
+    }
+    const { writer } = this;
+    const mark = writer.mark();
+    writer.reserve(LENGTH_BYTES + 1);
+    writer.position += LENGTH_BYTES;
+    writer.bytes[writer.position++] = kind;
+    return mark;
+  }
+
+  /** Ends the frame that began at a mark; it is sent with the others of this turn. */
+  end(mark: number): void {
+    const { writer } = this;
+    writer.view.setUint32(writer.indexOf(mark), writer.mark() - mark - LENGTH_BYTES);
+    this.#leaveFrame();
+    if (this.writer.pending >= FULL_BYTES) this.flush();
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    this.#rounds = 0;
+    this.#pendingBefore = 0;
+    this.#splitsBefore = splitWorkCount();
+    inMicrotask(this.#onRound);
+  }
+
+  /** Counts a call whose frame has ended. */
+  countCall(): void {
+    this.#calls++;
+    if (this.#calls === HEAD_START_CALLS) this.flush();
+  }
+
+  /** Lets the next write wait some microtasks for another item of a stream. */
+  expectItem(): void {
+    this.#itemRounds = ITEM_ROUNDS;
+    if (this.writer.pending >= BATCH_BYTES) this.#endBurst();
+  }
+
+  /** Keeps the next write from waiting for items. */
+  hurry(): void {
+    this.#isHurried = true;
+    if (this.#isInBurst) inMicrotask(this.#onRound);
+    this.#isInBurst = false;
+  }
+
+  /** Removes the frame that began at a mark. */
+  abandon(mark: number): void {
+    this.writer.rewind(mark);
+    this.#leaveFrame();
+  }
+
+  /**
+   * Ends the frame that began at a mark with bytes that are not copied, and sends all frames.
+   *
+   * @param bytes The rest of the frame. In front of it, its buffer has {@link HEAD_ROOM} bytes of
+   * room: the collected frames are copied there when they fit, so that one write is enough.
+   * @param onTaken Called when the memory may be written to again; not called when the connection
+   * cannot tell.
+   */
+  endWith(mark: number, bytes: Uint8Array, onTaken: () => void): void {
+    const { writer } = this;
+    const { length } = bytes;
+    writer.view.setUint32(writer.indexOf(mark), writer.mark() - mark - LENGTH_BYTES + length);
+    this.#leaveFrame();
+    const { pending } = writer;
+    if (pending > HEAD_ROOM) {
+      this.flush();
+      return this.#write(bytes, onTaken);
+    }
+    const whole = new Uint8Array(bytes.buffer, bytes.byteOffset - pending, pending + length);
+    whole.set(writer.take());
+    this.#write(whole, onTaken);
+  }
+
+  /** Sends all frames, then hands over whole buffers; must not be called within a frame. */
+  hand(buffers: readonly ArrayBuffer[]): void {
+    const frames = this.writer.take();
+    if (!this.#isOpen) return;
+    const bytes = buffers.reduce((sum, { byteLength }) => sum + byteLength, 0);
+    this.#sentBytes += frames.length + bytes;
+    this.#isBlocked = this.#connection.hand?.(frames, buffers) === false;
+    this.#handedBytes = this.#isBlocked ? this.#handedBytes + bytes : 0;
+  }
+
+  /** Sends all frames now, unless one has begun and not ended. */
+  flush(): void {
+    if (this.#depth > 0 || this.writer.pending === 0) return;
+    this.#write(this.writer.take());
+  }
+
+  /** Called when the connection has drained. */
+  drained(): void {
+    this.#isBlocked = false;
+    this.#handedBytes = 0;
+    this.#onRoom();
+  }
+
+  /** Discards all frames from here on: the connection has ended. */
+  close(): void {
+    this.#isOpen = false;
+  }
+
+  #write(bytes: Uint8Array, onTaken?: () => void): void {
+    if (!this.#isOpen) return;
+    this.#sentBytes += bytes.length;
+    this.#isBlocked = !this.#connection.write(bytes, onTaken);
+  }
+
+  /** Returns to the frame around the current one, or appends the nested ones to the outermost. */
+  #leaveFrame(): void {
+    this.#depth--;
+    if (this.#depth > 0) {
+      if (this.writer.pending > 0) this.#nested.push(this.writer.take());
+      this.writer = this.#outer.pop() as ByteWriter; // there is one for each frame around
+    } else if (this.#nested.length > 0) {
+      for (const frames of this.#nested) this.writer.append(frames);
+      this.#nested = [];
+    }
+  }
+
+  #writeWhenQuiet(): void {
+    if (this.#splitsBefore !== splitWorkCount()) {
+      // An actor takes its messages some microtasks apart. A write for each would triple their cost.
+      this.#splitsBefore = splitWorkCount();
+      return afterMicrotasks(this.#onRound);
+    }
+    const pending = this.writer.pending;
+    if (this.#itemRounds > 0 && !this.#isHurried && pending < BATCH_BYTES) {
+      this.#itemRounds--;
+      this.#isInBurst = pending >= BURST_BYTES;
+      return this.#isInBurst ? afterMicrotasks(this.#endBurst) : inMicrotask(this.#onRound);
+    }
+    if (pending !== this.#pendingBefore && this.#rounds < MAX_ROUNDS) {
+      this.#pendingBefore = pending;
+      this.#rounds++;
+      return inMicrotask(this.#onRound);
+    }
+    this.#isScheduled = false;
+    this.#isHurried = false;
+    this.#itemRounds = 0;
+    this.#calls = 0;
+    this.flush();
+    this.#onRoom();
+  }
+}

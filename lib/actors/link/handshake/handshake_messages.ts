@@ -1,0 +1,277 @@
+/**
+ * The messages with which two nodes open a link, and how they are written and read.
+ *
+ * ```text
+ * dialler                         listener
+ *    │ magic hello(Introduction) ──► │
+ *    │ ◄── welcome(Introduction)     │      the link is up: for the listener when it has sent
+ *    │     or reject(Rejection)      │      `welcome`, for the dialler when it has read it
+ * ```
+ *
+ * With a passphrase, both sides also prove that they know it:
+ *
+ * ```text
+ *    │ magic hello(with a nonce) ──► │
+ *    │ ◄── welcome(with a nonce)     │
+ *    │ ◄── confirm(proof)            │      the link is up for the dialler
+ *    │ confirm(proof) ──►            │      the link is up for the listener
+ * ```
+ *
+ * @module
+ */
+
+import { isIdText, type NodeId } from "../../../base/address.ts";
+import { PulsingRuntimeError } from "../../../base/errors.ts";
+import { toWireAddress } from "../../wire/node_url.ts";
+import { decodeValue, encodeValue } from "../../wire/codec.ts";
+import type { Credit } from "../streams/credit.ts";
+import { NONCE_BYTES } from "./passphrase_proofs.ts";
+import { type NodeRecord, readNodeRecord } from "./node_record.ts";
+import { isCount, isObject } from "../../../base/options.ts";
+
+/** The oldest and the newest protocol version that this code speaks. */
+export const PROTOCOL: { readonly oldest: number; readonly newest: number } = Object.freeze({
+  oldest: 1,
+  newest: 1,
+});
+
+/** The feature flag of nodes that know the value extensions from 15 on, and the view 14. */
+export const VALUE_FORMS = "value-forms";
+
+/** The optional parts of the protocol that this code knows. */
+export const FEATURES: readonly string[] = Object.freeze([VALUE_FORMS]);
+
+/** The role of a node in a cluster with a head; nodes that gossip have none. */
+export type NodeRole = "head" | "follower";
+
+/** What the roles are called on the wire. */
+const WIRE_ROLES: Readonly<Record<NodeRole, string>> = { head: "head", follower: "worker" };
+
+/** What each side tells the other about itself and about this link. */
+export interface Introduction extends NodeRecord {
+  /** The protocol versions that the node speaks. */
+  readonly protocol: { readonly oldest: number; readonly newest: number };
+  /** Name of the cluster; nodes of different clusters refuse each other. */
+  readonly cluster: string;
+  /**
+   * Set by the reader if the node did not know its own host.
+   *
+   * `addr` then has the host of this connection, if it is usable. Other nodes may know another one.
+   */
+  readonly isLocated?: boolean;
+  /** Optional parts of the protocol; a part is used if both sides name it. */
+  readonly features: readonly string[];
+  /** How much the other side may send in a stream ahead of what this side has consumed. */
+  readonly window: Credit;
+  /**
+   * Set if the dialler has no other link to this node. Any link that the listener still has is then
+   * dead.
+   */
+  readonly isOnlyLink: boolean;
+  /** The node that the dialler expects at this address; absent if any node will do. */
+  readonly expects?: NodeId;
+  /** In a welcome: the dialler's host as the listener sees it; absent if unknown. */
+  readonly seenAs?: string;
+  /** Random number for this one handshake; absent if the node has no passphrase. */
+  readonly nonce?: Uint8Array;
+  /** Absent if the node gossips. */
+  readonly role?: NodeRole;
+}
+
+/** Why a node refuses a link. */
+export interface Rejection {
+  readonly reason:
+    | "protocol"
+    | "cluster"
+    | "passphrase"
+    | "certificate"
+    | "self"
+    | "other-node"
+    | "duplicate"
+    | "busy"
+    | "shutdown"
+    | "dead"
+    | "taken";
+  readonly message: string;
+  /** With `"duplicate"`: the node that refuses, so that the dialler finds the other link to it. */
+  readonly nodeId?: NodeId;
+  /** With `"dead"`: the incarnation that was declared dead; a higher one is accepted. */
+  readonly incarnation?: number;
+}
+
+/** The rejection of a wrong proof; either side can send it. */
+export const WRONG_PASSPHRASE: Rejection = Object.freeze({
+  reason: "passphrase",
+  message: "the two nodes have different passphrases or cluster names",
+});
+
+/** Whether a rejection only counts together with a proof of the passphrase. */
+export function needsProof({ reason }: Rejection): boolean {
+  // This reason makes the other node raise its incarnation, which is permanent.
+  return reason === "dead";
+}
+
+/** Writes the body of a `hello` or `welcome` frame. */
+export function encodeIntroduction(introduction: Introduction): Uint8Array {
+  const { addr, ...rest } = introduction;
+  return encodeValue({
+    ...rest,
+    ...(rest.role !== undefined && { role: WIRE_ROLES[rest.role] }),
+    ...(addr !== "" && { address: toWireAddress(addr) }),
+  });
+}
+
+/**
+ * Reads the body of a `hello` or `welcome` frame; unknown fields are skipped.
+ *
+ * @throws {PulsingRuntimeError} kind `"handshake-failed"`: a field is missing or malformed.
+ */
+export function decodeIntroduction(bytes: Uint8Array): Introduction {
+  const record = decodeRecord(bytes);
+  const { protocol, cluster, address: addr = "", features, window } = record;
+  const { expects, seenAs, nonce, isOnlyLink, role: wireRole } = record;
+  const node = readNodeRecord({ ...record, addr });
+  const role = roleOf(wireRole);
+  if (
+    node !== undefined && isRange(protocol) && typeof cluster === "string" &&
+    Array.isArray(features) && features.every(isShortText) && isWindow(window) &&
+    isOptional(expects, isIdText) && isOptional(seenAs, isShortText) && isOptional(nonce, isNonce)
+  ) {
+    return {
+      ...node,
+      protocol,
+      cluster,
+      features,
+      window,
+      isOnlyLink: isOnlyLink === true,
+      ...(expects !== undefined && { expects }),
+      ...(seenAs !== undefined && { seenAs }),
+      ...(nonce && { nonce }),
+      ...(role && { role }),
+    };
+  }
+  throw malformed();
+}
+
+/** Writes the body of a `reject` frame. */
+export function encodeRejection(rejection: Rejection): Uint8Array {
+  const { reason, message, nodeId, incarnation } = rejection;
+  const further = incarnation === undefined ? {} : { incarnation };
+  return encodeValue({ reason, message, ...(nodeId !== undefined && { nodeId }), ...further });
+}
+
+/**
+ * Reads the body of a `reject` frame; unknown fields are skipped.
+ *
+ * @throws {PulsingRuntimeError} kind `"handshake-failed"`: a field is missing or malformed.
+ */
+export function decodeRejection(bytes: Uint8Array): Rejection {
+  const { reason: text, message, nodeId, incarnation } = decodeRecord(bytes);
+  if (typeof text !== "string" || typeof message !== "string") throw malformed();
+  const reason = text as Rejection["reason"]; // an unknown one of a later version is only shown
+  if (reason === "dead") {
+    if (!isCount(incarnation)) throw malformed();
+    return { reason, message, incarnation };
+  }
+  if (reason !== "duplicate" || nodeId === undefined) return { reason, message };
+  if (!isIdText(nodeId)) throw malformed();
+  return { reason, message, nodeId };
+}
+
+/**
+ * The error of a dial that was rejected; `retryable` if the same dial may succeed later.
+ *
+ * Its kind is `"node-unreachable"` if another node listens at the address of the expected one, and
+ * `"handshake-failed"` otherwise.
+ */
+export class HandshakeRejected extends PulsingRuntimeError {
+  readonly reason: Rejection["reason"];
+  /** With the reason `"dead"`: the incarnation that was declared dead. */
+  declare readonly incarnation?: number;
+
+  constructor({ reason, message, nodeId, incarnation }: Rejection, address: string) {
+    super(`Cannot link to ${address}: ${message}`, {
+      kind: reason === "other-node" ? "node-unreachable" : "handshake-failed",
+      retryable: RETRYABLE.has(reason),
+      address,
+      ...(nodeId !== undefined && { nodeId }),
+    });
+    this.reason = reason;
+    if (incarnation !== undefined) this.incarnation = incarnation;
+  }
+}
+
+const RETRYABLE: ReadonlySet<Rejection["reason"]> = new Set([
+  "other-node",
+  "duplicate",
+  "busy",
+  "shutdown",
+  "dead",
+]);
+
+/** Whether an error is a {@link HandshakeRejected} with a certain reason. */
+export function isRejected(
+  error: unknown,
+  reason: Rejection["reason"],
+): error is HandshakeRejected {
+  return error instanceof HandshakeRejected && error.reason === reason;
+}
+
+function decodeRecord(bytes: Uint8Array): Record<string, unknown> {
+  const value = valueOf(bytes);
+  if (!isObject(value)) throw malformed();
+  return value;
+}
+
+function valueOf(bytes: Uint8Array): unknown {
+  try {
+    return decodeValue(bytes);
+  } catch (cause) {
+    throw malformed(cause);
+  }
+}
+
+function isRange(value: unknown): value is Introduction["protocol"] {
+  if (!isObject(value)) return false;
+  const { oldest, newest } = value;
+  return isCount(oldest) && isCount(newest) && oldest <= newest;
+}
+
+function isWindow(value: unknown): value is Credit {
+  if (!isObject(value)) return false;
+  const { items, bytes } = value;
+  return isCount(items) && isCount(bytes) && items > 0 && bytes > 0;
+}
+
+/**
+ * Whether a value is absent or valid.
+ *
+ * A comparison with `undefined` would not narrow the type for users who compile without `strict`.
+ */
+function isOptional<T>(
+  value: unknown,
+  isIt: (value: unknown) => value is T,
+): value is T | undefined {
+  return value === undefined || isIt(value);
+}
+
+/** Reads a role; an unknown one of a later version counts as none. */
+function roleOf(wireRole: unknown): NodeRole | undefined {
+  const roles: readonly NodeRole[] = ["head", "follower"];
+  return roles.find((role) => WIRE_ROLES[role] === wireRole);
+}
+
+function isShortText(value: unknown): value is string {
+  return typeof value === "string" && value.length <= 256;
+}
+
+function isNonce(value: unknown): value is Uint8Array {
+  return value instanceof Uint8Array && value.length === NONCE_BYTES;
+}
+
+function malformed(cause?: unknown): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    "Cannot read handshake: it is malformed, the peer is not a Pulsing node of this generation",
+    { kind: "handshake-failed", ...(cause !== undefined && { cause }) },
+  );
+}

@@ -1,0 +1,133 @@
+/**
+ * The record of what a node tells about itself, carried by handshakes and by gossip.
+ *
+ * ```text
+ *                 ┌─ handshake (`Introduction`) ─► the node at the other end of a new link
+ * own record ─────┤
+ *                 └─ gossip (`MemberRecord`) ────► every member, passed on from node to node
+ * ```
+ *
+ * To add a field, change this file only:
+ *
+ * 1. Declare the field in {@link NodeRecord}. It must be optional, because nodes of older versions
+ *    do not send it.
+ * 2. Add its check to {@link OPTIONAL_FIELDS}; without a check this file does not compile. The
+ *    check must also limit the size of the value: the record is sent with every update about
+ *    the node.
+ * 3. A value that never changes belongs to {@link NodeTraits}. A value that changes later
+ *    is set with `Cluster.updateRecord({ field: value })`, which tells all members.
+ *
+ * Other nodes then find the field in `link.peer` and in the members of their `ClusterView`. Nodes
+ * that do not know the field skip it.
+ *
+ * @module
+ */
+
+import { isIdText, type NodeId } from "../../../base/address.ts";
+import { fromWireAddress } from "../../wire/node_url.ts";
+import { isCount } from "../../../base/options.ts";
+import { isLabels, type Labels } from "./labels.ts";
+
+/** The part of a node's record that is known from its start, and never changes. */
+export interface NodeTraits {
+  /** Absent if the node has none. */
+  readonly labels?: Labels;
+  /** How many worker threads the node may have. Absent on nodes of 0.4.0 and before. */
+  readonly cores?: number;
+}
+
+/** What a node tells the others about itself. */
+export interface NodeRecord extends NodeTraits {
+  /** Identity of the node. */
+  readonly nodeId: NodeId;
+  /** `host:port` or URL to dial it; empty when it does not listen. */
+  readonly addr: string;
+  /** Version of the record: the node raises it with every change, and to refute a suspicion. */
+  readonly incarnation: number;
+  /**
+   * Set when the node shuts down and finishes its running calls: new work is better sent elsewhere.
+   */
+  readonly isDraining?: true;
+}
+
+/** The fields that a node can change while it runs; the incarnation rises by itself. */
+export type NodeRecordChanges = Partial<
+  Omit<NodeRecord, "nodeId" | "incarnation" | keyof NodeTraits>
+>;
+
+type OptionalField = Exclude<keyof NodeRecord, "nodeId" | "addr" | "incarnation">;
+type OptionalFields = Partial<Pick<NodeRecord, OptionalField>>;
+
+/**
+ * Decides for each optional field whether a value from another node is taken.
+ *
+ * An invalid value is skipped and the rest of the record is used, since a later version may allow
+ * further values.
+ */
+export const OPTIONAL_FIELDS: {
+  readonly [Name in OptionalField]-?: (value: unknown) => value is NonNullable<NodeRecord[Name]>;
+} = {
+  isDraining: (value) => value === true,
+  labels: isLabels,
+  cores: (value): value is number => isCount(value) && value >= 1 && value <= MAX_CORES,
+};
+
+/** The most threads that a node announces. */
+export const MAX_CORES = 4_096;
+
+const MAX_ADDRESS = 256;
+
+/** The record of a node that has just started. */
+export function firstRecord(
+  nodeId: NodeId,
+  address: string | undefined,
+  traits: NodeTraits = {},
+): NodeRecord {
+  return { nodeId, addr: address ?? "", incarnation: 0, ...traits };
+}
+
+/** Reads the record among the fields of a message; `undefined` when it is malformed. */
+export function readNodeRecord(fields: Readonly<Record<string, unknown>>): NodeRecord | undefined {
+  const { nodeId, addr, incarnation } = fields;
+  if (!isIdText(nodeId) || !isCount(incarnation)) return undefined;
+  if (typeof addr !== "string" || addr.length > MAX_ADDRESS) return undefined;
+
+  return { nodeId, addr: fromWireAddress(addr), incarnation, ...optionalFieldsIn(fields) };
+}
+
+/** Extracts the record from an object that has other fields too. */
+export function nodeRecordIn(carrier: NodeRecord): NodeRecord {
+  const { nodeId, addr, incarnation } = carrier;
+  return { nodeId, addr, incarnation, ...optionalFieldsIn(carrier) };
+}
+
+/**
+ * Adds the optional fields that only another copy of the same record has.
+ *
+ * A node of an older version drops fields that it does not know when it passes a record on.
+ * Of a record with another incarnation, only the {@link NodeTraits} are taken.
+ *
+ * @returns The record itself when nothing is missing.
+ */
+export function completeRecord<Carrier extends NodeRecord>(
+  record: Carrier,
+  other: NodeRecord,
+): Carrier {
+  const { labels, cores } = other;
+  const isSame = record.incarnation === other.incarnation;
+  const known = optionalFieldsIn(isSame ? other : { labels, cores });
+  const isComplete = Object.keys(known ?? {}).every((name) => name in record);
+  return isComplete ? record : { ...known, ...record };
+}
+
+function optionalFieldsIn(fields: object): OptionalFields | undefined {
+  let found: Record<string, unknown> | undefined;
+  for (const name in OPTIONAL_FIELDS) {
+    const isValid = OPTIONAL_FIELDS[name as OptionalField] as (value: unknown) => boolean;
+    const value = (fields as Record<string, unknown>)[name]; // checked next
+    if (!isValid(value)) continue;
+    found ??= {};
+    found[name] = value;
+  }
+  return found as OptionalFields | undefined; // each was checked
+}

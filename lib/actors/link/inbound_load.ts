@@ -1,0 +1,87 @@
+/** How much memory the messages of one peer take on this node, and when that is too much. */
+
+import { PulsingRuntimeError } from "../../base/errors.ts";
+
+/**
+ * Bytes of memory counted for each object of a message, in addition to its bytes on the wire: a
+ * date takes some 20, an error some 1 000.
+ */
+const OBJECT_BYTES = 256;
+
+/** The bytes that a message counts for while this node holds it. */
+export function costOf(bytes: number, objects: number): number {
+  return bytes + objects * OBJECT_BYTES;
+}
+
+/** Counts the messages that arrived over one link and wait in mailboxes, in calls or in streams. */
+export class InboundLoad {
+  readonly #limit: number;
+  #bytes = 0;
+
+  /** @param limit The number of bytes at which the link stops taking messages. */
+  constructor(limit: number) {
+    this.#limit = limit;
+  }
+
+  /** Bytes that are held. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** Whether the limit is reached; below it one more message of any size is taken. */
+  get isFull(): boolean {
+    return this.#bytes >= this.#limit;
+  }
+
+  /** Adds bytes that are held; a negative number for bytes that no longer are. */
+  add(bytes: number): void {
+    this.#bytes += bytes;
+  }
+}
+
+/** Clears the load of streams that ended and were collected before their items were read. */
+const collected = new FinalizationRegistry<StreamLoad>((load) => load.clear());
+
+/** The part of a link's load that the items of one stream make up. */
+export class StreamLoad {
+  readonly #load: InboundLoad;
+  #bytes = 0;
+
+  constructor(load: InboundLoad) {
+    this.#load = load;
+  }
+
+  /** Adds an item that is held. */
+  add(bytes: number): void {
+    this.#bytes += bytes;
+    this.#load.add(bytes);
+  }
+
+  /** Removes an item, unless {@link StreamLoad.clear} has removed it before. */
+  remove(bytes: number): void {
+    this.add(-Math.min(bytes, this.#bytes));
+  }
+
+  /** Removes all items. */
+  clear(): void {
+    this.remove(this.#bytes);
+  }
+
+  /**
+   * Clears the load when the stream is garbage collected.
+   *
+   * For a stream that has ended: only its reader still refers to it, and may never read the rest.
+   */
+  clearWhenCollected(stream: object): void {
+    if (this.#bytes > 0) collected.register(stream, this);
+  }
+}
+
+/** The error for a message that arrives while the load of its link is full. */
+export function loadIsFull(what: "call" | "stream item"): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    `Cannot take ${what}: too many earlier messages of this link are still unhandled, ` +
+      'await earlier messages first (limit "maxHeldBytes")',
+    { kind: "limit-exceeded", retryable: true },
+  );
+}

@@ -1,0 +1,109 @@
+/**
+ * Detects links whose peer does not answer, with one timer for all links of a node.
+ *
+ * A link is not pinged while nothing is pending on it and the cluster part probes its node: a node
+ * with hundreds of links would otherwise ping each of them to learn what the probes already show.
+ *
+ * @module
+ */
+
+import type { NodeId } from "../../base/address.ts";
+import type { Limits } from "../../base/limits.ts";
+import type { Clock, Timer } from "../../base/platform/clock.ts";
+
+/** What to do about a link after a check. */
+export type KeepAliveAction = "none" | "ping" | "give-up";
+
+/** The limits of keep-alive. */
+export type KeepAliveLimits = Pick<Limits, "linkIdleMs" | "linkTimeoutMs">;
+
+/** Measures for how long nothing has arrived on one link, in steps of `linkIdleMs`. */
+export class Silence {
+  #ms = 0;
+  #sentBefore = 0;
+
+  /** Called for each read that brings bytes. */
+  end(): void {
+    this.#ms = 0;
+  }
+
+  /**
+   * Decides what to do; called once every `linkIdleMs`.
+   *
+   * @param isNeeded Whether the link must be kept alive; silence before that does not count.
+   * @param sentBytes Bytes sent on the link so far.
+   */
+  check(
+    isNeeded: boolean,
+    sentBytes: number,
+    { linkIdleMs, linkTimeoutMs }: KeepAliveLimits,
+  ): KeepAliveAction {
+    const silentMs = this.#ms;
+    const hasSentNothing = sentBytes === this.#sentBefore;
+    this.#sentBefore = sentBytes;
+    this.#ms = isNeeded ? silentMs + linkIdleMs : 0;
+    if (!isNeeded) return "none";
+    if (silentMs >= linkTimeoutMs) return "give-up";
+    // A side that has sent nothing sends a ping to show that it is alive. On a slow link the peer's
+    // own ping, and so the answer to it, may wait behind megabytes.
+    return hasSentNothing || silentMs >= linkIdleMs ? "ping" : "none";
+  }
+}
+
+/** A link that is checked. */
+export interface KeptLink {
+  readonly nodeId: NodeId;
+  /**
+   * Sends a ping if it is time, or ends the link if it was silent for too long.
+   *
+   * @param isProbed Whether the cluster part probes the node of the link.
+   */
+  checkAlive(isProbed: boolean): void;
+}
+
+/** The parts of a node that keep-alive needs. */
+export interface KeepAliveOptions {
+  readonly clock: Clock;
+  readonly limits: KeepAliveLimits;
+  /** All links of the node. */
+  links(): Iterable<KeptLink>;
+  /** Whether the cluster part probes a node. */
+  isProbed(nodeId: NodeId): boolean;
+  /** Called each time all links were checked. */
+  onChecked(): void;
+}
+
+/** Checks all links of a node every `linkIdleMs`, while there are any. */
+export class KeepAlive {
+  readonly #options: KeepAliveOptions;
+  #timer: Timer | undefined = undefined;
+
+  constructor(options: KeepAliveOptions) {
+    this.#options = options;
+  }
+
+  /** Starts the checks, unless they run: there is a link. */
+  start(): void {
+    this.#timer ??= this.#next();
+  }
+
+  /** Stops the checks: no link is left. */
+  stop(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
+
+  #next(): Timer {
+    const { clock, limits } = this.#options;
+    return clock.setTimer(() => {
+      this.#timer = this.#next(); // first: the check may end the last link, which calls stop()
+      this.#checkAll();
+    }, limits.linkIdleMs);
+  }
+
+  #checkAll(): void {
+    const { links, isProbed, onChecked } = this.#options;
+    for (const link of links()) link.checkAlive(isProbed(link.nodeId));
+    onChecked();
+  }
+}

@@ -1,0 +1,398 @@
+/**
+ * The link between two nodes: calls, answers and streams both ways over one connection.
+ *
+ * ```text
+ * call     RemoteTarget ─► Link ─► CallSender ─► FrameWriter ─► Outbox ─► Connection
+ *                                                                             │
+ *          actor ◄─ InboundCall ◄─ CallReceiver ◄─ FrameReceiver ◄─ Link ◄────┘
+ *
+ * answer   InboundCall ─► CallReceiver ─► FrameWriter …    … FrameReceiver ─► CallSender ─► caller
+ * item     OutboundStream ─► FrameWriter …    … FrameReceiver ─► ItemReceiver ─► InboundStream
+ * ```
+ *
+ * The node, or thread, at the other end is the peer of the link. Between nodes, a link begins with
+ * a handshake (`handshake/link_opening.ts`); `links.ts` has all links of a node.
+ *
+ * @module
+ */
+
+import type { CallOptions } from "../actor/calls/call_options.ts";
+import type { Envelope } from "../actor/calls/envelope.ts";
+import type { OnRefused } from "../actor/calls/refusal.ts";
+import { iteratorOf } from "../actor/reply_stream.ts";
+import type { ActorId, ActorPath, NodeId } from "../../base/address.ts";
+import { isCollectionIterator } from "../../base/platform/is_collection_iterator.ts";
+import { asError, type ErrorKind, PulsingRuntimeError } from "../../base/errors.ts";
+import type { Connection } from "../../base/contracts/transport.ts";
+import { type CodecHooks, Decoder } from "../wire/codec.ts";
+import { FULL_ERRORS } from "../wire/full_errors.ts";
+import { FrameKind } from "../wire/frame.ts";
+import { Backlog } from "./backlog.ts";
+import { Backpressure } from "./backpressure.ts";
+import { BodyReader } from "./body_reader.ts";
+import { BulkSender } from "./bulk/sender.ts";
+import { CallSender } from "./calls/call_sender.ts";
+import type { RemoteMessage } from "./calls/outbound_call_data.ts";
+import { FrameReceiver } from "./frame_receiver.ts";
+import { FrameWriter } from "./frame_writer.ts";
+import { SentNames } from "./frames/interned_names.ts";
+import { Outbox } from "./frames/outbox.ts";
+import { Goodbye } from "./goodbye.ts";
+import { type Introduction, VALUE_FORMS } from "./handshake/handshake_messages.ts";
+import { InboundLoad } from "./inbound_load.ts";
+import { type KeptLink, Silence } from "./keep_alive.ts";
+import type { LinkHost } from "./link_host.ts";
+import { LinkIds } from "./link_ids.ts";
+import { formOf } from "./streams/stream_forms.ts";
+import { prepareChecksums } from "../../base/platform/lazy_checksum.ts";
+import type { StreamLink } from "./streams/stream_link.ts";
+import { StreamTable } from "./streams/stream_table.ts";
+
+/**
+ * An established link to one incarnation of another node.
+ *
+ * Everything pending belongs to the link. When it ends, calls fail with `"node-lost"`, streams end
+ * with the same error, and the calls of the peer are cancelled. Calls that still wait for room in
+ * the {@link Backlog} are refused.
+ */
+export class Link implements StreamLink, KeptLink {
+  /** What the peer said about itself in the handshake. */
+  readonly peer: Introduction;
+  /** Whether this side dialled. */
+  readonly isDialler: boolean;
+  readonly writer: FrameWriter;
+  /** Counts the messages of the peer that this node holds. */
+  readonly load: InboundLoad;
+  readonly #host: LinkHost;
+  readonly #connection: Connection;
+  readonly #outbox: Outbox;
+  readonly #bulk: BulkSender;
+  readonly #backlog: Backlog;
+  readonly #streams: StreamTable;
+  readonly #calls: CallSender;
+  readonly #receiver: FrameReceiver;
+  readonly #backpressure: Backpressure;
+  readonly #goodbye: Goodbye;
+  readonly #silence = new Silence();
+  readonly #peerName: string;
+  #heardAt: number;
+  #isUp = true;
+
+  /** @param peerName What the errors of the link call the peer. */
+  constructor(
+    host: LinkHost,
+    connection: Connection,
+    peer: Introduction,
+    isDialler: boolean,
+    peerName = `node ${peer.nodeId}`,
+  ) {
+    const { clock, limits, counters } = host;
+    prepareChecksums();
+    this.#host = host;
+    this.#connection = connection;
+    this.peer = peer;
+    this.isDialler = isDialler;
+    this.#peerName = peerName;
+    this.#heardAt = clock.now();
+    this.load = new InboundLoad(limits.maxHeldBytes);
+    const outbox = new Outbox(connection, () => this.#onRoom());
+    this.#outbox = outbox;
+    const bulk = new BulkSender({ ...host, outbox });
+    this.#bulk = bulk;
+    const backlog = new Backlog(outbox, bulk, limits);
+    this.#backlog = backlog;
+    const isCalling = () => this.#calls.size + backlog.size > 0;
+    this.#backpressure = new Backpressure(connection, outbox, limits, isCalling);
+    const ids = new LinkIds(isDialler);
+    const streams = new StreamTable(this, peer.window, ids);
+    this.#streams = streams;
+    const hooks = codecHooks(host, connection, peer, streams);
+    const names = new SentNames(limits, outbox);
+    const writerParts = { outbox, names, bulk, backlog, streams, hooks, limits, counters };
+    const writer = new FrameWriter(writerParts);
+    this.writer = writer;
+    const bodies = new BodyReader(new Decoder(limits, hooks), streams);
+    const goodbye = new Goodbye({
+      clock,
+      sendGoodbye: () => writer.bare(FrameKind.goodbye),
+      whenIdle: (callback) => backlog.whenEmpty(() => bulk.whenIdle(callback)),
+      end: () => this.#end(),
+    });
+    this.#goodbye = goodbye;
+    const parts = { host, link: this, writer, bodies, ids };
+    const calls = new CallSender({
+      ...parts,
+      closedError: () => this.#lost("it was closed", { kind: "node-unreachable" }),
+      unsentError: () => this.#lost("it ended before the message was sent"),
+    });
+    this.#calls = calls;
+    this.#receiver = new FrameReceiver({ ...parts, streams, calls, bulk, goodbye });
+  }
+
+  /** The node at the other end. */
+  get nodeId(): NodeId {
+    return this.peer.nodeId;
+  }
+
+  get clock(): LinkHost["clock"] {
+    return this.#host.clock;
+  }
+
+  get limits(): LinkHost["limits"] {
+    return this.#host.limits;
+  }
+
+  /** Whether the link has not ended: frames can be sent. */
+  get isUp(): boolean {
+    return this.#isUp;
+  }
+
+  /** Whether new calls can be sent: neither side has begun to close the link. */
+  get isOpen(): boolean {
+    return this.#isUp && !this.#goodbye.hasBegun;
+  }
+
+  /** Whether one side has said goodbye, so that the end of the link is not a failure. */
+  get isLeaving(): boolean {
+    return this.#goodbye.hasBegun;
+  }
+
+  /** For how long nothing has arrived from the peer, in milliseconds. */
+  get silentMs(): number {
+    return this.clock.now() - this.#heardAt;
+  }
+
+  /** The number of pending calls and open streams, in both directions. */
+  get pendingCount(): number {
+    return this.#calls.size + this.#receiver.callCount + this.#streams.size;
+  }
+
+  /** The asks that wait for an answer of the peer. */
+  pendingAsks(): ReturnType<CallSender["pendingAsks"]> {
+    return this.#calls.pendingAsks();
+  }
+
+  /** The streams that this node sends to the peer, and those that it reads. */
+  openStreams(): ReturnType<StreamTable["all"]> {
+    return this.#streams.all();
+  }
+
+  /** Bytes that were written since the link opened. */
+  get sentBytes(): number {
+    return this.#outbox.sentBytes;
+  }
+
+  /** Whether messages wait until the peer has read earlier ones. */
+  get hasUnsent(): boolean {
+    return this.isCongested || this.#bulk.queuedBytes > 0 || this.#backlog.size > 0;
+  }
+
+  get isCongested(): boolean {
+    return this.#backpressure.isCongested;
+  }
+
+  /** Whether nothing is read from the peer because it does not read. */
+  get isReadPaused(): boolean {
+    return this.#backpressure.isReadPaused;
+  }
+
+  whenRoom(callback: () => void): void {
+    this.#backpressure.whenRoom(callback);
+  }
+
+  forget(streamId: number): void {
+    this.#streams.forget(streamId);
+  }
+
+  /** See {@link StreamTable.failUnawaited}. */
+  failUnawaitedStreams(error: Error, isKept: (className: string) => boolean): void {
+    this.#streams.failUnawaited(error, isKept);
+  }
+
+  /** Asks an actor of the peer; resolves with its answer. */
+  ask(message: RemoteMessage, options?: CallOptions, onRefused?: OnRefused): Promise<unknown> {
+    return this.#calls.ask(message, options, onRefused);
+  }
+
+  /** Tells an actor of the peer; resolves when the link has taken the message. */
+  tell(message: RemoteMessage, options?: CallOptions): Promise<void> {
+    return this.#calls.tell(message, options);
+  }
+
+  /**
+   * Passes a message on to an actor of the peer, which sees the original sender and not this node.
+   *
+   * @param path The actor's path, for its errors.
+   * @returns The answer; for a tell nothing, once the link has taken it.
+   * @throws {Refusal} No actor has handled it, and none will.
+   */
+  relay(target: ActorId, call: Envelope, path: ActorPath | undefined): Promise<unknown> {
+    return this.#calls.relay(target, call, path);
+  }
+
+  /** Asks the peer to tell when one of its actors ends. */
+  watch(actorId: ActorId): void {
+    if (this.#isUp) this.writer.watch(actorId);
+  }
+
+  /** Takes back a {@link Link.watch}. */
+  unwatch(actorId: ActorId): void {
+    if (this.#isUp) this.writer.unwatch(actorId);
+  }
+
+  /** Sends a message to the cluster part of the other node. */
+  control(message: unknown): void {
+    if (this.#isUp) this.writer.control(message);
+  }
+
+  /** Called when bytes have arrived, even if they are only a part of a frame. */
+  heard(): void {
+    this.#silence.end();
+    this.#heardAt = this.clock.now();
+  }
+
+  checkAlive(isProbed: boolean): void {
+    const isNeeded = !isProbed || this.#hasWork;
+    const action = this.#silence.check(isNeeded, this.#outbox.sentBytes, this.limits);
+    if (action === "ping") this.writer.bare(FrameKind.ping);
+    if (action !== "give-up") return;
+    this.#connection.abort();
+    this.#down("nothing was heard from it in time");
+  }
+
+  /** Takes a frame that follows the handshake. */
+  onFrame(kind: number, bytes: Uint8Array, start: number, end: number): void {
+    if (!this.#isUp) return;
+    try { // as in #receive, without a closure for each frame
+      this.#receiver.frame(kind, bytes, start, end);
+    } catch (error) {
+      this.#cutForBreach(error);
+    }
+    this.#backpressure.pauseReadIfFull();
+  }
+
+  /** Takes a part of a `chunk` frame, of which `left` bytes are still to come. */
+  onChunkPart(bytes: Uint8Array, start: number, end: number, left: number): void {
+    this.#receive(() => this.#receiver.chunkPart(bytes, start, end, left));
+  }
+
+  /** Takes buffers that the peer handed over. */
+  onHanded(buffers: readonly ArrayBuffer[]): void {
+    this.#receive(() => this.#receiver.buffers(buffers));
+  }
+
+  /** Called when the connection has room again. */
+  onDrain(): void {
+    this.#outbox.drained();
+  }
+
+  /** Called when the connection has ended. */
+  onClose(error?: Error): void {
+    this.#down(error?.message ?? "the other side closed it", error);
+  }
+
+  /**
+   * Closes the link as soon as the peer has said goodbye too.
+   *
+   * Everything that the peer has sent before is answered, and large answers are sent in full.
+   */
+  close(): void {
+    if (this.#isUp) this.#goodbye.begin();
+  }
+
+  /** Ends the link now; what was pending fails with `"node-lost"` and the error as its cause. */
+  abort(cause: Error): void {
+    this.#connection.abort();
+    const prefix = `Cannot use link to ${this.#peerName}: `; // the cause may have it too
+    const { message } = cause;
+    this.#down(message.startsWith(prefix) ? message.slice(prefix.length) : message, cause);
+  }
+
+  /** Whether anything waits to be sent, to arrive, or for the end of the link. */
+  get #hasWork(): boolean {
+    return this.pendingCount > 0 || this.isLeaving || this.#bulk.queuedBytes > 0 ||
+      this.#receiver.isReceivingBulk || this.#outbox.bufferedBytes > 0;
+  }
+
+  /** Takes what has arrived; ends the link when it breaks the protocol. */
+  #receive(take: () => void): void {
+    if (!this.#isUp) return;
+    try {
+      take();
+    } catch (error) {
+      this.#cutForBreach(error);
+    }
+    this.#backpressure.pauseReadIfFull();
+  }
+
+  #cutForBreach(error: unknown): void {
+    const text = "link cut: the peer broke the protocol";
+    this.#host.warnings.warn("breach", text, { nodeId: this.nodeId, error });
+    this.abort(asError(error));
+  }
+
+  #onRoom(): void {
+    this.#bulk.pump();
+    this.#backlog.pump();
+    this.#backpressure.onRoom();
+  }
+
+  #end(): void {
+    this.#outbox.flush();
+    this.#connection.close();
+    this.#down("this node closed it");
+  }
+
+  #down(why: string, cause?: Error): void {
+    if (!this.#isUp) return;
+    this.#isUp = false;
+    this.#goodbye.cancel();
+    const error = this.#lost(why, cause === undefined ? {} : { cause });
+    this.#outbox.close();
+    this.#bulk.close();
+    this.#backlog.close();
+    this.#calls.failAll(error);
+    this.#streams.failAll(error);
+    this.#receiver.close(error);
+    this.#backpressure.close();
+    this.#host.onDown(this, error);
+  }
+
+  #lost(why: string, options: { kind?: ErrorKind; cause?: Error } = {}): PulsingRuntimeError {
+    return new PulsingRuntimeError(`Cannot use link to ${this.#peerName}: ${why}`, {
+      kind: "node-lost",
+      retryable: true,
+      nodeId: this.nodeId,
+      ...(this.peer.addr === "" ? {} : { address: this.peer.addr }),
+      ...options,
+    });
+  }
+}
+
+/** Tells the codec how references, streams and buffers cross this link. */
+function codecHooks(
+  host: LinkHost,
+  connection: Connection,
+  { features }: Introduction,
+  streams: StreamTable,
+): CodecHooks {
+  const distance = connection.hand === undefined ? "remote" : "worker";
+  const hasValueForms = features.includes(VALUE_FORMS);
+  return {
+    zeroCopy: { mode: host.zeroCopy, context: { distance } },
+    hasValueForms,
+    sendsStacks: host.sendsStacks,
+    errors: FULL_ERRORS,
+    detach: (value) => {
+      const record = host.detachRef(value);
+      if (record !== undefined) return { kind: "ref", record };
+      const form = hasValueForms ? formOf(value) : undefined; // before the iterator locks it
+      const isItems = !hasValueForms && isCollectionIterator(value);
+      const iterator = isItems ? value : iteratorOf(value);
+      if (iterator === undefined) return undefined;
+      return { kind: "stream", id: streams.open(iterator, value), form };
+    },
+    attachRef: (record) => host.attachRef(record),
+    attachStream: (id, form) => streams.attach(id, form),
+  };
+}

@@ -1,0 +1,337 @@
+/**
+ * All links of one node: at most one for each other node, whichever of the two dialled.
+ *
+ * ```text
+ * open(node id) ─► NodeDialler ─► Dialler ─► Connection ─┐
+ *                                                        ├─► handshake ─► Link
+ * accept(connection of another node) ────────────────────┘
+ * ```
+ *
+ * @module
+ */
+
+import type { NodeId } from "../../base/address.ts";
+import type { TrustFault } from "../../base/contracts/tls_credentials.ts";
+import { PulsingRuntimeError } from "../../base/errors.ts";
+import type { Limits } from "../../base/limits.ts";
+import { PendingConnections } from "../../base/platform/pending_connections.ts";
+import type { Connection, Transport } from "../../base/contracts/transport.ts";
+import type { Clock } from "../../base/platform/clock.ts";
+import { Dialler } from "./dialling/dialler.ts";
+import { startOutsideCalls } from "./dialling/dials.ts";
+import { NodeDialler } from "./dialling/node_dialler.ts";
+import { OpenConnections } from "./dialling/open_connections.ts";
+import { RefusedPeers } from "./dialling/refusal_log.ts";
+import { Admission } from "./handshake/admission.ts";
+import {
+  HandshakeRejected,
+  type Introduction,
+  type Rejection,
+} from "./handshake/handshake_messages.ts";
+import { openLink } from "./handshake/link_opening.ts";
+import { drawNonce } from "./handshake/passphrase_proofs.ts";
+import { rejectionFor } from "./handshake/trust.ts";
+import { KeepAlive } from "./keep_alive.ts";
+import type { Link } from "./link.ts";
+import type { LinkHost } from "./link_host.ts";
+import type { NodeStanding } from "./remote_watches.ts";
+
+/** The parts of a node that its links need. */
+export interface LinksHost extends LinkHost {
+  readonly transport: Transport;
+  /** Whether this node probes no member, so that only pings show it a link that is dead. */
+  readonly isVisitor?: boolean;
+  /** Makes the introduction of this node. */
+  introduce(): Introduction;
+  /** Returns why to refuse a node for what membership knows of it, for instance its death. */
+  judge(theirs: Introduction): Rejection | undefined;
+  /** Called when another node believes that this one died, with the incarnation concerned. */
+  onDeclaredDead(incarnation: number): void;
+  /** Called with the host at which another node sees this one. */
+  onSeenAs(host: string): void;
+  /** Returns what membership knows of a node. */
+  standing(nodeId: NodeId): NodeStanding;
+  /** Returns the address of a member. */
+  addressOf(nodeId: NodeId): string | undefined;
+  /** Called when a node could not be dialled. */
+  onDialFailed(nodeId: NodeId, error: Error): void;
+  /** Copies a message that cannot be encoded yet; streams and references stay as they are. */
+  copy(message: unknown): unknown;
+  /** Called when a new link is up. */
+  onUp(link: Link): void;
+}
+
+/**
+ * Opens links on demand, accepts those of other nodes, and closes them all.
+ *
+ * A node that could not be reached, or whose link was cut, is not dialled for a while. Calls to it
+ * fail at once meanwhile; see {@link CircuitBreakers}.
+ */
+export class Links {
+  /** Measures how long other nodes are silent; see {@link Transport.clock}. */
+  readonly silenceClock: Clock;
+  readonly #host: LinksHost;
+  readonly #up = new Map<NodeId, Link>();
+  readonly #nodeDialler: NodeDialler;
+  readonly #dialler: Dialler;
+  readonly #admission: Admission;
+  /** Connections of other nodes during their handshake. */
+  readonly #pending: PendingConnections;
+  readonly #connections = new OpenConnections();
+  readonly #keepAlive: KeepAlive;
+  readonly #refusedPeers: RefusedPeers;
+  readonly #abort = new AbortController();
+
+  constructor(host: LinksHost) {
+    this.#host = host;
+    const { limits } = host;
+    this.silenceClock = host.transport.clock ?? host.clock;
+    const { signal } = this.#abort;
+    this.#refusedPeers = new RefusedPeers(host.warnings, host.logger);
+    this.#pending = new PendingConnections(limits.maxHandshakes, () => this.#warnCrowded());
+    const dialler = new Dialler({
+      host: { ...host, clock: this.silenceClock },
+      signal,
+      existingLink: ({ address, expects }) =>
+        expects === undefined ? this.at(address) : this.get(expects),
+      open: (connection, introduction, signal) =>
+        this.#open(connection, true, introduction, signal),
+    });
+    this.#dialler = dialler;
+    const nodeDialler = new NodeDialler({
+      host,
+      dialler,
+      signal,
+      linkTo: (nodeId) => this.get(nodeId),
+      dialAddress: (address) => this.dial(address),
+    });
+    this.#nodeDialler = nodeDialler;
+    this.#admission = new Admission({
+      nodeId: host.nodeId,
+      limits,
+      links: this.#up,
+      judge: (theirs) => host.judge(theirs),
+      isDialling: ({ nodeId, addr }) => nodeDialler.isDialling(nodeId) || dialler.isDialling(addr),
+      isReplacing: ({ nodeId }) => dialler.isReplacing(nodeId),
+    });
+    this.#keepAlive = new KeepAlive({
+      clock: this.silenceClock,
+      limits,
+      links: () => this.#up.values(),
+      isProbed: (nodeId) => !host.isVisitor && host.standing(nodeId) === "member",
+      onChecked: () => host.slabs.dropUnused(),
+    });
+  }
+
+  /** The limits of the node. */
+  get limits(): Limits {
+    return this.#host.limits;
+  }
+
+  /** Measures deadlines. */
+  get clock(): Clock {
+    return this.#host.clock;
+  }
+
+  /**
+   * Copies a message that waits for its link, so that its owner may go on changing it.
+   *
+   * @throws {PulsingRuntimeError} kind `"not-encodable"`.
+   */
+  copy(message: unknown): unknown {
+    return this.#host.copy(message);
+  }
+
+  /** All links that are up. */
+  get all(): readonly Link[] {
+    return [...this.#up.values()];
+  }
+
+  /** The number of connections that other nodes have dialled and that are not a link yet. */
+  get openings(): number {
+    return this.#pending.size;
+  }
+
+  /** Returns the link to a node, if it is up. */
+  get(nodeId: NodeId): Link | undefined {
+    const link = this.#up.get(nodeId);
+    return link?.isOpen ? link : undefined;
+  }
+
+  /** Returns the link to the node whose own address is this one, if it is up. */
+  at(address: string): Link | undefined {
+    return this.all.find((link) => link.isOpen && link.peer.addr === address);
+  }
+
+  /** Takes a connection that another node has dialled. */
+  accept(connection: Connection): void {
+    const leave = this.#pending.add(connection.remoteAddress, () => connection.abort());
+    const { signal } = this.#abort;
+    startOutsideCalls(() => this.#open(connection, false, this.#host.introduce(), signal))
+      .catch((error) => this.#refusedPeers.refused(error))
+      .finally(leave);
+  }
+
+  /** Logs that the transport has closed a connection of a peer that it does not trust. */
+  refused(remoteAddress: string, fault: TrustFault): void {
+    this.#refusedPeers.refused(new HandshakeRejected(rejectionFor(fault), remoteAddress));
+  }
+
+  /** Logs that the transport closed a connection because this node could not serve it. */
+  unserved(error: Error): void {
+    this.#host.warnings.warn("unserved", "could not serve an incoming connection", { error });
+  }
+
+  /**
+   * Returns the link to a node, or dials it.
+   *
+   * Messages that wait for the dial are sent in the order in which they began to wait. A rejection
+   * is never reported as unhandled.
+   *
+   * For a node that is gone it rejects at once, since a dial may take long. It still dials in the
+   * background: the node may have come back, and later calls then find the link.
+   *
+   * @throws {PulsingRuntimeError} kind `"node-unreachable"`: the node does not listen or is gone,
+   * the dial failed, or one failed a short while ago; kind `"handshake-failed"`.
+   */
+  open(nodeId: NodeId, address: string | undefined): Link | Promise<Link> {
+    return this.#nodeDialler.open(nodeId, address);
+  }
+
+  /**
+   * Like {@link Links.open}, for a membership probe: it dials even while the circuit is open.
+   *
+   * Probes come at their own slow pace, so they need no circuit. A probe that succeeds closes it,
+   * and one that fails counts as a failure.
+   */
+  probe(nodeId: NodeId, address: string | undefined): Link | Promise<Link> {
+    return this.#nodeDialler.probe(nodeId, address);
+  }
+
+  /**
+   * Cuts the link to a node that was declared dead, if there is one.
+   *
+   * What was pending on it fails with `"node-lost"`, retryable, as when a connection is lost.
+   *
+   * @param error Why the node is dead: the cause of those failures.
+   */
+  cut(nodeId: NodeId, error: Error): void {
+    this.#up.get(nodeId)?.abort(error);
+  }
+
+  /**
+   * Counts one more message that waits for the dial to a node; see {@link Dials.wait}.
+   *
+   * Does nothing for a node that is gone, for which no message waits.
+   *
+   * @throws {PulsingRuntimeError} kind `"limit-exceeded"`, retryable: too many wait already.
+   */
+  waitForDial(nodeId: NodeId): void {
+    this.#nodeDialler.waitForDial(nodeId);
+  }
+
+  /**
+   * Links to whichever node listens at an address, or returns the link to it that is up.
+   *
+   * @param signal Ends the dial and its handshake; a link that is up is not closed.
+   * @throws As {@link Links.open}, and the signal's reason.
+   */
+  async dial(address: string, signal?: AbortSignal): Promise<Link> {
+    const link = this.at(address);
+    // A node that has dialled this one may only share the address with the node that listens there.
+    if (link?.isDialler) return link;
+    const dial = { address, ...(signal !== undefined && { signal }) };
+    return await startOutsideCalls(() => this.#dialler.dial(dial));
+  }
+
+  /** See {@link Dialler.lookup}. */
+  lookup(address: string, signal: AbortSignal): Promise<readonly string[]> {
+    return this.#dialler.lookup(address, signal);
+  }
+
+  /**
+   * Closes all links, and opens no more.
+   *
+   * @param timeoutMs How long it may take; connections that are left then are aborted.
+   * @returns When every connection has ended.
+   */
+  async close(timeoutMs: number = this.limits.shutdownTimeoutMs): Promise<void> {
+    const text = "Cannot link to another node: this one is shut down";
+    this.#abort.abort(new PulsingRuntimeError(text, { kind: "shutdown" }));
+    for (const link of this.all) link.close();
+    await this.#connections.allEnded(this.clock, timeoutMs);
+    // An aborted connection reports its end later, and its link would keep its timers until then.
+    for (const link of this.all) link.abort(this.#abort.signal.reason);
+  }
+
+  /** Called when a link has ended. */
+  down(link: Link): void {
+    if (this.#up.get(link.nodeId) === link) this.#up.delete(link.nodeId);
+    if (this.#up.size > 0) return;
+    this.#keepAlive.stop();
+    this.#host.slabs.clear();
+  }
+
+  #open(
+    connection: Connection,
+    isDialler: boolean,
+    record: Introduction,
+    signal: AbortSignal,
+  ): Promise<Link> {
+    this.#connections.add(connection);
+    const { proofs, random } = this.#host;
+    const introduction = proofs === undefined ? record : { ...record, nonce: drawNonce(random) };
+    const onDown = (link: Link, error: Error) => {
+      this.#noteFailure(link, error);
+      this.#host.onDown(link, error);
+    };
+    return openLink({
+      host: { ...this.#host, onDown },
+      silenceClock: this.silenceClock,
+      connection,
+      isDialler,
+      introduction,
+      signal,
+      refuseHello: (peer) => this.#admission.refuseHello(peer),
+      refuseLink: (peer) => {
+        if (isDialler) return this.#admission.refuseWelcome(introduction, peer);
+        return proofs === undefined ? undefined : this.#admission.refuseConfirm(peer);
+      },
+      hasOtherLinks: () => this.#up.size > 1 || this.#pending.size > 0,
+      onUp: (link) => this.#onUp(link),
+      onEnded: () => this.#connections.ended(connection),
+    });
+  }
+
+  #onUp(link: Link): void {
+    const older = this.#up.get(link.nodeId);
+    this.#up.set(link.nodeId, link);
+    this.#keepAlive.start();
+    this.#nodeDialler.linkUp(link.nodeId);
+    this.#dialler.linkUp(link);
+    older?.abort(replaced(link.nodeId));
+    const { seenAs } = link.peer;
+    if (link.isDialler && seenAs !== undefined) this.#host.onSeenAs(seenAs);
+    this.#host.onUp(link);
+  }
+
+  /** Counts the end of a link as a failure of its node, unless it was ended on purpose. */
+  #noteFailure(link: Link, error: Error): void {
+    const isReplaced = this.#up.get(link.nodeId) !== link;
+    const canBeDialled = link.peer.addr !== "";
+    if (link.isLeaving || isReplaced || !canBeDialled) return;
+    this.#nodeDialler.failed(link.nodeId, error);
+  }
+
+  #warnCrowded(): void {
+    const { warnings, limits: { maxHandshakes } } = this.#host;
+    warnings.warn("crowded", "handshake ended: too many at the same time", { maxHandshakes });
+  }
+}
+
+function replaced(nodeId: NodeId): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    `Cannot use link to node ${nodeId}: a newer link took its place`,
+    { kind: "node-lost", retryable: true, nodeId },
+  );
+}

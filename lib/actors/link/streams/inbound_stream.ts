@@ -1,0 +1,254 @@
+/** The consumer's end of a stream over a link. */
+
+import type { Envelope } from "../../actor/calls/envelope.ts";
+import { isRunningCall } from "../../actor/current_call.ts";
+import { StreamEnd, type StreamSource } from "../../actor/reply_stream.ts";
+import { asError, PulsingRuntimeError } from "../../../base/errors.ts";
+import { MAX_WAITING_READS } from "../../../base/fixed_limits.ts";
+import { StreamLoad } from "../inbound_load.ts";
+import { ReceiveWindow } from "./credit.ts";
+import type { FormedStream } from "./stream_forms.ts";
+import type { StreamLink } from "./stream_link.ts";
+
+/** An item that has arrived. */
+export interface ArrivedItem {
+  readonly value: unknown;
+  /** Bytes on the wire, for which the producer spent credit. */
+  readonly bytes: number;
+  /** What the item adds to the load of the link until it is read. */
+  readonly cost: number;
+  /** The streams in the value; they are cancelled if the item is never read. */
+  readonly streams: readonly InboundStream[];
+}
+
+/** The call whose answer has brought a stream. */
+interface OpeningCall {
+  /** The class of the actor that was called. */
+  readonly className: string | undefined;
+  /** The message whose handler has made the call. */
+  readonly from: Envelope | undefined;
+}
+
+interface WaitingRead {
+  resolve(result: IteratorResult<unknown, undefined>): void;
+  reject(error: Error): void;
+}
+
+const DONE: IteratorResult<unknown, undefined> = Object.freeze({ done: true, value: undefined });
+
+/** Keeps the items that the peer has sent until the consumer reads them. */
+export class InboundStream implements StreamSource<unknown> {
+  readonly id: number;
+  readonly #link: StreamLink;
+  readonly #window: ReceiveWindow;
+  readonly #load: StreamLoad;
+  /** Items that have arrived; those before `#taken` were read. */
+  #arrived: ArrivedItem[] = [];
+  #taken = 0;
+  readonly #reads: WaitingRead[] = [];
+  readonly #end = new StreamEnd();
+  #sequence = 0;
+  #isOver = false;
+  #isClaimed = false;
+  /** What the consumer reads, when that is no `ReplyStream`. */
+  #formed: FormedStream | undefined = undefined;
+  /** The error that the next read rejects with. */
+  #unreadError: Error | undefined = undefined;
+  #endedWith: Error | undefined = undefined;
+  /** Whether the message that brought the stream was done before anybody began to read it. */
+  #isTooLate = false;
+  #opening: OpeningCall | undefined = undefined;
+
+  constructor(id: number, link: StreamLink) {
+    this.id = id;
+    this.#link = link;
+    const { streamWindowItems: items, streamWindowBytes: bytes } = link.limits;
+    this.#load = new StreamLoad(link.load);
+    this.#window = new ReceiveWindow({ items, bytes });
+  }
+
+  pull(): Promise<IteratorResult<unknown, undefined>> {
+    if (this.#taken < this.#arrived.length) {
+      return Promise.resolve({ done: false, value: this.#take() });
+    }
+    if (this.#unreadError !== undefined) {
+      const error = this.#unreadError;
+      this.#unreadError = undefined;
+      return Promise.reject(error);
+    }
+    if (this.#isTooLate) return Promise.reject(readTooLate());
+    if (this.#isOver) return Promise.resolve(DONE);
+    if (this.#reads.length >= MAX_WAITING_READS) return Promise.reject(tooManyReads());
+    return new Promise((resolve, reject) => this.#reads.push({ resolve, reject }));
+  }
+
+  claim(): void {
+    this.#isClaimed = true;
+  }
+
+  /** Sets what the consumer reads in place of a `ReplyStream`. */
+  readAs(formed: FormedStream): void {
+    this.#formed = formed;
+  }
+
+  whenEnded(callback: (error?: Error) => void): void {
+    this.#end.when(() => callback(this.#endedWith));
+  }
+
+  /** Called when the stream has come with the answer to a call of this node. */
+  openedBy({ className, from }: OpeningCall): void {
+    this.#opening = { className, from };
+  }
+
+  /**
+   * The class of the actor that produces the stream, if this node reads it outside of any call.
+   *
+   * @returns `undefined` if the stream belongs to a call, `""` if the class is unknown.
+   */
+  get unawaitedClass(): string | undefined {
+    if (this.#opening === undefined || isRunningCall(this.#opening.from)) return undefined;
+    return this.#opening.className ?? "";
+  }
+
+  /**
+   * The class of the actor that produces the stream, if no read is waiting for an item.
+   *
+   * @returns `undefined` while a read waits, `""` if the class is unknown.
+   */
+  get unreadClass(): string | undefined {
+    if (this.#opening === undefined || this.#reads.length > 0) return undefined;
+    return this.#opening.className ?? "";
+  }
+
+  /** Cancels the stream unless somebody has begun to read it: the message it came in is done. */
+  cancelUnread(): void {
+    if (this.#isClaimed || this.#formed?.hasReader() === true) return;
+    this.#isTooLate = true;
+    void this.cancel();
+  }
+
+  /** Whether the stream ended with exactly this error. */
+  hasFailedWith(error: unknown): boolean {
+    return error !== undefined && error === this.#endedWith;
+  }
+
+  cancel(_reason?: unknown): Promise<void> {
+    this.#load.clear();
+    if (!this.#isOver) {
+      this.#finish(undefined);
+      this.#link.writer.stopStream(this.id);
+    }
+    const unread = this.#arrived.slice(this.#taken);
+    this.#arrived = [];
+    this.#taken = 0;
+    for (const { streams } of unread) cancelUnread(streams);
+    return Promise.resolve();
+  }
+
+  /**
+   * Counts an item against the credit, as soon as it arrives.
+   *
+   * @throws {PulsingRuntimeError} kind `"protocol-violation"`: the producer has no credit.
+   */
+  arrived(bytes: number): void {
+    this.#window.arrived(bytes);
+  }
+
+  /** Adds an item to the load of the link. */
+  hold({ cost }: ArrivedItem): void {
+    this.#load.add(cost);
+  }
+
+  /**
+   * Takes an item, when it is its turn.
+   *
+   * @throws {PulsingRuntimeError} kind `"protocol-violation"`: out of order.
+   */
+  item(sequence: number, item: ArrivedItem): void {
+    if (this.#isOver) { // the stream ended while the item waited behind a large one
+      this.#load.remove(item.cost);
+      return cancelUnread(item.streams);
+    }
+    if (sequence !== this.#sequence) this.#load.remove(item.cost); // nobody will read it
+    this.#checkSequence(sequence);
+    this.#sequence++;
+    const read = this.#reads.length > 0 ? this.#reads.shift() : undefined;
+    if (read === undefined) {
+      this.#arrived.push(item);
+      return;
+    }
+    this.#giveCredit(item);
+    read.resolve({ done: false, value: item.value });
+  }
+
+  /** Ends the stream after `sequence` items, with an error or without. */
+  end(sequence: number, error?: Error): void {
+    this.#checkSequence(sequence);
+    this.#finish(error);
+  }
+
+  /** Ends the stream because the link is gone or an item could not be read. */
+  fail(error: unknown): void {
+    if (!this.#isOver) this.#finish(asError(error));
+  }
+
+  #take(): unknown {
+    const item = this.#arrived[this.#taken++] as ArrivedItem; // the caller has checked
+    // Compact the list before its end too, which a consumer that is slower than its producer never
+    // reaches.
+    if (2 * this.#taken >= this.#arrived.length) {
+      this.#arrived = this.#arrived.slice(this.#taken);
+      this.#taken = 0;
+    }
+    this.#giveCredit(item);
+    return item.value;
+  }
+
+  /** Gives the producer credit for an item that was read. */
+  #giveCredit({ bytes, cost }: ArrivedItem): void {
+    this.#load.remove(cost);
+    const credit = this.#window.taken(bytes);
+    if (credit !== undefined && !this.#isOver) this.#link.writer.credit(this.id, credit);
+  }
+
+  #finish(error: Error | undefined): void {
+    this.#isOver = true;
+    this.#endedWith = error;
+    this.#end.reach();
+    this.#link.forget(this.id);
+    this.#load.clearWhenCollected(this);
+    const [first, ...others] = this.#reads.splice(0);
+    if (error === undefined) first?.resolve(DONE);
+    else if (first === undefined) this.#unreadError = error;
+    else first.reject(error);
+    for (const read of others) read.resolve(DONE);
+  }
+
+  #checkSequence(sequence: number): void {
+    if (sequence === this.#sequence) return;
+    throw new PulsingRuntimeError(
+      `Cannot take item ${sequence} of stream ${this.id}: expected item ${this.#sequence}`,
+      { kind: "protocol-violation" },
+    );
+  }
+}
+
+/** Cancels those of the streams of a value that nobody has begun to read. */
+export function cancelUnread(streams: readonly InboundStream[]): void {
+  if (streams.length === 0) return; // a loop over a frozen array is slow, even over an empty one
+  for (const stream of streams) stream.cancelUnread();
+}
+
+function readTooLate(): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    "Cannot read stream: the call that brought it has ended, start reading during the call",
+    { kind: "stream-closed" },
+  );
+}
+
+function tooManyReads(): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    `Cannot read stream: ${MAX_WAITING_READS} reads are already pending, await them first`,
+    { kind: "limit-exceeded", retryable: true },
+  );
+}

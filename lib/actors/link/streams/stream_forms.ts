@@ -1,0 +1,80 @@
+/** Streams that keep their type when they are sent: a `ReadableStream`, or a `Readable` of Node. */
+
+import { type StreamSource, toWebStream } from "../../actor/reply_stream.ts";
+import type { StreamForm } from "../../wire/codec_hooks.ts";
+import {
+  hasNodeReader,
+  isNodeReadable,
+  makeNodeReadable,
+} from "../../../base/platform/node_readable.ts";
+
+/** A received stream of one of these types. */
+export interface FormedStream {
+  readonly stream: object;
+  /** Whether anybody has begun to read it. */
+  hasReader(): boolean;
+}
+
+/** The form in which a stream should arrive; `undefined` for a `ReplyStream`. */
+export function formOf(stream: object): StreamForm | undefined {
+  if (stream instanceof ReadableStream) return hasByteReaders(stream) ? "bytes" : "web";
+  if (!isNodeReadable(stream)) return undefined;
+  const { readableObjectMode, readableEncoding } = stream;
+  return readableObjectMode || readableEncoding !== null ? "node-objects" : "node";
+}
+
+/**
+ * Makes the stream that the receiver of a message gets.
+ *
+ * @returns `undefined` for a form that is not known here.
+ */
+export function inForm(source: StreamSource<unknown>, form: string): FormedStream | undefined {
+  switch (form) {
+    case "web":
+      return web(toWebStream(source));
+    case "bytes":
+      return web(toByteStream(source));
+    case "node":
+    case "node-objects": {
+      const stream = makeNodeReadable(source, form === "node-objects");
+      return { stream, hasReader: () => hasNodeReader(stream) };
+    }
+    default:
+      return undefined;
+  }
+}
+
+/**
+ * Wraps a web stream. It has a reader if it is locked, since every way of reading locks it first.
+ */
+function web(stream: ReadableStream<unknown>): FormedStream {
+  return { stream, hasReader: () => stream.locked };
+}
+
+/** Whether a web stream supports `"byob"` readers. The only way to find out is to request one. */
+function hasByteReaders(stream: ReadableStream<unknown>): boolean {
+  try {
+    stream.getReader({ mode: "byob" }).releaseLock();
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+function toByteStream(source: StreamSource<unknown>): ReadableStream<Uint8Array> {
+  return new ReadableStream({
+    type: "bytes",
+    async pull(controller) {
+      for (;;) {
+        const { done, value } = await source.pull();
+        if (done) {
+          controller.close();
+          return controller.byobRequest?.respond(0); // ends a read that waits for bytes
+        }
+        const bytes = value as Uint8Array<ArrayBuffer>; // the producer was a stream of bytes, too
+        if (bytes.length > 0) return controller.enqueue(bytes); // an empty chunk would be an error
+      }
+    },
+    cancel: (reason) => source.cancel(reason),
+  });
+}

@@ -1,0 +1,186 @@
+/** The open streams of one link, by id. */
+
+import { LocalStream } from "../../actor/cell/local_stream.ts";
+import { ReplyStream } from "../../actor/reply_stream.ts";
+import { PulsingRuntimeError } from "../../../base/errors.ts";
+import type { BulkTransfer } from "../bulk/sender.ts";
+import type { LinkIds } from "../link_ids.ts";
+import type { Credit } from "./credit.ts";
+import { InboundStream } from "./inbound_stream.ts";
+import { type AnyIterator, OutboundStream } from "./outbound_stream.ts";
+import { inForm } from "./stream_forms.ts";
+import type { StreamLink } from "./stream_link.ts";
+
+/**
+ * Opens and finds streams, and knows which of them belong to the current message.
+ *
+ * Encoding a message opens a stream for each iterable in it, decoding one attaches a stream for
+ * each stream id. When the message then fails, its streams are stopped.
+ */
+export class StreamTable {
+  readonly #link: StreamLink;
+  readonly #window: Credit;
+  readonly #ids: Pick<LinkIds, "next" | "isPeers">;
+  readonly #outbound = new Map<number, OutboundStream>();
+  readonly #inbound = new Map<number, InboundStream>();
+  /** Streams of the message that is being encoded. */
+  readonly #opened: OutboundStream[] = [];
+  /** Streams of the message that is being decoded. */
+  readonly #attached: InboundStream[] = [];
+
+  /** @param window The credit that the peer gives each producer of this node at the start. */
+  constructor(link: StreamLink, window: Credit, ids: Pick<LinkIds, "next" | "isPeers">) {
+    this.#link = link;
+    this.#window = window;
+    this.#ids = ids;
+  }
+
+  /** The number of open streams, both directions together. */
+  get size(): number {
+    return this.#outbound.size + this.#inbound.size;
+  }
+
+  /**
+   * Opens a stream for an iterator in an outgoing message; it produces nothing yet.
+   *
+   * @param iterable Where the iterator comes from.
+   * @returns Its id.
+   * @throws {PulsingRuntimeError} kind `"limit-exceeded"`, retryable: `limits.maxStreams` are open.
+   */
+  open(iterator: AnyIterator, iterable?: object): number {
+    if (this.#outbound.size >= this.#link.limits.maxStreams) throw tooMany();
+    const source = iterable instanceof ReplyStream ? iterable.source : undefined;
+    const local = source instanceof LocalStream ? source : undefined;
+    const stream = new OutboundStream(this.#ids.next(), this.#link, iterator, this.#window, local);
+    this.#outbound.set(stream.id, stream);
+    this.#opened.push(stream);
+    return stream.id;
+  }
+
+  /**
+   * Makes the stream for an id in an incoming message.
+   *
+   * @param form What to make; a `ReplyStream` if it is absent or not known here.
+   * @throws {PulsingRuntimeError} kind `"limit-exceeded"`, retryable: `limits.maxStreams` are open;
+   * kind `"protocol-violation"`: the id is in use, or is not one of the peer's.
+   */
+  attach(id: number, form?: string): object {
+    if (this.#inbound.size >= this.#link.limits.maxStreams) throw tooMany();
+    if (!this.#ids.isPeers(id) || this.#inbound.has(id)) {
+      throw new PulsingRuntimeError(
+        `Cannot open stream ${id}: its id is not valid for a new stream from this peer`,
+        {
+          kind: "protocol-violation",
+        },
+      );
+    }
+    const stream = new InboundStream(id, this.#link);
+    this.#inbound.set(id, stream);
+    this.#attached.push(stream);
+    const formed = form === undefined ? undefined : inForm(stream, form);
+    if (formed === undefined) return new ReplyStream(stream);
+    stream.readAs(formed);
+    return formed.stream;
+  }
+
+  /**
+   * Sets aside the streams that the current message has opened so far.
+   *
+   * Encoding a message can run code of the user that sends another one. The streams of both must be
+   * kept apart.
+   */
+  takeOpened(): readonly OutboundStream[] {
+    if (this.#opened.length === 0) return NO_OUTBOUND;
+    return this.#opened.splice(0);
+  }
+
+  /** Puts back what {@link StreamTable.takeOpened} returned. */
+  giveBackOpened(outer: readonly OutboundStream[]): void {
+    if (outer.length > 0) this.#opened.push(...outer);
+  }
+
+  /**
+   * Starts the streams of the message that was encoded, as soon as all of its bytes are sent.
+   *
+   * @param transfer The message, when it is large; its streams are stopped when it is given up.
+   */
+  startOpened(transfer: BulkTransfer | undefined): readonly OutboundStream[] {
+    if (this.#opened.length === 0) return NO_OUTBOUND;
+    const opened = this.#opened.splice(0);
+    const settle = (isSent: boolean) => {
+      for (const stream of opened) {
+        if (isSent) stream.start();
+        else stream.stop();
+      }
+    };
+    if (transfer === undefined) settle(true);
+    else transfer.whenSettled(settle);
+    return opened;
+  }
+
+  /** Stops the streams of a message that could not be encoded. */
+  stopOpened(): void {
+    if (this.#opened.length === 0) return;
+    for (const stream of this.#opened.splice(0)) stream.stop();
+  }
+
+  /** Returns the streams of the message that was decoded, which now belong to its receiver. */
+  takeAttached(): readonly InboundStream[] {
+    if (this.#attached.length === 0) return NO_INBOUND;
+    return this.#attached.splice(0);
+  }
+
+  /** Cancels the streams of a message that nobody will read. */
+  dropAttached(): void {
+    for (const stream of this.#attached.splice(0)) void stream.cancel();
+  }
+
+  outbound(id: number): OutboundStream | undefined {
+    return this.#outbound.get(id);
+  }
+
+  inbound(id: number): InboundStream | undefined {
+    return this.#inbound.get(id);
+  }
+
+  /** The open streams of each direction, the oldest first. */
+  all(): { readonly sent: Iterable<OutboundStream>; readonly read: Iterable<InboundStream> } {
+    return { sent: this.#outbound.values(), read: this.#inbound.values() };
+  }
+
+  /** Removes a stream that has ended. */
+  forget(id: number): void {
+    this.#outbound.delete(id);
+    this.#inbound.delete(id);
+  }
+
+  /**
+   * Ends the streams that this node reads outside of any call, so that nobody waits for their end.
+   *
+   * @param isKept Whether to go on reading from actors of a class.
+   */
+  failUnawaited(error: Error, isKept: (className: string) => boolean): void {
+    for (const stream of [...this.#inbound.values()]) {
+      const className = stream.unawaitedClass;
+      if (className === undefined || isKept(className)) continue;
+      stream.fail(error);
+      this.#link.writer.stopStream(stream.id);
+    }
+  }
+
+  /** Ends all streams because the link is gone. */
+  failAll(error: Error): void {
+    for (const stream of [...this.#outbound.values()]) stream.stop();
+    for (const stream of [...this.#inbound.values()]) stream.fail(error);
+  }
+}
+
+const NO_OUTBOUND: readonly OutboundStream[] = Object.freeze([]);
+const NO_INBOUND: readonly InboundStream[] = Object.freeze([]);
+
+function tooMany(): PulsingRuntimeError {
+  return new PulsingRuntimeError("Cannot open stream: too many are open on this link", {
+    kind: "limit-exceeded",
+    retryable: true,
+  });
+}

@@ -1,0 +1,232 @@
+/**
+ * Stops and kills actors, wherever they run.
+ *
+ * ```text
+ * an actor of this thread ──► its cell
+ * any other actor ──────────► system/core of its node ──► its cell, or the worker that spawned it
+ * ```
+ *
+ * @module
+ */
+
+import type { ActorTarget } from "../actor/actor_ref.ts";
+import { beginWait, isAwaited, observeWait } from "../actor/calls/await_detection.ts";
+import { type CallOptions, withCallOptions } from "../actor/calls/call_options.ts";
+import type { Envelope } from "../actor/calls/envelope.ts";
+import { LocalAsk } from "../actor/calls/local_ask.ts";
+import { ActorCell } from "../actor/cell/actor_cell.ts";
+import { FLUSH } from "../actor/classes/methods.ts";
+import { currentEnvelope, currentGate, runAcrossTurns } from "../actor/current_call.ts";
+import type { EndMode } from "../actor/stop_options.ts";
+import { type ActorId, isId, pathOfName } from "../../base/address.ts";
+import { isPulsingError, PulsingRuntimeError } from "../../base/errors.ts";
+import { causeOfFailedCall } from "../../base/failed_calls.ts";
+import { microtasksDone } from "../../base/platform/microtask.ts";
+import type { NodeCluster } from "./network.ts";
+import type { LocalNode } from "./node/local_node.ts";
+import type { Resolver } from "./resolving/resolver.ts";
+import { isRuntimeActor, isRuntimeClass } from "./services/runtime_actor_marks.ts";
+import type { OtherThreads } from "./workers/other_threads.ts";
+
+/** The parts of a node that {@link Ending} uses. */
+export interface EndingParts {
+  readonly node: LocalNode;
+  readonly cluster: NodeCluster;
+  readonly threads: OtherThreads;
+  readonly resolver: Resolver;
+}
+
+/** Ends actors for one system. Ending an actor that has ended does nothing. */
+export class Ending {
+  readonly #node: LocalNode;
+  readonly #cluster: NodeCluster;
+  readonly #threads: OtherThreads;
+  readonly #resolver: Resolver;
+
+  constructor({ node, cluster, threads, resolver }: EndingParts) {
+    this.#resolver = resolver;
+    this.#node = node;
+    this.#cluster = cluster;
+    this.#threads = threads;
+  }
+
+  /** Finds an actor of this thread by name or id, but not the system actor. */
+  cellOf(name: string): ActorCell | undefined {
+    if (typeof name !== "string") {
+      throw new TypeError(
+        `Cannot use "${String(name)}" as "name": expected a text, ` +
+          "pass the actor's name or its id (`ref.actorId`, `proxy.$ref.actorId`)",
+      );
+    }
+    const byId = name === this.#node.nodeId ? undefined : this.#node.cellWithId(name);
+    return byId ?? this.#node.cellAt(pathOfName(name));
+  }
+
+  /**
+   * Implements `$stop` and `$kill`.
+   *
+   * @param options They limit the wait, but do not take the request back.
+   */
+  endTarget(target: ActorTarget, mode: EndMode, options: CallOptions | undefined): Promise<void> {
+    const endNow = () =>
+      target instanceof ActorCell && !this.#mustFlush(mode)
+        ? this.#endUsersCell(target, mode)
+        : this.#endElsewhere(target, mode, options?.headers);
+    const end = () => afterHeldMessages(mode, endNow);
+    if (options === undefined) return observeWait(end);
+    const wait = { clock: this.#node.clock, options, operation: mode, target, from: undefined };
+    const send = () => ({ reply: end(), cancel: () => {} });
+    return observeWait(async () => {
+      await withCallOptions(wait, send);
+    });
+  }
+
+  /**
+   * Implements `system.stop` and `system.kill`.
+   *
+   * @throws {TypeError} At once: the name is no text.
+   */
+  endNamed(name: string, mode: EndMode): Promise<void> {
+    return afterHeldMessages(mode, () => this.#endNamed(name, mode));
+  }
+
+  #endNamed(name: string, mode: EndMode): Promise<void> {
+    const cell = this.cellOf(name);
+    if (cell !== undefined) {
+      return this.#mustFlush(mode) ? this.#endElsewhere(cell, mode) : this.#endCell(cell, mode);
+    }
+    const { nodeId } = this.#node;
+    const instances = this.#resolver.candidates(pathOfName(name));
+    const known = this.#resolver.namedWithId(name) ??
+      instances.find((actor) => actor.nodeId === nodeId);
+    // A drain has to follow the caller's messages, so it takes their route also between threads.
+    if (known !== undefined && (known.nodeId !== nodeId || mode === "drain")) {
+      return this.#endElsewhere(this.#resolver.targetOf(known), mode);
+    }
+    const isInWorker = this.#threads.nodeId !== undefined;
+    if (isInWorker && mode === "drain" && isId(name)) {
+      const actor = { actorId: name, nodeId, path: undefined, className: undefined };
+      return this.#endElsewhere(this.#resolver.targetOf({ ...actor, address: undefined }), mode);
+    }
+    const others = instances.filter(({ className = "" }) => !isRuntimeClass(className));
+    if (others.length > 0 && known === undefined && !isInWorker) {
+      this.#node.logger.warn(ONLY_ELSEWHERE, { name, nodes: others.map((one) => one.nodeId) });
+    }
+    return this.#threads.end(name, mode);
+  }
+
+  /** Answers a request to `system/core`: ends an actor in any thread of this node. */
+  endOwn(actorId: ActorId, mode: EndMode): Promise<void> {
+    if (!isId(actorId)) {
+      throw new TypeError(`Cannot end actor "${String(actorId)}": its id is not 32 hex digits`);
+    }
+    const cell = this.#node.cellWithId(actorId);
+    return cell === undefined ? this.#threads.end(actorId, mode) : this.#endUsersCell(cell, mode);
+  }
+
+  /** Whether a drain in this thread could overtake the caller's messages in an interceptor. */
+  #mustFlush(mode: EndMode): boolean {
+    return mode === "drain" && this.#node.interceptors !== undefined;
+  }
+
+  #endUsersCell(cell: ActorCell, mode: EndMode): Promise<void> {
+    const isOfRuntime = cell.entity !== undefined || isRuntimeActor(cell) ||
+      isRuntimeClass(cell.className ?? "");
+    return isOfRuntime ? Promise.reject(belongsToRuntime(cell)) : this.#endCell(cell, mode);
+  }
+
+  /** It is not async, since the frame would take a third of the memory of a waiting stop. */
+  #endCell(cell: ActorCell, mode: EndMode): Promise<void> {
+    // The senders of waiting messages get their errors before this resolves.
+    const refuses = cell.mailboxLength > 0;
+    if (mode === "kill") {
+      cell.kill();
+      // By then a worker has reported the kill, so its node does not take it for a stop.
+      return microtasksDone().then(() => this.#threads.onStopped(cell));
+    }
+    const waiter = currentEnvelope();
+    const stopped = mode === "drain" ? cell.lifecycle.drain(waiter) : cell.stop("stopped", waiter);
+    if (refuses) return stopped.then(microtasksDone).then(() => this.#threads.onStopped(cell));
+    if (cell.state !== "stopped") return stopped.then(() => this.#threads.onStopped(cell));
+    return Promise.resolve(this.#threads.onStopped(cell)); // an idle actor stops synchronously
+  }
+
+  async #endElsewhere(
+    target: ActorTarget,
+    mode: EndMode,
+    headers?: CallOptions["headers"],
+  ): Promise<void> {
+    const from = currentEnvelope();
+    const waiter = from === undefined || mode === "kill" ? undefined : await this.#ifAwaited(from);
+    const options = headers && { headers };
+    try {
+      await runAcrossTurns(senderFor(from, waiter), () => this.#request(target, mode, options));
+    } catch (error) {
+      if (isPulsingError(error, "method-not-found")) throw tooOld(target, error);
+      // A node stops its system actor last, and the actors of a dead node count as ended.
+      const hasEnded = causeOfFailedCall(error) === "gone" ||
+        isPulsingError(error, "call-interrupted") ||
+        this.#cluster.standing(target.nodeId) === "gone";
+      if (!hasEnded) throw error;
+    }
+  }
+
+  /** Resolves with a message if its handler awaits the end, which is known one turn later. */
+  async #ifAwaited(from: Envelope): Promise<Envelope | undefined> {
+    const wait = beginWait(from);
+    await new Promise<void>((resolve) => this.#node.clock.defer(resolve));
+    return isAwaited(wait) ? from : undefined;
+  }
+
+  async #request(target: ActorTarget, mode: EndMode, options?: CallOptions): Promise<unknown> {
+    const { actorId } = target;
+    const core = this.#resolver.systemActorAt(target);
+    if (mode === "kill") return await core.ask("kill", [actorId], options);
+    if (mode === "stop") return await core.ask("stop", [actorId], options);
+    // First, because a node of 0.4.0 would pass the flush on to the actor.
+    if (await core.ask("has", [actorId], options) === false) return;
+    // The request could overtake large messages to the actor, and those on a worker's own channel.
+    await target.ask(FLUSH, [], { ...options, timeoutMs: Infinity });
+    return await core.ask("stop", [actorId, { drain: true }], options);
+  }
+}
+
+const ONLY_ELSEWHERE = "no actor was ended, because only other nodes have the name: " +
+  "resolve it, and call $stop() or $kill()";
+
+/** Lets a drain follow the messages that a calling entity holds until its changes are stored. */
+function afterHeldMessages(mode: EndMode, end: () => Promise<void>): Promise<void> {
+  const gate = mode === "drain" ? currentGate() : undefined;
+  return gate === undefined ? end() : gate.pass(undefined, end);
+}
+
+/**
+ * Makes the message on whose behalf an end is requested. It has the trace of the current one, but
+ * is not cancelled with it: a handler that cleans up must not leave its actors running.
+ *
+ * @param waiter The message whose handler awaits the end, to detect call cycles.
+ */
+function senderFor(from: Envelope | undefined, waiter: Envelope | undefined): Envelope | undefined {
+  if (from === undefined) return undefined;
+  const sender = new LocalAsk(undefined, undefined);
+  sender.chain = from.chain;
+  sender.sentDuring(waiter);
+  return sender;
+}
+
+function belongsToRuntime({ label, nodeId }: ActorCell): PulsingRuntimeError {
+  return new PulsingRuntimeError(`Cannot end actor "${label}": it belongs to the runtime`, {
+    kind: "unsupported",
+    actor: label,
+    nodeId,
+  });
+}
+
+function tooOld({ path, actorId, nodeId }: ActorTarget, cause: Error): PulsingRuntimeError {
+  const actor = path ?? actorId;
+  return new PulsingRuntimeError(
+    `Cannot end actor "${actor}": node ${nodeId} runs version 0.4.0 or older, upgrade it, or ` +
+      "call system.stop there",
+    { kind: "unsupported", actor, nodeId, cause },
+  );
+}

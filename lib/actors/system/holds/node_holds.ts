@@ -1,0 +1,195 @@
+/**
+ * What one system knows about holds. Whatever starts work asks here first, which reads only memory.
+ *
+ * ```text
+ * system.hold ─► each member ─► its storage ─► the members and replicas that poll it
+ *                     └───────► its notice ──► visitors, worker threads, members without a storage
+ * ```
+ *
+ * @module
+ */
+
+import type { Hold, HoldList, HoldOptions } from "../../../base/contracts/holds.ts";
+import type { StorageOptions } from "../../../base/contracts/storage_options.ts";
+import { endsWithin } from "../../../base/platform/clock.ts";
+import type { ServiceHost } from "../services/service_host.ts";
+import {
+  changed,
+  covers,
+  type HoldChange,
+  isTotal,
+  newer,
+  NO_HOLDS,
+  subjectOf,
+  textOf,
+} from "./hold_list.ts";
+import { NOTICE_PATH, publish, published } from "./hold_notice.ts";
+import { StoredHolds } from "./stored_holds.ts";
+
+/** How long {@link NodeHolds.untilRead} waits at most. */
+const READ_MS = 1_000;
+
+const DEFAULT_FOLDER: StorageOptions = { backend: "sqlite" };
+
+/**
+ * A node's holds after a change.
+ *
+ * @category Monitoring
+ */
+export interface HoldAnswer {
+  /** The holds that the node knows now. */
+  readonly holds: readonly Hold[];
+  /** Whether they are in a storage. If not, they end with the last node. */
+  readonly isStored: boolean;
+  /** Whether the node's process has `PULSING_HOLD`. */
+  readonly isProcessHeld: boolean;
+  /** The steps and timers that run on the node, and the jobs that its buckets have handed out. */
+  readonly running: number;
+  /** Rises with each change of the holds, and while any node of the storage finishes its work. */
+  readonly version: number;
+}
+
+/** The holds of one system. Get it with `host.service(NodeHolds)`. */
+export class NodeHolds {
+  readonly #host: ServiceHost;
+  readonly #isMember: boolean;
+  readonly #listeners = new Set<() => void>();
+  readonly #counters = new Set<() => number>();
+  #list: HoldList = NO_HOLDS;
+  #stored: StoredHolds | undefined = undefined;
+  /** Whether the storage has yet to tell its holds. All work waits for that. */
+  #isUnknown = false;
+
+  constructor(host: ServiceHost) {
+    this.#host = host;
+    this.#isMember = host.nodeOptions?.isVisitor === false;
+    if (host.isHeld && host.nodeOptions !== undefined) {
+      host.logger.warn("PULSING_HOLD is set: this process starts no step, job, timer or schedule");
+    }
+    this.followStorage();
+    this.#followNotices();
+    host.cluster.onChange((paths) => {
+      if (paths === undefined || paths.includes(NOTICE_PATH)) this.#followNotices();
+    });
+  }
+
+  /** The holds as this system knows them. */
+  get list(): HoldList {
+    return this.#list;
+  }
+
+  get answer(): HoldAnswer {
+    const { holds, version } = this.#list;
+    const running = this.#counters.values().reduce((sum, count) => sum + count(), 0);
+    const isStored = this.#stored !== undefined;
+    return { holds, isStored, isProcessHeld: this.#host.isHeld, running, version };
+  }
+
+  /** Whether this system must not start some work. Without a name, that is an entity's timer. */
+  holds(work: HoldOptions): boolean {
+    return this.#host.isHeld || this.holdsEverywhere(work);
+  }
+
+  /** Like {@link holds}, but about the work of other processes, which `PULSING_HOLD` leaves alone. */
+  holdsEverywhere(work: HoldOptions): boolean {
+    const { holds } = this.#list;
+    return this.#isUnknown || (holds.length > 0 && holds.some((hold) => covers(hold, work)));
+  }
+
+  /** Calls a listener whenever {@link holds} may have another answer, until the signal aborts. */
+  onChange(listener: () => void, signal: AbortSignal): void {
+    addUntil(this.#listeners, listener, signal);
+  }
+
+  /** Counts work that has begun and whose outcome is not stored yet, until the signal aborts. */
+  addRunning(count: () => number, signal: AbortSignal): void {
+    addUntil(this.#counters, count, signal);
+  }
+
+  /** Waits briefly for the first reading, so that the first work after a start is not put aside. */
+  untilRead(): Promise<unknown> | undefined {
+    const reading = this.#isUnknown ? this.#stored?.firstTry : undefined;
+    return reading && endsWithin(this.#host.clock, reading, READ_MS);
+  }
+
+  /** Begins to keep the holds in a storage, if this is a member that has got one. */
+  followStorage(): void {
+    const host = this.#host;
+    if (this.#stored !== undefined || !this.#isMember || host.draining.aborted) return;
+    const storage = host.storage ?? (host.usesDefaultFolder ? DEFAULT_FOLDER : undefined);
+    if (storage === undefined || storage.backend === "memory") return;
+    this.#isUnknown = true;
+    const onList = (list: HoldList) => this.#onStored(list);
+    const isBusy = () => this.#list.holds.some(isTotal) && this.answer.running > 0;
+    this.#stored = new StoredHolds(host, { storage, known: this.#list, onList, isBusy });
+    this.#notify();
+  }
+
+  /**
+   * Applies a change on this node, and stores it. It neither tells other nodes nor waits for them.
+   *
+   * @throws {PulsingRuntimeError} Kind `"storage-failed"` or `"limit-exceeded"`.
+   */
+  async change(change: HoldChange): Promise<HoldAnswer> {
+    await this.update((list) => changed(list, change));
+    return this.answer;
+  }
+
+  /** Like {@link change}, for any change. `change` may be called repeatedly. Returns the new list. */
+  async update(change: (list: HoldList) => HoldList): Promise<HoldList> {
+    this.followStorage();
+    if (this.#stored === undefined) this.#adopt(change(this.#list));
+    else await this.#stored.update((list) => change(this.#withNotices(list)));
+    return this.#list;
+  }
+
+  /** A storage that has never had a hold defers to the cluster, as on a node with a storage of its own. */
+  #withNotices(stored: HoldList): HoldList {
+    return stored.version > 0 ? stored : newer(this.#list, published(this.#host));
+  }
+
+  #onStored(list: HoldList): void {
+    const wasUnknown = this.#isUnknown;
+    this.#isUnknown = false;
+    this.#adopt(this.#withNotices(list));
+    if (wasUnknown) this.#notify();
+  }
+
+  #followNotices(): void {
+    const isRestoringMemory = this.#list.restore !== undefined;
+    if (this.#stored !== undefined || isRestoringMemory) return;
+    const list = published(this.#host);
+    // A member keeps the list when those who told it have left.
+    this.#adopt(this.#isMember ? newer(this.#list, list) : list);
+  }
+
+  #adopt(list: HoldList): void {
+    const before = this.#list;
+    if (list === before || textOf(list) === textOf(before)) return;
+    this.#list = list;
+    if (this.#isMember) publish(this.#host, list);
+    if (this.#host.nodeOptions !== undefined) this.#log(before, list);
+    this.#notify();
+  }
+
+  #log(before: HoldList, after: HoldList): void {
+    const { logger } = this.#host;
+    const earlier = new Set(before.holds.map(subjectOf));
+    const current = new Set(after.holds.map(subjectOf));
+    const warning = after.restore === undefined
+      ? 'work is held until "pulsing resume"'
+      : "work is held, since a restore has not finished";
+    for (const held of current.difference(earlier)) logger.warn(warning, { held });
+    for (const held of earlier.difference(current)) logger.info("a hold is lifted", { held });
+  }
+
+  #notify(): void {
+    for (const listener of [...this.#listeners]) listener();
+  }
+}
+
+function addUntil<T>(set: Set<T>, item: T, signal: AbortSignal): void {
+  if (signal.aborted) return;
+  set.add(item);
+  signal.addEventListener("abort", () => set.delete(item), { once: true });
+}

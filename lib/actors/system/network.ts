@@ -1,0 +1,82 @@
+/**
+ * What a system needs to reach other nodes.
+ *
+ * A member or a visitor of a cluster has a `ClusterNetwork`. Any other system has a `LoneNetwork`,
+ * and does not load the code for links, handshakes and gossip, which is larger than the code for
+ * local actors.
+ *
+ * @module
+ */
+
+import type { Cluster } from "../cluster/cluster.ts";
+import type { Links } from "../link/links.ts";
+import type { RemoteWatches } from "../link/remote_watches.ts";
+import type { Transport } from "../../base/contracts/transport.ts";
+import type { Authentication } from "./node/authentication.ts";
+import type { Readiness } from "./node/http_endpoints.ts";
+import type { LocalNode } from "./node/local_node.ts";
+import type { NodeLog } from "./node_log.ts";
+import type { RefTable } from "./node/ref_table.ts";
+import type { SystemOptions } from "./options/system_options.ts";
+import type { OtherThreads } from "./workers/other_threads.ts";
+
+/** The members and names that a node knows: a {@link Cluster} without the ways to join one. */
+export type NodeCluster = Omit<
+  Cluster,
+  "start" | "join" | "joinHead" | "visit" | "learn" | "nextChange"
+>;
+
+/** The links of a node, as its references and its shutdown use them. */
+export type NodeLinks = Pick<Links, "limits" | "all" | "get" | "open" | "waitForDial" | "copy">;
+
+/** The parts of a node that its network uses. */
+export interface NetworkParts {
+  readonly options: SystemOptions;
+  readonly node: LocalNode;
+  readonly refs: RefTable;
+  readonly watches: RemoteWatches;
+  readonly threads: OtherThreads;
+  readonly log: NodeLog;
+  /** Makes the body of `GET /metrics`. */
+  scrape(): Promise<string>;
+}
+
+/** How a node connects to others. */
+export interface NetworkAccess {
+  readonly transport: Transport;
+  /** `undefined` without a passphrase: every host that reaches the node can call its actors. */
+  readonly authentication: Authentication | undefined;
+  /** Whether the links go through the database, so that only who can log in there reaches the node. */
+  readonly isThroughStorage?: boolean;
+}
+
+/**
+ * Makes the network of a node, which neither listens nor dials yet.
+ *
+ * @internal
+ */
+export type MakeNetwork<N extends Network = Network> = (parts: NetworkParts) => N;
+
+/** The side of a node that faces other nodes. */
+export interface Network {
+  readonly cluster: NodeCluster;
+  readonly links: NodeLinks;
+  /**
+   * Listens, if the options have an address.
+   *
+   * @param readiness Returns the state that health checks report.
+   * @throws The address cannot be bound, or no certificate can be made.
+   */
+  listen(readiness: () => Readiness): Promise<void> | undefined;
+  /**
+   * Joins the cluster through the meeting point, the head or the seeds of the options.
+   *
+   * @throws {PulsingRuntimeError} Kind `"join-failed"`.
+   * @throws What the meeting point throws.
+   */
+  join(): Promise<void> | undefined;
+  /** Takes the node off its meeting point, if it has one. */
+  leaveMeetingPoint(timeoutMs: number): Promise<void> | undefined;
+  /** Closes links and port. */
+  close(timeoutMs: number): Promise<void>;
+}

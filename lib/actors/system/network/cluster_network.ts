@@ -1,0 +1,232 @@
+/** The network of a member or a visitor: its port, its links and its part in the cluster. */
+
+import { isLoopbackHost, parseHostPort, SYSTEM_ACTOR_PATH } from "../../../base/address.ts";
+import { isNodeUrl } from "../../wire/node_url.ts";
+import { Cluster } from "../../cluster/cluster.ts";
+import { addInMemory } from "../../cluster/gossip/loads.ts";
+import type { Member } from "../../cluster/membership/member.ts";
+import type { Link } from "../../link/link.ts";
+import { Links, type LinksHost } from "../../link/links.ts";
+import type { Listener } from "../../../base/contracts/transport.ts";
+import type { MeetingPoint } from "../meeting_point.ts";
+import { MeetingPointClient, meetNode } from "../meeting_point_client.ts";
+import type { Network, NetworkAccess, NetworkParts, NodeCluster } from "../network.ts";
+import {
+  answerHttp,
+  applicationOf,
+  type MetricsEndpoint,
+  type NodeState,
+  type Readiness,
+} from "../node/http_endpoints.ts";
+import type { LocalNode } from "../node/local_node.ts";
+import { nodeLinksHost } from "../node/node_links_host.ts";
+import type { RefTable } from "../node/ref_table.ts";
+import {
+  type Discovery,
+  meetingPointOf,
+  type NodeDirectory,
+} from "../options/discovery_options.ts";
+import type { SystemOptions } from "../options/system_options.ts";
+import { isHidden } from "../../../base/platform/environment.ts";
+import { inRoom } from "../../../base/platform/logger.ts";
+import type { NodeBasics } from "../../actor/cell/cell_node.ts";
+
+export { createAuthentication } from "../node/authentication.ts";
+
+/** The environment variables that control access to a node and the nodes that it joins. */
+const VARIABLES = ["PASSPHRASE", "METRICS_TOKEN", "ADDR", "ADVERTISE", "SEEDS", "DISCOVERY"];
+
+/** Listens, joins, and keeps the node linked to the other members. */
+export class ClusterNetwork implements Network {
+  readonly node: LocalNode;
+  /** What the links use of the node. */
+  readonly host: LinksHost;
+  readonly links: Links;
+  readonly cluster: Cluster;
+  readonly #options: SystemOptions;
+  readonly #refs: RefTable;
+  readonly #metrics: MetricsEndpoint;
+  readonly #isThroughStorage: boolean;
+  #listener: Listener | undefined = undefined;
+  #meetingPoint: MeetingPointClient | undefined = undefined;
+
+  constructor(parts: NetworkParts, access: NetworkAccess) {
+    const { options, node, watches, threads: { view } } = parts;
+    this.#refs = parts.refs;
+    this.node = node;
+    this.#options = options;
+    this.#isThroughStorage = access.isThroughStorage === true;
+    const isPrivate = options.passphrase !== undefined;
+    this.#metrics = { token: options.metricsToken, isPrivate, scrape: parts.scrape };
+    this.host = linksHost(parts, access, () => this.cluster);
+    this.links = new Links(this.host);
+    this.cluster = new Cluster({
+      node: clusterNode(node),
+      links: this.links,
+      random: options.random,
+      settings: options.gossip,
+      traits: options.traits,
+      isVisitor: options.isVisitor,
+      actors: () => node.size,
+      inMemory: () => addInMemory([...node.inMemory].map((count) => count())),
+      deaths: parts.log,
+      onGone: (nodeId) => watches.nodeGone(nodeId),
+      ...(options.role !== undefined && { role: options.role }),
+      ...(view !== undefined && { view }),
+    });
+  }
+
+  async listen(readiness: () => Readiness): Promise<void> {
+    const { addr, advertise, limits, http, environment, logger } = this.#options;
+    if (addr === undefined) return;
+    const { node, links, cluster, host: { transport, certificates } } = this;
+    // Create the certificate now, so that a failure fails the start and not the first link.
+    if (certificates !== undefined) await certificates.current();
+    const listener = await transport.listen({
+      address: addr,
+      accept: (connection) => links.accept(connection),
+      http: (request) =>
+        answerHttp(request, { ...this.#state(), readiness: readiness() }, this.#metrics),
+      ...(http && { application: applicationOf(http, node.system, this.#options) }),
+      handshakeTimeoutMs: limits.handshakeTimeoutMs,
+      onUntrusted: (remoteAddress, fault) => links.refused(remoteAddress, fault),
+      onUnserved: (error) => links.unserved(error),
+      ...(certificates && { credentials: () => certificates.current() }),
+      maxPending: limits.maxHandshakes,
+    });
+    this.#listener = listener;
+    if (VARIABLES.some((name) => isHidden(environment, `PULSING_${name}`))) {
+      logger.warn(
+        "Deno hides PULSING_* variables, so a passphrase or token in them is ignored: " +
+          "run with --allow-env or --allow-env='PULSING_*'",
+      );
+    }
+    node.address = advertise ?? listener.address;
+    if (!isLoopbackHost(parseHostPort(listener.address).host)) this.#warnIfOpen(listener.address);
+    else if (isNodeUrl(node.address)) this.#warnIfOpen(node.address); // the proxy lets others in
+    cluster.start();
+  }
+
+  async join(): Promise<void> {
+    const { seeds, headAddr, joinTimeoutMs, meetingPoint, discovery } = this.#options;
+    const { cluster } = this;
+    if (cluster.isVisitor) return await this.#visit();
+    if (meetingPoint !== undefined) await this.#meet(meetingPoint);
+    else if (headAddr !== undefined) await cluster.joinHead(headAddr, joinTimeoutMs);
+    else if (seeds.length > 0) await cluster.join(seeds, joinTimeoutMs, this.#listener?.address);
+    if (discovery === undefined) return;
+    const point = await this.#directoryIn(discovery);
+    if (!this.node.isDraining) await this.#meet(point);
+  }
+
+  leaveMeetingPoint(timeoutMs: number): Promise<void> | undefined {
+    return this.#meetingPoint?.leave(timeoutMs);
+  }
+
+  async close(timeoutMs: number): Promise<void> {
+    const linksClosed = this.links.close(timeoutMs);
+    await this.#listener?.close();
+    await linksClosed;
+  }
+
+  #warnIfOpen(address: string): void {
+    if (this.host.certificates !== undefined || this.#isThroughStorage) return;
+    const { logger, passphrase } = this.#options;
+    const warning = passphrase === undefined
+      ? "listening without authentication: every host that reaches it can call actors"
+      : "listening authenticated, not encrypted: anyone in between can read and change messages";
+    logger.warn(warning, { address });
+  }
+
+  async #visit(): Promise<void> {
+    const { seeds, headAddr, discovery, joinTimeoutMs, clock, logger } = this.#options;
+    const { nodeId } = this.node;
+    const database = discovery && await this.#directoryIn(discovery);
+    await this.cluster.visit({
+      seeds: headAddr === undefined ? seeds : [headAddr],
+      discover: database
+        ? (signal) => database.addresses({ nodeId, clock, logger, signal })
+        : undefined,
+      membersOf: (follower, signal) => this.#membersOf(follower, signal),
+    }, joinTimeoutMs);
+  }
+
+  /** Nodes with and without a port cannot dial each other, so they are listed apart. */
+  #directoryIn(discovery: Discovery): Promise<NodeDirectory> {
+    const { cluster } = this.#options;
+    return meetingPointOf(discovery, this.#isThroughStorage ? `storage:${cluster}` : cluster);
+  }
+
+  async #membersOf({ nodeId, peer }: Link, signal: AbortSignal): Promise<readonly Member[]> {
+    const core = { actorId: nodeId, nodeId, path: SYSTEM_ACTOR_PATH, address: peer.addr };
+    const { target } = this.#refs.refTo({ ...core, className: "SystemActor" });
+    return await target.ask("members", [], { signal }) as Member[]; // see `SystemActor.members`
+  }
+
+  async #meet(point: MeetingPoint): Promise<void> {
+    const { clock, logger, random, joinTimeoutMs } = this.#options;
+    const { node, links, cluster } = this;
+    const { nodeId, address: addr = "" } = node; // set: a meeting point without "addr" is refused
+    this.#meetingPoint = new MeetingPointClient(point, {
+      nodeId,
+      addr,
+      joinTimeoutMs,
+      clock,
+      logger,
+      random,
+      members: () => cluster.members(),
+      changed: (timeoutMs, signal) => cluster.nextChange(timeoutMs, signal),
+      meet: (nodeId, addr) => meetNode(links, nodeId, addr),
+    });
+    await this.#meetingPoint.join();
+    await cluster.learn(joinTimeoutMs);
+  }
+
+  /** The state that the HTTP endpoints report. */
+  #state(): Omit<NodeState, "readiness"> {
+    const { node, cluster } = this;
+    const { nodeId, address: addr, size: actors } = node;
+    const members = cluster.members().filter(({ status }) => status === "alive").length;
+    return { nodeId, addr, actors, members };
+  }
+}
+
+/** Makes links for a node that only dials. */
+export function linksOf(parts: NetworkParts, access: NetworkAccess, cluster: NodeCluster): Links {
+  return new Links(linksHost(parts, access, () => cluster));
+}
+
+function linksHost(
+  { options, node, refs, watches, threads }: NetworkParts,
+  { transport, authentication }: NetworkAccess,
+  cluster: () => NodeCluster,
+): LinksHost {
+  return nodeLinksHost({
+    node,
+    refs,
+    watches,
+    transport,
+    sendsStacks: options.sendStacks,
+    clusterName: options.cluster,
+    isVisitor: options.isVisitor,
+    proofs: authentication?.proofs,
+    certificates: authentication?.certificatesOf(node.nodeId),
+    addressee: (actorId) => threads.addressee(actorId),
+    cluster,
+  });
+}
+
+/** Returns the node as the cluster sees it, with a logger for the cluster's entries. */
+function clusterNode(node: LocalNode): NodeBasics {
+  const { nodeId, clock, limits, random } = node;
+  return {
+    nodeId,
+    clock,
+    limits,
+    random,
+    logger: inRoom(node.logger, "cluster"),
+    get address() {
+      return node.address;
+    },
+  };
+}

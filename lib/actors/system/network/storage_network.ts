@@ -1,0 +1,58 @@
+/** The network of a member or a visitor whose links go through its database. */
+
+import { inRoom } from "../../../base/platform/logger.ts";
+import type { MakeNetwork, NetworkAccess, NetworkParts } from "../network.ts";
+import { createAuthentication } from "../node/authentication.ts";
+import {
+  databaseOf,
+  loadStorageTransport,
+  type StorageTransport,
+} from "../options/storage_links.ts";
+import type { SystemOptions } from "../options/system_options.ts";
+import { ClusterNetwork } from "./cluster_network.ts";
+
+/** How many digits of a node's id make its host unique. */
+const HOST_DIGITS = 12;
+
+/**
+ * Loads the transport. The nodes find each other as with `discovery`.
+ *
+ * @throws {TypeError} The storage is not PostgreSQL.
+ */
+export async function storageNetwork(given: SystemOptions): Promise<MakeNetwork> {
+  const { passphrase, storage, isVisitor } = given;
+  const discovery = databaseOf(storage);
+  const makeTransport = await loadStorageTransport();
+  const authentication = passphrase === undefined
+    ? undefined
+    : await createAuthentication(passphrase, given, {});
+  return (parts) => {
+    const { nodeId, clock, logger } = parts.node;
+    const host = `storage-${nodeId.slice(0, HOST_DIGITS)}`;
+    const node = { nodeId, clock, logger: inRoom(logger, "link") };
+    const transport = makeTransport(discovery.backendOptions ?? {}, node, host);
+    const options = { ...given, addr: isVisitor ? undefined : `${host}:1`, seeds: [], discovery };
+    return new StorageNetwork({ ...parts, options }, { transport, authentication });
+  };
+}
+
+/** Owns its transport, which has a connection to the database. */
+class StorageNetwork extends ClusterNetwork {
+  readonly #transport: StorageTransport;
+
+  constructor(parts: NetworkParts, access: NetworkAccess & { transport: StorageTransport }) {
+    super(parts, { ...access, isThroughStorage: true });
+    this.#transport = access.transport;
+  }
+
+  /** The first node dials nobody, so it would not notice by itself that it cannot use the table. */
+  override async join(): Promise<void> {
+    await super.join();
+    if (!this.cluster.isVisitor && !this.node.isDraining) await this.#transport.prepare();
+  }
+
+  override async close(timeoutMs: number): Promise<void> {
+    await super.close(timeoutMs);
+    await this.#transport[Symbol.asyncDispose]();
+  }
+}

@@ -1,0 +1,50 @@
+/** Turns a passphrase into a node's proofs for handshakes and its certificates for TLS. */
+
+import type { NodeId } from "../../../base/address.ts";
+import {
+  loadCryptography,
+  makeSecret,
+  makeSecretInBackground,
+  type PassphraseProofs,
+} from "../../link/handshake/passphrase_proofs.ts";
+import { NodeCertificates } from "../../link/handshake/node_certificates.ts";
+import type { Transport } from "../../../base/contracts/transport.ts";
+import type { SystemOptions } from "../options/system_options.ts";
+
+/** How a node proves that it knows the cluster's passphrase, and checks that others do. */
+export interface Authentication {
+  /** Makes and checks the proofs that handshakes contain. */
+  readonly proofs: PassphraseProofs;
+  /** The certificates of a node; `undefined` when its transport cannot encrypt. */
+  certificatesOf(nodeId: NodeId): NodeCertificates | undefined;
+}
+
+/** A passphrase of fewer characters is logged as a warning, however random it is. */
+const SHORT_LENGTH = 16;
+
+/** Derives the keys of a passphrase, and loads the code that makes certificates meanwhile. */
+export async function createAuthentication(
+  passphrase: string,
+  { acceptedPassphrase, cluster, clock, logger }: SystemOptions,
+  transport: Pick<Transport, "loadCertifier">,
+): Promise<Authentication> {
+  const accepted = acceptedPassphrase === undefined ? [] : [acceptedPassphrase];
+  const passphrases = { passphrase, accepted, cluster };
+  if ([passphrase, ...accepted].some((text) => text.trimEnd().length < SHORT_LENGTH)) {
+    logger.warn(
+      "a short passphrase can be guessed by anyone who reaches the port: use a long random one",
+    );
+  }
+  if (transport.loadCertifier === undefined) {
+    const { proofs } = await makeSecret(passphrases);
+    return { proofs, certificatesOf: () => undefined };
+  }
+  // The key is derived on another thread. That starts first, since loading code blocks this one.
+  await loadCryptography();
+  const deriving = makeSecretInBackground(passphrases);
+  const [secret, certify] = await Promise.all([deriving, transport.loadCertifier()]);
+  const { proofs, ...seeds } = secret;
+  const certificatesOf = (nodeId: NodeId) =>
+    new NodeCertificates({ nodeId, clock, logger, certify, ...seeds });
+  return { proofs, certificatesOf };
+}

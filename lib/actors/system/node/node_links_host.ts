@@ -1,0 +1,109 @@
+/** Connects the links of a node with its actors and its view of the cluster. */
+
+import type { ActorId } from "../../../base/address.ts";
+import { ipv4Beside } from "../../../base/platform/network_interfaces.ts";
+import { RateLimitedWarnings } from "../../../base/platform/rate_limited_warnings.ts";
+import type { PassphraseProofs } from "../../link/handshake/passphrase_proofs.ts";
+import { FEATURES, type Introduction, PROTOCOL } from "../../link/handshake/handshake_messages.ts";
+import type { Addressee } from "../../link/link_host.ts";
+import type { LinksHost } from "../../link/links.ts";
+import type { NodeCertificates } from "../../link/handshake/node_certificates.ts";
+import { OwnAddress } from "../../link/handshake/own_address.ts";
+import type { RemoteWatches } from "../../link/remote_watches.ts";
+import { SlabPool } from "../../link/frames/slab_pool.ts";
+import type { Transport } from "../../../base/contracts/transport.ts";
+import type { LocalNode } from "./local_node.ts";
+import type { RefTable } from "./ref_table.ts";
+import type { NodeCluster } from "../network.ts";
+import { inRoom } from "../../../base/platform/logger.ts";
+
+/** The parts of a node that its links use. */
+export interface LinkedParts {
+  readonly node: LocalNode;
+  readonly refs: RefTable;
+  readonly transport: Transport;
+  /** Whether errors are sent with their stacks. */
+  readonly sendsStacks: boolean;
+  readonly clusterName: string;
+  readonly isVisitor: boolean;
+  /** Proves the passphrase in handshakes; absent without one. */
+  readonly proofs?: PassphraseProofs | undefined;
+  /** The certificates of the node; absent if its links are not encrypted. */
+  readonly certificates?: NodeCertificates | undefined;
+  readonly watches: RemoteWatches;
+  /** Finds the receiver of messages for an actor in another thread of the process. */
+  readonly addressee?: (actorId: ActorId) => Addressee | undefined;
+  /** Returns the cluster. A function, because the cluster is made after the links. */
+  cluster(): NodeCluster;
+}
+
+/** Implements what links need of their node, with the parts of the node. */
+export function nodeLinksHost(parts: LinkedParts): LinksHost {
+  const { node, refs, watches, transport, sendsStacks, clusterName } = parts;
+  const { proofs, certificates, addressee, cluster } = parts;
+  const { streamWindowItems: items, streamWindowBytes: bytes } = node.limits;
+  const logger = inRoom(node.logger, "link");
+  const warnings = new RateLimitedWarnings(node.clock, logger);
+  const ownAddress = new OwnAddress(logger, ipv4Beside);
+  return {
+    nodeId: node.nodeId,
+    clock: node.clock,
+    logger,
+    warnings,
+    limits: node.limits,
+    random: node.random,
+    deadLetters: node.deadLetters,
+    proofs,
+    certificates,
+    slabs: new SlabPool(node.limits),
+    zeroCopy: node.zeroCopy,
+    sendsStacks,
+    counters: node.bytes,
+    transport,
+    isVisitor: parts.isVisitor,
+    copy: (message) => refs.copy(message),
+    cellWithId: (actorId) => node.cellWithId(actorId) ?? addressee?.(actorId),
+    endOf: (actorId) => node.endOf(actorId),
+    attachRef: (record) => refs.attach(record),
+    detachRef: (value) => refs.detach(value),
+    introduce: () => ({
+      protocol: PROTOCOL,
+      cluster: clusterName,
+      ...cluster().ownRecord,
+      features: FEATURES,
+      window: { items, bytes },
+      isOnlyLink: false,
+      ...roleOf(cluster()),
+    }),
+    judge: (theirs) => cluster().judge(theirs),
+    onDeclaredDead: (incarnation) => cluster().refute(incarnation),
+    onSeenAs: (host) => {
+      const address = ownAddress.seenAs(host, node.address);
+      if (address === undefined) return;
+      node.address = address;
+      cluster().updateRecord({ addr: address });
+    },
+    standing: (nodeId) => cluster().standing(nodeId),
+    addressOf: (nodeId) => cluster().addressOf(nodeId),
+    onDialFailed: (nodeId, error) => cluster().dialFailed(nodeId, error),
+    onUp: (link) => {
+      cluster().linkUp(link);
+      watches.linkUp(link);
+    },
+    onDown: (link, error) => {
+      cluster().linkDown(link, error);
+      watches.linkDown(link, error);
+    },
+    onTerminated: (link, end) => watches.terminated(link.nodeId, end),
+    onUnwatched: (link, actorId) => {
+      if (!watches.refused(link, actorId)) return;
+      const text = "watch refused: the other node's limit of watches is reached";
+      warnings.warn("watch refused there", text, { nodeId: link.nodeId, actorId });
+    },
+    onControl: (link, message) => cluster().receive(link, message),
+  };
+}
+
+function roleOf({ role }: NodeCluster): Pick<Introduction, "role"> {
+  return role === undefined ? {} : { role };
+}

@@ -1,0 +1,155 @@
+/** Turns references into records that can be sent, and records into references. */
+
+import { ActorRef, type ActorTarget } from "../../actor/actor_ref.ts";
+import { refOfProxy } from "../../actor/classes/proxy.ts";
+import { definitionNamed } from "../../actor/classes/remote_class.ts";
+import { StoppedTarget } from "../../actor/cell/stopped_target.ts";
+import { PulsingRuntimeError } from "../../../base/errors.ts";
+import { fromWireAddress, toWireAddress } from "../../wire/node_url.ts";
+import { faultOf } from "../../link/calls/ref_checks.ts";
+import {
+  type RemoteActor,
+  RemoteTarget,
+  type RemoteTargetNode,
+} from "../../link/calls/remote_target.ts";
+import type { RefRecord } from "../../wire/codec.ts";
+import { WeakValues } from "../../../base/platform/weak_values.ts";
+import type { LocalNode } from "./local_node.ts";
+import { MessageCopier } from "./message_copier.ts";
+
+/**
+ * The actor id and node id in the record of an entity reference, which has the key in place of the
+ * class name.
+ */
+export const ENTITY_ID = "00000000000000000000000000000000";
+
+let attachEntity: ((record: RefRecord, system: unknown) => unknown) | undefined;
+
+/** Sets how references to entities are made; called once by `mod.ts`. */
+export function setEntityRefs(attach: typeof attachEntity): void {
+  attachEntity = attach;
+}
+
+/** Makes the references that actors of one node get. */
+export class RefTable {
+  readonly #node: LocalNode;
+  readonly #remote: () => RemoteTargetNode;
+  readonly #elsewhere: (actor: RemoteActor) => ActorTarget | undefined;
+  readonly #arrivedRefs = new WeakValues<ActorRef>();
+  readonly #arrivedProxies = new WeakValues<object>();
+  /** `undefined` before the first copy, and during each copy. */
+  #copier: MessageCopier | undefined = undefined;
+
+  /**
+   * @param remote Gives references to actors of other nodes access to this node.
+   * @param elsewhere Finds an actor of this node in another thread of its process.
+   */
+  constructor(
+    node: LocalNode,
+    remote: () => RemoteTargetNode,
+    elsewhere: (actor: RemoteActor) => ActorTarget | undefined = () => undefined,
+  ) {
+    this.#node = node;
+    this.#remote = remote;
+    this.#elsewhere = elsewhere;
+  }
+
+  /** Makes a reference to an actor of this node or of another one. */
+  refTo(actor: RemoteActor): ActorRef {
+    if (actor.nodeId !== this.#node.nodeId) {
+      return new ActorRef(new RemoteTarget(this.#remote(), actor));
+    }
+    const cell = this.#node.cellWithId(actor.actorId);
+    if (cell !== undefined) return cell.ref;
+    const end = () => this.#node.endOf(actor.actorId);
+    return new ActorRef(this.#elsewhere(actor) ?? new StoppedTarget(actor, end()));
+  }
+
+  /** Makes a record of a reference or a proxy; `undefined` for other objects. */
+  detach(value: object): RefRecord | undefined {
+    return refRecordOf(value);
+  }
+
+  /**
+   * Returns the reference or the proxy for a record. A proxy is typed if the class is known here.
+   *
+   * Equal records give the same object, so that a `Set` or a `Map` can find it.
+   *
+   * @throws {PulsingRuntimeError} Kind `"not-decodable"`: the record is malformed.
+   */
+  attach(record: RefRecord): unknown {
+    const fault = faultOf(record);
+    if (fault !== undefined) throw malformed(fault);
+    const { actorId, nodeId, path, address, className } = record;
+    const key = JSON.stringify([actorId, nodeId, path, address, className]);
+    const ref = this.#arrivedRefs.obtain(key, () => this.#newRef(record));
+    if (record.form === "ref") return ref;
+    return this.#arrivedProxies.obtain(key, () => proxyOf(ref, record));
+  }
+
+  /** Copies a message as if it had crossed the network; see {@link MessageCopier.copy}. */
+  copy(message: unknown, role?: "arguments"): unknown {
+    const copier = this.#copier ?? this.#newCopier();
+    this.#copier = undefined; // a getter of the message may need a copier meanwhile
+    try {
+      return copier.copy(message, role);
+    } finally {
+      this.#copier = copier;
+    }
+  }
+
+  #newRef(record: RefRecord): ActorRef {
+    if (isOfEntity(record) && attachEntity) {
+      // A record of this form gives a reference.
+      return attachEntity({ ...record, form: "ref" }, this.#node.system) as ActorRef;
+    }
+    const { path, actorId, nodeId, className } = record;
+    const address = record.address && fromWireAddress(record.address);
+    return this.refTo({ path, actorId, nodeId, address, className });
+  }
+
+  #newCopier(): MessageCopier {
+    return new MessageCopier(this.#node, {
+      detach: (value) => {
+        const record = this.detach(value);
+        return record && { kind: "ref", record };
+      },
+      attachRef: (record) => this.attach(record),
+    });
+  }
+}
+
+/** Does what {@link RefTable.detach} does, for code that has no node. */
+export function refRecordOf(value: object): RefRecord | undefined {
+  if (value instanceof ActorRef) return recordOf(value.target, "ref");
+  const ref = refOfProxy(value);
+  return ref === undefined ? undefined : recordOf(ref.target, "proxy");
+}
+
+function isOfEntity({ actorId, className }: RefRecord): boolean {
+  return actorId === ENTITY_ID && className !== undefined;
+}
+
+function proxyOf(ref: ActorRef, record: RefRecord): object {
+  const { className } = record;
+  if (className === undefined || isOfEntity(record)) return ref.asAny();
+  const definition = definitionNamed(className);
+  return definition === undefined ? ref.asAny() : ref.asType(definition.cls);
+}
+
+function malformed(fault: string): PulsingRuntimeError {
+  return new PulsingRuntimeError(`Cannot decode reference: ${fault}`, { kind: "not-decodable" });
+}
+
+function recordOf(target: ActorTarget, form: RefRecord["form"]): RefRecord {
+  const { path, actorId, nodeId, address } = target;
+  const className = target.entityKey ?? target.className;
+  return {
+    form,
+    actorId,
+    nodeId,
+    ...(path !== undefined && { path }),
+    ...(address !== undefined && { address: toWireAddress(address) }),
+    ...(className !== undefined && { className }),
+  };
+}

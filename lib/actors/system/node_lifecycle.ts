@@ -1,0 +1,137 @@
+/**
+ * The start and the end of a node: it listens and joins the cluster, and later leaves it and
+ * closes.
+ *
+ * @module
+ */
+
+import { loadOutsideCalls } from "../../base/platform/async_scope.ts";
+import { machineOf } from "../../base/platform/clock.ts";
+import { isFirstProcess } from "../../base/platform/runtime.ts";
+import type { Readiness } from "./node/http_endpoints.ts";
+import type { NodeParts } from "./node_parts.ts";
+import { NodeDrain } from "./node_drain.ts";
+import { hasStorageLinks } from "./options/storage_links.ts";
+import type { SystemOptions } from "./options/system_options.ts";
+import type { OtherThreads } from "./workers/other_threads.ts";
+import { outsideCalls } from "../actor/current_call.ts";
+
+/** Opens, joins and closes one node. A node without an address does not listen. */
+export class NodeLifecycle {
+  readonly #parts: NodeParts;
+  readonly #options: SystemOptions;
+  readonly #threads: OtherThreads;
+  #readiness: Readiness = "joining";
+  /** What is done when a signal ends the process. */
+  #lastWork: Disposable | undefined = undefined;
+
+  constructor(parts: NodeParts, options: SystemOptions, threads: OtherThreads) {
+    this.#parts = parts;
+    this.#options = options;
+    this.#threads = threads;
+  }
+
+  /**
+   * Listens, if the options have an address.
+   *
+   * @throws The address cannot be bound, or no certificate can be made.
+   */
+  async open(): Promise<void> {
+    const { telemetry, metricsToken, addr } = this.#options;
+    const isScraped = metricsToken !== undefined && addr !== undefined;
+    if (telemetry || isScraped) (await this.#parts.monitor()).startMetrics();
+    if (!this.hasNodesToJoin) this.#readiness = "ready"; // nobody can ask before it listens
+    // The events of accepted sockets can inherit the async values of the code that listens.
+    await outsideCalls(() => this.#parts.network.listen(() => this.#reportedReadiness()));
+    this.#logIfReady();
+  }
+
+  /** Whether {@link endOnSignal} is needed. Process 1 ignores a signal that has no handler. */
+  get handlesSignals(): boolean {
+    const { shutdownOnSignal, clock } = this.#options;
+    return shutdownOnSignal || (machineOf(clock) === undefined && isFirstProcess());
+  }
+
+  /** Ends the process at SIGTERM and Ctrl+C; with `shutdownOnSignal`, after a shutdown. */
+  async endOnSignal(system: { shutdown(): Promise<void> }): Promise<void> {
+    const { beforeTermination } = await loadOutsideCalls(() =>
+      import("../../base/platform/termination.ts")
+    );
+    const { clock, shutdownOnSignal } = this.#options;
+    const signals = ["SIGTERM", "SIGINT"] as const;
+    if (!shutdownOnSignal) {
+      this.#lastWork = beforeTermination({ signals, run: () => Promise.resolve() });
+      return;
+    }
+    const run = async () => {
+      const hasStarted = this.#readiness !== "joining"; // else its failure to start would be shown
+      await system.shutdown();
+      // Give other code that awaits the same shutdown a chance to run.
+      if (hasStarted) await new Promise<void>((resolve) => clock.defer(resolve));
+    };
+    const handlerMs = this.#parts.node.limits.shutdownTimeoutMs;
+    this.#lastWork = beforeTermination({ signals, run, handlerMs });
+  }
+
+  /** Whether the options name other nodes, or a way to find them. */
+  get hasNodesToJoin(): boolean {
+    const { seeds, headAddr, meetingPoint, discovery } = this.#options;
+    if (hasStorageLinks(this.#options)) return true;
+    return seeds.length > 0 || (headAddr ?? meetingPoint ?? discovery) !== undefined;
+  }
+
+  /**
+   * Joins the cluster through the meeting point, the head or the seeds of the options.
+   *
+   * @throws {PulsingRuntimeError} Kind `"join-failed"`.
+   * @throws What the meeting point throws.
+   */
+  async join(): Promise<void> {
+    await this.#parts.network.join();
+    if (this.#readiness === "joining") this.#readiness = "ready";
+    this.#logIfReady();
+  }
+
+  /**
+   * Finishes the work of the node, stops its actors, leaves the cluster, and closes links and port.
+   *
+   * If the node has nothing to do, its actors begin to stop before this returns.
+   */
+  async close(): Promise<void> {
+    const { cluster, watches, network } = this.#parts;
+    this.#readiness = "shutting down";
+    const shutdown = new NodeDrain(this.#parts, this.#threads);
+    const { deadline } = shutdown;
+    const finished = shutdown.finishWork();
+    if (finished !== undefined) await finished;
+    const stopped = shutdown.stopActors();
+    const leftMeetingPoint = network.leaveMeetingPoint(deadline.hookMs);
+    if (stopped !== undefined) await stopped;
+    await shutdown.end();
+    await leftMeetingPoint;
+    cluster.leave();
+    watches.close();
+    await network.close(deadline.linksMs);
+    await this.#parts.closeMonitor();
+    this.#lastWork?.[Symbol.dispose]();
+  }
+
+  /** Whether the node wants new work. */
+  get isReady(): boolean {
+    return this.#reportedReadiness() === "ready";
+  }
+
+  #reportedReadiness(): Readiness {
+    const isOpening = this.#readiness === "ready" && this.#parts.services.isOpeningStorage;
+    return isOpening ? "opening storage" : this.#readiness;
+  }
+
+  #logIfReady(): void {
+    const { node: { address: addr }, cluster } = this.#parts;
+    const { logger, isVisitor } = this.#options;
+    if (this.#readiness !== "ready") return;
+    const members = cluster.members().length;
+    if (isVisitor) logger.info('node is a visitor: without "addr" it hosts nothing', { members });
+    else if (addr !== undefined) logger.info("node is ready", { addr, members });
+  }
+}

@@ -1,0 +1,333 @@
+/** The log of a node: where each entry comes from, its JSON form, and the latest problems. */
+
+import { formatTraceparent, type TracePoint } from "../actor/calls/trace_chain.ts";
+import { currentEnvelope } from "../actor/current_call.ts";
+import type { DeadLetter } from "../actor/dead_letters.ts";
+import type { NodeId } from "../../base/address.ts";
+import { isPulsingError } from "../../base/errors.ts";
+import { type Clock, systemClock } from "../../base/platform/clock.ts";
+import { type Environment, settingOf } from "../../base/platform/environment.ts";
+import {
+  consoleLogger,
+  formatValue,
+  lineLogger,
+  type LogEntry,
+  type Logger,
+  loggerOf,
+  type LogLevels,
+  type LogOrigin,
+  logOriginFrom,
+  variableLevels,
+  withPlace,
+  writeEntry,
+} from "../../base/platform/logger.ts";
+import type { DeadLetterReport, WarningReport } from "./node_report.ts";
+import type { BlockReport, DeathReport } from "./diagnostic_reports.ts";
+
+/** How many warnings a node remembers, and how many dead letters. */
+const REMEMBERED = 50;
+const MAX_TEXT_LENGTH = 300;
+const MAX_CAUSES = 4;
+const DEATHS = { most: 100, keptMs: 86_400_000 };
+const BLOCKS = { most: 20, keptMs: 3_600_000 };
+/**
+ * The thresholds at which a blocked event loop is logged.
+ *
+ * A single short block may be caused by the machine, and so may a longer one whose cause is only a
+ * guess. Each cause is logged at most once in `everyMs`.
+ */
+const LONG_BLOCK = { certainMs: 500, guessedMs: 2_000, repeats: 3, everyMs: 60_000 };
+
+let activeSpan: (() => TracePoint | undefined) | undefined;
+
+logOriginFrom(currentOrigin);
+
+/**
+ * Creates a logger that writes one JSON object per line to the standard error stream.
+ *
+ * A line has `time`, `level`, `message` and the fields of its entry. Within a call it also has
+ * `node`, `actor`, `trace_id` and `span_id`, so your actors can use the logger too. Lines of the
+ * runtime have their `node` and `room`.
+ *
+ * @param levels The lowest level that is written, with exceptions by room.
+ * @default levels the variable `PULSING_LOG`, else "warn"
+ * @throws {TypeError} A level or a room is unknown.
+ * @category Monitoring
+ *
+ * @example One logger for the runtime and the program
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ *
+ * const logger = pul.jsonLogger("info,cluster=debug");
+ * await using system = await pul.actorSystem({ logger });
+ * const shop = await system.spawn({ receive: (item: unknown) => logger.info("sold", { item }) });
+ * await shop.ask("tea");
+ * ```
+ */
+export function jsonLogger(levels: LogLevels = variableLevels()): Logger {
+  return lineLogger(levels, formatJson);
+}
+
+/**
+ * The logger that `PULSING_LOG` and `PULSING_LOG_FORMAT` describe.
+ *
+ * @throws {TypeError} One of them is malformed.
+ */
+export function variableLogger(environment: Environment): Logger {
+  const format = settingOf(environment, "PULSING_LOG_FORMAT").toLowerCase() || "text";
+  if (format === "text") return consoleLogger(variableLevels(environment));
+  if (format === "json") return jsonLogger(variableLevels(environment));
+  throw new TypeError(`Cannot use PULSING_LOG_FORMAT with "${format}": expected "text" or "json"`);
+}
+
+/** The call that the running code belongs to. */
+export function currentOrigin(): LogOrigin {
+  const envelope = currentEnvelope();
+  const cell = envelope?.cell;
+  const point = cell ? envelope.tracePoint(cell.node.random) : activeSpan?.();
+  const [, traceId, spanId] = point === undefined ? [] : formatTraceparent(point).split("-");
+  return { nodeId: cell?.nodeId, actor: cell?.label, traceId, spanId };
+}
+
+/** Sets where code outside of actors finds its trace, such as the handler of a job. */
+export function logActiveSpan(read: () => TracePoint | undefined): void {
+  activeSpan = read;
+}
+
+/** The most recent items of a series, each with an increasing sequence number. */
+export class Recent<T> {
+  readonly #capacity: number;
+  readonly #counter: { cursor: number };
+  readonly #kindOf: ((item: T) => string) | undefined;
+  #items: (readonly [number, T])[] = [];
+
+  /**
+   * @param counter Shared by several series, so that a reader needs one cursor for all.
+   * @param kindOf See {@link shorten}.
+   */
+  constructor(capacity: number, counter: { cursor: number }, kindOf?: (item: T) => string) {
+    this.#kindOf = kindOf;
+    this.#capacity = capacity;
+    this.#counter = counter;
+  }
+
+  add(item: T): void {
+    const kindOf = this.#kindOf;
+    this.#counter.cursor++;
+    this.#items.push([this.#counter.cursor, item]);
+    if (this.#items.length <= this.#capacity) return;
+    if (kindOf === undefined) this.#items.shift();
+    else this.#items = shorten(this.#items, this.#capacity, ([, one]) => kindOf(one));
+  }
+
+  after(cursor: number): T[] {
+    return this.#items.filter(([number]) => number > cursor).map(([, item]) => item);
+  }
+}
+
+/**
+ * Shortens a series, the oldest first, to `most` items.
+ *
+ * It drops the oldest items of the most frequent kinds, so that a flood cannot hide a rare one.
+ */
+export function shorten<T>(items: readonly T[], most: number, kindOf: (item: T) => string): T[] {
+  const counts = new Map<string, number>();
+  const ranked = items.map((item, at) => ({ item, at, later: 0 })).reverse();
+  for (const one of ranked) {
+    const kind = kindOf(one.item);
+    one.later = (counts.get(kind) ?? 0) + 1;
+    counts.set(kind, one.later);
+  }
+  return ranked.sort((one, other) => one.later - other.later).slice(0, most)
+    .sort((one, other) => one.at - other.at).map(({ item }) => item);
+}
+
+/** Passes the entries of a node to its logger, and remembers the latest problems. */
+export class NodeLog {
+  /** Set once the node has an id. */
+  nodeId: NodeId | undefined = undefined;
+  cursor = 0;
+  readonly logger: Logger;
+  readonly warnings: Recent<WarningReport> = new Recent(REMEMBERED, this, (one) => one.message);
+  readonly deadLetters: Recent<DeadLetterReport> = new Recent(REMEMBERED, this);
+  readonly counts = { warn: 0, error: 0, deaths: 0 };
+  readonly #clock: Clock;
+  #deaths: DeathReport[] = [];
+  #blocks: BlockReport[] = [];
+  #loggedBlocks: BlockReport[] = [];
+
+  constructor(output: Logger, clock: Clock) {
+    this.#clock = clock;
+    this.logger = loggerOf((entry) => {
+      this.#remember(entry);
+      entry.nodeId = this.nodeId;
+      writeEntry(output, entry);
+    }, "system");
+  }
+
+  addDeadLetter({ actor, method, reason }: DeadLetter): void {
+    const at = this.#clock.wallTime();
+    this.deadLetters.add({
+      at,
+      actor: shortText(actor),
+      method: method && shortText(method),
+      reason,
+    });
+  }
+
+  /** The members that have died within a day and have not come back, the oldest first. */
+  deaths(): readonly DeathReport[] {
+    return this.#since(this.#deaths, DEATHS.keptMs);
+  }
+
+  addDeath(death: Omit<DeathReport, "at">): void {
+    this.counts.deaths++;
+    this.#deaths = [...this.deaths(), { at: this.#clock.wallTime(), ...death }].slice(-DEATHS.most);
+  }
+
+  forgetDeaths(isBack: (nodeId: NodeId) => boolean): void {
+    if (this.#deaths.length > 0) this.#deaths = this.#deaths.filter((one) => !isBack(one.nodeId));
+  }
+
+  /** The blocks of the last hour, the oldest first. */
+  blocks(): readonly BlockReport[] {
+    return this.#since(this.#blocks, BLOCKS.keptMs);
+  }
+
+  /** Records a block of the event loop, and warns if the user's code caused a long one. */
+  addBlock(found: Omit<BlockReport, "at">, whose: "user" | "runtime"): void {
+    const block = { at: this.#clock.wallTime(), ...found };
+    const { ms, actor, method = "receive", cpuMs } = block;
+    this.#blocks = shorten([...this.blocks(), block], BLOCKS.most, causeOf);
+    if (actor === undefined || whose === "runtime") return;
+    const { everyMs } = LONG_BLOCK;
+    const isAlike = (one: BlockReport) => causeOf(one) === causeOf(block);
+    const times = this.#since(this.#blocks, everyMs).filter(isAlike).length;
+    const logged = this.#since(this.#loggedBlocks, everyMs);
+    this.#loggedBlocks = logged;
+    if (!isLongBlock(block, times)) return;
+    if (logged.some(isAlike) || logged.length >= BLOCKS.most) return;
+    logged.push(block);
+    this.logger.warn(blockWarning(block), {
+      actor,
+      method,
+      ms,
+      ...(isStarved(block) && { cpuMs }),
+    });
+  }
+
+  #since<T extends { readonly at: number }>(items: readonly T[], ms: number): T[] {
+    const now = this.#clock.wallTime();
+    return items.filter(({ at }) => now - at < ms);
+  }
+
+  /** Records an entry as text only, since an error could keep any amount of memory alive. */
+  #remember({ level, message, fields }: LogEntry): void {
+    if (level !== "warn" && level !== "error") return;
+    this.counts[level]++;
+    const texts = Object.entries(withPlace(fields) ?? {}).map((
+      [name, value],
+    ) => [name, shortText(value)]);
+    const at = this.#clock.wallTime();
+    this.warnings.add({ at, level, message, fields: Object.fromEntries(texts) });
+  }
+}
+
+/** Whether a block that has happened this many times deserves a warning. */
+export function isLongBlock({ ms, isCertain }: BlockReport, times: number): boolean {
+  const { certainMs, guessedMs, repeats } = LONG_BLOCK;
+  return times >= repeats || ms >= (isCertain ? certainMs : guessedMs);
+}
+
+/**
+ * Whether a block used too little CPU time to be computation: the process was starved or waiting.
+ */
+export function isStarved({ ms, cpuMs = Infinity }: BlockReport): boolean {
+  return cpuMs < Math.min(ms / 2, LONG_BLOCK.certainMs);
+}
+
+function blockWarning(block: BlockReport): string {
+  const start = "the event loop was blocked";
+  if (!isStarved(block)) {
+    const guess = block.isCertain ? "" : ", probably";
+    return `${start}${guess} by this code: move long computations to a worker`;
+  }
+  return block.isCertain
+    ? `${start} in this code, with little CPU time: it waits synchronously, or the machine is overloaded`
+    : `${start} with little CPU time: the machine is overloaded, or this code waits synchronously`;
+}
+
+function causeOf({ actor, method }: BlockReport): string {
+  return `${method} ${actor}`;
+}
+
+/** Any value as a text of at most 300 characters. */
+export function shortText(value: unknown): string {
+  if (typeof value === "string" && value.length <= MAX_TEXT_LENGTH) return value;
+  const text = formatValue(value, (value) => {
+    const isPlain = typeof value !== "object" || value instanceof Error;
+    return isPlain ? String(value) : `${JSON.stringify(value)}`;
+  });
+  if (text.length <= MAX_TEXT_LENGTH) return text;
+  return [...text.slice(0, MAX_TEXT_LENGTH - 1), "…"].join(""); // a slice would keep the whole text
+}
+
+function formatJson(entry: LogEntry): string {
+  const { level, message, room, fields } = entry;
+  const { nodeId: node, actor, traceId, spanId } = { ...currentOrigin(), ...entry };
+  const time = new Date(systemClock.wallTime()).toISOString();
+  const head = { time, level, message };
+  const origin = { room, node, actor, trace_id: traceId, span_id: spanId };
+  // Log stores expect each field to always have the same type.
+  const error = typeof fields?.["error"] === "string"
+    ? { error: { message: fields["error"] } }
+    : {};
+  const own = Object.entries({ ...withPlace(fields), ...error })
+    .map(([name, value]) => [Object.hasOwn(head, name) ? `fields.${name}` : name, value]);
+  const members = Object.entries({ ...head, ...origin, ...Object.fromEntries(own) })
+    .filter(([, value]) => value !== undefined)
+    .map(([name, value]) => `${JSON.stringify(name)}:${jsonOf(value)}`);
+  return `{${members.join(",")}}`;
+}
+
+function jsonOf(value: unknown): string {
+  try {
+    return JSON.stringify(value, replace) ?? "null";
+  } catch {
+    return JSON.stringify(formatValue(value)); // the value has a cycle, or throws when it is read
+  }
+}
+
+function replace(this: object, name: string, value: unknown): unknown {
+  const original: unknown = Reflect.get(this, name); // `value` has been through `toJSON`
+  if (hasNoOwnJson(original)) return errorJson(original, MAX_CAUSES);
+  if (typeof value === "bigint") return String(value);
+  return value instanceof Map || value instanceof Set ? [...value] : value;
+}
+
+/**
+ * Whether an error lacks a `toJSON` of the user's. If it has one, that is used, since it may leave
+ * out secrets.
+ */
+function hasNoOwnJson(value: unknown): value is Error {
+  return value instanceof Error && (isPulsingError(value) || !("toJSON" in value));
+}
+
+/**
+ * Returns the JSON form of an error. Of other libraries' errors only primitive fields are taken,
+ * since they attach objects such as sockets.
+ */
+function errorJson(error: Error, causes: number): object {
+  const { name, message, cause } = error;
+  const simple = Object.entries(error).filter(([, value]) =>
+    isPulsingError(error) || Object(value) !== value
+  );
+  const hasCause = cause instanceof Error && causes > 0;
+  return {
+    name,
+    message,
+    ...Object.fromEntries(simple),
+    ...(!isPulsingError(error) && { stack: error.stack }),
+    ...(hasCause && { cause: hasNoOwnJson(cause) ? errorJson(cause, causes - 1) : cause }),
+  };
+}

@@ -1,0 +1,202 @@
+/** The parts of one node, and the connections between them. */
+
+import { withDefaultTimeout } from "../actor/calls/call_options.ts";
+import { ClassBody } from "../actor/cell/actor_body.ts";
+import { ActorCell } from "../actor/cell/actor_cell.ts";
+import type { Block } from "../actor/cell/loop_watch.ts";
+import type { WithTimeout } from "../actor/cell/cell_node.ts";
+import { methodsOf } from "../actor/classes/methods.ts";
+import { currentEnvelope } from "../actor/current_call.ts";
+import { SYSTEM_ACTOR_PATH } from "../../base/address.ts";
+import { randomId } from "../../base/platform/random.ts";
+import { RemoteWatches } from "../link/remote_watches.ts";
+import { Ending } from "./ending.ts";
+import type { MakeNetwork, Network } from "./network.ts";
+import { LocalNode } from "./node/local_node.ts";
+import type { SystemOptions } from "./options/system_options.ts";
+import { RefTable } from "./node/ref_table.ts";
+import { RemoteTargetHost } from "./node/remote_target_host.ts";
+import { isRuntimeActor, isRuntimeClass } from "./services/runtime_actor_marks.ts";
+import { type HostedSystem, ServiceHost } from "./services/service_host.ts";
+import { Placement } from "./placement/placement.ts";
+import { Resolver } from "./resolving/resolver.ts";
+import { Spawning } from "./spawning.ts";
+import { observe, type ObservedNode, SystemActor } from "./system_actor.ts";
+import { NameKeeper } from "./unique/name_keeper.ts";
+import type { OtherThreads } from "./workers/other_threads.ts";
+import { LateModule } from "../../base/platform/late_module.ts";
+import { inRoom } from "../../base/platform/logger.ts";
+import type { NodeLog } from "./node_log.ts";
+import type { NodeMonitor } from "./telemetry/node_monitor.ts";
+
+/** The code of reports, metrics and traces. */
+const monitorCode = new LateModule(
+  () => import("./telemetry/node_monitor.ts"),
+  "in simulations too",
+);
+
+/** The code of `hold` and `resume`. */
+export const holdCode: LateModule<typeof import("./holds/holding.ts")> = new LateModule(
+  () => import("./holds/holding.ts"),
+  "in simulations too",
+);
+
+/** What a node is made from. */
+export interface NodePlan<N extends Network> {
+  readonly options: SystemOptions;
+  /** The node's options: `options` in the node's own thread, and absent in a worker thread. */
+  readonly nodeOptions?: SystemOptions | undefined;
+  readonly network: MakeNetwork<N>;
+  readonly threads: OtherThreads;
+  readonly log: NodeLog;
+  /** The system that actors see in their context. */
+  readonly system: HostedSystem;
+}
+
+/** Makes the parts of a node. None of them listens or dials yet. */
+export class NodeParts<N extends Network = Network> {
+  readonly node: LocalNode;
+  readonly spawning: Spawning;
+  readonly refs: RefTable;
+  readonly watches: RemoteWatches;
+  readonly network: N;
+  readonly links: N["links"];
+  readonly cluster: N["cluster"];
+  readonly resolver: Resolver;
+  readonly ending: Ending;
+  readonly placement: Placement;
+  readonly services: ServiceHost;
+  readonly #observed: ObservedNode;
+  readonly #plan: NodePlan<N>;
+  #monitor: Promise<NodeMonitor> | undefined = undefined;
+
+  constructor(plan: NodePlan<N>) {
+    this.#plan = plan;
+    const { options, nodeOptions, network, threads, system } = plan;
+    const monitor = () => this.monitor();
+    const node = this.#localNode(plan);
+    this.node = node;
+    const spawning = new Spawning(node);
+    this.spawning = spawning;
+    const members = () => this.cluster.members();
+    const end: ObservedNode["end"] = (actorId, mode) => this.ending.endOwn(actorId, mode);
+    const names = new NameKeeper(node, () => this.cluster);
+    const changeHolds: ObservedNode["changeHolds"] = async (change) =>
+      await (await holdCode.load()).changeOwnHolds(this.services, change);
+    // The uptime begins here.
+    this.#observed = observe({
+      node,
+      spawning,
+      threads,
+      members,
+      monitor,
+      end,
+      names,
+      changeHolds,
+    });
+    const watches = new RemoteWatches({
+      links: () => this.links,
+      standing: (nodeId) => this.cluster.standing(nodeId),
+    });
+    this.watches = watches;
+    const side = new RemoteTargetHost(node, watches, () => this.links);
+    const refs = new RefTable(
+      node,
+      () => threads.remoteTargetNode(side),
+      (actor) => threads.targetOf(actor),
+    );
+    this.refs = refs;
+    const scrape = async () => (await monitor()).scrape();
+    this.network = network({ options, node, refs, watches, threads, scrape, log: plan.log });
+    const { links, cluster } = this.network;
+    this.links = links;
+    this.cluster = cluster;
+    const { random, logger, storage } = options;
+    const nodeEvents = (signal: AbortSignal) => this.resolver.nodeEvents(signal);
+    const parts = { system, node, refs, cluster, random, logger, storage, nodeOptions, nodeEvents };
+    const host = new ServiceHost({ ...parts, isHeld: options.isHeld });
+    this.services = host;
+    const resolver = new Resolver(node, refs, cluster, (id) => threads.has(id));
+    this.resolver = resolver;
+    const ending = new Ending({ node, cluster, threads, resolver });
+    this.ending = ending;
+    threads.open({ node, refs, spawning, cluster, options, ending, host });
+    this.placement = new Placement({ node, spawning, threads, resolver, cluster }, system);
+  }
+
+  /** Loads and makes the monitor of the node at its first use. */
+  monitor(): Promise<NodeMonitor> {
+    const { log, threads, options: { telemetry } } = this.#plan;
+    this.#monitor ??= monitorCode.load().then(({ openMonitor }) =>
+      openMonitor({
+        node: this.node,
+        host: this.services,
+        log,
+        telemetry,
+        observed: this.#observed,
+        links: () => this.links.all,
+        measureWorkers: (record) => threads.measure?.(record),
+      })
+    );
+    return this.#monitor;
+  }
+
+  /** Ends the monitor, if there is one. A failure to load it has already been reported. */
+  closeMonitor(): Promise<void> | undefined {
+    return this.#monitor?.then((monitor) => monitor.close(), () => {});
+  }
+
+  #localNode({ options, threads, system, log }: NodePlan<N>): LocalNode {
+    const { clock, logger, limits, random, zeroCopy, isolate, callTimeoutMs } = options;
+    return new LocalNode({
+      nodeId: threads.nodeId ?? randomId(random),
+      clock,
+      logger: inRoom(logger, "actor"),
+      onDeadLetter: (letter) => log.addDeadLetter(letter),
+      ...(threads.nodeId === undefined && { onBlock: (block) => noteBlock(log, block) }),
+      limits,
+      random,
+      system,
+      ...(threads.newId !== undefined && { newId: threads.newId }),
+      ...(threads.reserve !== undefined && { reserve: threads.reserve }),
+      onUnused: (actorId) => threads.onUnused(actorId),
+      onNamed: (cell, metadata) => threads.onNamed(cell, metadata),
+      onReleased: (cell) => threads.onReleased(cell),
+      onLocalChange: (path) => this.cluster.changedLocally(path),
+      terminate: (target, mode, wait) => this.ending.endTarget(target, mode, wait),
+      isRuntimeActor,
+      spawnChild: (parent, actor, options) => this.spawning.child(parent, actor, options),
+      ...(threads.nodeId === undefined && { systemActor: () => this.#systemActor() }),
+      zeroCopy,
+      withTimeout: callTimeoutMs === undefined ? undefined : defaultTimeout(callTimeoutMs),
+      ...(isolate === "clone" && { clone: (value, role) => this.refs.copy(value, role) }),
+    });
+  }
+
+  #systemActor(): ClassBody {
+    return new ClassBody(new SystemActor(this.#observed), methodsOf(SystemActor), false);
+  }
+}
+
+/**
+ * Returns a function that applies the default timeout. Calls to runtime actors get none, since they
+ * may last as long as a reader waits.
+ */
+function defaultTimeout(timeoutMs: number): WithTimeout {
+  return ({ path, className }, options) => {
+    const isOfRuntime = path === SYSTEM_ACTOR_PATH ||
+      (className !== undefined && isRuntimeClass(className));
+    return isOfRuntime ? options : withDefaultTimeout(options, timeoutMs, currentEnvelope());
+  };
+}
+
+/**
+ * Logs a block. Runtime actors are always active, so they are named only if they are the certain
+ * cause.
+ */
+function noteBlock(log: NodeLog, { ms, by, isCertain, cpuMs }: Block): void {
+  const isOfRuntime = by?.cell instanceof ActorCell && isRuntimeActor(by.cell);
+  const named = isOfRuntime && !isCertain ? undefined : by;
+  const block = { ms: Math.round(ms), actor: named?.cell?.label, method: named?.method, isCertain };
+  log.addBlock(cpuMs === undefined ? block : { ...block, cpuMs }, isOfRuntime ? "runtime" : "user");
+}

@@ -1,0 +1,91 @@
+/** Reads the option `storage`. No error shows its text, which may contain a password. */
+
+import type { StorageOptions } from "../../../base/contracts/storage_options.ts";
+import {
+  isObject,
+  isText,
+  nonEmptyText,
+  object,
+  oneOf,
+  type OptionTable,
+  readOptions,
+  secret,
+} from "../../../base/options.ts";
+import { checkFolderPath } from "../../../base/platform/folder_path.ts";
+import { LateModule } from "../../../base/platform/late_module.ts";
+import { type Logger, silentLogger } from "../../../base/platform/logger.ts";
+import { isPostgresUrl } from "./discovery_options.ts";
+
+const OPTIONS = {
+  backend: secret(oneOf("memory", "sqlite", "nats", "postgres")),
+  storagePath: nonEmptyText,
+  backendOptions: secret(object),
+} satisfies OptionTable<StorageOptions>;
+
+const NATS_START = /^(nats|tls):\/\/(?:([^/]*)@)?/i;
+const NATS_SERVER = /^(?:[\w.-]+|\[[\da-f:.]+\])(?::\d+)?$/i;
+const NATS_FORM = '"nats://user:password@host:port", with the password through encodeURIComponent';
+
+const nats = new LateModule(() => import("../../../databases/nats/options.ts"));
+const postgres = new LateModule(() => import("../../../databases/postgres/options.ts"));
+
+/**
+ * Checks the option, and returns it as an object with a `backend`. It opens no file or connection.
+ *
+ * @throws {TypeError | RangeError} The value is wrong, or one of its `backendOptions` is.
+ */
+export async function readStorage(
+  given: unknown,
+  logger: Logger = silentLogger,
+): Promise<StorageOptions> {
+  const storage = isObject(given) ? fromObject(given) : fromText(isText(given) ? given.trim() : "");
+  const { backend, backendOptions = {} } = storage;
+  checkFolderPath('"storage" or PULSING_STORAGE', storage.storagePath, logger);
+  if (backend === "nats") (await nats.load()).natsOptions(backendOptions);
+  if (backend === "postgres") (await postgres.load()).postgresOptions(backendOptions);
+  return storage;
+}
+
+function fromObject(given: StorageOptions): StorageOptions {
+  const read = readOptions('"storage"', given, OPTIONS);
+  const { storagePath, backendOptions = {}, backend = storagePath && "sqlite" } = read;
+  if (!backend) throw wrong('a "backend" or a "storagePath"');
+  if (storagePath && backend !== "sqlite") throw wrong('the backend "sqlite" for a "storagePath"');
+  if (Object.keys(backendOptions).length > 0 && backend !== "nats" && backend !== "postgres") {
+    throw wrong('the backend "nats" or "postgres" for "backendOptions"');
+  }
+  return { ...read, backend };
+}
+
+function fromText(text: string): StorageOptions {
+  if (text === "memory") return { backend: "memory" };
+  if (isPostgresUrl(text)) return { backend: "postgres", backendOptions: { url: text } };
+  if (NATS_START.test(text)) return { backend: "nats", backendOptions: natsOptionsIn(text) };
+  // Other tools disagree on whether "sqlite:///data" is absolute, and ":memory:" is not a folder.
+  const [, storagePath] = /^sqlite:(?!\/\/|:)(\S.*)$/i.exec(text) ?? [];
+  if (storagePath !== undefined) return { backend: "sqlite", storagePath };
+  throw wrong('"memory", "sqlite:./folder", "sqlite:/folder", "postgresql://…" or "nats://…"');
+}
+
+/** The NATS client ignores the scheme and the credentials of a URL, so they become options. */
+function natsOptionsIn(url: string): Record<string, unknown> {
+  const [start = "", scheme = "", credentials] = NATS_START.exec(url) ?? [];
+  const servers = url.replaceAll(start, "").replace(/\/$/, "").split(/,\s*/);
+  const isServer = (server: string) => NATS_SERVER.test(server) && URL.canParse(`nats://${server}`);
+  if (!servers.every(isServer)) throw wrong(NATS_FORM);
+  const tls = scheme.toLowerCase() === "tls" && { tls: {} };
+  return { servers, ...tls, ...(credentials && loginIn(credentials)) };
+}
+
+function loginIn(credentials: string): object {
+  try {
+    const [user, ...rest] = credentials.split(":").map(decodeURIComponent);
+    return rest.length === 0 ? { token: user } : { user, pass: rest.join(":") };
+  } catch {
+    throw wrong(NATS_FORM);
+  }
+}
+
+function wrong(expected: string): TypeError {
+  return new TypeError(`Cannot use "storage" or PULSING_STORAGE: expected ${expected}`);
+}

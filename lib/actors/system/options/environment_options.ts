@@ -1,0 +1,143 @@
+/** Options of the global system that environment variables can set. */
+
+import { hostPortOf, withListenHost, withoutLogin } from "../../../base/address.ts";
+import { labelsIn } from "../../link/handshake/labels.ts";
+import { faultOfNodeUrl, looksLikeUrl } from "../../wire/node_url.ts";
+import {
+  type Environment,
+  settingOf,
+  systemEnvironment,
+} from "../../../base/platform/environment.ts";
+import { isPostgresUrl } from "./discovery_options.ts";
+import type { InitOptions } from "./init_options.ts";
+import { STORAGE_ADDRESS } from "./storage_links.ts";
+
+/** The options that variables can set. */
+export type VariableOptions = Pick<
+  InitOptions,
+  | "addr"
+  | "advertise"
+  | "seeds"
+  | "discovery"
+  | "labels"
+  | "passphrase"
+  | "joinTimeoutMs"
+  | "shutdownOnSignal"
+>;
+
+/**
+ * Reads the variables that set options, such as `PULSING_ADDR` for `addr`.
+ *
+ * Empty variables count as not set. Seeds are separated by commas, semicolons or spaces, or are a
+ * list as JSON, YAML or Python write it.
+ *
+ * @returns The options that are set.
+ * @throws {TypeError} A value is malformed; the error names the variable.
+ */
+export function variableOptions(environment: Environment): VariableOptions {
+  const text = (name: string) => settingOf(environment, name);
+  const addr = text("PULSING_ADDR");
+  const advertise = tidy(text("PULSING_ADVERTISE"));
+  const seeds = seedsIn(text("PULSING_SEEDS"));
+  const passphrase = environment.get("PULSING_PASSPHRASE") ?? "";
+  const discovery = text("PULSING_DISCOVERY");
+  const labels = text("PULSING_LABELS");
+  const joinTimeout = text("PULSING_JOIN_TIMEOUT_MS");
+  const onSignal = text("PULSING_SHUTDOWN_ON_SIGNAL");
+  if (discovery !== "" && !isPostgresUrl(discovery)) {
+    throw new TypeError('Cannot use PULSING_DISCOVERY: expected a URL that begins "postgresql://"');
+  }
+  checkForm("PULSING_JOIN_TIMEOUT_MS", joinTimeout, /^\d*$/, "a number of milliseconds");
+  checkForm("PULSING_SHUTDOWN_ON_SIGNAL", onSignal, /^(?:true|false|1|0|)$/i, '"true" or "false"');
+  if (addr !== "" && addr !== STORAGE_ADDRESS) {
+    checkAddress("PULSING_ADDR", addr, 0, withListenHost(addr));
+  }
+  if (advertise !== "") checkDialable("PULSING_ADVERTISE", advertise);
+  for (const seed of seeds) if (seed !== STORAGE_ADDRESS) checkDialable("PULSING_SEEDS", seed);
+  return {
+    ...(addr !== "" && { addr }),
+    ...(advertise !== "" && { advertise }),
+    ...(seeds.length > 0 && { seeds }),
+    ...(discovery !== "" && { discovery }),
+    ...(labels !== "" && { labels: labelsIn(labels, "PULSING_LABELS") }),
+    ...(passphrase !== "" && { passphrase }),
+    ...(joinTimeout !== "" && { joinTimeoutMs: Number(joinTimeout) }),
+    ...(onSignal !== "" && { shutdownOnSignal: /true|1/i.test(onSignal) }),
+  };
+}
+
+/**
+ * Adds the options of the variables to those of the program.
+ *
+ * An option of the program overrides its variable. `PULSING_SEEDS` and `PULSING_DISCOVERY` are
+ * ignored if the program uses a head or a meeting point instead.
+ *
+ * @throws {TypeError} As {@link variableOptions}. Also if `PULSING_ADVERTISE` is set, and nothing
+ * sets `addr`.
+ */
+export function withVariables(options: InitOptions): InitOptions {
+  const environment = options.environment ?? systemEnvironment;
+  const variables = variableOptions(environment);
+  const { headAddr, isHeadNode = false, meetingPoint } = options;
+  const given = Object.entries(options).filter(([, value]) => value !== undefined);
+  const { seeds, discovery, ...others } = variables;
+  const isLed = headAddr !== undefined || isHeadNode || meetingPoint !== undefined;
+  const storage = settingOf(environment, "PULSING_STORAGE"); // the start of the system checks it
+  const filled = {
+    ...others,
+    ...(storage !== "" && { storage }),
+    ...(seeds !== undefined && !isLed && { seeds }),
+    ...(discovery !== undefined && !isLed && { discovery }),
+    ...Object.fromEntries(given),
+  };
+  if (filled.addr !== undefined || variables.advertise === undefined) return filled;
+  // The error names the variable, since whoever set it may not know the program's options.
+  throw new TypeError(
+    "Cannot use PULSING_ADVERTISE alone: the node needs an address as well, set PULSING_ADDR, " +
+      'for example to "0.0.0.0:7700"',
+  );
+}
+
+/** Splits a list of seeds. An IPv6 address begins with a bracket too, but ends with its port. */
+export function seedsIn(text: string): readonly string[] {
+  const listed = jsonListIn(text) ?? text.trim().replace(/^\[(.*)\]$/s, "$1").split(/[\s,;"']+/);
+  return listed.map(tidy).filter((seed) => seed !== "");
+}
+
+function checkForm(name: string, value: string, form: RegExp, expected: string): void {
+  if (!form.test(value)) {
+    throw new TypeError(`Cannot use ${name} with "${value}": expected ${expected}`);
+  }
+}
+
+function tidy(address: string): string {
+  return address.trim().replace(/^\w+:\/\//, (scheme) => scheme.toLowerCase());
+}
+
+function jsonListIn(text: string): readonly string[] | undefined {
+  try {
+    const list: unknown = JSON.parse(text);
+    return Array.isArray(list) ? list.map(String) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+function checkDialable(name: string, address: string): void {
+  if (!looksLikeUrl(address)) return checkAddress(name, address, 1);
+  const fault = faultOfNodeUrl(address);
+  if (fault !== undefined) throw new TypeError(`Cannot use ${name}: ${fault}`);
+}
+
+function checkAddress(
+  name: string,
+  address: string,
+  lowestPort: number,
+  completed: string = address,
+): void {
+  if ((hostPortOf(completed)?.port ?? -1) >= lowestPort) return;
+  const expected = isPostgresUrl(address)
+    ? '"storage", with the URL in PULSING_STORAGE'
+    : '"host:port", for example "10.0.0.1:7700"';
+  throw new TypeError(`Cannot use ${name} with "${withoutLogin(address)}": expected ${expected}`);
+}

@@ -1,0 +1,235 @@
+/** Checks the options of `init`, and fills in their defaults. */
+
+import { withListenHost } from "../../../base/address.ts";
+import { propertiesOf } from "../../../base/properties.ts";
+import { type Clock, machineOf, systemClock } from "../../../base/platform/clock.ts";
+import { resolveClusterSettings } from "../../cluster/settings.ts";
+import {
+  type Environment,
+  settingOf,
+  systemEnvironment,
+} from "../../../base/platform/environment.ts";
+import { type Limits, resolveLimits } from "../../../base/limits.ts";
+import { completeLogger } from "../../../base/platform/logger.ts";
+import {
+  anything,
+  boolean,
+  check,
+  duration,
+  integer,
+  isText,
+  list,
+  oneOf,
+  type OptionTable,
+  orNull,
+  positive,
+  readOptions,
+  secret,
+  text,
+  typed,
+  withDefault,
+} from "../../../base/options.ts";
+import { systemRandom } from "../../../base/platform/random.ts";
+import { checkRuntime } from "../../../base/platform/runtime.ts";
+import type { NodeRole } from "../../link/handshake/handshake_messages.ts";
+import { LABELS, type Labels } from "../../link/handshake/labels.ts";
+import { MAX_CORES, type NodeTraits } from "../../link/handshake/node_record.ts";
+import {
+  checkAddresses,
+  checkDiscovery,
+  checkHead,
+  checkMeetingPoint,
+  checkStorageLinks,
+  isVisitor,
+} from "./address_checks.ts";
+import { DISCOVERY } from "./discovery_options.ts";
+import { isTransportName } from "./named_transports.ts";
+import type { InitOptions } from "./init_options.ts";
+import { hasStorageLinks, STORAGE_GOSSIP } from "./storage_links.ts";
+import type { SystemOptions } from "./system_options.ts";
+import { ZERO_COPY_MODES, zeroCopyVariables } from "./zero_copy_options.ts";
+import { variableLogger } from "../node_log.ts";
+
+/** The maximum length of a cluster name, which is sent in every handshake. */
+const LONGEST_CLUSTER_NAME = 256;
+
+/** The default of `workers` in a simulation, whose runs must not depend on the machine. */
+const SIMULATED_WORKERS = 2;
+
+const INIT_OPTIONS = {
+  addr: anything,
+  seeds: list,
+  discovery: DISCOVERY,
+  meetingPoint: check(
+    'an object with "join"',
+    (point) => typeof propertiesOf(point)["join"] === "function",
+  ),
+  isHeadNode: boolean,
+  headAddr: anything,
+  advertise: anything,
+  labels: LABELS,
+  cluster: withDefault(
+    check(
+      `a text of 1 to ${LONGEST_CLUSTER_NAME} characters`,
+      (name) => isText(name) && name !== "" && name.length <= LONGEST_CLUSTER_NAME,
+    ),
+    "pulsing",
+  ),
+  passphrase: secret(text),
+  acceptedPassphrase: secret(text),
+  joinTimeoutMs: orNull(withDefault(typed(duration), 10_000)),
+  callTimeoutMs: orNull(typed(positive)),
+  shutdownOnSignal: orNull(withDefault(boolean, false)),
+  transport: check(
+    '"tcp", "websocket" or a transport',
+    (one) => !isText(one) || isTransportName(one),
+  ),
+  mailboxCapacity: anything,
+  workers: integer(1),
+  storage: anything,
+  isolate: withDefault(oneOf("reference", "clone"), "reference"),
+  logger: orNull(anything),
+  sendStacks: orNull(withDefault(boolean, false)),
+  clock: orNull(withDefault(anything, systemClock)),
+  random: orNull(withDefault(anything, systemRandom)),
+  limits: anything,
+  zeroCopy: orNull(oneOf(...ZERO_COPY_MODES)),
+  environment: orNull(withDefault(anything, systemEnvironment)),
+  gossip: anything,
+  http: secret(check("a function, such as app.fetch", (http) => typeof http === "function")),
+  telemetry: orNull(boolean),
+  metricsToken: orNull(anything),
+} satisfies OptionTable<InitOptions>;
+
+/**
+ * Checks options and fills in the defaults. It leaves out `storage`, whose check loads code.
+ *
+ * @throws {TypeError} An option is unknown, malformed, or contradicts another one.
+ * @throws {RangeError} A number is out of range.
+ */
+export function resolveOptions(options: InitOptions): SystemOptions {
+  checkRuntime();
+  const { isHeadNode: _, storage: _storage, mailboxCapacity, labels, ...read } = readOptions(
+    "",
+    options,
+    INIT_OPTIONS,
+  );
+  const { addr, passphrase, acceptedPassphrase, callTimeoutMs, environment } = read;
+  const role = roleOf(options);
+  const metricsToken = checkToken(
+    read.metricsToken ?? environment.get("PULSING_METRICS_TOKEN")?.trim(),
+  );
+  if (hasStorageLinks(options)) checkStorageLinks(options, metricsToken);
+  else checkAddresses(options);
+  checkHead(options);
+  checkMeetingPoint(options);
+  checkDiscovery(options);
+  if (acceptedPassphrase && !passphrase) {
+    throw new TypeError(
+      'Cannot set option "acceptedPassphrase": set "passphrase" as well, which this node proves',
+    );
+  }
+  if (read.http !== undefined && addr === undefined) {
+    throw new TypeError('Cannot set option "http" without "addr": the node would have no port');
+  }
+  const short = mailboxCapacity === undefined ? {} : { mailboxCapacity };
+  const logger = completeLogger(read.logger ?? variableLogger(environment));
+  const hasDenoTelemetry = /^(true|1)$/i.test(environment.get("OTEL_DENO") ?? "");
+  const variables = zeroCopyVariables(environment, logger);
+  const { gossip = hasStorageLinks(options) ? STORAGE_GOSSIP : undefined } = read;
+  const workers = read.workers ?? defaultWorkers(read.clock);
+  return {
+    ...read,
+    addr: addr && withListenHost(addr),
+    seeds: read.seeds ?? [],
+    role,
+    isVisitor: isVisitor(options),
+    isHeld: hasHoldVariable(environment),
+    traits: traitsOf(labels, workers),
+    workers,
+    passphrase: passphrase || undefined,
+    acceptedPassphrase: acceptedPassphrase || undefined,
+    callTimeoutMs: callTimeoutMs === Infinity ? undefined : callTimeoutMs,
+    logger,
+    limits: resolveLimits({ ...variables.limits, ...overridesOf(read.limits), ...short }),
+    zeroCopy: read.zeroCopy ?? variables.mode,
+    gossip: resolveClusterSettings(gossip),
+    telemetry: read.telemetry ?? (hasDenoTelemetry && !options.clock),
+    metricsToken,
+  };
+}
+
+/** An unclear value is refused, since whoever sets it relies on nothing being executed. */
+function hasHoldVariable(environment: Environment): boolean {
+  const value = settingOf(environment, "PULSING_HOLD");
+  if (/^(?:true|false|1|0|)$/i.test(value)) return /true|1/i.test(value);
+  throw new TypeError(`Cannot use PULSING_HOLD with "${value}": expected "1" or "0"`);
+}
+
+/** Whether two sets of options ask for the same system. */
+export function isSameOptions(one: InitOptions, other: InitOptions): boolean {
+  return Object.keys(INIT_OPTIONS)
+    .every((name) => isSameValue(Reflect.get(one, name), Reflect.get(other, name)));
+}
+
+function isSameValue(one: unknown, other: unknown, depth = 3): boolean {
+  if (one === other) return true;
+  if (depth === 0 || !isPlain(one) || !isPlain(other)) return false;
+  const names = Object.keys(one);
+  return names.length === Object.keys(other).length &&
+    names.every((name) =>
+      Object.hasOwn(other, name) && isSameValue(one[name], other[name], depth - 1)
+    );
+}
+
+/**
+ * Whether a value is an array or a plain object. These are compared by content, as deep as
+ * `storage.backendOptions.servers`, and other objects by identity.
+ */
+function isPlain(value: unknown): value is Record<string, unknown> {
+  if (typeof value !== "object" || value === null) return false;
+  return Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype;
+}
+
+function defaultWorkers(clock: Clock): number {
+  if (machineOf(clock) !== undefined) return SIMULATED_WORKERS;
+  return navigator.hardwareConcurrency;
+}
+
+function traitsOf(labels: Labels | undefined, workers: number): NodeTraits {
+  const cores = Math.min(workers, MAX_CORES);
+  if (labels === undefined || Object.keys(labels).length === 0) return { cores };
+  return { labels: Object.freeze({ ...labels }), cores };
+}
+
+function checkToken(token: unknown): string | undefined {
+  if (token === undefined || token === "") return undefined;
+  if (typeof token === "string" && /^[!-~]+$/.test(token)) return token;
+  throw new TypeError(
+    'Cannot use "metricsToken" or PULSING_METRICS_TOKEN: expected ASCII text without spaces',
+  );
+}
+
+/**
+ * Returns the limits that the options set. They are checked on their own, so that an error never
+ * blames an environment variable.
+ */
+function overridesOf(limits: Partial<Limits> = {}): Partial<Limits> {
+  resolveLimits(limits);
+  return Object.fromEntries(Object.entries(limits).filter(([, value]) => value !== undefined));
+}
+
+/** Whether a node is the head or a follower. */
+function roleOf({ isHeadNode = false, headAddr, seeds = [] }: InitOptions): NodeRole | undefined {
+  if (isHeadNode && headAddr !== undefined) {
+    throw new TypeError('Cannot set both "headAddr" and "isHeadNode": a node is one or the other');
+  }
+  if (!isHeadNode && headAddr === undefined) return undefined;
+  if (seeds.length > 0) {
+    const head = isHeadNode ? "isHeadNode" : "headAddr";
+    throw new TypeError(
+      `Cannot set both "seeds" and "${head}": seeds are for nodes that gossip, leave one of them out`,
+    );
+  }
+  return isHeadNode ? "head" : "follower";
+}

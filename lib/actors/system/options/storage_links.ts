@@ -1,0 +1,68 @@
+/** `addr: "storage"` and `seeds: ["storage"]`: links that go through the node's database. */
+
+import type { StorageOptions } from "../../../base/contracts/storage_options.ts";
+import type { Transport } from "../../../base/contracts/transport.ts";
+import { PulsingRuntimeError } from "../../../base/errors.ts";
+import type { NodeBasics } from "../../actor/cell/cell_node.ts";
+import type { GossipOptions } from "../../cluster/settings.ts";
+import type { Discovery } from "./discovery_options.ts";
+
+/** The value of `addr`, or the only one of `seeds`. */
+export const STORAGE_ADDRESS = "storage";
+
+/** The default of `gossip`. A probe takes four statements and perhaps two polls, so it gets more time. */
+export const STORAGE_GOSSIP: GossipOptions = { probeIntervalMs: 1_250, probeTimeoutMs: 750 };
+
+/** The transport through the database. */
+export interface StorageTransport extends Transport, AsyncDisposable {
+  /** Resolves when its table exists. */
+  prepare(): Promise<void>;
+}
+
+/** Makes the transport of a node, which gets its packets under the name `host`. */
+export type MakeStorageTransport = (
+  backendOptions: Readonly<Record<string, unknown>>,
+  node: Pick<NodeBasics, "nodeId" | "clock" | "logger">,
+  host: string,
+) => StorageTransport;
+
+let loader: (() => Promise<MakeStorageTransport>) | undefined;
+
+/** Sets how to load the transport; called once by `mod.ts`. */
+export function setStorageTransportLoader(load: () => Promise<MakeStorageTransport>): void {
+  loader = load;
+}
+
+/** Loads the transport. */
+export async function loadStorageTransport(): Promise<MakeStorageTransport> {
+  if (loader !== undefined) return await loader();
+  throw new PulsingRuntimeError('Cannot link through the storage: import "@pulsing/core" first', {
+    kind: "unsupported",
+  });
+}
+
+/** Whether the options make a member or a visitor of a cluster whose links go through the storage. */
+export function hasStorageLinks(
+  { addr, seeds = [] }: { readonly addr?: string | undefined; readonly seeds?: readonly string[] },
+): boolean {
+  return addr === STORAGE_ADDRESS || seeds.includes(STORAGE_ADDRESS);
+}
+
+/**
+ * The database that carries the links and lists the nodes.
+ *
+ * @throws {TypeError} The storage is not PostgreSQL.
+ */
+export function databaseOf(storage: StorageOptions | undefined): Exclude<Discovery, string> {
+  if (storage?.backend !== "postgres") {
+    const found = storage === undefined ? "none is set" : `it is "${storage.backend}"`;
+    throw storageRefusal(`that needs PostgreSQL as "storage" or PULSING_STORAGE, but ${found}`);
+  }
+  const { maxBytes: _, ...backendOptions } = storage.backendOptions ?? {};
+  return { backend: "postgres", backendOptions };
+}
+
+/** The error for options that do not fit such links. */
+export function storageRefusal(why: string): TypeError {
+  return new TypeError(`Cannot use the address "storage": ${why}`);
+}

@@ -1,0 +1,56 @@
+/** The checked options of a system, as its parts read them. */
+
+import type { StorageOptions } from "../../../base/contracts/storage_options.ts";
+import type { ClusterSettings } from "../../cluster/settings.ts";
+import type { HttpConnection } from "../../../base/contracts/http_handler.ts";
+import type { Transport } from "../../../base/contracts/transport.ts";
+import type { Limits } from "../../../base/limits.ts";
+import type { NodeRole } from "../../link/handshake/handshake_messages.ts";
+import type { NodeTraits } from "../../link/handshake/node_record.ts";
+import type { ZeroCopyMode } from "../../wire/zero_copy.ts";
+import type { Clock } from "../../../base/platform/clock.ts";
+import type { Environment } from "../../../base/platform/environment.ts";
+import type { Logger } from "../../../base/platform/logger.ts";
+import type { Random } from "../../../base/platform/random.ts";
+import type { MeetingPoint } from "../meeting_point.ts";
+import type { Discovery } from "./discovery_options.ts";
+import type { TransportName } from "./named_transports.ts";
+
+/** `InitOptions` after the check, with every default filled in. */
+export interface SystemOptions {
+  readonly addr?: string | undefined;
+  readonly seeds: readonly string[];
+  readonly discovery?: Discovery | undefined;
+  readonly meetingPoint?: MeetingPoint | undefined;
+  /** Whether it is the head or a follower; `undefined` in a cluster without a head. */
+  readonly role: NodeRole | undefined;
+  /** Whether it uses a cluster without being a member. */
+  readonly isVisitor: boolean;
+  readonly traits: NodeTraits;
+  readonly headAddr?: string | undefined;
+  readonly advertise?: string | undefined;
+  readonly cluster: string;
+  readonly passphrase: string | undefined;
+  readonly acceptedPassphrase: string | undefined;
+  readonly joinTimeoutMs: number;
+  readonly callTimeoutMs: number | undefined;
+  readonly shutdownOnSignal: boolean;
+  readonly transport?: Transport | TransportName | undefined;
+  readonly workers: number;
+  readonly storage?: StorageOptions | undefined;
+  /** Whether the process has `PULSING_HOLD`. */
+  readonly isHeld: boolean;
+  readonly isolate: "reference" | "clone";
+  readonly logger: Logger;
+  readonly sendStacks: boolean;
+  readonly environment: Environment;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly limits: Limits;
+  readonly zeroCopy: ZeroCopyMode;
+  readonly gossip: ClusterSettings;
+  /** The option `http`. It is given the `ActorSystem`, whose type the parts do not know. */
+  http?(request: Request, env: HttpConnection & { system: unknown }): Response | Promise<Response>;
+  readonly telemetry: boolean;
+  readonly metricsToken: string | undefined;
+}

@@ -1,0 +1,255 @@
+/**
+ * One loop over `$map`.
+ *
+ * ```text
+ * items ──► read, when none waits ──► wait for a member ──► work ──► results ──► the loop
+ *                                            ▲               │
+ *                                            └─ member lost ─┘
+ * ```
+ *
+ * @module
+ */
+
+import { ActorRef } from "../../actor/actor_ref.ts";
+import { callGroup } from "../../actor/calls/call_group.ts";
+import type { CallOptions } from "../../actor/calls/call_options.ts";
+import type { AnyProxy } from "../../actor/classes/proxy.ts";
+import { captureSender, resumeCall } from "../../actor/current_call.ts";
+import { asError, PulsingRuntimeError } from "../../../base/errors.ts";
+import { type AsyncValues, captureValues } from "../../../base/platform/async_scope.ts";
+import { Line } from "../../../base/platform/line.ts";
+import { MemberLease } from "./member_lease.ts";
+import type { RunningPool } from "./running_pool.ts";
+import type { Member, Turn } from "./turns.ts";
+
+/**
+ * How many items are read ahead of the loop, for each call that the members can have at once. In
+ * order, the other members stay busy while one item takes up to that many times as long as theirs.
+ */
+const AHEAD = { ordered: 16, unordered: 2 };
+
+/** The checked arguments of `$map`. */
+export interface MapPlan<I, R> {
+  readonly items: Iterable<I> | AsyncIterable<I>;
+  readonly work: (member: AnyProxy, item: I) => R;
+  readonly ordered: boolean;
+  readonly attempts: number;
+  /** The options of each call. Their signal ends the loop. */
+  readonly options: CallOptions | undefined;
+}
+
+/** An item from when it is read until it has its result. */
+interface Task<I> {
+  readonly item: I;
+  readonly position: number;
+  attempts: number;
+}
+
+/** Yields the results of a plan. Its end, in whatever way, cancels the open calls. */
+export async function* mapItems<I, R>(
+  pool: RunningPool,
+  plan: MapPlan<I, R>,
+): AsyncGenerator<Awaited<R>, undefined> {
+  const run = new MapRun(pool, plan);
+  try {
+    run.begin();
+    for (let next = run.take(); next !== "done"; next = run.take()) {
+      if (next === "pending") await run.progress.wait();
+      else yield next.result;
+    }
+  } finally {
+    await run.close();
+  }
+}
+
+/** The items, calls and results of one loop. */
+class MapRun<I, R> {
+  /** Wakes the loop when {@link MapRun.take} may have something new. */
+  readonly progress = new Wakeup();
+  readonly #room = new Wakeup();
+  readonly #pool: RunningPool;
+  readonly #plan: MapPlan<I, R>;
+  /** The message and the async values of the loop, with which `work` runs. */
+  readonly #values: AsyncValues | undefined;
+  readonly #signal: AbortSignal | undefined;
+  readonly #cancel = callGroup();
+  readonly #callOptions: CallOptions;
+  readonly #iterator: Iterator<I> | AsyncIterator<I>;
+  readonly #waiting = new Line<Turn>();
+  /** The results that the loop has not taken, by their position in it. */
+  readonly #results = new Map<number, { readonly result: Awaited<R> }>();
+  #source: "idle" | "reading" | "ended" = "idle";
+  #sourceFailure: { readonly error: unknown } | undefined = undefined;
+  #failure: { readonly error: unknown } | undefined = undefined;
+  #read = 0;
+  #finished = 0;
+  #taken = 0;
+  readonly #onAbort = (): void => {
+    this.#results.clear();
+    this.#fail(this.#signal?.reason);
+  };
+
+  constructor(pool: RunningPool, plan: MapPlan<I, R>) {
+    const { items, options } = plan;
+    this.#pool = pool;
+    this.#plan = plan;
+    const sender = captureSender(pool.parts.node, options);
+    this.#values = sender.resume(captureValues);
+    this.#signal = sender.signal;
+    this.#callOptions = { ...options, signal: this.#cancel.signal };
+    const isAsync = typeof items === "object" && Symbol.asyncIterator in items;
+    this.#iterator = isAsync ? items[Symbol.asyncIterator]() : items[Symbol.iterator]();
+  }
+
+  begin(): void {
+    this.#signal?.throwIfAborted();
+    this.#signal?.addEventListener("abort", this.#onAbort);
+    void this.#readItems();
+  }
+
+  /**
+   * Takes the next result.
+   *
+   * @throws What has ended the loop, after the results that were ready before.
+   */
+  take(): { readonly result: Awaited<R> } | "pending" | "done" {
+    const next = this.#results.get(this.#taken);
+    if (next !== undefined) {
+      this.#results.delete(this.#taken);
+      this.#taken++;
+      this.#room.wake();
+      return next;
+    }
+    if (this.#failure !== undefined) throw this.#failure.error;
+    if (this.#taken < this.#read) return "pending";
+    if (this.#sourceFailure !== undefined) throw this.#sourceFailure.error;
+    return this.#source === "ended" ? "done" : "pending";
+  }
+
+  /** Cancels the open calls, and closes the items. It does not wait for items that are being read. */
+  async close(): Promise<void> {
+    this.#signal?.removeEventListener("abort", this.#onAbort);
+    if (this.#source === "ended" && this.#taken === this.#read) return;
+    const hasFailed = (this.#failure ?? this.#sourceFailure) !== undefined;
+    this.#fail(loopEnded());
+    if (this.#source === "ended") return;
+    const closed = Promise.resolve(this.#iterator.return?.());
+    // As in any loop, the error that has ended it counts, and not that of its items' end.
+    if (this.#source === "reading") closed.catch(() => {});
+    else await (hasFailed ? closed.catch(() => {}) : closed);
+  }
+
+  async #readItems(): Promise<void> {
+    try {
+      while (this.#failure === undefined) {
+        if (!this.#hasRoom()) {
+          await this.#room.wait();
+          continue;
+        }
+        this.#source = "reading";
+        const step = await this.#iterator.next();
+        if (step.done) break;
+        this.#source = "idle";
+        const { refusal } = this.#pool;
+        if (refusal !== undefined) {
+          this.#sourceFailure = { error: refusal }; // a pool that drains finishes the open items
+          break;
+        }
+        this.#add(step.value);
+      }
+      if (this.#source === "reading") this.#source = "ended";
+    } catch (error) {
+      this.#source = "ended";
+      this.#sourceFailure = { error };
+    }
+    this.progress.wake();
+  }
+
+  #hasRoom(): boolean {
+    const ahead = this.#plan.ordered ? AHEAD.ordered : AHEAD.unordered;
+    const most = ahead * Math.max(1, this.#pool.turns.capacity);
+    return this.#waiting.size === 0 && this.#read - this.#taken < most;
+  }
+
+  #add(item: I): void {
+    const task: Task<I> = { item, position: this.#read, attempts: 0 };
+    this.#read++;
+    this.#wait(task, "fresh");
+  }
+
+  #wait(task: Task<I>, kind: "fresh" | "repeated"): void {
+    if (this.#failure !== undefined) return;
+    const turn: Turn = {
+      place: undefined,
+      begin: (member) => {
+        this.#waiting.delete(ownPlace);
+        void this.#attempt(task, member);
+      },
+      fail: (error) => this.#fail(error),
+    };
+    const ownPlace = this.#waiting.add(turn);
+    this.#pool.turns.wait(turn, kind);
+  }
+
+  async #attempt(task: Task<I>, member: Member): Promise<void> {
+    this.#room.wake();
+    const lease = new MemberLease(this.#pool, member);
+    const proxy = this.#pool.proxyOf(new ActorRef(lease), this.#callOptions);
+    try {
+      const result = await resumeCall(this.#values, () => this.#plan.work(proxy, task.item));
+      this.#finish(task, result);
+    } catch (error) {
+      if (!lease.isRefused) task.attempts++;
+      if (!lease.isLost(error)) this.#fail(error);
+      else if (task.attempts < this.#plan.attempts) this.#wait(task, "repeated");
+      else this.#fail(usedUp(task, member, error));
+    }
+    lease.release();
+    this.progress.wake(); // last, so that the member's next call leaves before the loop's body runs
+  }
+
+  #finish({ position }: Task<I>, result: Awaited<R>): void {
+    if (this.#failure !== undefined) return;
+    this.#results.set(this.#plan.ordered ? position : this.#finished, { result });
+    this.#finished++;
+  }
+
+  #fail(error: unknown): void {
+    this.#failure ??= { error };
+    for (let turn = this.#waiting.shift(); turn !== undefined; turn = this.#waiting.shift()) {
+      this.#pool.turns.leave(turn);
+    }
+    this.#cancel.abort(loopEnded());
+    this.#room.wake();
+    this.progress.wake();
+  }
+}
+
+/** Lets one waiter sleep until something has changed. */
+class Wakeup {
+  #resolve: (() => void) | undefined = undefined;
+
+  wait(): Promise<void> {
+    return new Promise((resolve) => this.#resolve = resolve);
+  }
+
+  wake(): void {
+    this.#resolve?.();
+    this.#resolve = undefined;
+  }
+}
+
+function loopEnded(): PulsingRuntimeError {
+  return new PulsingRuntimeError("Cannot finish the call: its loop over $map has ended", {
+    kind: "cancelled",
+  });
+}
+
+function usedUp({ position, attempts }: Task<unknown>, { ref }: Member, cause: unknown): Error {
+  const times = attempts === 1 ? "its only attempt" : `each of its ${attempts} attempts`;
+  return new PulsingRuntimeError(
+    `Cannot map the item at index ${position}: its member was lost in ${times} ` +
+      `(${asError(cause).message})`,
+    { kind: "node-lost", retryable: true, nodeId: ref.nodeId, cause },
+  );
+}

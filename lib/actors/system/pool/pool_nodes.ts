@@ -1,0 +1,204 @@
+/**
+ * The nodes that can take the members of one pool.
+ *
+ * Each node that matches the placement is asked for its classes first. That also leaves out a dead
+ * node, which stays in the list of members for some seconds.
+ *
+ * @module
+ */
+
+import { outsideCalls } from "../../actor/current_call.ts";
+import type { PlacementOption } from "../../actor/spawn_options.ts";
+import type { NodeId } from "../../../base/address.ts";
+import type { MemberRecord } from "../../cluster/membership/member.ts";
+import {
+  asError,
+  isPulsingError,
+  type PulsingError,
+  PulsingRuntimeError,
+} from "../../../base/errors.ts";
+import { Backoff } from "../../../base/platform/backoff.ts";
+import type { Timer } from "../../../base/platform/clock.ts";
+import {
+  isInWorker,
+  matchingMembers,
+  type NodeQuery,
+  noMatchingMember,
+  unknownClass,
+} from "../placement/node_choice.ts";
+import type { PlacementParts } from "../placement/placement.ts";
+import { notRegistered } from "../placement/spawn_requests.ts";
+import { SystemActor } from "../system_actor.ts";
+
+/** How long a node may take to list its classes. The start of a pool waits for all answers. */
+const ASK_TIMEOUT_MS = 5_000;
+
+/** The pauses before a node that could not take a member is asked again. */
+const PAUSE = { firstMs: 100, longestMs: 10_000 };
+
+/** What is known of a node that matches. */
+interface Candidate {
+  state: "asked" | "fit" | "set aside";
+  /** Why it was last set aside. */
+  error?: Error;
+  pause?: Timer;
+  readonly backoff: Backoff;
+}
+
+/** Follows the members of the cluster for one pool. */
+export class PoolNodes {
+  readonly #parts: PlacementParts;
+  readonly #className: string;
+  readonly #placement: PlacementOption;
+  readonly #signal: AbortSignal;
+  readonly #onChange: () => void;
+  readonly #candidates = new Map<NodeId, Candidate>();
+
+  /**
+   * @param signal Ends all questions and pauses.
+   * @param onChange Called when {@link PoolNodes.shares} may have changed.
+   */
+  constructor(
+    parts: PlacementParts,
+    { className, placement }: { readonly className: string; readonly placement: PlacementOption },
+    signal: AbortSignal,
+    onChange: () => void,
+  ) {
+    this.#parts = parts;
+    this.#className = className;
+    this.#placement = placement;
+    this.#signal = signal;
+    this.#onChange = onChange;
+  }
+
+  /** Whether a node has not answered its first question yet. */
+  get isAsking(): boolean {
+    return [...this.#candidates.values()].some(({ state, error }) => state === "asked" && !error);
+  }
+
+  /** Begins to follow the members, until the signal aborts. */
+  open(): void {
+    const stopListening = this.#parts.cluster.onChange((paths) => {
+      if (paths === undefined) this.#refresh();
+    });
+    this.#signal.addEventListener("abort", () => {
+      stopListening();
+      for (const { pause } of this.#candidates.values()) pause?.cancel();
+    });
+    this.#refresh();
+  }
+
+  /** The nodes that can take members now, with the number that a pool without a size gives them. */
+  shares(): ReadonlyMap<NodeId, number> {
+    const fit = this.#matching().filter(({ nodeId, status }) =>
+      status === "alive" && this.#candidates.get(nodeId)?.state === "fit"
+    );
+    const inWorker = isInWorker(this.#placement);
+    return new Map(fit.map(({ nodeId, cores = 1 }) => [nodeId, inWorker ? cores : 1]));
+  }
+
+  /** Gives a node no members for a while. The pause grows until a member has started there. */
+  setAside(nodeId: NodeId, error: Error): void {
+    const candidate = this.#candidates.get(nodeId);
+    if (candidate === undefined || candidate.state === "set aside" || this.#signal.aborted) return;
+    candidate.state = "set aside";
+    candidate.error = error;
+    const ask = () => {
+      void this.#ask(nodeId, candidate);
+    };
+    candidate.pause = this.#parts.node.clock.setTimer(ask, candidate.backoff.next());
+  }
+
+  /** Notes that a member has started on a node. */
+  started(nodeId: NodeId): void {
+    this.#candidates.get(nodeId)?.backoff.reset();
+  }
+
+  /** Says why no node can take a member, with the error that `spawn` would throw. */
+  whyNone(): Error {
+    const errors = [...this.#candidates].flatMap(([nodeId, { error }]) =>
+      error === undefined ? [] : [{ nodeId, error }]
+    );
+    const withoutClass = new Map<NodeId, PulsingError>();
+    for (const { nodeId, error } of errors) {
+      if (isPulsingError(error, "class-not-registered")) withoutClass.set(nodeId, error);
+    }
+    if (withoutClass.size > 0) return unknownClass(this.#className, withoutClass);
+    if (errors.length === 0 && this.#candidates.size > 0) return silentNodes(this.#className);
+    const reachable = this.#parts.cluster.reachable();
+    return errors[0]?.error ?? noMatchingMember(this.#className, this.#query(), reachable);
+  }
+
+  #refresh(): void {
+    const matching = new Set(this.#matching().map(({ nodeId }) => nodeId));
+    for (const [nodeId, { pause }] of this.#candidates) {
+      if (matching.has(nodeId)) continue;
+      pause?.cancel();
+      this.#candidates.delete(nodeId);
+    }
+    for (const nodeId of matching) {
+      if (this.#candidates.has(nodeId)) continue;
+      const backoff = new Backoff(PAUSE.firstMs, PAUSE.longestMs);
+      const candidate: Candidate = { state: "asked", backoff };
+      this.#candidates.set(nodeId, candidate);
+      void this.#ask(nodeId, candidate);
+    }
+    this.#onChange();
+  }
+
+  async #ask(nodeId: NodeId, candidate: Candidate): Promise<void> {
+    candidate.state = "asked";
+    const error = await this.#check(nodeId).then(() => undefined, asError);
+    if (this.#candidates.get(nodeId) !== candidate || candidate.state !== "asked") return;
+    if (error === undefined) candidate.state = "fit";
+    else this.setAside(nodeId, error);
+    this.#onChange();
+  }
+
+  /** @throws Why the node cannot take a member. */
+  async #check(nodeId: NodeId): Promise<void> {
+    const { node, resolver, cluster } = this.#parts;
+    if (nodeId === node.nodeId) return;
+    const core = resolver.refTo(resolver.systemActorOf(nodeId)).asType(SystemActor);
+    const wait = { timeoutMs: ASK_TIMEOUT_MS, signal: this.#signal };
+    const { classes } = await outsideCalls(() => core.$with(wait).nodeInfo());
+    if (!classes.includes(this.#className)) throw notRegistered(this.#className, nodeId, classes);
+    // Only newer nodes announce their threads. An older one would never end its members.
+    const record = cluster.members().find((member) => member.nodeId === nodeId);
+    if (record?.cores === undefined) throw tooOld(this.#className, nodeId);
+  }
+
+  #matching(): readonly MemberRecord[] {
+    const { node, cluster } = this.#parts;
+    const query = this.#query();
+    // A visitor is not among the members, but may have a pool in its own process.
+    const isOwn = query !== "remote" && query.nodeId === node.nodeId && cluster.isVisitor;
+    const members = isOwn
+      ? [{ ...cluster.ownRecord, status: "alive" } as const]
+      : cluster.reachable();
+    return matchingMembers(query, members, node.nodeId);
+  }
+
+  #query(): NodeQuery {
+    const placement = this.#placement;
+    if (placement === "remote") return "remote";
+    if (typeof placement === "object") return placement;
+    const isOwn = placement === "local" || placement === "worker";
+    return { nodeId: isOwn ? this.#parts.node.nodeId : placement };
+  }
+}
+
+function tooOld(className: string, nodeId: NodeId): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    `Cannot start a pool of "${className}" on node ${nodeId}: pools need version 0.5.0 on all ` +
+      "nodes, upgrade the older ones",
+    { kind: "unsupported", nodeId },
+  );
+}
+
+function silentNodes(className: string): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    `Cannot start a pool of "${className}": the nodes that match do not answer`,
+    { kind: "node-unreachable", retryable: true },
+  );
+}

@@ -1,0 +1,68 @@
+/** Decides on which nodes the members of a pool start. */
+
+import type { NodeId } from "../../../base/address.ts";
+
+/** One member of a pool, as the plan sees it. */
+export interface Seat {
+  readonly index: number;
+  /** Where it runs, or where it is starting; `undefined` if it is lost or has never run. */
+  readonly nodeId: NodeId | undefined;
+  /** Whether it runs in place of a lost member. The others keep their state, and never move. */
+  readonly canMove: boolean;
+}
+
+/** A member to start. If its index has one that runs, the new one takes its place. */
+export interface Start {
+  readonly index: number;
+  readonly nodeId: NodeId;
+}
+
+/**
+ * Plans the starts that a pool needs now.
+ *
+ * Each empty seat goes to the node with the fewest members for its share. Replacements then move from
+ * fuller nodes to emptier ones. In a pool that grows, new members fill the room that is left.
+ *
+ * @param shares The nodes that can take members. In a pool that grows: with how many each should have.
+ */
+export function planStarts(
+  seats: readonly Seat[],
+  shares: ReadonlyMap<NodeId, number>,
+  sizing: "fixed" | "growing",
+): Start[] {
+  const counts = new Map([...shares.keys()].map((nodeId) => [nodeId, 0]));
+  const count = (nodeId: NodeId, by: number) => counts.set(nodeId, (counts.get(nodeId) ?? 0) + by);
+  const shareOf = (nodeId: NodeId) => sizing === "fixed" ? 1 : shares.get(nodeId) ?? 1;
+  const fullness = (nodeId: NodeId) => (counts.get(nodeId) ?? 0) / shareOf(nodeId);
+  const starts: Start[] = [];
+  const start = (index: number, nodeId: NodeId) => {
+    starts.push({ index, nodeId });
+    count(nodeId, 1);
+  };
+  if (shares.size === 0) return starts;
+  for (const { nodeId } of seats) if (nodeId !== undefined) count(nodeId, 1);
+
+  const nodes = [...shares.keys()];
+  const emptiest = () => nodes.reduce((best, one) => fullness(one) < fullness(best) ? one : best);
+  for (const { index, nodeId } of seats) if (nodeId === undefined) start(index, emptiest());
+
+  const isBetter = (from: NodeId, to: NodeId) =>
+    sizing === "fixed" ? fullness(from) > fullness(to) + 1 : fullness(from) > 1 && fullness(to) < 1;
+  for (const { index, nodeId, canMove } of seats.toReversed()) {
+    if (nodeId === undefined || !canMove || !shares.has(nodeId)) continue;
+    if (!isBetter(nodeId, emptiest())) continue;
+    count(nodeId, -1);
+    start(index, emptiest());
+  }
+  if (sizing === "fixed") return starts;
+
+  // A surplus that is still starting moves later, so the room is kept for it.
+  const room = nodes.reduce((sum, one) => sum + shareOf(one) - (counts.get(one) ?? 0), 0);
+  const used = new Set(seats.map(({ index }) => index));
+  for (let index = 0, added = 0; added < room; index++) {
+    if (used.has(index)) continue;
+    start(index, emptiest());
+    added++;
+  }
+  return starts;
+}

@@ -1,0 +1,84 @@
+/** The checked options of a pool. */
+
+import { checkPlacement, type PlacementOption } from "../../actor/spawn_options.ts";
+import { MAX_POOL_SIZE } from "../../../base/fixed_limits.ts";
+import { abortSignal, check, checkOptions, duration, integer } from "../../../base/options.ts";
+import { randomId } from "../../../base/platform/random.ts";
+import { keepArguments } from "../node/kept_arguments.ts";
+import {
+  checkForOtherNode,
+  nameOf,
+  type PlacedClass,
+  type PlacedOptions,
+} from "../placement/placed_class.ts";
+import type { PlacementParts } from "../placement/placement.ts";
+import type { PoolOptions } from "../pool_types.ts";
+
+const DEFAULT_WAIT_MS = 30_000;
+const ID_DIGITS = 8;
+
+const OWN_OPTIONS = {
+  size: integer(1, MAX_POOL_SIZE),
+  args: check(
+    "a list, or a function that returns one",
+    (args) => Array.isArray(args) || typeof args === "function",
+  ),
+  callsPerMember: integer(1),
+  timeoutMs: duration,
+  signal: abortSignal,
+};
+
+/** The options of a pool of any class. */
+export type AnyPoolOptions = PoolOptions<readonly unknown[]> & Pick<PlacedOptions, "env">;
+
+/** What a pool is made from. */
+export interface PoolSettings {
+  /** Names the pool in logs and on the live page. */
+  readonly id: string;
+  readonly cls: PlacedClass;
+  readonly className: string;
+  readonly placement: PlacementOption;
+  readonly size: number | undefined;
+  readonly callsPerMember: number;
+  /** How long the start waits for a node. */
+  readonly waitMs: number;
+  /** The options that all members share. */
+  readonly spawnOptions: PlacedOptions;
+  argsOf(index: number): readonly unknown[];
+}
+
+/**
+ * Checks the options of a pool. Those that it shares with `spawn` fail the first member's start.
+ *
+ * @throws {TypeError} An option is malformed, or cannot be sent to the members' nodes.
+ * @throws {RangeError} A number is out of range.
+ */
+export function poolSettings(
+  { node, cluster }: PlacementParts,
+  cls: PlacedClass,
+  options: AnyPoolOptions,
+): PoolSettings {
+  const usual = cluster.isVisitor ? "remote" : "local";
+  const { size, args = [], callsPerMember, signal, placement = usual, ...spawnOptions } = options;
+  const { timeoutMs } = options;
+  checkOptions("a pool", { size, args, callsPerMember, timeoutMs, signal }, OWN_OPTIONS);
+  checkPlacement(placement);
+  for (const name of ["name", "unique"]) {
+    if (Reflect.get(options, name) === undefined) continue;
+    throw new TypeError(`Cannot start a pool with "${name}": its members have no names`);
+  }
+  const isOwn = placement === "local" || placement === node.nodeId;
+  if (!isOwn && placement !== "worker") checkForOtherNode(cls, { ...spawnOptions, placement });
+  const fixedArgs = (list: readonly unknown[]) => isOwn ? () => list : keepArguments(list, node);
+  return {
+    id: randomId(node.random).slice(-ID_DIGITS),
+    cls,
+    className: nameOf(cls),
+    placement,
+    size,
+    callsPerMember: callsPerMember ?? 1,
+    waitMs: timeoutMs ?? DEFAULT_WAIT_MS,
+    spawnOptions,
+    argsOf: typeof args === "function" ? args : fixedArgs(args),
+  };
+}

@@ -1,0 +1,141 @@
+/** Sends each call of a pool to a free member. */
+
+import type { ActorTarget } from "../../actor/actor_ref.ts";
+import {
+  type CallOptions,
+  NO_CALL_OPTIONS,
+  withCallOptions,
+} from "../../actor/calls/call_options.ts";
+import { refused } from "../../actor/calls/refusal.ts";
+import { captureSender, GatedTarget, type Sender } from "../../actor/current_call.ts";
+import { ReplyStream, whenStreamEnds } from "../../actor/reply_stream.ts";
+import type { ActorId, NodeId } from "../../../base/address.ts";
+import { PulsingRuntimeError } from "../../../base/errors.ts";
+import { isActorGone } from "../../../base/failed_calls.ts";
+import { machineOf } from "../../../base/platform/clock.ts";
+import { rejectSoon } from "../../../base/platform/microtask.ts";
+import { isMethodsAnswer, type RunningPool } from "./running_pool.ts";
+import type { Member, Turn } from "./turns.ts";
+
+/** A call on its way to a member. */
+interface PoolCall {
+  readonly method: string | undefined;
+  readonly payload: unknown;
+  /** The payload as it was when the call began to wait; `undefined` if it has not waited. */
+  readonly copy: unknown;
+  readonly sender: Sender;
+}
+
+/** The target behind the methods of a pool. Users never get a reference to it. */
+export class PoolTarget extends GatedTarget implements ActorTarget {
+  readonly path = undefined;
+  readonly address = undefined;
+  /** The id of the pool, by which errors name it. */
+  readonly actorId: ActorId;
+  readonly nodeId: NodeId;
+  readonly className: string;
+  readonly #pool: RunningPool;
+
+  constructor(pool: RunningPool) {
+    super();
+    this.#pool = pool;
+    this.actorId = pool.label;
+    this.nodeId = pool.parts.node.nodeId;
+    this.className = pool.settings.className;
+    machineOf(pool.parts.node.clock)?.adoptTarget(this);
+  }
+
+  askNow(method: string | undefined, payload: unknown, given?: CallOptions): Promise<unknown> {
+    const { parts: { node }, turns, refusal } = this.#pool;
+    if (refusal !== undefined) return rejectSoon(refusal);
+    const options = node.withTimeout === undefined ? given : node.withTimeout(this, given);
+    const call = { method, payload, copy: undefined, sender: captureSender(node, options) };
+    const member = turns.take();
+    if (member !== undefined) return this.#send(call, member);
+    if (turns.waiting >= node.limits.maxPendingCalls) return rejectSoon(this.#tooMany());
+    return this.#wait(call, "fresh");
+  }
+
+  tellNow(): never {
+    throw onlyCalls();
+  }
+
+  watch(): never {
+    throw onlyCalls();
+  }
+
+  unwatch(): never {
+    throw onlyCalls();
+  }
+
+  /** Lets a call wait for a member, within its deadline and signal. */
+  #wait(given: PoolCall, kind: "fresh" | "repeated"): Promise<unknown> {
+    const { parts: { node: { clock } }, turns } = this.#pool;
+    const { method, payload, sender } = given;
+    const call = { ...given, copy: given.copy ?? this.#copyOf(payload) };
+    const options = sender.optionsLeft() ?? NO_CALL_OPTIONS;
+    const wait = { clock, options, operation: method ?? "ask", target: this, from: sender.from };
+    return withCallOptions(wait, () => {
+      const { promise: reply, resolve, reject } = Promise.withResolvers();
+      const turn: Turn = {
+        place: undefined,
+        begin: (member) => resolve(sender.run(() => this.#send(call, member))),
+        fail: reject,
+      };
+      turns.wait(turn, kind);
+      return { reply, cancel: () => turns.leave(turn) }; // a call that was sent has the same limits
+    });
+  }
+
+  /** Sends a call to a member that it has taken, and gives the member back after the answer. */
+  async #send(call: PoolCall, member: Member): Promise<unknown> {
+    const { parts: { resolver }, turns, roster } = this.#pool;
+    const { target } = member.ref;
+    let isHeld = true;
+    const release = () => {
+      if (!isHeld) return;
+      isHeld = false;
+      turns.release(member);
+    };
+    const onRefused = (error: Error) => {
+      if (!isActorGone(error)) return refused(error, undefined);
+      roster.lose(member, error);
+      const reply = this.#wait(call, "repeated");
+      release();
+      return reply;
+    };
+    try {
+      const payload = call.copy === undefined
+        ? call.payload
+        : resolver.payloadFor(target.actorId, call.payload, call.copy);
+      const answer = await target.ask(call.method, payload, call.sender.optionsLeft(), onRefused);
+      if (answer instanceof ReplyStream) whenStreamEnds(answer, release);
+      else release();
+      return answer;
+    } catch (error) {
+      if (isHeld && !isMethodsAnswer(error)) this.#pool.releaseWhenFree(member);
+      else release();
+      throw error;
+    }
+  }
+
+  /** Copies the arguments of a call that waits, since its caller may go on changing them. */
+  #copyOf(payload: unknown): unknown {
+    const { parts: { node, resolver }, settings: { placement } } = this.#pool;
+    const isByReference = placement === "local" && node.clone === undefined;
+    return isByReference ? undefined : resolver.waitingCalls.copyOf(payload);
+  }
+
+  #tooMany(): PulsingRuntimeError {
+    const { label, parts: { node: { limits } } } = this.#pool;
+    return new PulsingRuntimeError(
+      `Cannot call "${label}": ${limits.maxPendingCalls} calls already wait for a member, use ` +
+        '$map for many items (limit "maxPendingCalls")',
+      { kind: "limit-exceeded", retryable: true, actor: label },
+    );
+  }
+}
+
+function onlyCalls(): TypeError {
+  return new TypeError("Cannot use a pool as an actor: only its members are actors");
+}

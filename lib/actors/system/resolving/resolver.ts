@@ -1,0 +1,313 @@
+/** Finds actors by name or id, on this node and on others. */
+
+import { ActorRef, type ActorTarget } from "../../actor/actor_ref.ts";
+import type { CallOptions } from "../../actor/calls/call_options.ts";
+import {
+  type ActorId,
+  type ActorPath,
+  type NodeId,
+  SYSTEM_ACTOR_PATH,
+} from "../../../base/address.ts";
+import type { LocatedActor, ResolveRequest } from "../../cluster/name_lookup.ts";
+import { CacheAwarePolicy } from "../../cluster/policies/cache_aware.ts";
+import {
+  type Candidate,
+  PowerOfTwoPolicy,
+  RandomPolicy,
+  RoundRobinPolicy,
+} from "../../cluster/policies/policies.ts";
+import { PulsingRuntimeError } from "../../../base/errors.ts";
+import type { RemoteActor } from "../../link/calls/remote_target.ts";
+import { hasEmptiedIterator } from "../../wire/drained_iterators.ts";
+import type { Clock } from "../../../base/platform/clock.ts";
+import type { ResolveSteps, Resolving } from "../builders/resolve_builder.ts";
+import type { LocalNode } from "../node/local_node.ts";
+import { InFlightCalls } from "./in_flight_calls.ts";
+import { chooseBy, NamedTarget, noInstance } from "./named_target.ts";
+import type { RefTable } from "../node/ref_table.ts";
+import { type InstanceEvent, type InstanceSource, subscribe } from "./subscription.ts";
+import { namedPlaceOf, placeOf } from "./resolve_arguments.ts";
+import { SpawnedNames } from "./spawned_names.ts";
+import { WaitingCalls } from "./waiting_calls.ts";
+import type { NodeCluster } from "../network.ts";
+import type { CallObserver } from "../../actor/call_observer.ts";
+
+/** These avoid an actor that restarts. Other policies may tie keys, and so state, to an actor. */
+const BALANCING = [RoundRobinPolicy, RandomPolicy, PowerOfTwoPolicy, CacheAwarePolicy];
+
+/** An actor of a name, with the fields that policies use. */
+export type Choice = RemoteActor & Candidate;
+
+/** Makes references to the actors of a name. */
+export class Resolver implements Resolving {
+  readonly #node: LocalNode;
+  readonly #refs: RefTable;
+  readonly #cluster: NodeCluster;
+  readonly #isInOtherThread: (actorId: ActorId) => Promise<boolean>;
+  /** The calls that wait until an actor has their name. */
+  readonly waitingCalls: WaitingCalls;
+  /** The names that this node knows before gossip brings them. */
+  readonly spawned: SpawnedNames;
+  #inFlight: InFlightCalls | undefined = undefined;
+  /** Lets the actors of a name take turns while the registry lacks some of them. */
+  #earlyResolves = 0;
+
+  /** @param isInOtherThread Whether another thread of this process has an actor with an id. */
+  constructor(
+    node: LocalNode,
+    refs: RefTable,
+    cluster: NodeCluster,
+    isInOtherThread: (actorId: ActorId) => Promise<boolean> = () => Promise.resolve(false),
+  ) {
+    this.#isInOtherThread = isInOtherThread;
+    this.#node = node;
+    this.#refs = refs;
+    this.#cluster = cluster;
+    this.spawned = new SpawnedNames(cluster);
+    this.waitingCalls = new WaitingCalls({
+      maxCalls: node.limits.maxPendingCalls,
+      until: (check, timeoutMs, signal, path) => cluster.until(check, timeoutMs, signal, path),
+      copy: (message) => refs.copy(message),
+    });
+  }
+
+  /** The actors of a name on reachable nodes, in the order of their nodes. */
+  candidates(path: ActorPath, { nodeId, filterAlive }: ResolveSteps = {}): readonly RemoteActor[] {
+    const all = path === SYSTEM_ACTOR_PATH
+      ? this.#cluster.reachable().map((member) => this.systemActorOf(member.nodeId))
+      : this.#named(path);
+    if (nodeId === undefined && filterAlive !== true) return all;
+    return all.filter((actor) =>
+      (nodeId === undefined || actor.nodeId === nodeId) &&
+      (filterAlive !== true || this.#cluster.isAlive(actor.nodeId))
+    );
+  }
+
+  /** The actors of a name from which a policy chooses. */
+  choices(path: ActorPath, steps: ResolveSteps): readonly Choice[] {
+    return this.candidates(path, steps).map(({ actorId, nodeId, path, address, className }) => {
+      const inFlight = this.inFlight?.to(actorId) ?? 0;
+      return { actorId, nodeId, path, address, className, inFlight };
+    });
+  }
+
+  /** Leaves out the actors that are restarting, if the policy balances calls and another runs. */
+  preferred(choices: readonly Choice[], { policy }: ResolveSteps): readonly Choice[] {
+    const isBalanced = !policy || BALANCING.some((cls) => policy instanceof cls);
+    return isBalanced ? this.#cluster.names.preferRunning(choices) : choices;
+  }
+
+  /** Changes whenever the actors of any name may have changed. */
+  get revision(): number {
+    return this.#cluster.revision;
+  }
+
+  /** Whether the system is shut down, or is being shut down. */
+  get isOver(): boolean {
+    return this.#node.isDraining || this.#node.isClosed;
+  }
+
+  /**
+   * Reports nodes as they come and go. It continues until the runtime's actors stop, since they
+   * depend on it.
+   */
+  nodeEvents(signal: AbortSignal): AsyncIterable<InstanceEvent> {
+    const node = this.#node;
+    const currentRevision = () => this.revision;
+    const source: InstanceSource = {
+      get revision() {
+        return currentRevision();
+      },
+      get isOver() {
+        return node.isClosed;
+      },
+      instances: (path) => this.instances(path),
+      refTo: (actor) => this.refTo(actor),
+      onChange: (wake) => this.onChange(wake),
+    };
+    return subscribe(source, SYSTEM_ACTOR_PATH, { signal });
+  }
+
+  /** Whether an actor can still get a name. A node that is gone gets no actors. */
+  canGetActor(path: ActorPath, { nodeId }: ResolveSteps): boolean {
+    if (this.#node.isClosed || path === SYSTEM_ACTOR_PATH) return false;
+    return nodeId === undefined || this.#cluster.standing(nodeId) !== "gone";
+  }
+
+  /** Adds the default timeout of the system to a call to an actor of a name. */
+  withTimeout(path: ActorPath, options: CallOptions | undefined): CallOptions | undefined {
+    const { withTimeout } = this.#node;
+    return withTimeout === undefined
+      ? options
+      : withTimeout({ path, className: undefined }, options);
+  }
+
+  get clock(): Clock {
+    return this.#node.clock;
+  }
+
+  /** The node's observer, which captures the trace of a call for its later attempts. */
+  get observer(): CallObserver | undefined {
+    return this.#node.observer;
+  }
+
+  /**
+   * Returns the payload to deliver for a message that has waited, or that another actor has
+   * refused.
+   *
+   * @param copy The message as it was when it began to wait; `undefined` if it has not waited.
+   * @throws {PulsingRuntimeError} Kind `"not-encodable"`: it needs a copy, and cannot be copied.
+   */
+  payloadFor(actorId: ActorId, payload: unknown, copy: unknown): unknown {
+    const isByReference = this.#node.clone === undefined &&
+      this.#node.cellWithId(actorId)?.runner.isInWorker === false;
+    if (!isByReference) return copy ?? payload;
+    return hasEmptiedIterator(payload) ? this.#refs.copy(payload) : payload;
+  }
+
+  /** Whether a node shuts down, and only finishes what it is doing. */
+  isDraining(nodeId: NodeId): boolean {
+    return this.#cluster.isDraining(nodeId);
+  }
+
+  /**
+   * Calls back at each change of {@link Resolver.revision}; returns a function that unsubscribes.
+   */
+  onChange(wake: () => void): () => void {
+    return this.#cluster.onChange(wake);
+  }
+
+  /** The actors of a name on reachable nodes, with their metadata. */
+  instances(path: ActorPath): readonly LocatedActor[] {
+    const isTold = path !== SYSTEM_ACTOR_PATH && this.#node.privateCellAt(path) === undefined;
+    if (isTold) return this.#cluster.names.instances(path);
+    return this.candidates(path).map(({ actorId, nodeId, path, address, className }) => {
+      return { actorId, nodeId, path, address, className, metadata: {} };
+    });
+  }
+
+  /**
+   * The calls that were sent by name.
+   *
+   * `undefined` until a program uses a policy of its own: the default policies ignore the load, and
+   * counting takes a third of the time of a call within one node.
+   */
+  get inFlight(): InFlightCalls | undefined {
+    return this.#inFlight;
+  }
+
+  /** Makes a reference to exactly one actor. */
+  refTo(actor: RemoteActor): ActorRef {
+    return this.#refs.refTo(actor);
+  }
+
+  /**
+   * Makes a reference that follows a name.
+   *
+   * @param actor The actor to begin with; absent: the policy chooses one at each call.
+   */
+  refByName(path: ActorPath, steps: ResolveSteps, actor?: RemoteActor): ActorRef {
+    if (steps.policy !== undefined) this.#inFlight ??= new InFlightCalls();
+    const choice = actor === undefined ? "each-call" : "once";
+    // Random, so that references which lose the same actor do not all switch to one other.
+    const usual = () => actor && new RandomPolicy(this.#node.random);
+    const policy = steps.policy ?? usual() ?? new RoundRobinPolicy();
+    const query = { path, steps, policy, choice } as const;
+    return new ActorRef(new NamedTarget(this, query, actor));
+  }
+
+  async resolve(name: string, given: ResolveSteps): Promise<ActorRef> {
+    const place = placeOf(name, given);
+    if (place.kind === "actor") return await this.refer(place.actorId);
+    const { path, steps } = place;
+    const found = await this.#find(path, steps);
+    if (steps.policy === undefined && steps.filterAlive !== true) {
+      return this.refByName(path, steps, found);
+    }
+    const policy = steps.policy ?? new RoundRobinPolicy();
+    const choices = this.preferred(this.choices(path, steps), steps);
+    const chosen = chooseBy(policy, choices, undefined);
+    if (chosen === undefined) throw noInstance(path, steps);
+    return this.refByName(path, steps, chosen);
+  }
+
+  lazy(name: string, steps: ResolveSteps): ActorRef {
+    const place = namedPlaceOf(name, steps);
+    return this.refByName(place.path, place.steps);
+  }
+
+  list(name: string, steps: ResolveSteps): readonly ActorRef[] {
+    const place = namedPlaceOf(name, steps);
+    return this.candidates(place.path, place.steps).map((actor) => this.#refs.refTo(actor));
+  }
+
+  /**
+   * A reference to the actor with an id.
+   *
+   * @throws {PulsingRuntimeError} Kind `"actor-not-found"`: neither this process nor the registry
+   * of names knows the id.
+   */
+  async refer(actorId: ActorId): Promise<ActorRef> {
+    const cell = this.#node.cellWithId(actorId);
+    if (cell !== undefined) return cell.ref;
+    const instance = this.namedWithId(actorId);
+    if (instance !== undefined) return this.#refs.refTo(instance);
+    if (await this.#isInOtherThread(actorId)) {
+      const { nodeId, address } = this.#node;
+      return this.#refs.refTo({ actorId, nodeId, address, path: undefined, className: undefined });
+    }
+    throw new PulsingRuntimeError(`Cannot refer to actor "${actorId}": it was not found`, {
+      kind: "actor-not-found",
+      actor: actorId,
+    });
+  }
+
+  /** Finds a named actor of another node or thread by its id. */
+  namedWithId(actorId: ActorId): RemoteActor | undefined {
+    return this.#cluster.names.withId(actorId) ?? this.spawned.withId(actorId);
+  }
+
+  /** The target that sends messages to one actor. */
+  targetOf(actor: RemoteActor): ActorTarget {
+    return this.#refs.refTo(actor).target;
+  }
+
+  /** The system actor of a node. */
+  systemActorOf(nodeId: NodeId): RemoteActor {
+    const address = this.#cluster.addressOf(nodeId);
+    return { actorId: nodeId, nodeId, path: SYSTEM_ACTOR_PATH, address, className: "SystemActor" };
+  }
+
+  /** The target of the system actor at an address, so its node need not be a known member. */
+  systemActorAt({ nodeId, address }: Pick<RemoteActor, "nodeId" | "address">): ActorTarget {
+    return this.targetOf({ ...this.systemActorOf(nodeId), address });
+  }
+
+  /** Finds an actor of a name, in round-robin order, and waits for one if the request says so. */
+  async #find(path: ActorPath, request: ResolveRequest): Promise<RemoteActor> {
+    const { nodeId = this.#node.nodeId } = request;
+    if (path === SYSTEM_ACTOR_PATH) {
+      if (request.nodeId === this.#node.nodeId) return this.systemActorOf(nodeId); // also a visitor's
+      const [actor] = this.candidates(path, { nodeId });
+      if (actor !== undefined) return actor;
+    }
+    const own = nodeId === this.#node.nodeId ? this.#node.privateCellAt(path) : undefined;
+    if (own !== undefined) return own;
+    return this.#findEarly(path, request) ?? await this.#cluster.names.resolve(path, request);
+  }
+
+  /** Finds an actor of a name of which this node knows more actors than the registry. */
+  #findEarly(path: ActorPath, request: ResolveRequest): RemoteActor | undefined {
+    if (this.spawned.at(path).length === 0) return undefined;
+    request.signal?.throwIfAborted();
+    const known = this.candidates(path, request);
+    this.#earlyResolves++;
+    return known[this.#earlyResolves % known.length];
+  }
+
+  #named(path: ActorPath): readonly RemoteActor[] {
+    const own = this.#node.privateCellAt(path);
+    if (own !== undefined) return [own];
+    return this.spawned.addTo(path, this.#cluster.names.instances(path));
+  }
+}

@@ -1,0 +1,76 @@
+/**
+ * `system.backup` and `system.restore`: checks their options at once, and loads the rest on first use.
+ *
+ * `mod.ts` says how to load it: backups are built on the system, so this folder must not import them.
+ *
+ * @module
+ */
+
+import type { BackupBytes, BackupOptions, BackupSummary } from "../../../base/contracts/backups.ts";
+import type { StorageOptions } from "../../../base/contracts/storage_options.ts";
+import { PulsingRuntimeError } from "../../../base/errors.ts";
+import {
+  abortSignal,
+  byteSource,
+  callback,
+  checkArgument,
+  checkOptions,
+  type OptionTable,
+} from "../../../base/options.ts";
+import { streamOf } from "../../../base/platform/byte_stream.ts";
+import type { ServiceHost } from "./service_host.ts";
+
+/** The class of the actor that serves visitors. It is registered when the code is loaded. */
+export const BACKUP_CLASS = "pulsing-backup";
+
+const OPTIONS = { signal: abortSignal, onProgress: callback } satisfies OptionTable<BackupOptions>;
+
+/** The module `lib/operations/backup/system_backups.ts`. */
+export interface BackupCode {
+  /** @param storage Read this one in this thread, instead of that of the cluster. */
+  backupBytes(
+    host: ServiceHost,
+    options: BackupOptions,
+    storage?: StorageOptions,
+  ): AsyncGenerator<Uint8Array, void>;
+  restoreBytes(
+    host: ServiceHost,
+    bytes: BackupBytes,
+    options: BackupOptions,
+  ): Promise<BackupSummary>;
+}
+
+let loader: (() => Promise<BackupCode>) | undefined;
+
+/** Sets how to load the code; called once by `mod.ts`. */
+export function setBackupLoader(load: () => Promise<BackupCode>): void {
+  loader = load;
+}
+
+/** Loads the code. */
+export async function loadBackups(): Promise<BackupCode> {
+  if (loader !== undefined) return await loader();
+  throw new PulsingRuntimeError('Cannot back up or restore: import "@pulsing/core" first', {
+    kind: "unsupported",
+  });
+}
+
+/** See `ActorSystem.backup`. */
+export function backup(host: ServiceHost, options: BackupOptions): ReadableStream<Uint8Array> {
+  checkOptions("backup", options, OPTIONS);
+  return streamOf(async function* (cancelled) {
+    const signal = AbortSignal.any([cancelled, options.signal ?? cancelled]);
+    yield* (await loadBackups()).backupBytes(host, { ...options, signal });
+  });
+}
+
+/** See `ActorSystem.restore`. */
+export async function restore(
+  host: ServiceHost,
+  bytes: BackupBytes,
+  options: BackupOptions,
+): Promise<BackupSummary> {
+  checkOptions("restore", options, OPTIONS);
+  const source = checkArgument("bytes", bytes, byteSource);
+  return await (await loadBackups()).restoreBytes(host, source, options);
+}

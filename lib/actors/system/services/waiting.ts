@@ -1,0 +1,60 @@
+/** Waits with a timeout and an abort signal, as users of queues and topics set them. */
+
+import type { Clock } from "../../../base/platform/clock.ts";
+import { PulsingTimeoutError } from "../../../base/errors.ts";
+import { abortSignal, duration, type OptionTable } from "../../../base/options.ts";
+
+/** How long to wait. */
+export interface WaitOptions {
+  readonly timeoutMs?: number | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** The checks of these options, for `checkOptions`. */
+export const WAIT_OPTIONS: OptionTable<WaitOptions> = { timeoutMs: duration, signal: abortSignal };
+
+/**
+ * Waits for a promise. After a timeout or an abort, the work behind it goes on.
+ *
+ * @param operation The name of the work in the timeout error.
+ * @throws {PulsingTimeoutError} The promise has not settled in time.
+ * @throws The signal's reason.
+ */
+export async function within<R>(
+  clock: Clock,
+  work: Promise<R>,
+  operation: string,
+  options: WaitOptions,
+): Promise<R> {
+  const { timeoutMs = Infinity, signal } = options;
+  // Every durable put comes here, and signals of its own would be a twentieth of its cost.
+  const { promise: givenUp, reject } = Promise.withResolvers<never>();
+  const expire = () => reject(new PulsingTimeoutError(operation, timeoutMs));
+  const timer = timeoutMs === Infinity ? undefined : clock.setTimer(expire, timeoutMs);
+  const onAbort = () => reject(signal?.reason);
+  signal?.addEventListener("abort", onAbort, { once: true });
+  if (signal?.aborted) onAbort();
+  try {
+    return await Promise.race([work, givenUp]);
+  } finally {
+    timer?.cancel();
+    signal?.removeEventListener("abort", onAbort);
+  }
+}
+
+/**
+ * Waits for a promise until a signal aborts. The work behind the promise then goes on.
+ *
+ * @throws The signal's reason.
+ */
+export async function untilAborted<R>(work: Promise<R>, signal: AbortSignal): Promise<R> {
+  const { promise, reject } = Promise.withResolvers<never>();
+  const onAbort = () => reject(signal.reason);
+  signal.addEventListener("abort", onAbort, { once: true });
+  if (signal.aborted) onAbort();
+  try {
+    return await Promise.race([work, promise]);
+  } finally {
+    signal.removeEventListener("abort", onAbort);
+  }
+}

@@ -1,0 +1,319 @@
+/** The system actor, `system/core`: every node has one, to answer questions and spawn actors. */
+
+import type { ActorCell } from "../actor/cell/actor_cell.ts";
+import { lastErrorOf } from "../actor/cell/call_failure.ts";
+import type { ActorRef } from "../actor/actor_ref.ts";
+import type { Envelope } from "../actor/calls/envelope.ts";
+import { currentEnvelope } from "../actor/current_call.ts";
+import { type EndMode, endModeOf, type StopOptions } from "../actor/stop_options.ts";
+import { type ActorId, lookupPath, type NodeId } from "../../base/address.ts";
+import type { Member } from "../cluster/membership/member.ts";
+import type { HoldChange } from "./holds/hold_list.ts";
+import type { HoldAnswer } from "./holds/node_holds.ts";
+import type { LocalNode } from "./node/local_node.ts";
+import { runtimeActor } from "./services/runtime_actor_marks.ts";
+import type { Spawning } from "./spawning.ts";
+import { classNames } from "./placement/placed_class.ts";
+import { poolPlaceOf } from "./placement/pool_membership.ts";
+import { type SpawnRequest, spawnRequested } from "./placement/spawn_requests.ts";
+import type { NameKeeper, NameState } from "./unique/name_keeper.ts";
+import type { OtherThreads } from "./workers/other_threads.ts";
+import type { ActorStatus, NodeMetrics, NodeReport, ReportQuery } from "./node_report.ts";
+
+/**
+ * What a system actor needs of its node.
+ *
+ * @category Monitoring
+ */
+export interface ObservedNode {
+  /** The id of the node. */
+  readonly nodeId: NodeId;
+  /** `host:port` of the node; `undefined` if it does not listen. */
+  readonly address: string | undefined;
+  /** The current time in milliseconds since 1970, for display. */
+  wallTimeMs(): number;
+  /** What the node has counted. */
+  metrics(): NodeMetrics;
+  /** The actors of the node, the oldest first. */
+  actors(): readonly ActorStatus[];
+  /** Finds an actor of the node by name. */
+  find(name: string): ActorRef | undefined;
+  /** The members of the cluster as the node sees them. */
+  members(): readonly Member[];
+  /** Describes the node for tools. */
+  report(query: ReportQuery): Promise<NodeReport>;
+  /** Cancels something that a report has listed as running. */
+  cancel(id: string): Promise<boolean>;
+  /** Spawns an actor on the node. */
+  spawn(request: SpawnRequest): Promise<ActorRef>;
+  /** Whether an actor of the node may have an id. */
+  has(actorId: ActorId): Promise<boolean>;
+  /** Ends an actor of the node. */
+  end(actorId: ActorId, mode: EndMode): Promise<void>;
+  /** Whether a public name is in use on the node. */
+  nameState(name: string): NameState;
+  /** Yields when it has the node's lock for a name, and holds that until the signal aborts. */
+  lockName(name: string, signal: AbortSignal): AsyncGenerator<void>;
+  /** Adds or lifts holds on the node. */
+  changeHolds(change: HoldChange): Promise<HoldAnswer>;
+}
+
+/**
+ * The actor `system/core` of a node: reports its state, and spawns actors for other nodes.
+ *
+ * @category Monitoring
+ *
+ * @example Ask a node for its state
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * await using system = await pul.actorSystem();
+ * const ref = await system.resolve("system/core", { nodeId: system.nodeId });
+ * const core = ref.asType(pul.SystemActor);
+ * assert.equal((await core.ping()).nodeId, system.nodeId);
+ * assert.equal((await core.health()).status, "healthy");
+ * assert.ok((await core.metrics()).messagesTotal >= 2);
+ * ```
+ */
+export class SystemActor {
+  readonly #node: ObservedNode;
+
+  /**
+   * Only the runtime makes system actors.
+   *
+   * @param node The node to report on.
+   */
+  constructor(node: ObservedNode) {
+    this.#node = node;
+  }
+
+  /** Answers with the id of the node and its wall time, in milliseconds since 1970. */
+  ping(): { readonly nodeId: NodeId; readonly wallTimeMs: number } {
+    return { nodeId: this.#node.nodeId, wallTimeMs: this.#node.wallTimeMs() };
+  }
+
+  /** Reports the node as healthy. Any node that answers counts as healthy. */
+  health(): { readonly status: "healthy"; readonly actors: number; readonly uptimeMs: number } {
+    const { actors, uptimeMs } = this.#node.metrics();
+    return { status: "healthy", actors, uptimeMs };
+  }
+
+  /**
+   * Describes the node, with the classes whose actors other nodes can spawn on it.
+   *
+   * The library's own classes are listed only after they were loaded.
+   */
+  nodeInfo(): {
+    readonly nodeId: NodeId;
+    readonly addr?: string;
+    readonly uptimeMs: number;
+    readonly classes: readonly string[];
+  } {
+    const { nodeId, address: addr } = this.#node;
+    const { uptimeMs } = this.#node.metrics();
+    return { nodeId, uptimeMs, classes: classNames(), ...(addr !== undefined && { addr }) };
+  }
+
+  /** Reports what the node has counted. */
+  metrics(): NodeMetrics {
+    return { ...this.#node.metrics() }; // reads the getters now
+  }
+
+  /** Lists the actors of the node, the oldest first. */
+  actors(): readonly ActorStatus[] {
+    return this.#node.actors();
+  }
+
+  /**
+   * Describes the node for tools: its busiest actors, links, queues, warnings and dead letters.
+   *
+   * The node counts the calls of each actor from the first report until a minute after the last
+   * one. So the first report has no calls, and rates need two reports at least 500 ms apart.
+   *
+   * @param query Which actors to list, and what was seen already.
+   * @throws {PulsingActorError} The query is malformed.
+   */
+  async report(query: ReportQuery = {}): Promise<NodeReport> {
+    return await this.#node.report(query);
+  }
+
+  /**
+   * Cancels a call, stream, job or step that a report has listed as running.
+   *
+   * Its signal aborts, and a caller or reader gets an error of the kind `"cancelled"`. Code that
+   * ignores the signal goes on. A step's attempt fails at once. A job's attempt fails when its
+   * handler ends.
+   *
+   * @param id The `id` in the report.
+   * @returns `false` if it is not running any more.
+   */
+  async cancel(id: string): Promise<boolean> {
+    return await this.#node.cancel(id);
+  }
+
+  /**
+   * Finds an actor of the node by name.
+   *
+   * It also finds actors with `public: false`, and new ones that other nodes do not know yet.
+   *
+   * @param name A name or path; without `/` it means `actors/<name>`.
+   * @returns A reference to that one actor; `undefined` if the node has no actor of the name.
+   */
+  find(name: string): ActorRef | undefined {
+    return this.#node.find(name);
+  }
+
+  /** Lists the members of the cluster as this node sees them, itself included. */
+  members(): readonly Member[] {
+    return this.#node.members();
+  }
+
+  /**
+   * Spawns an actor on the node.
+   *
+   * @param request The class and the options of `spawn`.
+   * @throws {PulsingRuntimeError} Kind `"class-not-registered"`: the node does not know the class.
+   * @throws {PulsingActorError} The constructor or `onStart` threw.
+   */
+  async spawn(request: SpawnRequest): Promise<ActorRef> {
+    return await this.#node.spawn(request);
+  }
+
+  /**
+   * Whether an actor of the node may have an id. A running worker is not asked, since it may be
+   * busy: all ids that it can have given out count.
+   *
+   * @param actorId 32 hex digits.
+   */
+  async has(actorId: ActorId): Promise<boolean> {
+    return await this.#node.has(actorId);
+  }
+
+  /**
+   * Stops an actor of the node, as `$stop` does. Does nothing if the node has no such actor.
+   *
+   * @param actorId 32 hex digits.
+   * @param options Whether the waiting messages are handled first.
+   * @throws {PulsingRuntimeError} Kind `"unsupported"`: the actor belongs to the runtime.
+   */
+  async stop(actorId: ActorId, options?: StopOptions): Promise<void> {
+    await this.#node.end(actorId, endModeOf(options));
+  }
+
+  /**
+   * Kills an actor of the node, as `$kill` does. Does nothing if the node has no such actor.
+   *
+   * @param actorId 32 hex digits.
+   * @throws {PulsingRuntimeError} Kind `"unsupported"`: the actor belongs to the runtime.
+   */
+  async kill(actorId: ActorId): Promise<void> {
+    await this.#node.end(actorId, "kill");
+  }
+
+  /**
+   * Tells whether a public name is in use on the node. It serves the option `unique` of `spawn`.
+   *
+   * @param name A name or path; without `/` it means `actors/<name>`.
+   */
+  nameState(name: string): NameState {
+    return this.#node.nameState(name);
+  }
+
+  /**
+   * Takes the node's lock for a name, which keeps other spawns with `unique` waiting.
+   *
+   * @param name A name or path; without `/` it means `actors/<name>`.
+   * @returns A stream that yields once the lock is granted. Ending the stream releases it.
+   */
+  async *lockName(name: string): AsyncGenerator<void> {
+    const call = currentEnvelope() as Envelope; // only the actor's cell calls its methods
+    yield* this.#node.lockName(name, call.signal);
+  }
+
+  /**
+   * Adds or lifts holds on this node and in its storage. `system.hold` calls it on every member.
+   *
+   * @param change What to hold or to resume.
+   */
+  async changeHolds(change: HoldChange): Promise<HoldAnswer> {
+    return await this.#node.changeHolds(change);
+  }
+}
+
+runtimeActor(SystemActor);
+
+/** The parts of a node that {@link observe} reads. */
+export interface ObservedParts {
+  readonly node: LocalNode;
+  readonly spawning: Spawning;
+  readonly threads: OtherThreads;
+  readonly names: NameKeeper;
+  readonly end: ObservedNode["end"];
+  readonly changeHolds: ObservedNode["changeHolds"];
+  monitor(): Promise<{ report(query: ReportQuery): NodeReport; cancel(id: string): boolean }>;
+  members(): readonly Member[];
+}
+
+/** Makes what the system actor needs of its node. The uptime begins with this call. */
+export function observe(
+  { node, spawning, threads, members, monitor, end, names, changeHolds }: ObservedParts,
+): ObservedNode {
+  const { nodeId, clock } = node;
+  const startedAt = clock.now();
+  return {
+    nodeId,
+    get address() {
+      return node.address;
+    },
+    wallTimeMs: () => clock.wallTime(),
+    metrics: () => ({
+      actors: node.size,
+      get inFlight() { // read only for those who ask for it
+        return node.inFlight;
+      },
+      messagesTotal: node.counters.messages,
+      actorsCreated: node.counters.spawned,
+      actorsStopped: node.counters.ended,
+      restarts: node.counters.restarts,
+      deadLetters: node.deadLetters.count,
+      ...threads.counts,
+      ...node.bytes,
+      uptimeMs: clock.now() - startedAt,
+    }),
+    actors: () => [...node.cells()].map((cell) => statusOf(cell, clock.now())),
+    find: (name) => node.cellAt(lookupPath(name))?.ref,
+    members,
+    has: async (actorId) => node.cellWithId(actorId) !== undefined || await threads.has(actorId),
+    end,
+    changeHolds,
+    nameState: (name) => names.stateOf(name),
+    lockName: (name, signal) => names.lock(name, signal),
+    report: async (query) => (await monitor()).report(query),
+    cancel: async (id) => (await monitor()).cancel(id),
+    spawn: (request) => spawnRequested({ node, spawning, threads }, request),
+  };
+}
+
+/** Describes one actor. */
+export function statusOf(cell: ActorCell, now: number): ActorStatus {
+  const { actorId, path, className, state, mailboxLength, inFlight, totalRestarts, spawnedAt } =
+    cell;
+  const lastError = lastErrorOf(cell);
+  const { process: ownProcess } = cell.runner;
+  const pool = poolPlaceOf(cell);
+  return {
+    actorId,
+    state,
+    mailboxDepth: mailboxLength,
+    inFlight,
+    restarts: totalRestarts,
+    ageMs: now - spawnedAt,
+    ...(path !== undefined && { path }),
+    ...(cell.entity !== undefined && { entity: cell.label }),
+    ...(className !== undefined && { className }),
+    ...(lastError !== undefined && { lastError }),
+    ...(ownProcess !== undefined && { process: ownProcess }),
+    ...(pool !== undefined && { pool }),
+  };
+}

@@ -1,0 +1,246 @@
+/**
+ * The option `unique` of `spawn`: one actor of a name in the whole cluster.
+ *
+ * ```text
+ * gossip knows an actor, and its node confirms it ──────────────────────────► return it
+ * otherwise: lock the name on every member ──► ask every member ──► found ──► return it
+ *                                                     └──► spawn it ──► unlock
+ * ```
+ *
+ * One owner of the name would not do: while nodes join, callers disagree on who that is. With a
+ * lock on every member that they or those members know, two callers take turns unless the cluster is
+ * partitioned. All lock in the order of the node ids, so they cannot deadlock. The caller itself
+ * spawns, so the actor and its options need not travel.
+ *
+ * @module
+ */
+
+import type { ActorRef } from "../../actor/actor_ref.ts";
+import { beginWait, isAwaited, unawaited } from "../../actor/calls/await_detection.ts";
+import { withCallOptions } from "../../actor/calls/call_options.ts";
+import { currentEnvelope, runAcrossTurns } from "../../actor/current_call.ts";
+import type { ReplyStream } from "../../actor/reply_stream.ts";
+import { type ActorPath, type NodeId, pathOfName } from "../../../base/address.ts";
+import { isPulsingError, PulsingRuntimeError } from "../../../base/errors.ts";
+import { effectOfFailedCall } from "../../../base/failed_calls.ts";
+import { Backoff } from "../../../base/platform/backoff.ts";
+import { sleep } from "../../../base/platform/clock.ts";
+import type { NodeCluster } from "../network.ts";
+import type { LocalNode } from "../node/local_node.ts";
+import type { PlacedClass, PlacedOptions } from "../placement/placed_class.ts";
+import type { Placement } from "../placement/placement.ts";
+import type { Resolver } from "../resolving/resolver.ts";
+import type { AnyClassSpawnOptions } from "../spawning.ts";
+import { type AskedNode, membersOf, type NameState } from "./name_keeper.ts";
+import { NameLocks, type Unlock } from "./name_locks.ts";
+
+const FIRST_PAUSE_MS = 10;
+const LONGEST_PAUSE_MS = 500;
+
+/** How long a member may be out of reach without being declared dead; above that of "wan". */
+const UNREACHED_MS = 60_000;
+
+/** What a search has found: the actor, that there is none, or that it has to look again. */
+type Found = ActorRef | "free" | "changing";
+
+/** The search of one call, over all its attempts. */
+interface Search {
+  readonly path: ActorPath;
+  readonly signal: AbortSignal;
+  /** The members that this node knows, and those that only they know yet. */
+  readonly heardOf: Map<NodeId, AskedNode>;
+  /** Release the locks of the current attempt. */
+  readonly unlocks: Unlock[];
+}
+
+const bySystem = new WeakMap<Placement, UniqueSpawns>();
+
+/** Returns the unique spawns of the system that has a placement. */
+export function uniqueSpawnsOf(placement: Placement): UniqueSpawns {
+  const spawns = bySystem.get(placement) ?? new UniqueSpawns(placement);
+  bySystem.set(placement, spawns);
+  return spawns;
+}
+
+/** Finds or spawns the unique actors that one system asks for. */
+export class UniqueSpawns {
+  readonly #placement: Placement;
+  readonly #node: LocalNode;
+  readonly #resolver: Resolver;
+  readonly #cluster: NodeCluster;
+  /** Only one call of this system for each name waits for the locks of the members. */
+  readonly #turns = new NameLocks();
+
+  constructor(placement: Placement) {
+    this.#placement = placement;
+    this.#node = placement.parts.node;
+    this.#resolver = placement.parts.resolver;
+    this.#cluster = placement.parts.cluster;
+  }
+
+  /** Like {@link UniqueSpawns.get}, for a class. A visitor places it on a member by default. */
+  ofClass(cls: PlacedClass, options: PlacedOptions): Promise<ActorRef> {
+    const { placement = this.#cluster.isVisitor ? "remote" : "local" } = options;
+    return this.get({ ...options, placement }, (own) => this.#placement.spawn(cls, own));
+  }
+
+  /**
+   * Returns the cluster's actor of a name, and spawns it if there is none.
+   *
+   * @param spawn Spawns an ordinary actor with the options that it gets.
+   * @throws {TypeError} The options have no name, or keep it from other nodes.
+   * @throws {PulsingRuntimeError} Kind `"unsupported"`: a member is too old, or the actor would run
+   * on a visitor.
+   */
+  async get<O extends AnyClassSpawnOptions>(
+    given: O,
+    spawn: (options: O) => Promise<ActorRef>,
+  ): Promise<ActorRef> {
+    const path = this.#pathOf(given);
+    const { unique: _, timeoutMs, signal, ...rest } = given;
+    const { clock, nodeId } = this.#node;
+    const target = { path, actorId: path, nodeId };
+    const options = { timeoutMs, signal };
+    const from = currentEnvelope();
+    const wait = { clock, options, operation: `spawn ${path}`, target, from };
+    const begun = from && beginWait(from);
+    // The actor's start may call the handler's actor. That is a cycle only if the handler waits.
+    const sender = () => begun === undefined || isAwaited(begun) ? from : unawaited(begun.from);
+    const found = await withCallOptions(wait, () => {
+      const caller = new AbortController();
+      const own = { ...rest, signal: caller.signal } as O; // it lacks only optional fields
+      const spawnOwn = () => runAcrossTurns(sender(), () => spawn(own));
+      const reply = this.#findOrSpawn(path, spawnOwn, caller.signal);
+      return { reply, cancel: (reason) => caller.abort(reason) };
+    });
+    return found as ActorRef; // the reply above
+  }
+
+  #pathOf({ name, public: isPublic, placement = "local" }: AnyClassSpawnOptions): ActorPath {
+    if (typeof name !== "string" || isPublic === false) {
+      throw new TypeError('Cannot spawn actor with "unique": it needs a public "name"');
+    }
+    if (this.#cluster.isVisitor && (placement === "local" || placement === "worker")) {
+      throw new PulsingRuntimeError(
+        `Cannot spawn unique actor "${name}" on a visitor: other nodes would not find it, place ` +
+          "an actor of a class on a member",
+        { kind: "unsupported", actor: name },
+      );
+    }
+    return pathOfName(name);
+  }
+
+  async #findOrSpawn(
+    path: ActorPath,
+    spawn: () => Promise<ActorRef>,
+    signal: AbortSignal,
+  ): Promise<ActorRef> {
+    const { clock } = this.#node;
+    const pauses = new Backoff(FIRST_PAUSE_MS, LONGEST_PAUSE_MS);
+    const search: Search = { path, signal, heardOf: new Map(), unlocks: [] };
+    let giveUpAt = Infinity;
+    // A member that does not answer may have the actor, until it is declared dead.
+    const unlessLate = (error: unknown): "unreached" => {
+      giveUpAt = Math.min(giveUpAt, clock.now() + UNREACHED_MS);
+      if (effectOfFailedCall(error) === undefined || clock.now() >= giveUpAt) throw error;
+      search.heardOf.clear(); // this node may never learn that one of them is dead
+      return "unreached";
+    };
+    while (true) {
+      try {
+        const found = await this.#search(search).catch(unlessLate);
+        if (found === "free") return await spawn();
+        if (typeof found !== "string") return found;
+        if (found === "changing") giveUpAt = Infinity;
+      } finally {
+        for (const unlock of search.unlocks.splice(0)) unlock();
+      }
+      await sleep(clock, pauses.next(), signal);
+    }
+  }
+
+  /** Looks for the actor. The answer `"free"` holds until the locks are released. */
+  async #search(search: Search): Promise<Found> {
+    const { path, signal, heardOf, unlocks } = search;
+    if (this.#node.isClosed) throw shutDown(path);
+    const known = await this.#findKnown(search);
+    if (known !== "free") return known;
+    unlocks.push(await this.#turns.take(path, signal));
+    this.#hearOf(membersOf(this.#cluster), search);
+    const members = [...heardOf.values()].sort(byNodeId);
+    for (const member of members) {
+      const meanwhile = await this.#findKnown(search);
+      if (meanwhile !== "free") return meanwhile;
+      // By the protocol, a stream that yields once the lock is granted.
+      const lock = await this.#ask(member, "lockName", search) as ReplyStream<void>;
+      unlocks.push(() => lock.cancel());
+      await lock.next();
+    }
+    const states = await this.#statesOn(members, search);
+    this.#hearOf(states.flatMap((state) => state.kind === "free" ? state.members : []), search);
+    const found = foundIn(states, this.#node.nodeId);
+    // Gossip has not brought the name yet, but the caller may resolve it at once.
+    const isElsewhere = typeof found !== "string" && found.nodeId !== this.#node.nodeId;
+    if (isElsewhere) this.#resolver.spawned.add(found.target);
+    // Further members need a lock too, and their place in the order may have been passed.
+    return found === "free" && heardOf.size > members.length ? "changing" : found;
+  }
+
+  #hearOf(members: readonly AskedNode[], { heardOf }: Search): void {
+    for (const member of members) {
+      if (this.#cluster.standing(member.nodeId) !== "gone") heardOf.set(member.nodeId, member);
+    }
+  }
+
+  /** Asks the nodes that have the name according to gossip, which also lags behind a stop. */
+  async #findKnown(search: Search): Promise<Found> {
+    const states = await this.#statesOn(this.#resolver.candidates(search.path), search);
+    return foundIn(states, this.#node.nodeId);
+  }
+
+  #statesOn(nodes: readonly AskedNode[], search: Search): Promise<NameState[]> {
+    const states = nodes.map((node) => this.#ask(node, "nameState", search));
+    return Promise.all(states) as Promise<NameState[]>; // by the protocol
+  }
+
+  async #ask(
+    node: AskedNode,
+    method: "lockName" | "nameState",
+    { path, signal }: Search,
+  ): Promise<unknown> {
+    try {
+      return await this.#resolver.systemActorAt(node).ask(method, [path], { signal });
+    } catch (error) {
+      throw isPulsingError(error, "method-not-found") ? tooOld(path, node, error) : error;
+    }
+  }
+}
+
+/** After a partition several nodes may have an actor. Callers get that of the lowest node id. */
+function foundIn(states: readonly NameState[], caller: NodeId): Found {
+  const actors = states.flatMap((state) => {
+    // A shutdown waits for the node's calls, so they must not wait for the end of its actor.
+    const isOwn = state.kind === "leaving" && state.actor.nodeId === caller;
+    return state.kind === "taken" || isOwn ? [state.actor] : [];
+  });
+  const [first] = actors.sort(byNodeId);
+  return first ?? (states.every(({ kind }) => kind === "free") ? "free" : "changing");
+}
+
+function byNodeId(one: { nodeId: NodeId }, other: { nodeId: NodeId }): number {
+  return one.nodeId < other.nodeId ? -1 : 1;
+}
+
+function tooOld(path: ActorPath, { nodeId }: AskedNode, cause: Error): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    `Cannot spawn unique actor "${path}": node ${nodeId} runs version 0.4.0 or older, upgrade ` +
+      "all nodes first",
+    { kind: "unsupported", actor: path, nodeId, cause },
+  );
+}
+
+function shutDown(path: ActorPath): PulsingRuntimeError {
+  return new PulsingRuntimeError(`Cannot spawn actor "${path}": the system is shut down`, {
+    kind: "shutdown",
+  });
+}

@@ -1,0 +1,284 @@
+/**
+ * The node's side of its workers: it places actors in them and finds those that they have spawned.
+ *
+ * @module
+ */
+
+import type { ActorRef, ActorTarget } from "../../actor/actor_ref.ts";
+import type { ActorCell } from "../../actor/cell/actor_cell.ts";
+import type { Metadata } from "../../actor/metadata.ts";
+import { cellOptionsOf, type SpawnedClass } from "../../actor/spawn_options.ts";
+import type { EndMode } from "../../actor/stop_options.ts";
+import { StoppedTarget } from "../../actor/cell/stopped_target.ts";
+import { type ActorId, isId, type NodeId } from "../../../base/address.ts";
+import { endsWithin, systemClock, type Timer } from "../../../base/platform/clock.ts";
+import { PulsingRuntimeError } from "../../../base/errors.ts";
+import type { NamedCell } from "../../cluster/name_lookup.ts";
+import { restartMarkOf } from "../../cluster/restart_mark.ts";
+import type { Link } from "../../link/link.ts";
+import type { Addressee } from "../../link/link_host.ts";
+import {
+  type RemoteActor,
+  RemoteTarget,
+  type RemoteTargetNode,
+} from "../../link/calls/remote_target.ts";
+import type { PoolWorker, RelayedActor } from "../../worker/pool_worker.ts";
+import { RelayBody, type RelayHost } from "../../worker/relay_body.ts";
+import { newActorId, newNodePrefix, placedPrefix } from "../../worker/worker_id.ts";
+import type { WorkerPool } from "../../worker/worker_pool.ts";
+import { LateModule } from "../../../base/platform/late_module.ts";
+import type { SpawnOrder } from "../../worker/worker_requests.ts";
+import { keepArguments } from "../node/kept_arguments.ts";
+import type { LocalNode } from "../node/local_node.ts";
+import type { ShutdownDeadline } from "../node/shutdown_deadline.ts";
+import type { AnyClassSpawnOptions } from "../spawning.ts";
+import type { OtherThreads, ThreadParts, WorkerCounts } from "./other_threads.ts";
+import type { NodePool } from "./node_pool.ts";
+import type { Measurement } from "../telemetry/measurement.ts";
+
+const poolCode = new LateModule(() => import("./node_pool.ts"));
+
+/** Ties the system of a node to its workers; loads nothing until an actor is placed in one. */
+export class Workers implements OtherThreads {
+  /** Takes the measurements of the workers; `undefined` while the node does not measure. */
+  record: ((measurement: Measurement) => void) | undefined = undefined;
+  #openParts: ThreadParts | undefined = undefined;
+  #nodePool: NodePool | undefined = undefined;
+  #drawnPrefix: string | undefined = undefined;
+  #isShuttingDown = false;
+  #shutdownTimers: readonly Timer[] = [];
+
+  /** The running workers. */
+  get running(): readonly PoolWorker[] {
+    return this.#openPool?.workers ?? [];
+  }
+
+  get counts(): WorkerCounts {
+    const { running } = this;
+    const givenUp = this.#openPool?.threads.givenUp ?? 0;
+    return {
+      workers: running.length + givenUp,
+      silentWorkers: running.filter((worker) => worker.isSilent).length + givenUp,
+    };
+  }
+
+  open(parts: ThreadParts): void {
+    parts.node.onRestart = (cell) => this.markRestart(cell);
+    parts.node.onRecovery = ({ actorId }) => this.unmarkRestart(actorId);
+    this.#openParts = parts;
+  }
+
+  measure(record: Workers["record"]): void {
+    this.record = record;
+    for (const worker of this.running) this.#nodePool?.tellMeasuring(worker);
+  }
+
+  onUnused(): void {}
+
+  onNamed(cell: NamedCell, metadata: Metadata): void {
+    this.#parts.cluster.register(cell, metadata);
+    this.#nodePool?.feed.changed(cell.path);
+  }
+
+  onReleased(cell: ActorCell): void {
+    this.#unregister(cell);
+    if (cell.totalRestarts > 0) this.unmarkRestart(cell.actorId);
+  }
+
+  /** Tells all threads and nodes that an actor is restarting, if they can find it by name. */
+  markRestart(cell: ActorCell): void {
+    const { node, cluster } = this.#parts;
+    if (!node.isPublic(cell) || cluster.names.isRestarting(cell.actorId)) return;
+    this.onNamed(this.#markOf(cell.actorId), {});
+  }
+
+  /** Tells them that the restart is over. */
+  unmarkRestart(actorId: ActorId): void {
+    this.#unregister(this.#markOf(actorId));
+  }
+
+  #markOf(actorId: ActorId): NamedCell {
+    const { nodeId } = this.#parts.node;
+    return { path: restartMarkOf(actorId), actorId: nodeId, nodeId, className: undefined };
+  }
+
+  #unregister(cell: NamedCell): void {
+    this.#parts.cluster.unregister(cell);
+    this.#nodePool?.feed.changed(cell.path);
+  }
+
+  remoteTargetNode(own: RemoteTargetNode): RemoteTargetNode {
+    return own;
+  }
+
+  targetOf(actor: RemoteActor): ActorTarget | undefined {
+    const worker = this.#openPool?.workerOf(actor.actorId);
+    if (worker !== undefined) return new RemoteTarget(this.#targetNodeOf(worker), actor);
+    if (this.#openPool?.isOfLostWorker(actor.actorId) !== true) return undefined;
+    const { actorId: id, nodeId } = actor;
+    return new StoppedTarget(actor, { id, nodeId, reason: "node-lost" });
+  }
+
+  /** The target for the id of an actor that was spawned in a worker. */
+  addressee(actorId: ActorId): Addressee | undefined {
+    const worker = isId(actorId) ? this.#openPool?.workerOf(actorId) : undefined;
+    if (worker === undefined) return undefined;
+    const { nodeId, address } = this.#parts.node;
+    const actor = { actorId, nodeId, address, path: undefined, className: undefined };
+    return new RemoteTarget(this.#targetNodeOf(worker), actor);
+  }
+
+  async spawnInWorker(cls: SpawnedClass, options: AnyClassSpawnOptions): Promise<ActorRef> {
+    const order = orderOf(cls, options);
+    const { supervision, ...cellOptions } = cellOptionsOf(options, cls);
+    // The cell in the worker handles restarts after errors. This cell handles the loss of the
+    // worker.
+    const onlyLoss = supervision && { ...supervision, restartOn: () => false };
+    const { node } = this.#parts;
+    const nextOrder = supervision === undefined ? () => order : keepOrder(order, node);
+    const start = async (id: ActorId, actor: RelayedActor, signal: AbortSignal) =>
+      await (this.#nodePool ?? await this.#open()).start(id, actor, signal, nextOrder());
+    if (node.clock !== systemClock) throw hasOwnClock(node.nodeId);
+    const spawned = node.spawn(
+      () => new RelayBody({ ...this.relayHost, start }),
+      { ...cellOptions, supervision: onlyLoss },
+      newActorId(placedPrefix(this.#nodePrefix), node.random),
+    );
+    return (await spawned).ref;
+  }
+
+  has(actorId: ActorId): Promise<boolean> {
+    return Promise.resolve(this.#openPool?.workerOf(actorId) !== undefined);
+  }
+
+  onStopped(): void {}
+
+  async end(name: string, mode: EndMode): Promise<void> {
+    const worker = isId(name) ? this.#openPool?.workerOf(name) : undefined;
+    if (mode === "kill") worker?.kill(name);
+    else if (mode === "drain") await worker?.drain(name);
+    else await worker?.ask("stop", [name, "stopped"]);
+  }
+
+  refuseInWorker(): void {}
+
+  get links(): readonly Link[] {
+    return this.running.map(({ link }) => link);
+  }
+
+  finishWork(timeoutMs: number): Promise<unknown> | undefined {
+    // Killed actors are not waited for, and a worker that is busy with their code would not answer.
+    const asked = this.running.filter((worker) => !(worker.isSilent && worker.runsOnlyKilled));
+    if (asked.length === 0) return undefined;
+    const finished = asked.map((worker) => worker.ask("finishWork", [timeoutMs]).catch(() => {}));
+    return endsWithin(this.#parts.node.clock, Promise.all(finished), timeoutMs);
+  }
+
+  beginShutdown({ hookMs, workerMs }: ShutdownDeadline): void {
+    this.#isShuttingDown = true;
+    const pool = this.#openPool;
+    if (pool === undefined) return;
+    const { clock } = this.#parts.node;
+    pool.beginShutdown();
+    // A worker that answers waits for its actors, whose stop has a time limit of its own.
+    this.#shutdownTimers = [
+      clock.setTimer(() => pool.threads.probe(), hookMs / 2),
+      clock.setTimer(() => pool.threads.terminate("silent"), hookMs),
+      clock.setTimer(() => pool.threads.terminate("all"), workerMs),
+    ];
+  }
+
+  close(): Promise<void> | undefined {
+    return this.#openPool?.close().finally(() => {
+      for (const timer of this.#shutdownTimers) timer.cancel();
+    });
+  }
+
+  /** What each {@link RelayBody} needs from the node. */
+  get relayHost(): Omit<RelayHost, "start"> {
+    const { node } = this.#parts;
+    return {
+      cellOf: (actorId) => node.cellWithId(actorId),
+      defer: (callback) => node.clock.defer(callback),
+    };
+  }
+
+  get #openPool(): WorkerPool | undefined {
+    return this.#nodePool?.pool;
+  }
+
+  get #nodePrefix(): string {
+    this.#drawnPrefix ??= newNodePrefix(this.#parts.node.random);
+    return this.#drawnPrefix;
+  }
+
+  get #parts(): ThreadParts {
+    return this.#openParts as ThreadParts; // `open` is called before anything else
+  }
+
+  /** Loads the code of the pool and makes it. */
+  async #open(): Promise<NodePool> {
+    const { NodePool, shutDown } = await poolCode.load();
+    if (this.#isShuttingDown) throw shutDown();
+    this.#nodePool ??= new NodePool(this, this.#parts, this.#nodePrefix);
+    return this.#nodePool;
+  }
+
+  /** What references to the actors that were spawned in a worker use. */
+  #targetNodeOf(worker: PoolWorker): RemoteTargetNode {
+    const { node, refs } = this.#parts;
+    return {
+      local: node,
+      open: () => {
+        worker.onSend();
+        return worker.link;
+      },
+      nameOf: ({ actorId }) => actorId,
+      waitForLink: () => {},
+      copy: (message) => refs.copy(message),
+      watch: (actor, watcher) => worker.watches.watch(actor, watcher),
+      unwatch: (actor, watcher) => worker.watches.unwatch(actor, watcher),
+    };
+  }
+}
+
+/**
+ * What a worker needs to spawn an actor.
+ *
+ * @throws {TypeError} The class has no `module`, or an option cannot be sent to a thread.
+ */
+function orderOf(
+  { name, options: { module } }: SpawnedClass,
+  options: AnyClassSpawnOptions,
+): SpawnOrder {
+  if (module === undefined) {
+    throw new TypeError(
+      `Cannot spawn class "${name}" in a worker: its module is not known, declare it ` +
+        `with remote(${name}, { module: import.meta.url })`,
+    );
+  }
+  const { placement: _, signal: _signal, timeoutMs: _timeoutMs, restartOn, ...rest } = options;
+  if (restartOn === undefined) return { className: name, module, options: rest };
+  throw new TypeError(
+    'Cannot spawn actor in a worker with "restartOn": a function does not travel, set it with ' +
+      "remote()",
+  );
+}
+
+/** Returns a function that gives the order with its arguments as they are now, for each start. */
+function keepOrder(order: SpawnOrder, node: LocalNode): () => SpawnOrder {
+  const { args = [], ...options } = order.options;
+  const copy = keepArguments(args, node);
+  return () => ({ ...order, options: { ...options, args: copy() } });
+}
+
+/**
+ * The error for a system with a custom clock. Threads use the real clock, so a simulation with
+ * workers would not be repeatable.
+ */
+function hasOwnClock(nodeId: NodeId): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    "Cannot spawn actor in a worker: its system has a clock of its own, which a thread cannot share",
+    { kind: "unsupported", nodeId },
+  );
+}

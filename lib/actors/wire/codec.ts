@@ -1,0 +1,55 @@
+/**
+ * Encodes values as bytes and decodes them: MessagePack with extension types.
+ *
+ * It keeps what structured clone keeps: `undefined`, `-0`, `NaN`, bigints, dates, regular
+ * expressions, maps, sets, buffers and typed arrays, errors with their cause, cycles and shared
+ * references. There are three differences:
+ *
+ * - Holes of sparse arrays become `undefined`.
+ * - Instances of classes become plain objects with their own enumerable properties.
+ * - Lone surrogates in strings become U+FFFD.
+ *
+ * References to actors, proxies and streams go through {@link CodecHooks}.
+ *
+ * The codec is written by hand for two reasons. It keeps shared references, which @msgpack/msgpack
+ * does not. And it handles every message: it decodes small values two to three times as fast as
+ * that library, and encodes about as fast (`bench/codec_bench.ts`).
+ *
+ * @module
+ */
+
+import { DEFAULT_LIMITS, type Limits } from "../../base/limits.ts";
+import { ByteWriter } from "./byte_writer.ts";
+import { Decoder } from "./decoder.ts";
+import { Encoder } from "./encoder.ts";
+import { setMessageCodec } from "./typed_message.ts";
+
+export { Decoder } from "./decoder.ts";
+export { Encoder } from "./encoder.ts";
+export { Message, type MessageContent, type MessageStream } from "./typed_message.ts";
+export type { CodecHooks, Detached, RefRecord } from "./codec_hooks.ts";
+
+/**
+ * Encodes a value without references, proxies and streams; its buffers are part of the result.
+ *
+ * @throws {PulsingRuntimeError} kind `"not-encodable"`.
+ */
+export function encodeValue(value: unknown, limits: Limits = DEFAULT_LIMITS): Uint8Array {
+  const writer = new ByteWriter();
+  new Encoder(limits).encode(value, writer);
+  return writer.take();
+}
+
+/**
+ * Decodes the result of {@link encodeValue}.
+ *
+ * @throws {PulsingRuntimeError} kind `"not-decodable"`.
+ */
+export function decodeValue(bytes: Uint8Array, limits: Limits = DEFAULT_LIMITS): unknown {
+  return new Decoder(limits).decode(bytes, 0, bytes.length);
+}
+
+setMessageCodec({
+  encode: (value) => encodeValue(value),
+  decode: (bytes) => decodeValue(bytes),
+});

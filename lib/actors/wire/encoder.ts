@@ -1,0 +1,445 @@
+/** Encodes values; see `codec.ts` for what can be encoded. */
+
+import { isCollectionIterator } from "../../base/platform/is_collection_iterator.ts";
+import { isPulsingError, PulsingRuntimeError } from "../../base/errors.ts";
+import type { CodecLimits } from "../../base/codec_limits.ts";
+import { isNodeBuffer } from "../../base/platform/node_buffer.ts";
+import { ByteWriter } from "./byte_writer.ts";
+import {
+  BARE_BUFFER,
+  type CodecHooks,
+  type Detached,
+  Ext,
+  MAX_BIGINT_BYTES,
+  NODE_BUFFER,
+  UINT8_VIEW,
+  VIEWS,
+} from "./codec_hooks.ts";
+import { itemsOf } from "./drained_iterators.ts";
+import { Message } from "./typed_message.ts";
+import { isMatch, matchNames, namesOf } from "./array_properties.ts";
+import {
+  writeBigint,
+  writeBuffer,
+  writeCount,
+  writeFloatExt,
+  writeIfSmall,
+  writeNumber,
+  writeOutOfBand,
+  writeString,
+  writeUndefined,
+} from "./primitive_writers.ts";
+import { adviceFor } from "./unsendable_advice.ts";
+import { toErrorRecord } from "./wire_error.ts";
+import {
+  fieldsOf,
+  LOCAL_RULES,
+  zerocopy,
+  type ZeroCopyContext,
+  ZeroCopyDescriptor,
+  type ZeroCopyMode,
+  type ZeroCopyRules,
+} from "./zero_copy.ts";
+
+/** Up to this number of objects, a linear search for one is faster than a map. */
+const FEW_OBJECTS = 32;
+/** The most hexadecimal digits that a decoder accepts. */
+const MAX_BIGINT_DIGITS = 2 * MAX_BIGINT_BYTES - 2;
+/**
+ * The most buffers sent beside one body, since one frame announces them all. Any others go into the
+ * body.
+ */
+const MAX_OUT_OF_BAND = 4_096;
+
+const NO_BUFFERS: readonly Uint8Array[] = /* @__PURE__ */ Object.freeze([]);
+
+/** The writer while no value is being encoded. */
+const NO_WRITER = /* @__PURE__ */ new ByteWriter();
+
+/** Writes values to a {@link ByteWriter}; it can be used for any number of them, one at a time. */
+export class Encoder {
+  readonly #limits: CodecLimits;
+  readonly #hooks: CodecHooks | undefined;
+  #writer: ByteWriter = NO_WRITER;
+  #buffers: Uint8Array[] | undefined = undefined;
+  /** Whether buffers of this value may be sent beside the body. */
+  #isOutOfBand = false;
+  /** The length from which buffers are sent beside the body. */
+  readonly #outOfBandFrom: number;
+  readonly #rules: ZeroCopyRules;
+  /** The objects of this value by their numbers, while they are few. */
+  readonly #seen: (object | undefined)[] = [];
+  /**
+   * The number of objects in `#seen`. With `push` and `pop`, V8 would reallocate its storage for
+   * each value.
+   */
+  #seenCount = 0;
+  /** The numbers of all objects, once there are more than {@link FEW_OBJECTS}. */
+  #numbers: Map<object | undefined, number> | undefined = undefined;
+  #depth = 0;
+  /** Whether the next list is that of the arguments, which has no named properties. */
+  #isArgumentList = false;
+  /** Where the current part is in the value, for error messages. */
+  #path: (string | number)[] = [];
+
+  constructor(limits: CodecLimits, hooks?: CodecHooks) {
+    this.#limits = limits;
+    this.#hooks = hooks;
+    this.#rules = hooks?.zeroCopy ?? LOCAL_RULES;
+    this.#outOfBandFrom = outOfBandFrom(this.#rules.mode, limits);
+  }
+
+  /** Whether a value is being encoded. A getter in that value may call the encoder again. */
+  get isBusy(): boolean {
+    return this.#writer !== NO_WRITER;
+  }
+
+  /**
+   * Writes one value.
+   *
+   * @param writer Receives the value. It is left unchanged if this throws.
+   * @param buffers `"outOfBand"`: large buffers are not written but returned, without a copy. How
+   * large depends on the zero-copy mode.
+   * @param role `"arguments"` for the list of a call's arguments, which has no other properties.
+   * @returns These buffers, in the order in which the value has them.
+   * @throws {PulsingRuntimeError} kind `"not-encodable"`: the value has a part that cannot be sent,
+   * is nested too deeply, or a getter or a `[zerocopy]` method has thrown, which is the cause. The
+   * message says where in the value, and what to send instead.
+   */
+  encode(
+    value: unknown,
+    writer: ByteWriter,
+    buffers: "inline" | "outOfBand" = "inline",
+    role: "value" | "arguments" = "value",
+  ): readonly Uint8Array[] {
+    if (writeIfSmall(writer, value)) return NO_BUFFERS;
+    const mark = writer.mark();
+    this.#writer = writer;
+    this.#isArgumentList = role === "arguments";
+    this.#isOutOfBand = buffers === "outOfBand";
+    try {
+      this.#value(value);
+      return this.#buffers ?? NO_BUFFERS;
+    } catch (error) {
+      writer.rewind(mark);
+      if (isPulsingError(error)) throw error;
+      throw this.#refuse("something that cannot be read", "see the cause", error);
+    } finally {
+      while (this.#seenCount > 0) {
+        this.#seenCount--;
+        this.#seen[this.#seenCount] = undefined;
+      }
+      this.#numbers = undefined;
+      this.#writer = NO_WRITER;
+      this.#buffers = undefined;
+      this.#depth = 0;
+      if (this.#path.length > 0) this.#path = [];
+    }
+  }
+
+  #value(value: unknown): void {
+    switch (typeof value) {
+      case "string":
+        return writeString(this.#writer, value);
+      case "number":
+        return writeNumber(this.#writer, value);
+      case "boolean":
+        return this.#writer.byte(value ? 0xc3 : 0xc2);
+      case "undefined":
+        return writeUndefined(this.#writer);
+      case "object":
+        return value === null ? this.#writer.byte(0xc0) : this.#object(value);
+      case "bigint":
+        return this.#bigint(value);
+      case "function":
+      case "symbol":
+        throw this.#refuse(`a ${typeof value}`, "send data, or an actor's reference instead");
+    }
+  }
+
+  #object(value: object): void {
+    if (this.#isKnown(value)) return;
+    this.#depth++;
+    if (this.#depth > this.#limits.maxDepth) {
+      throw this.#refuse(`more than ${this.#limits.maxDepth} levels`, "flatten the value");
+    }
+    if (Array.isArray(value)) this.#array(value);
+    else {
+      const prototype: unknown = Object.getPrototypeOf(value);
+      const isPlain = prototype === Object.prototype || prototype === null;
+      if (!isPlain || Symbol.asyncIterator in value || zerocopy in value) this.#special(value);
+      else this.#plain(value);
+    }
+    this.#depth--;
+  }
+
+  /** Writes only the number of an object that was written before; gives a new one its number. */
+  #isKnown(value: object): boolean {
+    const seen = this.#seen;
+    const count = this.#seenCount;
+    let number: number | undefined = -1;
+    if (this.#numbers !== undefined) number = this.#numbers.get(value) ?? -1;
+    else {
+      for (let index = 0; index < count; index++) {
+        if (seen[index] === value) {
+          number = index;
+          break;
+        }
+      }
+    }
+    if (number >= 0) {
+      writeFloatExt(this.#writer, Ext.back, number);
+      return true;
+    }
+    const { maxMessageObjects } = this.#limits;
+    if ((this.#numbers?.size ?? count) >= maxMessageObjects) {
+      throw this.#refuse(`more than ${maxMessageObjects} objects`, "send it as a stream of parts");
+    }
+    if (this.#numbers === undefined && count === FEW_OBJECTS) {
+      this.#numbers = new Map(seen.map((object, index) => [object, index]));
+    }
+    this.#numbers?.set(value, this.#numbers.size);
+    if (this.#numbers === undefined) seen[this.#seenCount++] = value;
+    return false;
+  }
+
+  #array(items: readonly unknown[]): void {
+    if (this.#isArgumentList) this.#isArgumentList = false;
+    else {
+      const names = namesOf(items);
+      if (names.length > 0) return this.#namedList(items, names);
+    }
+    this.#items(items);
+  }
+
+  /** Writes a regular expression match; refuses other lists with named properties. */
+  #namedList(items: readonly unknown[], names: readonly string[]): void {
+    if (!isMatch(names)) {
+      const what = `a list with a property "${names[0]}"`;
+      throw this.#refuse(what, "send an object that has the list and the property");
+    }
+    if (this.#hooks?.hasValueForms !== true) return this.#items(items);
+    this.#nested(Ext.match, [matchNames(items), ...items]);
+  }
+
+  #items(items: readonly unknown[]): void {
+    const { length } = items;
+    writeCount(this.#writer, length, 0x90, 0xdc);
+    for (let index = 0; index < length; index++) {
+      const item = items[index];
+      if (isSimple(item)) this.#value(item);
+      else this.#at(index, item);
+    }
+  }
+
+  #plain(value: object): void {
+    const keys = Object.keys(value);
+    writeCount(this.#writer, keys.length, 0x80, 0xde);
+    const record = value as Record<string, unknown>; // only own keys are read
+    for (const key of keys) {
+      if (key === "__proto__") throw this.#refuse('a key "__proto__"', "rename it");
+      writeString(this.#writer, key);
+      const item = record[key];
+      if (isSimple(item)) this.#value(item);
+      else this.#at(key, item);
+    }
+  }
+
+  #at(place: string | number, item: unknown): void {
+    this.#path.push(place);
+    this.#value(item);
+    this.#path.pop();
+  }
+
+  #special(value: object): void {
+    if (value instanceof Uint8Array || ArrayBuffer.isView(value) || value instanceof ArrayBuffer) {
+      return this.#buffer(value);
+    }
+    if (value instanceof Date) return writeFloatExt(this.#writer, Ext.date, value.getTime());
+    if (value instanceof Map) {
+      const flat: unknown[] = [];
+      for (const [key, item] of value) flat.push(key, item);
+      return this.#nested(Ext.map, flat);
+    }
+    if (value instanceof Set) return this.#nested(Ext.set, [...value]);
+    if (value instanceof RegExp) return this.#nested(Ext.regexp, [value.source, value.flags]);
+    if (value instanceof Error) {
+      return this.#nested(Ext.error, [toErrorRecord(value, this.#hooks)]);
+    }
+    if (value instanceof Message) return this.#message(value);
+    const detached = this.#hooks?.detach(value);
+    if (detached === undefined) return this.#instance(value);
+    if (detached.kind === "stream") return this.#stream(detached);
+    const { form, actorId, nodeId, path, address, className } = detached.record;
+    this.#nested(Ext.ref, [form, actorId, nodeId, path, address, className]);
+  }
+
+  #stream({ id, form }: Extract<Detached, { kind: "stream" }>): void {
+    if (form === undefined || this.#hooks?.hasValueForms !== true) {
+      return writeFloatExt(this.#writer, Ext.stream, id);
+    }
+    this.#nested(Ext.formedStream, [id, form]);
+  }
+
+  #iterator(iterator: IteratorObject<unknown>): void {
+    if (this.#hooks?.hasValueForms !== true) {
+      throw this.#refuse("an iterator", "send a list of its items: [...iterator]");
+    }
+    const { maxMessageObjects } = this.#limits;
+    const items = itemsOf(iterator, maxMessageObjects);
+    if (Array.isArray(items)) return this.#nested(Ext.iterator, items);
+    const detached = this.#hooks.detach(items);
+    if (detached?.kind === "stream") return this.#stream(detached);
+    const what = `an iterator of more than ${maxMessageObjects} items`;
+    throw this.#refuse(what, "send a generator, which arrives as a stream");
+  }
+
+  #message(message: Message): void {
+    const id = message.isStream ? this.#hooks?.keepStreamMessage?.(message) : undefined;
+    if (id !== undefined) return writeFloatExt(this.#writer, Ext.stream, id);
+    const { form, body } = message.take();
+    this.#nested(Ext.message, [message.type, form, body]);
+  }
+
+  /** Writes an instance of a class: its zero-copy descriptor, or its own properties. */
+  #instance(value: object): void {
+    if (this.#hooks?.refusesInstances) {
+      const name = value.constructor?.name || Object.prototype.toString.call(value).slice(8, -1);
+      throw this.#refuse(`an instance of ${name}`, "use plain data");
+    }
+    const { mode, context } = this.#rules;
+    if (value instanceof ZeroCopyDescriptor) return this.#nested(Ext.zeroCopy, fieldsOf(value));
+    const hook = mode === "off" ? undefined : (value as Partial<ZeroCopyObject>)[zerocopy];
+    if (typeof hook !== "function") {
+      if (mode !== "force" || isCollectionIterator(value)) return this.#ownProperties(value);
+      throw this.#refuse(
+        `a ${nameOf(value)} that is not zero-copy`,
+        "send plain data in its place",
+      );
+    }
+    const descriptor = this.#described(value, () => hook.call(value, context));
+    if (descriptor instanceof ZeroCopyDescriptor) {
+      return this.#nested(Ext.zeroCopy, fieldsOf(descriptor));
+    }
+    const what = `a ${nameOf(value)} whose [zerocopy] returned no ZeroCopyDescriptor`;
+    throw this.#refuse(what, "return one");
+  }
+
+  #described(value: object, describe: () => unknown): unknown {
+    try {
+      return describe();
+    } catch (error) {
+      throw this.#refuse(`a ${nameOf(value)} whose [zerocopy] threw`, "see the cause", error);
+    }
+  }
+
+  #ownProperties(value: object): void {
+    if (value instanceof Promise || value instanceof WeakMap || value instanceof WeakSet) {
+      throw this.#refuse(`a ${value.constructor.name}`, adviceFor(value));
+    }
+    const isBoxed = value instanceof String || value instanceof Number || value instanceof Boolean;
+    if (isBoxed || Object.keys(value).length === 0) {
+      if (isCollectionIterator(value)) return this.#iterator(value);
+      // A URL, a Blob or a WeakRef would arrive as an empty object.
+      throw this.#refuse(`a ${nameOf(value)} without fields of its own`, adviceFor(value));
+    }
+    this.#plain(value);
+  }
+
+  /** Writes a list of items as one extension; its length is filled in at the end. */
+  #nested(type: number, items: readonly unknown[]): void {
+    const writer = this.#writer;
+    writer.reserve(10);
+    const mark = writer.mark();
+    writer.position += 6;
+    writeCount(this.#writer, items.length, 0x90, 0xdc);
+    for (let index = 0; index < items.length; index++) this.#at(index, items[index]);
+    const start = writer.indexOf(mark);
+    writer.bytes[start] = 0xc9;
+    writer.view.setUint32(start + 1, writer.position - start - 6);
+    writer.bytes[start + 5] = type;
+  }
+
+  #buffer(value: ArrayBuffer | ArrayBufferView): void {
+    if (isPlainBytes(value) && value.length < this.#outOfBandFrom) {
+      return writeBuffer(this.#writer, UINT8_VIEW, value);
+    }
+    const kind = viewOf(value);
+    if (kind < 0) throw this.#refuse("a buffer of an unknown kind", "send a typed array");
+    const whole = value instanceof ArrayBuffer ? value : value.buffer;
+    if (whole instanceof ArrayBuffer && whole.detached) {
+      throw this.#refuse("a detached buffer", "it has already been transferred");
+    }
+    const source = new Uint8Array(whole, isView(value) ? value.byteOffset : 0, value.byteLength);
+    if (!this.#isOutOfBand || source.length < this.#outOfBandFrom) {
+      return writeBuffer(this.#writer, kind, source);
+    }
+    this.#buffers ??= [];
+    const buffers = this.#buffers;
+    const isKnown = kind !== NODE_BUFFER || this.#hooks?.hasValueForms === true;
+    const view = isKnown ? kind : UINT8_VIEW;
+    writeOutOfBand(this.#writer, view, buffers.push(source) - 1, source.length);
+    if (buffers.length === MAX_OUT_OF_BAND) this.#isOutOfBand = false;
+  }
+
+  #bigint(value: bigint): void {
+    const isNegative = value < 0n;
+    let digits = (isNegative ? -value : value).toString(16);
+    if (digits.length % 2 === 1) digits = `0${digits}`;
+    if (digits.length > MAX_BIGINT_DIGITS) {
+      throw this.#refuse(`a bigint above ${MAX_BIGINT_BYTES} bytes`, "send its bytes instead");
+    }
+    writeBigint(this.#writer, digits, isNegative);
+  }
+
+  #refuse(what: string, advice: string, cause?: unknown): PulsingRuntimeError {
+    const place = this.#path.map((step) => typeof step === "number" ? `[${step}]` : `.${step}`);
+    return new PulsingRuntimeError(
+      `Cannot encode the message: it holds ${what} at value${place.join("")}, ${advice}`,
+      { kind: "not-encodable", ...(cause !== undefined && { cause }) },
+    );
+  }
+}
+
+/**
+ * Whether a value is a `Uint8Array` of no subclass that has bytes, and so is not detached.
+ *
+ * Its `buffer` then need not be read, which makes Bun move a small array to new memory.
+ */
+function isPlainBytes(value: object): value is Uint8Array {
+  if (!(value instanceof Uint8Array)) return false;
+  const isPlain = Object.getPrototypeOf(value) === Uint8Array.prototype;
+  return isPlain && value.length > 0 && value.length === value.byteLength;
+}
+
+/** Whether a value can always be encoded, so that no error message needs its place. */
+function isSimple(value: unknown): boolean {
+  const type = typeof value;
+  return type === "string" || type === "number" || type === "boolean" || value === null;
+}
+
+/** An instance of a class that describes its buffers; see {@link zerocopy}. */
+interface ZeroCopyObject {
+  [zerocopy](context: ZeroCopyContext): unknown;
+}
+
+/** The length from which buffers are sent beside the body; empty ones never are. */
+function outOfBandFrom(mode: ZeroCopyMode, { chunkThresholdBytes }: CodecLimits): number {
+  if (mode === "auto") return chunkThresholdBytes;
+  return mode === "force" ? 1 : Infinity;
+}
+
+/** The number of a buffer or view in the protocol; -1 for an unknown one. */
+function viewOf(value: ArrayBuffer | ArrayBufferView): number {
+  if (value instanceof ArrayBuffer) return BARE_BUFFER;
+  if (isNodeBuffer(value)) return NODE_BUFFER;
+  return VIEWS.findIndex((View, index) => index !== BARE_BUFFER && value instanceof View);
+}
+
+function nameOf(value: object): string {
+  return value.constructor?.name ?? "special object";
+}
+
+function isView(value: ArrayBuffer | ArrayBufferView): value is ArrayBufferView {
+  return !(value instanceof ArrayBuffer);
+}

@@ -1,0 +1,11 @@
+/** The error for bytes that cannot be decoded. */
+
+import { PulsingRuntimeError } from "../../base/errors.ts";
+
+/** Makes the error; `why` completes the sentence "Cannot decode the message: …". */
+export function malformed(why: string, cause?: unknown): PulsingRuntimeError {
+  return new PulsingRuntimeError(`Cannot decode the message: ${why}`, {
+    kind: "not-decodable",
+    ...(cause === undefined ? {} : { cause }),
+  });
+}

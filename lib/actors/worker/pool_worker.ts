@@ -1,0 +1,193 @@
+/** One worker, as the thread of its node sees it. */
+
+import type { CallOptions } from "../actor/calls/call_options.ts";
+import { FLUSH } from "../actor/classes/methods.ts";
+import { outsideCalls } from "../actor/current_call.ts";
+import type { Terminated } from "../actor/termination_notice.ts";
+import type { ActorId } from "../../base/address.ts";
+import type { Link } from "../link/link.ts";
+import type { CurrentActor } from "./current_actor.ts";
+import { ANSWERED, type ProbeState } from "./probe_state.ts";
+import { ThreadWatches } from "./thread_watches.ts";
+import type { WorkerLoad } from "./worker_choice.ts";
+import type { WorkerId } from "./worker_id.ts";
+import { SERVICE, type WorkerRequests } from "./worker_requests.ts";
+import type { LaunchedThread, WorkerThread } from "../../base/contracts/worker_thread.ts";
+
+/** An actor whose instance runs in a worker, while callers reach it through a cell on the node. */
+export interface RelayedActor {
+  /** Called when the actor has ended in the worker. */
+  ended(end: Pick<Terminated, "reason" | "error">): void;
+  /** Called when the worker is gone, and the actor with it. */
+  lost(error: Error): void;
+}
+
+/** What a worker gets from its pool. */
+export interface PoolWorkerParts {
+  /** Where the worker notes which actor's code it runs. */
+  readonly current: CurrentActor;
+  /** What an actor is called in log lines. */
+  labelOf(actorId: ActorId): string;
+  /** Makes the link to the worker. */
+  link(worker: PoolWorker): Link;
+  /** Called whenever something is sent to the worker. */
+  onSend(): void;
+}
+
+/** A thread, the link to it, and the actors in it that the node relays messages to. */
+export class PoolWorker implements WorkerLoad, LaunchedThread {
+  readonly id: WorkerId;
+  readonly thread: WorkerThread;
+  readonly link: Link;
+  readonly watches: ThreadWatches;
+  readonly relayed: Map<ActorId, RelayedActor> = new Map();
+  /** The workers that this one has a channel to. */
+  readonly peers: Set<WorkerId> = new Set();
+  /** Resolves when a new worker has been sent all names, or is gone; `undefined` after that. */
+  preparing: Promise<void> | undefined = undefined;
+  /** Why its link is down; `undefined` while it is up. */
+  loss: Error | undefined = undefined;
+  /** Actors that have chosen this worker, and wait until it is prepared or answers. */
+  expectedActors = 0;
+  /** Whether it failed to answer in time when it was probed for a new actor. */
+  isLate = false;
+  #answer: Promise<void> | undefined = undefined;
+  probeState: ProbeState = ANSWERED;
+  /** Whether it has left `limits.workerSilentProbes` probes unanswered. */
+  isSilent = false;
+  /** Whether it was silent and ran only killed actors when it was last checked. */
+  ranOnlyKilled = false;
+  #hasAnswered = false;
+  readonly #parts: PoolWorkerParts;
+  /** The labels of killed actors, until the worker has confirmed the kill. */
+  readonly #killed = new Map<ActorId, string>();
+  /** To be called whenever something is sent to the worker, so that it is probed. */
+  readonly onSend: () => void;
+
+  constructor(id: WorkerId, thread: WorkerThread, parts: PoolWorkerParts) {
+    this.id = id;
+    this.onSend = parts.onSend;
+    this.thread = thread;
+    this.#parts = parts;
+    const link = parts.link(this);
+    this.link = link;
+    this.watches = new ThreadWatches({
+      limit: link.limits.watches,
+      watch: ({ actorId }) => link.watch(actorId),
+      unwatch: ({ actorId }) => link.unwatch(actorId),
+    });
+  }
+
+  get actors(): number {
+    return this.relayed.size + this.expectedActors;
+  }
+
+  get isBusy(): boolean {
+    return this.isSilent || this.isLate;
+  }
+
+  get isStuck(): boolean {
+    return this.isBusy && this.mayRunKilled;
+  }
+
+  /** Whether the code that it runs, if any, may belong to an actor that was killed. */
+  get mayRunKilled(): boolean {
+    return this.killedRunning.length > 0;
+  }
+
+  /** Whether the code that it runs, if any, can only belong to actors that were killed. */
+  get runsOnlyKilled(): boolean {
+    const { current } = this.#parts;
+    return this.mayRunKilled && (current.isSet || current.actors <= this.#killed.size);
+  }
+
+  /** The labels of the killed actors whose code it may still run. */
+  get killedRunning(): readonly string[] {
+    const { current } = this.#parts;
+    // Before its first answer the worker loads its code, which belongs to no actor.
+    if (!current.isSet) return this.hasStarted ? [...this.#killed.values()] : [];
+    return [...this.#killed].filter(([actorId]) => current.is(actorId)).map(([, label]) => label);
+  }
+
+  /** The relayed actor whose code it runs, if that is known. */
+  get runningActor(): ActorId | undefined {
+    return [...this.relayed.keys()].find((actorId) => this.#parts.current.is(actorId));
+  }
+
+  /** Whether it has answered once; a failure before that is a failure to start. */
+  get hasStarted(): boolean {
+    return this.#hasAnswered;
+  }
+
+  /** Whether anything waits for it. */
+  get isNeeded(): boolean {
+    return this.link.pendingCount > 0 || this.link.hasUnsent;
+  }
+
+  /** Resolves when its event loop turns; calls at the same time share one probe. */
+  answered(): Promise<void> {
+    this.#answer ??= new Promise((resolve) =>
+      this.thread.probe(() => {
+        this.#answer = undefined;
+        this.isLate = false;
+        resolve();
+      })
+    );
+    return this.#answer;
+  }
+
+  /** Sends a request to the worker itself, not to an actor in it. */
+  async ask<N extends keyof WorkerRequests>(
+    method: N,
+    payload: Parameters<WorkerRequests[N]>,
+    options?: CallOptions,
+  ): Promise<Awaited<ReturnType<WorkerRequests[N]>>> {
+    this.onSend();
+    try {
+      const answer = await this.link.ask({ target: SERVICE, method, payload }, options);
+      this.#hasAnswered = true;
+      return answer as Awaited<ReturnType<WorkerRequests[N]>>; // both threads run the same version
+    } catch (error) {
+      this.#hasAnswered ||= this.link.isOpen;
+      throw error;
+    }
+  }
+
+  /** Stops an actor in the worker after the messages that were sent to it. */
+  async drain(actorId: ActorId): Promise<void> {
+    this.onSend();
+    // The request could overtake large messages. The flush fails if the actor has ended.
+    await this.link.ask({ target: actorId, method: FLUSH, payload: [] }).catch(() => {});
+    await this.ask("drain", [actorId]);
+  }
+
+  /**
+   * Kills an actor in the worker, which takes effect when the running code of the worker returns or
+   * awaits.
+   */
+  kill(actorId: ActorId): void {
+    this.#killed.set(actorId, this.#parts.labelOf(actorId));
+    // Outside of the current call, whose deadline does not apply to it.
+    const confirmed = outsideCalls(() => this.ask("kill", [actorId]));
+    void confirmed.catch(() => { // too many calls are pending, which does not limit a tell
+      void this.link.tell({ target: SERVICE, method: "kill", payload: [actorId] });
+    }).finally(() => this.#killed.delete(actorId));
+  }
+
+  /** To be called when an actor has ended in the worker. */
+  terminated(end: Pick<Terminated, "id" | "reason" | "error">): void {
+    const actor = this.relayed.get(end.id);
+    this.relayed.delete(end.id);
+    actor?.ended(end);
+    this.watches.terminated(end);
+  }
+
+  /** To be called when the worker is gone. */
+  lost(error: Error): void {
+    this.loss = error;
+    const actors = [...this.relayed.values()];
+    this.relayed.clear();
+    for (const actor of actors) actor.lost(error);
+    this.watches.lost(error);
+  }
+}

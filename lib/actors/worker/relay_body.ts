@@ -1,0 +1,169 @@
+/**
+ * The body of an actor whose instance runs in a worker: it relays every message there.
+ *
+ * ```text
+ * caller ──► cell on the node ──► RelayBody ══ link ══► cell in the worker ──► the instance
+ * ```
+ *
+ * @module
+ */
+
+import type { ActorHooks } from "../actor/actor_interfaces.ts";
+import type { ActorBody } from "../actor/cell/actor_body.ts";
+import type { ActorCell } from "../actor/cell/actor_cell.ts";
+import type { Terminated, TerminationReason } from "../actor/termination_notice.ts";
+import type { Envelope } from "../actor/calls/envelope.ts";
+import type { Metadata } from "../actor/metadata.ts";
+import type { Method } from "../actor/classes/methods.ts";
+import type { ActorId, ActorPath } from "../../base/address.ts";
+import type { Link } from "../link/link.ts";
+import type { PoolWorker, RelayedActor } from "./pool_worker.ts";
+
+/** An instance that has started in a worker. */
+export interface StartedInstance {
+  readonly worker: PoolWorker;
+  readonly metadata: Metadata;
+}
+
+/** What a body needs from its node. */
+export interface RelayHost {
+  /**
+   * Starts the instance in a worker.
+   *
+   * @param actor Is notified when the instance ends, also while it starts.
+   * @param signal Aborts when the actor is no longer wanted.
+   */
+  start(actorId: ActorId, actor: RelayedActor, signal: AbortSignal): Promise<StartedInstance>;
+  /** The cell on the node that the body belongs to. */
+  cellOf(actorId: ActorId): ActorCell | undefined;
+  /** Runs a callback in a later turn of the event loop. */
+  defer(callback: () => void): void;
+}
+
+/** Tells the cell how the instance has ended. */
+type ReportEnd = (cell: ActorCell) => void;
+
+/**
+ * Relays the messages of its cell to the instance in a worker.
+ *
+ * The cell in the worker decides which of them are handled at the same time.
+ */
+export class RelayBody implements ActorBody, RelayedActor {
+  readonly hooks: ActorHooks;
+  readonly isInWorker = true;
+  readonly #host: RelayHost;
+  #actorId: ActorId = "";
+  #path: ActorPath | undefined = undefined;
+  #worker: PoolWorker | undefined = undefined;
+  #metadata: Metadata = {};
+  /** Whether the instance has ended, or was told to. */
+  #isOver = false;
+  /** Whether the cell has finished its start. */
+  #isUp = false;
+  #reportEnd: ReportEnd | undefined = undefined;
+
+  constructor(host: RelayHost) {
+    this.#host = host;
+    this.hooks = {
+      onStart: (id, { signal }) => this.#start(id, signal),
+      onStop: (reason) => this.#stop(reason),
+      metadata: () => this.#metadata,
+    };
+  }
+
+  /** While the link is congested, messages wait in the mailbox of the cell. */
+  get isSequential(): boolean {
+    return this.#worker?.link.isCongested ?? false;
+  }
+
+  lookup(): Method {
+    return RELAY;
+  }
+
+  run(_method: Method, envelope: Envelope): unknown {
+    const worker = this.#worker as PoolWorker; // set by the start, which comes before all messages
+    worker.onSend();
+    const { link } = worker;
+    const answer = link.relay(this.#actorId, envelope, this.#path);
+    return link.isCongested ? this.#whenRoom(link, answer, envelope) : answer;
+  }
+
+  unwrap(_envelope: Envelope, result: object): unknown {
+    return result;
+  }
+
+  async drain(): Promise<void> {
+    // After other errors the instance has ended, which is reported as always.
+    await this.#worker?.drain(this.#actorId).catch((error) => {
+      if (!this.#isOver) throw error;
+    });
+  }
+
+  ended({ reason, error }: Pick<Terminated, "reason" | "error">): void {
+    this.#end((cell) => cell.endedInWorker(reason, error));
+  }
+
+  lost(error: Error): void {
+    this.#end((cell) => cell.endedInWorker("node-lost", error));
+  }
+
+  async #start(actorId: ActorId, signal: AbortSignal): Promise<void> {
+    this.#actorId = actorId;
+    const { worker, metadata } = await this.#host.start(actorId, this, signal);
+    const kill = () => this.#kill(worker);
+    if (signal.aborted) return kill();
+    signal.addEventListener("abort", kill, { once: true });
+    this.#worker = worker;
+    this.#path = this.#host.cellOf(actorId)?.path;
+    this.#metadata = metadata;
+    this.#host.defer(() => {
+      this.#isUp = true;
+      this.#flushEnd();
+    });
+  }
+
+  /** Runs as the cell's `onStop`, after its last message. A kill still reaches the instance. */
+  async #stop(reason: TerminationReason): Promise<void> {
+    const worker = this.#worker;
+    if (this.#isOver || worker === undefined) return;
+    const why = reason === "shutdown" ? reason : "stopped";
+    await worker.ask("stop", [this.#actorId, why]).catch((error) => {
+      if (worker.link.isOpen) throw error; // otherwise the instance has ended with its thread
+    });
+    this.#isOver = true;
+    worker.relayed.delete(this.#actorId);
+  }
+
+  /** The cell has ended without a stop: it was killed, or its start was aborted. */
+  #kill(worker: PoolWorker): void {
+    worker.relayed.delete(this.#actorId);
+    if (this.#isOver) return;
+    this.#isOver = true;
+    worker.kill(this.#actorId);
+  }
+
+  #end(report: ReportEnd): void {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    this.#reportEnd = report;
+    if (this.#isUp) this.#flushEnd();
+  }
+
+  /** Reports the end of an instance that ended right after its start, once the cell is running. */
+  #flushEnd(): void {
+    const cell = this.#host.cellOf(this.#actorId);
+    if (cell !== undefined) this.#reportEnd?.(cell);
+    this.#reportEnd = undefined;
+  }
+
+  /** Holds the cell back until the link has room, even if the answer comes later than that. */
+  #whenRoom(link: Link, answer: Promise<unknown>, envelope: Envelope): Promise<unknown> {
+    const room = new Promise<void>((resolve) => link.whenRoom(resolve));
+    if (!envelope.wantsReply) return Promise.all([answer, room]);
+    void room.then(() => this.#host.cellOf(this.#actorId)?.wake());
+    return answer;
+  }
+}
+
+/** Stands for all methods. The cell in the worker looks up the real one. */
+const RELAY: Method = { name: "relay", body: () => undefined, form: "stream" };

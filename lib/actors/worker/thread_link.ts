@@ -1,0 +1,88 @@
+/**
+ * Links between two threads of one process.
+ *
+ * Both threads know each other and run the same code, so there is no handshake.
+ *
+ * @module
+ */
+
+import { asError } from "../../base/errors.ts";
+import { Link } from "../link/link.ts";
+import { FEATURES, type Introduction, PROTOCOL } from "../link/handshake/handshake_messages.ts";
+import { firstRecord } from "../link/handshake/node_record.ts";
+import type { LinkHost } from "../link/link_host.ts";
+import type { Connection, ConnectionHandler } from "../../base/contracts/transport.ts";
+import { FrameReader } from "../wire/frame.ts";
+import type { PeerSide } from "../../base/contracts/worker_thread.ts";
+
+/** How much longer than its chunk a frame may be. */
+const FIELD_BYTES = 65_536;
+
+/**
+ * Makes a link on a connection between two threads.
+ *
+ * It is up at once: what is sent waits in the channel until the other thread reads it.
+ *
+ * @param peerName What error messages of the link call the other side: "worker 7".
+ */
+export function linkThreads(
+  host: LinkHost,
+  connection: Connection,
+  peerName: string,
+  side: PeerSide,
+): Link {
+  const link = new Link(host, connection, introduction(host), side === "dialler", peerName);
+  // Below its high-water mark, a port may count bytes as buffered that the other thread has read.
+  // So it gets the lowest of all marks that the link compares `bufferedBytes` with.
+  const { outboxHighWaterBytes, outboxCapacityBytes, maxHeldBytes, chunkBytes } = host.limits;
+  const marks = [outboxHighWaterBytes, outboxCapacityBytes, maxHeldBytes, chunkBytes];
+  connection.start(new LinkReader(host, link, connection), Math.min(...marks));
+  return link;
+}
+
+/** Splits what arrives into frames and passes them to the link. */
+class LinkReader implements ConnectionHandler {
+  readonly #link: Link;
+  readonly #connection: Connection;
+  readonly #reader: FrameReader;
+
+  constructor({ limits }: LinkHost, link: Link, connection: Connection) {
+    this.#link = link;
+    this.#connection = connection;
+    const longest = 2 * Math.max(limits.chunkBytes, limits.chunkThresholdBytes) + FIELD_BYTES;
+    this.#reader = new FrameReader(link, longest);
+  }
+
+  onBytes(bytes: Uint8Array): void {
+    try {
+      this.#reader.push(bytes);
+      if (this.#reader.canRelease) this.#connection.release?.(bytes);
+    } catch (error) {
+      this.#link.abort(asError(error));
+    }
+  }
+
+  onHanded(buffers: readonly ArrayBuffer[]): void {
+    this.#link.onHanded(buffers);
+  }
+
+  onDrain(): void {
+    this.#link.onDrain();
+  }
+
+  onClose(error?: Error): void {
+    this.#link.onClose(error);
+  }
+}
+
+/** What a handshake would find out; both sides belong to one node and have the same limits. */
+function introduction({ nodeId, limits }: LinkHost): Introduction {
+  return {
+    protocol: PROTOCOL,
+    cluster: "",
+    ...firstRecord(nodeId, undefined),
+    features: FEATURES,
+    window: { items: limits.streamWindowItems, bytes: limits.streamWindowBytes },
+    isOnlyLink: true,
+  };
+}

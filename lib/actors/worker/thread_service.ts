@@ -1,0 +1,44 @@
+/** Answers requests that one thread sends to another thread itself, not to an actor in it. */
+
+import { runAcrossTurns } from "../actor/current_call.ts";
+import type { Envelope } from "../actor/calls/envelope.ts";
+import { PulsingRuntimeError } from "../../base/errors.ts";
+import type { Addressee } from "../link/link_host.ts";
+
+/** The requests that are answered, by name. */
+export type ServiceMethods = Readonly<Record<string, (...args: never[]) => unknown>>;
+
+/**
+ * Takes requests as a link delivers them to an actor.
+ *
+ * It is not an actor: interceptors do not see the requests, and it is not in any list of actors.
+ */
+export class ThreadService implements Addressee {
+  readonly #methods: ServiceMethods;
+
+  constructor(methods: ServiceMethods) {
+    this.#methods = methods;
+  }
+
+  post(message: Envelope): void {
+    void runAcrossTurns(message, async () => await this.#run(message)).then(
+      (value) => message.succeed(value),
+      (error) => message.fail(error),
+    ).then(() => message.done());
+  }
+
+  watch(): void {}
+
+  unwatch(): void {}
+
+  #run({ method = "", payload }: Envelope): unknown {
+    const known = Object.hasOwn(this.#methods, method) ? this.#methods[method] : undefined;
+    if (known === undefined) {
+      throw new PulsingRuntimeError(`Cannot call method "${method}": Not found: ${method}`, {
+        kind: "method-not-found",
+        method,
+      });
+    }
+    return Reflect.apply(known, undefined, payload as unknown[]); // both threads use one interface
+  }
+}

@@ -1,0 +1,96 @@
+/**
+ * The requests that a node and its workers send to each other.
+ *
+ * Each side answers them with a {@link ThreadService}.
+ *
+ * @module
+ */
+
+import type { MailboxOverflow } from "../actor/mailbox.ts";
+import type { Metadata } from "../actor/metadata.ts";
+import type { ClassOptions } from "../actor/classes/remote_class.ts";
+import type { ClassSpawnOptions } from "../actor/spawn_options.ts";
+import type { EndMode } from "../actor/stop_options.ts";
+import type { ActorId, ActorPath } from "../../base/address.ts";
+import type { LogEntry } from "../../base/platform/logger.ts";
+
+/** The target of the requests on a link; no actor id looks like it. */
+export const SERVICE = "service";
+
+/** An actor to spawn in a worker. */
+export interface SpawnOrder {
+  /** The registered name of the class. */
+  readonly className: string;
+  /** The absolute URL of the module that registers the class; part of the node's own code. */
+  readonly module: string;
+  /** The options of `spawn`, without functions and signals. */
+  readonly options: ClassSpawnOptions<readonly unknown[]>;
+}
+
+/** A {@link SpawnOrder} that comes from a worker; the node's thread may not know the class. */
+export interface ForwardedOrder extends SpawnOrder {
+  readonly classOptions: Omit<ClassOptions, "name" | "restartOn">;
+}
+
+/** A named actor that a worker is about to start. */
+export interface Reservation {
+  readonly actorId: ActorId;
+  readonly path: ActorPath;
+  readonly className: string | undefined;
+  readonly mailboxCapacity: number | undefined;
+  readonly mailboxOverflow: MailboxOverflow;
+}
+
+/** What the node asks of a worker. */
+export interface WorkerRequests {
+  /** Spawns an actor; answers when it has started. */
+  spawn(actorId: ActorId, order: SpawnOrder): Promise<Metadata>;
+  /** Stops an actor; answers when it has stopped. */
+  stop(actorId: ActorId, reason: "stopped" | "shutdown"): Promise<void>;
+  /** Stops an actor after its waiting messages; answers when it has stopped. */
+  drain(actorId: ActorId): Promise<void>;
+  /** Kills an actor. */
+  kill(actorId: ActorId): void;
+  /**
+   * Says that another worker is gone; its thread may still be running and keep its channels open.
+   */
+  lost(workerId: string): void;
+  /**
+   * Says that the node shuts down; answers when no call or stream is running any more.
+   *
+   * @param timeoutMs How long that may take.
+   */
+  finishWork(timeoutMs: number): Promise<unknown>;
+  /** Says what to record about calls. Traces include metrics. */
+  observe(what: "nothing" | "metrics" | "traces"): void;
+  /** Stops all actors; answers when they have stopped. */
+  end(): Promise<void>;
+}
+
+/** What a worker asks of its node. */
+export interface NodeRequests {
+  /** Reserves the name of an actor that is about to start; throws when the name is taken. */
+  reserve(reservation: Reservation): Promise<void>;
+  /** Says that the actor of a reserved name has started; answers when the node can find it. */
+  started(actorId: ActorId, metadata: Metadata): Promise<void>;
+  /** Frees a reserved name, because its actor has not started. */
+  release(actorId: ActorId): void;
+  /** Spawns an actor in any worker; answers with its reference. */
+  spawnInWorker(order: ForwardedOrder): Promise<unknown>;
+  /** Finds the worker of an actor; `undefined` when it must be called through the node. */
+  locate(actorId: ActorId): string | undefined;
+  /** Opens a channel to another worker; answers `false` when that one is gone. */
+  connect(workerId: string): Promise<boolean>;
+  /** Whether there is an actor with this id in any thread of the node. */
+  has(actorId: ActorId): boolean;
+  /** Ends the actor with a name or id, as `system.stop` and `system.kill` do on the node. */
+  endActor(name: string, mode: EndMode): Promise<void>;
+  /** Says that an actor restarts within its worker. */
+  restarted(actorId: ActorId): void;
+  /** Says that such an actor runs again. */
+  recovered(actorId: ActorId): void;
+  /** Writes to the log of the node. */
+  log(entry: LogEntry): void;
+  /** Hands over the measurements of finished calls. */
+  measured(batch: readonly object[]): void;
+}

@@ -1,0 +1,112 @@
+/**
+ * Connects the NATS client through `transport.ts`.
+ *
+ * `connect` has no option for the transport, so this file assembles a connection from the classes
+ * that the client exports. They are not its public API: list each part that is used here in
+ * `internals.ts`, and run the tests in `tests/nats/` after upgrading the client.
+ *
+ * @module
+ */
+
+import {
+  ConnectionError,
+  type NatsConnection,
+  type NatsConnectionImpl,
+  type NodeConnectionOptions,
+  type ProtocolHandler,
+  type Transport,
+} from "@nats-io/transport-node";
+import { asError } from "../../base/errors.ts";
+import { internals } from "./internals.ts";
+import { GUARDED_TRANSPORTS, GuardedTransport } from "./transport.ts";
+
+/** A connection that reconnects by itself. */
+export interface GuardedConnection {
+  readonly connection: NatsConnection;
+  /** Why no server is connected; `undefined` while one is. */
+  whyDisconnected(): Error | undefined;
+}
+
+/** Is notified when a connection loses its server, and when it connects. */
+export interface ConnectionWatcher {
+  lost(error: unknown): void;
+  connected(server: string): void;
+}
+
+/**
+ * Tries each server once.
+ *
+ * @throws The client's error for the last server.
+ */
+export async function connectGuarded(
+  options: NodeConnectionOptions,
+  watcher: ConnectionWatcher | undefined,
+): Promise<GuardedConnection> {
+  internals.setTransportFactory(GUARDED_TRANSPORTS);
+  const connection: NatsConnection & NatsConnectionImpl = Reflect.construct(
+    internals.NatsConnectionImpl,
+    [options],
+  );
+  const protocol = new GuardedProtocol(connection, watcher);
+  connection.protocol = protocol;
+  try {
+    await protocol.dialLoop();
+  } catch (error) {
+    await connection.close();
+    throw error;
+  }
+  return { connection, whyDisconnected: () => protocol.whyDisconnected };
+}
+
+class GuardedProtocol extends internals.ProtocolHandler {
+  /** `close` needs a transport, even if no name was resolved and so nothing was dialed. */
+  override transport: Transport = new GuardedTransport();
+  readonly #watcher: ConnectionWatcher | undefined;
+  #dialError: Error | undefined;
+
+  constructor(connection: NatsConnectionImpl, watcher: ConnectionWatcher | undefined) {
+    super(connection.options, connection);
+    this.#watcher = watcher;
+  }
+
+  get whyDisconnected(): Error | undefined {
+    return this.connected ? undefined : this.#dialError ?? new ConnectionError("connection lost");
+  }
+
+  override async dial(server: Parameters<ProtocolHandler["dial"]>[0]): Promise<void> {
+    if (this.isClosed()) throw new ConnectionError("connection closed");
+    // The factory is global, and any `connect` in the user's program replaces it.
+    internals.setTransportFactory(GUARDED_TRANSPORTS);
+    delete this.lastError;
+    try {
+      await super.dial(server);
+      this.#dialError = undefined;
+    } catch (error) {
+      this.#dialError = asError(error);
+      throw this.#dialError;
+    }
+    this.#watcher?.connected(server.listen);
+  }
+
+  /** Fails pending requests at once, so that they are retried without waiting for a timeout. */
+  override disconnected(error?: Error): Promise<void> {
+    if (this.connectError !== undefined) {
+      // The server has hung up during a dial, which would otherwise wait and report a timeout.
+      this.connectError(this.lastError ?? error ?? new ConnectionError("connection closed"));
+      return Promise.resolve();
+    }
+    this.heartbeats.cancel();
+    this.muxSubscriptions.close();
+    this.#tryOthersFirst();
+    this.#watcher?.lost(error ?? this.whyDisconnected);
+    return super.disconnected(error);
+  }
+
+  /** Rotates the list until the lost server is last. The client would begin with it again. */
+  #tryOthersFirst(): void {
+    const lost = this.servers.getCurrentServer();
+    for (let left = this.servers.length(); left > 0; left--) {
+      if (this.servers.selectServer() === lost) return;
+    }
+  }
+}

@@ -1,0 +1,231 @@
+/** The `backendOptions` of everything that is stored in PostgreSQL. */
+
+import {
+  check,
+  checkOption,
+  integer,
+  isText,
+  nonEmptyText,
+  object,
+  oneOf,
+  readOptions,
+  secret,
+  text,
+  withDefault,
+} from "../../base/options.ts";
+import { type Environment, systemEnvironment } from "../../base/platform/environment.ts";
+import { bytesOfName, quoted } from "./names.ts";
+import { settingsIn } from "./url.ts";
+
+const WHAT = 'the backend "postgres"';
+
+/** The server would cut a longer name without an error. */
+const SCHEMA = check<string>(
+  "a name of 1 to 63 bytes without NUL",
+  (one) =>
+    isText(one) && /^[^\0]+$/.test(one) && one.isWellFormed() && bytesOfName(one).length < 64,
+);
+
+const PASSWORD = check<Password>(
+  "a text or a function",
+  (one) => isText(one) || typeof one === "function",
+);
+
+const OPTIONS = {
+  url: secret(text),
+  password: secret(PASSWORD),
+  schema: withDefault(SCHEMA, "pulsing"),
+  tls: secret(object),
+  maxConnections: withDefault(integer(1), 4),
+  requestTimeoutMs: withDefault(integer(2, 2 ** 31 - 1), 10_000),
+  // Longer than a restart, and shorter than the default timeout of a call.
+  retryForMs: withDefault(integer(0), 20_000),
+};
+
+/** The names of all options. */
+export const OPTION_NAMES: readonly string[] = Object.keys(OPTIONS);
+
+const PEM = secret(nonEmptyText);
+const TLS_OPTIONS = { ca: PEM, cert: PEM, key: PEM };
+
+const SSL_MODE = oneOf("disable", "allow", "prefer", "require", "verify-ca", "verify-full");
+
+/** The supported keywords of libpq, and the environment variable for each. */
+const VARIABLES = {
+  host: "PGHOST",
+  port: "PGPORT",
+  user: "PGUSER",
+  password: "PGPASSWORD",
+  dbname: "PGDATABASE",
+  options: "PGOPTIONS",
+  application_name: "PGAPPNAME",
+  sslmode: "PGSSLMODE",
+  sslrootcert: "PGSSLROOTCERT",
+  sslcert: "PGSSLCERT",
+  sslkey: "PGSSLKEY",
+  sslpassword: "PGSSLPASSWORD",
+  sslnegotiation: "PGSSLNEGOTIATION",
+  channel_binding: "PGCHANNELBINDING",
+};
+
+/**
+ * Parameters about security. Unknown parameters are usually meant for other clients and are
+ * ignored, but these are refused.
+ */
+const PROTECTING = /ssl|tls|^require|encrypt|^channel/i;
+/** Unsupported parameters that would select another server. They are refused too. */
+const REDIRECTING = ["hostaddr", "service"];
+
+/** What JDBC, node-postgres and others write in `ssl` or `sslmode`, and libpq's mode for it. */
+const MODE_ALIASES = new Map([
+  ...["true", "1", "no-verify"].map((alias) => [alias, "require"] as const),
+  ...["false", "0"].map((alias) => [alias, "disable"] as const),
+]);
+
+/** A password, or a function that returns the one for a new connection. */
+export type Password = string | (() => string | Promise<string>);
+
+/** A server. A `host` that begins with "/" is the folder of a Unix socket. */
+export interface Server {
+  readonly host: string;
+  readonly port: number;
+}
+
+/** A certificate or key: its text, or the file that has it. */
+export type Pem = { readonly text: string } | { readonly path: string };
+
+/** How a connection is protected. The modes mean what they mean to libpq. */
+export interface TlsSettings {
+  readonly mode: "disable" | "allow" | "prefer" | "require" | "verify-ca" | "verify-full";
+  /** `undefined` for the authorities that the runtime trusts. */
+  readonly ca: Pem | undefined;
+  readonly cert: Pem | undefined;
+  readonly key: Pem | undefined;
+  readonly passphrase: string | undefined;
+  readonly negotiation: "postgres" | "direct";
+  readonly channelBinding: "disable" | "prefer" | "require";
+}
+
+/** The options that affect connections. Storages of a node that agree on them share a pool. */
+export interface PoolOptions {
+  /** The database servers, which are tried in turn until one is the primary. */
+  readonly servers: readonly Server[];
+  readonly user: string;
+  readonly password: Password | undefined;
+  readonly database: string;
+  readonly applicationName: string;
+  /** Command-line options for the server's process. */
+  readonly serverOptions: string | undefined;
+  readonly tls: TlsSettings;
+  readonly maxConnections: number;
+  /** How long the server may be silent. */
+  readonly requestTimeoutMs: number;
+}
+
+/** The checked options, with their defaults. */
+export interface PostgresOptions {
+  /** Includes the password: keep it out of logs and errors. */
+  readonly pool: PoolOptions;
+  /** `host:port/database`, for logs and errors. */
+  readonly address: string;
+  /** The name of the schema in quotes, ready for SQL. */
+  readonly schema: string;
+  readonly schemaName: string;
+  /** How long to retry a request while the server is unavailable. */
+  readonly retryForMs: number;
+}
+
+type Setting = (keyword: keyof typeof VARIABLES) => string | undefined;
+
+/**
+ * Checks the options. What the URL leaves out comes from the `PG…` variables.
+ *
+ * @throws {TypeError} A name is unknown, or a value has the wrong type or form.
+ * @throws {RangeError} A number is not an integer in its range.
+ */
+export function postgresOptions(
+  options: Readonly<Record<string, unknown>>,
+  environment: Environment = systemEnvironment,
+): PostgresOptions {
+  const { url, password, schema, tls, retryForMs, ...limits } = readOptions(WHAT, options, OPTIONS);
+  const given = url === undefined ? new Map<string, string>() : knownSettingsIn(url);
+  const setting: Setting = (name) =>
+    given.get(name) ?? (environment.get(VARIABLES[name]) || undefined);
+  const user = setting("user") ?? environment.get("USER") ?? environment.get("USERNAME") ??
+    "postgres";
+  const pool = {
+    servers: serversOf(setting),
+    user,
+    password: (password as Password | undefined) ?? setting("password"), // checked above
+    database: setting("dbname") ?? user,
+    applicationName: setting("application_name") ?? "pulsing",
+    serverOptions: setting("options"),
+    tls: tlsOf(setting, tls as object | undefined),
+    ...limits,
+  };
+  const hosts = pool.servers.map(({ host, port }) =>
+    `${host.includes(":") ? `[${host}]` : host}:${port}`
+  );
+  const address = `${hosts.join()}/${pool.database}`;
+  return { pool, address, schema: quoted(schema), schemaName: schema, retryForMs };
+}
+
+function knownSettingsIn(url: string): Map<string, string> {
+  const settings = settingsIn(url);
+  const mode = settings.get("sslmode") ?? settings.get("ssl");
+  if (mode !== undefined) settings.set("sslmode", MODE_ALIASES.get(mode) ?? mode);
+  settings.delete("ssl");
+  const refusal = (why: string) => new TypeError(`Cannot set option "url" of ${WHAT}: ${why}`);
+  const unknown = [...settings.keys()].filter((name) => !(name in VARIABLES));
+  if (unknown.some((name) => PROTECTING.test(name)) || settings.get("gssencmode") === "require") {
+    const known = Object.keys(VARIABLES).filter((name) => PROTECTING.test(name)).join(", ");
+    throw refusal(`it has a parameter about security other than ${known}`);
+  }
+  if (REDIRECTING.some((name) => settings.has(name))) {
+    throw refusal('"hostaddr" and "service" are not supported, name the server as the host');
+  }
+  return settings;
+}
+
+function serversOf(setting: Setting): Server[] {
+  const hosts = (setting("host") ?? "").split(",");
+  const ports = (setting("port") ?? "").split(",");
+  return hosts.map((host, index) => {
+    const port = Number(ports[ports.length === 1 ? 0 : index] || 5432);
+    return {
+      host: host || "localhost",
+      port: checkOption(WHAT, "port", port, secret(integer(1, 65_535))),
+    };
+  });
+}
+
+function tlsOf(setting: Setting, given: object | undefined): TlsSettings {
+  const own = readOptions(`"tls" of ${WHAT}`, given, TLS_OPTIONS);
+  const pem = (text?: string, path?: string): Pem | undefined => {
+    if (text) return { text };
+    return path ? { path } : undefined;
+  };
+  const isSystem = setting("sslrootcert") === "system";
+  const ca = pem(own.ca, isSystem ? undefined : setting("sslrootcert"));
+  // The option `tls` means "verify-full" even without `ca`, which may come from an unset variable.
+  const usual = isSystem || given ? "verify-full" : "prefer";
+  const mode = checkOption(WHAT, "sslmode", setting("sslmode") ?? usual, secret(SSL_MODE));
+  if (ca === undefined && (mode === "verify-ca" || isSystem && mode !== "verify-full")) {
+    // Anybody can get a certificate from a public authority.
+    throw new TypeError(
+      `Cannot set option "sslmode" of ${WHAT} to "${mode}": name your own authority with ` +
+        '"sslrootcert", or use "verify-full"',
+    );
+  }
+  const choice = <T extends string>(name: keyof typeof VARIABLES, usual: T, ...others: T[]) =>
+    checkOption(WHAT, name, setting(name) ?? usual, secret(oneOf(usual, ...others)));
+  return {
+    mode,
+    ca,
+    cert: pem(own.cert, setting("sslcert")),
+    key: pem(own.key, setting("sslkey")),
+    passphrase: setting("sslpassword"),
+    negotiation: choice("sslnegotiation", "postgres", "direct"),
+    channelBinding: choice("channel_binding", "prefer", "disable", "require"),
+  };
+}

@@ -1,0 +1,188 @@
+/**
+ * Carries out the requests that the SQL functions have left for one workflow or queue.
+ *
+ * A request is deleted once it has taken effect. So there is no position to keep, and transactions may
+ * commit in any order. If a node dies in between, another one repeats the request, and the id of the
+ * run, the event or the job makes that harmless.
+ *
+ * A node that takes a request puts off its `due_at`, which only saves others the work. It then carries
+ * out all open requests of that run in order, also those that others have taken.
+ *
+ * @module
+ */
+
+import type { RequestHandler, StoredRequest } from "../../base/contracts/stored_requests.ts";
+import { asError } from "../../base/errors.ts";
+import type { Logger } from "../../base/platform/logger.ts";
+import type { PostgresClient } from "./client.ts";
+import type { Heartbeat } from "./heartbeat.ts";
+import { bytesOfName } from "./names.ts";
+import type { Statement } from "./statement.ts";
+
+/** How many requests a node takes at a time. */
+const TAKEN = 256;
+/** The most requests that it carries out at a time, with the other requests of their runs. */
+const MAX_REQUESTS = 1_024;
+/** The bytes of values after which no more requests are read. */
+const MAX_BYTES = 16 * 2 ** 20;
+/** How long other nodes leave a request to the one that has taken it. */
+const LEASE = "interval '5 s'";
+/** The pause before a request is tried again: a tenth of its age, from half a second to a minute. */
+const PAUSE = "least('1 min', greatest('0.5 s', (now() - requested_at) / 10))";
+
+/** Whose requests to carry out. */
+export interface Addressee {
+  readonly kind: "workflow" | "queue";
+  readonly name: string;
+}
+
+interface RequestRow {
+  readonly id: string;
+  readonly kind: StoredRequest["kind"];
+  readonly target: string;
+  readonly event: string | null;
+  readonly value: string;
+}
+
+/** What has become of a request. */
+interface Outcome {
+  readonly id: string;
+  readonly state: "done" | "waiting" | "failed";
+  readonly error?: string | undefined;
+}
+
+/** Takes requests whenever the heartbeat has found some, until it is disposed. */
+export class RequestRelay implements Disposable {
+  readonly #client: PostgresClient;
+  readonly #logger: Logger;
+  readonly #addressee: Addressee;
+  readonly #handler: RequestHandler;
+  readonly #table: string;
+  readonly #poll: Disposable;
+  #isRunning = false;
+  #isDisposed = false;
+
+  constructor(
+    { client, heartbeat, logger }: { client: PostgresClient; heartbeat: Heartbeat; logger: Logger },
+    addressee: Addressee,
+    handler: RequestHandler,
+  ) {
+    this.#client = client;
+    this.#logger = logger;
+    this.#addressee = addressee;
+    this.#handler = handler;
+    this.#table = `${client.options.schema}.requests`;
+    this.#poll = heartbeat.add({
+      sql: `SELECT poll FROM unnest($1::bool[], $2::bytea[]) WITH ORDINALITY w (is_job, name, poll),
+        LATERAL (SELECT FROM ${this.#table} r
+          WHERE ${isFor("w.is_job", "w.name")} AND due_at <= now() LIMIT 1) found`,
+      values: () => this.#values(),
+      onRows: (rows) => {
+        if (rows.length > 0 && !this.#isRunning) void this.#run();
+      },
+    });
+  }
+
+  [Symbol.dispose](): void {
+    this.#isDisposed = true;
+    this.#poll[Symbol.dispose]();
+  }
+
+  #values(): [isJob: boolean, name: Uint8Array] {
+    return [this.#addressee.kind === "queue", bytesOfName(this.#addressee.name)];
+  }
+
+  async #run(): Promise<void> {
+    this.#isRunning = true;
+    try {
+      let hasMore = true;
+      while (hasMore && !this.#isDisposed) hasMore = await this.#relaySome();
+    } catch (error) {
+      this.#logger.debug("requests from SQL are not carried out yet", {
+        ...this.#addressee,
+        error,
+      });
+    }
+    this.#isRunning = false;
+  }
+
+  /** Returns whether more requests may be due. */
+  async #relaySome(): Promise<boolean> {
+    const { results: [result] } = await this.#client.write([this.#takeStatement()]);
+    const rows = (result?.rows ?? []) as unknown as RequestRow[]; // the columns of the statement
+    if (rows.length === 0) return false;
+    const targets = [...Map.groupBy(rows, ({ target }) => target).values()];
+    const outcomes = await Promise.all(targets.map((requests) => this.#relayInOrder(requests)));
+    await this.#client.write(this.#endStatements(outcomes.flat()));
+    return rows.length >= TAKEN;
+  }
+
+  /** Stops at the first request that has to wait, so that no later one overtakes it. */
+  async #relayInOrder(requests: readonly RequestRow[]): Promise<Outcome[]> {
+    const outcomes: Outcome[] = [];
+    for (const request of requests) {
+      const isBlocked = outcomes.at(-1)?.state === "waiting";
+      outcomes.push(isBlocked ? { id: request.id, state: "waiting" } : await this.#relay(request));
+    }
+    return outcomes;
+  }
+
+  async #relay({ id, kind, target, event, value }: RequestRow): Promise<Outcome> {
+    let error: Error | undefined;
+    try {
+      const parsed = { target: JSON.parse(target), value: JSON.parse(value) };
+      error = await this.#handler({ id, kind, event: event ?? "", ...parsed });
+    } catch (thrown) {
+      return { id, state: "waiting", error: asError(thrown).message };
+    }
+    if (error === undefined) return { id, state: "done" };
+    const fields = { [this.#addressee.kind]: this.#addressee.name, target, request: id, error };
+    this.#logger.warn('a request from SQL has failed, and stays in the table "requests"', fields);
+    return { id, state: "failed", error: error.message };
+  }
+
+  /**
+   * Takes due requests, and reads the open ones of their targets. A start goes before all events.
+   *
+   * The targets take turns, so that a run with very many waiting events cannot fill the result.
+   * `IS TRUE` makes the planner use the index of targets, and not that of all requests of a name.
+   */
+  #takeStatement(): Statement {
+    const table = this.#table;
+    const sql = `WITH taken AS (
+      UPDATE ${table} SET due_at = now() + ${LEASE} WHERE id = ANY (ARRAY(
+        SELECT id FROM ${table} r WHERE ${isFor("$1", "$2")} AND due_at <= now()
+        ORDER BY due_at LIMIT ${TAKEN} FOR UPDATE SKIP LOCKED
+      )) RETURNING target
+    ) SELECT id, kind, target, event, value FROM (
+      SELECT r.*, sum(octet_length(value)) OVER (ORDER BY turn, id) AS total
+      FROM (SELECT DISTINCT target FROM taken) t, LATERAL (
+        SELECT *, row_number() OVER (ORDER BY kind = 'event', serial, id) AS turn FROM ${table} r
+        WHERE target = t.target AND due_at IS NOT NULL AND (${isFor("$1", "$2")}) IS TRUE
+      ) r
+    ) open WHERE total - octet_length(value) < ${MAX_BYTES} ORDER BY total LIMIT ${MAX_REQUESTS}`;
+    return [sql, ...this.#values()];
+  }
+
+  /** Rows that another node is changing are skipped, which avoids deadlocks. They come again. */
+  #endStatements(outcomes: readonly Outcome[]): Statement[] {
+    const table = this.#table;
+    const free =
+      `ANY (ARRAY(SELECT id FROM ${table} WHERE id = ANY ($1::uuid[]) FOR UPDATE SKIP LOCKED))`;
+    const done = outcomes.filter(({ state }) => state === "done");
+    const kept = outcomes.filter(({ state }) => state !== "done");
+    return [[`DELETE FROM ${table} WHERE id = ${free}`, done.map(({ id }) => id)], [
+      `UPDATE ${table} r SET error = w.error, due_at = CASE WHEN w.waits THEN now() + ${PAUSE} END
+      FROM unnest($1::uuid[], $2::bool[], $3::text[]) w (id, waits, error)
+      WHERE r.id = w.id AND r.id = ${free} AND r.due_at IS NOT NULL`,
+      kept.map(({ id }) => id),
+      kept.map(({ state }) => state === "waiting"),
+      kept.map(({ error }) => error?.replaceAll("\0", "")),
+    ]];
+  }
+}
+
+/** The condition for the requests `r` of one addressee. A name can be longer than an index allows. */
+function isFor(isJob: string, name: string): string {
+  return `(r.kind = 'job') = ${isJob} AND md5(r.name) = md5(convert_from(${name}, 'UTF8'))`;
+}

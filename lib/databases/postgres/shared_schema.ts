@@ -1,0 +1,86 @@
+/** What the storages and the discovery of one node share in one schema. */
+
+import { endsWithin } from "../../base/platform/clock.ts";
+import type { Logger } from "../../base/platform/logger.ts";
+import { INDEXES_ONLY, PostgresClient } from "./client.ts";
+import { postgresFailure } from "./failure.ts";
+import { Heartbeat } from "./heartbeat.ts";
+import { NODE_TABLES, NodeList } from "./node_list.ts";
+import type { PostgresOptions } from "./options.ts";
+import { keyOf, type PostgresNode } from "./pool.ts";
+import { REQUEST_TABLES } from "./request_tables.ts";
+import { ensureTables } from "./tables.ts";
+import { untakenRequests } from "./untaken_requests.ts";
+
+/** How long a node that leaves tries to remove its row. */
+const LEAVE_MS = 500;
+
+const schemas = new Map<string, SharedSchema>();
+
+/** Has the heartbeat and the list of nodes. It lives from the first `join` to the last `leave`. */
+export class SharedSchema {
+  /** A client that tries each request only once. */
+  readonly client: PostgresClient;
+  readonly heartbeat: Heartbeat;
+  readonly nodes: NodeList;
+  readonly logger: Logger;
+  readonly #key: string;
+  readonly #node: PostgresNode;
+  #users = 0;
+  #prepared: Promise<void> | undefined = undefined;
+  #hasLogged = false;
+
+  /** Use {@link SharedSchema.join}. */
+  constructor(key: string, options: PostgresOptions, node: PostgresNode) {
+    this.#key = key;
+    this.#node = node;
+    this.logger = node.logger;
+    this.client = new PostgresClient({ ...options, retryForMs: 0 }, node, INDEXES_ONLY);
+    this.heartbeat = new Heartbeat(this.client, node.clock, () => {
+      void this.#prepare();
+    });
+    this.nodes = new NodeList(this.client, node);
+  }
+
+  /** Each call needs one `leave`. */
+  static join(options: PostgresOptions, node: PostgresNode): SharedSchema {
+    const key = keyOf([node.nodeId, options.pool, options.schema]);
+    const shared = schemas.get(key) ?? new SharedSchema(key, options, node);
+    schemas.set(key, shared);
+    shared.#users++;
+    return shared;
+  }
+
+  /** Makes the list of nodes and the SQL functions. Never rejects: storages work without them. */
+  prepare(): Promise<void> {
+    this.#prepared ??= this.#prepare().then(() => {
+      this.heartbeat.add(this.nodes.poll);
+      this.heartbeat.add(untakenRequests(this.client.options.schema, this.#node));
+    });
+    return this.#prepared;
+  }
+
+  async leave(): Promise<void> {
+    this.#users--;
+    if (this.#users > 0) return;
+    schemas.delete(this.#key);
+    this.heartbeat.close();
+    if (this.#prepared !== undefined) {
+      const left = this.nodes.leave().catch(() => {}); // the row expires
+      await endsWithin(this.#node.clock, left, LEAVE_MS);
+    }
+    await this.client.close();
+  }
+
+  async #prepare(): Promise<void> {
+    try {
+      await ensureTables(this.client, REQUEST_TABLES);
+      await ensureTables(this.client, NODE_TABLES);
+    } catch (error) {
+      const { state: reason, retryable } = postgresFailure(this.client.options.address, error);
+      if (retryable || this.#hasLogged) return; // a refused heartbeat leads to the next try
+      this.#hasLogged = true;
+      this.logger.warn("the SQL functions and the list of nodes are not available", { reason });
+    }
+  }
+}

@@ -1,0 +1,62 @@
+/**
+ * Reads the file locks of this process from `/proc` on Linux. Deno needs `--allow-all` for that.
+ *
+ * @module
+ */
+
+import { Buffer } from "node:buffer";
+import { closeSync, openSync, readdirSync, readFileSync, readlinkSync, readSync } from "node:fs";
+import process from "node:process";
+import { isGranted } from "../../base/platform/runtime.ts";
+
+/** Watches the locks that the process has on some files when this is made. */
+export class LockProbe {
+  /** The `fdinfo` files. They stay open, since opening one costs more than reading it. */
+  readonly #reports: number[] = [];
+  readonly #buffer = Buffer.alloc(256);
+
+  constructor(paths: readonly string[]) {
+    for (const descriptor of fromProc("self/fd", (path) => readdirSync(path)) ?? []) {
+      const file = fromProc(`self/fd/${descriptor}`, (path) => readlinkSync(path));
+      if (file === undefined || !paths.includes(file)) continue;
+      const report = fromProc(`self/fdinfo/${descriptor}`, (path) => openSync(path, "r"));
+      if (report === undefined) continue;
+      if (this.#showsLock(report)) this.#reports.push(report);
+      else closeSync(report);
+    }
+  }
+
+  /** Whether all locks are still held. Also `true` where the system does not report locks. */
+  get isLocked(): boolean {
+    return this.#reports.every((report) => this.#showsLock(report));
+  }
+
+  close(): void {
+    for (const report of this.#reports.splice(0)) closeSync(report);
+  }
+
+  #showsLock(report: number): boolean {
+    try {
+      const length = readSync(report, this.#buffer, 0, this.#buffer.length, 0);
+      return this.#buffer.toString("latin1", 0, length).includes("lock:");
+    } catch {
+      return false; // the descriptor is closed
+    }
+  }
+}
+
+/** The id of the running kernel. Only processes under one kernel can share locks. */
+export function kernelId(): string | undefined {
+  return fromProc("sys/kernel/random/boot_id", (path) => readFileSync(path, "utf8"))?.trim();
+}
+
+let mayAsk: boolean | undefined;
+
+function fromProc<R>(name: string, read: (path: string) => R): R | undefined {
+  mayAsk ??= process.platform === "linux" && isGranted({ name: "read", path: "/proc" });
+  try {
+    return mayAsk ? read(`/proc/${name}`) : undefined;
+  } catch {
+    return undefined; // not mounted, not allowed, or closed meanwhile
+  }
+}

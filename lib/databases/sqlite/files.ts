@@ -1,0 +1,148 @@
+/** Opens SQLite files, with what differs between runtimes and operating systems. */
+
+import { mkdirSync, readdirSync, realpathSync, statSync } from "node:fs";
+import { dirname } from "node:path";
+import process from "node:process";
+import { DatabaseSync } from "node:sqlite";
+import { pathToFileURL } from "node:url";
+import { asError } from "../../base/errors.ts";
+import { propertiesOf } from "../../base/properties.ts";
+import type { Logger } from "../../base/platform/logger.ts";
+import { checkPermission, isBefore } from "../../base/platform/runtime.ts";
+
+/** Windows takes these names for devices, in any folder and with any extension. */
+const DEVICE = /^(?:con|prn|aux|nul|com\d|lpt\d)(?:\.|$)/i;
+
+/** The part of a file's status that all runtimes report. */
+export interface FileFacts {
+  readonly dev: number;
+  readonly ino: number | null;
+  readonly mtime: Date | null;
+}
+
+let hasWarned = false;
+
+/** Opens a database, and creates it with its folder if there is none. */
+export function openDatabase(path: string): DatabaseSync {
+  for (const name of ["read", "write"] as const) checkPermission({ name, path });
+  mkdirSync(dirname(path), { recursive: true });
+  return new DatabaseSync(path);
+}
+
+/**
+ * Opens a database that exists, for reading, so that its folder is unchanged after it is closed.
+ *
+ * Only a connection that could write removes the "-wal" and "-shm" files that it has made. But it
+ * would also merge a "-wal" file that a crash has left.
+ *
+ * On a full or read-only disk, those files cannot be made. No writer can open the database there
+ * either, so it is read without them.
+ */
+export function openToRead(path: string): DatabaseSync {
+  const database = new DatabaseSync(path, { readOnly: statOf(`${path}-wal`) !== undefined });
+  database.exec("PRAGMA query_only = ON");
+  if (!lacksSharedMemory(database) || statSync(`${path}-wal`, { throwIfNoEntry: false })?.size) {
+    return database;
+  }
+  database.close();
+  return new DatabaseSync(`${pathToFileURL(path).href}?immutable=1`, { readOnly: true });
+}
+
+/** Whether the "-shm" file cannot be made. Any other error is left to the first query of the caller. */
+export function lacksSharedMemory(database: DatabaseSync): boolean {
+  try {
+    database.exec("PRAGMA schema_version");
+    return false;
+  } catch (error) {
+    return /disk I\/O error|unable to open/.test(asError(error).message);
+  }
+}
+
+/** The names in a folder; none if the path is no folder. */
+export function entriesOf(folder: string): string[] {
+  try {
+    return readdirSync(folder);
+  } catch (error) {
+    if (["ENOENT", "ENOTDIR"].includes(String(propertiesOf(error)["code"]))) return [];
+    throw error;
+  }
+}
+
+/** The status of a file; `undefined` if there is no such file. */
+export function statOf(path: string): FileFacts | undefined {
+  // Commits look at several files, and on Deno `node:fs` takes four times as long for that.
+  const { Deno: deno } = globalThis as { readonly Deno?: { statSync(path: string): FileFacts } };
+  try {
+    return deno?.statSync(path) ?? statSync(path);
+  } catch (error) {
+    if (propertiesOf(error)["code"] === "ENOENT") return undefined;
+    throw error;
+  }
+}
+
+/** Identifies an open file, to detect that another one has taken its name. */
+export function inodeOf(file: FileFacts | undefined): string | undefined {
+  return file && `${file.dev}:${file.ino}`;
+}
+
+/**
+ * Tells a file from all other open ones. The ids of NTFS have 64 bits, so those of two files can
+ * round to the same number. But on Windows an open database keeps its path.
+ */
+export function identityOf(path: string, platform: string = process.platform): string | undefined {
+  const inode = inodeOf(statOf(path));
+  return inode !== undefined && platform === "win32" ? realpathSync(path) : inode;
+}
+
+/**
+ * The name under which a file or folder is stored: on Windows, that of a device gets a "+" in front.
+ *
+ * What exists keeps its name. So do all names on other systems, where nodes of earlier versions may
+ * share the folder and must find the same files.
+ */
+export function storedName(
+  folder: string,
+  name: string,
+  platform: string = process.platform,
+): string {
+  if (platform !== "win32" || !DEVICE.test(name)) return name;
+  try {
+    if (readdirSync(folder).includes(name)) return name; // `existsSync` would find the device
+  } catch {
+    // There is no folder yet.
+  }
+  return `+${name}`;
+}
+
+/**
+ * Whether a version of SQLite has the bug of https://sqlite.org/wal.html#walresetbug.
+ *
+ * If one connection commits just as another one begins a checkpoint, a later checkpoint can skip
+ * that transaction. The fix of 3.51.3 is also in 3.50.7 and 3.44.6.
+ */
+export function hasWalResetBug(version: string): boolean {
+  const series = version.slice(0, version.lastIndexOf("."));
+  return isBefore(version, { "3.44": "3.44.6", "3.50": "3.50.7" }[series] ?? "3.51.3");
+}
+
+/** The version of SQLite. `process.versions.sqlite` is wrong on Deno. */
+export function sqliteVersion(database: DatabaseSync): string {
+  return String(database.prepare("SELECT sqlite_version() AS version").get()?.["version"]);
+}
+
+/** Warns once in a process. Call it only for a file that another process writes as well. */
+export function warnOfWalReset(database: DatabaseSync, logger: Logger): void {
+  if (hasWarned) return;
+  const sqlite = sqliteVersion(database);
+  if (!hasWalResetBug(sqlite)) return;
+  hasWarned = true;
+  const advice = process.platform === "darwin" && "Bun" in globalThis
+    ? "Bun uses the SQLite of macOS, so install 3.51.3 or later and pass its library to " +
+      'Database.setCustomSQLite() of "bun:sqlite" before init()'
+    : "update the runtime to one with SQLite 3.51.3 or later";
+  logger.warn(
+    "in rare cases this SQLite corrupts a file that several processes write (the WAL-reset bug): " +
+      advice,
+    { sqlite },
+  );
+}

@@ -1,0 +1,201 @@
+/**
+ * A connection that notices when its files are unlocked, replaced or deleted under it.
+ *
+ * SQLite notices none of this. A process loses its POSIX locks on a file when it closes any
+ * descriptor of that file, as a copy of the folder does. The next process that closes the database
+ * then takes itself for the last one and deletes the log, with all that is committed to it later.
+ *
+ * @module
+ */
+
+import { realpathSync } from "node:fs";
+import { DatabaseSync, type StatementSync } from "node:sqlite";
+import type { Clock } from "../../base/platform/clock.ts";
+import type { Logger } from "../../base/platform/logger.ts";
+import { type Connection, emptyLog, statementsOf } from "./connection.ts";
+import { fileGone } from "./errors.ts";
+import { LockProbe } from "./file_locks.ts";
+import {
+  type FileFacts,
+  hasWalResetBug,
+  identityOf,
+  inodeOf,
+  openDatabase,
+  sqliteVersion,
+  statOf,
+  warnOfWalReset,
+} from "./files.ts";
+import { canSyncLog, LogSync } from "./log_sync.ts";
+
+/** Leaves the sync after a commit to {@link LogSync}. */
+const LEAVE_SYNCS = "PRAGMA synchronous = NORMAL";
+
+/** Checks a database that was just opened, and puts it into WAL mode with durable commits. */
+export type SetUp = (database: DatabaseSync) => void;
+
+interface OpenFiles {
+  readonly database: DatabaseSync;
+  /**
+   * A read-only connection that is closed last. If the last one can write, it copies its log into
+   * the file and deletes the log by name, which destroys data if the locks were lost.
+   */
+  readonly reader: DatabaseSync;
+  readonly sql: Connection["sql"];
+  /** The inodes of the "-wal" and "-shm" files. */
+  readonly log: string | undefined;
+  readonly index: string | undefined;
+  readonly locks: LockProbe;
+  /** `undefined` if SQLite syncs each commit itself. */
+  readonly sync: LogSync | undefined;
+  /** The last `data_version` that was seen. It changes when another connection commits. */
+  version?: unknown;
+}
+
+/** The open connections, by file. SQLite locks a file again only after all of them have closed. */
+const shared = new Map<string | undefined, GuardedConnection>();
+
+/** Opens or creates a database. All users in this thread share a connection, and each closes it. */
+export function openGuarded(path: string, setUp: SetUp, clock: Clock, logger: Logger): Connection {
+  const existing = shared.get(identityOf(path));
+  return existing?.share(setUp) ?? new GuardedConnection(path, setUp, clock, logger);
+}
+
+class GuardedConnection implements Connection {
+  readonly #path: string;
+  readonly #inode: string | undefined;
+  readonly #identity: string | undefined;
+  readonly #setUp: SetUp;
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #hasWalResetBug: boolean;
+  #files: OpenFiles | undefined;
+  #modifiedAt: number;
+  #users = 1;
+
+  constructor(path: string, setUp: SetUp, clock: Clock, logger: Logger) {
+    this.#files = openFiles(path, setUp, clock);
+    this.#clock = clock;
+    this.#logger = logger;
+    this.#hasWalResetBug = hasWalResetBug(sqliteVersion(this.#files.database));
+    this.#path = realpathSync(path);
+    this.#setUp = setUp;
+    const file = statOf(path);
+    this.#modifiedAt = Number(file?.mtime);
+    this.#inode = inodeOf(file);
+    this.#identity = identityOf(path);
+    shared.set(this.#identity, this);
+  }
+
+  get database(): DatabaseSync {
+    return this.#open().database;
+  }
+
+  sql(text: string): StatementSync {
+    return this.#open().sql(text);
+  }
+
+  share(setUp: SetUp): this {
+    this.check();
+    setUpAgain(this.#open(), setUp);
+    this.#users++;
+    return this;
+  }
+
+  check(): string | undefined {
+    const mtimeMs = Number(this.#mainFile().mtime);
+    const files = this.#open();
+    const isUntouched = mtimeMs === this.#modifiedAt;
+    const log = inodeOf(statOf(`${this.#path}-wal`));
+    const isSame = log === files.log && inodeOf(statOf(`${this.#path}-shm`)) === files.index;
+    if (isSame && files.locks.isLocked) {
+      if (isUntouched) return undefined;
+      // Mostly a checkpoint. But if the file was overwritten, cached pages must not mix with it.
+      files.database.exec("PRAGMA shrink_memory");
+      setUpAgain(files, this.#setUp);
+      this.#modifiedAt = mtimeMs;
+      return undefined;
+    }
+    // A deleted log is still open here. Save its commits, unless the main file has changed since.
+    if (log === undefined && isUntouched) emptyLog(files.database);
+    this.#closeFiles();
+    this.#open();
+    return isSame ? "its locks were lost" : "its log was deleted or replaced";
+  }
+
+  confirm(): void {
+    this.#files?.sync?.noteCommit("own");
+    this.#modifiedAt = Number(this.#mainFile().mtime);
+    if (inodeOf(statOf(`${this.#path}-wal`)) === this.#files?.log) return;
+    throw new Error("Cannot confirm the write: the log was deleted meanwhile");
+  }
+
+  makeDurable(): void | Promise<void> {
+    const files = this.#open();
+    if (files.sync === undefined && !this.#hasWalResetBug) return;
+    const version = files.sql("PRAGMA data_version").get()?.["data_version"];
+    if (version !== files.version) files.sync?.noteCommit("other");
+    const isShared = files.version !== undefined && version !== files.version;
+    if (isShared && this.#hasWalResetBug) warnOfWalReset(files.database, this.#logger);
+    files.version = version;
+    return files.sync?.wait();
+  }
+
+  close(): void | Promise<void> {
+    this.#users--;
+    if (this.#users > 0) return;
+    shared.delete(this.#identity);
+    return this.#closeFiles();
+  }
+
+  #mainFile(): FileFacts {
+    const file = statOf(this.#path);
+    if (file !== undefined && inodeOf(file) === this.#inode) return file;
+    throw fileGone();
+  }
+
+  #open(): OpenFiles {
+    if (this.#files !== undefined) return this.#files;
+    if (this.#users === 0) throw new Error("Cannot use the database: it is closed");
+    this.#mainFile();
+    this.#files = openFiles(this.#path, this.#setUp, this.#clock);
+    return this.#files;
+  }
+
+  #closeFiles(): void | Promise<void> {
+    const files = this.#files;
+    this.#files = undefined;
+    files?.locks.close();
+    files?.database.close();
+    files?.reader.close();
+    return files?.sync?.close();
+  }
+}
+
+function setUpAgain({ database, sync }: OpenFiles, setUp: SetUp): void {
+  setUp(database);
+  if (sync !== undefined) database.exec(LEAVE_SYNCS);
+}
+
+function openFiles(given: string, setUp: SetUp, clock: Clock): OpenFiles {
+  const database = openDatabase(given);
+  let reader: DatabaseSync | undefined;
+  try {
+    setUp(database);
+    const path = realpathSync(given);
+    reader = new DatabaseSync(path, { readOnly: true });
+    // A connection takes its locks at its first read.
+    for (const one of [database, reader]) one.exec("SELECT count(*) FROM sqlite_schema");
+    const log = inodeOf(statOf(`${path}-wal`));
+    const index = inodeOf(statOf(`${path}-shm`));
+    const canSync = log !== undefined && canSyncLog(path);
+    if (canSync) database.exec(LEAVE_SYNCS);
+    const sync = canSync ? new LogSync(database, path, clock) : undefined;
+    sync?.inherit();
+    const locks = new LockProbe([path, `${path}-shm`]);
+    return { database, reader, sql: statementsOf(database), log, index, locks, sync };
+  } catch (error) {
+    database.close();
+    reader?.close();
+    throw error;
+  }
+}

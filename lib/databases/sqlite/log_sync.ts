@@ -1,0 +1,226 @@
+/**
+ * Syncs the write-ahead log in place of SQLite, so that a slow disk does not block the event loop.
+ *
+ * With `synchronous = NORMAL`, SQLite still syncs around checkpoints, but not after a commit. One
+ * `fdatasync` of the log then makes all earlier commits durable, whichever process has made them.
+ * The price is that a commit can be read before it is durable: whoever passes on what it has
+ * written or read must call {@link LogSync.wait} first.
+ *
+ * After a failed sync, Linux treats the pages as written, and the next sync succeeds without them.
+ * The log then has a hole, and a recovery would drop all commits behind it. So nothing counts as
+ * durable until the log was emptied into the main file. Linux reports the failure to all descriptors
+ * that are open, and the file `<database>-unsynced` does to connections that open later. A process
+ * may be killed or delayed before it has made that file, so a log that was there before the opening
+ * is emptied as well.
+ *
+ * @module
+ */
+
+import {
+  closeSync,
+  existsSync,
+  fdatasync,
+  fdatasyncSync,
+  fstatSync,
+  openSync,
+  rmSync,
+} from "node:fs";
+import process from "node:process";
+import type { DatabaseSync } from "node:sqlite";
+import { type Clock, sleep } from "../../base/platform/clock.ts";
+import { emptyLog } from "./connection.ts";
+import { isBusy, syncFailed } from "./errors.ts";
+import { SyncPlace } from "./sync_place.ts";
+
+/** How long a repair waits for other processes, and how often it tries. */
+const REPAIR_MS = 5_000;
+const RETRY_MS = 10;
+
+/** How long to try with an inherited log. A backup tool may keep reading it for good. */
+const PRECAUTION_MS = 100;
+
+/** A sync that has not ended at once. */
+interface RunningSync {
+  /** How many commits were noted when it began. */
+  readonly covers: number;
+  readonly ended: Promise<void>;
+}
+
+/** Makes the commits of one open database durable, with one sync at a time. */
+export class LogSync {
+  readonly #database: DatabaseSync;
+  readonly #markerPath: string;
+  readonly #clock: Clock;
+  /** SQLite has no locks on the log, so closing this descriptor drops none. */
+  readonly #log: number;
+  readonly #place = new SyncPlace();
+  #noted = 0;
+  #durable = 0;
+  /** What {@link LogSync.#noted} was after the last commit of this connection. */
+  #lastOwn = 0;
+  #running: RunningSync | undefined = undefined;
+  /** The sync that follows the running one. */
+  #next: Promise<void> | undefined = undefined;
+  #hasFailed = false;
+  /** Whether the log has commits from before the opening, whose sync may have failed unnoticed. */
+  #isInherited = false;
+
+  /** @param path The real path of a database that is open in WAL mode. */
+  constructor(database: DatabaseSync, path: string, clock: Clock) {
+    this.#database = database;
+    this.#markerPath = markerPathOf(path);
+    this.#clock = clock;
+    this.#log = openSync(`${path}-wal`, "r");
+  }
+
+  /** Notes that others have written the log so far. The next sync empties it, if it can. */
+  inherit(): void {
+    if (fstatSync(this.#log).size === 0) return;
+    this.#isInherited = true;
+    this.#noted++;
+  }
+
+  /** Notes that the log has a new commit, of this connection or of another one. */
+  noteCommit(origin: "own" | "other"): void {
+    this.#noted++;
+    if (origin === "own") this.#lastOwn = this.#noted;
+  }
+
+  /**
+   * Makes all noted commits durable. Returns a promise only if that takes long.
+   *
+   * @throws If the sync fails; it may also reject. The commits may or may not last.
+   */
+  wait(): void | Promise<void> {
+    if (this.#durable === this.#noted) return;
+    if (this.#running === undefined) return this.#sync();
+    if (this.#running.covers === this.#noted) return this.#running.ended;
+    const syncAgain = () => {
+      this.#next = undefined;
+      return this.wait();
+    };
+    this.#next ??= this.#running.ended.then(syncAgain, syncAgain);
+    return this.#next;
+  }
+
+  /**
+   * Empties the log, on the event loop. That makes all commits durable.
+   *
+   * @throws If the disk still fails, or another process is using the log; see `isBusy`.
+   */
+  repair(): void {
+    if (!emptyLog(this.#database)) throw new Error("Cannot empty the log: database is locked");
+    // If the old log came back after a power failure, it would undo what followed its hole.
+    const error = this.#syncNow();
+    this.#hasFailed = error !== undefined;
+    if (error) throw syncFailed(error);
+    rmSync(this.#markerPath, { force: true });
+  }
+
+  /** Closes the descriptor, after the syncs that somebody waits for. */
+  close(): void | Promise<void> {
+    const pending = this.#next ?? this.#running?.ended;
+    const retry = () => this.close();
+    return pending === undefined ? closeSync(this.#log) : pending.then(retry, retry);
+  }
+
+  #sync(): void | Promise<void> {
+    const covers = this.#noted;
+    const beganAt = this.#clock.now();
+    // Others have mostly synced their commits.
+    const hasWork = this.#lastOwn > this.#durable;
+    const finish = (error: unknown) => {
+      this.#place.note({ beganAt, endedAt: this.#clock.now(), hasWork });
+      return this.#finish(covers, error);
+    };
+    const finishing = this.#place.isOnLoop
+      ? finish(this.#syncNow())
+      : new Promise((resolve) => fdatasync(this.#log, resolve)).then(finish);
+    if (!(finishing instanceof Promise)) return;
+    const ended = finishing.finally(() => {
+      this.#running = undefined;
+    });
+    this.#running = { covers, ended };
+    return ended;
+  }
+
+  /** Returns the error, if there is one. */
+  #syncNow(): unknown {
+    try {
+      fdatasyncSync(this.#log);
+      return undefined;
+    } catch (error) {
+      return error;
+    }
+  }
+
+  #finish(covers: number, error: unknown): void | Promise<void> {
+    if (error) return this.#fail(error);
+    if (this.#isInherited) return this.#emptyInherited().then(() => this.#finish(covers, error));
+    if (this.#hasFailed || existsSync(this.#markerPath)) return this.#repairAfterOthers(covers);
+    this.#durable = covers;
+  }
+
+  /**
+   * Tries to empty a log that has commits from before the opening. This is only a precaution, so a
+   * full disk or a long reader does not fail the sync.
+   */
+  async #emptyInherited(): Promise<void> {
+    await this.#repairWithin(PRECAUTION_MS).catch(() => {});
+    this.#isInherited = false;
+  }
+
+  async #repairAfterOthers(covers: number): Promise<void> {
+    await this.#repairWithin(REPAIR_MS);
+    this.#durable = covers;
+  }
+
+  async #repairWithin(ms: number): Promise<void> {
+    const deadline = this.#clock.now() + ms;
+    for (;;) {
+      try {
+        return this.repair();
+      } catch (error) {
+        if (!isBusy(error) || this.#clock.now() >= deadline) throw syncFailed(error);
+        await sleep(this.#clock, RETRY_MS);
+      }
+    }
+  }
+
+  #fail(error: unknown): never {
+    this.#hasFailed = true;
+    try {
+      closeSync(openSync(this.#markerPath, "w"));
+      this.repair(); // at once, while the kernel still has the pages
+    } catch {
+      // The next sync tries again.
+    }
+    throw syncFailed(error);
+  }
+}
+
+/**
+ * Whether {@link LogSync} can make the commits of an open database durable. If not, SQLite must.
+ *
+ * On macOS only `F_FULLFSYNC` reaches the medium. Node's libuv and Deno's Rust use it for
+ * `fdatasync`, but Bun does not. On a file system that lacks it, Deno fails where SQLite would fall
+ * back to `fsync`, so it is tried once.
+ */
+export function canSyncLog(path: string, platform: string = process.platform): boolean {
+  if (platform !== "darwin" || "Bun" in globalThis) return platform === "linux";
+  let log: number | undefined;
+  try {
+    log = openSync(`${path}-wal`, "r");
+    fdatasyncSync(log);
+    return true;
+  } catch {
+    return false;
+  } finally {
+    if (log !== undefined) closeSync(log);
+  }
+}
+
+/** The file that exists from a failed sync of a database until its log is repaired. */
+export function markerPathOf(path: string): string {
+  return `${path}-unsynced`;
+}

@@ -1,0 +1,85 @@
+/**
+ * Decides when a file is rebuilt, to erase the copies that SQLite leaves of rows that it has moved.
+ *
+ * A rebuild follows a delete soon, and other writes later. It writes the whole file to the log, which
+ * only grows while another program keeps reading. So it waits until the log can be emptied.
+ *
+ * @module
+ */
+
+import { Backoff } from "../../base/platform/backoff.ts";
+import type { Clock, Timer } from "../../base/platform/clock.ts";
+
+/** How long a rebuild waits for more work after each kind of write. */
+const DELAY_MS = { delete: 500, change: 600_000 };
+/** The shortest pause between two rebuilds. */
+const REST_MS = 30_000;
+/** The pauses between retries, while another process is using the file. */
+const FIRST_RETRY_MS = 20;
+const LAST_RETRY_MS = 2_000;
+
+/** The steps that erase a file's stray copies. Each returns `false` if the file is in use. */
+export interface ErasingSteps {
+  emptyLog(): boolean;
+  rebuild(): boolean;
+}
+
+/** The schedule of one node for one file. */
+export class StrayCopies {
+  readonly #clock: Clock;
+  readonly #steps: ErasingSteps;
+  readonly #retries = new Backoff(FIRST_RETRY_MS, LAST_RETRY_MS);
+  #timer: Timer | undefined = undefined;
+  #dueAt = Infinity;
+  #restsUntil = -Infinity;
+  /** Whether this node has written since the copies were last erased. */
+  #hasWritten = false;
+  /** Whether the file is unchanged since a rebuild, so that a retry only has to empty the log. */
+  #isRebuilt = false;
+
+  constructor(clock: Clock, steps: ErasingSteps) {
+    this.#clock = clock;
+    this.#steps = steps;
+    this.#plan(clock.now() + DELAY_MS.change); // the last process may have ended before its rebuild
+  }
+
+  /** Notes a write. */
+  after(write: keyof typeof DELAY_MS): void {
+    this.#hasWritten = true;
+    this.#isRebuilt = false;
+    const dueAt = this.#clock.now() + DELAY_MS[write];
+    if (dueAt < this.#dueAt) this.#plan(dueAt);
+  }
+
+  /** Tries a last rebuild, if anything was written. */
+  close(): void {
+    this.#timer?.cancel();
+    this.#dueAt = -Infinity; // no write plans another rebuild
+    if (this.#hasWritten) this.#erase();
+  }
+
+  #plan(dueAt: number): void {
+    this.#dueAt = dueAt;
+    this.#timer?.cancel();
+    const delayMs = Math.max(0, dueAt - this.#clock.now());
+    this.#timer = this.#clock.setTimer(() => this.#run(), delayMs);
+  }
+
+  #run(): void {
+    const isResting = !this.#isRebuilt && this.#dueAt < this.#restsUntil;
+    if (isResting) return this.#plan(this.#restsUntil);
+    if (!this.#erase()) return this.#plan(this.#clock.now() + this.#retries.next());
+    this.#retries.reset();
+    this.#dueAt = Infinity;
+    this.#hasWritten = false;
+  }
+
+  #erase(): boolean {
+    if (!this.#isRebuilt) {
+      if (!this.#steps.emptyLog() || !this.#steps.rebuild()) return false;
+      this.#isRebuilt = true;
+      this.#restsUntil = this.#clock.now() + REST_MS;
+    }
+    return this.#steps.emptyLog();
+  }
+}

@@ -1,0 +1,98 @@
+/** Turns a bucket into the parts of a backup. */
+
+import { batchBytes } from "../../services/entity/backup/transfer.ts";
+import { NodeBuckets } from "../../services/queue/bucket/node_buckets.ts";
+import type { BucketName } from "../../services/queue/bucket_name.ts";
+import type { GroupOffsets } from "../../services/queue/group_offsets.ts";
+import { notOwner } from "../../services/queue/ownership_error.ts";
+import { LoggedTable } from "../../services/queue/state/logged_table.ts";
+import { MemoryTable } from "../../services/queue/state/memory_table.ts";
+import { keyAfter, LAST_KEY } from "../../services/queue/state/typed_rows.ts";
+import type { BucketStorage, StoredBatch, TableRow } from "../../services/queue/storage.ts";
+import { storageError } from "../../services/queue/storage_error.ts";
+import type { ServiceHost } from "../../actors/system/services/service_host.ts";
+import { partitionPoint } from "../../base/platform/partition_point.ts";
+import type { BucketPart } from "./backup_format.ts";
+import { PAGE_ROWS } from "./snapshot.ts";
+
+/** A log that is read without taking it from its owner. */
+export interface ReadLog {
+  readonly start: number;
+  readonly end: number;
+  readonly commits: GroupOffsets;
+  /** Set if its owner may delete the oldest batches meanwhile. Otherwise a gap is damage. */
+  readonly mayShrink?: true;
+  /** One page of the batches from an offset on. */
+  read(offset: number): readonly StoredBatch[] | Promise<readonly StoredBatch[]>;
+}
+
+/** @param rowsFrom Returns one page of the state of jobs, from a key on. */
+export async function* bucketPages(
+  name: BucketName,
+  log: ReadLog,
+  rowsFrom: (key: string) => readonly TableRow[],
+): AsyncGenerator<BucketPart, void> {
+  const { queue, bucketId } = name;
+  yield { kind: "bucket", queue, bucketId, end: log.end, commits: [...log.commits] };
+  for (let next = log.start; next < log.end;) {
+    const batches = (await log.read(next)).filter(({ offset }) => offset < log.end);
+    if (batches.length === 0 && log.mayShrink) break;
+    if (batches.length === 0) throw lostBatch(name, next);
+    for (const { offset, count } of batches) {
+      if (offset !== next && !log.mayShrink) throw lostBatch(name, next);
+      next = offset + count;
+    }
+    yield { kind: "batches", batches };
+  }
+  for (let from = "";;) {
+    const rows = rowsFrom(from);
+    const last = rows.at(-1);
+    if (last === undefined) return;
+    yield { kind: "rows", rows };
+    from = keyAfter(last[0]);
+  }
+}
+
+/** Reads a bucket of this node as it is between two of its steps. */
+export async function* ownBucketPages(
+  host: ServiceHost,
+  name: BucketName,
+): AsyncGenerator<BucketPart, void> {
+  const log = host.service(NodeBuckets).find(name)?.log;
+  if (log === undefined) throw notOwner(name, host.nodeId);
+  const maxBytes = batchBytes(host.limits);
+  const rows = new MemoryTable();
+  const { start, end, commits, batches } = await log.use(async (storage) => {
+    rows.load(log.state.memory.range("", LAST_KEY, Infinity));
+    const all = await storage.read(log.start, { records: Infinity, bytes: Infinity });
+    return { start: log.start, end: log.end, commits: new Map(log.commits), batches: all };
+  });
+  const read = (offset: number) => {
+    const first = partitionPoint(batches, (batch) => batch.offset < offset);
+    let bytes = 0;
+    return batches.slice(first, first + PAGE_ROWS).filter((batch, index) => {
+      bytes += batch.bytes.length;
+      return index === 0 || bytes <= maxBytes;
+    });
+  };
+  yield* bucketPages(name, { start, end, commits, read }, (from) => rows.page(from, maxBytes));
+}
+
+/** Reads the state of jobs from its log, if there is one. The bucket's owner keeps as much in memory. */
+export async function replayed(log: ReadLog | undefined): Promise<MemoryTable> {
+  const rows = new MemoryTable();
+  if (log === undefined) return rows;
+  const committed = (name: string) => log.commits.get(name) ?? 0;
+  const source: Partial<BucketStorage> = { end: log.end, read: log.read, committed };
+  await new LoggedTable(source as BucketStorage, rows).replay(); // a replay uses nothing else
+  return rows;
+}
+
+/** The error for a batch that is missing or damaged. */
+export function lostBatch(name: BucketName, offset: number): Error {
+  return storageError("back up", name, {
+    kind: "storage-corrupt",
+    retryable: false,
+    state: `its batch at offset ${offset} is missing or damaged`,
+  });
+}

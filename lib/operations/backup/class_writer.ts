@@ -1,0 +1,134 @@
+/** Stores the entities of one class in batches, while the next batch is read. */
+
+import type { EntityPart } from "../../services/entity/backup/transfer.ts";
+import { sizeOf } from "../../services/entity/backup/transfer.ts";
+import { putsOf } from "../../services/entity/backup/backup_work.ts";
+import { labelOf } from "../../services/entity/errors.ts";
+import { isKeyText } from "../../services/entity/key.ts";
+import type { EntityRecord, ItemChange } from "../../services/entity/storage/entity_storage.ts";
+import type { CollectionHead, RecordCodec } from "../../services/entity/storage/record_codec.ts";
+import type { StorageWith } from "../../services/entity/storage/storage_methods.ts";
+import { earliest } from "../../services/entity/timer_schedule.ts";
+import { PulsingRuntimeError } from "../../base/errors.ts";
+import { malformed } from "./backup_format.ts";
+
+/** The size at which a batch is written, and at which one entity gets a commit of its own. */
+const BATCH_BYTES = 262_144;
+/** The most entities in one batch. */
+const BATCH_ENTITIES = 500;
+/** How many batches may be on their way. A server writes one while the next is encoded. */
+const BATCHES_AT_ONCE = 2;
+
+/** A storage that a restore can fill and clear. */
+export type ClassStorage = StorageWith<"commit" | "delete" | "keys">;
+
+/** An entity with the items that are not stored yet. */
+interface Entity extends EntityRecord {
+  readonly key: string;
+  readonly heads: readonly CollectionHead[] | undefined;
+  changes: ItemChange[];
+  size: number;
+  /** 0 until its first commit. */
+  revision: number;
+}
+
+/**
+ * A large entity takes several commits, and lacks items between them. That is safe, since the storage
+ * of an unfinished restore is never resumed.
+ */
+export class ClassWriter implements AsyncDisposable {
+  readonly #name: string;
+  readonly #storage: ClassStorage;
+  readonly #codec: RecordCodec;
+  #open: Entity | undefined = undefined;
+  #batch: Entity[] = [];
+  #batchBytes = 0;
+  /** The batches that are on their way, oldest first. */
+  readonly #writing: Promise<PromiseSettledResult<void>[]>[] = [];
+
+  /** The writer closes the storage. */
+  constructor(name: string, storage: ClassStorage, codec: RecordCodec) {
+    this.#name = name;
+    this.#storage = storage;
+    this.#codec = codec;
+  }
+
+  async add(parts: readonly EntityPart[]): Promise<void> {
+    for (const part of parts) {
+      const open = this.#open;
+      if (part.kind === "entity") {
+        if (open !== undefined) await this.#discard(open);
+        this.#open = this.#entityOf(part);
+      } else if (open === undefined) throw malformed("entity");
+      else if (part.kind === "items") {
+        for (const put of putsOf(part, open.heads ?? [])) open.changes.push(put);
+        open.size += sizeOf(part);
+        if (open.size >= BATCH_BYTES) await this.#commit(open);
+      } else {
+        this.#open = undefined;
+        this.#batch.push(open);
+        this.#batchBytes += open.size;
+        const isFull = this.#batchBytes >= BATCH_BYTES || this.#batch.length >= BATCH_ENTITIES;
+        if (isFull) await this.#writeBatch();
+      }
+    }
+  }
+
+  /** Resolves when all entities are durable. */
+  async finish(): Promise<void> {
+    if (this.#open !== undefined) await this.#discard(this.#open);
+    await this.#writeBatch();
+    while (this.#writing.length > 0) await this.#untilOldestIsWritten();
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all(this.#writing);
+    await this.#storage.close();
+  }
+
+  #entityOf(part: EntityPart & { kind: "entity" }): Entity {
+    const { key, record: bytes } = part;
+    if (!isKeyText(key)) throw malformed("key");
+    const { timers, collections: heads } = this.#codec.fromRecord(bytes, labelOf(this.#name, key));
+    if (heads?.some(({ id }) => !/^[\da-f]{32}$/.test(id))) throw malformed("collection");
+    const dueAt = earliest(timers)?.dueAt;
+    return { key, bytes, dueAt, heads, changes: [], size: sizeOf(part), revision: 0 };
+  }
+
+  /** Removes an entity whose copy was interrupted. */
+  async #discard({ key, revision }: Entity): Promise<void> {
+    if (revision > 0 && !await this.#storage.delete(key, revision)) throw this.#inUse(key);
+  }
+
+  async #writeBatch(): Promise<void> {
+    if (this.#writing.length === BATCHES_AT_ONCE) await this.#untilOldestIsWritten();
+    this.#writing.push(Promise.allSettled(this.#batch.map((entity) => this.#commit(entity))));
+    this.#batch = [];
+    this.#batchBytes = 0;
+  }
+
+  async #untilOldestIsWritten(): Promise<void> {
+    for (const result of await this.#writing.shift() ?? []) {
+      if (result.status === "rejected") throw result.reason;
+    }
+  }
+
+  async #commit(entity: Entity): Promise<void> {
+    const { key, bytes, dueAt, changes } = entity;
+    const revision = entity.heads === undefined
+      ? await this.#storage.store(key, { bytes, dueAt }, entity.revision)
+      : await this.#storage.commit(key, { bytes, dueAt, changes }, entity.revision);
+    if (revision === undefined) throw this.#inUse(key);
+    entity.revision = revision;
+    entity.changes = [];
+    entity.size = 0;
+  }
+
+  #inUse(key: string): PulsingRuntimeError {
+    const actor = labelOf(this.#name, key);
+    return new PulsingRuntimeError(
+      `Cannot restore ${actor}: something else has written it meanwhile, restore before the app gets calls`,
+      { kind: "storage-in-use", actor },
+    );
+  }
+}

@@ -1,0 +1,50 @@
+/** The classes and queues that the members of a cluster have open. */
+
+import { partsOf } from "../../services/entity/backup/exporting.ts";
+import { HostCalls } from "../../services/entity/backup/host_calls.ts";
+import { keyPages } from "../../services/entity/backup/listing.ts";
+import type { EntityPart } from "../../services/entity/backup/transfer.ts";
+import { HOST_PREFIX } from "../../services/entity/key.ts";
+import { routerOf } from "../../services/entity/node_entities.ts";
+import {
+  differingPlaces,
+  isSameAddress,
+  queueStorageOf,
+} from "../../services/queue/backend_loading.ts";
+import { findDefinition, listQueues } from "../../services/queue/bucket/node_query_actor.ts";
+import type { ServiceHost } from "../../actors/system/services/service_host.ts";
+
+/** The classes that members run, each with the `storageName` of its storage. */
+export function hostedClasses(host: ServiceHost): Map<string, string> {
+  const paths = host.cluster.names.all().filter(({ path }) => path.startsWith(HOST_PREFIX));
+  return new Map(paths.flatMap(({ path }) => {
+    const name = path.slice(HOST_PREFIX.length);
+    const [owner] = routerOf(host, name).owners.current;
+    return owner === undefined ? [] : [[name, owner.claim.storage] as const];
+  }));
+}
+
+/** Copies a class as an export does. The writes of a key wait while it is copied. */
+export async function* hostedPages(
+  host: ServiceHost,
+  name: string,
+): AsyncGenerator<readonly EntityPart[], void> {
+  const calls = new HostCalls(routerOf(host, name).owners, undefined);
+  for await (const keys of keyPages(calls, "")) yield* partsOf(calls, new Set(keys));
+}
+
+/** The open queues, each with whether it is in the storage of this node. */
+export async function openQueues(host: ServiceHost): Promise<Map<string, boolean>> {
+  const own = await queueStorageOf(host) ?? {};
+  const { backend = "memory", storagePath, backendOptions = {} } = own;
+  const queues = new Map<string, boolean>();
+  for (const queue of await listQueues(host)) {
+    const known = await findDefinition(host, queue);
+    const options = { own: backendOptions, known: known.backendOptions ?? {} };
+    const isInStorage = known.backend === backend && known.storagePath === storagePath &&
+      await differingPlaces(host, backend, options) === undefined &&
+      (backend !== "nats" || known.hasSystemStorage === true || await isSameAddress(own, known));
+    if (known.backend !== undefined) queues.set(queue, isInStorage);
+  }
+  return queues;
+}

@@ -1,0 +1,54 @@
+/**
+ * The snapshot of what the members of a cluster have in memory. Each entity and each bucket has its
+ * own moment.
+ *
+ * A system without the option `storage` keeps its workflows in SQLite. They are read in the same way.
+ *
+ * @module
+ */
+
+import { unhostedMemory } from "../../services/entity/node_entities.ts";
+import type { RecordCodec } from "../../services/entity/storage/record_codec.ts";
+import { NodeBuckets } from "../../services/queue/bucket/node_buckets.ts";
+import { findDefinition, listQueues } from "../../services/queue/bucket/node_query_actor.ts";
+import type { BucketName } from "../../services/queue/bucket_name.ts";
+import type { ServiceHost } from "../../actors/system/services/service_host.ts";
+import { backupActorOn } from "./backup_actor.ts";
+import { ownBucketPages } from "./bucket_pages.ts";
+import { livePages } from "./entity_pages.ts";
+import { hostedClasses, hostedPages } from "./cluster_data.ts";
+import { attach } from "./openings.ts";
+import type { Snapshot } from "./snapshot.ts";
+
+/** Lists the classes and queues. They are read when they are asked for. */
+export async function takeSnapshot(host: ServiceHost, codec: RecordCodec): Promise<Snapshot> {
+  const backends = host.storage === undefined ? /^(?:memory|sqlite) / : /^memory /;
+  const hosted = [...hostedClasses(host)].filter(([, storage]) => backends.test(storage));
+  const unhosted = unhostedMemory(host);
+  const buckets: BucketName[] = [];
+  for (const queue of await listQueues(host)) {
+    const { backend, numBuckets: length = 0 } = await findDefinition(host, queue);
+    if (backend !== "memory") continue;
+    buckets.push(...Array.from({ length }, (_, bucketId) => ({ queue, bucketId })));
+  }
+  return {
+    isOneMoment: false,
+    mayBeInUse: false,
+    classes: [...new Set([...hosted.map(([name]) => name), ...unhosted.keys()])],
+    buckets,
+    unnamedQueues: [],
+    storageId: () => undefined,
+    entities(name) {
+      const storage = unhosted.get(name);
+      return storage ? livePages(name, storage, codec) : hostedPages(host, name);
+    },
+    async *bucket(name) {
+      await attach(host, name);
+      const owner = host.service(NodeBuckets).ownerOf(name);
+      yield* owner === host.nodeId
+        ? ownBucketPages(host, name)
+        : (await backupActorOn(host, owner)).bucket(name);
+    },
+    [Symbol.asyncDispose]: () => Promise.resolve(),
+  };
+}

@@ -1,0 +1,98 @@
+/**
+ * The snapshot of the streams on a NATS server. Each entity and each bucket has its own moment.
+ *
+ * @module
+ */
+
+import type { StorageOptions } from "../../base/contracts/storage_options.ts";
+import { HOLDS_CLASS } from "../../services/entity/key.ts";
+import { storageName } from "../../services/entity/ownership/storage_claim.ts";
+import { planStream } from "../../services/entity/storage/nats/bucket.ts";
+import { openReadOnlyStorage } from "../../services/entity/storage/read_only_storage.ts";
+import type { RecordCodec } from "../../services/entity/storage/record_codec.ts";
+import { natsOptions } from "../../databases/nats/options.ts";
+import * as reader from "../storage_readers/nats_reader.ts";
+import { openReadOnlyBucket } from "../storage_readers/read_only_bucket.ts";
+import type { BucketName } from "../../services/queue/bucket_name.ts";
+import { NUM_BUCKETS } from "../../services/queue/definition.ts";
+import { progressRows } from "../../services/queue/jobs/group_rows.ts";
+import { lastPutOf } from "../../services/queue/jobs/labelled_put.ts";
+import { MemoryTable } from "../../services/queue/state/memory_table.ts";
+import type { BucketOpening } from "../../services/queue/storage.ts";
+import type { ServiceHost } from "../../actors/system/services/service_host.ts";
+import type { BucketPart } from "./backup_format.ts";
+import { bucketPages } from "./bucket_pages.ts";
+import { livePages } from "./entity_pages.ts";
+import { hostedClasses, hostedPages } from "./cluster_data.ts";
+import { bucketOpening, classOpening } from "./openings.ts";
+import { PAGE_BYTES, PAGE_ROWS, type Snapshot } from "./snapshot.ts";
+
+/** Lists the streams. They are read when they are asked for. */
+export async function takeSnapshot(
+  host: ServiceHost,
+  storage: StorageOptions,
+  codec: RecordCodec,
+): Promise<Snapshot> {
+  const names = await reader.names(storage, host);
+  const classes = names.classes.filter((name) => name !== HOLDS_CLASS);
+  const buckets: BucketName[] = [];
+  for (const queue of names.queues) {
+    const { commits } = await outlineOf(bucketOpening(host, storage, { queue, bucketId: 0 }));
+    const length = commits.get(NUM_BUCKETS) ?? 0;
+    buckets.push(...Array.from({ length }, (_, bucketId) => ({ queue, bucketId })));
+  }
+  const options = natsOptions(storage.backendOptions ?? {});
+  const storageId = (name: string) => planStream(options, name, "records").name;
+  return {
+    isOneMoment: false,
+    mayBeInUse: classes.length > 0,
+    classes,
+    buckets,
+    unnamedQueues: names.hashedQueues,
+    storageId,
+    async *entities(name) {
+      const isHosted = hostedClasses(host).get(name) === storageName("nats", storageId(name));
+      if (isHosted) return yield* hostedPages(host, name);
+      const opened = await openReadOnlyStorage(storage, classOpening(host, storage, name));
+      try {
+        yield* livePages(name, opened, codec);
+      } finally {
+        await opened.close();
+      }
+    },
+    bucket: (name) => bucketIn(bucketOpening(host, storage, name)),
+    [Symbol.asyncDispose]: () => Promise.resolve(),
+  };
+}
+
+/**
+ * Reads the state of the jobs, and the log as far as that state knows it. A later record would lack
+ * its id and its delay.
+ */
+async function* bucketIn(opening: BucketOpening): AsyncGenerator<BucketPart, void> {
+  const before = await outlineOf(opening);
+  const storage = await openReadOnlyBucket(reader, opening);
+  try {
+    const table = await storage.openStateTable?.();
+    const rows = table instanceof MemoryTable ? table : new MemoryTable();
+    const seen = progressRows(rows).values(Infinity).map(({ next }) => next);
+    const known = Math.max(before.end, lastPutOf({ table: rows }).get("")?.offset ?? 0, ...seen);
+    yield* bucketPages(opening, {
+      start: storage.upkeep?.start() ?? 0,
+      end: Math.min(known, storage.end),
+      commits: before.commits,
+      mayShrink: true,
+      read: (offset) => storage.read(offset, { records: PAGE_ROWS, bytes: PAGE_BYTES }),
+    }, (from) => rows.page(from, PAGE_BYTES));
+  } finally {
+    await storage.close();
+  }
+}
+
+async function outlineOf(
+  opening: BucketOpening,
+): Promise<{ end: number; commits: ReadonlyMap<string, number> }> {
+  const view = await reader.viewBucket(opening);
+  await view?.close();
+  return view ?? { end: 0, commits: new Map() };
+}

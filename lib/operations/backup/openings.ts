@@ -1,0 +1,54 @@
+/** How a backup or a restore opens a class or a bucket. */
+
+import type { StorageOptions } from "../../base/contracts/storage_options.ts";
+import type { EntityOpening } from "../../services/entity/storage/entity_storage.ts";
+import type { BucketName } from "../../services/queue/bucket_name.ts";
+import { DEFAULT_TIMEOUT_MS } from "../../services/queue/clients/default_timeout.ts";
+import { QueueHandle } from "../../services/queue/clients/queue_handle.ts";
+import type { QueueDefinition } from "../../services/queue/definition.ts";
+import type { BucketOpening } from "../../services/queue/storage.ts";
+import type { ServiceHost } from "../../actors/system/services/service_host.ts";
+import { randomId } from "../../base/platform/random.ts";
+
+/** What a backend gets to open a class past its hosts. */
+export function classOpening(
+  host: ServiceHost,
+  { storagePath, backendOptions = {} }: StorageOptions,
+  name: string,
+): EntityOpening {
+  const { nodeId, clock, random, logger } = host;
+  const isMember = (other: string) => host.isMember(other);
+  return { name, storagePath, backendOptions, nodeId, isMember, clock, random, logger };
+}
+
+/** The same for a bucket. The opening has an id of its own, so it takes the bucket from no node. */
+export function bucketOpening(
+  host: ServiceHost,
+  { storagePath, backendOptions = {} }: StorageOptions,
+  { queue, bucketId }: BucketName,
+): BucketOpening {
+  const { clock, logger, ended: signal } = host;
+  const owner = { nodeId: host.service(Opener).id, isGone: () => false, isMember: () => true };
+  const place = { queue, bucketId, storagePath, backendOptions };
+  return { ...place, ...owner, durability: "flush", clock, logger, signal };
+}
+
+/** Makes the owner of a bucket open it, or take it over from a former owner. */
+export async function attach(
+  host: ServiceHost,
+  { queue, bucketId }: BucketName,
+  requested: QueueDefinition = {},
+): Promise<void> {
+  const handle = await QueueHandle.open(host, queue, { requested, signal: undefined });
+  const call = () => Promise.resolve();
+  const operation = `open queue "${queue}"`;
+  await handle.bucket(bucketId).run({ call, operation, timeoutMs: DEFAULT_TIMEOUT_MS });
+}
+
+class Opener {
+  readonly id: string;
+
+  constructor({ random }: ServiceHost) {
+    this.id = randomId(random);
+  }
+}

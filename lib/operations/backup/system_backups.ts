@@ -1,0 +1,78 @@
+/** `system.backup` and `system.restore`. A visitor or a worker thread leaves the work to a node. */
+
+import type { BackupBytes, BackupOptions, BackupSummary } from "../../base/contracts/backups.ts";
+import type { StorageOptions } from "../../base/contracts/storage_options.ts";
+import { chunksOf } from "../../services/entity/backup/export_format.ts";
+import { isPulsingError, PulsingRuntimeError } from "../../base/errors.ts";
+import { possibleOwners } from "../../services/hosting/key_owners.ts";
+import type { ServiceHost } from "../../actors/system/services/service_host.ts";
+import { backUp } from "./backing_up.ts";
+import { backupActorOn, slicesOf } from "./backup_actor.ts";
+import { NOTHING } from "./backup_format.ts";
+import { restore } from "./restoring.ts";
+
+type Node = Awaited<ReturnType<typeof backupActorOn>>;
+
+/** Yields the bytes of a backup. */
+export async function* backupBytes(
+  host: ServiceHost,
+  { signal = host.ended, onProgress }: BackupOptions,
+  storage?: StorageOptions,
+): AsyncGenerator<Uint8Array, void> {
+  const node = storage ? undefined : await nodeFor(host, "back up the storage");
+  const pieces = node?.$with({ signal, timeoutMs: Infinity }).backup() ??
+    backUp(host, signal, storage);
+  for await (const { bytes, summary } of pieces) {
+    onProgress?.(summary);
+    yield bytes;
+  }
+}
+
+/** Restores a backup. */
+export async function restoreBytes(
+  host: ServiceHost,
+  source: BackupBytes,
+  { signal = host.ended, onProgress }: BackupOptions,
+): Promise<BackupSummary> {
+  const node = await nodeFor(host, "restore the backup");
+  const progress = node?.$with({ signal, timeoutMs: Infinity }).restore(inSlices(host, source)) ??
+    restore(host, source, signal);
+  let last = NOTHING;
+  for await (const summary of progress) {
+    last = summary;
+    onProgress?.(summary);
+  }
+  return last;
+}
+
+/** The node that does the work, if possible one with a storage; `undefined` for this thread. */
+async function nodeFor(host: ServiceHost, action: string): Promise<Node | undefined> {
+  host.draining.throwIfAborted();
+  const { isVisitor } = host.cluster;
+  if (host.nodeOptions !== undefined && !isVisitor) return undefined;
+  let chosen: Node | undefined;
+  let failure: unknown;
+  for (const nodeId of isVisitor ? possibleOwners(host) : [host.nodeId]) {
+    try {
+      const node = await backupActorOn(host, nodeId);
+      if (await node.hasStorage()) return node;
+      chosen ??= node;
+    } catch (error) {
+      failure = error;
+    }
+  }
+  // The node that has failed may be the one with the storage, and another would back up too little.
+  if (chosen !== undefined && failure === undefined) return chosen;
+  if (failure !== undefined && !isPulsingError(failure, "class-not-registered")) throw failure;
+  throw new PulsingRuntimeError(
+    `Cannot ${action}: no node of version 0.5.0 or later has it, upgrade them or use --storage`,
+    { kind: "unsupported" },
+  );
+}
+
+async function* inSlices(host: ServiceHost, source: BackupBytes): AsyncGenerator<Uint8Array, void> {
+  for await (const chunk of chunksOf(source)) {
+    if (chunk instanceof Uint8Array) yield* slicesOf(host, chunk);
+    else throw new TypeError("Cannot restore the backup: expected chunks of bytes");
+  }
+}

@@ -1,0 +1,79 @@
+/** What the command and the page say about running calls, blocks and delays. */
+
+import type { CallOptions } from "../../actors/actor/calls/call_options.ts";
+import { isPulsingError, PulsingRuntimeError } from "../../base/errors.ts";
+import type { ActorSystem } from "../../actors/system/actor_system.ts";
+import { isLongBlock, isStarved } from "../../actors/system/node_log.ts";
+import type { BlockReport } from "../../actors/system/diagnostic_reports.ts";
+import { actorName } from "./actor_rows.ts";
+import { coreOf, findNode } from "./node_lookup.ts";
+import type { Located, Snapshot } from "./snapshot.ts";
+
+/** The blocks of one node that have the same cause: the latest time, and the longest duration. */
+export type RepeatedBlock = Located<BlockReport> & { readonly times: number };
+
+/** How worrying a delay of the event loop is. */
+export function delayTone(delayMs: number | undefined): "warn" | "bad" | undefined {
+  if (delayMs === undefined || delayMs < 100) return undefined;
+  return delayMs < 500 ? "warn" : "bad";
+}
+
+/** `reports.render`, `probably reports.render`, a lack of CPU time, or that the cause is not known. */
+export function blockCause(block: BlockReport): string {
+  const { actor, method = "receive", isCertain } = block;
+  const code = actor === undefined ? "code that was not timed" : `${runnerName(actor)}.${method}`;
+  if (isCertain) return code;
+  if (isStarved(block)) return `lack of CPU time, or a wait in ${code}`;
+  return actor === undefined ? code : `probably ${code}`;
+}
+
+/** The name for the `actor` of a running call or a block, which may be a queue. */
+export function runnerName(actor: string): string {
+  return actor.startsWith("queue ") ? actor : actorName(actor);
+}
+
+/**
+ * One entry for each node and cause. Those that took the most time come first.
+ *
+ * It leaves out those that are short and rare, as every node has some while it starts.
+ *
+ * @param blocks The newest first.
+ */
+export function recentBlocks(blocks: readonly Located<BlockReport>[]): RepeatedBlock[] {
+  const causes = new Map<string, RepeatedBlock>();
+  for (const block of blocks) {
+    const key = `${block.addr} ${blockCause(block)}`;
+    const known = causes.get(key) ?? { ...block, times: 0 };
+    causes.set(key, { ...known, ms: Math.max(known.ms, block.ms), times: known.times + 1 });
+  }
+  return [...causes.values()].filter((one) => isLongBlock(one, one.times)).sort((one, other) =>
+    other.ms * other.times - one.ms * one.times
+  );
+}
+
+/** Names the nodes that answer but list no calls, so that they are not taken for idle. */
+export function runningGap({ nodes }: Snapshot): string | undefined {
+  const old = nodes.filter(({ findings }) => findings && findings.running === undefined);
+  if (old.length === 0) return undefined;
+  const addresses = old.map(({ addr }) => addr).join(", ");
+  return `Running calls, busy times, blocks and deaths are not reported by ${addresses}, whose version is too old.`;
+}
+
+/**
+ * Cancels a call, stream, job or step. Returns `false` if it has ended already.
+ *
+ * @throws {PulsingRuntimeError} kind `"node-not-found"`: the id is not that of a living member.
+ */
+export async function cancelRunning(
+  system: ActorSystem,
+  id: string,
+  options: CallOptions,
+): Promise<boolean> {
+  const core = await coreOf(system, findNode(system, id.replace(/-\d+$/, "")), options);
+  return await core.cancel(id).catch((error) => {
+    if (!isPulsingError(error, "method-not-found")) throw error;
+    throw new PulsingRuntimeError(`Cannot cancel "${id}": its node is too old, upgrade it`, {
+      kind: "unsupported",
+    });
+  });
+}

@@ -1,0 +1,190 @@
+/** Asks the nodes that host entities about them. No entity is woken. */
+
+import type { ActorRef, ActorTarget } from "../../actors/actor/actor_ref.ts";
+import type { CallOptions } from "../../actors/actor/calls/call_options.ts";
+import type { EntityKey } from "../../actors/actor/entity_context.ts";
+import type {
+  EntityManagement,
+  KeysOptions,
+} from "../../services/entity/backup/entity_management.ts";
+import { entity } from "../../services/entity/entity.ts";
+import { EntityTarget } from "../../services/entity/entity_target.ts";
+import { WORKFLOW_PREFIX } from "../../services/entity/key.ts";
+import type { HostStats, InspectedEntity } from "../../services/entity/protocol.ts";
+import { isPulsingError, PulsingRuntimeError } from "../../base/errors.ts";
+import type { ActorSystem } from "../../actors/system/actor_system.ts";
+import { timeLimit } from "./timeout_signal.ts";
+import { loadOutsideCalls } from "../../base/platform/async_scope.ts";
+import { sum } from "./number_formats.ts";
+import { type ActorSearch, findActor } from "./node_lookup.ts";
+import { hostOf } from "../../actors/system/services/service_host.ts";
+
+export const HOSTS = "system/entities/";
+const MAX_KEYS = 30;
+
+/** The entities of one class, on all nodes that answer. */
+export interface EntityClass {
+  readonly name: string;
+  readonly backend: string;
+  readonly hosts: number;
+  readonly awake: number;
+  readonly asleep: number;
+  readonly awakeBytes: number;
+  readonly writes: number;
+  /** For a workflow with a `schedule`: its next time, in milliseconds since 1970. */
+  readonly nextRunAt?: number;
+}
+
+/** The classes, by name. Without `isWanted`, all but those that keep the runs of workflows. */
+export function entityClasses(
+  system: ActorSystem,
+  options: CallOptions,
+  isWanted = (name: string): boolean => !name.startsWith(WORKFLOW_PREFIX),
+): Promise<EntityClass[]> {
+  const paths = system.allNamedActors().map(({ path }) => path).filter((path) =>
+    path.startsWith(HOSTS) && isWanted(path.slice(HOSTS.length))
+  );
+  return Promise.all(
+    paths.sort().map(async (path) => {
+      const hosts = await system.resolving().list(path);
+      const all = await answers<HostStats>(
+        hosts.map((host) => host.asAny().$with(options)["stats"]()),
+      );
+      const awake = sum(all, ({ awake }) => awake);
+      const stored = all[0]?.isShared ? all[0].stored : sum(all, ({ stored }) => stored);
+      const nextRunAt = all.find((host) => host.nextRunAt !== undefined)?.nextRunAt;
+      return {
+        name: path.slice(HOSTS.length),
+        backend: all[0]?.backend ?? "",
+        hosts: all.length,
+        awake,
+        asleep: Math.max(0, stored - awake),
+        awakeBytes: sum(all, ({ awakeBytes }) => awakeBytes),
+        writes: sum(all, ({ writes }) => writes),
+        ...(nextRunAt !== undefined && { nextRunAt }),
+      };
+    }),
+  );
+}
+
+/** The keys of some entities that are awake, as {@link parseKey} reads them. */
+export async function awakeKeys(
+  system: ActorSystem,
+  name: string,
+  options: CallOptions,
+): Promise<string[]> {
+  const hosts = await system.resolving().list(HOSTS + name);
+  const limit = Math.ceil(MAX_KEYS / hosts.length);
+  const keys = await answers<unknown[]>(
+    hosts.map((host) => host.asAny().$with(options)["awakeKeys"](limit)),
+  );
+  return keys.flat().map(shownKey).sort();
+}
+
+/** The first stored keys, as {@link parseKey} reads them. */
+export async function firstKeys(
+  system: ActorSystem,
+  name: string,
+  timeoutMs: number,
+): Promise<string[]> {
+  const { clock, ended } = hostOf(system);
+  using limit = timeLimit(clock, "list the keys", { timeoutMs, signal: ended });
+  const keys: string[] = [];
+  for await (const key of entity(name).keys({ system, signal: limit.signal })) {
+    keys.push(shownKey(key));
+    if (keys.length === MAX_KEYS) break;
+  }
+  return keys;
+}
+
+/** Returns `undefined` if nothing is stored for the key. */
+export async function storedEntity(
+  system: ActorSystem,
+  name: string,
+  key: string,
+  options: CallOptions,
+): Promise<InspectedEntity | undefined> {
+  return await (await system.resolve(HOSTS + name)).asAny().$with(options)["inspect"](
+    parseKey(key),
+  );
+}
+
+/** @throws {PulsingRuntimeError} kind `"actor-not-found"`: no node hosts the class. */
+export async function findEntity(
+  system: ActorSystem,
+  name: string,
+  { key, ...search }: ActorSearch & { readonly key: string },
+): Promise<ActorRef> {
+  await findClass(system, name, search);
+  return entity(name).at(parseKey(key), { system }).$ref;
+}
+
+/** @throws {PulsingRuntimeError} kind `"actor-not-found"`: no node hosts the class. */
+export async function findClass(
+  system: ActorSystem,
+  name: string,
+  search: ActorSearch,
+): Promise<void> {
+  await findActor(system, HOSTS + name, search).catch((error) => {
+    if (!isPulsingError(error, "actor-not-found")) throw error;
+    throw new PulsingRuntimeError(`Cannot find entities of "${name}": no node hosts this class`, {
+      kind: error.kind,
+    });
+  });
+}
+
+/** The host that an entity's key belongs to; `undefined` for other actors. */
+export async function ownerOf(
+  system: ActorSystem,
+  { target }: ActorRef,
+): Promise<ActorTarget | undefined> {
+  if (!(target instanceof EntityTarget)) return undefined;
+  const { routerOf } = await loadOutsideCalls(() =>
+    import("../../services/entity/node_entities.ts")
+  );
+  return routerOf(hostOf(system), target.className).owners.of(target.entityKey)?.target;
+}
+
+/** A key as {@link parseKey} reads it. */
+export function shownKey(key: unknown): string {
+  return typeof key === "string" && parseKey(key) === key ? key : JSON.stringify(key);
+}
+
+/** Reads a key that a person has typed: plain text, or JSON for a list of texts. */
+export function parseKey(text: string): string | string[] {
+  try {
+    const key = JSON.parse(text);
+    return [key].flat().every((part) => typeof part === "string") ? key : text;
+  } catch {
+    return text;
+  }
+}
+
+/**
+ * Reads a prefix that a person has typed; the result is in the order of the keys.
+ *
+ * Plain text matches the string keys that begin with it, and the array keys whose first part it is.
+ * JSON matches one of the two kinds.
+ */
+export function parsePrefixes(text = ""): (string | string[] | undefined)[] {
+  if (text === "") return [undefined];
+  const key = parseKey(text);
+  return key === text ? [text, [text]] : [key];
+}
+
+/** The keys that match a prefix that a person has typed; see {@link parsePrefixes}. */
+export async function* keysMatching(
+  stored: Pick<EntityManagement, "keys">,
+  text: string | undefined,
+  options: Omit<KeysOptions, "prefix">,
+): AsyncGenerator<EntityKey> {
+  for (const prefix of parsePrefixes(text)) {
+    yield* stored.keys(prefix === undefined ? options : { ...options, prefix });
+  }
+}
+
+async function answers<T>(calls: readonly Promise<T>[]): Promise<T[]> {
+  return (await Promise.allSettled(calls)).flatMap((call) =>
+    call.status === "fulfilled" ? [call.value] : []
+  );
+}

@@ -1,0 +1,55 @@
+/** The holds of a cluster, as the command line and the live page show them. */
+
+import type { Hold } from "../../base/contracts/holds.ts";
+import { isTotal, subjectOf } from "../../actors/system/holds/hold_list.ts";
+import { ago } from "./number_formats.ts";
+import type { Snapshot } from "./snapshot.ts";
+import type { Trouble } from "./troubles.ts";
+
+const HELD = { title: "Held", tone: "warn", lead: { kind: "log" } } as const;
+
+/** Is shown in place of the stored holds, which `resume` cannot lift meanwhile. */
+export const UNFINISHED_RESTORE: Trouble = {
+  title: "Unfinished restore",
+  tone: "bad",
+  subject: "all work is held",
+  text: 'The storage is incomplete. Wait for the restore, or run "pulsing restore" again.',
+  lead: { kind: "log" },
+};
+
+/** Lists each hold once, although every node knows it. A hold of all work comes first. */
+export function distinctHolds(holds: readonly Hold[]): Hold[] {
+  const distinct = new Map(holds.map((hold) => [subjectOf(hold), hold]));
+  return [...distinct.values()].sort((one, other) => Number(isTotal(other)) - Number(isTotal(one)));
+}
+
+/** The stored holds that any node knows. */
+export function holdsIn({ nodes }: Snapshot): Hold[] {
+  return distinctHolds(nodes.flatMap(({ findings }) => findings?.holds ?? []));
+}
+
+/** Whether any node knows of a restore that still runs or was killed. */
+export function hasUnfinishedRestore({ nodes }: Snapshot): boolean {
+  return nodes.some(({ findings }) => findings?.hasUnfinishedRestore);
+}
+
+/** The addresses of the nodes that have `PULSING_HOLD`. */
+export function heldProcessesIn({ nodes }: Snapshot): string[] {
+  return nodes.filter(({ findings }) => findings?.isProcessHeld).map(({ addr }) => addr);
+}
+
+/** The holds as entries of what needs attention. */
+export function heldWork(snapshot: Snapshot, now: number): Trouble[] {
+  const text = "has PULSING_HOLD, and starts nothing until it is restarted without it";
+  const ofProcesses = heldProcessesIn(snapshot).map((subject) => ({ ...HELD, subject, text }));
+  if (hasUnfinishedRestore(snapshot)) return [UNFINISHED_RESTORE, ...ofProcesses];
+  return [...holdsIn(snapshot).map((hold) => troubleOfHold(hold, now)), ...ofProcesses];
+}
+
+/** @param now Milliseconds since 1970. */
+export function troubleOfHold(hold: Hold, now: number): Trouble {
+  const text = `The hold began ${
+    ago(hold.since, now)
+  }. Nothing of it starts until "pulsing resume".`;
+  return { ...HELD, subject: subjectOf(hold), text };
+}

@@ -1,0 +1,45 @@
+/** What a snapshot can say about queues and topics, although a report lists only so many. */
+
+import type { ReportQuery } from "../../actors/system/node_report.ts";
+import { counted } from "./number_formats.ts";
+import type { Findings } from "./node_poller.ts";
+import type { Snapshot } from "./snapshot.ts";
+
+/** Nodes that do not count what they leave out list this many names. */
+const OLD_NAMES = 200;
+
+/** The longest text that a node searches for. */
+const MAX_SEARCH_LENGTH = 1_024;
+
+const KINDS = ["queues", "groups", "topics"] as const;
+
+type Kind = typeof KINDS[number];
+
+/** Asks for all names that fit into a message, or for those that contain a text. */
+export function allNames(service = ""): ReportQuery {
+  return { names: Number.MAX_SAFE_INTEGER, service: service.slice(0, MAX_SEARCH_LENGTH) };
+}
+
+/** Says that lists are cut; `undefined` if the nodes that answer have listed everything. */
+export function omittedIn({ nodes }: Snapshot, kinds: readonly Kind[] = KINDS): string | undefined {
+  const cut = kinds.filter((kind) => nodes.some(({ findings }) => isCut(findings, kind)));
+  if (cut.length === 0) return undefined;
+  const full = nodes.filter(({ findings }) => cut.some((kind) => isCut(findings, kind)));
+  return `Not all ${cut.join(" and ")} are listed, and sums may be too low: there are too many ` +
+    `for the report of ${counted(full.length, "node")}.`;
+}
+
+/** `false` only if every node has answered with all of its queues, and none has this one. */
+export function mayHaveQueue({ nodes, queues }: Snapshot, name: string): boolean {
+  return queues.some((queue) => queue.name === name) ||
+    nodes.some(({ state, findings }) =>
+      state !== "dead" && (findings?.queues === undefined || isCut(findings, "queues"))
+    );
+}
+
+function isCut(findings: Findings | undefined, kind: Kind): boolean {
+  const { omitted, queues = [], topics = [] } = findings ?? {};
+  if (omitted !== undefined) return omitted[kind] > 0;
+  const lists = { queues: [queues], topics: [topics], groups: queues.map(({ groups }) => groups) };
+  return lists[kind].some(({ length }) => length === OLD_NAMES);
+}

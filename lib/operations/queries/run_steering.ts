@@ -1,0 +1,186 @@
+/**
+ * Retries, cancels and deletes a run for the command and the live page, and tells the outcome.
+ *
+ * @module
+ */
+
+import { entity } from "../../services/entity/entity.ts";
+import { WORKFLOW_PREFIX } from "../../services/entity/key.ts";
+import { runSearch, searchPauses } from "../../services/entity/workflow_support.ts";
+import { isPulsingError, PulsingRuntimeError } from "../../base/errors.ts";
+import { effectOfFailedCall, isWorthRepeating } from "../../base/failed_calls.ts";
+import type { ActorSystem } from "../../actors/system/actor_system.ts";
+import { hostOf } from "../../actors/system/services/service_host.ts";
+import {
+  type ConditionalChange,
+  meetsCondition,
+} from "../../services/workflow/run/run_condition.ts";
+import { hasEnded, pauseOf, type RunSummary } from "../../services/workflow/run/run_fields.ts";
+import { workflow } from "../../services/workflow/workflow.ts";
+import type {
+  RunAddress,
+  RunPause,
+  RunRow,
+  RunState,
+  WorkflowRun,
+} from "../../services/workflow/workflow_types.ts";
+import { sleep } from "../../base/platform/clock.ts";
+import { shownKey } from "./entity_queries.ts";
+import { timeLimit } from "./timeout_signal.ts";
+
+/** How long the try of a paused run is waited for, and how often its record is read meanwhile. */
+const TRY_MS = 5_000;
+const POLL_MS = 50;
+
+/** What a person is told after the cancel of a run that stays paused. */
+export const CANCEL_IS_KEPT =
+  "It is paused, so the cancel waits until it continues. A cancel with force ends it at once.";
+
+/** A run, and how it is called. */
+export interface SteeredRun extends RunAddress {
+  readonly force: boolean;
+  /** The step from which a retry goes on. */
+  readonly from?: string | undefined;
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal;
+}
+
+/** What a bulk command does to its runs. */
+export type Verb = ConditionalChange["verb"];
+
+/** A change of many runs, and the filter that has listed them. */
+export interface BulkChange extends Omit<SteeredRun, "id" | "from" | "signal"> {
+  readonly verb: Verb;
+  readonly filter: { readonly state: readonly RunState[]; readonly paused?: true | undefined };
+}
+
+/**
+ * Retries a run, and returns a sentence about the outcome.
+ *
+ * @throws {PulsingRuntimeError} kind `"wrong-state"`: it cannot be retried, or is paused afterwards.
+ */
+export async function retryRun(system: ActorSystem, run: SteeredRun): Promise<string> {
+  const before = await handleOf(system, run).status({ lastSteps: 0 });
+  const summary = await steer(system, run, "retry");
+  const id = shownKey(run.id);
+  const pause = pauseOf(summary);
+  if (summary.state === "failed") {
+    const { error } = await handleOf(system, run).status({ lastSteps: 0 });
+    return `Run "${id}" has failed: ${error}`;
+  }
+  if (before.endedAt === undefined && hasEnded(summary)) {
+    return `Run "${id}" has ended as "${summary.state}".`;
+  }
+  if (pause === undefined) return `Run "${id}" continues.`;
+  const reason = pause.error.replace(/^Cannot .*? of workflow "[\w-]+": /, "");
+  const state = summary.lease ? "its try is not over yet, and it was paused" : "it stays paused";
+  throw new PulsingRuntimeError(`Cannot retry "${id}": ${state}, as ${reason}`, {
+    kind: "wrong-state",
+  });
+}
+
+/** Cancels a run, and returns the pause that holds the cancel back, if any. */
+export async function cancelRun(
+  system: ActorSystem,
+  run: SteeredRun,
+): Promise<RunPause | undefined> {
+  return pauseOf(await steer(system, run, "cancel"));
+}
+
+/** Changes a listed run, unless it no longer matches. `"paused"` means that it stays paused. */
+export async function changeListedRun(
+  system: ActorSystem,
+  { id, state, startedAt, endedAt, paused }: RunRow,
+  { verb, filter, ...options }: BulkChange,
+): Promise<"changed" | "skipped" | "paused"> {
+  const run = { ...options, id, signal: hostOf(system).ended };
+  const mustBePaused = filter.paused ?? verb === "retry";
+  const states = verb === "retry" ? [state] : filter.state;
+  const condition = { startedAt, endedAt, states, mustBePaused };
+  if (!await changeRepeatedly(system, run, { verb, force: run.force, condition })) return "skipped";
+  if (paused === undefined || verb === "delete") return "changed";
+  return pauseOf(await afterReplay(system, run)) ? "paused" : "changed";
+}
+
+/** Repeats a change while its run moves or has messages to deliver. The condition makes that safe. */
+async function changeRepeatedly(
+  system: ActorSystem,
+  run: SteeredRun,
+  change: ConditionalChange,
+): Promise<boolean> {
+  const { clock } = hostOf(system);
+  const deadline = clock.now() + run.timeoutMs;
+  const pauses = searchPauses();
+  let { condition } = change;
+  for (;;) {
+    try {
+      return await changeIf(system, run, { ...change, condition });
+    } catch (error) {
+      if (!isWorthRepeating(error, "run.steering") || clock.now() >= deadline) throw error;
+      // A delete first cancels a run that has a parent, a child or a slot.
+      if (change.verb === "delete" && effectOfFailedCall(error) !== "not-done") {
+        condition = { ...condition, states: [...condition.states, "cancelled"] };
+      }
+    }
+    await sleep(clock, pauses.next(), run.signal);
+  }
+}
+
+/** Hosts up to 0.3.0 cannot check a condition, so it is checked here, just before the call. */
+async function changeIf(
+  system: ActorSystem,
+  run: SteeredRun,
+  change: ConditionalChange,
+): Promise<boolean> {
+  const { timeoutMs, signal } = run;
+  const proxy = entity(WORKFLOW_PREFIX + run.workflow).at(run.id, { system }).$any();
+  try {
+    return await proxy.$with({ timeoutMs, signal })["changeIf"]?.(change);
+  } catch (error) {
+    if (!isPulsingError(error, "method-not-found")) throw error;
+  }
+  const { verb, force, condition } = change;
+  if (!meetsCondition(await summaryOf(system, run), condition)) return false;
+  const handle = handleOf(system, run);
+  await (verb === "delete" ? handle.$delete() : handle[verb]({ force }));
+  return true;
+}
+
+/** Calls a run, and waits for the replay that the call has caused, which may pause it or end a pause. */
+async function steer(
+  system: ActorSystem,
+  run: SteeredRun,
+  method: "retry" | "cancel",
+): Promise<RunSummary> {
+  const { force, from } = run;
+  await handleOf(system, run)[method]({ force, ...(from !== undefined && { from }) });
+  return await afterReplay(system, run);
+}
+
+async function afterReplay(system: ActorSystem, run: SteeredRun): Promise<RunSummary> {
+  const { clock } = hostOf(system);
+  const deadline = clock.now() + TRY_MS;
+  for (;;) {
+    await sleep(clock, POLL_MS, run.signal);
+    const summary = await summaryOf(system, run);
+    if (!isReplaying(summary) || clock.now() >= deadline) return summary;
+  }
+}
+
+async function summaryOf(system: ActorSystem, run: SteeredRun): Promise<RunSummary> {
+  const services = hostOf(system);
+  using limit = timeLimit(services.clock, "read the state of the run", run);
+  const stored = await runSearch(services, run.workflow, limit.signal).storedState(run.id);
+  return (stored ?? {}) as RunSummary; // a run stores its summary, and a missing run has no fields
+}
+
+function handleOf(system: ActorSystem, run: SteeredRun): WorkflowRun {
+  const { timeoutMs, signal } = run;
+  return workflow(run.workflow).at(run.id, { system }).$with({ timeoutMs, signal });
+}
+
+/** A paused run has a lease during a try. The lease of any run counts a replay until it is over. */
+function isReplaying(summary: RunSummary): boolean {
+  const { lease } = summary;
+  return lease !== undefined && (lease.replays > 0 || pauseOf(summary) !== undefined);
+}

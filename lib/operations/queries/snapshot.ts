@@ -1,0 +1,291 @@
+/** The state of a cluster, added up from the reports of its nodes. */
+
+import {
+  isReachable,
+  type MemberRecord,
+  type MemberStatus,
+} from "../../actors/cluster/membership/member.ts";
+import type {
+  DeadLetterReport,
+  FollowedCall,
+  QueueFigures,
+  ReportQuery,
+  TopicFigures,
+  WarningReport,
+} from "../../actors/system/node_report.ts";
+import { shorten } from "../../actors/system/node_log.ts";
+import {
+  type BlockReport,
+  type DeathReport,
+  ITS_READER,
+  type RunningReport,
+} from "../../actors/system/diagnostic_reports.ts";
+import type { RunFigures } from "../../actors/system/services/service_host.ts";
+import type { Labels } from "../../actors/link/handshake/labels.ts";
+import { type ActorRow, compareText, sortActors } from "./actor_rows.ts";
+import { sum } from "./number_formats.ts";
+import type { Findings, NodePoller } from "./node_poller.ts";
+
+const MAX_LOGGED = 100;
+/** What nodes log when a member dies. */
+const DEATH = "member is dead";
+
+/** A `"silent"` node is alive for the members, but does not answer whoever makes the survey. */
+export type NodeState = MemberStatus | "draining" | "silent";
+
+/** How worrying each state is. */
+export const STATE_TONES: Readonly<Record<NodeState, "good" | "warn" | "bad" | "dim">> = {
+  alive: "good",
+  draining: "warn",
+  silent: "warn",
+  suspect: "warn",
+  dead: "bad",
+  left: "dim",
+};
+
+/** One member. */
+export interface NodeRow {
+  readonly nodeId: string;
+  readonly addr: string;
+  readonly state: NodeState;
+  /** Absent if it has none. */
+  readonly labels?: Labels;
+  /** Why it does not answer. */
+  readonly problem: string | undefined;
+  /** Absent unless it answers. */
+  readonly findings: Findings | undefined;
+}
+
+/** Something that a node has reported, with the address of that node. */
+export type Located<T> = T & { readonly addr: string };
+
+/** Sums over the nodes that answer. `actors` counts those that match the query. */
+export type Totals = Readonly<
+  Record<
+    "actors" | "callsPerSecond" | "errorsPerSecond" | "lag" | "failedJobs",
+    number
+  >
+>;
+
+/** What `status`, `top` and the live page show. */
+export interface Snapshot {
+  /** By address; without those that have left. */
+  readonly nodes: readonly NodeRow[];
+  readonly totals: Totals;
+  /** The first of the actors that match the query. */
+  readonly actors: readonly ActorRow[];
+  readonly queues: readonly QueueFigures[];
+  readonly topics: readonly Located<TopicFigures>[];
+  /** The first of those that match the query, the oldest first. */
+  readonly running: readonly Located<RunningReport>[];
+  /** How many that list would have without its limit. */
+  readonly runningCount: number;
+  /** The nodes that died within a day, each once, the newest first. */
+  readonly deaths: readonly DeathReport[];
+  /** The newest first. */
+  readonly blocks: readonly Located<BlockReport>[];
+  /** The newest first. A death is one of them, at the address of the dead node. */
+  readonly warnings: readonly Located<WarningReport>[];
+  /** How many others the nodes have logged since they started. */
+  readonly hiddenWarnings: number;
+  /** The newest first. */
+  readonly deadLetters: readonly Located<DeadLetterReport>[];
+  readonly followed: readonly Located<FollowedCall>[];
+}
+
+/** A queue and one of its groups. */
+export interface GroupRow {
+  readonly queue: QueueFigures;
+  readonly group: QueueFigures["groups"][number] | undefined;
+}
+
+type Poller = Pick<NodePoller, "findings" | "problem">;
+
+export function snapshotOf(
+  members: readonly MemberRecord[],
+  pollers: ReadonlyMap<string, Poller>,
+  query: ReportQuery,
+): Snapshot {
+  const all = members.map((member) => rowOf(member, pollers.get(member.nodeId))).sort(byAddress);
+  const nodes = all.filter(({ state }) => state !== "left");
+  const current = nodes.flatMap(({ findings }) => findings ?? []);
+  const ever = all.map((node) => ({ ...node, findings: pollers.get(node.nodeId)?.findings }));
+  const queues = addQueues(current.flatMap(({ queues = [] }) => queues));
+  const deaths = deathsOf(current, members);
+  return {
+    nodes,
+    totals: totalsOf(current, queues.flatMap(({ groups }) => groups)),
+    actors: sortActors(current.flatMap(({ actors }) => actors), query.sort).slice(0, query.actors),
+    queues,
+    topics: located(nodes, ({ topics }) => topics).sort((one, other) =>
+      compareText(one.name, other.name)
+    ),
+    running: withCallerNames(located(nodes, (one) => withReaders(one, current)))
+      .sort((one, other) => other.ageMs - one.ageMs).slice(0, query.running),
+    runningCount: sum(current, ({ runningCount }) => runningCount),
+    deaths,
+    blocks: located(nodes, ({ blocks }) => blocks).sort(newestFirst),
+    ...warningsOf(ever, deaths),
+    deadLetters: newest(located(ever, ({ deadLetters }) => deadLetters)),
+    followed: located(ever, ({ followed }) => followed),
+  };
+}
+
+/** A stream over a link runs ahead of its reader, so only the reading node knows that it is left. */
+function withReaders(
+  { nodeId = "", running }: Findings,
+  all: readonly Findings[],
+): RunningReport[] | undefined {
+  return running?.map((row) => {
+    const { reader } = row;
+    const isUnread = reader &&
+      all.find((one) => one.nodeId === reader.nodeId)?.unread?.[nodeId]?.includes(reader.streamId);
+    return isUnread ? { ...row, waitsFor: ITS_READER } : row;
+  });
+}
+
+/** A node knows an entity that calls from elsewhere only by its id. Its own node lists the name. */
+function withCallerNames(rows: readonly Located<RunningReport>[]): Located<RunningReport>[] {
+  const names = new Map(rows.map(({ actorId, actor }) => [actorId, actor]));
+  return rows.map((row) =>
+    row.caller === undefined ? row : { ...row, caller: names.get(row.caller) ?? row.caller }
+  );
+}
+
+/** How many nodes are in each state that occurs. */
+export function stateCounts(nodes: readonly NodeRow[]): readonly (readonly [NodeState, number])[] {
+  const order = Object.keys(STATE_TONES);
+  return [...Map.groupBy(nodes, ({ state }) => state)]
+    .map(([state, all]) => [state, all.length] as const)
+    .sort(([one], [other]) => order.indexOf(one) - order.indexOf(other));
+}
+
+/** Moves the nodes that need attention to the front, where a long list does not hide them. */
+export function unhealthyFirst(nodes: readonly NodeRow[]): readonly NodeRow[] {
+  const isFine = ({ state }: NodeRow) => state === "alive";
+  return nodes.toSorted((one, other) => Number(isFine(one)) - Number(isFine(other)));
+}
+
+/** One row for each group, and one for each queue that has none. */
+export function groupRows(queues: readonly QueueFigures[]): readonly GroupRow[] {
+  return queues.flatMap((queue) =>
+    (queue.groups.length > 0 ? queue.groups : [undefined]).map((group) => ({ queue, group }))
+  );
+}
+
+/** The workflows that have paused runs, or failed ones, those with the most first. */
+export function runsIn({ nodes }: Snapshot, list: "pausedRuns" | "failedRuns"): RunFigures[] {
+  return byName(located(nodes, (findings) => findings[list]))
+    .map(([name, parts]) => ({
+      name,
+      runs: sum(parts, ({ runs }) => runs),
+      error: parts[0]?.error ?? "",
+    }))
+    .sort((one, other) => other.runs - one.runs);
+}
+
+/** Says why sums may be too low; `undefined` if all living nodes have reported everything. */
+export function gapIn({ nodes }: Snapshot): string | undefined {
+  const silent = nodes.filter(({ problem }) => problem !== undefined).length;
+  const old = nodes.filter(({ findings }) => findings && findings.total === undefined).length;
+  if (silent > 0) return `The figures are incomplete: ${silent} of the nodes did not answer.`;
+  if (old === 0) return undefined;
+  return `Rates, queues, topics and warnings are missing for ${old} of the nodes, whose version is too old.`;
+}
+
+function rowOf(member: MemberRecord, poller: Poller | undefined): NodeRow {
+  const { nodeId, addr, status, isDraining, labels } = member;
+  const { problem, findings } = isReachable(member) && poller || {};
+  const living = isDraining ? "draining" : problem === undefined ? "alive" : "silent";
+  return {
+    nodeId,
+    addr: addr || "this process",
+    state: status === "alive" ? living : status,
+    ...(labels !== undefined && { labels }),
+    problem,
+    findings: problem === undefined ? findings : undefined,
+  };
+}
+
+/** Shorter addresses first, so that host 9 comes before host 10. */
+function byAddress(one: NodeRow, other: NodeRow): number {
+  return one.addr.length - other.addr.length || compareText(one.addr, other.addr);
+}
+
+/** Keeps the first report of each death, because a node that joins later knows no details. */
+function deathsOf(all: readonly Findings[], members: readonly MemberRecord[]): DeathReport[] {
+  const living = new Set(members.filter(isReachable).map(({ nodeId }) => nodeId));
+  const reports = all.flatMap(({ deaths = [] }) => deaths).filter((one) => !living.has(one.nodeId));
+  const first = new Map(reports.sort(newestFirst).map((death) => [death.nodeId, death]));
+  return [...first.values()].sort(newestFirst);
+}
+
+/** Lists each death once, although every node logs it and may soon forget the line. */
+function warningsOf(
+  nodes: readonly NodeRow[],
+  deaths: readonly DeathReport[],
+): Pick<Snapshot, "warnings" | "hiddenWarnings"> {
+  const dead = new Set(deaths.map(({ nodeId }) => nodeId));
+  const reported = located(nodes, ({ warnings }) => warnings);
+  const kept = reported.filter((one) =>
+    one.message !== DEATH || !dead.has(`${one.fields["nodeId"]}`)
+  )
+    .sort((one, other) => one.at - other.at);
+  const forgotten =
+    sum(nodes, ({ findings }) => findings?.warningCount ?? findings?.warnings?.length) -
+    reported.length;
+  const hiddenWarnings = forgotten + Math.max(0, kept.length - MAX_LOGGED);
+  const shown = shorten(kept, MAX_LOGGED, ({ message }) => message);
+  const lines = deaths.map(({ at, ...fields }) => (
+    { at, level: "warn" as const, message: DEATH, fields, addr: fields.addr }
+  ));
+  return { warnings: [...shown, ...lines].reverse().sort(newestFirst), hiddenWarnings };
+}
+
+function totalsOf(all: readonly Findings[], groups: QueueFigures["groups"]): Totals {
+  return {
+    actors: sum(all, ({ matched }) => matched),
+    callsPerSecond: sum(all, ({ total }) => total?.callsPerSecond),
+    errorsPerSecond: sum(all, ({ total }) => total?.errorsPerSecond),
+    lag: sum(groups, ({ lag }) => lag),
+    failedJobs: sum(groups, ({ failed }) => failed),
+  };
+}
+
+function addQueues(shares: readonly QueueFigures[]): readonly QueueFigures[] {
+  return byName(shares).map(([name, parts]) => ({
+    name,
+    buckets: sum(parts, ({ buckets }) => buckets),
+    records: sum(parts, ({ records }) => records),
+    groups: byName(parts.flatMap(({ groups }) => groups)).map(([name, groups]) => ({
+      name,
+      lag: sum(groups, ({ lag }) => lag),
+      running: sum(groups, ({ running }) => running),
+      delayed: sum(groups, ({ delayed }) => delayed),
+      failed: sum(groups, ({ failed }) => failed),
+    })),
+  }));
+}
+
+function byName<T extends { readonly name: string }>(items: readonly T[]): [string, T[]][] {
+  return [...Map.groupBy(items, ({ name }) => name)].sort(([one], [other]) =>
+    compareText(one, other)
+  );
+}
+
+function located<T>(
+  nodes: readonly NodeRow[],
+  list: (findings: Findings) => readonly T[] | undefined,
+): Located<T>[] {
+  return nodes.flatMap(({ addr, findings }) =>
+    (findings && list(findings) || []).map((item) => ({ ...item, addr }))
+  );
+}
+
+function newest<T extends { readonly at: number }>(items: T[]): T[] {
+  return items.sort(newestFirst).slice(0, MAX_LOGGED);
+}
+
+function newestFirst(one: { readonly at: number }, other: { readonly at: number }): number {
+  return other.at - one.at;
+}

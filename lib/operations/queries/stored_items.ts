@@ -1,0 +1,48 @@
+/** The items of an entity's stored lists and maps. */
+
+import type { CallOptions } from "../../actors/actor/calls/call_options.ts";
+import type { InspectedEntity, ItemPage, ItemRequest } from "../../services/entity/protocol.ts";
+import { asError, isPulsingError } from "../../base/errors.ts";
+import type { ActorSystem } from "../../actors/system/actor_system.ts";
+import { HOSTS } from "./entity_queries.ts";
+
+export const PAGE_ITEMS = 20;
+const OLD_HOST = "Cannot read the items: the node of this key runs a version before 0.4.0";
+
+/** A list or a map with a page of its items, or with the reason why there is none. */
+export interface ShownCollection extends ItemPage {
+  readonly name: string;
+  readonly kind: "list" | "map";
+  /** The index of a list's oldest item. */
+  readonly first: number;
+  readonly error?: string;
+}
+
+/** Reads a page of each collection, or only of the one that the request names. */
+export async function collectionsOf(
+  system: ActorSystem,
+  className: string,
+  { key, nodeId, collections = [] }: InspectedEntity,
+  { name, after, limit = PAGE_ITEMS, ...options }: Partial<ItemRequest> & CallOptions,
+): Promise<ShownCollection[]> {
+  const host = (await system.resolve(HOSTS + className, { nodeId })).asAny().$with(options);
+  const heads = collections.filter((head) => name === undefined || head.name === name);
+  return await Promise.all(heads.map(async (head) => {
+    try {
+      return { ...head, ...await host["items"](key, { name: head.name, after, limit }) };
+    } catch (thrown) {
+      options.signal?.throwIfAborted();
+      const error = isPulsingError(thrown, "method-not-found") ? OLD_HOST : asError(thrown).message;
+      const size = head.kind === "list" ? head.length - head.first : undefined;
+      return { ...head, size, items: [], error };
+    }
+  }));
+}
+
+/** For example "list of 3 items, newest first". */
+export function collectionSummary({ kind, size, sizeAbove }: ShownCollection): string {
+  const known = size ?? sizeAbove;
+  if (!known) return known === 0 ? `empty ${kind}` : kind;
+  const items = `${size ?? `more than ${known}`} ${known === 1 ? "item" : "items"}`;
+  return `${kind} of ${items}${kind === "list" ? ", newest first" : ""}`;
+}

@@ -1,0 +1,187 @@
+/** Asks the nodes that host workflows about their runs. No code of a workflow runs for that. */
+
+import type { CallOptions } from "../../actors/actor/calls/call_options.ts";
+import { WORKFLOW_PREFIX } from "../../services/entity/key.ts";
+import { isPulsingError, PulsingRuntimeError } from "../../base/errors.ts";
+import type { ActorSystem } from "../../actors/system/actor_system.ts";
+import type {
+  AttemptStatus,
+  RunPause,
+  RunState,
+  RunStatus,
+  StepStatus,
+} from "../../services/workflow/workflow_types.ts";
+import { approvalStepOf } from "./agent_steps.ts";
+import { entityClasses, findClass } from "./entity_queries.ts";
+import type { ActorSearch } from "./node_lookup.ts";
+import { age, ago, duration } from "./number_formats.ts";
+import { runsIn, type Snapshot } from "./snapshot.ts";
+
+/** The tone of each state of a run, a step or an attempt. */
+export const RUN_TONES = {
+  "not-started": "dim",
+  queued: "warn",
+  running: "accent",
+  waiting: "warn",
+  paused: "bad",
+  done: "good",
+  failed: "bad",
+  lost: "bad",
+  interrupted: "dim",
+  cancelled: "dim",
+} as const;
+
+/** One workflow, on all nodes that answer. */
+export interface WorkflowRow {
+  readonly name: string;
+  readonly backend: string;
+  readonly hosts: number;
+  readonly runs: number;
+  readonly awake: number;
+  /** The paused runs that the nodes report; see {@link withPausedCounts}. */
+  readonly paused?: number;
+  /** The next time of its `schedule`, in milliseconds since 1970. */
+  readonly nextRunAt?: number;
+}
+
+/** A run, a step or an attempt. */
+export interface Span {
+  readonly startedAt?: number | undefined;
+  readonly endedAt?: number | undefined;
+}
+
+/** A run or a step, as far as {@link shownState} reads it. */
+export interface Stateful {
+  readonly state: RunState;
+  readonly paused?: RunPause | undefined;
+}
+
+/** All workflows, by name. */
+export async function workflowRows(
+  system: ActorSystem,
+  options: CallOptions,
+): Promise<WorkflowRow[]> {
+  const classes = await entityClasses(system, options, (name) => name.startsWith(WORKFLOW_PREFIX));
+  return classes.map(({ name, backend, hosts, awake, asleep, nextRunAt }) => ({
+    name: name.slice(WORKFLOW_PREFIX.length),
+    backend,
+    hosts,
+    runs: awake + asleep,
+    awake,
+    ...(nextRunAt !== undefined && { nextRunAt }),
+  }));
+}
+
+/** The next time of a workflow's schedule, as the id that its run will have; empty without one. */
+export function nextRunText({ nextRunAt }: WorkflowRow): string {
+  return nextRunAt === undefined ? "" : new Date(nextRunAt).toISOString();
+}
+
+/** Adds to each workflow the number of its paused runs. No storage is read for that. */
+export function withPausedCounts(rows: readonly WorkflowRow[], snapshot: Snapshot): WorkflowRow[] {
+  const counts = new Map(runsIn(snapshot, "pausedRuns").map(({ name, runs }) => [name, runs]));
+  return rows.map((row) => ({ ...row, paused: counts.get(row.name) ?? 0 }));
+}
+
+/** @throws {PulsingRuntimeError} kind `"actor-not-found"`: no node hosts the workflow. */
+export async function findWorkflow(
+  system: ActorSystem,
+  name: string,
+  search: ActorSearch,
+): Promise<void> {
+  await findClass(system, WORKFLOW_PREFIX + name, search).catch((error) => {
+    if (!isPulsingError(error, "actor-not-found")) throw error;
+    throw new PulsingRuntimeError(`Cannot find workflow "${name}": no node hosts it`, {
+      kind: error.kind,
+    });
+  });
+}
+
+/** The state that people see. For programs, a paused run is `"waiting"`. */
+export function shownState({ state, paused }: Stateful): RunState | "paused" {
+  return paused ? "paused" : state;
+}
+
+/** Says since when and why a run is paused. */
+export function pauseText({ at, error }: RunPause, now: number): string {
+  return `Paused ${ago(at, now)}. ${error}`;
+}
+
+/** How long something took, or has taken so far: `3 ms`, `4.2 s`, `3h`. */
+export function timeTaken({ startedAt, endedAt }: Span, now: number): string {
+  if (startedAt === undefined) return duration(undefined);
+  const ms = Math.max(0, (endedAt ?? now) - startedAt); // the clocks of nodes differ
+  return ms < 1 ? "<1 ms" : ms < 120_000 ? duration(ms) : age(ms);
+}
+
+/** A step's name, with its count from the second one on. The wait for an approval names its tool. */
+export function stepLabel(step: StepStatus): string {
+  return (approvalStepOf(step) ?? step.step).replace(/#1$/, "");
+}
+
+/** The names of the events that can end a wait. */
+export function eventsOfWait({ name, names }: StepStatus): readonly string[] {
+  return names ?? [name];
+}
+
+/** Whether a step is a wait that any of its events would end now. */
+export function isOpenWait({ waitingFor }: RunStatus, step: StepStatus): boolean {
+  if (step.kind !== "wait" || step.state !== "waiting") return false;
+  return eventsOfWait(step).every((name) => waitingFor.includes(name));
+}
+
+/** What an open step, sleep or wait is waiting for. */
+export function outlookOf(status: RunStatus, step: StepStatus, now: number): string | undefined {
+  const { kind, state, dueAt, isHeldBack, rateLimit } = step;
+  if (state !== "waiting") return undefined;
+  if (rateLimit !== undefined) return `waits for the rate limit ${rateLimit}`;
+  if (isHeldBack) return "held back: it takes turns with other steps that died with their process";
+  const isSent = (name: string) => status.untaken?.includes(name);
+  const hasEvent = eventsOfWait(step).some(isSent) && !isOpenWait(status, step);
+  if (kind === "wait" && hasEvent) return "its event has been sent";
+  if (approvalStepOf(step) !== undefined) return "waits for an approval";
+  const waiting = `waits for ${step.names ? "one of these events" : "this event"}`;
+  if (dueAt === undefined) return kind === "wait" ? waiting : undefined;
+  const verb = {
+    step: "next attempt",
+    sleep: "ends",
+    wait: `${waiting}, times out`,
+    child: "times out",
+  };
+  return `${verb[kind]} in ${age(Math.max(0, dueAt - now))}`;
+}
+
+/** Says that a run is still going on after its cancel. */
+export function pendingCancelOf(
+  { cancelledAt, endedAt }: RunStatus,
+  now: number,
+): string | undefined {
+  if (cancelledAt === undefined || endedAt !== undefined) return undefined;
+  return `Cancelled ${
+    age(Math.max(0, now - cancelledAt))
+  } ago. A cancel with force ends it at once.`;
+}
+
+/** Names the events that no wait has taken, so that a misspelt name is noticed. */
+export function untakenIn({ untaken }: RunStatus): string | undefined {
+  return untaken && `Sent, and not taken: ${untaken.map((name) => `"${name}"`).join(", ")}`;
+}
+
+/** What has gone wrong in a step, the oldest first. Repeated failures share a line. */
+export function failuresOf({ state, history, error }: StepStatus): string[] {
+  const failures: { text: string; times: number }[] = [];
+  for (const text of history.flatMap(failureOf)) {
+    const last = failures.at(-1);
+    if (last?.text === text) last.times++;
+    else failures.push({ text, times: 1 });
+  }
+  const lines = failures.map(({ text, times }) => times > 1 ? `${text} (${times} times)` : text);
+  const isTold = state === "cancelled" || failures.some(({ text }) => text === error);
+  return error === undefined || isTold ? lines : [...lines, error];
+}
+
+function failureOf({ state, error }: AttemptStatus): string[] {
+  if (state === "lost") return ["An attempt died with its process"];
+  if (state === "interrupted") return ["An attempt was interrupted"];
+  return error === undefined ? [] : [error];
+}

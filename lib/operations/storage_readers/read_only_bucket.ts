@@ -1,0 +1,89 @@
+/**
+ * A bucket's storage over a view. What its owner notes when it opens the bucket stays in memory.
+ *
+ * @module
+ */
+
+import { STATE_SUFFIX } from "../../services/queue/bucket_name.ts";
+import { LoggedTable } from "../../services/queue/state/logged_table.ts";
+import { MemoryTable } from "../../services/queue/state/memory_table.ts";
+import type { BucketOpening, BucketStorage } from "../../services/queue/storage.ts";
+import { storageError } from "../../services/queue/storage_error.ts";
+import type { BucketView, StorageReader } from "./storage_reader.ts";
+
+/** How often the log of the jobs is read, if a running owner compacts it meanwhile. */
+const MAX_REPLAYS = 5;
+
+const NO_BUCKET: BucketView = {
+  start: 0,
+  end: 0,
+  commits: new Map(),
+  read: () => [],
+  close: () => {},
+};
+
+/** Opens a bucket without taking it from its owner. One that does not exist is empty. */
+export async function openReadOnlyBucket(
+  reader: StorageReader,
+  opening: BucketOpening,
+): Promise<BucketStorage> {
+  // The jobs come first: those of a later moment would name records that the view lacks.
+  const table = reader.logsJobs ? await replayJobs(reader, opening) : new MemoryTable();
+  const view = await reader.viewBucket(opening) ?? NO_BUCKET;
+  table.load(view.rows ?? []);
+  return { ...storageOver(view, opening), openStateTable: () => table };
+}
+
+async function replayJobs(reader: StorageReader, opening: BucketOpening): Promise<MemoryTable> {
+  const second = { ...opening, queue: opening.queue + STATE_SUFFIX, purpose: "state" } as const;
+  for (let replays = 0; replays < MAX_REPLAYS; replays++) {
+    const view = await reader.viewBucket(second) ?? NO_BUCKET;
+    const table = new MemoryTable();
+    let isWhole = true;
+    const read: BucketView["read"] = async (offset, limits) => {
+      const batches = await view.read(offset, limits);
+      // Each batch of this log has one record.
+      isWhole &&= batches.at(-1)?.offset === offset + batches.length - 1;
+      return batches;
+    };
+    try {
+      await new LoggedTable(storageOver({ ...view, read }, second), table).replay();
+    } catch (error) {
+      if (isWhole) throw error;
+    } finally {
+      await view.close();
+    }
+    if (isWhole) return table;
+  }
+  throw storageError("read the jobs of", opening, {
+    kind: "storage-failed",
+    retryable: false,
+    state: "a running node changes them too fast, ask that node",
+  });
+}
+
+function storageOver(view: BucketView, opening: BucketOpening): BucketStorage {
+  const commits = new Map(view.commits);
+  const refuse = (): never => {
+    const state = "it is open for reading only";
+    throw storageError("change", opening, { kind: "unsupported", retryable: false, state });
+  };
+  return {
+    end: view.end,
+    read: (offset, limits) => view.read(offset, limits),
+    committed: (name) => commits.get(name) ?? 0,
+    commit(name, value) {
+      commits.set(name, value);
+    },
+    append: refuse,
+    flush: () => {},
+    close: () => view.close(),
+    upkeep: {
+      start: () => view.start,
+      commits: () => commits,
+      forget: refuse,
+      trim: () => {},
+      destroy: refuse,
+    },
+  };
+}

@@ -1,0 +1,62 @@
+/**
+ * Serves what a storage holds from a system of this process, without the code of the app.
+ *
+ * The system has no `storage` of its own. It gets each class and queue through a storage that cannot
+ * write and lists no timers, so nothing runs and nothing changes.
+ *
+ * @module
+ */
+
+import type { HoldList } from "../../base/contracts/holds.ts";
+import type { StorageOptions } from "../../base/contracts/storage_options.ts";
+import { entity } from "../../services/entity/entity.ts";
+import { HOLDS_CLASS, WORKFLOW_PREFIX } from "../../services/entity/key.ts";
+import { holdTextIn } from "../../services/entity/storage/hold_record.ts";
+import { openReadOnlyStorage } from "../../services/entity/storage/read_only_storage.ts";
+import { BackendStandIn } from "../../services/queue/backend_loading.ts";
+import type { ActorSystem } from "../../actors/system/actor_system.ts";
+import { storedListIn } from "../../actors/system/holds/hold_list.ts";
+import { hostOf, type ServiceHost } from "../../actors/system/services/service_host.ts";
+import { workflow } from "../../services/workflow/workflow.ts";
+import { openReadOnlyBucket } from "./read_only_bucket.ts";
+import { readerOf } from "./storage_reader.ts";
+
+/** Hosts a stored class until the system ends. Its host appears shortly afterwards. */
+export async function serveClass(
+  system: ActorSystem,
+  storage: StorageOptions,
+  name: string,
+): Promise<void> {
+  const { nodeId, clock, random, logger } = hostOf(system);
+  const opened = await openReadOnlyStorage(storage, { name, nodeId, clock, random, logger });
+  const options = { system, backend: () => opened };
+  if (!name.startsWith(WORKFLOW_PREFIX)) entity(class {}, { ...options, name });
+  else workflow(name.slice(WORKFLOW_PREFIX.length), withoutCode, options);
+}
+
+/** Opens all buckets of a stored queue until the system ends. */
+export async function serveQueue(
+  system: ActorSystem,
+  storage: StorageOptions,
+  name: string,
+): Promise<void> {
+  const reader = await readerOf(storage);
+  hostOf(system).service(BackendStandIn).open = (opening) => openReadOnlyBucket(reader, opening);
+  await system.queue.stats(name, storage);
+}
+
+/** Reads the holds of a storage that has their record. */
+export async function readHolds(host: ServiceHost, storage: StorageOptions): Promise<HoldList> {
+  const { nodeId, clock, random, logger } = host;
+  const opening = { name: HOLDS_CLASS, nodeId, clock, random, logger };
+  const opened = await openReadOnlyStorage(storage, opening);
+  try {
+    return storedListIn(await holdTextIn(opened));
+  } finally {
+    await opened.close();
+  }
+}
+
+function withoutCode(): never {
+  throw new Error("Cannot execute the run: this process lacks the code of its workflow");
+}

@@ -1,0 +1,65 @@
+/** Reads a storage past the nodes that may be using it: it takes no claim, and writes nothing. */
+
+import type { StorageOptions } from "../../base/contracts/storage_options.ts";
+import { HOLDS_CLASS } from "../../services/entity/key.ts";
+import { safeName } from "../../services/queue/bucket_file_path.ts";
+import type { BucketOpening, BucketStorage } from "../../services/queue/storage.ts";
+import type { ServiceHost } from "../../actors/system/services/service_host.ts";
+import { loadOutsideCalls } from "../../base/platform/async_scope.ts";
+
+/** A bucket as it was when it was opened. Records that are deleted later are skipped. */
+export interface BucketView extends Pick<BucketStorage, "end" | "read" | "close"> {
+  readonly start: number;
+  readonly commits: ReadonlyMap<string, number>;
+  /** The state of its jobs, unless the backend logs it. */
+  readonly rows?: Iterable<readonly [key: string, value: string]>;
+}
+
+/** What a storage holds, each list in order. */
+export interface StoredNames {
+  /** The entity classes, including those of workflows, chats and rate limits. */
+  readonly classes: readonly string[];
+  /** The queues, without the logs of their jobs. */
+  readonly queues: readonly string[];
+  /** The `safeName` of each other queue. On SQLite and NATS, 0.4.0 stored only that hash. */
+  readonly hashedQueues: readonly string[];
+  /** Set by {@link storedNames} if work was ever held. The record of the holds is no class. */
+  readonly hasHolds?: true;
+}
+
+/** One backend. Its functions fail with kind `"storage-failed"` if the storage cannot be read. */
+export interface StorageReader {
+  /** Whether the state of a bucket's jobs is in a second bucket. */
+  readonly logsJobs: boolean;
+  /** The names, in any order. A missing folder or schema has none. */
+  names(storage: StorageOptions, host: ServiceHost): StoredNames | Promise<StoredNames>;
+  /** Resolves with `undefined` if there is no such bucket. */
+  viewBucket(opening: BucketOpening): Promise<BucketView | undefined>;
+}
+
+/** @throws {TypeError} The backend is `"memory"`. */
+export async function readerOf({ backend }: StorageOptions): Promise<StorageReader> {
+  if (backend === "sqlite") return await loadOutsideCalls(() => import("./sqlite_reader.ts"));
+  if (backend === "postgres") return await loadOutsideCalls(() => import("./postgres_reader.ts"));
+  if (backend === "nats") return await loadOutsideCalls(() => import("./nats_reader.ts"));
+  throw new TypeError(`Cannot read the storage "${backend}": only its own process has its data`);
+}
+
+/** Lists the classes and queues of a storage. It creates nothing, and nodes may be running. */
+export async function storedNames(
+  storage: StorageOptions,
+  host: ServiceHost,
+): Promise<StoredNames> {
+  const { classes, queues, hashedQueues } = await (await readerOf(storage)).names(storage, host);
+  return {
+    ...(classes.includes(HOLDS_CLASS) && { hasHolds: true }),
+    classes: classes.filter((name) => name !== HOLDS_CLASS).sort(),
+    queues: queues.toSorted(),
+    hashedQueues: hashedQueues.toSorted(),
+  };
+}
+
+/** Whether a queue is among the stored ones. */
+export function hasQueue({ queues, hashedQueues }: StoredNames, name: string): boolean {
+  return queues.includes(name) || hashedQueues.includes(safeName(name));
+}

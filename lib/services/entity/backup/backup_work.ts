@@ -1,0 +1,326 @@
+/**
+ * The host's side of `keys`, `export` and `import`. None of them wakes an entity.
+ *
+ * @module
+ */
+
+import { isPulsingError, PulsingRuntimeError } from "../../../base/errors.ts";
+import { randomId } from "../../../base/platform/random.ts";
+import { itemsMissing, labelOf, malformedKey, notHere, storageFailed } from "../errors.ts";
+import { isKeyText } from "../key.ts";
+import { type CollectionHead, newFeatureOf } from "../storage/record_codec.ts";
+import { ABANDONED_MS, dropsOf, Staging } from "./staging.ts";
+import type { ItemChange, ItemQuery } from "../storage/entity_storage.ts";
+import { assertMethods } from "../storage/storage_methods.ts";
+import { earliest } from "../timer_schedule.ts";
+import {
+  batchBytes,
+  type EntityPart,
+  type Exported,
+  type Imported,
+  itemSize,
+  type ItemsPart,
+  type KeysRequest,
+  type Outcome,
+  sizeOf,
+} from "./transfer.ts";
+import type { BackupHost } from "./backup_host.ts";
+
+/** The keys in one page of a listing. */
+const PAGE_KEYS = 1_000;
+/** Items up to this size are stored with their record, in one write. */
+const UNSTAGED_BYTES = 8_192;
+
+/**
+ * Lists keys in pages.
+ *
+ * With the backend `"memory"`, each host lists only its own keys. Together the lists are complete
+ * only while all hosts see the same owners as the caller and no record is moving. Otherwise this
+ * throws.
+ */
+export async function* listKeys(
+  host: BackupHost,
+  { prefix, after, owners }: KeysRequest,
+): AsyncGenerator<string[], string[]> {
+  const { storage, definition: { name }, services: { nodeId } } = host;
+  assertMethods(storage, ["keys"], "keys() and export()");
+  const seen = host.owners.current;
+  const checkSettled = () => {
+    const isSame = host.owners.current === seen &&
+      `${seen.map((one) => one.nodeId)}` === `${owners}`;
+    if (host.mover && !(isSame && host.handover.isSettled)) throw notHere(name, nodeId);
+  };
+  checkSettled();
+  let page: string[] = [];
+  for await (const key of storage.keys(prefix, after)) {
+    page.push(key);
+    if (page.length < PAGE_KEYS) continue;
+    checkSettled();
+    yield page;
+    page = [];
+  }
+  checkSettled();
+  return page;
+}
+
+/** Copies entities in batches. Writes wait for the caller only if their entity exceeds a batch. */
+export async function* exportEntities(
+  host: BackupHost,
+  keys: readonly string[],
+): AsyncGenerator<Exported, Exported> {
+  const maxBytes = batchBytes(host.services.limits);
+  let parts: EntityPart[] = [];
+  let bytes = 0;
+  for (const [finished, key] of keys.entries()) {
+    let ownBytes = 0;
+    for await (const part of copy(host, key)) {
+      if (part.kind === "items" && ownBytes >= maxBytes) {
+        yield { parts, finished };
+        parts = [];
+        bytes = 0;
+        ownBytes = 0;
+      }
+      parts.push(part);
+      ownBytes += sizeOf(part);
+    }
+    bytes += ownBytes;
+    if (bytes < maxBytes) continue;
+    yield { parts, finished: finished + 1 };
+    parts = [];
+    bytes = 0;
+  }
+  return { parts, finished: keys.length };
+}
+
+async function* copy(host: BackupHost, key: string): AsyncGenerator<EntityPart> {
+  const { storage, codec, definition: { name }, services: { nodeId } } = host;
+  const hold = await holdOwn(host, key);
+  try {
+    const stored = await storage.load(key);
+    checkOwn(host, key); // in memory, the record may have left
+    if (stored === undefined) return;
+    const { collections = [] } = codec.fromRecord(stored.bytes, labelOf(name, key));
+    yield { kind: "entity", key, record: stored.bytes };
+    let lacking: string | undefined;
+    for (const [index, head] of collections.entries()) {
+      const count = yield* itemsOf(host, key, { index, head, revision: stored.revision });
+      if (count < head.length - head.first) lacking ??= head.name;
+    }
+    // Writes on this node are held, but another node may have written meanwhile.
+    const isSame = collections.length === 0 || await revisionOf(host, key) === stored.revision;
+    if (!isSame) throw notHere(name, nodeId);
+    if (lacking !== undefined) throw itemsMissing(lacking, labelOf(name, key));
+    yield { kind: "done" };
+  } finally {
+    hold[Symbol.dispose]();
+  }
+}
+
+/** Yields the items of one collection in batches, and returns their number. */
+async function* itemsOf(
+  host: BackupHost,
+  key: string,
+  { index, head, revision }: { index: number; head: CollectionHead; revision: number },
+): AsyncGenerator<ItemsPart, number> {
+  const { storage, services: { limits } } = host;
+  assertMethods(storage, ["readItems"], "stored collections");
+  const query: ItemQuery = head.kind === "list"
+    ? { kind: "list", collection: head.id, from: head.first, to: head.length }
+    : { kind: "map", collection: head.id, prefix: "", after: undefined, limit: Infinity };
+  let keys: (number | string)[] = [];
+  let values: Uint8Array[] = [];
+  let bytes = 0;
+  let count = 0;
+  for await (const item of storage.readItems(key, query, revision)) {
+    count++;
+    keys.push(item.key);
+    values.push(item.bytes);
+    bytes += itemSize(item.key, item.bytes.length);
+    if (bytes < batchBytes(limits)) continue;
+    yield { kind: "items", collection: index, keys, values };
+    checkOwn(host, key);
+    keys = [];
+    values = [];
+    bytes = 0;
+  }
+  if (keys.length > 0) yield { kind: "items", collection: index, keys, values };
+  return count;
+}
+
+/**
+ * Imports one entity. Each `yield` asks for more items, and gets `undefined` after the last.
+ *
+ * The items are staged under new ids, so they are invisible until the record refers to them.
+ */
+export async function* importEntity(
+  host: BackupHost,
+  { key, record, items }: Imported,
+  replace: boolean,
+): AsyncGenerator<undefined, Outcome, ItemsPart[] | undefined> {
+  const { storage, codec, definition: { name }, services: { random, clock } } = host;
+  const given = codec.fromRecord(record, labelOf(name, key));
+  const heads = given.collections?.map((head) => ({ ...head, id: randomId(random) }));
+  const content = { ...given, ...heads && { collections: heads } };
+  const feature = newFeatureOf(content);
+  if (feature !== undefined) host.owners.requireUpgraded(feature);
+  if (heads) assertMethods(storage, ["commit", "readItems", "stageItems"], "stored collections");
+  const hold = await holdOwn(host, key);
+  const staging = new Staging(storage, key, clock);
+  try {
+    const old = await storage.load(key);
+    if (old !== undefined && !replace) return "skipped";
+    const toPuts = (parts: ItemsPart[]) => parts.flatMap((part) => putsOf(part, heads ?? []));
+    const isSmall = items.reduce((sum, part) => sum + sizeOf(part), 0) <= UNSTAGED_BYTES;
+    let puts = toPuts(items);
+    let more = yield;
+    while (more !== undefined || (!isSmall && puts.length > 0)) {
+      checkOwn(host, key);
+      await staging.add([...puts, ...toPuts(more ?? [])]);
+      puts = [];
+      if (more) more = yield;
+    }
+    const replaced = old === undefined ? [] : headsIn(host, old.bytes).map(({ id }) => id);
+    const changes = [...dropsOf([...replaced, ...await staging.others()]), ...puts];
+    checkOwn(host, key);
+    const next = codec.toRecord(content);
+    const expected = old?.revision ?? 0;
+    staging.isNamed = true; // if the outcome of the write is unknown, its items must stay
+    const revision = heads || changes.length > 0
+      ? await storage.commit?.(key, { ...next, changes }, expected)
+      : await storage.store(key, next, expected);
+    if (revision !== undefined && await staging.finish(revision, expected)) {
+      host.onImported(key, content, revision);
+      return "stored";
+    }
+    staging.isNamed = false;
+    throw notHere(name, host.services.nodeId);
+  } catch (error) {
+    throw storageFailed("import", labelOf(name, key), error);
+  } finally {
+    hold[Symbol.dispose]();
+    await staging.discard();
+  }
+}
+
+/** Imports complete entities concurrently, so that their waits for the storage overlap. */
+export function importEntities(
+  host: BackupHost,
+  entities: readonly Imported[],
+  replace: boolean,
+): Promise<(Outcome | "elsewhere")[]> {
+  return Promise.all(entities.map(async (entity) => {
+    const work = importEntity(host, entity, replace);
+    try {
+      let step = await work.next();
+      while (!step.done) step = await work.next();
+      return step.value;
+    } catch (error) {
+      if (isPulsingError(error, "not-owner")) return "elsewhere";
+      throw error;
+    }
+  }));
+}
+
+/**
+ * Drops what crashed imports have staged for the keys of this host. Never rejects.
+ *
+ * A key may move meanwhile and be imported on another node. So the staged ids are collected first,
+ * and are dropped only if a second listing still shows the key as abandoned.
+ */
+export async function sweepStaged(host: BackupHost): Promise<void> {
+  const { storage, owners, services: { clock } } = host;
+  const before = clock.wallTime() - ABANDONED_MS;
+  const report = (error: unknown) => {
+    if (host.closed.aborted || isPulsingError(error, "not-owner")) return;
+    host.warn("the items of a crashed import cannot be removed", { error });
+  };
+  try {
+    const noted = new Map<string, Set<string>>();
+    for await (const key of storage.stagedKeys?.(before) ?? []) {
+      if (owners.isOwn(key)) noted.set(key, new Set(await storage.stagedCollections?.(key)));
+    }
+    if (noted.size === 0) return;
+    for await (const key of storage.stagedKeys?.(before) ?? []) {
+      const ids = noted.get(key);
+      if (ids !== undefined) await dropUnnamed(host, key, ids).catch(report);
+    }
+  } catch (error) {
+    report(error);
+  }
+}
+
+/**
+ * Drops those of the staged collections `ids` that the record of a key does not refer to.
+ *
+ * If there is a record, the drop is a commit with a new revision. So when it races with the commit
+ * of an import, one of the two is refused.
+ */
+async function dropUnnamed(host: BackupHost, key: string, ids: Set<string>): Promise<void> {
+  const { storage, codec, definition: { name } } = host;
+  const hold = await holdOwn(host, key);
+  try {
+    const stored = await storage.load(key);
+    if (stored === undefined) await storage.stageItems?.(key, dropsOf(ids));
+    else {
+      const { collections = [], timers } = codec.fromRecord(stored.bytes, labelOf(name, key));
+      const changes = dropsOf(ids.difference(new Set(collections.map(({ id }) => id))));
+      if (changes.length > 0) {
+        if (host.slots.has(key)) return; // a new revision would fail its running call
+        const record = { bytes: stored.bytes, dueAt: earliest(timers)?.dueAt, changes };
+        if (await storage.commit?.(key, record, stored.revision) === undefined) return;
+      }
+    }
+    checkOwn(host, key); // if the key has moved, its new owner may be staging by now
+    await storage.endStaging?.(key);
+  } finally {
+    hold[Symbol.dispose]();
+  }
+}
+
+/** The changes that store some items of the collections of a record. */
+export function putsOf(
+  { collection, keys, values }: ItemsPart,
+  heads: readonly CollectionHead[],
+): ItemChange[] {
+  const head = heads[collection];
+  return values.map((bytes, n) => {
+    const key = keys[n] ?? NaN;
+    const fits = head?.kind === "map" ? typeof key === "string" : Number.isSafeInteger(key);
+    if (head && fits && bytes instanceof Uint8Array) {
+      return { kind: "put", collection: head.id, key, bytes };
+    }
+    throw new PulsingRuntimeError("Cannot import the items: they are malformed", {
+      kind: "invalid-message",
+    });
+  });
+}
+
+/**
+ * Returns the collections of a record, or none if it is damaged: an import may replace such a
+ * record.
+ */
+function headsIn({ codec }: BackupHost, record: Uint8Array): readonly CollectionHead[] {
+  try {
+    return codec.fromRecord(record, "").collections ?? [];
+  } catch {
+    return [];
+  }
+}
+
+/**
+ * Holds back the writes of a key until the result is disposed. Throws if this node is not the
+ * owner.
+ */
+async function holdOwn(host: BackupHost, key: string): Promise<Disposable> {
+  if (!isKeyText(key)) throw malformedKey();
+  if (await host.handover.untilFree(key)) return await host.holds.hold(key);
+  throw notHere(host.definition.name, host.services.nodeId);
+}
+
+function checkOwn({ owners, services }: BackupHost, key: string): void {
+  if (!owners.isOwn(key)) throw notHere(owners.name, services.nodeId);
+}
+
+async function revisionOf({ storage }: BackupHost, key: string): Promise<number | undefined> {
+  return await (storage.revision?.(key) ?? (await storage.load(key))?.revision);
+}

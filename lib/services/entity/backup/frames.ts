@@ -1,0 +1,168 @@
+/**
+ * The bytes of exports and backups: a line that names the format and its version, and then frames.
+ *
+ * ```text
+ * 4 bytes   the length of the part, big-endian like all numbers here
+ * 4 bytes   CRC-32 of that length and of the number of the frame, counted from 0 in 4 bytes
+ * 4 bytes   CRC-32 of the part
+ * the part  in the codec of the wire
+ * ```
+ *
+ * The last part has the kind `"end"`. A missing, repeated or damaged frame fails a checksum.
+ *
+ * @module
+ */
+
+import { checksumOf } from "../../../base/platform/checksum.ts";
+import type { RecordCodec } from "../storage/record_codec.ts";
+
+/** The length and the two checksums before each part. */
+const HEAD_BYTES = 12;
+
+/** A format that consists of frames, with the errors of its reader. */
+export interface FrameFormat {
+  /** The first line without its version, such as `"pulsing entities "`. */
+  readonly name: string;
+  damaged(how: "damaged before" | "cut off at", position: number): Error;
+  foreign(what: "later version" | "other format"): Error;
+}
+
+/** Makes the bytes of one file. */
+export class FrameWriter<Part> {
+  readonly #codec: RecordCodec;
+  readonly #name: string;
+  #frames = 0;
+
+  /** @param name See {@link FrameFormat.name}. */
+  constructor(codec: RecordCodec, name: string) {
+    this.#codec = codec;
+    this.#name = name;
+  }
+
+  /** The bytes of the next parts. */
+  write(parts: readonly Part[]): Uint8Array {
+    const start = this.#frames === 0 ? [new TextEncoder().encode(firstLineOf(this.#name))] : [];
+    const all = start.concat(parts.map((part) => this.#frame(part)));
+    return all.length === 1 && all[0] ? all[0] : joined(all);
+  }
+
+  #frame(part: Part): Uint8Array<ArrayBuffer> {
+    const frame = this.#codec.encode(part, HEAD_BYTES) as Uint8Array<ArrayBuffer>; // a fresh copy
+    const head = viewOf(frame);
+    const body = frame.subarray(HEAD_BYTES);
+    head.setUint32(0, body.length);
+    head.setUint32(4, headChecksum(body.length, this.#frames));
+    this.#frames++;
+    head.setUint32(8, checksumOf([body]));
+    return frame;
+  }
+}
+
+/** Reads the parts of one file. */
+export class FrameReader<Part extends { readonly kind: string }> {
+  /** How many bytes have been read. */
+  position = 0;
+  readonly #codec: RecordCodec;
+  readonly #more: () => Promise<Uint8Array | undefined>;
+  readonly #format: FrameFormat;
+  #rest: Uint8Array = new Uint8Array();
+  #frames = 0;
+
+  /** @param more Returns the next bytes, or `undefined` at their end. */
+  constructor(
+    codec: RecordCodec,
+    more: () => Promise<Uint8Array | undefined>,
+    format: FrameFormat,
+  ) {
+    this.#codec = codec;
+    this.#more = more;
+    this.#format = format;
+  }
+
+  /** @throws The errors of the format. */
+  async read(): Promise<Part> {
+    if (this.position === 0) await this.#expectFirstLine();
+    const head = viewOf(await this.#takeAll(HEAD_BYTES));
+    const length = head.getUint32(0);
+    if (head.getUint32(4) !== headChecksum(length, this.#frames)) throw this.damaged();
+    this.#frames++;
+    const body = await this.#takeAll(length);
+    if (head.getUint32(8) !== checksumOf([body])) throw this.damaged();
+    const part = this.#codec.decode(body) as Part; // `FrameWriter` wrote it
+    if (part?.kind === "end") await this.#expectEnd();
+    return part;
+  }
+
+  damaged(how: "damaged before" | "cut off at" = "damaged before"): Error {
+    return this.#format.damaged(how, this.position);
+  }
+
+  /** A line that is only cut off fails at the first frame. */
+  async #expectFirstLine(): Promise<void> {
+    const { name } = this.#format;
+    const expected = firstLineOf(name);
+    const line = String.fromCharCode(...await this.#take(expected.length));
+    if (expected.startsWith(line)) return;
+    throw this.#format.foreign(line.startsWith(name) ? "later version" : "other format");
+  }
+
+  /**
+   * Checks that only zeros follow. `fs.writeFile` of Bun 1.4 appends some to a stream with large
+   * chunks.
+   */
+  async #expectEnd(): Promise<void> {
+    while (true) {
+      const rest = await this.#take(1 + this.#rest.length);
+      if (rest.length === 0) return;
+      if (rest.some((byte) => byte !== 0)) throw this.damaged();
+    }
+  }
+
+  async #takeAll(length: number): Promise<Uint8Array> {
+    const bytes = await this.#take(length);
+    if (bytes.length < length) throw this.damaged("cut off at");
+    return bytes;
+  }
+
+  /** Reads `length` bytes, or fewer at the end of the input. */
+  async #take(length: number): Promise<Uint8Array> {
+    if (this.#rest.length < length) {
+      const chunks = [this.#rest];
+      for (let have = this.#rest.length; have < length;) {
+        const chunk = await this.#more();
+        if (chunk === undefined) break;
+        chunks.push(chunk);
+        have += chunk.length;
+      }
+      this.#rest = joined(chunks);
+    }
+    const bytes = this.#rest.subarray(0, length);
+    this.#rest = this.#rest.subarray(length);
+    this.position += bytes.length;
+    return bytes;
+  }
+}
+
+function firstLineOf(name: string): string {
+  return `${name}1\n`;
+}
+
+function headChecksum(length: number, frame: number): number {
+  const bytes = new Uint8Array(8);
+  viewOf(bytes).setBigUint64(0, BigInt(length) << 32n | BigInt(frame >>> 0));
+  return checksumOf([bytes]);
+}
+
+function viewOf({ buffer, byteOffset, length }: Uint8Array): DataView {
+  return new DataView(buffer, byteOffset, length);
+}
+
+function joined(chunks: readonly Uint8Array[]): Uint8Array {
+  const all = new Uint8Array(chunks.reduce((sum, { length }) => sum + length, 0));
+  let offset = 0;
+  for (const chunk of chunks) {
+    all.set(chunk, offset);
+    offset += chunk.length;
+  }
+  return all;
+}

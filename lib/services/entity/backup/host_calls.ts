@@ -1,0 +1,83 @@
+/**
+ * The calls of one `keys`, `export` or `import` to the hosts of a class.
+ *
+ * @module
+ */
+
+import { isPulsingError } from "../../../base/errors.ts";
+import { isWorthRepeating } from "../../../base/failed_calls.ts";
+import { sleep } from "../../../base/platform/clock.ts";
+import { type KnownHost, type KnownHosts, searchPauses } from "../ownership/known_hosts.ts";
+import type { Step } from "./transfer.ts";
+
+/** How long one step may take on a host. */
+const STEP_MS = 120_000;
+
+/** Sends calls, and waits while keys move. */
+export class HostCalls {
+  readonly owners: KnownHosts;
+  readonly signal: AbortSignal;
+  readonly #pauses = searchPauses();
+  #stuckSince: number | undefined = undefined;
+
+  constructor(owners: KnownHosts, signal: AbortSignal | undefined) {
+    this.owners = owners;
+    this.signal = AbortSignal.any([owners.services.ended, ...signal ? [signal] : []]);
+  }
+
+  /** Waits until the class has hosts, and returns them. */
+  async hosts(): Promise<readonly KnownHost[]> {
+    while (this.owners.current.length === 0) await this.pauseAfter(undefined);
+    this.owners.requireUpgraded("keys(), export() and import()");
+    return this.owners.current;
+  }
+
+  /** Calls a method of `HostActor`. `R` must be the type that the method returns. */
+  async ask<R>({ target }: KnownHost, method: string, ...args: unknown[]): Promise<R> {
+    this.signal.throwIfAborted();
+    return await target.ask(method, args, { timeoutMs: STEP_MS, signal: this.signal }) as R;
+  }
+
+  /** Starts a cursor, and yields its steps. Leaving the loop ends it. */
+  async *steps<T>(host: KnownHost, method: string, request: unknown): AsyncGenerator<T, void> {
+    let step = await this.ask<Step<T>>(host, method, request);
+    try {
+      while (step.cursor !== undefined) {
+        yield step.value;
+        step = await this.ask(host, "resume", step.cursor);
+      }
+      yield step.value;
+    } finally {
+      await this.end(host, step.cursor);
+    }
+  }
+
+  /** Ends a cursor, even after an abort. If its host is unreachable, the cursor expires there. */
+  async end({ target }: KnownHost, cursor: number | undefined): Promise<void> {
+    if (cursor === undefined) return;
+    await target.ask("end", [cursor], { timeoutMs: 5_000 }).catch(() => {});
+  }
+
+  /** Notes that the work has advanced. */
+  onProgress(): void {
+    this.#stuckSince = undefined;
+    this.#pauses.reset();
+  }
+
+  /**
+   * Waits before the next attempt.
+   *
+   * @throws The error, unless it means that keys are moving and the work has made progress
+   * recently.
+   */
+  async pauseAfter(error: unknown): Promise<void> {
+    const { clock } = this.owners.services;
+    if (error !== undefined && !isWorthRepeating(error, "entity.backup")) throw error;
+    const now = clock.now();
+    this.#stuckSince ??= now;
+    const waitedMs = now - this.#stuckSince;
+    const reason = this.owners.reasonToGiveUp(waitedMs, isPulsingError(error) ? error : undefined);
+    if (reason !== undefined) throw reason;
+    await sleep(clock, this.#pauses.next(), this.signal);
+  }
+}

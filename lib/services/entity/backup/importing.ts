@@ -1,0 +1,184 @@
+/**
+ * The caller's side of `import`.
+ *
+ * Small entities travel whole, many in one call. A large one goes to its owner piece by piece.
+ *
+ * @module
+ */
+
+import { PulsingRuntimeError } from "../../../base/errors.ts";
+import { isElsewhere } from "../../../base/failed_calls.ts";
+import { labelOf, notHere } from "../errors.ts";
+import type { KnownHost } from "../ownership/known_hosts.ts";
+import type { ImportOptions, ImportResult } from "./entity_management.ts";
+import { RecordCodec } from "../storage/record_codec.ts";
+import {
+  batchBytes,
+  type Imported,
+  type Outcome,
+  type Part,
+  sizeOf,
+  type Step,
+} from "./transfer.ts";
+import { ExportReader, nextChunk } from "./export_format.ts";
+import type { HostCalls } from "./host_calls.ts";
+
+/** The most small entities in one call. */
+const BATCH_ENTITIES = 256;
+
+/** One import. */
+export class Import {
+  readonly #calls: HostCalls;
+  readonly #options: ImportOptions;
+  readonly #reader: ExportReader;
+  readonly #maxBytes: number;
+  readonly #counts = { stored: 0, skipped: 0 };
+  #batch: Imported[] = [];
+  #batchBytes = 0;
+
+  constructor(calls: HostCalls, chunks: AsyncIterator<unknown>, options: ImportOptions) {
+    const { refs, limits } = calls.owners.services;
+    this.#calls = calls;
+    this.#options = options;
+    this.#maxBytes = batchBytes(limits);
+    const more = () => nextChunk(chunks, calls.signal, "import");
+    this.#reader = new ExportReader(new RecordCodec(refs), more);
+  }
+
+  async run(): Promise<ImportResult> {
+    const head = await this.#reader.read();
+    if (head.kind !== "head") throw this.#reader.damaged();
+    this.#checkName(head.name);
+    try {
+      let part = await this.#reader.read();
+      while (part.kind !== "end") {
+        if (part.kind !== "entity") throw this.#reader.damaged();
+        part = await this.#readEntity(
+          { key: part.key, record: part.record, items: [] },
+          sizeOf(part),
+        );
+      }
+    } finally {
+      await this.#flush(); // after damage too: the complete entities before it are stored
+    }
+    return this.#counts;
+  }
+
+  #checkName(exported: string): void {
+    const { name } = this.#calls.owners;
+    if (exported === (this.#options.from ?? name)) return;
+    throw new PulsingRuntimeError(
+      `Cannot import into "${name}": the export is of "${exported}", set "from" to that name to import it anyway`,
+      { kind: "not-decodable" },
+    );
+  }
+
+  /** Reads the rest of an entity and queues or sends it. Returns the part after the entity. */
+  async #readEntity(entity: Imported, bytes: number): Promise<Part> {
+    let part = await this.#reader.read();
+    while (part.kind === "items") {
+      entity.items.push(part);
+      bytes += sizeOf(part);
+      if (bytes >= this.#maxBytes) return await this.#sendLarge(entity);
+      part = await this.#reader.read();
+    }
+    if (part.kind !== "done") return part;
+    this.#batch.push(entity);
+    this.#batchBytes += bytes;
+    const isFull = this.#batchBytes >= this.#maxBytes || this.#batch.length >= BATCH_ENTITIES;
+    if (isFull) await this.#flush();
+    return await this.#reader.read();
+  }
+
+  async #flush(): Promise<void> {
+    const calls = this.#calls;
+    const left = new Set(this.#batch);
+    this.#batch = [];
+    this.#batchBytes = 0;
+    while (left.size > 0) {
+      await calls.hosts();
+      const [group] = Map.groupBy(left, ({ key }) => calls.owners.of(key));
+      const [owner, entities] = group ?? [];
+      if (owner === undefined || entities === undefined) continue;
+      try {
+        const request = { entities, replace: this.#options.replace };
+        const outcomes = await calls.ask<(Outcome | "elsewhere")[]>(owner, "importMany", request);
+        for (const [index, entity] of entities.entries()) {
+          if (this.#count(outcomes[index])) left.delete(entity);
+        }
+        this.#report();
+        if (outcomes.includes("elsewhere")) throw notHere(calls.owners.name, owner.nodeId);
+      } catch (error) {
+        await calls.pauseAfter(error);
+      }
+    }
+  }
+
+  /** Sends a large entity piece by piece. Returns the part after the entity. */
+  async #sendLarge(entity: Imported): Promise<Part> {
+    await this.#flush();
+    const { owner, step: first } = await this.#begin(entity);
+    let step = first;
+    const send = async (input: unknown) => {
+      if (step.cursor === undefined) return; // the entity is skipped
+      step = await this.#calls.ask<typeof step>(owner, "resume", step.cursor, input).catch(
+        (error) => {
+          throw isElsewhere(error)
+            ? interrupted(labelOf(this.#calls.owners.name, entity.key), error)
+            : error;
+        },
+      );
+    };
+    try {
+      let part = await this.#reader.read();
+      while (part.kind === "items") {
+        await send([part]);
+        this.#report();
+        part = await this.#reader.read();
+      }
+      if (part.kind !== "done") return part;
+      await send(undefined);
+      this.#count(step.value);
+      this.#report();
+      return await this.#reader.read();
+    } finally {
+      await this.#calls.end(owner, step.cursor);
+    }
+  }
+
+  async #begin(entity: Imported): Promise<{ owner: KnownHost; step: Step<Outcome | undefined> }> {
+    const calls = this.#calls;
+    const request = { entity, replace: this.#options.replace };
+    while (true) {
+      await calls.hosts();
+      const owner = calls.owners.of(entity.key);
+      try {
+        if (owner !== undefined) {
+          return { owner, step: await calls.ask(owner, "importOne", request) };
+        }
+      } catch (error) {
+        await calls.pauseAfter(error);
+      }
+    }
+  }
+
+  /** Counts an outcome. Returns whether the entity is finished. */
+  #count(outcome: Outcome | "elsewhere" | undefined): boolean {
+    if (outcome === undefined || outcome === "elsewhere") return false;
+    this.#counts[outcome]++;
+    this.#calls.onProgress();
+    return true;
+  }
+
+  #report(): void {
+    const { stored, skipped } = this.#counts;
+    this.#options.onProgress?.({ entities: stored + skipped, bytes: this.#reader.position });
+  }
+}
+
+function interrupted(actor: string, cause: unknown): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    `Cannot import ${actor}: its key has moved or its bytes came too slowly, run the import again`,
+    { kind: "not-owner", retryable: true, actor, cause },
+  );
+}

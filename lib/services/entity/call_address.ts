@@ -1,0 +1,122 @@
+/**
+ * How a call names its key on the wire. No other file knows this form.
+ *
+ * A call to an entity travels as an ask to the host of its class, with the address `<ticket> <key>`.
+ * That is the header `:key`, or the last argument of a method whose name begins with `@`.
+ *
+ * Once a host has refused a call, it refuses all later calls with the same address, so that none
+ * overtakes the refused one. The sender resends them in order, with a new ticket.
+ *
+ * @module
+ */
+
+import type { ActorTarget } from "../../actors/actor/actor_ref.ts";
+import type { CallHeaders, Envelope } from "../../actors/actor/calls/envelope.ts";
+import type { CellNode } from "../../actors/actor/cell/cell_node.ts";
+import type { EntityCall } from "./entity_target.ts";
+
+/**
+ * The header with the address. Telemetry uses it to distinguish calls to entities from calls to
+ * their host.
+ */
+const HEADER = ":key";
+/** The prefix of a method whose last argument is the address. */
+const MARK = "@";
+/** Refused addresses are remembered in two generations of this size. */
+const MAX_REFUSED = 8_192;
+/** The most texts in each cache of conversions, and the greatest length of a cached text. */
+const MAX_REMEMBERED = 256;
+
+/** The address of a call that has arrived. */
+export interface CallAddress {
+  /** Not checked yet: it may come from another node. */
+  readonly key: string;
+  readonly headers: CallHeaders & { readonly [HEADER]: string };
+}
+
+/** The address that a sender gives its calls to a key, until one of them is refused. */
+export function addressOf(ticket: string, key: string): string {
+  return `${ticket} ${key}`;
+}
+
+/**
+ * Sends a call to a host.
+ *
+ * A header makes a call about a quarter slower (`bench/entity_bench.ts`). So the address goes into
+ * the arguments, unless an interceptor or a trace of the sender would see that change.
+ */
+export function askHost(
+  { interceptors, observer }: CellNode,
+  host: ActorTarget,
+  address: string,
+  { method, payload, options, onRefused }: Omit<EntityCall, "key">,
+): Promise<unknown> {
+  const isWatched = interceptors !== undefined || observer !== undefined;
+  try {
+    if (method !== undefined && Array.isArray(payload) && (!isWatched || method[0] === MARK)) {
+      return host.ask(marked(method), [...payload, address], options, onRefused);
+    }
+    const headers = { ...options?.headers, [HEADER]: address };
+    return host.ask(method, payload, { ...options, headers }, onRefused);
+  } catch (error) {
+    return Promise.reject(error);
+  }
+}
+
+/**
+ * Reads the address of a message to a host, and restores the method and arguments of its sender.
+ *
+ * @returns `undefined` if the message is for the host itself.
+ */
+export function takeAddress(envelope: Envelope): CallAddress | undefined {
+  const { method, payload, headers } = envelope;
+  const isMarked = method?.[0] === MARK && Array.isArray(payload);
+  const text: unknown = isMarked ? payload.pop() : headers?.[HEADER];
+  if (typeof text !== "string") return undefined;
+  const address = parsed(text);
+  if (!isMarked) return address;
+  envelope.method = unmarked(method);
+  envelope.headers = headers === undefined ? address.headers : { ...headers, ...address.headers };
+  return address;
+}
+
+/** The addresses that a host has refused lately. */
+export class RefusedAddresses {
+  #newer = new Set<string>();
+  #older = new Set<string>();
+
+  /** @param envelope A call that {@link takeAddress} has read, or one of the host itself. */
+  add({ headers }: Envelope): void {
+    if (this.#newer.size >= MAX_REFUSED) {
+      this.#older = this.#newer;
+      this.#newer = new Set();
+    }
+    this.#newer.add(headers?.[HEADER] ?? "");
+  }
+
+  has({ headers: { [HEADER]: text } }: CallAddress): boolean {
+    return this.#newer.size > 0 && (this.#newer.has(text) || this.#older.has(text));
+  }
+}
+
+const marked = remembering((method) => MARK + method);
+const unmarked = remembering((method) => method.slice(MARK.length));
+const parsed = remembering((text): CallAddress => ({
+  key: text.slice(text.indexOf(" ") + 1),
+  headers: Object.freeze({ [HEADER]: text }),
+}));
+
+/**
+ * Caches the results of a conversion. A newly built string would be hashed again by the next map.
+ */
+function remembering<R>(convert: (text: string) => R): (text: string) => R {
+  const known = new Map<string, R>();
+  return (text) => {
+    let result = known.get(text);
+    if (result !== undefined) return result;
+    if (known.size >= MAX_REMEMBERED) known.clear();
+    result = convert(text);
+    if (text.length <= MAX_REMEMBERED) known.set(text, result);
+    return result;
+  };
+}

@@ -1,0 +1,238 @@
+/**
+ * The calls of one node to one key. They keep their order while the key moves.
+ *
+ * Calls go straight to the owner without waiting for each other. When one is refused, or the owner
+ * changes, later calls are held until all calls in flight have returned. Only a refused call is
+ * sent again, so none runs twice.
+ *
+ * @module
+ */
+
+import type { ActorTarget } from "../../../actors/actor/actor_ref.ts";
+import { type CallOptions, withCallOptions } from "../../../actors/actor/calls/call_options.ts";
+import { refused } from "../../../actors/actor/calls/refusal.ts";
+import { captureSender, type Sender } from "../../../actors/actor/current_call.ts";
+import { isPulsingError, PulsingRuntimeError, PulsingTimeoutError } from "../../../base/errors.ts";
+import { isElsewhere } from "../../../base/failed_calls.ts";
+import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
+import { addressOf, askHost } from "../call_address.ts";
+import type { EntityCall } from "../entity_target.ts";
+import { labelOf } from "../errors.ts";
+import { type KnownHosts, searchPauses } from "../ownership/known_hosts.ts";
+
+/** What the lanes of one class share. */
+export interface LaneRouter {
+  readonly services: ServiceHost;
+  readonly owners: KnownHosts;
+  /** A ticket that no host has refused yet; see `call_address.ts`. */
+  readonly ticket: string;
+  /** How many calls all lanes hold together. */
+  heldCalls: number;
+  /** Counts the calls that a shutdown waits for. */
+  countOpen(change: 1 | -1): void;
+  renewTicket(): void;
+  onIdle(lane: Lane): void;
+}
+
+/** A call that has not been answered. */
+interface OpenCall {
+  readonly call: EntityCall;
+  readonly serial: number;
+  readonly sender: Sender;
+  /** Whether a shutdown waits for it. */
+  isCounted: boolean;
+  /** The time of its first retry. */
+  retriedAt: number | undefined;
+  /** The host to which the last refusal has redirected a read-only call. */
+  formerOwner?: ActorTarget | undefined;
+}
+
+/**
+ * The reply of a sent call. It is boxed, so that a promise can resolve with it without awaiting it.
+ */
+type Sent = { readonly reply: Promise<unknown> };
+
+/** Sends, holds and resends the calls to one key. */
+export class Lane {
+  readonly key: string;
+  readonly #router: LaneRouter;
+  readonly #held = new Map<OpenCall, (sent: Sent) => void>();
+  readonly #pauses = searchPauses();
+  #address: string;
+  /** The host of the calls in flight; `undefined` after a refusal. */
+  #target: ActorTarget | undefined = undefined;
+  #inFlight = 0;
+  #serial = 0;
+  #refusal: Error | undefined = undefined;
+  #isPausing = false;
+
+  constructor(router: LaneRouter, key: string) {
+    this.#router = router;
+    this.key = key;
+    this.#address = addressOf(router.ticket, key);
+  }
+
+  get isIdle(): boolean {
+    return this.#inFlight === 0 && this.#held.size === 0 && !this.#isPausing;
+  }
+
+  /** @param call Its payload is a copy, which the caller cannot change. */
+  ask(call: EntityCall): Promise<unknown> {
+    const { services: { node }, owners } = this.#router;
+    const sender = captureSender(node, call.options);
+    // A loop outside of any actor must not prolong a shutdown with new calls.
+    const isCounted = sender.from !== undefined || !node.isDraining;
+    const open = { call, serial: this.#serial, sender, isCounted, retriedAt: undefined };
+    this.#serial++;
+    if (isCounted) this.#router.countOpen(1);
+    const target = owners.of(this.key)?.target;
+    const isInOrder = this.#held.size === 0 && (this.#inFlight === 0 || target === this.#target);
+    if (target !== undefined && isInOrder) return this.#send(open, target, call.options);
+    return this.#hold(open).finally(() => this.#onEnd(open));
+  }
+
+  #send(open: OpenCall, target: ActorTarget, options: CallOptions | undefined): Promise<unknown> {
+    const { method, payload } = open.call;
+    let isRefused = false;
+    const onRefused = (error: Error) => {
+      if (!isElsewhere(error)) return refused(error, open.call.onRefused);
+      isRefused = true;
+      open.formerOwner = this.#router.owners.namedIn(error);
+      this.#onRefusal(error);
+      return this.#hold(open);
+    };
+    this.#target = target;
+    this.#inFlight++;
+    const attempt = { method, payload, options, onRefused };
+    return askHost(this.#router.services.node, target, this.#address, attempt).then((value) => {
+      this.#onEnd(open);
+      if (!isRefused) this.#onAnswer();
+      return value;
+    }, (error) => {
+      this.#onEnd(open);
+      // A call with a stream in it cannot be repeated, so its refusal arrives as a failure.
+      if (isPulsingError(error, "not-owner")) this.#renewTicket();
+      if (!isRefused) this.#onAnswer();
+      throw this.#asCalled(error, open.call);
+    });
+  }
+
+  /**
+   * Restates the timeout of one attempt in the caller's terms.
+   *
+   * The original names the host actor, the method on the wire and only the time that was left.
+   */
+  #asCalled(error: unknown, { method = "ask", options }: EntityCall): unknown {
+    const isOfAttempt = error instanceof PulsingTimeoutError &&
+      error.actor === this.#router.owners.path;
+    if (!isOfAttempt) return error;
+    const subject = { actor: this.#label, ...(error.nodeId && { nodeId: error.nodeId }) };
+    return new PulsingTimeoutError(method, options?.timeoutMs ?? error.durationMs, subject);
+  }
+
+  #onEnd(open: OpenCall): void {
+    if (open.isCounted) this.#router.countOpen(-1);
+    open.isCounted = false;
+  }
+
+  #onAnswer(): void {
+    this.#inFlight--;
+    this.#refusal = undefined;
+    this.#pauses.reset();
+    this.#advance();
+  }
+
+  #onRefusal(error: Error): void {
+    this.#inFlight--;
+    this.#refusal = error;
+    this.#renewTicket();
+  }
+
+  #renewTicket(): void {
+    this.#target = undefined;
+    this.#router.renewTicket();
+    this.#address = addressOf(this.#router.ticket, this.key);
+  }
+
+  async #hold(open: OpenCall): Promise<unknown> {
+    const router = this.#router;
+    const { services: { limits }, owners } = router;
+    let sent: Sent;
+    try {
+      router.heldCalls++;
+      if (router.heldCalls > limits.maxPendingCalls) throw tooManyHeld(this.#label);
+      sent = await this.#whenSent(open) as Sent; // `#release` resolves with it
+    } catch (error) {
+      if (!isPulsingError(error) || !error.retryable) throw error;
+      const hasNoHost = error.kind === "timeout" && owners.current.length === 0;
+      sent = { reply: refused(hasNoHost ? owners.noHost() : error, open.call.onRefused) };
+    } finally {
+      router.heldCalls--;
+      this.#advance();
+    }
+    return await sent.reply;
+  }
+
+  #whenSent(open: OpenCall): Promise<unknown> {
+    const { clock, nodeId } = this.#router.services;
+    const { sender, call: { method: operation = "ask" } } = open;
+    const target = { path: undefined, actorId: this.#label, nodeId };
+    const options = sender.optionsLeft() ?? {};
+    return withCallOptions({ clock, options, operation, target, from: sender.from }, () => {
+      const reply = new Promise<Sent>((resolve) => this.#held.set(open, resolve));
+      this.#advance();
+      const cancel = () => {
+        this.#held.delete(open);
+      };
+      return { reply, cancel };
+    });
+  }
+
+  /** Once no call is in flight, sends the held calls after a pause or a change of the hosts. */
+  #advance(): void {
+    if (this.#inFlight > 0 || this.#isPausing) return;
+    if (this.#held.size === 0) return this.#router.onIdle(this);
+    const release = () => this.#release();
+    this.#isPausing = true;
+    this.#router.owners.changed(this.#pauses.next()).then(release, release);
+  }
+
+  #release(): void {
+    const target = this.#router.owners.of(this.key)?.target;
+    const inOrder = [...this.#held].sort(([one], [other]) => one.serial - other.serial);
+    // If all held calls were cancelled during the pause, newer ones may be in flight.
+    for (const [open, resolve] of this.#inFlight > 0 ? [] : inOrder) {
+      const reply = this.#retry(open, open.formerOwner ?? target);
+      if (reply === undefined) continue;
+      reply.catch(() => {}); // `#hold` awaits it a few microtasks later
+      resolve({ reply });
+      if (this.#held.has(open)) break; // refused at once: the others must not overtake it
+    }
+    this.#isPausing = false;
+    this.#advance();
+  }
+
+  /** Sends or fails a held call, and returns its reply; `undefined` if it must wait for a host. */
+  #retry(open: OpenCall, target: ActorTarget | undefined): Promise<unknown> | undefined {
+    const { services: { clock }, owners } = this.#router;
+    const { sender } = open;
+    const now = clock.now();
+    open.retriedAt ??= now;
+    const waitedMs = sender.timeLeft() === Infinity ? now - open.retriedAt : 0;
+    const failure = owners.reasonToGiveUp(waitedMs, this.#refusal);
+    if (failure !== undefined || target !== undefined) this.#held.delete(open);
+    if (failure !== undefined) return refused(failure, open.call.onRefused);
+    return target && sender.run(() => this.#send(open, target, sender.optionsLeft()));
+  }
+
+  get #label(): string {
+    return labelOf(this.#router.owners.name, this.key);
+  }
+}
+
+function tooManyHeld(actor: string): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    `Cannot call ${actor}: too many calls wait for an owner (limit "maxPendingCalls")`,
+    { kind: "limit-exceeded", retryable: true, actor },
+  );
+}

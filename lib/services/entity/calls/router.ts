@@ -1,0 +1,158 @@
+/** Sends the calls of one node to the entities of one class. */
+
+import type { ActorOperations } from "../../../actors/actor/actor_ref.ts";
+import { checkCallOptions } from "../../../actors/actor/calls/call_options.ts";
+import { Envelope } from "../../../actors/actor/calls/envelope.ts";
+import { CHANGES, DELETE } from "../../../actors/actor/classes/methods.ts";
+import { currentEnvelope, runAcrossTurns } from "../../../actors/actor/current_call.ts";
+import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
+import { addressOf, askHost } from "../call_address.ts";
+import type { CallRouter, EntityCall } from "../entity_target.ts";
+import { labelOf } from "../errors.ts";
+import { KnownHosts } from "../ownership/known_hosts.ts";
+import { PROBE } from "../protocol.ts";
+import { RecordCodec } from "../storage/record_codec.ts";
+import { openChanges } from "./changes.ts";
+import { Lane, type LaneRouter } from "./lane.ts";
+import { machineOf } from "../../../base/platform/clock.ts";
+import { ReplyStream } from "../../../actors/actor/reply_stream.ts";
+
+/** The most idle lanes that are kept. A new lane for each call makes a local call 30 % slower. */
+const KEPT_LANES = 256;
+
+/** Keeps a lane for each key with calls in flight. */
+export class Router implements CallRouter, LaneRouter {
+  readonly services: ServiceHost;
+  readonly owners: KnownHosts;
+  ticket = "";
+  heldCalls = 0;
+  readonly #lanes = new Map<string, Lane>();
+  readonly #idle = new Set<Lane>();
+  #codec: RecordCodec | undefined = undefined;
+  #tells = 0;
+  #openCalls = 0;
+  #allAnswered: PromiseWithResolvers<void> | undefined = undefined;
+
+  constructor(services: ServiceHost, name: string) {
+    this.services = services;
+    this.owners = new KnownHosts(this.services, name);
+    this.renewTicket();
+    services.onShutdown("deliver", () => this.#whenAnswered());
+  }
+
+  renewTicket(): void {
+    this.ticket = this.services.random.next().toString(36);
+  }
+
+  ask(call: EntityCall): Promise<unknown> {
+    const machine = machineOf(this.services.clock);
+    if (machine === undefined) return this.#ask(call);
+    // A proxy has no system before its call, so the simulator gets a target for this one call.
+    const { key } = call;
+    const target: Pick<ActorOperations, "ask" | "tell"> & { path: string } = {
+      path: labelOf(this.owners.name, key),
+      ask: (method, payload, options, onRefused) =>
+        this.#ask({ key, method, payload, options, onRefused }),
+      tell: () => this.tell(call),
+    };
+    machine.adoptTarget(target);
+    return target.ask(call.method, call.payload, call.options, call.onRefused);
+  }
+
+  #ask({ key, method, payload, options: given, onRefused }: EntityCall): Promise<unknown> {
+    const { node, refs } = this.services;
+    const options = node.withTimeout?.({ path: undefined, className: undefined }, given) ?? given;
+    if (method === CHANGES) {
+      this.#codec ??= new RecordCodec(refs);
+      return openChanges(this.owners, this.#codec, { key, payload, options, onRefused });
+    }
+    if (method === DELETE) this.owners.requireUpgraded("deletes");
+    if (method === PROBE && Array.isArray(payload) && typeof payload[0] === "object") {
+      // A probe bypasses the lane, which may be holding calls behind the one that is stuck.
+      const owner = this.owners.of(key)?.target;
+      if (owner === undefined) return Promise.reject(this.owners.noHost());
+      return askHost(node, owner, addressOf(PROBE, key), { method, payload, options, onRefused });
+    }
+    if (options !== undefined) checkCallOptions(options);
+    // The copy is needed because an argument may become part of the state, and because a refused
+    // call is resent with its original arguments.
+    const copy = method !== undefined && isFlatList(payload) ? payload : refs.copy(payload);
+    return this.#laneFor(key, method).ask({ key, method, payload: copy, options, onRefused });
+  }
+
+  /**
+   * Returns the lane for a call. A read-only call gets its own, so it delays no others during a
+   * move.
+   */
+  #laneFor(key: string, method: string | undefined): Lane {
+    if (this.owners.current[0]?.readOnly.includes(method ?? "")) return new Lane(this, key);
+    let lane = this.#lanes.get(key);
+    if (lane === undefined) {
+      lane = new Lane(this, key);
+      this.#lanes.set(key, lane);
+    }
+    return lane;
+  }
+
+  /** A tell travels as an ask, because only a refusal shows that the key has moved. */
+  async tell(call: EntityCall): Promise<void> {
+    const { key, method, options } = call;
+    const { logger, limits } = this.services.node;
+    const detached = new Envelope(undefined, undefined); // has the trace, but not the deadline
+    detached.sentDuring(currentEnvelope());
+    const endless = { ...options, timeoutMs: Infinity };
+    const reply = runAcrossTurns(detached, () => this.ask({ ...call, options: endless }));
+    const actor = labelOf(this.owners.name, key);
+    const handled = reply
+      .then((answer) => answer instanceof ReplyStream ? answer.cancel() : undefined)
+      .catch((error) => logger.error("a tell failed", { actor, method, error }))
+      .finally(() => {
+        this.#tells--;
+      });
+    // An entity that waited here for a tell to itself would wait forever.
+    const mayWait = detached.from?.cell?.entity === undefined;
+    this.#tells++;
+    if (this.#tells > limits.mailboxCapacity && mayWait) await handled;
+    else if (this.owners.current.length === 0) await this.#untilHosted(reply);
+  }
+
+  /**
+   * Waits until the class has a host. Rejects if the call fails first, as it does when none
+   * appears.
+   */
+  async #untilHosted(reply: Promise<unknown>): Promise<void> {
+    const answered = reply.then(() => true);
+    while (this.owners.current.length === 0) {
+      if (await Promise.race([answered, this.owners.changed().then(() => false)])) return;
+    }
+  }
+
+  countOpen(change: 1 | -1): void {
+    this.#openCalls += change;
+    if (this.#openCalls > 0) return;
+    this.#allAnswered?.resolve();
+    this.#allAnswered = undefined;
+  }
+
+  #whenAnswered(): Promise<void> | undefined {
+    if (this.#openCalls === 0 || this.owners.current.length === 0) return undefined;
+    this.#allAnswered ??= Promise.withResolvers();
+    return this.#allAnswered.promise;
+  }
+
+  onIdle(lane: Lane): void {
+    this.#idle.add(lane);
+    if (this.#idle.size <= KEPT_LANES) return;
+    for (const { key } of this.#idle) if (this.#lanes.get(key)?.isIdle) this.#lanes.delete(key);
+    this.#idle.clear();
+  }
+}
+
+/** Whether a list of arguments needs no copy. */
+function isFlatList(payload: unknown): boolean {
+  return Array.isArray(payload) && payload.every(isScalar);
+}
+
+function isScalar(value: unknown): boolean {
+  return typeof value === "string" || typeof value === "number" || typeof value === "boolean";
+}

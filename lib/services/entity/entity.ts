@@ -1,0 +1,303 @@
+/**
+ * `entity`, which declares a class with one actor per key.
+ *
+ * Every program loads this file. It has what must work synchronously: the checks of options and
+ * keys, and the proxies. The rest of the folder is loaded on demand, through `node_entities.ts`.
+ *
+ * @module
+ */
+
+import { ActorRef } from "../../actors/actor/actor_ref.ts";
+import { CHANGES, DELETE, methodsOf } from "../../actors/actor/classes/methods.ts";
+import { type AnyProxy, type MethodName, typedProxy } from "../../actors/actor/classes/proxy.ts";
+import { captureSender, currentEnvelope } from "../../actors/actor/current_call.ts";
+import type { EntityKey } from "../../actors/actor/entity_context.ts";
+import { PulsingRuntimeError } from "../../base/errors.ts";
+import {
+  anything,
+  boolean,
+  callback,
+  check,
+  checkOptions,
+  duration,
+  integer,
+  list,
+  nonEmptyText,
+  number,
+  object,
+  type OptionTable,
+  positive,
+  readOptions,
+  withDefault,
+} from "../../base/options.ts";
+import type { ActorSystem } from "../../actors/system/actor_system.ts";
+import { getSystem } from "../../actors/system/global.ts";
+import { hostOf, onEachNode, type ServiceHost } from "../../actors/system/services/service_host.ts";
+import type { RefRecord } from "../../actors/wire/codec_hooks.ts";
+import { LateModule } from "../../base/platform/late_module.ts";
+import type {
+  Entities,
+  Entity,
+  EntityAtOptions,
+  EntityClass,
+  EntityDefinition,
+  EntityOptions,
+  EntityProxy,
+  StateOf,
+} from "./entity_types.ts";
+import { type CallRouter, type EntityCall, EntityTarget } from "./entity_target.ts";
+import { checkClassName, HOST_PREFIX, keyText } from "./key.ts";
+import { QUIET } from "./protocol.ts";
+import { claimName, releaseName } from "./minified_names.ts";
+import type { EntityManagement } from "./backup/entity_management.ts";
+import { managementOf } from "./backup/management.ts";
+
+const BACKENDS: readonly unknown[] = ["memory", "sqlite", "nats", "postgres"];
+const BACKEND = check(
+  '"memory", "sqlite", "nats", "postgres" or a function',
+  (one) => typeof one === "function" || BACKENDS.includes(one),
+);
+const OPTIONS = {
+  name: anything,
+  adoptStorage: withDefault(boolean, false),
+  backend: BACKEND,
+  backendOptions: withDefault(object, {}),
+  idleMs: withDefault(duration, 60_000),
+  maxAwake: withDefault(number(0), 10_000),
+  maxAwakeBytes: withDefault(number(0), 67_108_864),
+  maxCallMs: withDefault(positive, Infinity),
+  staleReadMs: withDefault(duration, 0),
+  version: withDefault(integer(0), 1),
+  readOnly: withDefault(list, []),
+  storagePath: nonEmptyText,
+  migrate: callback,
+  system: anything,
+} satisfies OptionTable<EntityOptions>;
+
+/** The static field of a class of the runtime that has its `EntityDefinition.latestVersion`. */
+export const LATEST_VERSION: unique symbol = Symbol();
+/** The static field of a workflow's class that has its `EntityDefinition.onRequest`. */
+export const ON_REQUEST: unique symbol = Symbol();
+/** The static field of a workflow's class that has its `EntityDefinition.keepSchedule`. */
+export const KEEP_SCHEDULE: unique symbol = Symbol();
+/** The static field of a workflow's class that has its backend if nothing else names one. */
+export const DEFAULT_BACKEND: unique symbol = Symbol();
+/** The static field of a workflow's class that has its `EntityDefinition.selfChecking`. */
+export const SELF_CHECKING: unique symbol = Symbol();
+
+const code = new LateModule(() => import("./node_entities.ts"), "in simulations too");
+/** How many calls wait for `node_entities.ts` to load. Later calls must not overtake them. */
+let waitingCalls = 0;
+
+/**
+ * Declares a class with one actor per key, whose field `state` is stored.
+ *
+ * The nodes that have declared a class share its keys. Calls of one entity run one at a time. The
+ * changes of a call are saved before its reply, or any other message, is sent. A call that throws
+ * undoes what it has changed since its last message. `docs/entities.md` has the details.
+ *
+ * @param cls The class. It may have the hooks `onStart`, `onIdle` and `onStop`.
+ * @param options The storage, when entities sleep, and how old states are converted.
+ * @throws {TypeError | RangeError} An option is unknown or has a wrong value. Or the option `name`
+ * is missing, and the class has no name, or a minified one that another class has too.
+ * @category Entities
+ *
+ * @example One cart for each user
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * const Cart = pul.entity(class Cart {
+ *   state = { items: [] as string[] };
+ *   add(item: string) {
+ *     return this.state.items.push(item);
+ *   }
+ * });
+ * await pul.init();
+ * await Cart.at("ann").add("tea");
+ * assert.equal(await Cart.at("ann").add("milk"), 2);
+ * assert.equal(await Cart.at("bob").add("rice"), 1);
+ * await pul.shutdown();
+ * ```
+ */
+export function entity<C extends EntityClass>(
+  cls: C,
+  options?: EntityOptions<StateOf<InstanceType<NoInfer<C>>>, MethodName<InstanceType<NoInfer<C>>>>,
+): Entity<C>;
+/** Reaches the entities that other nodes run, through proxies that accept any method name. */
+export function entity(name: string): Entities<AnyProxy>;
+/** Reaches the entities that other nodes run: `pul.entity<typeof Room>("Room")`. */
+export function entity<C extends EntityClass>(name: string): Entities<EntityProxy<InstanceType<C>>>;
+export function entity(cls: EntityClass | string, options: EntityOptions = {}): Entities<unknown> {
+  if (typeof cls === "string") {
+    checkClassName(cls);
+    const management = managementOf(cls, servicesOf);
+    return { ...management, at: (key, options = {}) => refAt(cls, key, options).asAny() };
+  }
+  const definition = define(cls, options);
+  const { name, methods, system } = definition;
+  claimName(definition);
+  // Synchronous once the code is loaded, so that no later call reaches an earlier class of this
+  // name.
+  const host = async (node: ServiceHost) => {
+    const hosted = definition.hasOwnStorage ? definition : { ...definition, ...node.storage };
+    if (hosted.backend === "sqlite" && !hosted.storagePath) node.usesDefaultFolder = true;
+    using _notReady = hosted.backend === "memory" ? undefined : node.addOpeningStorage();
+    (code.loaded ?? await code.load()).host(node, hosted);
+  };
+  const hosting = onEachNode((node) => (system ?? node.system) === node.system && host(node));
+  if (system !== undefined) hosting[Symbol.dispose](); // systems that start later do not host it
+  const management = Object.entries(managementOf(name, (given) => servicesOf(given, system)))
+    .filter(([method]) => !(method in cls)); // a static method of the class stays
+  // A subclass, so that one class can be declared several times with different options.
+  const subclass = Object.defineProperty(class extends cls {}, "name", { value: cls.name });
+  return Object.assign(subclass, {
+    ...Object.fromEntries(management) as unknown as EntityManagement, // the class has the rest
+    at: (key: EntityKey, options: EntityAtOptions = {}) =>
+      typedProxy(refAt(name, key, options, system), cls, methods),
+    async [Symbol.asyncDispose]() {
+      hosting[Symbol.dispose]();
+      releaseName(definition);
+      await (await code.load()).unhost(definition);
+    },
+  });
+}
+
+/** Makes the reference or proxy of an entity that has arrived in a message or a stored state. */
+export function attachEntity({ form, path = "", className }: RefRecord, system: unknown): unknown {
+  try {
+    const name = checkClassName(path.slice(HOST_PREFIX.length));
+    const options = { system: system as ActorSystem }; // the system of the receiving node
+    const ref = refAt(name, JSON.parse(`${className}`), options);
+    return form === "ref" ? ref : ref.asAny();
+  } catch (cause) {
+    throw new PulsingRuntimeError("Cannot decode reference: its class or key is malformed", {
+      kind: "not-decodable",
+      cause,
+    });
+  }
+}
+
+function refAt(
+  name: string,
+  key: unknown,
+  options: EntityAtOptions,
+  fallback?: ActorSystem,
+): ActorRef {
+  checkOptions("at", options, { system: anything });
+  const { system } = options;
+  const router = () => routerOf(servicesOf(system, fallback), name);
+  return new ActorRef(new EntityTarget(name, keyText(key), router));
+}
+
+/**
+ * Picks the system that sends a call: the given one, the caller's, the fallback or the global one.
+ */
+export function servicesOf(given: ActorSystem | undefined, fallback?: ActorSystem): ServiceHost {
+  // The system of a node is always an `ActorSystem`.
+  const ofCaller = () => currentEnvelope()?.cell?.node.system as ActorSystem | undefined;
+  return hostOf(given ?? ofCaller() ?? fallback ?? getSystem());
+}
+
+/** Returns the ids of the nodes that own keys of a class, and lack one of its read-only methods. */
+export async function hostsWithout(
+  services: ServiceHost,
+  { className, readOnlyMethod }: { readonly className: string; readonly readOnlyMethod: string },
+): Promise<string[]> {
+  const { owners } = (code.loaded ?? await code.load()).routerOf(services, className);
+  const lacking = owners.current.filter(({ readOnly }) => !readOnly.includes(readOnlyMethod));
+  return lacking.map(({ nodeId }) => nodeId);
+}
+
+/** Whether this node's storage of a class knows of nodes outside of the cluster that use it. */
+export async function hasReplicas(services: ServiceHost, className: string): Promise<boolean> {
+  const { owners } = (code.loaded ?? await code.load()).routerOf(services, className);
+  return owners.storage.hasReplicas;
+}
+
+/**
+ * Like `$changes`, but the owner of the key polls its storage only beside known replicas. So a write
+ * of an unknown replica is seen only when the owner loads or writes, or the hosts change.
+ */
+export async function quietChanges<State>(
+  services: ServiceHost,
+  { className, key, signal }: { className: string; key: EntityKey; signal: AbortSignal },
+): Promise<AsyncIterable<State>> {
+  const router = (code.loaded ?? await code.load()).routerOf(services, className);
+  const call = { key: keyText(key), method: CHANGES, payload: QUIET, options: { signal } };
+  return await router.ask({ ...call, onRefused: undefined }) as AsyncIterable<State>; // as stored
+}
+
+/** Returns the router of a class, or a stand-in that holds calls until the code is loaded. */
+function routerOf(services: ServiceHost, name: string): CallRouter {
+  if (code.loaded !== undefined && waitingCalls === 0) return code.loaded.routerOf(services, name);
+  const later = <R>(call: EntityCall, send: (to: CallRouter, call: EntityCall) => Promise<R>) => {
+    const copy = { ...call, payload: services.refs.copy(call.payload) };
+    const sender = captureSender(services.node);
+    waitingCalls++;
+    return code.load().then(({ routerOf }) => {
+      waitingCalls--;
+      return sender.run(() => send(routerOf(services, name), copy));
+    });
+  };
+  return {
+    ask: (call) => later(call, (to, copy) => to.ask(copy)),
+    tell: (call) => later(call, (to, copy) => to.tell(copy)),
+  };
+}
+
+function define(cls: EntityClass, options: EntityOptions): EntityDefinition {
+  if (typeof cls !== "function" || cls.prototype === undefined) {
+    throw new TypeError(`Cannot make entities of "${String(cls)}": expected a class or its name`);
+  }
+  const read = readOptions(`entity "${cls.name}"`, options, OPTIONS);
+  const methods = new Map(methodsOf(cls));
+  methods.delete("onIdle");
+  for (const name of read.readOnly) {
+    if (methods.has(name)) continue;
+    throw new TypeError(
+      `Cannot set option "readOnly" of "${cls.name}": "${String(name)}" is no public method`,
+    );
+  }
+  methods.set(CHANGES, { name: CHANGES, body: () => {}, form: "stream" });
+  methods.set(DELETE, { name: DELETE, body: () => {}, form: "async" });
+  const isNamed = options.name !== undefined;
+  const latestVersion: number = Reflect.get(cls, LATEST_VERSION) ?? read.version;
+  const onRequest: EntityDefinition["onRequest"] = Reflect.get(cls, ON_REQUEST);
+  const definition: EntityDefinition = {
+    name: cls.name,
+    backend: read.storagePath ? "sqlite" : Reflect.get(cls, DEFAULT_BACKEND) ?? "memory",
+    ...read,
+    cls,
+    methods,
+    isNamed,
+    latestVersion,
+    isWorkflow: onRequest !== undefined,
+    selfChecking: Reflect.get(cls, SELF_CHECKING),
+    onRequest,
+    keepSchedule: Reflect.get(cls, KEEP_SCHEDULE),
+    hasOwnStorage: (options.backend ?? options.backendOptions ?? options.storagePath) !== undefined,
+    declaration: Symbol(),
+  };
+  checkClassName(definition.name, isNamed ? "" : '; set the option "name"');
+  if (read.system !== undefined) hostOf(read.system);
+  checkPlace(definition);
+  if (options.migrate !== undefined && options.version === undefined) {
+    throw new TypeError(
+      `Cannot set option "migrate" of "${definition.name}": it never runs without a "version"`,
+    );
+  }
+  return definition;
+}
+
+/** Rejects storage options that the backend would ignore, which could leave the state in memory. */
+function checkPlace({ name, backend, storagePath, backendOptions }: EntityDefinition): void {
+  const expect = (option: string, ...needed: string[]) => {
+    if (typeof backend === "function" || needed.includes(backend)) return;
+    throw new TypeError(
+      `Cannot set option "${option}" of "${name}": expected the backend "${needed.join('" or "')}"`,
+    );
+  };
+  if (Object.keys(backendOptions).length > 0) expect("backendOptions", "nats", "postgres");
+  if (storagePath !== undefined) expect("storagePath", "sqlite");
+}

@@ -1,0 +1,77 @@
+/** Where a call to an entity begins: a reference turns it into a call with a key. */
+
+import type { ActorOperations, ActorTarget } from "../../actors/actor/actor_ref.ts";
+import type { CallOptions } from "../../actors/actor/calls/call_options.ts";
+import type { OnRefused } from "../../actors/actor/calls/refusal.ts";
+import { tellPromise } from "../../actors/actor/calls/tell_promise.ts";
+import { GatedTarget } from "../../actors/actor/current_call.ts";
+import { PulsingRuntimeError } from "../../base/errors.ts";
+import { ENTITY_ID } from "../../actors/system/node/ref_table.ts";
+import { HOST_PREFIX } from "./key.ts";
+
+/** A call to one entity of a class. */
+export interface EntityCall {
+  /** The key, as `keyText` makes it. */
+  readonly key: string;
+  readonly method: string | undefined;
+  readonly payload: unknown;
+  readonly options: CallOptions | undefined;
+  readonly onRefused: OnRefused | undefined;
+}
+
+/**
+ * Sends the calls of one system to the entities of one class. Its methods may throw synchronously.
+ */
+export interface CallRouter {
+  ask(call: EntityCall): Promise<unknown>;
+  tell(call: EntityCall): Promise<void>;
+}
+
+/** What a reference to an entity points to: a key, wherever its actor is. */
+export class EntityTarget extends GatedTarget implements ActorTarget {
+  readonly actorId: string = ENTITY_ID;
+  readonly nodeId: string = ENTITY_ID;
+  readonly address: undefined = undefined;
+  readonly path: string;
+  readonly className: string;
+  readonly entityKey: string;
+  readonly identity: string;
+  readonly #router: () => CallRouter;
+
+  /**
+   * @param router Looked up for each call, so that a proxy can be made before its system starts.
+   */
+  constructor(name: string, key: string, router: () => CallRouter) {
+    super();
+    this.path = HOST_PREFIX + name;
+    this.className = name;
+    this.entityKey = key;
+    this.identity = name + key;
+    this.#router = router;
+  }
+
+  askNow(
+    ...[method, payload, options, onRefused]: Parameters<ActorOperations["ask"]>
+  ): Promise<unknown> {
+    try {
+      return this.#router().ask({ key: this.entityKey, method, payload, options, onRefused });
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  tellNow(method: string | undefined, payload: unknown, options?: CallOptions): Promise<void> {
+    const call = { key: this.entityKey, method, payload, options, onRefused: undefined };
+    try {
+      return tellPromise(this.#router().tell(call));
+    } catch (error) {
+      return tellPromise(Promise.reject(error));
+    }
+  }
+
+  watch(): never {
+    throw new PulsingRuntimeError("Cannot watch an entity: it never ends", { kind: "unsupported" });
+  }
+
+  unwatch(): void {}
+}

@@ -1,0 +1,93 @@
+/** The errors that several parts of entities throw. */
+
+import type { ActorTarget } from "../../actors/actor/actor_ref.ts";
+import { asError, isPulsingError, PulsingRuntimeError } from "../../base/errors.ts";
+
+/** Longer keys are cut short in errors and logs. */
+const SHOWN_KEY_LENGTH = 64;
+
+/** The name of an entity in errors and logs, such as `Room("lobby")`. */
+export function labelOf(name: string, key: string): string {
+  const isLong = key.length > SHOWN_KEY_LENGTH;
+  return `${name}(${isLong ? `${key.slice(0, SHOWN_KEY_LENGTH)}…` : key})`;
+}
+
+/** Refuses a call that has come to the wrong node. Its sender looks for the owner again. */
+export function notHere(name: string, nodeId: string): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    `Cannot reach the entity of "${name}": its key does not belong to node ${nodeId}`,
+    { kind: "not-owner", retryable: true, nodeId },
+  );
+}
+
+/** Redirects a read-only call to `host`, the former owner, where a call is still running. */
+export function stillAt(name: string, host: ActorTarget): PulsingRuntimeError {
+  const { actorId, nodeId, address = "" } = host;
+  return new PulsingRuntimeError(
+    `Cannot reach the entity of "${name}": its key has not left node ${nodeId} yet`,
+    { kind: "not-owner", retryable: true, actor: actorId, nodeId, address },
+  );
+}
+
+/** Fails the running call of an instance whose record another instance has changed. */
+export function replaced(actor: string): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    `Cannot finish the call to ${actor}: another instance has replaced this one`,
+    { kind: "not-owner", retryable: true, actor },
+  );
+}
+
+/** Whether an error says that another instance of this very entity is in the way. */
+export function isOwnConflict(error: unknown, actor: string): error is PulsingRuntimeError {
+  return isPulsingError(error, "not-owner") && error.actor === actor;
+}
+
+/** Fails the calls of an instance that has a later revision than its storage. */
+export function writesLost(actor: string): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    `Cannot finish the call to ${actor}: its storage has lost confirmed writes, call it again`,
+    { kind: "not-owner", retryable: true, actor },
+  );
+}
+
+/** Fails a read on an instance whose key has moved to another owner. */
+export function moved(verb: string, actor: string): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    `Cannot ${verb} ${actor}: its key is leaving this node, call it again`,
+    {
+      kind: "not-owner",
+      retryable: true,
+      actor,
+    },
+  );
+}
+
+/** Turns what a storage has thrown into the error for the caller. */
+export function storageFailed(verb: string, actor: string, cause: unknown): Error {
+  if (isPulsingError(cause)) return cause;
+  const isMisuse = verb === "open" && (cause instanceof TypeError || cause instanceof RangeError);
+  const message = `Cannot ${verb} the state of ${actor}: its storage fails with "${
+    asError(cause).message
+  }"`;
+  return new PulsingRuntimeError(message, {
+    kind: "storage-failed",
+    retryable: !isMisuse,
+    actor,
+    cause,
+  });
+}
+
+/** The error for a key from another node that is not valid. */
+export function malformedKey(): PulsingRuntimeError {
+  return new PulsingRuntimeError("Cannot reach the entity: its key is malformed", {
+    kind: "invalid-message",
+  });
+}
+
+/** The error for a collection whose items are missing from the storage. */
+export function itemsMissing(field: string, actor: string): Error {
+  return new PulsingRuntimeError(
+    `Cannot read "${field}" of ${actor}: items are missing, restore or delete the entity`,
+    { kind: "storage-corrupt", actor },
+  );
+}

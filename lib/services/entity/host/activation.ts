@@ -1,0 +1,144 @@
+/** Wakes an entity: loads its record, and starts an instance with it. */
+
+import type { SpawnCellOptions } from "../../../actors/actor/spawn_options.ts";
+import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
+import { LocalAsk } from "../../../actors/actor/calls/local_ask.ts";
+import { READ_ATTRIBUTE } from "../../../actors/actor/classes/methods.ts";
+import { isPulsingError, PulsingRuntimeError } from "../../../base/errors.ts";
+import { labelOf, storageFailed } from "../errors.ts";
+import { type CellSlot, EntityCell, type EntityHome } from "../instance/entity_cell.ts";
+import { revisionOf } from "../instance/record_writer.ts";
+import { NEW_RUN } from "../key.ts";
+import type { RecordContent } from "../storage/record_codec.ts";
+
+/** A record that was loaded. A key that was never stored has revision 0 and no content. */
+export interface Loaded {
+  readonly revision: number;
+  readonly content: RecordContent | undefined;
+}
+
+/** What {@link load} returns for a key that was never stored. */
+export const NO_RECORD: Loaded = { revision: 0, content: undefined };
+
+/**
+ * A call that reads the initial state of a key without a record.
+ *
+ * It skips `onStart`, because that hook might store something.
+ */
+export class InitialStateCall extends LocalAsk {
+  constructor() {
+    super(READ_ATTRIBUTE, ["state"]);
+  }
+}
+
+/**
+ * Whether a call starts a run whose id its caller has just made up. Its key then needs no load,
+ * since the storage refuses the first write if there is a record after all.
+ *
+ * Any other `start` has to load. The workflow runs up to its first step before that write, and must
+ * not do so with the arguments of a start that is a repeat.
+ */
+export function startsNewRun({ definition }: EntityHome, { method, payload }: Envelope): boolean {
+  if (!definition.isWorkflow || method !== "start") return false;
+  return Array.isArray(payload) && payload[1] === NEW_RUN;
+}
+
+/** Makes the next write of any other instance fail, if the storage can do that. */
+export async function fence({ storage, definition }: EntityHome, key: string): Promise<void> {
+  try {
+    await storage.fence?.(key);
+  } catch (error) {
+    throw storageFailed("store", labelOf(definition.name, key), error);
+  }
+}
+
+/** Reads only the revision of a record, which also works if the record is damaged. */
+export async function loadRevision(
+  { storage, definition }: EntityHome,
+  key: string,
+): Promise<number> {
+  try {
+    return await revisionOf(storage, key);
+  } catch (error) {
+    throw storageFailed("load", labelOf(definition.name, key), error);
+  }
+}
+
+/**
+ * Loads and decodes the record of a key.
+ *
+ * @throws {PulsingRuntimeError} The storage fails, or the record is damaged.
+ */
+export async function load(
+  { storage, codec, definition }: EntityHome,
+  key: string,
+): Promise<Loaded> {
+  const label = labelOf(definition.name, key);
+  try {
+    const stored = await storage.load(key);
+    return {
+      revision: stored?.revision ?? 0,
+      content: stored && codec.fromRecord(stored.bytes, label),
+    };
+  } catch (error) {
+    throw storageFailed("load", label, error);
+  }
+}
+
+/** Whether a record has a later version than its class, so that its instance must see a delete. */
+export async function wakesToDelete(home: EntityHome, key: string): Promise<boolean> {
+  try {
+    const { version, latestVersion } = home.definition;
+    const stored = (await load(home, key)).content?.version ?? version;
+    return stored > version && stored <= latestVersion;
+  } catch (error) {
+    if (isPulsingError(error) && error.retryable) throw error;
+    return false; // a damaged record can always be deleted
+  }
+}
+
+/**
+ * Starts an instance: runs the constructor, `migrate` and `onStart`.
+ *
+ * `slot.cell` is set before any of them runs.
+ *
+ * @param mode `"bare"` runs only the constructor.
+ * @throws Whatever they throw. Kind `"not-decodable"`: the class cannot use the stored version.
+ */
+export async function start(
+  slot: CellSlot & { cell: EntityCell | undefined },
+  { revision, content }: Loaded,
+  mode: "full" | "bare" = "full",
+): Promise<EntityCell> {
+  const { definition, services: { node } } = slot.home;
+  if (content !== undefined) checkVersion(slot, content.version);
+  let cell: EntityCell;
+  const isBare = mode === "bare";
+  const makeBody = () => cell.construct(content);
+  const options: SpawnCellOptions = {
+    path: undefined,
+    className: definition.name,
+    mailboxCapacity: Infinity, // the slot enforces the limit
+    mailboxOverflow: "wait",
+    supervision: undefined,
+    isPublic: false,
+    isNeededToStop: true, // the `onStop` of another actor may call it
+    makeCell: (actorId) => {
+      cell = new EntityCell(slot, { actorId, makeBody, options, revision, isBare });
+      slot.cell = cell;
+      return cell;
+    },
+  };
+  return await node.spawn(makeBody, options) as EntityCell; // `makeCell` has made it
+}
+
+function checkVersion({ home: { definition }, key }: CellSlot, stored: number): void {
+  const { name, version, latestVersion, migrate } = definition;
+  if (stored < version ? migrate !== undefined : stored <= latestVersion) return;
+  const advice = stored < version ? 'add the option "migrate"' : "run the newer code";
+  const actor = labelOf(name, key);
+  throw new PulsingRuntimeError(
+    `Cannot load the state of ${actor}: it has version ${stored} and the class ${version}, ${advice}`,
+    { kind: "not-decodable", retryable: stored > version, actor }, // a newer node may come back
+  );
+}

@@ -1,0 +1,227 @@
+/** The readers of `$changes` that wait on the owner of a key. They do not keep the entity awake. */
+
+import { LocalAsk } from "../../../actors/actor/calls/local_ask.ts";
+import { READ_ATTRIBUTE } from "../../../actors/actor/classes/methods.ts";
+import { PulsingRuntimeError } from "../../../base/errors.ts";
+import { notHere } from "../errors.ts";
+import { mayLackFields } from "../instance/new_fields.ts";
+import { QUIET_WATCH_MS, WATCH_MS, type Watched } from "../protocol.ts";
+import { InitialStateCall, load } from "./activation.ts";
+import type { EntityHost } from "./entity_host.ts";
+
+/** How long a former owner is expected to go on writing. Quiet readers poll during this time. */
+const AFTER_MOVE_MS = 15_000;
+
+/** One call of `watch`. */
+export interface Watch {
+  /** -1 for a new reader, which always gets a state that was read after its call. */
+  readonly seen: number;
+  /** Whether the reader relies on this host to see each write, unless it knows of replicas. */
+  readonly isQuiet: boolean;
+  readonly signal: AbortSignal;
+}
+
+/**
+ * The readers of one key. They share one read of the storage for each {@link WATCH_MS}. Quiet ones
+ * need reads only after the hosts have changed, or after a write has failed.
+ */
+interface WatchedKey {
+  readonly readers: Set<Reader>;
+  /** The last state that was read or stored here. */
+  latest: Watched | undefined;
+  /** Until this time, `latest` is used without reading the storage. `-Infinity` if it is void. */
+  freshUntil: number;
+  /** How often `latest` was declared void. */
+  resets: number;
+  /** The read of the storage that is in progress. */
+  reading: Promise<Watched> | undefined;
+}
+
+interface Reader {
+  readonly isQuiet: boolean;
+  /** Answers the reader if the revision of the key differs from the one that it has seen. */
+  check(): void;
+  /** Answers the reader that nothing has changed. */
+  release(): void;
+}
+
+/** The readers of all keys of one host. */
+export class ChangeWatchers {
+  readonly #host: EntityHost;
+  readonly #keys = new Map<string, WatchedKey>();
+  #count = 0;
+  #othersWriteUntil = -Infinity;
+
+  constructor(host: EntityHost) {
+    this.#host = host;
+  }
+
+  /** Resolves when the revision of a key differs from `seen`, or when the wait has lasted long. */
+  async watch(key: string, watch: Watch): Promise<Watched> {
+    const { services: { node }, definition: { name }, handover } = this.#host;
+    // Each reader counts as a running call of the host. Half the limit is left for other calls.
+    if (this.#count >= node.limits.runningCalls / 2) throw tooManyReaders(name);
+    this.#count++;
+    try {
+      if (!await handover.untilFree(key)) throw notHere(name, node.nodeId);
+      if (watch.seen < 0) return await this.#read(key);
+      return await this.#next(key, { ...watch, isQuiet: watch.isQuiet && this.#isOnlyWriter });
+    } finally {
+      this.#count--;
+    }
+  }
+
+  onStored(key: string, watched: Watched): void {
+    const entry = this.#keys.get(key);
+    if (entry === undefined) return;
+    // Either the answer of the storage was late, or another program has deleted the record.
+    if (watched.revision <= (entry.latest?.revision ?? 0)) return this.readAgain(key);
+    entry.latest = watched;
+    for (const reader of entry.readers) reader.check();
+  }
+
+  /** Reads a key again if an instance has loaded another revision than its readers know. */
+  onLoaded(key: string, revision: number | undefined): void {
+    if (this.#keys.get(key)?.latest?.revision !== revision) this.readAgain(key);
+  }
+
+  /** Declares the last state of a key void: its record was deleted, or may have changed unseen. */
+  readAgain(key: string): void {
+    const entry = this.#keys.get(key);
+    if (entry === undefined) return;
+    makeVoid(entry);
+    for (const reader of entry.readers) reader.check();
+  }
+
+  /** Releases the readers of keys that have moved, and forgets keys without readers. */
+  sweep(): void {
+    const mustPoll = !this.#isOnlyWriter;
+    for (const [key, { readers }] of this.#keys) {
+      const isKept = readers.size > 0 && this.#host.owners.isOwn(key);
+      if (!isKept) this.#keys.delete(key);
+      for (const reader of readers) if (!isKept || (reader.isQuiet && mustPoll)) reader.release();
+    }
+  }
+
+  /**
+   * Lets quiet readers see what another host has stored, such as the other side of a partition.
+   * After a freeze of this node, only that other host may have seen the owners change.
+   */
+  onOwnersChanged(): void {
+    this.#othersWriteUntil = this.#host.services.clock.now() + AFTER_MOVE_MS;
+    for (const entry of this.#keys.values()) makeVoid(entry);
+    this.sweep();
+  }
+
+  get #isOnlyWriter(): boolean {
+    const { owners, isLeaving, services: { clock } } = this.#host;
+    return !owners.storage.hasReplicas && !isLeaving && clock.now() >= this.#othersWriteUntil;
+  }
+
+  async #next(key: string, watch: Watch): Promise<Watched> {
+    const { seen, isQuiet, signal } = watch;
+    const entry = this.#keys.get(key) ??
+      {
+        readers: new Set(),
+        latest: undefined,
+        freshUntil: -Infinity,
+        resets: 0,
+        reading: undefined,
+      };
+    const { promise, resolve, reject } = Promise.withResolvers<Watched>();
+    const answer = (latest: Watched) => {
+      if (latest.revision !== seen) resolve(latest);
+    };
+    const reader = {
+      isQuiet,
+      check: () => {
+        this.#latest(key, entry, watch).then(answer, reject);
+      },
+      release: () => resolve({ revision: seen }),
+    };
+    const waitMs = isQuiet ? QUIET_WATCH_MS : WATCH_MS;
+    const timer = this.#host.services.clock.setTimer(reader.release, waitMs);
+    this.#keys.set(key, entry);
+    entry.readers.add(reader);
+    signal.addEventListener("abort", reader.release);
+    reader.check();
+    try {
+      return await promise;
+    } finally {
+      timer.cancel();
+      entry.readers.delete(reader);
+      signal.removeEventListener("abort", reader.release);
+    }
+  }
+
+  /**
+   * Returns the latest state of a key, from the cache or else from the storage.
+   *
+   * The cache expires, so that readers also see what the other side of a partition has stored. A
+   * cached revision below `seen` is either outdated or belongs to a key that was deleted since, so
+   * it is read again.
+   */
+  async #latest(key: string, entry: WatchedKey, { seen, isQuiet }: Watch): Promise<Watched> {
+    const cached = () => {
+      const { latest, freshUntil } = entry;
+      const isFresh = freshUntil > (isQuiet ? -Infinity : this.#host.services.clock.now());
+      return isFresh && latest !== undefined && latest.revision >= seen ? latest : undefined;
+    };
+    if (cached() === undefined && entry.reading !== undefined) await entry.reading;
+    const fresh = cached();
+    if (fresh !== undefined) return fresh;
+    entry.reading ??= this.#refresh(key, entry).finally(() => {
+      entry.reading = undefined;
+    });
+    return await entry.reading;
+  }
+
+  async #refresh(key: string, entry: WatchedKey): Promise<Watched> {
+    const { latest: before, resets } = entry;
+    const now = this.#host.services.clock.now();
+    const read = await this.#read(key, entry);
+    if (entry.resets === resets) entry.freshUntil = now + WATCH_MS;
+    const { latest = read } = entry;
+    const isReadOutdated = latest !== before && latest.revision > read.revision;
+    entry.latest = isReadOutdated ? latest : read;
+    return entry.latest;
+  }
+
+  /**
+   * Reads the state of a key from the storage.
+   *
+   * An instance is needed only if there is no record, or the record needs a migration or new
+   * fields.
+   */
+  async #read(key: string, entry?: WatchedKey): Promise<Watched> {
+    const host = this.#host;
+    const { revision, content } = await load(host, key);
+    const { version, cls } = host.definition;
+    const isCurrent = content?.version === version && !mayLackFields(cls, content);
+    if (isCurrent) return { revision, state: content.state };
+    if (revision === entry?.latest?.revision) return entry.latest;
+    const slot = host.slotOf(key);
+    const { state, isBare, writer, body } = slot.cell ?? {};
+    if (state === "running" && !isBare && writer?.revision === revision && body !== undefined) {
+      return { revision, state: body.state.stored.state };
+    }
+    // An open stream must not bring a deleted entity back.
+    const call = entry !== undefined && revision === 0
+      ? new InitialStateCall()
+      : new LocalAsk(READ_ATTRIBUTE, ["state"]);
+    slot.post(call);
+    return { revision, state: host.codec.encode(await call.reply) };
+  }
+}
+
+function makeVoid(entry: WatchedKey): void {
+  entry.resets++;
+  entry.freshUntil = -Infinity;
+}
+
+function tooManyReaders(name: string): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    `Cannot read the changes of "${name}": its node has too many readers (limit "runningCalls")`,
+    { kind: "limit-exceeded", retryable: true },
+  );
+}

@@ -1,0 +1,411 @@
+/** The entities of one class on one node. */
+
+import { waitingActors } from "../../../actors/actor/calls/ask_cycle.ts";
+import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
+import { deadLetterOf } from "../../../actors/actor/dead_letters.ts";
+import type { HoldOptions } from "../../../base/contracts/holds.ts";
+import type { PulsingRuntimeError } from "../../../base/errors.ts";
+import { isAloneInOutage, type StorageProbes } from "../../hosting/lone_outage.ts";
+import { NodeHolds } from "../../../actors/system/holds/node_holds.ts";
+import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
+import { StorageWatch } from "../../../actors/system/services/storage_watch.ts";
+import type { Timer } from "../../../base/platform/clock.ts";
+import type { LogFields } from "../../../base/platform/logger.ts";
+import { RateLimitedWarnings } from "../../../base/platform/rate_limited_warnings.ts";
+import type { EntityDefinition } from "../entity_types.ts";
+import { type CallAddress, RefusedAddresses } from "../call_address.ts";
+import type { CallRouter } from "../entity_target.ts";
+import { isKeyText, keyText, subjectOf, WORKFLOW_PREFIX } from "../key.ts";
+import { labelOf, malformedKey, notHere, stillAt } from "../errors.ts";
+import type { EntityHome } from "../instance/entity_cell.ts";
+import { ListField } from "../instance/collections/list_field.ts";
+import { MapField } from "../instance/collections/map_field.ts";
+import { WriteHolds } from "../instance/write_holds.ts";
+import { MemoryStorage } from "../storage/memory_storage.ts";
+import type { KnownHost, KnownHosts } from "../ownership/known_hosts.ts";
+import { RecordCodec, type RecordContent } from "../storage/record_codec.ts";
+import type { EntityStorage } from "../storage/entity_storage.ts";
+import { earliest } from "../timer_schedule.ts";
+import { Alarms } from "./alarms.ts";
+import { AwakeEntities } from "./awake_entities.ts";
+import { Handover } from "./handover.ts";
+import type { BackupHost } from "../backup/backup_host.ts";
+import { sweepStaged } from "../backup/backup_work.ts";
+import { takeProbe } from "./probes.ts";
+import { maxMovedBytes, RecordMover } from "./record_mover.ts";
+import { RunIndexer } from "../runs/run_indexer.ts";
+import { KeySlot } from "./key_slot.ts";
+import { ScheduleWatch } from "./schedule_watch.ts";
+import { ChangeWatchers } from "./change_watchers.ts";
+
+/** The time between two scans for due timers. */
+const TICK_MS = 1_000;
+/** The time before the first sweep for items that crashed imports have left behind. */
+const FIRST_SWEEP_MS = 60_000;
+/** The time between later sweeps. */
+const SWEEP_MS = 3_600_000;
+/** After this many scans without an answer, the host checks whether others reach the storage. */
+const MAX_UNANSWERED_SCANS = 3;
+/** The key that is read for that check. It does not matter whether it exists. */
+const PROBED_KEY = "";
+/** A state above this size gets a warning, since each change writes all of it. */
+const LARGE_STATE_BYTES = 262_144;
+
+/** The router of the same class on the same node. */
+export type HostRouter = CallRouter & { readonly owners: KnownHosts };
+
+/** Assembles the parts of a host, and routes each call to the slot of its key. */
+export class EntityHost implements EntityHome, BackupHost {
+  readonly services: ServiceHost;
+  definition: EntityDefinition;
+  readonly storage: EntityStorage;
+  readonly codec: RecordCodec;
+  readonly router: CallRouter;
+  readonly owners: KnownHosts;
+  readonly slots: Map<string, KeySlot> = new Map();
+  readonly holds: WriteHolds = new WriteHolds();
+  readonly keysToFence: Map<string, string | undefined> = new Map();
+  readonly awake: AwakeEntities;
+  readonly handover: Handover;
+  readonly watchers: ChangeWatchers = new ChangeWatchers(this);
+  /** Set for the backend `"memory"`. */
+  readonly mover: RecordMover | undefined;
+  /** Set for a workflow whose storage has an index. */
+  readonly indexer: RunIndexer | undefined;
+  readonly counts = { wakes: 0, writes: 0, conflicts: 0 };
+  isLeaving = false;
+  /** Until this time on the node's clock, even a run whose id is said to be new is loaded. */
+  loadsNewRunsUntil: number = -Infinity;
+  finishSideWork: (() => Promise<void>) | undefined = undefined;
+  onRecordGone: ((key: string) => void) | undefined = undefined;
+  /** Called when this host alone cannot reach the storage. */
+  onOutage: (() => void) | undefined = undefined;
+  readonly #alarms = new Alarms(this);
+  readonly #schedule = new ScheduleWatch(this);
+  readonly #closed = new AbortController();
+  readonly #warnings: RateLimitedWarnings;
+  readonly #failures: StorageWatch;
+  readonly #subject: string;
+  readonly #warnedOnce = new Set<string>();
+  readonly #refused = new RefusedAddresses();
+  readonly #nodeHolds: NodeHolds;
+  /** What a hold has to concern to stop this class. */
+  readonly #work: HoldOptions;
+  #seenOwners: readonly KnownHost[] = [];
+  #tick: Timer | undefined = undefined;
+  #sweepAt: number;
+  #isProbing = false;
+
+  constructor(
+    services: ServiceHost,
+    definition: EntityDefinition,
+    router: HostRouter,
+    storage: EntityStorage,
+  ) {
+    const { node, refs } = services;
+    const { owners } = router;
+    this.services = services;
+    this.definition = definition;
+    this.router = router;
+    this.owners = owners;
+    this.storage = storage;
+    this.awake = new AwakeEntities(definition, node.clock);
+    const isInMemory = definition.backend === "memory" && storage instanceof MemoryStorage;
+    this.codec = new RecordCodec(refs, isInMemory ? maxMovedBytes(node.limits) : Infinity);
+    this.mover = isInMemory ? new RecordMover(this, storage) : undefined;
+    this.handover = new Handover(this.services, owners, isInMemory ? "in-memory" : "shared");
+    this.indexer = RunIndexer.of(this);
+    this.#sweepAt = node.clock.now() + FIRST_SWEEP_MS;
+    this.#warnings = new RateLimitedWarnings(node.clock, services.logger);
+    this.#failures = services.service(StorageWatch);
+    this.#subject = subjectOf(definition.name);
+    this.#nodeHolds = services.service(NodeHolds);
+    const { name, isWorkflow } = definition;
+    this.#work = isWorkflow ? { workflow: name.slice(WORKFLOW_PREFIX.length) } : {};
+  }
+
+  /** Whether a hold keeps the timers of this class, and the steps of its runs, from starting. */
+  get isHeld(): boolean {
+    return this.#nodeHolds.holds(this.#work);
+  }
+
+  get closed(): AbortSignal {
+    return this.#closed.signal;
+  }
+
+  /** Starts to serve keys. */
+  open(): void {
+    this.closed.addEventListener(
+      "abort",
+      this.services.cluster.onChange(() => this.followOwners()),
+    );
+    this.#nodeHolds.onChange(() => this.#onHoldsChanged(), this.closed);
+    this.#nodeHolds.addRunning(() => this.#alarms.ringing, this.closed);
+    this.followOwners();
+    void this.handover.open();
+    this.#onTick();
+  }
+
+  /** Switches to a new declaration of the class. Running calls finish with the old one. */
+  redefine(definition: EntityDefinition): void {
+    this.definition = definition;
+    this.awake.bounds = definition;
+    this.#warnedOnce.clear();
+    for (const slot of this.slots.values()) slot.renew();
+  }
+
+  /** Passes a call to the slot of its key, or refuses it if this node does not own the key. */
+  route(envelope: Envelope, address: CallAddress): void {
+    const { key } = address;
+    if (takeProbe(this, key, envelope)) return;
+    const known = this.slots.get(key);
+    const isAccepted = !this.#refused.has(address) && this.owners.isOwn(key);
+    if (!isAccepted && !known?.canPass(envelope)) return this.turnAway([envelope]);
+    if (known?.cell === undefined && this.sendBack(key, envelope)) return;
+    const slot = known ?? (isKeyText(key) ? this.slotOf(key) : undefined);
+    if (slot === undefined) this.refuse(envelope, malformedKey());
+    else slot.post(envelope);
+  }
+
+  /** Returns the slot of a key. Post a message to a new slot, or it is never removed. */
+  slotOf(key: string): KeySlot {
+    let slot = this.slots.get(key);
+    if (slot === undefined) {
+      slot = new KeySlot(this, key);
+      this.slots.set(key, slot);
+    }
+    return slot;
+  }
+
+  remove(slot: KeySlot): void {
+    if (this.slots.get(slot.key) !== slot) return;
+    this.slots.delete(slot.key);
+    this.mover?.move([slot.key]);
+  }
+
+  /** Refuses calls so that their senders look for the owner again. */
+  turnAway(envelopes: readonly Envelope[], error?: PulsingRuntimeError): void {
+    for (const envelope of envelopes) {
+      this.#refused.add(envelope);
+      error ??= this.#whyNotHere();
+      this.refuse(envelope, error);
+    }
+  }
+
+  /**
+   * Redirects a read-only call to the former owner of its key, if that is still running a call.
+   *
+   * The running call may take long, or even wait for this one.
+   *
+   * @returns Whether the call was redirected.
+   */
+  sendBack(key: string, envelope: Envelope): boolean {
+    const formerOwner = this.handover.formerOwnerOf(key);
+    if (formerOwner === undefined || !this.skipsMove(key, envelope)) return false;
+    this.refuse(envelope, stillAt(this.definition.name, formerOwner));
+    return true;
+  }
+
+  /**
+   * Whether a call is read-only, and so need not wait until its key has moved.
+   *
+   * A stream does wait, because it would be left behind on the former owner. The exception is a
+   * stream that the entity itself is waiting for.
+   */
+  skipsMove(key: string, { method = "", from, remoteWaitingActors }: Envelope): boolean {
+    const { name, readOnly, methods } = this.definition;
+    if (!readOnly.includes(method)) return false;
+    if (methods.get(method)?.form !== "stream") return true;
+    const waiting = [...from === undefined ? remoteWaitingActors : waitingActors(from)];
+    return waiting.some(({ label }) => label === labelOf(name, key));
+  }
+
+  refuse(envelope: Envelope, error: PulsingRuntimeError): void {
+    const { deadLetters, nodeId } = this.services.node;
+    const target = { label: this.owners.path, actorId: nodeId };
+    if (!envelope.wantsReply) deadLetters.add(() => deadLetterOf(envelope, target, error));
+    envelope.observed?.failed(error);
+    envelope.refuse(error);
+    envelope.done();
+  }
+
+  onAwake(slot: KeySlot): void {
+    if (this.isLeaving) slot.cell?.onMoved();
+    this.watchers.onLoaded(slot.key, slot.cell?.writer.revision);
+    this.counts.wakes++;
+    if (this.counts.wakes === 1) this.#checkFields(slot.cell?.body?.shown ?? {});
+    this.awake.add(slot, slot.cell?.body?.state.stored.state.length ?? 0);
+  }
+
+  onStored(slot: KeySlot, { state, timers }: RecordContent, revision: number): void {
+    this.counts.writes++;
+    this.#failures.end(this.#subject);
+    this.awake.resize(slot, state.length);
+    this.#alarms.update(slot.key, earliest(timers)?.dueAt);
+    this.watchers.onStored(slot.key, { revision, state });
+    const subclass = slot.cell?.body?.state.snapshot.subclass;
+    if (subclass !== undefined) {
+      this.warnOnce(
+        "a subclass of Array, Map or Set in the state comes back as its base class: use that",
+        { actor: slot.cell?.label, subclass },
+      );
+    }
+    if (state.length <= LARGE_STATE_BYTES) return;
+    const fields = { actor: labelOf(this.definition.name, slot.key), bytes: state.length };
+    this.warnOnce(
+      "a state has passed 256 KiB, and each change writes all of it: keep what grows in " +
+        "storedList() or storedMap()",
+      fields,
+    );
+  }
+
+  /** Tells the instance and the readers of a key about its import. The next scan finds its timers. */
+  onImported(key: string, { version, state }: RecordContent, revision: number): void {
+    const slot = this.slots.get(key);
+    slot?.cell?.collections.notifyReset();
+    slot?.renew();
+    this.onRecordGone?.(key);
+    if (version === this.definition.version) this.watchers.onStored(key, { revision, state });
+    else this.watchers.readAgain(key);
+  }
+
+  onDeleted(key: string): void {
+    this.counts.writes++;
+    this.#alarms.update(key, undefined);
+    this.watchers.readAgain(key);
+    this.onRecordGone?.(key);
+  }
+
+  /** If an error is that of the storage, the node reports it as a trouble. */
+  noteError(error: unknown): void {
+    this.#failures.addError(this.#subject, error);
+  }
+
+  /** Logs a warning, and notes its `error`. */
+  warn(message: string, fields: LogFields): void {
+    this.noteError(fields["error"]);
+    this.#warnings.warn(message, message, { entity: this.definition.name, ...fields });
+  }
+
+  warnOnce(message: string, fields: LogFields): void {
+    const level = this.#warnedOnce.has(message) ? "debug" : "warn";
+    this.#warnedOnce.add(message);
+    this.services.logger[level](message, { entity: this.definition.name, ...fields });
+  }
+
+  /** Gives up the keys that now belong to other hosts, if the owners have changed. */
+  followOwners(): void {
+    const { owners } = this;
+    // Once records have left this node, it must not serve their keys again.
+    if (this.isLeaving && this.mover !== undefined && owners.others.length > 0) owners.exit();
+    if (owners.current === this.#seenOwners) return;
+    this.#seenOwners = owners.current;
+    this.handover.restart();
+    this.#alarms.onOwnersChanged();
+    for (const slot of this.slots.values()) if (!owners.isOwn(slot.key)) slot.retire();
+    this.watchers.onOwnersChanged();
+    this.mover?.move();
+  }
+
+  /** Hands all keys to other hosts. If there are none, this host serves them until it is closed. */
+  async leave(): Promise<void> {
+    if (this.handover.hasNewcomers) await this.handover.untilNewcomersKnown();
+    this.isLeaving = true;
+    this.#alarms.close();
+    this.owners.leave();
+    // Also on the last host: a `follow` stream never ends by itself, and would block the shutdown.
+    for (const { cell } of this.slots.values()) cell?.onMoved();
+    this.followOwners();
+    const slots = [...this.slots.values()];
+    const instances = slots.flatMap((slot) => [slot.cell?.sideWork?.finish(), slot.settled()]);
+    await Promise.all([...instances, this.finishSideWork?.()]);
+    await this.mover?.moving;
+  }
+
+  /** Takes no more calls, and resolves when all instances have ended. */
+  async close(): Promise<void> {
+    if (!this.closed.aborted) {
+      this.#closed.abort();
+      this.#tick?.cancel();
+      this.#alarms.close();
+      this.handover.close();
+      this.owners.exit();
+      this.followOwners();
+    }
+    await Promise.all(this.slots.values().map((slot) => slot.settled()));
+  }
+
+  #onHoldsChanged(): void {
+    if (this.isHeld) return;
+    void this.#alarms.scan();
+    for (const { cell } of this.slots.values()) cell?.sideWork?.onHoldLifted?.();
+  }
+
+  #checkFields(instance: object): void {
+    const fields = Object.keys(instance);
+    if ("state" in instance || fields.length === 0 || this.definition.backend === "memory") return;
+    if (
+      Object.values(instance).some((one) => one instanceof ListField || one instanceof MapField)
+    ) {
+      return;
+    }
+    this.warn('the class has no field "state", and its other fields are not stored', { fields });
+  }
+
+  /**
+   * The error for a refused call. If no host is eligible, it names the reason, since a retry cannot
+   * help.
+   */
+  #whyNotHere(): PulsingRuntimeError {
+    const { current, storage } = this.owners;
+    const refusal = current.length === 0 ? storage.ownRefusal : undefined;
+    return refusal ?? notHere(this.definition.name, this.services.nodeId);
+  }
+
+  async #probeStorage(): Promise<void> {
+    if (this.#isProbing || this.isLeaving) return;
+    const { clock, nodeId } = this.services;
+    const others = () => this.owners.current.filter((host) => host.nodeId !== nodeId);
+    if (others().length === 0) return;
+    const probes: StorageProbes = {
+      here: () => this.storage.load(keyText(PROBED_KEY)),
+      elsewhere: (options) =>
+        others().map(({ target }) => target.ask("inspect", [PROBED_KEY, "here"], options)),
+    };
+    this.#isProbing = true;
+    if (await isAloneInOutage(clock, probes, this.closed)) this.onOutage?.();
+    this.#isProbing = false;
+  }
+
+  #onTick(): void {
+    const { clock, nodeId } = this.services;
+    this.#tick = clock.setTimer(() => this.#onTick(), TICK_MS);
+    if (this.#alarms.unansweredScans >= MAX_UNANSWERED_SCANS) void this.#probeStorage();
+    void this.#alarms.scan();
+    this.#schedule.onTick();
+    this.watchers.sweep();
+    this.mover?.sweep();
+    this.keysToFence.clear();
+    this.indexer?.onTick(this.counts.writes);
+    for (const slot of this.slots.values()) slot.check();
+    if (clock.now() >= this.#sweepAt) {
+      this.#sweepAt = clock.now() + SWEEP_MS;
+      void sweepStaged(this);
+    }
+    void this.owners.storage.askNewcomers().then(() => this.followOwners());
+    const { current } = this.owners;
+    if (this.isLeaving || current.some((owner) => owner.nodeId === nodeId)) return;
+    const { storage: theirStorage, version: theirVersion = 0 } = current[0] ?? {};
+    const { version } = this.definition;
+    if (theirVersion > version) {
+      this.warn("this node gets no keys: others have a higher version", { version, theirVersion });
+    } else {
+      const fields = {
+        storage: this.storage.id,
+        theirStorage,
+        error: this.owners.storage.ownRefusal,
+      };
+      this.warn("this node gets no keys: others use another storage", fields);
+    }
+  }
+}

@@ -1,0 +1,282 @@
+/** The actor `system/entities/<class>`, through which other nodes and tools reach a host. */
+
+import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
+import { ClassBody } from "../../../actors/actor/cell/actor_body.ts";
+import { ActorCell } from "../../../actors/actor/cell/actor_cell.ts";
+import { methodsOf } from "../../../actors/actor/classes/methods.ts";
+import { currentContext } from "../../../actors/actor/context.ts";
+import type { EntityKey } from "../../../actors/actor/entity_context.ts";
+import type { Metadata } from "../../../actors/actor/metadata.ts";
+import type { SpawnCellOptions } from "../../../actors/actor/spawn_options.ts";
+import type { NodeId } from "../../../base/address.ts";
+import { PulsingRuntimeError } from "../../../base/errors.ts";
+import { runtimeActor } from "../../../actors/system/services/runtime_actor_marks.ts";
+import { LateModule } from "../../../base/platform/late_module.ts";
+import { takeAddress } from "../call_address.ts";
+import { malformedKey } from "../errors.ts";
+import { isKeyText, keyText, RESERVED_KEYS, SCHEDULE_KEY, WORKFLOW_PREFIX } from "../key.ts";
+import { readOnlyText } from "../ownership/known_hosts.ts";
+import {
+  type HandoverStatus,
+  type HostCounters,
+  type HostStats,
+  type InspectedEntity,
+  type ItemPage,
+  type ItemRequest,
+  type MovedItem,
+  type MovedRecord,
+  QUIET,
+  type Shipment,
+  type Watched,
+} from "../protocol.ts";
+import { FORMAT } from "../storage/record_codec.ts";
+import type { RunQuery } from "../storage/run_index.ts";
+import { describeTimer, plannedTime } from "../timer_schedule.ts";
+import type { Imported, KeysRequest, Step } from "../backup/transfer.ts";
+import { load } from "./activation.ts";
+import { Cursors } from "../backup/cursors.ts";
+import type { EntityHost } from "./entity_host.ts";
+import { itemPage } from "./item_pages.ts";
+
+const managing = new LateModule(() => import("../backup/backup_work.ts"), "in simulations too");
+
+/** The most keys in one answer to `handover`. */
+const MAX_BUSY_KEYS = 4_096;
+
+/** Starts the actor of a host, which makes the node an owner of keys. */
+export async function spawnHostActor(
+  host: EntityHost,
+  onStop: () => Promise<void>,
+): Promise<ActorCell> {
+  const { services: { node }, owners } = host;
+  const actor = runtimeActor(new HostActor(host, onStop));
+  const makeBody = () => new ClassBody(actor, methodsOf(HostActor), false);
+  const options: SpawnCellOptions = {
+    path: owners.path,
+    className: owners.name, // interceptors of a caller see the class that it calls
+    mailboxCapacity: undefined,
+    mailboxOverflow: "wait",
+    supervision: undefined,
+    isPublic: true,
+    makeCell(actorId) {
+      const cell = new HostCell(host, node, actorId, makeBody, options);
+      owners.enter(cell, actor.metadata());
+      return cell;
+    },
+  };
+  return await node.spawn(makeBody, options);
+}
+
+/**
+ * The cell of the host actor. Calls for entities bypass its mailbox and go straight to the host.
+ */
+class HostCell extends ActorCell {
+  readonly #host: EntityHost;
+
+  constructor(host: EntityHost, ...cell: ConstructorParameters<typeof ActorCell>) {
+    super(...cell);
+    this.#host = host;
+  }
+
+  override post(envelope: Envelope): PulsingRuntimeError | undefined {
+    const address = takeAddress(envelope);
+    if (address === undefined) return super.post(envelope);
+    this.#host.route(envelope, address);
+    return undefined;
+  }
+}
+
+class HostActor {
+  readonly onStop: () => Promise<void>;
+  readonly #host: EntityHost;
+  readonly #backend: string;
+  readonly #since: number;
+  readonly #claims: Metadata;
+  readonly #cursors: Cursors;
+
+  constructor(host: EntityHost, onStop: () => Promise<void>) {
+    const { definition: { backend }, services: { node }, owners } = host;
+    this.#host = host;
+    this.onStop = onStop;
+    this.#backend = typeof backend === "string" ? backend : "custom";
+    // Later than all known hosts, also if the clock of this machine is behind.
+    this.#since = Math.max(node.clock.wallTime(), ...owners.others.map(({ since }) => since + 1));
+    this.#claims = owners.storage.metadata;
+    this.#cursors = new Cursors(node.clock, [host.closed, host.services.draining]);
+  }
+
+  metadata(): Metadata {
+    const { definition: { version, latestVersion, readOnly }, storage: { id = "" } } = this.#host;
+    const numbers = { version: `${version}`, since: `${this.#since}`, format: `${FORMAT}` };
+    const storage = { backend: this.#backend, storage: id, ...this.#claims };
+    const ofRuns = latestVersion > version &&
+      { latestVersion: `${latestVersion}`, journalFormat: "3" };
+    return { ...storage, readOnly: readOnlyText(readOnly), ...numbers, ...ofRuns };
+  }
+
+  get counters(): HostCounters {
+    const { definition: { name }, awake, counts } = this.#host;
+    return { name, awake: awake.size, awakeBytes: awake.bytes, ...counts };
+  }
+
+  async stats(): Promise<HostStats> {
+    const { definition, storage, mover } = this.#host;
+    const isWorkflow = definition.name.startsWith(WORKFLOW_PREFIX);
+    const numbers = isWorkflow ? await this.#runNumbers() : { stored: await storage.count() };
+    return { ...this.counters, ...numbers, backend: this.#backend, isShared: mover === undefined };
+  }
+
+  /** The reserved keys of a workflow are stored among its runs, but are none of them. */
+  async #runNumbers(): Promise<Pick<HostStats, "awake" | "stored" | "nextRunAt">> {
+    const { storage, indexer, slots, awake } = this.#host;
+    const reserved = RESERVED_KEYS.map(keyText);
+    const countStored = async () => {
+      const records = await Promise.all(reserved.map(async (key) => await storage.load(key)));
+      return await storage.count() - records.filter((record) => record !== undefined).length;
+    };
+    const stored = await indexer?.size() ?? await countStored();
+    const nextRunAt = await this.#nextRunAt();
+    return {
+      stored,
+      awake: awake.size - reserved.filter((key) => slots.get(key)?.cell).length,
+      ...(nextRunAt !== undefined && { nextRunAt }),
+    };
+  }
+
+  /** The timer of a schedule that is no longer declared stays until it is due, and does not count. */
+  async #nextRunAt(): Promise<number | undefined> {
+    if (this.#host.definition.keepSchedule === undefined) return undefined;
+    const { content } = await load(this.#host, keyText(SCHEDULE_KEY));
+    const timer = content?.timers[0];
+    return timer && plannedTime(timer);
+  }
+
+  awakeKeys(limit = 100): EntityKey[] {
+    const awake = this.#host.slots.values().filter(({ cell }) => cell !== undefined);
+    return [...awake.take(limit)].map(({ key }) => JSON.parse(key));
+  }
+
+  /** Returns what is stored for a key, without waking it. Other hosts forward this to the owner. */
+  async inspect(key: EntityKey, where?: "here"): Promise<unknown> {
+    const { owners, slots, codec, mover, handover, services: { nodeId } } = this.#host;
+    const text = keyText(key);
+    // A record in memory may still be on its way from the former owner.
+    if (mover !== undefined) await handover.untilFree(text);
+    if (where === undefined && !owners.isOwn(text)) {
+      return await owners.of(text)?.target.ask("inspect", [key, "here"]);
+    }
+    const { content } = await load(this.#host, text);
+    return content && {
+      key,
+      nodeId,
+      isAwake: slots.get(text)?.cell !== undefined,
+      version: content.version,
+      state: codec.decode(content.state),
+      timers: content.timers.map((timer) => {
+        const { everyMs, failures } = timer;
+        return { ...describeTimer(timer), everyMs, failures };
+      }),
+      ...content.collections && {
+        collections: content.collections.map(({ id: _, ...head }) => head),
+      },
+    } satisfies InspectedEntity;
+  }
+
+  /** Returns a page of a stored list or map. Ask the node that `inspect` has named. */
+  async items(key: EntityKey, request: ItemRequest): Promise<ItemPage> {
+    return await itemPage(this.#host, keyText(key), request);
+  }
+
+  async watch(key: string, seen: number, mode?: typeof QUIET): Promise<Watched> {
+    if (!isKeyText(key)) throw malformedKey();
+    const { signal } = currentContext();
+    return await this.#host.watchers.watch(key, {
+      seen: Number(seen),
+      isQuiet: mode === QUIET,
+      signal,
+    });
+  }
+
+  async listKeys(request: KeysRequest): Promise<Step<unknown>> {
+    return await this.#cursors.start((await managing.load()).listKeys(this.#host, request));
+  }
+
+  /** The last step has no value if there is no index. */
+  async listRuns(query: RunQuery): Promise<Step<unknown>> {
+    const { indexer } = this.#host;
+    return indexer ? await this.#cursors.start(indexer.list(query)) : { value: undefined };
+  }
+
+  /** The last step has no value if there is no index. */
+  async countRuns(prefix: string): Promise<Step<unknown>> {
+    const { indexer } = this.#host;
+    return indexer ? await this.#cursors.start(indexer.counts(prefix)) : { value: undefined };
+  }
+
+  async exportKeys(keys: readonly string[]): Promise<Step<unknown>> {
+    return await this.#cursors.start((await managing.load()).exportEntities(this.#host, keys));
+  }
+
+  async importOne(
+    { entity, replace }: { entity: Imported; replace?: boolean },
+  ): Promise<Step<unknown>> {
+    const { importEntity } = await managing.load();
+    return await this.#cursors.start(importEntity(this.#host, entity, replace === true));
+  }
+
+  async importMany(
+    { entities, replace }: { entities: Imported[]; replace?: boolean },
+  ): Promise<unknown> {
+    return await (await managing.load()).importEntities(this.#host, entities, replace === true);
+  }
+
+  resume(cursor: number, input: unknown): Promise<Step<unknown>> {
+    return this.#cursors.resume(cursor, input);
+  }
+
+  end(cursor: number): Promise<void> {
+    return this.#cursors.end(cursor);
+  }
+
+  handover(asker?: NodeId): HandoverStatus {
+    const { owners, slots, mover, handover, watchers } = this.#host;
+    this.#host.followOwners();
+    watchers.onOwnersChanged();
+    if (typeof asker === "string") handover.onAsked(asker);
+    const kept = [...slots.keys(), ...mover?.withheld ?? []];
+    const busy = kept.filter((key) => !owners.isOwn(key)).slice(0, MAX_BUSY_KEYS);
+    const hasMore = busy.length === MAX_BUSY_KEYS || mover?.moving !== undefined;
+    return { owners: owners.current.map(({ nodeId }) => nodeId), busy, hasMore };
+  }
+
+  adopt(records: readonly MovedRecord[], sender: "leaving" | "staying", items?: Shipment): boolean {
+    if (Array.isArray(records) && records.every(isMovedRecord)) {
+      return this.#host.mover?.adopt(records, sender, items) ?? false;
+    }
+    throw malformed("records");
+  }
+
+  /** @param items Each with the key of its entity. */
+  adoptItems(shipment: string, items: readonly (readonly [string, MovedItem])[]): boolean {
+    if (!Array.isArray(items) || !items.every(isKeyAndItem)) throw malformed("items");
+    return this.#host.mover?.adoptItems(`${shipment}`, items) ?? false;
+  }
+}
+
+function malformed(what: string): PulsingRuntimeError {
+  return new PulsingRuntimeError(`Cannot adopt the ${what}: they are malformed`, {
+    kind: "invalid-message",
+  });
+}
+
+function isKeyAndItem(pair: readonly [string?, Partial<MovedItem>?] | null): boolean {
+  const { kind, collection, key, bytes } = pair?.[1] ?? {};
+  return typeof pair?.[0] === "string" && kind === "put" && typeof collection === "string" &&
+    (typeof key === "string" || Number.isSafeInteger(key)) && bytes instanceof Uint8Array;
+}
+
+function isMovedRecord(record: Partial<MovedRecord> | null): boolean {
+  const { key = "", revision, bytes, dueAt = 0 } = record ?? {};
+  return isKeyText(key) && Number.isSafeInteger(revision) && bytes instanceof Uint8Array &&
+    Number.isFinite(dueAt);
+}

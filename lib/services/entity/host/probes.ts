@@ -1,0 +1,56 @@
+/**
+ * Delivers the deadlock probes of `instance/entity_waits.ts` to an instance, bypassing its mailbox.
+ *
+ * @module
+ */
+
+import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
+import { addressOf, askHost } from "../call_address.ts";
+import { type Cycle, firstCycle, type Probe, PROBE_MS } from "../instance/entity_waits.ts";
+import { PROBE } from "../protocol.ts";
+import type { EntityHost } from "./entity_host.ts";
+
+/** The second argument of a probe that the owner has forwarded to the former owners. */
+const HERE = "here";
+
+/** Answers a call if it is a probe. Returns whether it was one. */
+export function takeProbe(host: EntityHost, key: string, envelope: Envelope): boolean {
+  const { method, payload } = envelope;
+  if (method !== PROBE || !Array.isArray(payload) || !isProbe(payload[0])) return false;
+  const [probe, where] = payload;
+  void Promise.resolve(cycleAt(host, key, { probe, where })).then((labels) => {
+    envelope.succeed(labels);
+    envelope.done();
+  });
+  return true;
+}
+
+function cycleAt(
+  host: EntityHost,
+  key: string,
+  { probe, where }: { probe: Probe; where: unknown },
+): Promise<Cycle> | undefined {
+  const cell = host.slots.get(key)?.cell;
+  if (cell === undefined) return where === HERE ? undefined : askFormerOwners(host, key, probe);
+  // A read-only call does not wait for the running call, but it does wait for a start.
+  const passes = host.definition.readOnly.includes(probe.method ?? "") && cell.state === "running";
+  return passes ? undefined : cell.entity.waits.receive(probe);
+}
+
+/**
+ * Forwards a probe to the other hosts, since the running call of a moved key is on its former
+ * owner.
+ */
+function askFormerOwners(host: EntityHost, key: string, probe: Probe): Promise<Cycle> | undefined {
+  const { services: { node }, owners, handover, closed: signal } = host;
+  if (handover.isFree(key)) return undefined;
+  const options = { timeoutMs: PROBE_MS, signal };
+  const call = { method: PROBE, payload: [probe, HERE], options, onRefused: undefined };
+  const address = addressOf(PROBE, key);
+  return firstCycle(owners.others.map(({ target }) => askHost(node, target, address, call)));
+}
+
+function isProbe(value: Partial<Probe> | null | undefined): boolean {
+  const { id, origin, sender, actorId } = value ?? {};
+  return [id, origin, sender, actorId].every((field) => typeof field === "string");
+}

@@ -1,0 +1,56 @@
+/**
+ * Warns of classes whose data would not come back after a sleep as their author expects.
+ *
+ * These are warnings and not errors, since each case can be intended.
+ *
+ * @module
+ */
+
+import { checksumOf } from "../../../base/platform/checksum.ts";
+import type { CollectionHead } from "../storage/record_codec.ts";
+import type { EntityCell } from "./entity_cell.ts";
+
+/** For how many keys of a class the initial state is remembered. */
+const MAX_KEYS = 64;
+
+/** For each declaration of a class: checksums of the initial states of keys without a record. */
+const initialStates = new WeakMap<object, Map<string, number>>();
+
+/** Warns if a key without a record wakes with another state than before, such as a random id. */
+export function checkInitialState({ home, key, label }: EntityCell, state: Uint8Array): void {
+  const known = initialStates.get(home.definition) ?? new Map<string, number>();
+  const before = known.get(key);
+  const now = checksumOf([state]);
+  if (known.size >= MAX_KEYS) known.clear();
+  known.set(key, now);
+  initialStates.set(home.definition, known);
+  if (before === undefined || before === now) return;
+  home.warnOnce(
+    "the initial state differs at each wake, and is not stored until it changes: if an id or a " +
+      "time in it must last, set it in onStart, as in this.state.id ??= …",
+    { actor: label },
+  );
+}
+
+/** Forgets a key that has stored its state. It gets an initial state again only after a delete. */
+export function forgetInitialState({ home, key }: EntityCell): void {
+  initialStates.get(home.definition)?.delete(key);
+}
+
+/** Warns if a record has a collection that its class lacks, and lacks one that its class has. */
+export function checkCollections(
+  { home, label }: EntityCell,
+  fields: readonly string[],
+  stored: readonly CollectionHead[],
+): void {
+  const left = stored.find(({ name, kind, first, length }) =>
+    !fields.includes(name) && (kind === "map" || first < length)
+  );
+  const added = left && fields.find((field) => stored.every(({ name }) => name !== field));
+  if (added === undefined) return;
+  home.warnOnce(
+    "a stored collection has no field any more, and a new field is empty: to rename one, keep " +
+      "both fields and copy the items in onStart",
+    { actor: label, stored: left?.name, field: added },
+  );
+}

@@ -1,0 +1,269 @@
+/**
+ * What a stored list and a stored map share: a name, a head in the record, and the way to the items.
+ *
+ * Calls, hooks and their callbacks see their changes on top of what is committed. Streams and
+ * read-only calls see what is stored, and cannot change it.
+ *
+ * A read that needs the storage checks that the instance was not replaced. One that is answered from
+ * memory is as fresh as the state, so in a call the checks and the write of that call cover it. A
+ * stream or a late callback may run at any time after the last check, so its reads check anyway.
+ *
+ * @module
+ */
+
+import type { Envelope } from "../../../../actors/actor/calls/envelope.ts";
+import { currentEnvelope } from "../../../../actors/actor/current_call.ts";
+import { PulsingRuntimeError } from "../../../../base/errors.ts";
+import { randomId } from "../../../../base/platform/random.ts";
+import { itemsMissing, moved } from "../../errors.ts";
+import type { CollectionHead, RecordContent } from "../../storage/record_codec.ts";
+import type { ItemChange } from "../../storage/entity_storage.ts";
+import { assertMethods } from "../../storage/storage_methods.ts";
+import { ChangeSet, type PendingItems } from "./change_set.ts";
+import type { EntityCell } from "../entity_cell.ts";
+import { refuseChange } from "../guarded_state.ts";
+import type { ItemRead } from "../record_writer.ts";
+import type { WorkingState } from "../working_state.ts";
+
+/** The most items that a loop reads at once. */
+export const PAGE_ITEMS = 256;
+/** A page of a loop ends with the item that reaches this size. */
+export const PAGE_BYTES = 1_048_576;
+
+const NO_CHANGES = new ChangeSet();
+
+/** A collection as some code sees it. */
+export interface CollectionView {
+  /** `undefined` before the first item. */
+  readonly head: CollectionHead | undefined;
+  /** The part that the storage has; `undefined` if it has nothing. */
+  readonly base: CollectionHead | undefined;
+  /** The changes that are not committed. They may change once the plan of a read has returned. */
+  readonly pending: PendingItems;
+}
+
+/** Takes what a read needs from the view, and returns the read. */
+export type ReadPlan<R> = (view: CollectionView) => ItemRead<R>;
+
+/** One collection of one instance. */
+export class CollectionField {
+  readonly #cell: EntityCell;
+  readonly #kind: CollectionHead["kind"];
+  #name = "";
+
+  constructor(cell: EntityCell, kind: CollectionHead["kind"]) {
+    this.#cell = cell;
+    this.#kind = kind;
+  }
+
+  /**
+   * Takes the name of the field that holds it, once the constructor has returned.
+   *
+   * @throws {TypeError | PulsingRuntimeError} It is in no field, or the record has another kind there.
+   */
+  bind(names: readonly string[], stored: readonly CollectionHead[] | undefined): void {
+    const [name] = names;
+    const actor = this.#cell.label;
+    if (name === undefined || names.length > 1) {
+      throw new TypeError(
+        `Cannot name a stored ${this.#kind} of ${actor}: expected it in exactly one public field`,
+      );
+    }
+    this.#name = name;
+    const kind = this.#headIn(stored)?.kind ?? this.#kind;
+    if (kind === this.#kind) return;
+    throw new PulsingRuntimeError(
+      `Cannot load "${name}" of ${actor}: it is stored as a ${kind}, give the ${this.#kind} another name`,
+      { kind: "not-decodable", actor },
+    );
+  }
+
+  /** Refuses assignments to the field, since whatever replaced the collection would not be stored. */
+  lockField(instance: object, collection: object): void {
+    const remedy = this.#kind === "list" ? "deleteBefore(length)" : "clear()";
+    const set = () => {
+      throw new TypeError(
+        `Cannot replace the stored ${this.#kind} "${this.#name}": empty it with ${remedy}`,
+      );
+    };
+    Reflect.defineProperty(instance, this.#name, { get: () => collection, set });
+  }
+
+  /** The head that the running code sees. */
+  get head(): CollectionHead | undefined {
+    return this.#headIn((this.#seesChanges ? this.#state : this.#state.stored).collections);
+  }
+
+  /** The head for a change, with a new id before the first one. Throws if the code may not change. */
+  headToChange(): CollectionHead {
+    const state = this.#state;
+    const { home: { storage }, node: { random }, entity } = this.#cell;
+    if (entity.ownState === undefined && state.isInStream) refuseChange();
+    const head = this.#headIn(state.collections);
+    assertMethods(storage, ["commit", "readItems"], "stored collections");
+    return head ??
+      { name: this.#name, kind: this.#kind, id: randomId(random), first: 0, length: 0 };
+  }
+
+  /** Whether {@link headToChange} would make a new head. */
+  get isUnused(): boolean {
+    return this.#headIn(this.#state.collections) === undefined;
+  }
+
+  /**
+   * Adds changes to the running call.
+   *
+   * @param head Derived from {@link headToChange}; `undefined` removes the collection.
+   */
+  change(head: CollectionHead | undefined, changes: readonly ItemChange[]): void {
+    const state = this.#state;
+    const others = state.collections?.filter(({ name }) => name !== this.#name) ?? [];
+    state.change(head === undefined ? others : [...others, head], changes);
+  }
+
+  /**
+   * Reads items between two writes.
+   *
+   * @param plan For the running call it runs at once, so that the read does not show the changes that
+   * follow it. After a move it may run again.
+   */
+  read<R>(plan: ReadPlan<R>): Promise<R> {
+    const envelope = currentEnvelope();
+    return this.#read(plan, () => envelope !== undefined && this.#isRunningCall(envelope));
+  }
+
+  /** Like {@link read}, for a plan that takes more items from a query of an earlier read. */
+  continueRead<R>(plan: ReadPlan<R>): Promise<R> {
+    return this.#read(plan, () => false);
+  }
+
+  /** The stored items of a list from an index on, as far as the cache has them without a gap. */
+  cachedItems(from: number): Uint8Array[] {
+    const { head } = this;
+    const { cache } = this.#cell.collections;
+    if (head === undefined || cache === undefined) return [];
+    return cache.range(head.id, from, head.length);
+  }
+
+  /** Throws unless the running code can wait for writes, and this instance will see them. */
+  checkFollowing(): void {
+    const cell = this.#cell;
+    const envelope = currentEnvelope();
+    if (envelope?.isCancelled) throw envelope.reason;
+    if (cell.hasMoved) throw moved(`follow "${this.#name}" of`, cell.label);
+    if (cell.state === "stopping" || cell.state === "stopped") throw cell.stoppedError();
+    if (!this.#seesChanges) return;
+    throw new TypeError(
+      `Cannot follow "${this.#name}" of ${cell.label} outside of a stream or a read-only method: ` +
+        "use a generator method",
+    );
+  }
+
+  /**
+   * Resolves with the items of the next write that changes the head or the state, or without any when
+   * {@link checkFollowing} fails. Waking for other writes would cost a workflow a tenth of its speed.
+   */
+  async nextWrite(): Promise<PendingItems> {
+    const { promise, resolve } = Promise.withResolvers<ChangeSet | void>();
+    const unbind = currentEnvelope()?.whenCancelled(() => resolve());
+    const state = this.#state;
+    const before = state.stored;
+    const follower = (changes?: ChangeSet) => {
+      const { stored } = state;
+      const isSame = stored.state === before.state &&
+        this.#headIn(stored.collections) === this.#headIn(before.collections);
+      if (changes === undefined || !isSame) resolve(changes);
+    };
+    const unsubscribe = this.#cell.collections.addFollower(follower);
+    const changes = await promise ?? NO_CHANGES;
+    unsubscribe();
+    unbind?.();
+    return changes.itemsOf(this.head?.id);
+  }
+
+  encode(value: unknown): Uint8Array {
+    return this.#cell.home.codec.encodeItem(value);
+  }
+
+  decode<T>(bytes: Uint8Array): T {
+    return this.#cell.home.codec.decode(bytes) as T; // the user's type says what was put in
+  }
+
+  /** The error for items that the head counts, but the storage lacks. */
+  damaged(): Error {
+    return itemsMissing(this.#name, this.#cell.label);
+  }
+
+  /** The error for a reader that has counted more items than the list has ever had. */
+  pastEnd(index: number): Error {
+    const length = this.head?.length ?? 0;
+    return this.#invalidIndex(
+      `${index} is above its length ${length}, so the key may have been deleted`,
+    );
+  }
+
+  /** Makes a delete, an import or a loss of writes fail the running stream. Returns how to stop that. */
+  holdIndex(): () => void {
+    const envelope = currentEnvelope();
+    const { collections, runner } = this.#cell;
+    return collections.addResetListener(() => {
+      if (envelope === undefined) return;
+      runner.failStream(
+        envelope,
+        this.#invalidIndex("the key has lost writes, or was deleted or imported"),
+      );
+    });
+  }
+
+  async #read<R>(plan: ReadPlan<R>, isCovered: () => boolean): Promise<R> {
+    const state = this.#state;
+    if (this.#seesChanges) {
+      const view = this.#view(state, state.committed, state.changes);
+      return await this.#cell.writer.read(plan(view), isCovered);
+    }
+    const read: ItemRead<R> = (items) => plan(this.#view(state.stored, state.stored))(items);
+    return await this.#cell.storedItems.read(read, isCovered);
+  }
+
+  /** Whether a message is the running turn, or a read-only call that has not ended. */
+  #isRunningCall(envelope: Envelope): boolean {
+    const { body, reads } = this.#cell;
+    return body?.transactions.running === envelope || reads?.isRunning(envelope) === true;
+  }
+
+  #invalidIndex(why: string): Error {
+    const { label: actor } = this.#cell;
+    return new PulsingRuntimeError(
+      `Cannot follow "${this.#name}" of ${actor}: ${why}, begin at 0 again`,
+      { kind: "wrong-state", actor },
+    );
+  }
+
+  /** Whether the running code sees unstored changes. An iterator that a caller reads does not. */
+  get #seesChanges(): boolean {
+    const cell = this.#cell;
+    if (cell.entity.ownState !== undefined) return true;
+    return currentEnvelope()?.cell === cell && cell.writer.isOpen && !this.#state.isInStream;
+  }
+
+  #view(
+    seen: WorkingState | RecordContent,
+    committed: RecordContent,
+    changes: ChangeSet = NO_CHANGES,
+  ): CollectionView {
+    const head = this.#headIn(seen.collections);
+    const base = this.#headIn(committed.collections);
+    const pending = changes.itemsOf(head?.id);
+    return { head, base: base?.id === head?.id ? base : undefined, pending };
+  }
+
+  #headIn(heads: readonly CollectionHead[] | undefined): CollectionHead | undefined {
+    return heads?.find(({ name }) => name === this.#name);
+  }
+
+  get #state(): WorkingState {
+    const state = this.#cell.body?.state;
+    if (state !== undefined) return state;
+    throw new TypeError(`Cannot use a stored ${this.#kind} in a constructor: use it in onStart`);
+  }
+}

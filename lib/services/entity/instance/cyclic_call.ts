@@ -1,0 +1,60 @@
+/**
+ * Calls an entity that waits for the caller, such as the caller itself.
+ *
+ * That is a cycle only if the caller awaits the answer. The call takes its place in the mailbox as one
+ * that nobody waits for. If it is awaited, an empty second call finds out whether the cycle is real.
+ *
+ * @module
+ */
+
+import type { ActorOperations } from "../../../actors/actor/actor_ref.ts";
+import { waitingActors } from "../../../actors/actor/calls/ask_cycle.ts";
+import type { CallOptions } from "../../../actors/actor/calls/call_options.ts";
+import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
+import { ObservedPromise, unawaited } from "../../../actors/actor/calls/await_detection.ts";
+import { runAcrossTurns, withoutGate } from "../../../actors/actor/current_call.ts";
+import { isPulsingError } from "../../../base/errors.ts";
+import { EntityTarget } from "../entity_target.ts";
+import { labelOf } from "../errors.ts";
+import { PROBE } from "../protocol.ts";
+
+/** Whether a target is an entity that may wait for the end of a message. */
+export function waitsFor(target: ActorOperations, message: Envelope): boolean {
+  if (!(target instanceof EntityTarget)) return false;
+  const label = labelOf(target.className, target.entityKey);
+  return waitingActors(message).some((actor) => actor.label === label);
+}
+
+/** One such call. */
+export class CyclicCall {
+  readonly #target: ActorOperations;
+  readonly #from: Envelope;
+  readonly #cycle = new AbortController();
+
+  constructor(target: ActorOperations, from: Envelope) {
+    this.#target = target;
+    this.#from = from;
+  }
+
+  ask(
+    ...[method, payload, given, onRefused]: Parameters<ActorOperations["ask"]>
+  ): Promise<unknown> {
+    const signals = given?.signal ? [this.#cycle.signal, given.signal] : [this.#cycle.signal];
+    const signal = AbortSignal.any(signals);
+    const options: CallOptions = { ...given, signal };
+    const ask = () => this.#target.ask(method, payload, options, onRefused);
+    return runAcrossTurns(unawaited(this.#from), ask);
+  }
+
+  /** Returns the promise for the caller. */
+  observe(reply: Promise<unknown>, method: string | undefined): Promise<unknown> {
+    const observed = ObservedPromise.of(reply);
+    observed.whenAwaited(() => {
+      const probe = () => withoutGate(() => this.#target.ask(PROBE, [method]));
+      runAcrossTurns(this.#from, probe).catch((error) => {
+        if (isPulsingError(error, "call-cycle")) this.#cycle.abort(error);
+      });
+    });
+    return observed;
+  }
+}

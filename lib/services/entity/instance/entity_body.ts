@@ -1,0 +1,272 @@
+/** The user's object behind an entity: its methods, timers and hooks, each run as a turn. */
+
+import type { ActorHooks } from "../../../actors/actor/actor_interfaces.ts";
+import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
+import { LocalAsk } from "../../../actors/actor/calls/local_ask.ts";
+import { type ActorBody, ClassBody } from "../../../actors/actor/cell/actor_body.ts";
+import {
+  DELETE,
+  LIST_METHODS,
+  type Method,
+  methodsOf,
+} from "../../../actors/actor/classes/methods.ts";
+import type { CellContext } from "../../../actors/actor/context.ts";
+import { currentEnvelope } from "../../../actors/actor/current_call.ts";
+import type { TerminationReason } from "../../../actors/actor/termination_notice.ts";
+import { isStream } from "../../../actors/actor/reply_stream.ts";
+import {
+  asError,
+  isPulsingError,
+  PulsingBusinessError,
+  PulsingRuntimeError,
+} from "../../../base/errors.ts";
+import { withinLimit } from "./call_limit.ts";
+import type { EntityCell } from "./entity_cell.ts";
+import { LateChanges } from "./late_changes.ts";
+import { lacking, withFields } from "./new_fields.ts";
+import { TimerCall, TimerRun } from "./timer_run.ts";
+import { Transactions, type TurnEnd } from "./transactions.ts";
+import type { WorkingState } from "./working_state.ts";
+import { PROBE } from "../protocol.ts";
+
+const TIMER: Method = { name: "$timer", body: () => {}, form: "async" };
+const NOTHING: Method = { name: PROBE, body: () => {}, form: "plain" };
+const HOOK_END: TurnEnd = { succeeded: () => {} };
+
+/** One instance of the user's class. */
+export class EntityBody implements ActorBody, TurnEnd {
+  readonly hooks: ActorHooks;
+  readonly state: WorkingState;
+  readonly transactions: Transactions;
+  /** The call that has taken longer than `maxCallMs`. */
+  overdue: Envelope | undefined = undefined;
+  readonly #cell: EntityCell;
+  readonly #instance: ActorHooks & { onIdle?(): unknown };
+  readonly #methods: ClassBody;
+  readonly #late: LateChanges;
+  /** The message that keeps the next one waiting until it is answered. */
+  #exclusive: Envelope | undefined = undefined;
+
+  constructor(cell: EntityCell, instance: object, state: WorkingState) {
+    this.#cell = cell;
+    this.#instance = instance;
+    this.#methods = new ClassBody(instance, methodsOf(cell.home.definition.cls), true);
+    this.state = state;
+    this.transactions = new Transactions(state, cell.writer);
+    this.#late = new LateChanges(cell, state, this.transactions);
+    this.hooks = {
+      onStart: (_id, context) => this.#start(context),
+      onStop: (reason) => this.#stop(reason),
+      onTerminated: async (notice) => {
+        this.#exclusive = currentEnvelope();
+        await this.#hook(this.#instance.onTerminated, notice);
+      },
+    };
+  }
+
+  /** The instance for reports, with `state` as a plain field, since they call no getters. */
+  get shown(): object {
+    return new Proxy(this.#instance, {
+      getOwnPropertyDescriptor: (instance, name) => {
+        const own = Reflect.getOwnPropertyDescriptor(instance, name);
+        if (name !== "state" || own?.get === undefined || !own.configurable) return own;
+        return { value: this.state.value, enumerable: true, configurable: true };
+      },
+    });
+  }
+
+  /** True only during a call, so open streams hold nothing up. */
+  get isSequential(): boolean {
+    return this.#exclusive !== undefined && !this.#exclusive.isDone;
+  }
+
+  /** Lets go of the last call once it is answered, since its arguments may be large. */
+  releaseAnswered(): void {
+    if (this.#exclusive?.isDone) this.#exclusive = undefined;
+  }
+
+  lookup(envelope: Envelope): Method {
+    if (envelope instanceof TimerCall) {
+      envelope.prepare(this.#cell, this.state);
+      return TIMER;
+    }
+    if (envelope.method === PROBE) return NOTHING;
+    if (envelope.method === DELETE) {
+      return { name: DELETE, body: () => this.#delete(), form: "plain" };
+    }
+    const method = this.#methods.lookup(envelope);
+    if (method.name === LIST_METHODS) return { ...method, body: this.#methodNames.bind(this) };
+    if (method.name !== "onIdle") return method;
+    throw new PulsingRuntimeError(
+      'Cannot call method "onIdle": it is a hook, which only the runtime calls',
+      { kind: "method-not-found", method: "onIdle" },
+    );
+  }
+
+  run(method: Method, envelope: Envelope): unknown {
+    if (method.form === "stream") {
+      this.state.addReader(envelope);
+      return this.#methods.run(method, envelope);
+    }
+    const { reads } = this.#cell;
+    if (method !== TIMER && reads?.takes(envelope)) {
+      this.state.addReader(envelope);
+      return reads.run(envelope, () => this.#methods.run(method, envelope));
+    }
+    this.#exclusive = envelope;
+    if (envelope instanceof TimerCall) return this.#runTimer(envelope);
+    const result = this.#turn(envelope, () => this.#methods.run(method, envelope), this);
+    if (!(result instanceof Promise)) return this.#opened(result, envelope);
+    return result.then((value) => this.#opened(value, envelope), (error) => {
+      this.#cell.onCallFailed(envelope, error);
+      throw error;
+    });
+  }
+
+  unwrap(_envelope: Envelope, result: object): unknown {
+    return result;
+  }
+
+  /** Copies a result for a caller in this thread, who must not get a part of the state. */
+  succeeded(result: unknown, envelope: Envelope): unknown {
+    if (typeof result !== "object" || !(envelope instanceof LocalAsk)) return result;
+    const { node, refs } = this.#cell.home.services;
+    return node.clone === undefined ? refs.copy(result) : result;
+  }
+
+  /** Copies the details of a business error, which may hold parts of the state too. */
+  detach(error: unknown): void {
+    if (!(error instanceof PulsingBusinessError) || typeof error.details !== "object") return;
+    try {
+      Reflect.set(error, "details", this.#cell.home.services.refs.copy(error.details));
+    } catch { /* the error matters more than details that cannot be copied */ }
+  }
+
+  #delete(): Promise<void> | void {
+    const { entity, sideWork } = this.#cell;
+    const preparing = sideWork?.beforeDelete?.();
+    return preparing === undefined ? entity.delete() : preparing.then(() => entity.delete());
+  }
+
+  #methodNames(): string[] {
+    return this.#methods.methodNames().filter((name) => name !== "onIdle");
+  }
+
+  /** Lets the next call run if a method has returned a stream, although its message is not done. */
+  #opened(result: unknown, envelope: Envelope): unknown {
+    if (typeof result !== "object" || result === null || !isStream(result)) return result;
+    this.state.addReader(envelope);
+    this.#exclusive = undefined;
+    this.#cell.wake();
+    return result;
+  }
+
+  #runTimer(call: TimerCall): unknown {
+    const { timer, ownedSince } = call;
+    if (timer === undefined) return undefined;
+    const run = new TimerRun(this.#cell, this.state, timer);
+    const method = () => this.#methods.run(this.#methods.lookup(call), call);
+    return this.#turn(call, () => run.begin(ownedSince)?.then(method) ?? method(), run);
+  }
+
+  #turn(envelope: Envelope, body: () => unknown, end: TurnEnd): unknown {
+    this.#late.beforeTurn();
+    const cell = this.#cell;
+    if (cell.home.definition.maxCallMs === Infinity) {
+      return this.transactions.run(envelope, body, end);
+    }
+    const limited = { body, onOverdue: () => this.overdue = envelope };
+    try {
+      const result = this.transactions.run(
+        envelope,
+        () => withinLimit(cell, envelope, limited),
+        end,
+      );
+      return result instanceof Promise ? result.finally(() => this.#endIfOverdue()) : result;
+    } finally {
+      this.#endIfOverdue();
+    }
+  }
+
+  /** Ends the instance after a call has passed `maxCallMs`, since the call's code may still run. */
+  #endIfOverdue(): void {
+    if (this.overdue === undefined || this.transactions.running !== undefined) return;
+    const cell = this.#cell;
+    const { method } = this.overdue;
+    if (!cell.writer.isOpen) return;
+    cell.entity.warn('a call took longer than "maxCallMs", so its instance has ended', { method });
+    cell.writer.close();
+    if (cell.state === "running") void cell.stop("failed");
+  }
+
+  async #start(context: CellContext): Promise<void> {
+    const { state } = this;
+    const { version } = this.#cell.home.definition;
+    const { version: storedVersion, fields } = state.stored;
+    const missing = fields === undefined ? undefined : state.missing;
+    let { value } = state;
+    if (storedVersion < version) {
+      // Not a turn: a message that `migrate` sends must not store the old shape as the new version.
+      value = await this.#migrate(storedVersion);
+      if (value === undefined && state.value !== undefined) {
+        state.undo();
+        throw new TypeError(`Cannot migrate ${this.#cell.label}: "migrate" must return the state`);
+      }
+    }
+    if (storedVersion < version || missing !== undefined) {
+      const convert = () => {
+        state.value = missing ? withFields(value, missing) : value;
+      };
+      await this.transactions.run(this.#cell.runner.hookEnvelope, convert, HOOK_END);
+    }
+    if (fields === undefined) this.#reportMissingFields();
+    await this.#hook(this.#instance.onStart, context.id, context);
+  }
+
+  #reportMissingFields(): void {
+    const fields = lacking(this.state.value, this.state.missing?.names ?? []);
+    if (fields.length === 0) return;
+    this.#cell.home.warnOnce(
+      'a state stored before version 0.2.0 lacks fields of its class: add them with "migrate"',
+      { actor: this.#cell.label, fields },
+    );
+  }
+
+  async #migrate(from: number): Promise<unknown> {
+    const { label, home: { definition: { migrate } } } = this.#cell;
+    try {
+      return await migrate?.(this.state.value, from);
+    } catch (cause) {
+      this.state.undo(); // else its changes would be reported as those of a callback
+      if (isPulsingError(cause)) throw cause;
+      throw new PulsingRuntimeError(
+        `Cannot migrate ${label} from version ${from}: "migrate" fails with "${
+          asError(cause).message
+        }"`,
+        { kind: "not-decodable", actor: label, cause },
+      );
+    }
+  }
+
+  async #stop(reason: TerminationReason): Promise<void> {
+    const { writer, isIdling } = this.#cell;
+    // A call that was given up has left its changes half done.
+    if (this.transactions.running !== undefined) writer.close();
+    if (writer.isOpen) this.#late.store();
+    try {
+      if (isIdling) await this.#hook(this.#instance.onIdle);
+    } finally {
+      await this.#hook(this.#instance.onStop, reason);
+      if (this.state.isDeleting) this.state.undo(); // from here on, a change is a late one
+      if (!writer.isSettled) await writer.after(() => {}).catch(() => {}); // the slot logs a failure
+    }
+  }
+
+  #hook<A extends unknown[]>(hook: ((...args: A) => unknown) | undefined, ...args: A): unknown {
+    if (typeof hook !== "function" || this.#cell.isBare) return undefined;
+    const { writer, runner } = this.#cell;
+    const body = () => hook.apply(this.#instance, args);
+    if (!writer.isOpen) return body(); // the hook can still release what the instance holds
+    return this.#turn(currentEnvelope() ?? runner.hookEnvelope, body, HOOK_END);
+  }
+}

@@ -1,0 +1,319 @@
+/**
+ * An entity while it is awake: an anonymous actor whose messages come through the slot of its key.
+ *
+ * @module
+ */
+
+import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
+import { ActorCell } from "../../../actors/actor/cell/actor_cell.ts";
+import type { CellOptions } from "../../../actors/actor/cell/cell_node.ts";
+import { enableGates, outsideCalls, runAcrossTurns } from "../../../actors/actor/current_call.ts";
+import type { ActorId } from "../../../base/address.ts";
+import type { PulsingRuntimeError } from "../../../base/errors.ts";
+import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
+import type { LogFields } from "../../../base/platform/logger.ts";
+import type { EntityDefinition } from "../entity_types.ts";
+import type { CallRouter } from "../entity_target.ts";
+import { isOwnConflict, labelOf } from "../errors.ts";
+import type { KnownHosts } from "../ownership/known_hosts.ts";
+import type { RecordCodec, RecordContent } from "../storage/record_codec.ts";
+import type { EntityStorage } from "../storage/entity_storage.ts";
+import { EntityBody } from "./entity_body.ts";
+import { checkInitialState, forgetInitialState } from "./class_mistakes.ts";
+import { InstanceCollections } from "./collections/instance_collections.ts";
+import { ReadOnlyCalls } from "./read_only_calls.ts";
+import { RecordWriter } from "./record_writer.ts";
+import type { SideWork } from "./side_work.ts";
+import { InstanceContext } from "./instance_context.ts";
+import { noteFields } from "./new_fields.ts";
+import { type StateStore, WorkingState } from "./working_state.ts";
+import type { WriteHolds } from "./write_holds.ts";
+import { LocalAsk } from "../../../actors/actor/calls/local_ask.ts";
+import type { TerminationReason } from "../../../actors/actor/termination_notice.ts";
+
+/** What the entities of one class on one node share. */
+export interface EntityHome {
+  readonly services: ServiceHost;
+  readonly router: CallRouter;
+  readonly definition: EntityDefinition;
+  readonly storage: EntityStorage;
+  readonly codec: RecordCodec;
+  readonly owners: KnownHosts;
+  readonly holds: WriteHolds;
+  /** For each key, the method whose next call interrupts the other writer. Emptied each second. */
+  readonly keysToFence: Map<string, string | undefined>;
+  /** Whether the node shuts down, or has disposed of the class. */
+  readonly isLeaving: boolean;
+  /** Whether a hold keeps the timers of the class from running. */
+  readonly isHeld: boolean;
+  /** Waits for the side work that has outlived its instances, when the host leaves. */
+  finishSideWork: (() => Promise<void>) | undefined;
+  /** Is told each key whose record is deleted or replaced by an import. */
+  onRecordGone: ((key: string) => void) | undefined;
+  warn(message: string, fields: LogFields): void;
+  /** For what a correct class may do too. Repeats have the level `debug`, until it is declared again. */
+  warnOnce(message: string, fields: LogFields): void;
+}
+
+/** What a cell tells the slot of its key. */
+export interface CellSlot {
+  readonly home: EntityHome;
+  readonly key: string;
+  readonly isIdle: boolean;
+  post(envelope: Envelope): PulsingRuntimeError | undefined;
+  /** Takes back messages that the cell will not handle. They go to the next instance. */
+  requeue(envelopes: readonly Envelope[]): void;
+  /** Refuses messages and all that wait behind them. Their senders repeat them in their order. */
+  turnAway(envelopes: readonly Envelope[], error: PulsingRuntimeError): void;
+  onStored(content: RecordContent, revision: number): void;
+  onDeleted(): void;
+  onFailure(error: Error): void;
+  /** A call or a stream may have ended. */
+  onProgress(cell: EntityCell): void;
+  onEnd(cell: EntityCell): void;
+}
+
+type ItemReader = Pick<RecordWriter, "read">;
+
+/** The cell of one instance. */
+export class EntityCell extends ActorCell {
+  readonly home: EntityHome;
+  readonly key: string;
+  readonly writer: RecordWriter;
+  readonly collections: InstanceCollections = new InstanceCollections(this);
+  /** Whether it is made for one operation, without the stored state and without hooks. */
+  readonly isBare: boolean;
+  readonly reads: ReadOnlyCalls | undefined;
+  readonly #slot: CellSlot;
+  #scope: InstanceContext | undefined = undefined;
+  #body: EntityBody | undefined = undefined;
+  #sideWork: SideWork | undefined = undefined;
+  #grace: ItemReader | undefined = undefined;
+  #isIdling = false;
+  #hasMoved = false;
+
+  constructor(
+    slot: CellSlot,
+    { actorId, makeBody, options, revision, isBare }: {
+      actorId: ActorId;
+      makeBody: () => EntityBody;
+      options: CellOptions;
+      revision: number;
+      isBare: boolean;
+    },
+  ) {
+    const { home, key } = slot;
+    const { storage, services: { node }, definition: { name, staleReadMs, readOnly } } = home;
+    super(node, actorId, makeBody, options);
+    enableGates();
+    this.#slot = slot;
+    this.home = home;
+    this.key = key;
+    this.isBare = isBare;
+    this.reads = readOnly.length > 0 ? new ReadOnlyCalls(this, readOnly) : undefined;
+    const access = { storage, clock: node.clock, staleReadMs, key, label: labelOf(name, key) };
+    this.writer = new RecordWriter({
+      ...access,
+      revision,
+      holds: home.holds,
+      onFailure: (error) => this.#fail(error),
+      collections: this.collections,
+    });
+  }
+
+  /** Runs the user's constructor, which has the context already, and puts the loaded state in. */
+  construct(loaded: RecordContent | undefined): EntityBody {
+    const { codec, owners, definition: { cls, version } } = this.home;
+    const instance = runAcrossTurns(this.runner.hookEnvelope, () => new cls());
+    noteFields(cls, Reflect.get(instance, "state"));
+    this.collections.bind(instance, loaded?.collections);
+    const store: StateStore = {
+      codec,
+      version,
+      writer: this.writer,
+      requireUpgraded: (feature) => owners.requireUpgraded(feature),
+      onStored: (content, revision, changes) => {
+        if (loaded === undefined) forgetInitialState(this);
+        this.collections.remember(changes);
+        this.#slot.onStored(content, revision);
+        this.collections.notifyFollowers(changes);
+      },
+      delete: () => {
+        this.collections.notifyReset();
+        this.writer.delete(() => this.#slot.onDeleted());
+        void this.stop("stopped");
+      },
+    };
+    const state = new WorkingState(instance, store, loaded);
+    if (loaded === undefined && !this.isBare) checkInitialState(this, state.stored.state);
+    this.#body = new EntityBody(this, instance, state);
+    return this.#body;
+  }
+
+  /** `undefined` until the user's constructor has returned. */
+  get body(): EntityBody | undefined {
+    return this.#body;
+  }
+
+  /** Whether it stops because it was not used. */
+  get isIdling(): boolean {
+    return this.#isIdling;
+  }
+
+  /** Whether its key has left this node, or is about to. */
+  get hasMoved(): boolean {
+    return this.#hasMoved;
+  }
+
+  /** What the instance does beside its calls. */
+  get sideWork(): SideWork | undefined {
+    return this.#sideWork;
+  }
+
+  /** Where streams and read-only calls read the items of collections. */
+  get storedItems(): ItemReader {
+    if (this.#grace !== undefined) return this.#grace;
+    if (!this.home.definition.isWorkflow) return this.writer;
+    return { read: (read, isCovered) => this.writer.read(read, isCovered, "immutable") };
+  }
+
+  override get entity(): InstanceContext {
+    this.#scope ??= new InstanceContext(this);
+    return this.#scope;
+  }
+
+  override get label(): string {
+    return labelOf(`${this.className}`, this.key ?? ""); // the base constructor runs without a key
+  }
+
+  override get canInterleave(): boolean {
+    return false;
+  }
+
+  override get mailboxLength(): number {
+    return super.mailboxLength + (this.reads?.queue.length ?? 0);
+  }
+
+  override get inFlight(): number {
+    return super.inFlight + (this.reads?.queue.length ?? 0);
+  }
+
+  override takeQueued(): readonly Envelope[] {
+    return [...this.reads?.queue.drain() ?? [], ...super.takeQueued()];
+  }
+
+  /** True only for the running turn, so a stream or a callback can call its entity without a cycle. */
+  override isHandling(serial: number): boolean {
+    return this.body?.transactions.running?.serial === serial;
+  }
+
+  override post(envelope: Envelope): PulsingRuntimeError | undefined {
+    return this.writer.isOpen ? this.#slot.post(envelope) : this.#refuse(envelope);
+  }
+
+  /** Takes a message that arrived before the storage last confirmed this instance. */
+  deliver(envelope: Envelope): void {
+    if (this.reads?.takes(envelope)) return this.reads.post(envelope);
+    const reply = envelope instanceof LocalAsk ? envelope.reply : undefined;
+    super.post(envelope);
+    // The cycle check may replace the reply. The sender has the old one, so nobody handles the new.
+    if (envelope instanceof LocalAsk && envelope.reply !== reply) envelope.reply.catch(() => {});
+  }
+
+  /** Lets the sender of a failed call repeat it, if the call has certainly had no effect. */
+  onCallFailed(envelope: Envelope, error: unknown): void {
+    if (!this.#isRepeatedAfter(error)) return;
+    // A run that streams is written more often than it can be loaded, so the call would lose again.
+    if (this.isBare || this.#sideWork?.mayFence) {
+      this.home.keysToFence.set(this.key, envelope.method);
+    }
+    this.#slot.turnAway([envelope, ...this.takeQueued()], error);
+  }
+
+  /** Keeps the instance awake, and its key on this node, while some work is busy. */
+  attachSideWork(work: SideWork): void {
+    this.#sideWork = work;
+  }
+
+  /** Stops the instance because it was not used. */
+  sleep(): void {
+    this.#isIdling = true;
+    void this.stop("stopped");
+  }
+
+  /** Stops the instance now if it is idle, without waiting for `idleMs`. */
+  sleepIfIdle(): void {
+    if (this.writer.isOpen && this.#slot.isIdle) this.sleep();
+  }
+
+  /** Ends each `follow`, so that its reader goes to the next owner. Side work finishes first. */
+  onMoved(): void {
+    const finishing = this.#sideWork?.finish();
+    if (finishing === undefined) {
+      this.#hasMoved = true;
+      this.collections.notifyFollowers();
+      return;
+    }
+    void finishing.then(() => {
+      this.onMoved();
+      this.wake();
+    });
+  }
+
+  /** Lets the remaining readers read items through `grace`, since the next owner may now write. */
+  beginGrace(grace: ItemReader): void {
+    this.#grace = grace;
+    this.collections.cache = undefined;
+  }
+
+  override runTurn(budget: number): number {
+    const handled = super.runTurn(budget);
+    this.body?.releaseAnswered();
+    return handled;
+  }
+
+  override wake(): void {
+    this.body?.releaseAnswered();
+    super.wake();
+    this.reads?.wake();
+    this.#slot.onProgress(this);
+  }
+
+  override enter(state: "restarting" | "stopping"): void {
+    this.#slot.requeue(this.takeQueued());
+    super.enter(state);
+    if (!this.writer.isOpen && this.reads?.running) this.reads.failRunning(this.stoppedError());
+    this.collections.notifyFollowers();
+  }
+
+  /** An entity does not stop for one of its callers, so its hooks see the values of none. */
+  override stop(reason?: TerminationReason, waiter?: Envelope): Promise<void> {
+    return outsideCalls(() => super.stop(reason, waiter));
+  }
+
+  override end(cause?: Error): void {
+    this.writer.close();
+    this.#slot.requeue(this.takeQueued());
+    super.end(cause);
+    this.#slot.onEnd(this);
+  }
+
+  #refuse(envelope: Envelope): PulsingRuntimeError {
+    const error = this.stoppedError();
+    envelope.refuse(error);
+    return error;
+  }
+
+  /** A method of the user is never repeated: it may have had effects before its write was refused. */
+  #isRepeatedAfter(error: unknown): error is PulsingRuntimeError {
+    return this.home.definition.isWorkflow && isOwnConflict(error, this.label);
+  }
+
+  #fail(error: Error): void {
+    this.#slot.onFailure(error);
+    if (this.state !== "running") return; // the hook that waits for the write gets the error
+    // A call that may be repeated ends by itself, since only its turn knows whether it was stored.
+    if (!this.#isRepeatedAfter(error)) this.runner.failCalls(error);
+    void this.stop("failed");
+  }
+}

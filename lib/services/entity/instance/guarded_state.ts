@@ -1,0 +1,72 @@
+/**
+ * The frozen state that streams and read-only methods see, and the error for a change of it.
+ *
+ * It has no proxies or accessors, so it can be cloned, compared and printed like any other value.
+ *
+ * @module
+ */
+
+import { refOfProxy } from "../../../actors/actor/classes/proxy.ts";
+import { currentEnvelope } from "../../../actors/actor/current_call.ts";
+import type { EntityScope } from "../../../actors/actor/entity_context.ts";
+import { isPlain } from "./change_check.ts";
+
+/** The methods that change each kind of value. Freezing alone stops only those of lists. */
+const DATE_CHANGES = Object.getOwnPropertyNames(Date.prototype).filter((name) => /^set/.test(name));
+const MAP_CHANGES = ["set", "delete", "clear"];
+const SET_CHANGES = ["add", "delete", "clear"];
+const LIST_CHANGES = [
+  ...["push", "pop", "shift", "unshift", "splice"],
+  ...["sort", "reverse", "fill", "copyWithin"],
+];
+const REFUSED_METHOD: PropertyDescriptor = { value: refuseChange };
+/** What V8 and JavaScriptCore say when code changes a frozen object. */
+const FROZEN_MESSAGE =
+  /read.?only property|not (?:extensible|writable)|(?:Cannot|Unable to) delete property/;
+
+/** Makes each change to a value throw a `TypeError`. Only bytes and errors stay changeable. */
+export function deepFreeze(value: unknown): unknown {
+  if (typeof value !== "object" || value === null || refOfProxy(value) !== undefined) return value;
+  if (!Object.isExtensible(value)) return value; // frozen on another path already
+  if (Array.isArray(value)) {
+    const items = value.slice(); // Bun reads a frozen list slowly
+    freezeWith(value, LIST_CHANGES);
+    for (const item of items) deepFreeze(item);
+  } else if (isPlain(value)) {
+    Object.freeze(value);
+    for (const name in value) deepFreeze(value[name]);
+  } else if (value instanceof Map) {
+    freezeWith(value, MAP_CHANGES);
+    for (const entry of value) entry.forEach(deepFreeze);
+  } else if (value instanceof Set) {
+    freezeWith(value, SET_CHANGES);
+    for (const item of value) deepFreeze(item);
+  } else if (value instanceof Date) freezeWith(value, DATE_CHANGES);
+  return value;
+}
+
+/** @throws {TypeError} Always. It is logged too, since libraries swallow the errors of callbacks. */
+export function refuseChange(): never {
+  throw loggedRefusal(currentEnvelope()?.cell?.entity);
+}
+
+/** Replaces the engine's error about a frozen object with one that says what to do. */
+export function explainFrozen(thrown: unknown, entity: EntityScope): unknown {
+  const isAboutFrozen = thrown instanceof TypeError && FROZEN_MESSAGE.test(thrown.message);
+  return isAboutFrozen ? loggedRefusal(entity, { cause: thrown }) : thrown;
+}
+
+function loggedRefusal(entity: EntityScope | undefined, options?: ErrorOptions): TypeError {
+  const error = new TypeError(
+    "Cannot change the state in a stream or a read-only method: call a method that does, " +
+      "as in await Chat.at(pul.context().key).remember(answer)",
+    options,
+  );
+  entity?.warn("a stream or a read-only method has tried to change the state", { error });
+  return error;
+}
+
+function freezeWith(part: object, refusedMethods: readonly string[]): void {
+  for (const name of refusedMethods) Object.defineProperty(part, name, REFUSED_METHOD);
+  Object.freeze(part);
+}

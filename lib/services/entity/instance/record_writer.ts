@@ -1,0 +1,362 @@
+/**
+ * The access of one instance to its record. This is where the single writer is enforced.
+ *
+ * The revision of the record is the fence. Each write names the revision that the instance has loaded
+ * or last written:
+ *
+ * ```text
+ * A loads revision 4, then freezes and is declared dead
+ * B loads revision 4 and stores                 expected 4: stored as 5
+ * A thaws and stores                            expected 4: refused, and A ends
+ * ```
+ *
+ * @module
+ */
+
+import { type Clock, endsWithin } from "../../../base/platform/clock.ts";
+import { replaced, storageFailed, writesLost } from "../errors.ts";
+import { dropsOf } from "../backup/staging.ts";
+import type {
+  EntityRecord,
+  EntityStorage,
+  ItemQuery,
+  StoredItem,
+} from "../storage/entity_storage.ts";
+import { assertMethods } from "../storage/storage_methods.ts";
+import type { ChangeSet } from "./collections/change_set.ts";
+import type { ItemCache } from "./collections/item_cache.ts";
+import type { WriteHolds } from "./write_holds.ts";
+
+/** What a writer needs. */
+export interface RecordAccess {
+  readonly storage: EntityStorage;
+  readonly holds: WriteHolds;
+  readonly clock: Clock;
+  readonly staleReadMs: number;
+  readonly key: string;
+  readonly label: string;
+  /** The revision that was loaded. */
+  readonly revision: number;
+  /** Called once, when the instance no longer knows what is stored. It must end. */
+  onFailure(error: Error): void;
+  /**
+   * The entity's collections. Their readers are told if the record is gone or has gone back in
+   * time.
+   */
+  readonly collections: {
+    readonly cache: ItemCache | undefined;
+    readonly areFollowed: boolean;
+    notifyReset(): void;
+  };
+}
+
+/** A write of the record. */
+export interface Write {
+  readonly record: EntityRecord;
+  /** `undefined` exactly if the record has no collections. */
+  readonly changes: ChangeSet | undefined;
+  onStored(revision: number, changes: ChangeSet | undefined): void;
+}
+
+/** Reads the stored items of one entity. */
+export type ReadItems = (query: ItemQuery) => Iterable<StoredItem> | AsyncIterable<StoredItem>;
+
+/** A read of items. No write of its instance runs until it has ended. */
+export type ItemRead<R> = (read: ReadItems) => Promise<R>;
+
+/** Whether a later write may change the items of a read. */
+type Mutability = "mutable" | "immutable";
+
+/** The revision after a write; `undefined` if the key did not have the expected one. */
+type NewRevision = number | undefined;
+
+/** How long an instance that cannot store waits to learn the stored revision. */
+const LAST_READ_MS = 1_000;
+
+const checkedReads = new WeakSet<object>();
+
+/** Runs the writes and checks of an instance, and what waits for them, one after the other. */
+export class RecordWriter {
+  readonly #access: RecordAccess;
+  #revision: number;
+  #trustedUntil = -Infinity;
+  #failure: Error | undefined = undefined;
+  #isClosed = false;
+  #steps = 0;
+  #lastStep: Promise<unknown> | undefined = undefined;
+  /** The write that has not begun. A later one joins it, unless a read or check is between them. */
+  #nextWrite: Write | undefined = undefined;
+  /** The reads of items. They run beside each other, and the next write waits for them. */
+  #reads: Set<Promise<unknown>> | undefined = undefined;
+  #isDeleted = false;
+  #hasLostWrites = false;
+
+  constructor(access: RecordAccess) {
+    this.#access = access;
+    this.#revision = access.revision;
+  }
+
+  /** Whether no step is pending and none has failed, so that an answer may leave at once. */
+  get isSettled(): boolean {
+    return this.#steps === 0 && this.#failure === undefined;
+  }
+
+  /** The revision that the instance has loaded or last written. */
+  get revision(): number {
+    return this.#revision;
+  }
+
+  /** Whether writes are still accepted. */
+  get isOpen(): boolean {
+    return !this.#isClosed && this.#failure === undefined;
+  }
+
+  /** Whether the storage has shown an earlier revision than it had confirmed. */
+  get hasLostWrites(): boolean {
+    return this.#hasLostWrites;
+  }
+
+  /** Adds a write. If it fails, all later steps do. */
+  write(write: Write): void {
+    if (this.#isClosed) throw replaced(this.#access.label);
+    if (this.#nextWrite !== undefined) return join(this.#nextWrite, write);
+    this.#nextWrite = write;
+    this.#afterReads(async () => {
+      if (this.#nextWrite === write) this.#nextWrite = undefined;
+      const revision = await this.#change("store", () => this.#store(write));
+      write.onStored(revision, write.changes);
+    });
+  }
+
+  /** Adds the last step, which deletes the record. */
+  delete(onDeleted: () => void): void {
+    if (this.#isClosed) throw replaced(this.#access.label);
+    this.#isClosed = true;
+    this.#isDeleted = true;
+    this.#afterReads(async () => {
+      await this.#change("delete", () => this.#delete());
+      onDeleted();
+    });
+  }
+
+  /**
+   * Reads items after the earlier writes and before the later ones.
+   *
+   * Rejects as `confirm` does, since the items may have been those of another instance. Immutable
+   * items are valid at any later revision, so they can be read while another instance keeps writing.
+   *
+   * @param isCovered Is asked at the end of a read that did not need the storage: whether the check
+   * or the write of the reader's call stands in for a check of the read.
+   */
+  async read<R>(
+    read: ItemRead<R>,
+    isCovered: () => boolean,
+    items: Mutability = "mutable",
+  ): Promise<R> {
+    if (this.#isDeleted) throw replaced(this.#access.label);
+    this.#reads ??= new Set();
+    const reads = this.#reads;
+    const running = this.#read(read, isCovered, items);
+    this.#nextWrite = undefined;
+    reads.add(running);
+    try {
+      return await running;
+    } finally {
+      reads.delete(running);
+    }
+  }
+
+  /**
+   * Checks that no other instance has stored.
+   *
+   * @returns `undefined` if that is certain already.
+   * @throws {PulsingRuntimeError} Kind `"not-owner"`, or the error of the storage. It may also reject.
+   */
+  confirm(): Promise<unknown> | undefined {
+    this.#nextWrite = undefined; // or this check could fail a later call whose write is stored
+    if (!this.isSettled) return this.after(() => this.#check());
+    const checked = this.#check();
+    return checked && this.#add(checked);
+  }
+
+  /** Runs a step when all earlier ones have ended. Rejects instead if a write has failed. */
+  after<R>(step: () => R): Promise<Awaited<R>> {
+    return this.#add(this.#runAfterLast(step));
+  }
+
+  /** Refuses further writes, because the key may have another instance from now on. */
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  async #runAfterLast<R>(step: () => R): Promise<Awaited<R>> {
+    await this.#lastStep;
+    if (this.#failure !== undefined) throw this.#failure;
+    return await step();
+  }
+
+  #add<R>(step: Promise<R>): Promise<R> {
+    const end = () => {
+      this.#steps--;
+    };
+    this.#steps++;
+    this.#lastStep = step.then(end, end);
+    return step;
+  }
+
+  #afterReads(step: () => Promise<void>): void {
+    const reads = this.#reads?.size ? Promise.allSettled(this.#reads) : undefined;
+    void this.after(reads === undefined ? step : () => reads.then(step));
+  }
+
+  async #read<R>(read: ItemRead<R>, isCovered: () => boolean, items: Mutability): Promise<R> {
+    const { storage, key, label, collections } = this.#access;
+    await this.#lastStep;
+    if (this.#failure !== undefined) throw this.#failure;
+    const seen = new Set<number>();
+    const fromStorage = itemsOf(storage, key, this.#revision, (one) => seen.add(one));
+    let hasUsedStorage = false;
+    let isValid = false;
+    try {
+      const result = await read((query) => {
+        const cached = collections.cache?.answer(query);
+        hasUsedStorage ||= cached === undefined;
+        return cached ?? fromStorage(query);
+      });
+      if (items === "immutable") isValid = Math.min(...seen) >= this.#revision;
+      else if (hasUsedStorage) isValid = seen.size === 1 && seen.has(this.#revision);
+      else isValid = isCovered();
+      return result;
+    } catch (error) {
+      this.#trustedUntil = -Infinity;
+      throw storageFailed("load", label, error);
+    } finally {
+      if (!isValid) await this.#check();
+    }
+  }
+
+  async #change(verb: string, change: () => NewRevision | Promise<NewRevision>): Promise<number> {
+    const { holds, key, label, clock, staleReadMs, collections } = this.#access;
+    const began = clock.now();
+    let revision: NewRevision;
+    try {
+      revision = await holds.write(key, change);
+    } catch (error) {
+      // A failover fails the write that it interrupts, and may have lost earlier ones too.
+      const isRewound = collections.areFollowed && await this.#storedRevision() < this.#revision;
+      if (isRewound) collections.notifyReset();
+      throw this.#fail(storageFailed(verb, label, error));
+    }
+    if (revision === undefined) throw this.#failWith(await this.#storedRevision());
+    this.#trustedUntil = began + staleReadMs;
+    this.#revision = revision;
+    return revision;
+  }
+
+  #store({ record, changes }: Write): NewRevision | Promise<NewRevision> {
+    const { storage, key } = this.#access;
+    if (changes === undefined) return storage.store(key, record, this.#revision);
+    assertMethods(storage, ["commit"], "stored collections");
+    return storage.commit(key, { ...record, changes: changes.toArray() }, this.#revision);
+  }
+
+  async #delete(): Promise<NewRevision> {
+    const { storage, key } = this.#access;
+    if (this.#revision > 0) return await storage.delete?.(key, this.#revision) ? 0 : undefined;
+    const staged = await storage.stagedCollections?.(key) ?? []; // by an import that has crashed
+    if (await revisionOf(storage, key) > 0) return undefined;
+    if (staged.length === 0) return 0;
+    await storage.stageItems?.(key, dropsOf(staged));
+    return await revisionOf(storage, key) === 0 ? 0 : undefined;
+  }
+
+  #check(): Promise<void> | undefined {
+    const { storage, key, label, clock, staleReadMs } = this.#access;
+    const began = staleReadMs === 0 ? Infinity : clock.now();
+    if (began < this.#trustedUntil) return undefined;
+    let revision: number | Promise<number>;
+    try {
+      revision = revisionOf(storage, key);
+    } catch (error) {
+      throw storageFailed("load", label, error);
+    }
+    if (typeof revision === "number") {
+      this.#compare(revision, began);
+      return undefined;
+    }
+    return Promise.resolve(revision).then(
+      (revision) => this.#compare(revision, began),
+      (error) => Promise.reject(storageFailed("load", label, error)),
+    );
+  }
+
+  #compare(revision: number, began: number): void {
+    if (revision !== this.#revision) throw this.#failWith(revision);
+    this.#trustedUntil = began + this.#access.staleReadMs;
+  }
+
+  /** The revision after a write has failed; `Infinity` if it cannot be read in time. */
+  async #storedRevision(): Promise<number> {
+    const { storage, key, clock } = this.#access;
+    const read = async () => await revisionOf(storage, key);
+    const revision = read().catch(() => Infinity);
+    return await endsWithin(clock, revision, LAST_READ_MS) ? revision : Infinity;
+  }
+
+  /** Ends an instance that has found another revision. A lower one means that writes were lost. */
+  #failWith(stored: number): Error {
+    const { label } = this.#access;
+    if (stored >= this.#revision) return this.#fail(replaced(label));
+    this.#access.collections.notifyReset();
+    this.#hasLostWrites = stored > 0;
+    return this.#fail(this.#hasLostWrites ? writesLost(label) : replaced(label));
+  }
+
+  #fail(error: Error): Error {
+    if (this.#failure === undefined) {
+      this.#failure = error;
+      this.#access.onFailure(error);
+    }
+    return error;
+  }
+}
+
+/**
+ * Marks the promise of a read of items, which checks the revision if it needs the storage. A call
+ * that returns this very promise has waited for nothing else, so it needs no further check.
+ */
+export function checkedRead<R>(read: Promise<R>): Promise<R> {
+  checkedReads.add(read);
+  return read;
+}
+
+/** Whether {@link checkedRead} has marked a value. */
+export function isCheckedRead(value: unknown): boolean {
+  return checkedReads.has(value as object); // `has` takes any value
+}
+
+/** The revision of a key; 0 if it has no record. */
+export function revisionOf(storage: EntityStorage, key: string): number | Promise<number> {
+  if (storage.revision !== undefined) return storage.revision(key);
+  return Promise.resolve(storage.load(key)).then((stored) => stored?.revision ?? 0);
+}
+
+/** Returns a function that reads the items of a key, at the given revision or a later one. */
+export function itemsOf(
+  storage: EntityStorage,
+  key: string,
+  revision: number,
+  onRevision?: (revision: number) => void,
+): ReadItems {
+  return (query) => {
+    assertMethods(storage, ["readItems"], "stored collections");
+    return storage.readItems(key, query, revision, onRevision);
+  };
+}
+
+/** Makes a write that has not begun do the work of a later one too. */
+function join(queued: Write, later: Write): void {
+  const { changes } = queued;
+  if (changes !== undefined) later.changes?.toArray().forEach((change) => changes.add(change));
+  Object.assign(queued, later, changes && { changes });
+}

@@ -1,0 +1,106 @@
+/**
+ * One run of a stored timer. The timer ends in the same write that stores what its run has changed.
+ *
+ * @module
+ */
+
+import { LocalAsk } from "../../../actors/actor/calls/local_ask.ts";
+import { TraceChain } from "../../../actors/actor/calls/trace_chain.ts";
+import { loadCron } from "../cron.ts";
+import { isOwnConflict } from "../errors.ts";
+import {
+  afterRun,
+  delayed,
+  earliest,
+  plannedTime,
+  retryDelayMs,
+  type StoredTimer,
+} from "../timer_schedule.ts";
+import type { EntityCell } from "./entity_cell.ts";
+import type { TurnEnd } from "./transactions.ts";
+import type { WorkingState } from "./working_state.ts";
+
+/** Asks an entity to run its earliest timer, if that is due and no hold has come since. */
+export class TimerCall extends LocalAsk {
+  /** When the owners last changed. A timer that was due before may have killed its process. */
+  readonly ownedSince: number;
+  /** Set when the call is about to run. */
+  timer: StoredTimer | undefined = undefined;
+
+  constructor(ownedSince: number) {
+    super("$timer", []);
+    this.ownedSince = ownedSince;
+  }
+
+  override get isLoggedBySender(): boolean {
+    return true;
+  }
+
+  override get plannedAt(): number | undefined {
+    return this.timer && plannedTime(this.timer);
+  }
+
+  /** Fills in method, arguments and user, so that interceptors see a timer as they see a call. */
+  prepare({ node, home: { codec, isHeld } }: EntityCell, { timers }: WorkingState): void {
+    const timer = earliest(timers);
+    if (isHeld || timer === undefined || timer.dueAt > node.clock.wallTime()) return;
+    this.timer = timer;
+    this.method = timer.method;
+    this.payload = codec.decode(timer.args);
+    if (timer.user !== undefined) this.chain = new TraceChain(this.chain.origin, timer.user);
+  }
+}
+
+/** What happens to a timer before and after its method. */
+export class TimerRun implements TurnEnd {
+  readonly #cell: EntityCell;
+  readonly #state: WorkingState;
+  readonly #due: StoredTimer;
+  /** The due timer as the state has it now, which differs once its retry is stored in advance. */
+  #running: StoredTimer;
+
+  constructor(cell: EntityCell, state: WorkingState, timer: StoredTimer) {
+    this.#cell = cell;
+    this.#state = state;
+    this.#due = timer;
+    this.#running = timer;
+  }
+
+  /**
+   * Returns what the method has to wait for, if anything.
+   *
+   * A run that kills its process cannot store its failure, so the retry is stored in advance. That
+   * costs a second write, so it is done only if the timer has failed or was due on another host.
+   */
+  begin(ownedSince: number): Promise<unknown> | undefined {
+    const { name, dueAt, failures, cron } = this.#due;
+    const { writer, node: { random } } = this.#cell;
+    const loading = cron === undefined ? undefined : loadCron();
+    if (failures === 0 && dueAt > ownedSince) return loading;
+    // The jitter separates the timer that killed the process from others that ran at that time.
+    this.#delay(retryDelayMs(failures) * (1 + random.next() / 2 ** 32));
+    this.#running = this.#state.timers.find((timer) => timer.name === name) ?? this.#due;
+    this.#state.commit();
+    return Promise.all([loading, writer.after(() => {})]);
+  }
+
+  succeeded(): void {
+    const now = Math.max(this.#cell.node.clock.wallTime(), this.#due.dueAt);
+    this.#state.timers = afterRun(this.#state.timers, this.#running, now);
+  }
+
+  failed(error: unknown): void {
+    const { home: { services: { logger } }, label: actor } = this.#cell;
+    const { name: timer, failures } = this.#due;
+    const fields = { actor, timer, failures: failures + 1, error };
+    // After a conflict, the timer belongs to the instance that has stored first.
+    if (!isOwnConflict(error, actor)) logger.warn("a timer failed and will run again", fields);
+    this.#delay(retryDelayMs(failures));
+  }
+
+  #delay(delayMs: number): void {
+    const dueAt = Math.ceil(this.#cell.node.clock.wallTime() + delayMs);
+    const retry = { dueAt, failures: this.#due.failures + 1 };
+    this.#state.timers = delayed(this.#state.timers, this.#running, retry);
+  }
+}

@@ -1,0 +1,111 @@
+/** Runs a call or a hook of an entity as one transaction: it is stored or undone before it ends. */
+
+import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
+import { isThenable } from "../../../actors/actor/classes/methods.ts";
+import { isCheckedRead, type RecordWriter } from "./record_writer.ts";
+import type { WorkingState } from "./working_state.ts";
+
+/** What happens at the end of a turn, before its commit. */
+export interface TurnEnd {
+  /** Converts the result. If this throws, the turn has failed. */
+  succeeded(result: unknown, envelope: Envelope): unknown;
+  /** Removes references to the state from an error. */
+  detach?(error: unknown): void;
+  /** Called after the undo. */
+  failed?(error: unknown): void;
+}
+
+/** The transactions of one instance. Its cell makes sure that they do not overlap. */
+export class Transactions {
+  /** The message whose code may change the state. Cleared when that code has returned. */
+  running: Envelope | undefined = undefined;
+  /** Called before a turn is undone. */
+  onUndo: ((envelope: Envelope) => void) | undefined = undefined;
+  /** Work of the runtime that the running turn has begun and has to wait for. */
+  #included: Set<Promise<unknown>> | undefined = undefined;
+  #free: PromiseWithResolvers<void> | undefined = undefined;
+  readonly #state: WorkingState;
+  readonly #writer: RecordWriter;
+
+  constructor(state: WorkingState, writer: RecordWriter) {
+    this.#state = state;
+    this.#writer = writer;
+  }
+
+  /** Returns or throws as `body` does. That is synchronous if `body` is, and has changed nothing. */
+  run(envelope: Envelope, body: () => unknown, end: TurnEnd): unknown {
+    this.running = envelope;
+    let result: unknown;
+    try {
+      result = body();
+      if (typeof result === "object" && result !== null && isThenable(result)) {
+        return this.#finishLater(envelope, result, end);
+      }
+      if (this.#included !== undefined) return this.#finishLater(envelope, result, end);
+      result = end.succeeded(result, envelope);
+      this.#commit(envelope);
+    } catch (error) {
+      this.#undo(envelope, error, end);
+      if (this.#writer.isSettled) throw error;
+      return this.#writer.after(() => Promise.reject(error));
+    }
+    return this.#writer.isSettled ? result : this.#writer.after(() => result);
+  }
+
+  /** Resolves when the code of the running turn has returned. */
+  whenFree(): Promise<void> {
+    this.#free ??= Promise.withResolvers();
+    return this.#free.promise;
+  }
+
+  /** Makes the running turn wait for some work, and fail with it, if the turn's code returns first. */
+  include(work: Promise<unknown>): void {
+    this.#included ??= new Set();
+    const included = this.#included;
+    included.add(work);
+    const forget = () => included.delete(work);
+    work.then(forget, forget);
+  }
+
+  async #finishLater(envelope: Envelope, pending: unknown, end: TurnEnd): Promise<unknown> {
+    let isWriting = false;
+    let isChecked = false;
+    try {
+      const value = await pending;
+      isChecked = this.#included === undefined && isCheckedRead(pending);
+      if (this.#included !== undefined) await Promise.all(this.#included);
+      const result = end.succeeded(value, envelope);
+      isWriting = this.#commit(envelope);
+      return result;
+    } catch (error) {
+      isWriting = this.#undo(envelope, error, end);
+      throw error;
+    } finally {
+      // The instance may have been replaced while it waited. A write finds that out by itself.
+      await (isWriting || isChecked ? this.#writer.after(() => {}) : this.#writer.confirm());
+    }
+  }
+
+  #leave(): void {
+    this.#free?.resolve();
+    this.running = undefined;
+    this.#included = undefined;
+    this.#free = undefined;
+  }
+
+  #commit(envelope: Envelope): boolean {
+    if (envelope.isAbandoned) throw envelope.reason;
+    this.#leave();
+    return this.#state.finish();
+  }
+
+  #undo(envelope: Envelope, error: unknown, end: TurnEnd): boolean {
+    this.#leave();
+    end.detach?.(error);
+    this.onUndo?.(envelope);
+    this.#state.undo();
+    if (end.failed === undefined) return false;
+    end.failed(error);
+    return this.#commit(envelope);
+  }
+}

@@ -1,0 +1,240 @@
+/**
+ * The field `state`, the timers and the collections of an instance, with commit and undo.
+ *
+ * @module
+ */
+
+import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
+import { currentEnvelope } from "../../../actors/actor/current_call.ts";
+import {
+  type CollectionHead,
+  isSameBytes,
+  newFeatureOf,
+  type RecordCodec,
+  type RecordContent,
+} from "../storage/record_codec.ts";
+import type { ItemChange } from "../storage/entity_storage.ts";
+import { isSamePlan, type StoredTimer, type Timers } from "../timer_schedule.ts";
+import { ChangeSet } from "./collections/change_set.ts";
+import type { RecordWriter } from "./record_writer.ts";
+import { compareFields, type MissingFields } from "./new_fields.ts";
+import { Snapshot } from "./change_check.ts";
+import { deepFreeze, refuseChange } from "./guarded_state.ts";
+
+/** What a state is stored with. */
+export interface StateStore {
+  readonly codec: RecordCodec;
+  readonly writer: RecordWriter;
+  /** The version of the class. */
+  readonly version: number;
+  /** Throws while the class has a host that could not read a record with this feature. */
+  requireUpgraded(feature: string): void;
+  onStored(content: RecordContent, revision: number, changes: ChangeSet | undefined): void;
+  /** Begins to delete the record, and to end the instance. */
+  delete(): void;
+}
+
+/** Calls change the working state. A commit hands it to the writer, and streams see it once stored. */
+export class WorkingState {
+  /**
+   * The version of the state: the class's version, unless the record has been given a later one.
+   */
+  version: number;
+  timers: Timers;
+  collections: readonly CollectionHead[] | undefined;
+  /** What was done to the collections since the last commit. */
+  changes: ChangeSet | undefined = undefined;
+  /** Whether the running call has asked to delete the entity. */
+  isDeleting = false;
+  /** Fields of the class that the loaded state has never had. */
+  readonly missing: MissingFields | undefined;
+  readonly #fields: readonly string[];
+  readonly #instance: { state?: unknown };
+  readonly #store: StateStore;
+  #committed: RecordContent;
+  #snapshot: Snapshot;
+  #stored: RecordContent;
+  /** The frozen copy that all readers share, and the stored bytes that it was decoded from. */
+  #view: { readonly bytes: Uint8Array; readonly value: unknown } | undefined = undefined;
+  #readers: WeakSet<object> | undefined = undefined;
+  /** The object whose field has the working state: the instance, until that gets an accessor. */
+  #holder: { state?: unknown };
+  #onUse: (() => void) | undefined = undefined;
+
+  /** @param loaded Without it, the state that the constructor has made counts as stored. */
+  constructor(instance: object, store: StateStore, loaded: RecordContent | undefined) {
+    const { codec, version } = store;
+    this.#store = store;
+    this.#instance = instance;
+    this.#holder = instance;
+    const initial = this.value;
+    if (loaded !== undefined) this.value = codec.decode(loaded.state);
+    const { fields, missing } = compareFields(initial, loaded, this.value);
+    this.#fields = fields;
+    this.missing = missing;
+    this.version = Math.max(version, loaded?.version ?? 0);
+    this.#stored = loaded ?? { version, state: codec.encode(this.value), timers: [] };
+    this.#committed = this.#stored;
+    this.timers = this.#stored.timers;
+    this.collections = this.#stored.collections;
+    this.#snapshot = new Snapshot(this.value);
+  }
+
+  get value(): unknown {
+    return this.#holder.state;
+  }
+
+  set value(state: unknown) {
+    this.#holder.state = state;
+  }
+
+  get stored(): RecordContent {
+    return this.#stored;
+  }
+
+  /** Whether the running code is that of a stream or a read-only call. */
+  get isInStream(): boolean {
+    return this.#readers?.has(currentEnvelope() ?? this) === true;
+  }
+
+  /** Whether a stream or a read-only call has read the state. */
+  get hasFrozenView(): boolean {
+    return this.#view !== undefined;
+  }
+
+  /** Whether the state or a collection differs from that of the last commit. */
+  get isChanged(): boolean {
+    return this.changes !== undefined || !this.#snapshot.matches(this.value);
+  }
+
+  /** The state as of the last commit. */
+  get snapshot(): Snapshot {
+    return this.#snapshot;
+  }
+
+  get committed(): RecordContent {
+    return this.#committed;
+  }
+
+  /** Commits at the end of a call, or deletes the entity if the call has asked for that. */
+  finish(): boolean {
+    if (!this.isDeleting) return this.commit();
+    this.#store.delete();
+    this.#snapshot = new Snapshot(this.value); // so that its changes are not reported as lost
+    return true;
+  }
+
+  /**
+   * Begins to store the changes, and tells whether there were any.
+   *
+   * @throws {PulsingRuntimeError} Kind `"not-encodable"`: nothing was committed.
+   */
+  commit(): boolean {
+    const { codec, writer } = this.#store;
+    const { version, value, timers, collections, changes } = this;
+    const last = this.#committed;
+    const isSame = this.#snapshot.matches(value);
+    if (isSame && timers === last.timers && version === last.version && !changes) return false;
+    const state = isSame ? last.state : codec.encode(value);
+    const content = {
+      version,
+      timers,
+      state,
+      fields: this.#fields,
+      ...(collections && { collections }),
+    };
+    const isChanged = changes !== undefined || !isSameContent(content, last);
+    const feature = newFeatureOf(last) === undefined ? newFeatureOf(content) : undefined;
+    if (feature !== undefined) this.#store.requireUpgraded(feature);
+    if (isChanged) {
+      writer.write({
+        record: codec.toRecord(content),
+        changes: collections && (changes ?? new ChangeSet()),
+        onStored: (revision, changes) => {
+          this.show(content);
+          this.#store.onStored(content, revision, changes);
+        },
+      });
+    }
+    this.changes = undefined;
+    if (!isSame) this.#snapshot = new Snapshot(value);
+    this.#committed = content;
+    return isChanged;
+  }
+
+  /** Goes back to the last commit. */
+  undo(): void {
+    this.timers = this.#committed.timers;
+    this.collections = this.#committed.collections;
+    this.changes = undefined;
+    this.isDeleting = false;
+    if (this.#snapshot.surelyMatches(this.value)) return;
+    this.value = this.#store.codec.decode(this.#committed.state);
+    this.#snapshot = new Snapshot(this.value);
+  }
+
+  /** Notes a change of the collections. Outside of a call it is a late change, as for the state. */
+  change(collections: readonly CollectionHead[], changes: readonly ItemChange[]): void {
+    this.#onUse?.();
+    this.collections = collections;
+    for (const change of changes) {
+      this.changes ??= new ChangeSet();
+      this.changes.add(change);
+    }
+  }
+
+  /** Sets the stored content that streams and read-only calls see. */
+  show(content: RecordContent): void {
+    this.#stored = content;
+  }
+
+  /** Lets the code of a stream or a read-only call see the stored state, which it cannot change. */
+  addReader(envelope: Envelope): void {
+    this.#installAccessor();
+    this.#readers ??= new WeakSet();
+    this.#readers.add(envelope);
+  }
+
+  /** Calls a function whenever code other than a reader uses `state`, unless that is an accessor. */
+  watch(onUse: () => void): void {
+    this.#onUse = onUse;
+    const field = Object.getOwnPropertyDescriptor(this.#instance, "state");
+    if (field?.writable && field.configurable) this.#installAccessor();
+  }
+
+  #frozenView(): unknown {
+    const bytes = this.#stored.state;
+    if (this.#view?.bytes !== bytes) {
+      this.#view = { bytes, value: deepFreeze(this.#store.codec.decode(bytes)) };
+    }
+    return this.#view.value;
+  }
+
+  /** Replaces the field `state` with an accessor that gives readers the frozen copy. */
+  #installAccessor(): void {
+    if (this.#holder !== this.#instance) return;
+    this.#holder = { state: this.value };
+    Object.defineProperty(this.#instance, "state", {
+      get: () => {
+        if (this.isInStream) return this.#frozenView();
+        this.#onUse?.();
+        return this.value;
+      },
+      set: (state) => {
+        if (this.isInStream) refuseChange();
+        this.#onUse?.();
+        this.value = state;
+      },
+    });
+  }
+}
+
+function isSameContent(one: RecordContent, other: RecordContent): boolean {
+  return one.version === other.version && isSameBytes(one.state, other.state) &&
+    one.timers.length === other.timers.length &&
+    one.timers.every((timer, index) => isSameTimer(timer, other.timers[index]));
+}
+
+function isSameTimer(one: StoredTimer, other: StoredTimer | undefined): boolean {
+  return other !== undefined && isSamePlan(one, other) && isSameBytes(one.args, other.args);
+}

@@ -1,0 +1,86 @@
+/**
+ * The entities of each system: a router for every class that it calls, a host for those it runs.
+ *
+ * ```text
+ * EntityTarget ─► Router ─► Lane ═ call_address ═► EntityHost ─► KeySlot ─► EntityCell ─► method
+ *                   │                                │   │                      │
+ *                   └────────── KnownHosts ──────────┘   Handover, Alarms  RecordWriter ─► storage
+ * ```
+ *
+ * A call can wait in three places. In the lane it waits for its key to have an owner. In the slot
+ * it waits for an instance with the stored state. In the mailbox of the cell it waits for earlier
+ * calls. When a cell ends, the calls in its mailbox return to the slot. When a key moves, the calls
+ * in its slot return to the lanes of their senders.
+ *
+ * @module
+ */
+
+import { runningNodes, type ServiceHost } from "../../actors/system/services/service_host.ts";
+import { Router } from "./calls/router.ts";
+import type { EntityDefinition } from "./entity_types.ts";
+import { HostLifecycle } from "./host/host_lifecycle.ts";
+import { hasMinifiedName } from "./minified_names.ts";
+import { MemoryStorage } from "./storage/memory_storage.ts";
+
+/** The classes that one system calls or runs, by name. */
+class NodeEntities {
+  readonly routers = new Map<string, Router>();
+  readonly lifecycles = new Map<string, HostLifecycle>();
+  /** What a restore into memory has stored for the classes that are not declared yet. */
+  readonly unhosted = new Map<string, MemoryStorage>();
+}
+
+/** The router of a system for one class. */
+export function routerOf(services: ServiceHost, name: string): Router {
+  const { routers } = services.service(NodeEntities);
+  let router = routers.get(name);
+  if (router === undefined) {
+    router = new Router(services, name);
+    routers.set(name, router);
+  }
+  return router;
+}
+
+/** Runs the entities of a class on a system, in place of an earlier class of the same name. */
+export function host(services: ServiceHost, definition: EntityDefinition): void {
+  if (services.draining.aborted) return;
+  const { name } = definition;
+  const { lifecycles, unhosted } = services.service(NodeEntities);
+  const router = routerOf(services, name);
+  const earlier = lifecycles.get(name);
+  if (earlier?.redefine(definition)) return;
+  const room = services.inRoom("entity");
+  lifecycles.set(name, new HostLifecycle(room, definition, router, earlier, unhosted.get(name)));
+  unhosted.delete(name);
+  if (definition.backend === "memory" || !hasMinifiedName(definition)) return;
+  room.logger.warn(
+    'the name of this class looks minified, so the next build may not find its states: set "name"',
+    { entity: name },
+  );
+}
+
+/** The records of a class in the memory of a node. A later declaration of the class takes them over. */
+export function memoryOf(services: ServiceHost, name: string): MemoryStorage {
+  const { lifecycles, unhosted } = services.service(NodeEntities);
+  const hosted = lifecycles.get(name)?.memory;
+  if (hosted !== undefined) return hosted;
+  const storage = unhosted.get(name) ?? new MemoryStorage();
+  unhosted.set(name, storage);
+  return storage;
+}
+
+/** The results of {@link memoryOf} that no host has taken over, by the names of their classes. */
+export function unhostedMemory(services: ServiceHost): ReadonlyMap<string, MemoryStorage> {
+  return services.service(NodeEntities).unhosted;
+}
+
+/** Undoes {@link host} on all systems. */
+export async function unhost(definition: EntityDefinition): Promise<void> {
+  await Promise.all(
+    runningNodes().map((services) => {
+      const lifecycle = services.service(NodeEntities).lifecycles.get(definition.name);
+      const isHosted = lifecycle?.definition.declaration === definition.declaration;
+      return isHosted ? lifecycle.close() : undefined;
+    }),
+  );
+}

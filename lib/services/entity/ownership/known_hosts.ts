@@ -1,0 +1,213 @@
+/** The hosts of one class, as one node sees them in the registry of names. */
+
+import type { ActorTarget } from "../../../actors/actor/actor_ref.ts";
+import { MAX_TEXT, type Metadata } from "../../../actors/actor/metadata.ts";
+import { isPulsingError, PulsingRuntimeError } from "../../../base/errors.ts";
+import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
+import { Backoff } from "../../../base/platform/backoff.ts";
+import { hashOf } from "../hash.ts";
+import { HOST_PREFIX, WORKFLOW_PREFIX } from "../key.ts";
+import { type Claimant, claimsIn, KnownStorage } from "./known_storage.ts";
+import { eligible, type Host, ownerAmong } from "./placement.ts";
+import { FORMAT } from "../storage/record_codec.ts";
+
+/** The first pause of a call that looks for an owner. */
+const FIRST_PAUSE_MS = 5;
+/** The longest such pause. */
+const LAST_PAUSE_MS = 250;
+/** How long a call without a deadline waits for the class to have any host. */
+const NO_HOST_MS = 5_000;
+/** How long a call without a deadline waits for a host to accept it. */
+const NO_OWNER_MS = 60_000;
+
+/** A host, with the target through which it is called. */
+export interface KnownHost extends Host, Claimant {
+  readonly target: ActorTarget;
+  /** The highest format of records that it can read. */
+  readonly format: number;
+  /** The highest version of a record that it can read. */
+  readonly latestVersion: number;
+  /** The highest format of journals that it can read, if it hosts a workflow. */
+  readonly journalFormat: number;
+  /** The read-only methods of the host's class, or as many as fit into the host's metadata. */
+  readonly readOnly: readonly string[];
+}
+
+/** Knows the owner of each key. */
+export class KnownHosts {
+  readonly name: string;
+  readonly path: string;
+  /** Why this node cannot open the storage, for callers that find no host. */
+  failure: Error | undefined = undefined;
+  /** Whether this node has declared the class, and has not opened its storage yet. */
+  isOpening = false;
+  readonly services: ServiceHost;
+  readonly storage: KnownStorage = new KnownStorage(this);
+  #own: KnownHost | undefined = undefined;
+  #isLeaving = false;
+  #revision = -1;
+  #others: readonly KnownHost[] = [];
+  #current: readonly KnownHost[] = [];
+
+  constructor(services: ServiceHost, name: string) {
+    this.services = services;
+    this.name = name;
+    this.path = HOST_PREFIX + name;
+  }
+
+  /** The hosts that own keys. It is the same array until they change. */
+  get current(): readonly KnownHost[] {
+    this.#refresh();
+    return this.#current;
+  }
+
+  /** The hosts of other nodes, including those that get no keys. */
+  get others(): readonly KnownHost[] {
+    this.#refresh();
+    return this.#others;
+  }
+
+  /** The highest format of journals that all hosts can read. */
+  get commonJournalFormat(): number {
+    return Math.min(...this.current.map((host) => host.journalFormat));
+  }
+
+  /** The owner of a key; `undefined` if no node hosts the class. */
+  of(key: string): KnownHost | undefined {
+    return ownerAmong(this.current, key);
+  }
+
+  isOwn(key: string): boolean {
+    return this.#own !== undefined && this.of(key) === this.#own;
+  }
+
+  /** Returns the host that a `stillAt` refusal names. A draining host is not in the registry. */
+  namedIn(refusal: Error): ActorTarget | undefined {
+    if (!(refusal instanceof PulsingRuntimeError) || refusal.kind !== "not-owner") return undefined;
+    const { actor: actorId, nodeId, address } = refusal;
+    if (actorId === undefined || nodeId === undefined || address === undefined) return undefined;
+    const { name: className, path, services: { refs } } = this;
+    return refs.refTo({ actorId, nodeId, address, path, className }).target;
+  }
+
+  /** Resolves when the hosts may have changed, or after a time. Rejects when the system ends. */
+  changed(timeoutMs: number = LAST_PAUSE_MS): Promise<unknown> {
+    const { cluster, ended } = this.services;
+    return cluster.until(() => true, timeoutMs, ended, this.path);
+  }
+
+  /**
+   * Returns the error that ends the search for an owner; `undefined` if the search should go on.
+   */
+  reasonToGiveUp(waitedMs: number, refusal: Error | undefined): Error | undefined {
+    const { ended } = this.services;
+    if (ended.aborted) return ended.reason;
+    if (this.current.length > 0) return waitedMs >= NO_OWNER_MS ? refusal : undefined;
+    if (this.storage.refusal !== undefined) return this.storage.refusal;
+    const isPermanent = isPulsingError(this.failure) && !this.failure.retryable;
+    const limitMs = this.isOpening && this.failure === undefined ? NO_OWNER_MS : NO_HOST_MS;
+    return isPermanent || waitedMs >= limitMs ? this.noHost() : undefined;
+  }
+
+  /** Counts a call for which no node hosts the class, and returns its error. */
+  noHost(): Error {
+    this.services.observer()?.countUnreached();
+    const workflow = this.name.slice(WORKFLOW_PREFIX.length);
+    const node = this.services.cluster.isVisitor ? "member that this visitor reaches" : "node";
+    return this.storage.refusal ?? this.failure ?? new PulsingRuntimeError(
+      this.name.startsWith(WORKFLOW_PREFIX)
+        ? `Cannot reach workflow "${workflow}": no ${node} has declared it with workflow(name, body)`
+        : `Cannot reach the entities of "${this.name}": no ${node} has declared the class with entity()`,
+      { kind: "no-instance", retryable: true, actor: this.path },
+    );
+  }
+
+  /**
+   * Throws if a node that is too old for a feature owns keys of the class.
+   *
+   * @param feature Such as "cron timers".
+   * @throws {PulsingRuntimeError} Kind `"unsupported"`.
+   */
+  requireUpgraded(feature: string): void {
+    const old = this.current.filter(({ format }) => format < FORMAT).map(({ nodeId }) => nodeId);
+    if (old.length === 0) return;
+    throw new PulsingRuntimeError(
+      `Cannot use ${feature} in "${this.name}": all its hosts need version 0.2.0 of this package, ` +
+        `upgrade node ${old.join(", ")}`,
+      { kind: "unsupported", actor: this.path },
+    );
+  }
+
+  /** Adds the host of this node. */
+  enter(target: ActorTarget, metadata: Metadata): void {
+    this.#own = knownHost(target, metadata);
+    this.#isLeaving = false;
+    this.#revision = -1;
+  }
+
+  /** From now on this node owns keys only while no other node can. */
+  leave(): void {
+    this.#isLeaving = true;
+    this.#revision = -1;
+  }
+
+  /** From now on this node owns no keys. */
+  exit(): void {
+    this.#own = undefined;
+    this.#revision = -1;
+  }
+
+  /** Makes the next lookup select the owners again, after news about storages. */
+  reconsider(): void {
+    this.#revision = -1;
+  }
+
+  #refresh(): void {
+    const { cluster, refs, node } = this.services;
+    if (cluster.revision === this.#revision) return;
+    this.#revision = cluster.revision;
+    // This node's host is not taken from the registry, because a draining node has no names there.
+    const others = cluster.names.instances(this.path)
+      .filter(({ actorId }) => node.cellWithId(actorId) === undefined)
+      .map((one) => knownHost(refs.refTo({ ...one, className: this.name }).target, one.metadata));
+    this.#others = others;
+    const right = this.storage.select(this.#own === undefined ? others : [this.#own, ...others]);
+    const staying = right.filter((host) => !this.#isLeaving || host !== this.#own);
+    const next = eligible(staying.length > 0 ? staying : right);
+    if (idsOf(next) !== idsOf(this.#current)) this.#current = next;
+  }
+}
+
+/** The pauses between the attempts of a call that looks for an owner. */
+export function searchPauses(): Backoff {
+  return new Backoff(FIRST_PAUSE_MS, LAST_PAUSE_MS);
+}
+
+/** Joins as many names of read-only methods as fit into one metadata value. */
+export function readOnlyText(names: readonly string[]): string {
+  const text = `${names.filter((name) => !name.includes(" ")).join(" ")} `;
+  return text.slice(0, Math.max(0, text.lastIndexOf(" ", MAX_TEXT)));
+}
+
+function knownHost(target: ActorTarget, metadata: Metadata): KnownHost {
+  const { backend, storage, version, latestVersion, journalFormat, since, format, readOnly } =
+    metadata;
+  const { nodeId } = target;
+  return {
+    nodeId,
+    target,
+    seed: hashOf(nodeId),
+    version: Number(version) || 0,
+    latestVersion: Number(latestVersion ?? version) || 0,
+    journalFormat: Number(journalFormat) || 1,
+    storage: `${backend} ${storage}`,
+    since: Number(since) || 0,
+    format: Number(format) || 1,
+    ...claimsIn(metadata),
+    readOnly: readOnly ? readOnly.split(" ") : [],
+  };
+}
+
+function idsOf(hosts: readonly KnownHost[]): string {
+  return hosts.map(({ target }) => `${target.actorId}@${target.address}`).join();
+}

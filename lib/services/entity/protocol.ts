@@ -1,0 +1,126 @@
+/**
+ * The messages that nodes exchange with the host of a class. All of them are ordinary calls.
+ *
+ * `call_address.ts` has the form of a call that is for an entity.
+ *
+ * @module
+ */
+
+import type { EntityKey } from "../../actors/actor/entity_context.ts";
+import type { NodeId } from "../../base/address.ts";
+import type { CollectionHead } from "./storage/record_codec.ts";
+import type { EntityRecord, ItemChange, StoredEntity } from "./storage/entity_storage.ts";
+
+/**
+ * A method of every entity that does nothing. Like any call, it is refused if it closes a cycle.
+ *
+ * Its argument may name the method of the call that it checks for a cycle. If the argument is an
+ * object, the host answers instead of the entity: see `instance/entity_waits.ts`.
+ */
+export const PROBE = "$probe";
+
+/** The longest time for which `watch` waits for a change. */
+export const WATCH_MS = 5_000;
+
+/**
+ * Marks a reader of `$changes` for which the host does not poll the storage: as the payload of that
+ * call, and as the last argument of `watch`. A host before version 0.5.0 ignores it.
+ */
+export const QUIET = "quiet";
+/** The longest time for which `watch` lets a quiet reader wait. */
+export const QUIET_WATCH_MS = 60_000;
+
+/** The answer to `watch`. */
+export interface Watched {
+  readonly revision: number;
+  /** The encoded state; absent if the revision is the one that the caller has seen. */
+  readonly state?: Uint8Array;
+}
+
+/** The answer to `handover`: which keys of other hosts a host has not released yet. */
+export interface HandoverStatus {
+  /** The nodes that own keys in this host's view, sorted. */
+  readonly owners: readonly NodeId[];
+  /** The keys of other hosts that are still awake on this one. */
+  readonly busy: readonly string[];
+  /** Whether it has more to release than `busy` lists, such as records in memory. */
+  readonly hasMore: boolean;
+}
+
+/** A record of the backend `"memory"` on the way to its next owner. */
+export interface MovedRecord extends EntityRecord, StoredEntity {
+  readonly key: string;
+}
+
+/** An item of such a record. */
+export type MovedItem = ItemChange & { readonly kind: "put" };
+
+/** Identifies the items that `adoptItems` has sent ahead of their records. */
+export interface Shipment {
+  readonly id: string;
+  /** How many items have been sent under this id. */
+  readonly count: number;
+}
+
+/** What a host has in memory and has done since its start. */
+export interface HostCounters {
+  readonly name: string;
+  readonly awake: number;
+  /** The encoded size of their states and cached items. */
+  readonly awakeBytes: number;
+  readonly wakes: number;
+  readonly writes: number;
+  /** Instances that ended because another one had stored. */
+  readonly conflicts: number;
+}
+
+/** The answer to `stats`. */
+export interface HostStats extends HostCounters {
+  readonly backend: string;
+  /** Keys in the storage, awake or not. */
+  readonly stored: number;
+  /** Whether `stored` counts the keys of all nodes. */
+  readonly isShared: boolean;
+  /** The next time of a workflow's `schedule`, if this host declares one and has its record. */
+  readonly nextRunAt?: number;
+}
+
+/** The answer to `inspect`. */
+export interface InspectedEntity {
+  readonly key: EntityKey;
+  readonly nodeId: NodeId;
+  readonly isAwake: boolean;
+  readonly version: number;
+  readonly state: unknown;
+  readonly timers: readonly {
+    readonly name: string;
+    readonly method: string;
+    readonly dueAt: number;
+    readonly everyMs: number | undefined;
+    readonly cron?: string;
+    readonly timeZone?: string;
+    readonly failures: number;
+  }[];
+  /** Absent if it has none. */
+  readonly collections?: readonly Omit<CollectionHead, "id">[];
+}
+
+/** What `items` asks for. Hosts before 0.4.0 lack this method. */
+export interface ItemRequest {
+  /** The field of the list or map. */
+  readonly name: string;
+  /** The `next` of the page before. */
+  readonly after: string | undefined;
+  readonly limit: number;
+}
+
+/** The answer to `items`. A list begins with its newest item, and a map with its lowest key. */
+export interface ItemPage {
+  readonly items: readonly { readonly key: number | string; readonly value: unknown }[];
+  /** The last key of the page, if more items follow. */
+  readonly next?: string | undefined;
+  /** The size of the whole collection. A map is counted only for its first page. */
+  readonly size?: number | undefined;
+  /** Replaces `size` for a map that is too large to count. */
+  readonly sizeAbove?: number;
+}

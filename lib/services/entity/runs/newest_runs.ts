@@ -1,0 +1,65 @@
+/**
+ * Selects the newest runs among some that come in any order, as in a scan.
+ *
+ * @module
+ */
+
+import { propertiesOf } from "../../../base/properties.ts";
+import { compareUtf8 } from "../sorted_keys.ts";
+import type { IndexedRun, RunPosition, RunQuery, StateCounts } from "../storage/run_index.ts";
+
+/** Keeps at most twice the `limit` of its query in memory. */
+export class NewestRuns {
+  /** Of all runs that were added, whether they match or not. */
+  readonly counts: StateCounts = {};
+  readonly #query: RunQuery;
+  #runs: IndexedRun[] = [];
+
+  constructor(query: RunQuery) {
+    this.#query = query;
+  }
+
+  get isFull(): boolean {
+    return this.#runs.length >= this.#query.limit;
+  }
+
+  add(runs: readonly IndexedRun[]): void {
+    const { prefix, states, after, limit } = this.#query;
+    for (const run of runs) {
+      this.counts[run.state] = (this.counts[run.state] ?? 0) + 1;
+      const isOlder = after === undefined || newestFirst(after, run) < 0;
+      if (isOlder && run.key.startsWith(prefix) && states.includes(run.state)) this.#runs.push(run);
+    }
+    if (this.#runs.length > 2 * limit) this.#runs = this.toArray();
+  }
+
+  /** The runs that match, the newest first. */
+  toArray(): IndexedRun[] {
+    return this.#runs.sort(newestFirst).slice(0, this.#query.limit);
+  }
+}
+
+/** The order of every listing. */
+export function newestFirst(one: RunPosition, other: RunPosition): number {
+  return other.startedAt - one.startedAt || compareUtf8(other.key, one.key);
+}
+
+/** Reads the stored `state` of a run's entity; `undefined` if it has not started. */
+export function runOf(key: string, stored: unknown): IndexedRun | undefined {
+  const { state, startedAt, endedAt, parent } = propertiesOf(stored);
+  if (typeof state !== "string" || state === "not-started" || !isTime(startedAt)) {
+    return undefined;
+  }
+  const { workflow, id } = propertiesOf(parent);
+  return {
+    key,
+    state,
+    startedAt,
+    endedAt: isTime(endedAt) ? endedAt : null,
+    parent: parent ? JSON.stringify({ workflow, id }) : null,
+  };
+}
+
+function isTime(value: unknown): value is number {
+  return Number.isFinite(value);
+}

@@ -1,0 +1,190 @@
+/**
+ * The host's side of `list` and `counts`: it keeps the index of a workflow up to date, and reads it.
+ *
+ * @module
+ */
+
+import { isPulsingError } from "../../../base/errors.ts";
+import { runInBackground } from "../../hosting/run_outside_call.ts";
+import { endsWithin } from "../../../base/platform/clock.ts";
+import type { BackupHost } from "../backup/backup_host.ts";
+import { labelOf, notHere } from "../errors.ts";
+import { WORKFLOW_PREFIX } from "../key.ts";
+import { NewestRuns, runOf } from "./newest_runs.ts";
+import {
+  INDEX_PAGE,
+  type IndexedRun,
+  type IndexingStorage,
+  type RunIndex,
+  type RunQuery,
+  type StateCounts,
+  tenantOf,
+} from "../storage/run_index.ts";
+
+/** After so many writes the index is updated at the next tick, so that no listing has much to do. */
+const MAX_UNINDEXED_WRITES = 256;
+/** After fewer writes, or a failure, it is updated this much later. */
+const MAX_DELAY_MS = 30_000;
+/** A listing that waits for the index answers this often, so that its call does not time out. */
+const WAIT_MS = 5_000;
+
+/** The steps of a cursor. Its result is `undefined` if the index cannot be used. */
+export type IndexWork<T> = AsyncGenerator<undefined, T | undefined>;
+
+type IndexHost = Pick<
+  BackupHost,
+  "services" | "definition" | "storage" | "codec" | "closed" | "warn"
+>;
+
+/** Each answer has all that any node has stored before the question. */
+export class RunIndexer {
+  readonly #host: IndexHost;
+  readonly #index: RunIndex;
+  /** The update that runs or waits. Each resolves with whether the index can be used. */
+  #last: Promise<boolean> | undefined = undefined;
+  /** The update that has not begun, and that a new question can therefore share. */
+  #next: Promise<boolean> | undefined = undefined;
+  #status: "unknown" | "filled" | "refused" = "unknown";
+  #indexedWrites = 0;
+  #updatedAt = -Infinity;
+
+  /** Returns `undefined` unless the host has the runs of a workflow, in a storage with an index. */
+  static of(host: IndexHost): RunIndexer | undefined {
+    const { runIndex }: IndexingStorage = host.storage;
+    const isWorkflow = host.definition.name.startsWith(WORKFLOW_PREFIX);
+    return isWorkflow && runIndex ? new RunIndexer(host, runIndex) : undefined;
+  }
+
+  constructor(host: IndexHost, index: RunIndex) {
+    this.#host = host;
+    this.#index = index;
+  }
+
+  /** Updates the index in the background, if that is due. */
+  onTick(writes: number): void {
+    if (this.#last !== undefined || this.#status === "refused") return;
+    const unindexed = writes - this.#indexedWrites;
+    const now = this.#host.services.clock.now();
+    const isLate = now - this.#updatedAt >= MAX_DELAY_MS;
+    const hasWork = unindexed > 0 || this.#status === "unknown";
+    if (unindexed < MAX_UNINDEXED_WRITES && !(isLate && hasWork)) return;
+    this.#indexedWrites = writes;
+    this.#updatedAt = now;
+    this.#update().catch(() => {
+      this.#status = "unknown"; // the scan for timers logs an outage
+    });
+  }
+
+  /** The number of runs, if that takes no long wait. */
+  async size(): Promise<number | undefined> {
+    if (this.#status !== "filled" || !await this.#update()) return undefined;
+    return Object.values(await this.#index.counts("")).reduce((sum, runs) => sum + runs, 0);
+  }
+
+  /**
+   * Finds the newest runs.
+   *
+   * A prefix that is no tenant has no index of its own. Reading its runs by key is fast if they are
+   * few, and going back in time is fast if they are many. So the two take turns until one is done.
+   */
+  async *list(query: RunQuery): IndexWork<readonly IndexedRun[]> {
+    if (!(yield* this.#untilCurrent())) return undefined;
+    const { prefix, dueWithinMs } = query;
+    const now = this.#host.services.clock.wallTime();
+    const dueBy = dueWithinMs === undefined ? undefined : Math.ceil(now + dueWithinMs);
+    if (prefix === tenantOf(prefix)) return await this.#index.newest(query, dueBy);
+    const byKey = new NewestRuns(query);
+    const byAge = new NewestRuns(query);
+    let { after } = query;
+    for await (const page of this.#pagesWithin(prefix)) {
+      byKey.add(page);
+      if (page.length < INDEX_PAGE) break;
+      const newest = await this.#index.newest({ ...query, after, limit: INDEX_PAGE }, dueBy);
+      byAge.add(newest);
+      if (byAge.isFull || newest.length < INDEX_PAGE) return byAge.toArray();
+      after = newest.at(-1);
+      yield;
+    }
+    return byKey.toArray();
+  }
+
+  async *counts(prefix: string): IndexWork<StateCounts> {
+    if (!(yield* this.#untilCurrent())) return undefined;
+    if (prefix === tenantOf(prefix)) return await this.#index.counts(prefix);
+    const runs = new NewestRuns({ prefix, states: [], after: undefined, limit: 0 });
+    for await (const page of this.#pagesWithin(prefix)) {
+      runs.add(page);
+      if (page.length === INDEX_PAGE) yield;
+    }
+    return runs.counts;
+  }
+
+  /** The last page is not full. The event loop runs between two pages. */
+  async *#pagesWithin(prefix: string): AsyncGenerator<readonly IndexedRun[]> {
+    const { clock } = this.#host.services;
+    let after: string | undefined;
+    for (;;) {
+      const page = await this.#index.within(prefix, after);
+      yield page;
+      after = page[INDEX_PAGE - 1]?.key;
+      if (after === undefined) return;
+      await new Promise<void>((resolve) => clock.defer(resolve));
+    }
+  }
+
+  async *#untilCurrent(): AsyncGenerator<undefined, boolean> {
+    const update = this.#update();
+    const settled = update.catch(() => {}); // thrown below
+    while (!await endsWithin(this.#host.services.clock, settled, WAIT_MS)) yield;
+    return await update;
+  }
+
+  #update(): Promise<boolean> {
+    if (this.#next !== undefined) return this.#next;
+    const earlier = this.#last;
+    const update: Promise<boolean> = runInBackground(async () => {
+      await earlier?.catch(() => {}); // the earlier update's own callers get the error
+      this.#next = undefined;
+      try {
+        return await this.#catchUp();
+      } finally {
+        if (this.#last === update) this.#last = undefined;
+      }
+    });
+    this.#next = update;
+    this.#last = update;
+    return update;
+  }
+
+  async #catchUp(): Promise<boolean> {
+    const { closed, definition: { name }, services: { nodeId } } = this.#host;
+    const summarize = (key: string, record: Uint8Array) => this.#summarize(key, record);
+    try {
+      let after: string | undefined = "";
+      while (after !== undefined) {
+        closed.throwIfAborted();
+        after = await this.#index.catchUp(summarize, after);
+      }
+      this.#status = "filled";
+      return true;
+    } catch (error) {
+      if (closed.aborted) throw notHere(name, nodeId);
+      if (!isPulsingError(error) || error.retryable) throw error;
+      if (this.#status !== "refused") {
+        this.#host.warn("runs have no index, so list() and counts() read all of them", { error });
+      }
+      this.#status = "refused";
+      return false;
+    }
+  }
+
+  #summarize(key: string, record: Uint8Array): IndexedRun | undefined {
+    const { codec, definition: { name } } = this.#host;
+    try {
+      return runOf(key, codec.decode(codec.fromRecord(record, labelOf(name, key)).state));
+    } catch (error) {
+      this.#host.warn("a run cannot be read, and is not listed", { error });
+      return undefined;
+    }
+  }
+}

@@ -1,0 +1,114 @@
+/**
+ * The names and settings of the streams of one class.
+ *
+ * ```text
+ * KV_<prefix>_entities_<class>      $KV.<prefix>_entities_<class>.<key>
+ * <prefix>_entities_<class>_items   <prefix>_items.<class>.<key>.<collection>.<item>
+ * ```
+ *
+ * Keys are in base64url. The first stream is a key-value bucket, but is used as a stream: the
+ * key-value client cannot set headers, and reads from replicas that may lag.
+ *
+ * @module
+ */
+
+import { DiscardPolicy, RetentionPolicy, StorageType, type StreamConfig } from "@nats-io/jetstream";
+import type { MsgHdrs } from "@nats-io/transport-node";
+import type { NatsOptions } from "../../../../databases/nats/options.ts";
+import type { NewStream } from "../../../../databases/nats/stream.ts";
+import { missingSetting, type StreamNeeds } from "../../../../databases/nats/stream_settings.ts";
+
+/** The `dueAt` of a record. */
+export const DUE_HEADER = "Pulsing-Due";
+/** How key-value clients mark a key as deleted or purged. */
+export const OPERATION_HEADER = "KV-Operation";
+/** In the marker of a deleted key: its items are those below this sequence number. */
+export const ITEMS_HEADER = "Pulsing-Items-Before";
+
+/** One stream of a class. Only the last message of each subject is valid. */
+export interface EntityStreamPlan extends StreamNeeds {
+  readonly holds: "records" | "items";
+  /** What all subjects begin with. */
+  readonly root: string;
+  /** The prefix that routes a subject to the stream. Leaf nodes do not forward `$KV.>`. */
+  readonly route: string;
+}
+
+/** Plans a stream of a class. */
+export function planStream(
+  { prefix, replicas, maxBytes, jetstream: { domain, apiPrefix = "" } }: NatsOptions,
+  name: string,
+  holds: EntityStreamPlan["holds"],
+): EntityStreamPlan {
+  const bucket = `${prefix}_entities_${name}`;
+  const api = domain ? `$JS.${domain}.API` : apiPrefix;
+  const names = holds === "items"
+    ? { name: `${bucket}_items`, root: `${prefix}_items.${name}.`, route: "" }
+    : {
+      name: `KV_${bucket}`,
+      root: `$KV.${bucket}.`,
+      route: /^\$JS\.[^.]+\.API$/.test(api) ? `${api}.` : "",
+    };
+  const subjects = `${names.root}>`;
+  const needs = {
+    subjects,
+    subject: subjects,
+    keepsHistory: holds === "items",
+    reservesRoom: true,
+  };
+  return { ...names, ...needs, holds, replicas, maxBytes };
+}
+
+/** The settings of a new stream. */
+export function configOf(plan: EntityStreamPlan): NewStream {
+  return {
+    name: plan.name,
+    subjects: [plan.subjects],
+    storage: StorageType.File,
+    num_replicas: plan.replicas,
+    max_msgs_per_subject: plan.keepsHistory ? -1 : 1,
+    max_bytes: plan.maxBytes ?? -1,
+    discard: DiscardPolicy.New,
+    allow_rollup_hdrs: true,
+    allow_direct: true,
+    deny_delete: plan.holds === "records",
+  };
+}
+
+/** Why a stream cannot be used, and what to do; `undefined` if it can. */
+export function flawOf(plan: EntityStreamPlan, config: StreamConfig): string | undefined {
+  const { max_age, max_bytes, max_msgs, discard } = config;
+  if (max_age > 0 || (discard !== DiscardPolicy.New && (max_bytes > 0 || max_msgs > 0))) {
+    return 'it drops old records, remove its "max_age" and set "discard" to "new"';
+  }
+  const hasItems = plan.holds === "items";
+  const missing = missingSetting(plan, config) ?? Object.entries({
+    '"retention" "limits"': config.retention !== RetentionPolicy.Limits,
+    '"discard_new_per_subject" turned off': config.discard_new_per_subject,
+    'no "max_msgs_per_subject"': hasItems && config.max_msgs_per_subject > 0,
+    '"deny_delete" and "deny_purge" turned off': hasItems &&
+      (config.deny_delete || config.deny_purge),
+  }).find(([, isMissing]) => isMissing)?.[0];
+  return missing && `it needs ${missing}`;
+}
+
+/** Whether a message is a marker, which says that its key is deleted. Servers write markers too. */
+export function isMarker(headers: MsgHdrs | undefined): boolean {
+  return headers !== undefined &&
+    (headers.has(OPERATION_HEADER) || headers.has("Nats-Marker-Reason"));
+}
+
+/** Encodes a text as one token of a subject. */
+export function toToken(text: string): string {
+  const base64 = btoa(String.fromCharCode(...new TextEncoder().encode(text)));
+  return base64.replaceAll("+", "-").replaceAll("/", "_");
+}
+
+/** The reverse of {@link toToken}; `undefined` for what another program has put there. */
+export function fromToken(token: string): string | undefined {
+  if (!/^(?:[\w-]{4})*(?:[\w-]{2}==|[\w-]{3}=)?$/.test(token)) return undefined;
+  const binary = atob(token.replaceAll("-", "+").replaceAll("_", "/"));
+  if (!/[\x80-\xff]/.test(binary)) return binary; // ASCII; a scan decodes millions of keys
+  const bytes = Uint8Array.from(binary, (byte) => byte.charCodeAt(0));
+  return new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes);
+}

@@ -1,0 +1,330 @@
+/**
+ * A stream that all nodes of a class write to. Only the last message of each subject is valid.
+ *
+ * Replicas on NATS 2.9.10 can drift. After a restart, a replica has forgotten how many messages it
+ * refused. It stores some messages again, and from then on its sequence numbers differ from those
+ * of the other replicas. A delete by sequence number would remove the wrong message there.
+ *
+ * So on such servers nothing is deleted by number. A subject that is never used again is rolled up
+ * by an empty message, which stays. Replaced messages stay until that rollup: without their ids, a
+ * restart would store them again, over their successors.
+ *
+ * @module
+ */
+
+import type { StoredMsg, StreamConfig } from "@nats-io/jetstream";
+import { headers as emptyHeaders } from "@nats-io/transport-node";
+import { asError, PulsingRuntimeError } from "../../../../base/errors.ts";
+import type { NatsClient } from "../../../../databases/nats/client.ts";
+import { publishAfter } from "../../../../databases/nats/conditional_publish.ts";
+import { DirectReads } from "../../../../databases/nats/direct_reads.ts";
+import { hasNoResponders, problemOf, wasTurnedAway } from "../../../../databases/nats/failure.ts";
+import { findOrCreate, NatsStream, notCurrent } from "../../../../databases/nats/stream.ts";
+import { type MessageKind, StreamSizeLimit } from "../../../../databases/nats/stream_size_limit.ts";
+import { sleep } from "../../../../base/platform/clock.ts";
+import type { EntityOpening, InternalOpening } from "../entity_storage.ts";
+import { AccountRoom } from "./account_room.ts";
+import { configOf, type EntityStreamPlan, flawOf } from "./bucket.ts";
+import { requestSubjects } from "./subject_listing.ts";
+
+/**
+ * An upper bound for what headers and the server's framing add to a message, apart from its
+ * subject.
+ */
+const OVERHEAD_BYTES = 280;
+/** The nodes among which the spare room of a stream with a size limit is shared. */
+const MAX_WRITERS = 256;
+/** How often a server is asked again when it lags behind a known message. */
+const LAG_TRIES = 50;
+/** The pause between those attempts. */
+const LAG_PAUSE_MS = 100;
+/** The header with which a message replaces all earlier ones of its subject. */
+const ROLLUP = { "Nats-Rollup": "sub" };
+
+/** A message that replaces the last one of its subject. */
+export interface Write {
+  readonly subject: string;
+  readonly bytes: Uint8Array;
+  readonly headers?: Readonly<Record<string, string>>;
+  /** The sequence number of the message to replace; 0 if there must be none. */
+  readonly after: number;
+  /** A name of that message that is the same on all replicas. */
+  readonly afterName?: string | undefined;
+  readonly kind: MessageKind;
+}
+
+/**
+ * A NATS stream of an entity class. Its methods retry their requests while the servers are
+ * unavailable, and trust only the leader.
+ */
+export class EntityStream extends NatsStream<EntityStreamPlan> {
+  readonly #opening: EntityOpening;
+  readonly #space: StreamSizeLimit;
+  readonly #account: AccountRoom;
+  readonly #direct: DirectReads;
+  #turn: Promise<unknown> = Promise.resolve();
+
+  /** Use {@link EntityStream.open}. */
+  constructor(
+    client: NatsClient,
+    plan: EntityStreamPlan,
+    config: StreamConfig,
+    opening: EntityOpening,
+  ) {
+    super(client, plan, config);
+    this.#opening = opening;
+    this.#space = new StreamSizeLimit(this, opening.clock);
+    this.#space.numWriters = MAX_WRITERS;
+    this.#account = new AccountRoom(this, opening.clock, MAX_WRITERS);
+    this.#direct = new DirectReads(this, opening.clock);
+  }
+
+  /**
+   * Creates the stream if there is none.
+   *
+   * An existing one only gets a higher size limit, and direct reads if it is behind a leaf node.
+   *
+   * @throws {PulsingRuntimeError} Kind `"storage-failed"`: its settings would drop messages.
+   */
+  static async open(
+    client: NatsClient,
+    plan: EntityStreamPlan,
+    opening: InternalOpening,
+  ): Promise<EntityStream> {
+    if (opening.isReadOnly) {
+      const { config } = await client.run(() => client.manager.streams.info(plan.name));
+      return new EntityStream(client, plan, config, opening);
+    }
+    const { config } = await client.run(() => findOrCreate(client, configOf(plan)));
+    const stream = new EntityStream(client, plan, config, opening);
+    const flaw = flawOf(plan, config);
+    if (flaw !== undefined) throw stream.unusable(flaw, { retryable: false });
+    await stream.adjust((message, fields) => stream.warn(message, fields));
+    if (!await stream.mayDrift()) return await stream.#allowDirect();
+    if (plan.holds === "records") {
+      const remedy = "upgrade the NATS servers";
+      stream.warn("old replicated NATS servers can lose changes of entities", { remedy });
+    } else if (!config.allow_rollup_hdrs) {
+      throw stream.unusable('it needs "allow_rollup_hdrs"', { retryable: false });
+    }
+    return stream;
+  }
+
+  /**
+   * Whether replicas may number messages differently. Waits for a connection to learn the version.
+   */
+  async mayDrift(): Promise<boolean> {
+    return this.config.num_replicas > 1 &&
+      await this.run(() => Promise.resolve(this.client.mayBeOldCluster));
+  }
+
+  /** The most bytes that surely fit into a message, and can be read through a leaf node. */
+  roomIn(subject: string): number {
+    const { max_msg_size } = this.config;
+    const limit = max_msg_size > 0 ? max_msg_size : Infinity;
+    return Math.min(this.#direct.maxPayload(subject), limit) - OVERHEAD_BYTES - subject.length;
+  }
+
+  /**
+   * Reads the last message of a subject. A replica's answer is used only if the leader confirms it.
+   */
+  last(subject: string): Promise<StoredMsg | null> {
+    const query = { last_by_subj: subject };
+    return this.run(async () => {
+      const [found, sequence] = this.#readsDirectly
+        ? await Promise.all([this.#direct.get(query), this.#lastSequence(subject)])
+        : [];
+      if (found === undefined || sequence === undefined) {
+        return await this.client.manager.streams.getMessage(this.plan.name, query);
+      }
+      if ((found?.seq ?? 0) === sequence) return found;
+      throw notCurrent();
+    });
+  }
+
+  /**
+   * Reads the first message that matches a filter, from a sequence number on. It may be deleted by
+   * now.
+   */
+  next(filter: string, seq: number): Promise<StoredMsg | null> {
+    const query = { seq, next_by_subj: filter };
+    return this.run(async () =>
+      (this.#readsDirectly && await this.#direct.get(query)) ||
+      await this.client.manager.streams.getMessage(this.plan.name, query)
+    );
+  }
+
+  /**
+   * Whether the last message of a subject certainly has this sequence number. Does not download it.
+   */
+  async endsWith(subject: string, sequence: number): Promise<boolean> {
+    return this.client.isConnected &&
+      await this.#lastSequence(subject).then((last) => last === sequence, () => false);
+  }
+
+  /**
+   * Whether the stream has reached a sequence number.
+   *
+   * Around an election, a server that believes it is the leader may lag, so this retries for a
+   * while.
+   */
+  async reaches(sequence: number): Promise<boolean> {
+    for (let tries = 0; tries < LAG_TRIES; tries++) {
+      const { config, state } = await this.run(() => this.info());
+      if (state.last_seq >= sequence) return true;
+      if (config.num_replicas <= 1) break;
+      await sleep(this.#opening.clock, LAG_PAUSE_MS);
+    }
+    return false;
+  }
+
+  /**
+   * Whether a subject has no message, according to a server that has reached a sequence number.
+   *
+   * Both facts come from one answer. Two answers could come from a former leader and from the new
+   * one.
+   */
+  async lacks(subject: string, sequence: number): Promise<boolean> {
+    const { subjects, lastSequence } = await this.run(() => requestSubjects(this, subject, 0));
+    return subjects.length === 0 && lastSequence >= sequence;
+  }
+
+  /**
+   * Stores a message if its subject still ends with `after`.
+   *
+   * @returns Its sequence number; `"unsure"` if it was refused after an attempt that may have
+   * arrived.
+   */
+  async write(
+    { subject, bytes, after, afterName, kind, headers }: Write,
+  ): Promise<number | "refused" | "unsure"> {
+    const size = bytes.length + OVERHEAD_BYTES + 2 * subject.length;
+    const { route } = this.plan;
+    this.#assertReadable(subject, bytes);
+    let mayHaveArrived = false;
+    const send = async () => {
+      await this.#account.take(size, kind);
+      const afterInStream = await this.#space.take(size, kind);
+      const message = { subject, route, bytes, after, afterInStream, headers: emptyHeaders() };
+      for (const [name, value] of Object.entries(headers ?? {})) message.headers.set(name, value);
+      const named = { ...message, ...afterName && { afterName } };
+      const sequence = await publishAfter(this.client, named).catch((error) => {
+        mayHaveArrived ||= !wasTurnedAway(error);
+        throw error;
+      });
+      if (sequence !== undefined || afterInStream === undefined) return sequence;
+      // The condition on the whole stream may have failed because of another subject. Then retry.
+      if (((await this.last(subject))?.seq ?? 0) === after) throw notCurrent();
+      return undefined;
+    };
+    const sequence = await this.run(() => this.#needsTurns ? this.#inTurn(send) : send());
+    return sequence ?? (mayHaveArrived ? "unsure" : "refused");
+  }
+
+  /**
+   * Like {@link EntityStream.write}, but deletes the replaced message. An empty new one is deleted
+   * too.
+   */
+  async replace(write: Write): Promise<number | undefined> {
+    const { subject, bytes, after } = write;
+    const sequence = await this.write(write);
+    if (typeof sequence !== "number") return undefined;
+    if (await this.mayDrift()) return sequence;
+    if (after > 0) await this.run(() => this.deleteMessage(after));
+    // A crash may have left older messages. They are deleted first, or one would become the last.
+    if (bytes.length === 0) await this.remove(subject, sequence + 1);
+    return sequence;
+  }
+
+  /** Deletes the messages that match a filter, oldest first and only below a sequence number. */
+  async remove(filter: string, before?: number): Promise<void> {
+    if (filter.endsWith(">") && await this.run(() => this.purgeIfSafe(filter, before))) return;
+    const rollsUp = await this.mayDrift();
+    let from = 1;
+    while (from < (before ?? Infinity)) {
+      const found = await this.next(filter, from);
+      if (found === null || found.seq >= (before ?? Infinity)) return;
+      const { subject, seq, data } = found;
+      if (!rollsUp) await this.run(() => this.deleteMessage(seq));
+      else if (data.length > 0) await this.#rollUp(subject, before);
+      from = seq + 1;
+    }
+  }
+
+  warn(message: string, fields: Readonly<Record<string, unknown>>): void {
+    const { name, logger } = this.#opening;
+    logger.warn(message, { entity: name, stream: this.plan.name, ...fields });
+  }
+
+  unusable(state: string, { retryable }: { retryable: boolean }): Error {
+    return new PulsingRuntimeError(`Cannot use the stream "${this.plan.name}": ${state}`, {
+      kind: "storage-failed",
+      retryable,
+      address: this.client.options.address,
+    });
+  }
+
+  get #readsDirectly(): boolean {
+    const { client, config } = this;
+    const mayDrift = config.num_replicas > 1 && client.mayBeOldCluster;
+    return client.isJetStreamRemote && this.#direct.isUsable && !mayDrift;
+  }
+
+  async #allowDirect(): Promise<this> {
+    const { client, config } = this;
+    if (config.allow_direct || !client.isJetStreamRemote) return this;
+    await this.run(() => this.update({ allow_direct: true })).catch((error) =>
+      this.warn("large entities cannot be read through a leaf node", {
+        remedy: 'set "allow_direct" of the stream',
+        reason: client.failure(error).state,
+      })
+    );
+    return this;
+  }
+
+  #assertReadable(subject: string, bytes: Uint8Array): void {
+    const room = this.#direct.maxPayload(subject) - OVERHEAD_BYTES - subject.length;
+    if (bytes.length <= room || !this.client.isJetStreamRemote) return;
+    throw new PulsingRuntimeError(
+      `Cannot store ${bytes.length} bytes: only ${room} can be read through a leaf node, store ` +
+        'less or raise "max_payload"',
+      { kind: "limit-exceeded" },
+    );
+  }
+
+  /**
+   * Returns the sequence number of a subject's last message, or 0; `undefined` if the leader does
+   * not say.
+   *
+   * NATS cannot read a message without its body. But it refuses a message that expects an
+   * impossible predecessor, and the refusal names the real one.
+   */
+  async #lastSequence(subject: string): Promise<number | undefined> {
+    const expect = { lastSubjectSequence: Number.MAX_SAFE_INTEGER };
+    const refusal = await this.client.jetstream
+      .publish(this.plan.route + subject, undefined, { expect }).catch(asError);
+    if (!(refusal instanceof Error) || hasNoResponders(refusal)) return undefined;
+    if (["unreachable", "unavailable"].includes(problemOf(refusal))) throw refusal;
+    const sequence = /^wrong last sequence: (\d+)$/.exec(refusal.message)?.[1];
+    return sequence === undefined ? undefined : Number(sequence);
+  }
+
+  async #rollUp(subject: string, before: number = Infinity): Promise<void> {
+    const after = (await this.last(subject))?.seq ?? Infinity;
+    if (after >= before) return;
+    await this.write({ subject, bytes: new Uint8Array(), headers: ROLLUP, after, kind: "marker" });
+  }
+
+  get #needsTurns(): boolean {
+    return this.#space.needsTurns || this.#account.needsTurns;
+  }
+
+  #inTurn<T>(send: () => Promise<T>): Promise<T> {
+    // Without a connection, each queued message would wait for a timeout of its own.
+    const sent = this.#turn.then(() =>
+      this.client.isConnected ? send() : Promise.reject(notCurrent())
+    );
+    this.#turn = sent.catch(() => {}); // the sender gets the error
+    return sent;
+  }
+}

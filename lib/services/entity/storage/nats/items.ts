@@ -1,0 +1,401 @@
+/**
+ * The items of stored collections, one subject each, in a stream of their own.
+ *
+ * Only changes that a record has committed are applied here, so any node may apply them again. But
+ * a replaced writer, however late, must never put an old item over a newer one. So a writer
+ *
+ * 1. notes the sequence number of the item's message,
+ * 2. confirms that its record is still the current one,
+ * 3. writes on the condition that the sequence number is unchanged.
+ *
+ * A newer record can only come after step 2, and applying it changes the sequence number. This does
+ * not work for "no message", because that state returns when a key of a map is deleted. So step 1
+ * first gives a missing key an empty message. A list needs none, because its indexes are never
+ * reused. Most indexes are new, so the first attempt skips steps 1 and 2 and expects no message.
+ *
+ * Writers delete the messages that they replace. A limit of one message per subject would not work:
+ * a current server does not record such removals, so a deleted item would return after a crash.
+ *
+ * @module
+ */
+
+import type { StoredMsg } from "@nats-io/jetstream";
+import { PulsingRuntimeError } from "../../../../base/errors.ts";
+import { notCurrent } from "../../../../databases/nats/stream.ts";
+import { compareUtf8 } from "../../sorted_keys.ts";
+import type { ItemChange, ItemQuery, StoredItem } from "../entity_storage.ts";
+import { type Backlog, fromParts, merge, NO_BACKLOG, type Spill, toParts } from "./backlog.ts";
+import { fromToken, toToken } from "./bucket.ts";
+import type { EntityStream } from "./entity_stream.ts";
+import { olderThan, StagedNotes } from "./staged_notes.ts";
+import { listSubjects } from "./subject_listing.ts";
+
+/** The revision of the record from which an item was applied. */
+const REVISION_HEADER = "Pulsing-Revision";
+/** The indexes of a list share a token in groups of this size, so that one purge trims many. */
+const GROUP = 256;
+/** Requests in flight for one call. With items of 1 MiB, their answers fit a server's buffer. */
+const PAGE = 32;
+/** The most attempts for an item that others keep writing. */
+const MAX_ROUNDS = 16;
+/** The token under which the spills of first records are stored. The key follows it. */
+const FIRST = "~";
+/** A scan of a map keeps this many more keys than were asked for. */
+const SPARE_KEYS = 256;
+const NO_BYTES = new Uint8Array();
+
+type KeyChange = Extract<ItemChange, { key: unknown }>;
+
+/** The record that has committed some changes. */
+export interface Fence {
+  readonly revision: number;
+  /**
+   * Whether the record is still current. `least` is a revision of the key that is known to exist.
+   */
+  holds(least: number): Promise<boolean>;
+}
+
+/** The items of all keys of a class. */
+export class Items {
+  readonly staged: StagedNotes;
+  readonly #stream: EntityStream;
+  /** A sequence number that the stream was seen to have. */
+  #reached = 0;
+
+  constructor(stream: EntityStream) {
+    this.#stream = stream;
+    this.staged = new StagedNotes(stream);
+  }
+
+  /** @throws {PulsingRuntimeError} Kind `"limit-exceeded"`: an item does not fit into a message. */
+  assertFit(key: string, changes: readonly ItemChange[]): void {
+    for (const change of changes) {
+      if (change.kind !== "put") continue;
+      const room = this.#stream.roomIn(this.#subjectOf(key, change.collection, change.key));
+      if (change.bytes.length <= room) continue;
+      throw new PulsingRuntimeError(
+        `Cannot store an item of ${change.bytes.length} bytes: the NATS server takes ${room}, split ` +
+          'it or raise "max_payload" and the "max_msg_size" of the stream',
+        { kind: "limit-exceeded" },
+      );
+    }
+  }
+
+  /** Reads items, with the changes of a backlog on top. */
+  async *read(key: string, query: ItemQuery, backlog: Backlog): AsyncGenerator<StoredItem> {
+    const { collection } = query;
+    const newer = new Map<number | string, Uint8Array>();
+    for (const change of await this.#changesOf(key, backlog)) {
+      if (change.collection !== collection || !("key" in change)) continue;
+      newer.set(change.key, bytesOf(change));
+    }
+    const readOne = async (item: number | string) => {
+      const bytes = newer.get(item) ??
+        (await this.#get(this.#subjectOf(key, collection, item), backlog.applied))?.data ??
+        NO_BYTES;
+      return { key: item, bytes: new Uint8Array(bytes) };
+    };
+    const pageSize = Math.max(1, Math.min(PAGE, query.kind === "map" ? query.limit : PAGE));
+    for await (const keys of this.#keysOf(key, query, [...newer.keys()])) {
+      for (const page of pagesOf(keys, pageSize)) {
+        yield* (await Promise.all(page.map(readOne))).filter(({ bytes }) => bytes.length > 0);
+      }
+    }
+  }
+
+  /**
+   * Applies a backlog.
+   *
+   * @returns What is left of it; `undefined` if the record has been replaced.
+   */
+  async apply(key: string, backlog: Backlog, fence: Fence): Promise<Backlog | undefined> {
+    const changes = await this.#changesOf(key, backlog);
+    await this.#free(key, changes);
+    const keyed = changes.filter((change) => "key" in change);
+    // Deletions first: they make room in a full stream.
+    keyed.sort((one, other) => Number(one.kind === "put") - Number(other.kind === "put"));
+    let { applied } = backlog;
+    for (const page of pagesOf(keyed, PAGE)) {
+      const last = await this.#replace(key, page, fence);
+      if (last === undefined) return undefined;
+      applied = Math.max(applied, last);
+    }
+    if (backlog.spill !== undefined) await this.removeSpill(key, backlog.spill);
+    return { ...NO_BACKLOG, applied };
+  }
+
+  /** Changes collections that no record refers to yet. They have no other writer. */
+  async stage(key: string, changes: readonly ItemChange[]): Promise<void> {
+    await this.#free(key, changes);
+    const filled = new Set(changes.flatMap((one) => one.kind === "put" ? one.collection : []));
+    if (filled.size > 0) await this.staged.add(key, filled);
+    const fence = { revision: 0, holds: () => Promise.resolve(true) };
+    for (const page of pagesOf(changes.filter((change) => "key" in change), PAGE)) {
+      const isNew = await Promise.all(page.map(async (change) => {
+        return change.kind === "put" && await this.#write(key, change, 0, 0) !== undefined;
+      }));
+      await this.#replace(key, page.filter((_, n) => !isNew[n]), fence);
+    }
+  }
+
+  /** Lists the spills of first records that were written before a time, once for each part. */
+  async *firstSpills(before: number): AsyncGenerator<{ key: string; path: string }> {
+    for await (const [, token = "", id] of olderThan(this.#stream, `${FIRST}.>`, before)) {
+      const key = fromToken(token);
+      if (key !== undefined) yield { key, path: `${FIRST}.${id}` };
+    }
+  }
+
+  /**
+   * Stores changes in a spill. They are invisible until a record has the returned backlog.
+   *
+   * @param id Random.
+   * @param revision The record that is to be replaced.
+   */
+  async spill(
+    key: string,
+    changes: readonly ItemChange[],
+    { id, revision }: { id: string; revision: number },
+  ): Promise<Backlog> {
+    // A key without a record may never be deleted, so its spills are stored where a sweep finds
+    // them.
+    const path = `${revision === 0 ? FIRST : ""}.${id}`;
+    const root = this.#spillRootOf(key, path);
+    const parts = toParts(changes, this.#stream.roomIn(`${root}${Number.MAX_SAFE_INTEGER}`));
+    const spill = { path, parts: parts.length };
+    try {
+      let applied = 0;
+      for (const [n, bytes] of parts.entries()) applied = await this.#writePart(root + n, bytes);
+      return { spill, changes: [], applied };
+    } catch (error) {
+      await this.removeSpill(key, spill).catch(() => {}); // the first error says why
+      throw error;
+    }
+  }
+
+  removeSpill(key: string, { path }: Pick<Spill, "path">): Promise<void> {
+    return this.#stream.remove(`${this.#spillRootOf(key, path)}>`);
+  }
+
+  /** Returns a sequence number above those of all items that are stored now. */
+  async end(): Promise<number> {
+    return (await this.#stream.run(() => this.#stream.info())).state.last_seq + 1;
+  }
+
+  /** Removes the items that a key had at an earlier {@link Items.end}. Newer items stay. */
+  removeAll(key: string, end: number): Promise<void> {
+    return this.#stream.remove(`${this.#rootOf(key)}>`, end);
+  }
+
+  /**
+   * Writes one part of a spill and returns its sequence number. A lagging server's end would be too
+   * low.
+   */
+  async #writePart(subject: string, bytes: Uint8Array): Promise<number> {
+    const stream = this.#stream;
+    const written = await stream.write({ subject, bytes, after: 0, kind: "content" });
+    if (typeof written === "number") return written;
+    // A refusal means that an earlier attempt has stored this very message.
+    return await stream.run(async () =>
+      (await stream.last(subject))?.seq ?? Promise.reject(notCurrent())
+    );
+  }
+
+  async #changesOf(
+    key: string,
+    { spill, changes, applied }: Backlog,
+  ): Promise<readonly ItemChange[]> {
+    if (applied > this.#reached) await this.#expectToReach(applied);
+    if (spill === undefined) return changes;
+    const parts: Uint8Array[] = [];
+    while (parts.length < spill.parts) {
+      const part = await this.#get(this.#spillRootOf(key, spill.path) + parts.length, applied);
+      if (!part?.data.length) return changes; // the spill has been applied
+      parts.push(part.data);
+    }
+    return merge(fromParts(parts), changes);
+  }
+
+  /** Reads a subject. A missing message is believed only from a server that has caught up. */
+  async #get(subject: string, applied: number): Promise<StoredMsg | null> {
+    const stream = this.#stream;
+    for (let round = 0; round < MAX_ROUNDS; round++) {
+      const found = await stream.last(subject);
+      if (found !== null || stream.config.num_replicas <= 1) return found;
+      if (await stream.lacks(subject, applied)) return null;
+      await this.#expectToReach(applied);
+    }
+    throw notCurrent();
+  }
+
+  async #expectToReach(sequence: number): Promise<void> {
+    if (!await this.#stream.reaches(sequence)) {
+      const drift = await this.#stream.mayDrift() ? "let another server lead it, or " : "";
+      throw this.#stream.unusable(
+        `it lacks items that were stored, ${drift}restore it from the same backup as the records`,
+        { retryable: true },
+      );
+    }
+    this.#reached = Math.max(this.#reached, sequence);
+  }
+
+  /**
+   * Yields the keys to read, in runs. A scan of a map keeps only about as many as the caller will
+   * take.
+   *
+   * Some keys may turn out to have no item. Each further scan keeps more keys, so few scans are
+   * needed.
+   */
+  async *#keysOf(
+    key: string,
+    query: ItemQuery,
+    newer: readonly (number | string)[],
+  ): AsyncGenerator<Iterable<number | string>> {
+    if (query.kind === "entry") return yield [query.key];
+    if (query.kind === "list") return yield range(query.from, query.to);
+    const root = `${this.#rootOf(key)}${query.collection}.`;
+    let { after } = query;
+    for (let limit = query.limit + SPARE_KEYS;; limit *= 16) {
+      const isWanted = isWithin(query.prefix, after);
+      const inBacklog = new Set(newer.map(String));
+      let keys = [...inBacklog].filter(isWanted);
+      for await (const page of listSubjects(this.#stream, `${root}*`)) {
+        for (const subject of page) {
+          const name = fromToken(subject.slice(root.length + 1));
+          if (name !== undefined && isWanted(name) && !inBacklog.has(name)) keys.push(name);
+        }
+        if (keys.length > 2 * limit) keys = keys.sort(compareUtf8).slice(0, limit);
+      }
+      keys = keys.sort(compareUtf8).slice(0, limit);
+      yield keys;
+      if (keys.length < limit) return;
+      after = keys.at(-1);
+    }
+  }
+
+  /**
+   * Writes changes in the three steps that the top of this file describes.
+   *
+   * @returns The highest sequence number that it wrote; `undefined` if the record was replaced.
+   */
+  async #replace(
+    key: string,
+    page: readonly KeyChange[],
+    fence: Fence,
+  ): Promise<number | undefined> {
+    let last = 0;
+    let left = page;
+    for (let round = 0; left.length > 0; round++) {
+      if (round === MAX_ROUNDS) throw notCurrent();
+      const seen = await Promise.all(left.map((change) => {
+        const mayBeNew = round === 0 && typeof change.key === "number";
+        return mayBeNew ? { change, after: 0, revision: 0 } : this.#readSequence(key, change);
+      }));
+      const isRisky = seen.some(({ after }) => after > 0);
+      const least = Math.max(...seen.map(({ revision }) => revision));
+      if (isRisky && !await fence.holds(least)) return undefined;
+      const written = await Promise.all(seen.map(({ change, after }) => {
+        const isReady = after > 0 || typeof change.key === "number";
+        return isReady ? this.#write(key, change, after, fence.revision) : undefined;
+      }));
+      last = Math.max(last, ...written.map((sequence) => sequence ?? 0));
+      left = left.filter((_, n) => written[n] === undefined);
+    }
+    return last;
+  }
+
+  async #readSequence(
+    key: string,
+    change: KeyChange,
+  ): Promise<{ change: KeyChange; after: number; revision: number }> {
+    const subject = this.#subjectOf(key, change.collection, change.key);
+    const found = await this.#stream.last(subject);
+    if (found !== null || typeof change.key === "number") {
+      const revision = Number(found?.header.get(REVISION_HEADER) ?? 0);
+      return { change, after: found?.seq ?? 0, revision };
+    }
+    const kind = change.kind === "put" ? "content" : "marker";
+    const after = await this.#stream.write({ subject, bytes: NO_BYTES, after: 0, kind });
+    return { change, after: typeof after === "number" ? after : 0, revision: 0 };
+  }
+
+  async #write(
+    key: string,
+    change: KeyChange,
+    after: number,
+    revision: number,
+  ): Promise<number | undefined> {
+    const sequence = await this.#stream.replace({
+      subject: this.#subjectOf(key, change.collection, change.key),
+      bytes: bytesOf(change),
+      headers: { [REVISION_HEADER]: `${revision}` },
+      after,
+      kind: change.kind === "put" ? "content" : "marker",
+    });
+    this.#reached = Math.max(this.#reached, sequence ?? 0);
+    return sequence;
+  }
+
+  /** What is trimmed or dropped is never used again, so this needs no fence. */
+  async #free(key: string, changes: readonly ItemChange[]): Promise<void> {
+    for (const change of changes) {
+      const root = `${this.#rootOf(key)}${change.collection}.`;
+      if (change.kind === "drop") {
+        await this.#stream.remove(`${root}>`);
+        await this.staged.remove(key, change.collection);
+      }
+      if (change.kind !== "trim") continue;
+      // Everything below `from` was trimmed earlier, so the first group can be removed as a whole.
+      const first = Math.floor(change.from / GROUP);
+      const end = Math.floor(change.to / GROUP);
+      const filters = [
+        ...range(first, end).map((group) => `${root}${group}.>`),
+        ...range(Math.max(change.from, end * GROUP), change.to).map((at) => `${root}${end}.${at}`),
+      ];
+      for (const page of pagesOf(filters, PAGE)) {
+        await Promise.all(page.map((filter) => this.#stream.remove(filter)));
+      }
+    }
+  }
+
+  #rootOf(key: string): string {
+    return `${this.#stream.plan.root}${toToken(key)}.`;
+  }
+
+  #spillRootOf(key: string, path: string): string {
+    const [mark, id] = path.split(".");
+    return `${this.#stream.plan.root}${mark ? `${mark}.` : ""}${toToken(key)}.${id}.`;
+  }
+
+  #subjectOf(key: string, collection: string, item: number | string): string {
+    const name = typeof item === "number"
+      ? `${Math.floor(item / GROUP)}.${item}`
+      : `k${toToken(item)}`;
+    return `${this.#rootOf(key)}${collection}.${name}`;
+  }
+}
+
+/** Tests whether a key begins with `prefix` and comes after `after`. */
+export function isWithin(prefix: string, after: string | undefined): (key: string) => boolean {
+  return (key) => key.startsWith(prefix) && (after === undefined || compareUtf8(key, after) > 0);
+}
+
+/** The message for a change. An item is never empty, so an empty message means "deleted". */
+function bytesOf(change: KeyChange): Uint8Array {
+  return change.kind === "put" ? change.bytes : NO_BYTES;
+}
+
+function* range(from: number, to: number): Generator<number> {
+  for (let index = from; index < to; index++) yield index;
+}
+
+function* pagesOf<T>(values: Iterable<T>, size: number): Generator<T[]> {
+  let page: T[] = [];
+  for (const value of values) {
+    page.push(value);
+    if (page.length < size) continue;
+    yield page;
+    page = [];
+  }
+  if (page.length > 0) yield page;
+}

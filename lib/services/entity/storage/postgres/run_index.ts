@@ -1,0 +1,231 @@
+/**
+ * The index of the runs of one workflow in PostgreSQL.
+ *
+ * One node at a time changes it, under the lock of the workflow's row in `run_fills`. That node never
+ * waits for a writer of records, so the two cannot deadlock.
+ *
+ * @module
+ */
+
+import type { PostgresClient, Send } from "../../../../databases/postgres/client.ts";
+import { postgresError } from "../../../../databases/postgres/failure.ts";
+import { bytesOfName, nameOfBytes } from "../../../../databases/postgres/names.ts";
+import type { Statement } from "../../../../databases/postgres/statement.ts";
+import { ensureTables } from "../../../../databases/postgres/tables.ts";
+import {
+  INDEX_PAGE,
+  type IndexedRun,
+  type RunIndex,
+  type RunQuery,
+  type StateCounts,
+  type Summarize,
+  tenantOf,
+} from "../run_index.ts";
+import { textRange } from "./items.ts";
+import { RUN_TABLES } from "./run_tables.ts";
+import { over, type Target } from "./writes.ts";
+
+const COLUMNS = 'key, state, started_at AS "startedAt", ended_at AS "endedAt", parent';
+
+/** A row of `runs`. */
+type RunRow = Omit<IndexedRun, "key" | "parent"> & { key: Uint8Array; parent: Uint8Array | null };
+
+/** A record that is to be indexed. */
+interface Found {
+  readonly key: string;
+  /** `undefined` if it is deleted, or is no run. */
+  readonly run: IndexedRun | undefined;
+  /** The count of writes in the record's row of `changed_runs`, if it has one. */
+  readonly writes: number | undefined;
+}
+
+/** The index of a workflow's runs in PostgreSQL. Its storage closes its client. */
+export class PostgresRunIndex implements RunIndex {
+  readonly #client: PostgresClient;
+  readonly #target: Target;
+  #hasTables = false;
+
+  constructor(client: PostgresClient, target: Target) {
+    this.#client = client;
+    this.#target = target;
+  }
+
+  async catchUp(summarize: Summarize, after: string): Promise<string | undefined> {
+    const client = this.#client;
+    try {
+      if (!this.#hasTables) await ensureTables(client, RUN_TABLES);
+      this.#hasTables = true;
+      if (await this.#isCurrent(after)) return undefined;
+      return await client.transaction(async (send) => {
+        const isFilling = await this.#fill(send, summarize);
+        return isFilling ? after : await this.#update(send, summarize, after);
+      });
+    } catch (error) {
+      this.#hasTables = false;
+      throw postgresError(
+        `index the runs of "${this.#target.name}"`,
+        client.options.address,
+        error,
+      );
+    }
+  }
+
+  newest(
+    { prefix, states, after, limit }: RunQuery,
+    dueBy?: number,
+  ): Promise<readonly IndexedRun[]> {
+    const { schema, name } = this.#target;
+    const tenant = tenantOf(prefix);
+    const ofTenant = tenant === "" ? "$2::bytea = ''" : "tenant = $2 AND tenant <> ''";
+    const isDue = dueBy === undefined
+      ? "$7::int8 = 0"
+      : `key IN (SELECT key FROM ${schema}.entities WHERE class = $1 AND due_at <= $7)`;
+    const newest = "started_at DESC, key DESC";
+    const sql = `SELECT ${COLUMNS} FROM unnest($3::text[]) s (wanted), LATERAL (
+        SELECT * FROM ${schema}.runs
+        WHERE class = $1 AND ${ofTenant} AND state = wanted AND (started_at, key) < ($4, $5)
+          AND ${isDue}
+        ORDER BY ${newest} LIMIT $6
+      ) r ORDER BY ${newest} LIMIT $6`;
+    const { startedAt = Infinity, key = "" } = after ?? {};
+    const position = [startedAt, bytesOfName(key)];
+    return this.#runs([sql, name, bytesOfName(tenant), states, ...position, limit, dueBy ?? 0]);
+  }
+
+  within(prefix: string, after: string | undefined): Promise<readonly IndexedRun[]> {
+    const { schema, name } = this.#target;
+    const { low, high } = textRange(bytesOfName, prefix, after);
+    const sql = `SELECT ${COLUMNS} FROM ${schema}.runs WHERE class = $1 AND key >= $2 AND key < $3
+      ORDER BY key LIMIT ${INDEX_PAGE}`;
+    return this.#runs([sql, name, low, high]);
+  }
+
+  async counts(tenant: string): Promise<StateCounts> {
+    const { schema, name } = this.#target;
+    const sql = `SELECT state, runs FROM ${schema}.run_counts WHERE class = $1 AND tenant = $2`;
+    const rows = await this.#read<{ state: string; runs: number }>([
+      sql,
+      name,
+      bytesOfName(tenant),
+    ]);
+    return Object.fromEntries(rows.map(({ state, runs }) => [state, runs]));
+  }
+
+  async #runs(statement: Statement): Promise<IndexedRun[]> {
+    return (await this.#read<RunRow>(statement)).map((row) => (
+      { ...row, key: nameOfBytes(row.key), parent: row.parent && nameOfBytes(row.parent) }
+    ));
+  }
+
+  async #read<R>(statement: Statement): Promise<readonly R[]> {
+    const client = this.#client;
+    try {
+      return await client.read<R>(statement);
+    } catch (error) {
+      throw postgresError(`list the runs of "${this.#target.name}"`, client.options.address, error);
+    }
+  }
+
+  async #isCurrent(after: string): Promise<boolean> {
+    const { schema, name } = this.#target;
+    const sql = `SELECT FROM ${schema}.run_fills WHERE class = $1 AND last_key IS NULL
+      AND NOT EXISTS (SELECT FROM ${schema}.changed_runs WHERE class = $1 AND key > $2)`;
+    return (await this.#client.read([sql, name, bytesOfName(after)])).length > 0;
+  }
+
+  /**
+   * Takes the lock, and indexes a page of the records from before the triggers.
+   *
+   * @returns Whether more of them may follow.
+   */
+  async #fill(send: Send, summarize: Summarize): Promise<boolean> {
+    const { schema, name } = this.#target;
+    const [, locked] = await send(
+      [`INSERT INTO ${schema}.run_fills VALUES ($1, '') ON CONFLICT DO NOTHING`, name],
+      [`SELECT last_key FROM ${schema}.run_fills WHERE class = $1 FOR UPDATE`, name],
+    );
+    const lastKey = locked?.rows[0]?.["last_key"];
+    if (!(lastKey instanceof Uint8Array)) return false;
+    const sql = `SELECT key, record FROM ${schema}.entities WHERE class = $1 AND key > $2
+      ORDER BY key LIMIT ${INDEX_PAGE}`;
+    const page = await readPage(send, summarize, [sql, name, lastKey]);
+    const next = page[INDEX_PAGE - 1]?.key;
+    await send(...indexStatements(this.#target, page), [
+      `UPDATE ${schema}.run_fills SET last_key = $2 WHERE class = $1`,
+      name,
+      next === undefined ? null : bytesOfName(next),
+    ]);
+    return next !== undefined;
+  }
+
+  /** Indexes a page of the marked records. A mark stays if its record is being written again. */
+  async #update(send: Send, summarize: Summarize, after: string): Promise<string | undefined> {
+    const { schema, name } = this.#target;
+    const sql = `SELECT key, writes,
+        (SELECT record FROM ${schema}.entities e WHERE (e.class, e.key) = (c.class, c.key))
+      FROM ${schema}.changed_runs c WHERE class = $1 AND key > $2 ORDER BY key LIMIT ${INDEX_PAGE}`;
+    const page = await readPage(send, summarize, [sql, name, bytesOfName(after)]);
+    if (page.length === 0) return undefined;
+    const unmark = over(
+      this.#target,
+      page,
+      { writes: ["int8", ({ writes }) => writes] },
+      (rows) =>
+        `DELETE FROM ${schema}.changed_runs d USING (
+          SELECT c.class, c.key FROM ${rows} JOIN ${schema}.changed_runs c
+          ON (c.class, c.key, c.writes) = (w.class, w.entity, w.writes) FOR UPDATE OF c SKIP LOCKED
+        ) free WHERE (d.class, d.key) = (free.class, free.key)`,
+    );
+    await send(...indexStatements(this.#target, page), ...unmark);
+    return page[INDEX_PAGE - 1]?.key;
+  }
+}
+
+async function readPage(send: Send, summarize: Summarize, query: Statement): Promise<Found[]> {
+  const [result] = await send(query);
+  const rows: readonly unknown[] = result?.rows ?? [];
+  const page = rows as { key: Uint8Array; record: Uint8Array | null; writes?: number }[]; // as selected
+  return page.map(({ key: bytes, record, writes }) => {
+    const key = nameOfBytes(bytes);
+    return { key, run: record === null ? undefined : summarize(key, record), writes };
+  });
+}
+
+/** Deletes the rows that are outdated, inserts those that are then missing, and counts both. */
+function indexStatements(target: Target, page: readonly Found[]): Statement[] {
+  const { schema } = target;
+  const statements = (sql: (rows: string) => string) =>
+    over(target, page, {
+      tenant: ["bytea", ({ key }) => bytesOfName(tenantOf(key))],
+      state: ["text", ({ run }) => run?.state],
+      started_at: ["float8", ({ run }) => run?.startedAt],
+      ended_at: ["float8", ({ run }) => run?.endedAt ?? undefined],
+      parent: ["bytea", ({ run }) => bytesOfName(run?.parent ?? "")],
+    }, sql);
+  const count = (sign: "+" | "-") =>
+    `INSERT INTO ${schema}.run_counts AS c SELECT class, scope, state, ${sign}count(*)
+    FROM changed, LATERAL (SELECT ''::bytea UNION ALL SELECT tenant WHERE tenant <> '') s (scope)
+    GROUP BY class, scope, state
+    ON CONFLICT (class, tenant, state) DO UPDATE SET runs = c.runs + excluded.runs`;
+  return [
+    ...statements((rows) =>
+      `WITH changed AS (
+        DELETE FROM ${schema}.runs r USING ${rows} WHERE (r.class, r.key) = (w.class, w.entity)
+        AND (r.state, r.started_at, r.ended_at, r.parent) IS DISTINCT FROM
+          (w.state, w.started_at, w.ended_at, nullif(w.parent, ''))
+        RETURNING r.class, r.tenant, r.state
+      ) ${count("-")}`
+    ),
+    ...statements((rows) =>
+      `WITH changed AS (
+        INSERT INTO ${schema}.runs
+        SELECT class, entity, tenant, state, started_at, ended_at, nullif(parent, '') FROM ${rows}
+        WHERE state IS NOT NULL ON CONFLICT DO NOTHING RETURNING class, tenant, state
+      ) ${count("+")}`
+    ),
+    ...statements((rows) =>
+      `DELETE FROM ${schema}.run_counts c USING ${rows}
+      WHERE (c.class, c.tenant, c.runs) = (w.class, w.tenant, 0)`
+    ),
+  ];
+}

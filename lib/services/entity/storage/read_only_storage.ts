@@ -1,0 +1,34 @@
+/** The records of a class for a reader, who may run beside the nodes that use them. */
+
+import type { StorageOptions } from "../../../base/contracts/storage_options.ts";
+import { PulsingRuntimeError } from "../../../base/errors.ts";
+import { backendOf } from "./backends.ts";
+import type { EntityOpening, EntityStorage, InternalOpening } from "./entity_storage.ts";
+import { assertMethods } from "./storage_methods.ts";
+
+/** Opens a class that exists. The result refuses writes, and has no timers and no index of runs. */
+export async function openReadOnlyStorage(
+  { backend, storagePath, backendOptions = {} }: StorageOptions,
+  given: Omit<EntityOpening, "storagePath" | "backendOptions">,
+): Promise<EntityStorage> {
+  const opening: InternalOpening = { ...given, storagePath, backendOptions, isReadOnly: true };
+  const open = await backendOf(backend === "nats" || backend === "postgres" ? backend : "sqlite");
+  const storage = await open(opening);
+  assertMethods(storage, ["readItems", "keys"], "a reader");
+  const refuse = (): never => {
+    throw new PulsingRuntimeError(
+      `Cannot store the state of "${given.name}": it is open for reading only`,
+      { kind: "unsupported" },
+    );
+  };
+  return {
+    load: (key) => storage.load(key),
+    readItems: (...query) => storage.readItems(...query),
+    keys: (prefix, after) => storage.keys(prefix, after),
+    count: () => storage.count(),
+    due: () => [],
+    store: refuse,
+    commit: refuse,
+    close: () => storage.close(),
+  };
+}

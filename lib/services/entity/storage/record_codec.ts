@@ -1,0 +1,182 @@
+/**
+ * The bytes that are stored for an entity, the same in every backend.
+ *
+ * ```text
+ * 1 byte    the format, 1 or 2
+ * 4 bytes   CRC-32 of the rest, big-endian
+ * the rest  { version, state, timers } in the codec of the wire; the state is encoded by itself
+ * ```
+ *
+ * Nodes before 0.2.0 drop the fields that they do not know, and refuse any format but 1. So a record
+ * has format 2 exactly if such a node would damage it: if it has `collections` or a cron timer.
+ *
+ * @module
+ */
+
+import { isPulsingError, PulsingRuntimeError } from "../../../base/errors.ts";
+import { DEFAULT_LIMITS } from "../../../base/limits.ts";
+import { ENTITY_ID, type RefTable } from "../../../actors/system/node/ref_table.ts";
+import { ByteWriter } from "../../../actors/wire/byte_writer.ts";
+import { type CodecHooks, Decoder, Encoder } from "../../../actors/wire/codec.ts";
+import { checksumOf } from "../../../base/platform/checksum.ts";
+import type { EntityRecord } from "./entity_storage.ts";
+import { earliest, type Timers } from "../timer_schedule.ts";
+
+/** The highest format that this node can read. */
+export const FORMAT = 2;
+/** The format byte and the checksum. */
+const HEAD_BYTES = 5;
+
+type FillHead = (bytes: Uint8Array) => void;
+
+/** What a record says about a stored list or map. The items are kept beside it, under the `id`. */
+export interface CollectionHead {
+  /** The field of the class. */
+  readonly name: string;
+  readonly kind: "list" | "map";
+  readonly id: string;
+  /** A list has the indexes from `first` up to, but excluding, `length`. Both are 0 for a map. */
+  readonly first: number;
+  readonly length: number;
+}
+
+/** What a record holds. */
+export interface RecordContent {
+  /** The `version` of the class that wrote it. */
+  readonly version: number;
+  /** The encoded state. */
+  readonly state: Uint8Array;
+  readonly timers: Timers;
+  /** The top-level fields of all classes that have stored it. Nodes before 0.2.0 drop this. */
+  readonly fields?: readonly string[];
+  /** Absent until a collection is changed. */
+  readonly collections?: readonly CollectionHead[];
+}
+
+/** Encodes and decodes states and records for one node. */
+export class RecordCodec {
+  readonly #writer = new ByteWriter();
+  readonly #encoder: Encoder;
+  readonly #decoder: Decoder;
+  readonly #maxRecordBytes: number;
+
+  constructor(refs: Pick<RefTable, "attach" | "detach">, maxRecordBytes: number = Infinity) {
+    this.#maxRecordBytes = maxRecordBytes;
+    const hooks: CodecHooks = {
+      // One would be decoded as a plain object, and its methods would vanish at the next wake.
+      refusesInstances: true,
+      detach(value) {
+        const record = refs.detach(value);
+        return record?.actorId === ENTITY_ID ? { kind: "ref", record } : undefined;
+      },
+      attachRef: (record) => refs.attach(record),
+      attachStream: () => undefined, // `detach` lets no stream in
+    };
+    // Not the limits of the node: every node must be able to read what another one has stored.
+    this.#encoder = new Encoder(DEFAULT_LIMITS, hooks);
+    this.#decoder = new Decoder(DEFAULT_LIMITS, hooks);
+  }
+
+  /**
+   * @param headBytes The room before the value.
+   * @param fillHead Gets all bytes before they are copied. A first view of the copy is slow on Bun.
+   * @throws {PulsingRuntimeError} Kind `"not-encodable"`.
+   */
+  encode(value: unknown, headBytes = 0, fillHead: FillHead | undefined = undefined): Uint8Array {
+    if (this.#encoder.isBusy) throw notStorable("a getter in it sends a message");
+    const writer = this.#writer;
+    try {
+      for (let left = headBytes; left > 0; left--) writer.byte(0);
+      this.#encoder.encode(value, writer);
+      fillHead?.(writer.bytes.subarray(writer.indexOf(0), writer.position));
+      return writer.bytes.slice(writer.indexOf(0), writer.position);
+    } catch (error) {
+      if (!isPulsingError(error, "not-encodable")) throw error;
+      throw notStorable(error.message.replace(/^.*?: /, ""), error.cause);
+    } finally {
+      writer.rewind(0);
+      writer.trim();
+    }
+  }
+
+  /**
+   * Like `encode`. Throws kind `"limit-exceeded"` if the item is too large to move with its key.
+   */
+  encodeItem(value: unknown): Uint8Array {
+    return this.#movable("item", this.encode(value));
+  }
+
+  decode(bytes: Uint8Array): unknown {
+    return this.#decoder.decode(bytes, 0, bytes.length);
+  }
+
+  /**
+   * @throws {PulsingRuntimeError} Kind `"limit-exceeded"`: the record is too large to move with its
+   * key.
+   */
+  toRecord(content: RecordContent): EntityRecord {
+    const { version, state, timers, ...more } = content;
+    const fillHead = (record: Uint8Array) => {
+      const head = new DataView(record.buffer, record.byteOffset);
+      head.setUint8(0, newFeatureOf(content) === undefined ? 1 : FORMAT);
+      head.setUint32(1, checksumOf([record.subarray(HEAD_BYTES)]));
+    };
+    // PostgreSQL does not log the unchanged end of a row, and an append changes only `collections`.
+    const first = more.collections && { collections: more.collections };
+    const bytes = this.encode({ ...first, version, state, timers, ...more }, HEAD_BYTES, fillHead);
+    this.#movable("state", bytes);
+    return { bytes, dueAt: earliest(timers)?.dueAt };
+  }
+
+  /** @throws {PulsingRuntimeError} Kind `"storage-corrupt"`; `"not-decodable"` for a later format. */
+  fromRecord(stored: Uint8Array, actor: string): RecordContent {
+    const { buffer, byteOffset, length } = stored;
+    const body = new Uint8Array(buffer, byteOffset, length).subarray(HEAD_BYTES); // not a `Buffer`
+    if (
+      body.length === 0 || new DataView(buffer).getUint32(byteOffset + 1) !== checksumOf([body])
+    ) {
+      throw new PulsingRuntimeError(
+        `Cannot load the state of ${actor}: its record is damaged, restore or delete it`,
+        { kind: "storage-corrupt", actor },
+      );
+    }
+    const isKnown = stored[0] === 1 || stored[0] === FORMAT;
+    if (isKnown) return this.decode(body) as RecordContent; // `toRecord` wrote it
+    throw new PulsingRuntimeError(
+      `Cannot load the state of ${actor}: it has format ${stored[0]}, update this package`,
+      { kind: "not-decodable", actor },
+    );
+  }
+
+  #movable(what: string, bytes: Uint8Array): Uint8Array {
+    if (bytes.length <= this.#maxRecordBytes) return bytes;
+    throw new PulsingRuntimeError(
+      `Cannot store the ${what}: its ${bytes.length} bytes exceed half of the limit "maxMessageBytes"`,
+      { kind: "limit-exceeded" },
+    );
+  }
+}
+
+/**
+ * Names the feature for which a record needs format 2, for errors; `undefined` if there is none.
+ */
+export function newFeatureOf({ collections, timers }: RecordContent): string | undefined {
+  if (collections !== undefined) return "stored collections";
+  const hasCron = timers.some((timer) => timer.cron !== undefined);
+  return hasCron ? "cron timers" : undefined;
+}
+
+/** Whether two arrays have the same bytes. */
+export function isSameBytes(one: Uint8Array, other: Uint8Array): boolean {
+  if (one === other) return true;
+  if (one.length !== other.length) return false;
+  for (let at = 0; at < one.length; at++) if (one[at] !== other[at]) return false;
+  return true;
+}
+
+function notStorable(why: string, cause?: unknown): PulsingRuntimeError {
+  return new PulsingRuntimeError(`Cannot store the state: ${why}`, {
+    kind: "not-encodable",
+    ...(cause !== undefined && { cause }),
+  });
+}

@@ -1,0 +1,157 @@
+/**
+ * The items of stored lists and maps, in a file of version 2.
+ *
+ * @module
+ */
+
+import { type Connection, tuplesOf } from "../../../../databases/sqlite/connection.ts";
+import type { ItemChange, ItemQuery, StoredItem } from "../entity_storage.ts";
+
+/** The most items in one page. */
+const PAGE_ITEMS = 256;
+/** The size at which a page is full. Its last item may exceed it. */
+const PAGE_BYTES = 1_048_576;
+/**
+ * The most items that one transaction removes, so that a large collection does not block the event
+ * loop.
+ */
+const SWEPT_ITEMS = 4_096;
+
+/** Above all keys: SQLite sorts numbers before bytes, and UTF-8 never has this byte. */
+const LAST = Uint8Array.of(0xff);
+const NUMBER = "(SELECT number FROM collections WHERE entity = ? AND id = ?)";
+const RANGE = `FROM items WHERE collection = ${NUMBER} AND key >= ? AND key < ? ORDER BY key`;
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+
+type Key = number | Uint8Array;
+
+/** The keys from `low` up to, but excluding, `high`. */
+export interface ItemRange {
+  readonly collection: string;
+  readonly low: Key;
+  readonly high: Key;
+  readonly limit: number;
+}
+
+/** The keys that a query asks for. */
+export function rangeOf(query: ItemQuery): ItemRange {
+  const { collection } = query;
+  if (query.kind === "list") {
+    return { collection, low: query.from, high: query.to, limit: query.to - query.from };
+  }
+  if (query.kind === "entry") {
+    return { collection, low: keyOf(query.key), high: keyAfter(query.key), limit: 1 };
+  }
+  const { prefix, after, limit } = query;
+  const starts = [bytesOf(prefix), ...after === undefined ? [] : [bytesOf(`${after}\0`)]];
+  const low = starts.reduce((one, other) => isBelow(one, other) ? other : one);
+  return { collection, low, high: Uint8Array.of(...bytesOf(prefix), ...LAST), limit };
+}
+
+/** The first items of a range, and what is left of it. */
+export function readPage(
+  file: Pick<Connection, "sql">,
+  entity: string,
+  range: ItemRange,
+): { items: StoredItem[]; rest: ItemRange | undefined } {
+  const where = [entity, range.collection, range.low, range.high];
+  const most = Math.min(range.limit, PAGE_ITEMS);
+  // The sizes come first, because SQLite knows them without reading the items.
+  const count = most <= 1 ? most : countToFit(
+    tuplesOf(file.sql(`SELECT length(bytes) ${RANGE} LIMIT ?`), ...where, most),
+  ) ?? most;
+  const select = file.sql(`SELECT key, bytes ${RANGE} LIMIT ?`);
+  const items = tuplesOf<[Key, Uint8Array]>(select, ...where, count).map(([key, bytes]) => (
+    { key: typeof key === "number" ? key : decoder.decode(key.subarray(1)), bytes }
+  ));
+  const last = items[count - 1];
+  const limit = range.limit - count;
+  return {
+    items,
+    rest: last && limit > 0 ? { ...range, low: keyAfter(last.key), limit } : undefined,
+  };
+}
+
+/** Applies changes within a transaction. What is trimmed or dropped waits for {@link sweep}. */
+export function change(file: Connection, entity: string, changes: readonly ItemChange[]): void {
+  for (const [id, ofOne] of Map.groupBy(changes, ({ collection }) => collection)) {
+    const number = numberOf(file, entity, id);
+    for (const one of ofOne) {
+      if (one.kind === "put") {
+        file.sql(
+          "INSERT INTO items VALUES (?, ?, ?) ON CONFLICT DO UPDATE SET bytes = excluded.bytes",
+        )
+          .run(number, keyOf(one.key), one.bytes);
+      } else if (one.kind === "delete") {
+        file.sql("DELETE FROM items WHERE collection = ? AND key = ?").run(number, keyOf(one.key));
+      } else if (one.kind === "trim") {
+        file.sql("INSERT INTO garbage VALUES (?, ?, ?)").run(number, one.from, one.to);
+      } else drop(file, "number", number);
+    }
+  }
+}
+
+/** Drops one collection, or all of an entity. */
+export function drop(file: Connection, by: "number" | "entity", value: number | string): void {
+  file.sql(`INSERT INTO garbage SELECT number, 0, ? FROM collections WHERE ${by} = ?`)
+    .run(LAST, value);
+  file.sql(`DELETE FROM collections WHERE ${by} = ?`).run(value);
+}
+
+/** Whether items wait for {@link sweep}. */
+export function hasGarbage(file: Connection): boolean {
+  return file.sql("SELECT 1 FROM garbage LIMIT 1").get() !== undefined;
+}
+
+/** Removes some of the items that were trimmed or dropped. Returns whether more are left. */
+export function sweep(file: Connection): boolean {
+  for (let left = SWEPT_ITEMS; left > 0; left--) {
+    const id = file.sql("SELECT max(rowid) AS id FROM garbage").get()?.["id"] ?? null;
+    if (id === null) return false;
+    const { changes } = file.sql(
+      "DELETE FROM items WHERE rowid IN (SELECT items.rowid FROM garbage JOIN items " +
+        "USING (collection) WHERE garbage.rowid = ? AND key >= low AND key < high LIMIT ?)",
+    ).run(id, left);
+    left -= Number(changes);
+    if (left > 0) file.sql("DELETE FROM garbage WHERE rowid = ?").run(id);
+  }
+  return true;
+}
+
+function numberOf(file: Connection, entity: string, id: string): number {
+  return Number(
+    file.sql(`SELECT ${NUMBER} AS number`).get(entity, id)?.["number"] ??
+      file.sql("INSERT INTO collections (entity, id) VALUES (?, ?)").run(entity, id)
+        .lastInsertRowid,
+  );
+}
+
+/** Counts the rows that fill a page; `undefined` if all of them together do not fill it. */
+function countToFit(rows: readonly [size: number][]): number | undefined {
+  let bytes = 0;
+  for (const [index, [size]] of rows.entries()) {
+    bytes += size;
+    if (bytes >= PAGE_BYTES) return index + 1;
+  }
+  return undefined;
+}
+
+function keyOf(key: number | string): Key {
+  return typeof key === "number" ? key : bytesOf(key);
+}
+
+function keyAfter(key: number | string): Key {
+  return typeof key === "number" ? key + 1 : bytesOf(`${key}\0`);
+}
+
+/** Encodes a key with one byte in front, because some runtimes bind an empty array as NULL. */
+function bytesOf(text: string): Uint8Array {
+  return encoder.encode(`:${text}`);
+}
+
+function isBelow(one: Uint8Array, other: Uint8Array): boolean {
+  const at = other.findIndex((byte, index) => byte !== one[index]);
+  return at >= 0 && (one[at] ?? -1) < (other[at] ?? -1);
+}

@@ -1,0 +1,269 @@
+/**
+ * How one node uses the file of a class: when it reads, commits and tidies up.
+ *
+ * The writes of one turn of the event loop share a transaction, and so one wait for the disk. So do
+ * those that arrive during that wait. A commit can be read before it is durable, so reads wait for
+ * the disk too.
+ *
+ * Soon after a write, the write-ahead log is emptied. The main file is then complete, and the log no
+ * longer holds deleted data.
+ *
+ * @module
+ */
+
+import { isPulsingError, PulsingRuntimeError } from "../../../../base/errors.ts";
+import {
+  type Connection,
+  emptyLog,
+  rebuildIfSmall,
+} from "../../../../databases/sqlite/connection.ts";
+import { isBusy, sqliteFailure } from "../../../../databases/sqlite/errors.ts";
+import { inTransaction } from "../../../../databases/sqlite/transaction.ts";
+import { machineOf, sleep, type Timer } from "../../../../base/platform/clock.ts";
+import { RateLimitedWarnings } from "../../../../base/platform/rate_limited_warnings.ts";
+import type { EntityOpening, InternalOpening } from "../entity_storage.ts";
+import { pathOf } from "./file.ts";
+import { StrayCopies } from "../../../../databases/sqlite/stray_copies.ts";
+import { WriteCounter } from "./write_counter.ts";
+
+/** How long to wait while other processes write. */
+const BUSY_MS = 10_000;
+/** A lock is tried each millisecond for this long, and then with longer pauses. */
+const EAGER_MS = 1_000;
+const LONG_PAUSE_MS = 10;
+/** How long reads rely on the last check of the files, because a check costs more than a read. */
+const TRUST_MS = 20;
+/** The log is emptied after this long without writes. */
+const TICK_MS = 500;
+/** Under constant writes it is emptied only after this many ticks, because it is slow to regrow. */
+const MAX_BUSY_TICKS = 20;
+/** How often {@link Session.erase} tries while other processes read, a millisecond apart. */
+const ERASE_TRIES = 100;
+
+interface Write {
+  /** Runs within the transaction, perhaps again. Returns what to do after the commit. */
+  readonly run: () => () => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/** Owns the connection from its construction on. */
+export class Session {
+  readonly #opening: EntityOpening;
+  readonly #file: Connection;
+  /** Simulated nodes have no real file, and a reader does not tidy it up. */
+  readonly #counter: WriteCounter | undefined;
+  readonly #strays: StrayCopies | undefined;
+  readonly #warnings: RateLimitedWarnings;
+  /** The writes that are not committed yet. */
+  #writes: Write[] = [];
+  /** Whether a flush is planned or running. */
+  #isFlushing = false;
+  #transactions = 0;
+  #trustedUntil = -Infinity;
+  #tick: Timer | undefined = undefined;
+  /** Whether there was a write since the last tick. */
+  #hasWritten = false;
+  /** The wait for readers that all deletes share. Only an emptied log allows a new one. */
+  #erasing: Promise<void> | undefined = undefined;
+  #isClosed = false;
+
+  constructor(opening: InternalOpening, file: Connection) {
+    this.#opening = opening;
+    this.#file = file;
+    this.#warnings = new RateLimitedWarnings(opening.clock, opening.logger);
+    const isPassive = machineOf(opening.clock) !== undefined || opening.isReadOnly;
+    this.#counter = isPassive ? undefined : new WriteCounter(pathOf(opening));
+    this.#strays = this.#counter && new StrayCopies(opening.clock, {
+      emptyLog: () => this.#emptyLog(),
+      rebuild: () => this.#tidy(() => rebuildIfSmall(this.#file.database)),
+    });
+    this.#tidyLater(); // a process that was killed has left its log
+  }
+
+  /** How many transactions have begun, including those that were rolled back. */
+  get transactions(): number {
+    return this.#transactions;
+  }
+
+  /**
+   * Returns what was read once it is durable.
+   *
+   * @param needsNoSync Whether the result tells nothing of the latest commits.
+   */
+  read<R>(read: () => R, needsNoSync?: (result: R) => boolean): R | Promise<R> {
+    return retryWhileLocked("load", this.#opening, () => {
+      if (this.#opening.clock.now() >= this.#trustedUntil) this.#check();
+      const result = read();
+      const synced = needsNoSync?.(result) ? undefined : this.#makeDurable("load");
+      return synced === undefined ? result : synced.then(() => result);
+    });
+  }
+
+  /** Resolves when the write is durable. */
+  write<R>(write: () => R): Promise<R> {
+    const { promise, resolve, reject } = Promise.withResolvers<R>();
+    const run = () => {
+      const result = write();
+      return () => resolve(result);
+    };
+    this.#writes.push({ run, reject });
+    this.#flushSoon();
+    return promise;
+  }
+
+  /** Empties the log now. If another process keeps reading, that is left to a later tick. */
+  async erase(): Promise<void> {
+    this.#strays?.after("delete");
+    if (this.#emptyLog()) return;
+    this.#erasing ??= this.#emptyLogAfterReaders();
+    await this.#erasing;
+  }
+
+  async close(): Promise<void> {
+    if (this.#isClosed) return;
+    this.#strays?.close();
+    this.#tick?.cancel();
+    this.#emptyLog();
+    this.#isClosed = true;
+    this.#trustedUntil = -Infinity;
+    this.#counter?.close();
+    await this.#file.close();
+  }
+
+  #check(): void {
+    const { name, clock } = this.#opening;
+    if (this.#isClosed) throw new Error("Cannot use the database: it is closed");
+    this.#trustedUntil = -Infinity;
+    const reason = this.#file.check();
+    this.#trustedUntil = clock.now() + TRUST_MS;
+    if (reason === undefined) return;
+    const message =
+      'the SQLite file was opened again: leave its folder alone, back up with "pulsing backup"';
+    this.#warnings.warn(reason, message, { entity: name, path: pathOf(this.#opening), reason });
+  }
+
+  #flushSoon(): void {
+    if (this.#isFlushing || this.#writes.length === 0) return;
+    this.#isFlushing = true;
+    this.#opening.clock.defer(() => this.#flush());
+  }
+
+  /** Commits the waiting writes. Those that arrive while another process has the lock join them. */
+  async #flush(): Promise<void> {
+    const writes = this.#writes;
+    const writeAll = () => {
+      this.#transactions++;
+      return writes.map(({ run }) => run());
+    };
+    try {
+      await retryWhileLocked("store", this.#opening, () => {
+        this.#check();
+        const { database } = this.#file;
+        const answers = this.#counter?.transaction(database, writeAll) ??
+          inTransaction(database, writeAll);
+        this.#file.confirm();
+        this.#writes = [];
+        return this.#answerWhenDurable(answers);
+      });
+    } catch (error) {
+      if (this.#writes === writes) this.#writes = [];
+      for (const { reject } of writes) reject(error);
+    }
+    this.#isFlushing = false;
+    this.#flushSoon();
+    this.#hasWritten = true;
+    this.#strays?.after("change");
+    this.#tidyLater();
+  }
+
+  async #answerWhenDurable(answers: readonly (() => void)[]): Promise<void> {
+    const synced = this.#makeDurable("store");
+    if (synced !== undefined) await synced;
+    for (const answer of answers) answer();
+  }
+
+  /** Makes the commits so far durable. An error is final: their work must not be repeated. */
+  #makeDurable(verb: string): Promise<void> | undefined {
+    const fail = (cause: unknown) => {
+      throw explained(verb, this.#opening, cause);
+    };
+    try {
+      const synced = this.#file.makeDurable();
+      return synced instanceof Promise ? synced.catch(fail) : undefined;
+    } catch (error) {
+      return fail(error);
+    }
+  }
+
+  #tidyLater(ticks = 1): void {
+    if (this.#counter === undefined || this.#isClosed) return;
+    this.#tick ??= this.#opening.clock.setTimer(() => this.#onTick(ticks), TICK_MS);
+  }
+
+  #onTick(ticks: number): void {
+    const isIdle = !this.#hasWritten;
+    this.#tick = undefined;
+    this.#hasWritten = false;
+    if ((!isIdle && ticks < MAX_BUSY_TICKS) || !this.#emptyLog()) this.#tidyLater(ticks + 1);
+  }
+
+  async #emptyLogAfterReaders(): Promise<void> {
+    for (let left = ERASE_TRIES; left > 0; left--) {
+      await sleep(this.#opening.clock, 1);
+      if (this.#emptyLog()) return;
+    }
+  }
+
+  #emptyLog(): boolean {
+    const isEmpty = this.#tidy(() => emptyLog(this.#file.database));
+    if (isEmpty) this.#erasing = undefined;
+    return isEmpty;
+  }
+
+  /** Returns `false` if another process is in the way. */
+  #tidy(step: () => boolean | void): boolean {
+    if (this.#counter === undefined || this.#isClosed) return true;
+    try {
+      this.#check();
+      return step() ?? true;
+    } catch (error) {
+      if (isBusy(error)) return false;
+      const fields = { entity: this.#opening.name, error };
+      // A failed check is reported to the next reader or writer.
+      const isReachable = this.#trustedUntil > -Infinity;
+      if (isReachable) this.#warnings.warn("tidy", "the SQLite file cannot be tidied up", fields);
+      return true;
+    }
+  }
+}
+
+/**
+ * Runs work, and retries it while the file is locked. SQLite's own wait would block the event loop.
+ */
+export function retryWhileLocked<R>(
+  verb: string,
+  opening: EntityOpening,
+  work: () => R | Promise<R>,
+  lockedSince?: number,
+): R | Promise<R> {
+  try {
+    return work();
+  } catch (cause) {
+    const { clock } = opening;
+    const since = lockedSince ?? clock.now();
+    const waitedMs = clock.now() - since;
+    if (isBusy(cause) && waitedMs < BUSY_MS) {
+      const pauseMs = waitedMs < EAGER_MS ? 1 : LONG_PAUSE_MS;
+      return sleep(clock, pauseMs).then(() => retryWhileLocked(verb, opening, work, since));
+    }
+    throw explained(verb, opening, cause);
+  }
+}
+
+/** Turns an error of SQLite into one that says what to do. */
+function explained(verb: string, opening: EntityOpening, cause: unknown): Error {
+  if (isPulsingError(cause)) return cause;
+  const { state, ...failure } = sqliteFailure(pathOf(opening), cause);
+  const message = `Cannot ${verb} the state of "${opening.name}": ${state}`;
+  return new PulsingRuntimeError(message, { ...failure, cause });
+}

@@ -1,0 +1,302 @@
+/**
+ * The backend `"sqlite"`: one row for each key, and one for each item.
+ *
+ * @module
+ */
+
+import type { Connection } from "../../../../databases/sqlite/connection.ts";
+import { type Clock, endsWithin, machineOf } from "../../../../base/platform/clock.ts";
+import { checkFolderPath } from "../../../../base/platform/folder_path.ts";
+import type {
+  DueEntity,
+  EntityBackend,
+  EntityOpening,
+  EntityRecord,
+  InternalOpening,
+  ItemChange,
+  ItemQuery,
+  StoragePlace,
+  StoredEntity,
+  StoredItem,
+} from "../entity_storage.ts";
+import type { IndexingStorage } from "../run_index.ts";
+import { extend, isExtended, openFile, pathOf, placeOf } from "./file.ts";
+import { change, drop, hasGarbage, type ItemRange, rangeOf, readPage, sweep } from "./items.ts";
+import { SqliteRunIndex } from "./run_index.ts";
+import { retryWhileLocked, Session } from "./session.ts";
+
+/** The keys in one page of a listing. */
+const PAGE = 512;
+/** SQLite takes rows of up to a billion bytes. */
+const MAX_ITEM_BYTES = 999_000_000;
+/** How long a delete waits for the items of a large collection to be removed. */
+const DELETE_MS = 1_000;
+/** How long closing waits for the same. */
+const CLOSE_MS = 3_000;
+const DUE =
+  "SELECT key, due_at AS dueAt FROM entities WHERE due_at <= ? AND (due_at, key) > (?, ?) " +
+  `ORDER BY due_at, key LIMIT ${PAGE}`;
+const UPDATE =
+  "UPDATE entities SET revision = revision + 1, record = ?, due_at = ? WHERE key = ? AND revision = ?";
+const UPDATE_RECORD =
+  "UPDATE entities SET revision = revision + 1, record = ? WHERE due_at IS ? AND key = ? AND revision = ?";
+
+/** Opens the file of a class. */
+export const openSqliteStorage: EntityBackend = async (opening) => {
+  checkFolderPath('"storagePath"', opening.storagePath, opening.logger);
+  return await retryWhileLocked("open", opening, () => {
+    const { file, id } = openFile(opening);
+    try {
+      return new SqliteStorage(opening, file, id);
+    } catch (error) {
+      file.close();
+      throw error;
+    }
+  });
+};
+
+class SqliteStorage implements IndexingStorage {
+  readonly id: string;
+  readonly place: StoragePlace | undefined;
+  readonly maxItemBytes = MAX_ITEM_BYTES;
+  readonly runIndex: SqliteRunIndex;
+  readonly #clock: Clock;
+  readonly #file: Connection;
+  readonly #session: Session;
+  readonly #opening: EntityOpening;
+  /** The last write. The next write checks that it is still in the file. */
+  #written: { readonly key: string; readonly revision: number } | undefined = undefined;
+  #sweeping: Promise<void> | undefined = undefined;
+  /** The last transaction that is known to have the tables of items. */
+  #extendedIn = 0;
+
+  constructor(opening: InternalOpening, file: Connection, id: string) {
+    this.id = id;
+    const { isReadOnly, clock } = opening;
+    this.place = isReadOnly || machineOf(clock) ? undefined : placeOf(pathOf(opening));
+    this.#opening = opening;
+    this.#clock = clock;
+    this.#file = file;
+    const wasInterrupted = isExtended(file) && hasGarbage(file);
+    this.#session = new Session(opening, file);
+    this.runIndex = new SqliteRunIndex(file, this.#session);
+    if (wasInterrupted && !isReadOnly) this.#sweepSoon();
+  }
+
+  load(key: string): StoredEntity | undefined | Promise<StoredEntity | undefined> {
+    const query = "SELECT revision, record AS bytes FROM entities WHERE key = ?"; // a strict table
+    return this.#session.read(() => this.#file.sql(query).get(key) as StoredEntity | undefined);
+  }
+
+  /**
+   * A revision is only compared with one that was loaded or stored, and so is durable. If they
+   * differ, the caller loads again. Only 0 can come back, through a delete that is not durable yet.
+   */
+  revision(key: string): number | Promise<number> {
+    return this.#session.read(() => this.#revisionOf(key), (revision) => revision > 0);
+  }
+
+  store(key: string, record: EntityRecord, expected: number): Promise<number | undefined> {
+    return this.#write(key, () => this.#store(key, record, expected));
+  }
+
+  commit(
+    key: string,
+    record: EntityRecord & { readonly changes: readonly ItemChange[] },
+    expected: number,
+  ): Promise<number | undefined> {
+    return this.#write(key, () => {
+      const revision = this.#store(key, record, expected);
+      if (revision !== undefined) this.#change(key, record.changes);
+      return revision;
+    });
+  }
+
+  stageItems(key: string, changes: readonly ItemChange[]): Promise<void> {
+    return this.#session.write(() => {
+      this.#change(key, changes);
+      if (!changes.some(({ kind }) => kind === "put")) return;
+      this.#file.sql("REPLACE INTO staged VALUES (?, ?)").run(
+        key,
+        Math.floor(this.#clock.wallTime()),
+      );
+    });
+  }
+
+  async *stagedKeys(before: number): AsyncGenerator<string> {
+    const file = this.#file;
+    const query = "SELECT entity FROM staged WHERE at < ?";
+    const rows = await this.#session.read(() =>
+      isExtended(file) ? file.sql(query).all(before) : []
+    );
+    for (const { entity } of rows) yield String(entity);
+  }
+
+  endStaging(key: string): Promise<void> {
+    return this.#session.write(() => {
+      if (isExtended(this.#file)) this.#file.sql("DELETE FROM staged WHERE entity = ?").run(key);
+    });
+  }
+
+  stagedCollections(key: string): string[] | Promise<string[]> {
+    const file = this.#file;
+    const query = "SELECT id FROM collections WHERE entity = ?";
+    return this.#session.read(() =>
+      isExtended(file) ? file.sql(query).all(key).map(({ id }) => String(id)) : []
+    );
+  }
+
+  /**
+   * Resolves when the record and its items are erased. Very many items are erased in the
+   * background.
+   */
+  async delete(key: string, expected: number): Promise<boolean> {
+    const file = this.#file;
+    const isDeleted = await this.#session.write(() => {
+      const row = file.sql("DELETE FROM entities WHERE key = ? AND revision = ?").run(
+        key,
+        expected,
+      );
+      if (Number(row.changes) === 0) return false;
+      extend(file);
+      file.sql("UPDATE storage SET floor = max(floor, ?)").run(expected);
+      file.sql("DELETE FROM staged WHERE entity = ?").run(key);
+      drop(file, "entity", key);
+      if (sweep(file)) this.#sweepSoon();
+      return true;
+    });
+    if (!isDeleted) return false;
+    if (this.#sweeping) await endsWithin(this.#clock, this.#sweeping, DELETE_MS);
+    await this.#session.erase();
+    return true;
+  }
+
+  async *readItems(key: string, query: ItemQuery, revision: number): AsyncGenerator<StoredItem> {
+    const file = this.#file;
+    const isUnchanged = () => revision > 0 && this.#revisionOf(key) === revision;
+    let left: ItemRange | undefined = rangeOf(query);
+    while (left !== undefined && left.limit > 0) {
+      const range: ItemRange = left;
+      const read = () => isExtended(file) ? readPage(file, key, range) : undefined;
+      const page = await this.#session.read(read, isUnchanged);
+      yield* page?.items ?? [];
+      left = page?.rest;
+    }
+  }
+
+  async *keys(prefix: string, after?: string): AsyncGenerator<string> {
+    const query = "SELECT key FROM entities WHERE key >= max(?, ?) AND key IS NOT ? " +
+      `ORDER BY key LIMIT ${PAGE}`;
+    do {
+      const values = [prefix, after ?? "", after ?? null];
+      const rows = await this.#session.read(() => this.#file.sql(query).all(...values));
+      const page = rows.map(({ key }) => String(key)).filter((key) => key.startsWith(prefix));
+      yield* page;
+      after = page[PAGE - 1];
+    } while (after !== undefined);
+  }
+
+  async *due(until: number): AsyncGenerator<DueEntity> {
+    let after: DueEntity | undefined = { key: "", dueAt: -1 };
+    while (after !== undefined) {
+      const { key, dueAt }: DueEntity = after;
+      const rows: unknown = await this.#session.read(() =>
+        this.#file.sql(DUE).all(until, dueAt, key)
+      );
+      const page = rows as DueEntity[]; // a strict table
+      yield* page;
+      after = page[PAGE - 1];
+    }
+  }
+
+  count(): number | Promise<number> {
+    return this.#session.read(() => this.#number("SELECT count(*) AS n FROM entities"));
+  }
+
+  async close(): Promise<void> {
+    if (this.#sweeping) await endsWithin(this.#clock, this.#sweeping, CLOSE_MS);
+    await this.#session.close();
+  }
+
+  #revisionOf(key: string): number {
+    return this.#number("SELECT revision AS n FROM entities WHERE key = ?", key);
+  }
+
+  #number(query: string, ...values: string[]): number {
+    return Number(this.#file.sql(query).get(...values)?.["n"] ?? 0);
+  }
+
+  async #write(key: string, write: () => number | undefined): Promise<number | undefined> {
+    const revision = await this.#session.write(() => {
+      this.#checkWritten();
+      return write();
+    });
+    if (revision !== undefined) this.#written = { key, revision };
+    return revision;
+  }
+
+  /**
+   * Warns if the last write is gone. Only that reveals an older copy of the file, which has the
+   * same id and inode.
+   */
+  #checkWritten(): void {
+    const written = this.#written;
+    const { name: entity, logger } = this.#opening;
+    this.#written = undefined;
+    if (written === undefined) return;
+    const { key, revision } = written;
+    if (this.#revisionOf(key) >= revision) return;
+    if (isExtended(this.#file) && this.#number("SELECT floor AS n FROM storage") >= revision) {
+      return;
+    }
+    logger.warn(
+      "the SQLite file has lost a write: another program has removed the row or copied an older " +
+        "file over it, stop all hosts to restore one",
+      { entity, key },
+    );
+  }
+
+  #store(key: string, { bytes, dueAt }: EntityRecord, expected: number): number | undefined {
+    const file = this.#file;
+    const hasFloor = expected === 0 && isExtended(file);
+    const revision = 1 + (hasFloor ? this.#number("SELECT floor AS n FROM storage") : expected);
+    const { changes } = expected === 0
+      ? file.sql("INSERT INTO entities VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING")
+        .run(key, revision, dueAt ?? null, bytes)
+      : this.#update(bytes, dueAt ?? null, key, expected);
+    return Number(changes) === 1 ? revision : undefined;
+  }
+
+  /**
+   * Updates a row. Setting `due_at` rewrites its index even if it is unchanged, so it is set only
+   * if needed.
+   */
+  #update(...values: [bytes: Uint8Array, dueAt: number | null, key: string, expected: number]) {
+    const result = this.#file.sql(UPDATE_RECORD).run(...values);
+    return Number(result.changes) === 1 ? result : this.#file.sql(UPDATE).run(...values);
+  }
+
+  #change(key: string, changes: readonly ItemChange[]): void {
+    if (changes.length === 0) return;
+    const { transactions } = this.#session;
+    if (this.#extendedIn !== transactions) extend(this.#file);
+    this.#extendedIn = transactions;
+    change(this.#file, key, changes);
+    const makesGarbage = changes.some(({ kind }) => kind === "trim" || kind === "drop");
+    if (makesGarbage && sweep(this.#file)) this.#sweepSoon();
+  }
+
+  /** Removes garbage in the background. After a failure, the next delete or opening continues. */
+  #sweepSoon(): void {
+    const sweepAll = async () => {
+      await undefined; // outside of the running transaction
+      let hasMore = true;
+      while (hasMore) {
+        hasMore = await this.#session.write(() => sweep(this.#file)).catch(() => false);
+      }
+      this.#sweeping = undefined;
+      await this.#session.erase();
+    };
+    this.#sweeping ??= sweepAll();
+  }
+}

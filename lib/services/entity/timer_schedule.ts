@@ -1,0 +1,228 @@
+/** Decides when the stored timers of an entity run. All times are milliseconds since 1970. */
+
+import type { EntityTimer, ScheduleOptions } from "../../actors/actor/entity_context.ts";
+import { PulsingRuntimeError } from "../../base/errors.ts";
+import {
+  anything,
+  checkOption,
+  nonEmptyText,
+  number,
+  range,
+  readOptions,
+} from "../../base/options.ts";
+import { backoffMs } from "../../base/platform/backoff.ts";
+import { nextCronTime } from "./cron.ts";
+
+/** The most timers of one entity. All of them are written with every change of the state. */
+const MAX_TIMERS = 1_024;
+/** The delay before the first retry of a failed timer. */
+const MIN_BACKOFF_MS = 1_000;
+/** The longest delay between two retries. */
+const MAX_BACKOFF_MS = 300_000;
+/** The last time that a `Date` can hold. */
+const MAX_TIME_MS = 8.64e15;
+const AT = range("a Date, or milliseconds from 0 on", (ms) => ms >= 0 && ms <= MAX_TIME_MS);
+const OPTIONS = {
+  afterMs: anything,
+  at: anything,
+  everyMs: anything,
+  cron: nonEmptyText,
+  timeZone: nonEmptyText,
+};
+const PLAN_FIELDS = [
+  ...["name", "method", "dueAt", "everyMs", "failures"] as const,
+  ...["plannedAt", "cron", "timeZone", "user"] as const,
+];
+
+/** One timer. It is immutable: a change makes a new object and a new list. */
+export interface StoredTimer {
+  readonly name: string;
+  readonly method: string;
+  /** The encoded list of arguments. */
+  readonly args: Uint8Array;
+  readonly dueAt: number;
+  readonly everyMs: number | undefined;
+  /** Failed runs in a row. */
+  readonly failures: number;
+  /**
+   * The regular time of the run, while `dueAt` is off the schedule, as in a retry. `everyMs` counts
+   * from it. Version 0.4.0 has stored it only with `everyMs`.
+   */
+  readonly plannedAt?: number;
+  readonly cron?: string;
+  readonly timeZone?: string;
+  /** The user of the call that set the timer, as JSON. */
+  readonly user?: string;
+}
+
+/** Checked options of a timer. */
+export type Schedule = Omit<ScheduleOptions, "at"> & { readonly at?: number };
+
+/** When a timer runs. */
+export type Plan = Pick<StoredTimer, "dueAt" | "everyMs" | "cron" | "timeZone">;
+
+/** The circumstances in which a timer is set. */
+export interface Setting {
+  readonly now: number;
+  /** Whether its time was given with `at`. */
+  readonly isFixed: boolean;
+  /** Whether `onStart` sets it. */
+  readonly isInStart: boolean;
+}
+
+/** The timers of one entity. */
+export type Timers = readonly StoredTimer[];
+
+/** @throws {TypeError | RangeError} The options name no time, two times, or an invalid one. */
+export function checkSchedule(when: ScheduleOptions): Schedule {
+  const { at: given, ...others } = readOptions("schedule", when, OPTIONS);
+  const { afterMs, everyMs, cron, timeZone } = others;
+  const at = given instanceof Date ? given.getTime() : given;
+  const hasTime = (afterMs ?? at ?? everyMs) !== undefined;
+  if (hasTime === (cron !== undefined) || (afterMs !== undefined && at !== undefined)) {
+    throw new TypeError(
+      'Cannot set the timer: expected either "afterMs" or "at", or "everyMs", or only "cron"',
+    );
+  }
+  if (timeZone !== undefined && cron === undefined) {
+    throw new TypeError('Cannot set the timer: "timeZone" needs "cron"');
+  }
+  if (afterMs !== undefined) checkOption("schedule", "afterMs", afterMs, number(0, MAX_TIME_MS));
+  if (everyMs !== undefined) checkOption("schedule", "everyMs", everyMs, number(1, MAX_TIME_MS));
+  return at === undefined ? others : { ...others, at: checkOption("schedule", "at", at, AT) };
+}
+
+/** @throws {RangeError} The cron expression or its time zone is invalid, or it never matches. */
+export function planOf(when: Schedule, now: number): Plan {
+  const { afterMs, at, everyMs, cron, timeZone = "UTC" } = when;
+  if (cron === undefined) {
+    return { dueAt: Math.ceil(at ?? now + (afterMs ?? everyMs ?? 0)), everyMs };
+  }
+  const dueAt = nextCronTime(cron, timeZone, now);
+  if (dueAt !== undefined) return { dueAt, everyMs, cron, timeZone };
+  throw new RangeError(`Cannot use cron "${cron}": it matches no date`);
+}
+
+/** Returns the timers with one added. It replaces a timer of the same name. */
+export function withTimer(timers: Timers, timer: StoredTimer, setting: Setting): Timers {
+  const old = timers.find(({ name }) => name === timer.name);
+  if (old === undefined) {
+    if (timers.length < MAX_TIMERS) return [...timers, timer];
+    throw new PulsingRuntimeError(
+      `Cannot set timer "${timer.name}": the entity has ${MAX_TIMERS} timers already`,
+      { kind: "limit-exceeded" },
+    );
+  }
+  const { dueAt, failures } = old;
+  const keeping = (plannedAt: number | undefined) => {
+    const isOff = plannedAt !== undefined;
+    return timers.with(timers.indexOf(old), {
+      ...timer,
+      dueAt,
+      failures,
+      ...(isOff && { plannedAt }),
+    });
+  };
+  if (isSameSchedule(old, timer, setting)) return keeping(old.plannedAt);
+  if (setting.isInStart && mustKeepTime(old, timers, setting)) {
+    return keeping(timer.everyMs === undefined ? old.plannedAt : timer.dueAt);
+  }
+  return timers.with(timers.indexOf(old), timer);
+}
+
+/** Whether a repeating timer is set again with the same schedule. It then keeps its next run. */
+function isSameSchedule(old: StoredTimer, timer: StoredTimer, { now, isFixed }: Setting): boolean {
+  if (!isSamePeriod(old, timer)) return false;
+  const { everyMs, dueAt: at } = timer;
+  if (everyMs === undefined || !isFixed) return true;
+  const planned = old.plannedAt ?? old.dueAt;
+  const periods = Math.round((at - planned) / everyMs);
+  // Each run is rounded up to a whole millisecond.
+  const slackMs = Number.isInteger(everyMs) ? 0 : Math.abs(periods);
+  if (Math.abs(planned + periods * everyMs - at) > slackMs) return false;
+  // Within one schedule, `at` moves the timer only if it skips runs or undoes such a skip.
+  return at === planned || Math.max(at, planned) <= now + everyMs;
+}
+
+/**
+ * Whether a timer that `onStart` sets again keeps its old time.
+ *
+ * `onStart` runs at each wake, so it could otherwise postpone the timer forever.
+ */
+function mustKeepTime(old: StoredTimer, timers: Timers, { now, isFixed }: Setting): boolean {
+  if (old.dueAt <= now || old.failures > 0) return true;
+  const isRelative = !isFixed && old.everyMs === undefined && old.cron === undefined;
+  return isRelative && timers.some(({ dueAt }) => dueAt <= now); // another timer has woken it
+}
+
+/** The timer that runs next. */
+export function earliest(timers: Timers): StoredTimer | undefined {
+  let first: StoredTimer | undefined;
+  for (const timer of timers) if (first === undefined || timer.dueAt < first.dueAt) first = timer;
+  return first;
+}
+
+/** The time for which the next run of a timer was planned. */
+export function plannedTime({ dueAt, plannedAt = dueAt }: StoredTimer): number {
+  // If `onStart` has changed the period of a due timer, `plannedAt` belongs to the run after it.
+  return Math.min(dueAt, plannedAt);
+}
+
+/** Removes a timer that has run, or moves it to its first time after now. */
+export function afterRun(timers: Timers, ran: StoredTimer, now: number): Timers {
+  return timers.flatMap((timer) => {
+    if (!isSameRun(timer, ran)) return timer;
+    const { plannedAt: _, ...rest } = timer;
+    const dueAt = nextRun(timer, now);
+    return dueAt === undefined ? [] : { ...rest, dueAt, failures: 0 };
+  });
+}
+
+function nextRun(timer: StoredTimer, now: number): number | undefined {
+  const { dueAt, plannedAt = dueAt, everyMs, cron, timeZone = "UTC" } = timer;
+  if (cron !== undefined) return nextCronTime(cron, timeZone, now);
+  if (everyMs === undefined) return undefined;
+  const periods = Math.max(0, Math.floor((now - plannedAt) / everyMs) + 1);
+  return Math.ceil(plannedAt + periods * everyMs);
+}
+
+/** Returns the timers with a retry of the one that ran. Its schedule stays the same. */
+export function delayed(
+  timers: Timers,
+  ran: StoredTimer,
+  retry: Pick<StoredTimer, "dueAt" | "failures">,
+): Timers {
+  return timers.map((timer) => {
+    if (!isSameRun(timer, ran)) return timer;
+    const { dueAt, plannedAt = dueAt } = timer;
+    return { ...timer, ...retry, plannedAt };
+  });
+}
+
+/** A timer as users see it. */
+export function describeTimer(timer: StoredTimer): EntityTimer {
+  const { name, method, dueAt, everyMs, cron, timeZone = "UTC" } = timer;
+  const period = cron === undefined ? everyMs !== undefined && { everyMs } : { cron, timeZone };
+  return { name, method, dueAt, ...period };
+}
+
+/** Whether two timers are equal except for their arguments. */
+export function isSamePlan(one: StoredTimer, other: StoredTimer): boolean {
+  return PLAN_FIELDS.every((field) => one[field] === other[field]);
+}
+
+/** The delay before a retry, given the number of earlier failures in a row. */
+export function retryDelayMs(failures: number): number {
+  return backoffMs(MIN_BACKOFF_MS, MAX_BACKOFF_MS, failures);
+}
+
+/** Whether `timer` is the one that ran. It is not if the run has set it to a new time. */
+function isSameRun(timer: StoredTimer, ran: StoredTimer): boolean {
+  return timer === ran ||
+    (timer.name === ran.name && timer.dueAt === ran.dueAt && isSamePeriod(timer, ran));
+}
+
+function isSamePeriod(one: StoredTimer, other: StoredTimer): boolean {
+  return (one.everyMs ?? one.cron) !== undefined && one.everyMs === other.everyMs &&
+    one.cron === other.cron && one.timeZone === other.timeZone;
+}

@@ -1,0 +1,294 @@
+/**
+ * All that running workflows need of entities beyond their public API.
+ *
+ * A run is an entity that works between its calls: it takes turns of its own, follows a list until
+ * the run has ended, and begins work that outlives its instance.
+ *
+ * @module
+ */
+
+import type { CallOptions } from "../../actors/actor/calls/call_options.ts";
+import { Envelope } from "../../actors/actor/calls/envelope.ts";
+import { TraceChain } from "../../actors/actor/calls/trace_chain.ts";
+import { currentEnvelope } from "../../actors/actor/current_call.ts";
+import type { EntityKey } from "../../actors/actor/entity_context.ts";
+import type { ServiceHost } from "../../actors/system/services/service_host.ts";
+import type { LogFields } from "../../base/platform/logger.ts";
+import { replaced } from "./errors.ts";
+import { RunSearch } from "./runs/run_search.ts";
+import type { ListField } from "./instance/collections/list_field.ts";
+import type { EntityCell } from "./instance/entity_cell.ts";
+import { breakCycles, SideEnvelope, type SideWork, turnBeside } from "./instance/side_work.ts";
+import { WORKFLOW_PREFIX } from "./key.ts";
+import { routerOf } from "./node_entities.ts";
+import type { RecordCodec } from "./storage/record_codec.ts";
+import type { StoredList } from "./stored_collections.ts";
+
+export type { RunSearch, SideEnvelope, SideWork };
+export type { IndexedRun, RunQuery } from "./storage/run_index.ts";
+export type { ScheduleHost } from "./entity_types.ts";
+export { loadCron, nextCronTime } from "./cron.ts";
+export { searchPauses } from "./ownership/known_hosts.ts";
+
+/** The latest time that a `Date` can have. */
+const LAST_DATE = 8.64e15;
+
+/** Encodes values as the storage of a class does. */
+export type ValueCodec = Pick<RecordCodec, "encode" | "encodeItem" | "decode">;
+
+/** One instance of an entity, for code that works beside its calls. A `user` is JSON. */
+export interface EntityInstance {
+  readonly services: ServiceHost;
+  readonly key: EntityKey;
+  readonly codec: ValueCodec;
+  /** The size of the largest item that its storage takes, if that is known. */
+  readonly maxItemBytes: number | undefined;
+  /** Whether its key has left this node, or is about to. */
+  readonly hasMoved: boolean;
+  /** False once it cannot store any more. The entity has then logged why. */
+  readonly canStore: boolean;
+  /** In `onStop`: whether the entity is being deleted. */
+  readonly isDeleted: boolean;
+  /** Whether this node shuts down, or has disposed of the class. */
+  readonly isHostLeaving: boolean;
+  /** Whether a hold concerns the class. Its timers are stored, but do not fire. */
+  readonly isHeld: boolean;
+  /** Whether this node is leaving, and no other one can take the key. */
+  readonly isLastHost: boolean;
+  /** Whether a host of the class reads only records of the class's own version. */
+  readonly hasOlderHosts: boolean;
+  /** Whether its record has a later version than its class. */
+  readonly hasRaisedVersion: boolean;
+  /** The highest format of journals that all hosts of the class can read. */
+  readonly commonJournalFormat: number;
+  /** Makes the context for code of this instance. Its messages wait for earlier writes. */
+  envelope(user: string | undefined): Envelope;
+  /** Makes the context for work that may outlive this instance. Its messages wait for nothing. */
+  sideEnvelope(method: string, payload: unknown, user: string | undefined): SideEnvelope;
+  /** A proxy of the entity, which reaches whichever instance has the key. */
+  proxy<T>(options: CallOptions): T;
+  /**
+   * Runs synchronous code as a turn of this instance, as soon as no call is running.
+   *
+   * @returns Resolves when its changes and all earlier ones are stored.
+   */
+  turn(user: string | undefined, body: () => void): Promise<void>;
+  /** In a turn: sets the stored timer that calls a method. `Infinity` removes it. */
+  setTimer(method: string, at: number): void;
+  /** In a turn: gives the record at least this version for good. Older hosts refuse it. */
+  raiseVersion(version: number): void;
+  /** In a turn: stores the changes so far, which then stay if the turn fails. */
+  save(): Promise<void>;
+  /** Delays the next write until a promise resolves. The turns until then share that write. */
+  delayWrite(until: Promise<void>): void;
+  /** Rejects so that the running call is sent again after a pause. It must have changed nothing. */
+  postponeCall(): Promise<never>;
+  /** In a turn: deletes the entity. */
+  delete(): void;
+  /** Reads a range of a list in pages of a bounded size. The event loop runs between them. */
+  pages<T>(list: StoredList<T>, from: number, to: number): AsyncIterable<T[]>;
+  /** In a stream: yields the stored items from an index on, until a condition holds at the end. */
+  followUntil<T>(
+    list: StoredList<T>,
+    from: number,
+    isComplete: () => boolean,
+  ): AsyncIterableIterator<T>;
+  /** Fails the streams of those entities with `"call-cycle"` that some side work is waiting for. */
+  breakCycles(streams: ReadonlySet<Envelope>, work: Iterable<SideEnvelope>): void;
+  /** Sets what the host of the class waits for when it leaves. It serves its keys until then. */
+  beforeHostEnds(finish: () => Promise<void>): void;
+  /** Sets who hears of each key, as JSON, that the host deletes or imports. Neither needs an instance. */
+  onRecordGone(listener: (key: string) => void): void;
+  /** Lets the entity sleep now, unless it has something to do. */
+  sleepIfIdle(): void;
+  /** Ends the instance without another write. */
+  fail(): void;
+  warn(message: string, fields?: LogFields): void;
+}
+
+/** In `onStart`: gives the starting instance its side work, and returns that instance. */
+export function attachSideWork(work: SideWork): EntityInstance {
+  const cell = currentEnvelope()?.cell as EntityCell; // `onStart` of an entity runs
+  cell.attachSideWork(work);
+  return new CellInstance(cell);
+}
+
+/** Calls a method of an entity. The call waits for no write of the entity that makes it. */
+export async function callEntity(
+  services: ServiceHost,
+  call: { className: string; key: EntityKey; method: string; args: unknown[] },
+): Promise<unknown> {
+  const { className, key, method, args: payload } = call;
+  const router = routerOf(services, className);
+  return await router.ask({
+    key: JSON.stringify(key),
+    method,
+    payload,
+    options: undefined,
+    onRefused: undefined,
+  });
+}
+
+/** Finds the runs of a workflow from any node. */
+export function runSearch(
+  services: ServiceHost,
+  workflow: string,
+  signal: AbortSignal | undefined,
+): RunSearch {
+  return new RunSearch(routerOf(services, WORKFLOW_PREFIX + workflow).owners, signal);
+}
+
+class CellInstance implements EntityInstance {
+  readonly services: ServiceHost;
+  readonly key: EntityKey;
+  readonly codec: ValueCodec;
+  readonly #cell: EntityCell;
+
+  constructor(cell: EntityCell) {
+    this.#cell = cell;
+    this.services = cell.home.services;
+    this.key = cell.entity.key;
+    this.codec = cell.home.codec;
+  }
+
+  get maxItemBytes(): number | undefined {
+    return this.#cell.home.storage.maxItemBytes;
+  }
+
+  get hasMoved(): boolean {
+    return this.#cell.hasMoved;
+  }
+
+  get canStore(): boolean {
+    return this.#cell.writer.isOpen;
+  }
+
+  get isDeleted(): boolean {
+    return this.#cell.body?.state.isDeleting === true;
+  }
+
+  get isHostLeaving(): boolean {
+    return this.#cell.home.isLeaving;
+  }
+
+  get isHeld(): boolean {
+    return this.#cell.home.isHeld;
+  }
+
+  get isLastHost(): boolean {
+    const { home, key } = this.#cell;
+    return home.isLeaving && home.owners.isOwn(key);
+  }
+
+  get hasOlderHosts(): boolean {
+    const { owners, definition } = this.#cell.home;
+    return owners.current.some(({ latestVersion }) => latestVersion <= definition.version);
+  }
+
+  get hasRaisedVersion(): boolean {
+    const { body, home } = this.#cell;
+    return body !== undefined && body.state.version > home.definition.version;
+  }
+
+  get commonJournalFormat(): number {
+    return this.#cell.home.owners.commonJournalFormat;
+  }
+
+  envelope(user: string | undefined): Envelope {
+    return this.#own(new Envelope(undefined, undefined), user);
+  }
+
+  sideEnvelope(method: string, payload: unknown, user: string | undefined): SideEnvelope {
+    const envelope = this.#own(new SideEnvelope(method, payload), user);
+    envelope.allowCancel();
+    return envelope;
+  }
+
+  proxy<T>(options: CallOptions): T {
+    return this.#cell.entity.self.asAny().$with(options) as T; // the caller knows its own class
+  }
+
+  turn(user: string | undefined, body: () => void): Promise<void> {
+    return turnBeside(this.#cell, this.envelope(user), body);
+  }
+
+  setTimer(method: string, at: number): void {
+    const { entity } = this.#cell;
+    if (at > LAST_DATE) entity.unschedule(method);
+    else void entity.schedule<Record<string, () => void>>(method, { at })[method]?.();
+  }
+
+  raiseVersion(version: number): void {
+    const { body } = this.#cell;
+    if (body !== undefined) body.state.version = Math.max(body.state.version, version);
+  }
+
+  save(): Promise<void> {
+    return this.#cell.entity.save();
+  }
+
+  delayWrite(until: Promise<void>): void {
+    this.#cell.writer.after(() => until).catch(() => {}); // the next turn gets the writer's failure
+  }
+
+  postponeCall(): Promise<never> {
+    return Promise.reject(replaced(this.#cell.label));
+  }
+
+  delete(): void {
+    this.#cell.entity.delete();
+  }
+
+  async *pages<T>(list: StoredList<T>, from: number, to: number): AsyncIterable<T[]> {
+    for (let next = from; next < to;) {
+      if (next > from) await new Promise<void>((resolve) => this.services.clock.defer(resolve));
+      const page = await fieldOf(list).page(next, to);
+      if (page.length === 0) return; // the entity was deleted after its key had moved
+      next += page.length;
+      yield page;
+    }
+  }
+
+  followUntil<T>(
+    list: StoredList<T>,
+    from: number,
+    isComplete: () => boolean,
+  ): AsyncIterableIterator<T> {
+    return fieldOf(list).followUntil(from, isComplete);
+  }
+
+  breakCycles(streams: ReadonlySet<Envelope>, work: Iterable<SideEnvelope>): void {
+    if (streams.size > 0) breakCycles(this.#cell, streams, work);
+  }
+
+  beforeHostEnds(finish: () => Promise<void>): void {
+    this.#cell.home.finishSideWork = finish;
+  }
+
+  onRecordGone(listener: (key: string) => void): void {
+    this.#cell.home.onRecordGone = listener;
+  }
+
+  sleepIfIdle(): void {
+    this.#cell.sleepIfIdle();
+  }
+
+  fail(): void {
+    this.#cell.writer.close();
+    void this.#cell.stop("failed");
+  }
+
+  warn(message: string, fields?: LogFields): void {
+    this.#cell.entity.warn(message, fields);
+  }
+
+  #own<E extends Envelope>(envelope: E, user: string | undefined): E {
+    envelope.cell = this.#cell;
+    if (user !== undefined) envelope.chain = new TraceChain(undefined, user);
+    return envelope;
+  }
+}
+
+function fieldOf<T>(list: StoredList<T>): ListField<T> {
+  return list as ListField<T>; // as every stored list is
+}

@@ -1,0 +1,146 @@
+/**
+ * A list of encoded values in one array of bytes, each with its length before it.
+ *
+ * The values of queues and topics are encoded once, where they are written, and decoded only where
+ * they are read. This is faster than a `Message` for each value, which has its own encoder and 16
+ * KiB of memory.
+ *
+ * @module
+ */
+
+import { PulsingRuntimeError } from "../../base/errors.ts";
+import { DEFAULT_LIMITS } from "../../base/limits.ts";
+import { ByteWriter } from "../../actors/wire/byte_writer.ts";
+import { Decoder, Encoder } from "../../actors/wire/codec.ts";
+
+/** The size of the length before each value. */
+const LENGTH_BYTES = 4;
+
+const encoder: Encoder = new Encoder(DEFAULT_LIMITS);
+const decoder: Decoder = new Decoder(DEFAULT_LIMITS);
+
+/** Encodes values after a head, which the caller writes at the end. */
+export class RecordWriter {
+  readonly #headBytes: number;
+  readonly #writer = new ByteWriter();
+  #isAdding = false;
+
+  /** @param headBytes The size of the head. */
+  constructor(headBytes: number) {
+    this.#headBytes = headBytes;
+  }
+
+  /** The bytes so far, including the head. */
+  get length(): number {
+    return this.#writer.pending;
+  }
+
+  /**
+   * Encodes a value and adds it.
+   *
+   * @throws {PulsingRuntimeError} Kind `"not-encodable"`. Nothing was added.
+   */
+  add(value: unknown): void {
+    if (this.#isAdding) throw addedByGetter();
+    this.#isAdding = true;
+    try {
+      this.#add(value);
+    } finally {
+      this.#isAdding = false;
+    }
+  }
+
+  #add(value: unknown): void {
+    const writer = this.#writer;
+    if (writer.pending === 0) this.#skip(this.#headBytes);
+    const mark = writer.mark();
+    this.#skip(LENGTH_BYTES);
+    try {
+      // A getter of the value may use the shared encoder meanwhile.
+      const free = encoder.isBusy ? new Encoder(DEFAULT_LIMITS) : encoder;
+      free.encode(value, writer);
+    } catch (error) {
+      writer.rewind(mark);
+      throw error;
+    }
+    writer.view.setUint32(writer.indexOf(mark), writer.mark() - mark - LENGTH_BYTES);
+  }
+
+  /** Removes the values that were added after {@link RecordWriter.length} had this value. */
+  rewind(length: number): void {
+    this.#writer.rewind(length);
+  }
+
+  /**
+   * Removes the bytes and returns them. The caller owns them, and writes the head.
+   *
+   * @param length How many bytes to take: an earlier value of {@link RecordWriter.length}.
+   */
+  take(length: number = this.length): Uint8Array {
+    if (this.#isAdding) throw addedByGetter();
+    return this.#writer.take(length);
+  }
+
+  #skip(count: number): void {
+    this.#writer.reserve(count);
+    this.#writer.position += count;
+  }
+}
+
+/**
+ * Decodes the values of a {@link RecordWriter}.
+ *
+ * @param bytes The bytes that it returned.
+ * @param start The size of the head.
+ * @param skip How many values to skip without decoding them.
+ * @param values Gets the decoded values. After an error it has those before the bad one.
+ * @throws {PulsingRuntimeError} Kind `"not-decodable"`.
+ */
+export function readRecords(
+  bytes: Uint8Array,
+  start: number,
+  skip: number,
+  values: unknown[] = [],
+): unknown[] {
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  for (let at = start, index = 0; at < bytes.length; index++) {
+    const from = at + LENGTH_BYTES;
+    at = from <= bytes.length ? from + view.getUint32(at) : Infinity;
+    if (at > bytes.length) throw truncated();
+    if (index >= skip) values.push(decoder.decode(bytes, from, at));
+  }
+  return values;
+}
+
+/**
+ * Splits the bytes of a {@link RecordWriter} without a head into one part for each value.
+ *
+ * A value that cannot be decoded then does not affect the others.
+ *
+ * @throws {PulsingRuntimeError} Kind `"not-decodable"`: the bytes end within a value.
+ */
+export function splitRecords(bytes: Uint8Array): Uint8Array[] {
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  const parts: Uint8Array[] = [];
+  for (let at = 0; at < bytes.length;) {
+    const from = at;
+    at += LENGTH_BYTES;
+    at = at <= bytes.length ? at + view.getUint32(from) : Infinity;
+    if (at > bytes.length) throw truncated();
+    parts.push(bytes.subarray(from, at));
+  }
+  return parts;
+}
+
+function addedByGetter(): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    "Cannot encode record: it is added by a getter of another record that is being encoded",
+    { kind: "not-encodable" },
+  );
+}
+
+function truncated(): PulsingRuntimeError {
+  return new PulsingRuntimeError("Cannot read records: the bytes end within one", {
+    kind: "not-decodable",
+  });
+}

@@ -1,0 +1,47 @@
+/**
+ * Detects that this node cannot reach a storage although other nodes can.
+ *
+ * If no node can, each keeps its keys and buckets: moving them would help nobody.
+ *
+ * @module
+ */
+
+import { type Clock, sleep } from "../../base/platform/clock.ts";
+
+/** How long each side has for one probe. */
+const PROBE_MS = 1_500;
+/** How many probes must agree. After a common outage, some nodes are back sooner than others. */
+const PROBES = 3;
+
+/** Requests that succeed if the storage answers. */
+export interface StorageProbes {
+  here(): unknown;
+  /** Makes one on each other node. */
+  elsewhere(
+    options: { readonly timeoutMs: number; readonly signal: AbortSignal },
+  ): Promise<unknown>[];
+}
+
+/** Whether the storage keeps failing here while it answers another node. Never rejects. */
+export async function isAloneInOutage(
+  clock: Clock,
+  probes: StorageProbes,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const answered = new AbortController();
+  const ended = AbortSignal.any([signal, answered.signal]);
+  const probeHere = async () => {
+    await probes.here();
+    answered.abort();
+  };
+  try {
+    for (let count = 0; count < PROBES; count++) {
+      probeHere().catch(() => {}); // the storage logs its outage
+      await sleep(clock, PROBE_MS, ended);
+      await Promise.any(probes.elsewhere({ timeoutMs: PROBE_MS, signal: ended }));
+    }
+    return !ended.aborted;
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,59 @@
+/**
+ * Tells whether the running code is a part of some work, such as the body of a loop over a queue.
+ *
+ * Code that waits for the end of that work needs this check: inside the work, it would wait for
+ * itself.
+ *
+ * @module
+ */
+
+import type { Envelope } from "../../actors/actor/calls/envelope.ts";
+import { currentEnvelope } from "../../actors/actor/current_call.ts";
+import { AsyncScope } from "../../base/platform/async_scope.ts";
+
+/** Work that code can be a part of. */
+export interface ScopedWork {
+  /** Whether it has not ended. */
+  readonly isRunning: boolean;
+}
+
+interface WorkScope {
+  readonly work: ScopedWork;
+  /**
+   * The call that the work belongs to, if any.
+   *
+   * Calls that arrive later can have the scope without being part of the work: on Bun, the events of
+   * a socket have the scope in which it was opened.
+   */
+  readonly envelope: Envelope | undefined;
+  /** The work around this one. */
+  readonly outer: WorkScope | undefined;
+}
+
+const current = new AsyncScope<WorkScope>();
+
+/** Makes the rest of the running function, and everything that it starts, a part of the work. */
+export function enterWork(work: ScopedWork): void {
+  let outer = current.get();
+  if (outer?.work === work) return; // entering costs 3 µs on Deno
+  while (outer !== undefined && !outer.work.isRunning) outer = outer.outer;
+  current.enter({ work, envelope: currentEnvelope(), outer });
+}
+
+/** Runs code, and everything that it starts, as a part of the work. */
+export function runWithinWork<R>(work: ScopedWork, body: () => R): R {
+  return current.run({ work, envelope: currentEnvelope(), outer: undefined }, body);
+}
+
+/** Ends what {@link enterWork} began, for the running function. */
+export function leaveWork(work: ScopedWork): void {
+  const scope = current.get();
+  if (scope?.work === work) current.enter(scope.outer);
+}
+
+/** Whether the running code is a part of the work. */
+export function isWithinWork(work: ScopedWork): boolean {
+  let scope = current.get();
+  while (scope !== undefined && scope.work !== work) scope = scope.outer;
+  return scope !== undefined && scope.envelope === currentEnvelope();
+}

@@ -1,0 +1,136 @@
+/** Finds the backend of a queue by its name, and loads it. */
+
+import { withPlainOptions } from "../../base/contracts/storage_options.ts";
+import type { ServiceHost } from "../../actors/system/services/service_host.ts";
+import { loadOutsideCalls } from "../../base/platform/async_scope.ts";
+import { BUILT_IN, listBackends, registeredBackend } from "./backends.ts";
+import type { QueueDefinition } from "./definition.ts";
+import { openMemoryBucket } from "./memory_storage.ts";
+import type { ServerProbe } from "./server_backend.ts";
+import type { Backend } from "./storage.ts";
+
+/** The option `backendOptions`. */
+export type BackendOptions = Readonly<Record<string, unknown>>;
+
+const loadSqlite = () => loadOutsideCalls(() => import("./sqlite/storage.ts"));
+const loadNats = () => loadOutsideCalls(() => import("./nats/storage.ts"));
+const loadPostgres = () => loadOutsideCalls(() => import("./postgres/storage.ts"));
+
+/**
+ * Backends that need a database are loaded when they are first used.
+ *
+ * The NATS packages are downloaded even by programs that never load them: 0.3 MB, as measured by
+ * `deno task bench start`. Deno fetches every import that it can see, and JSR lists every such
+ * package as a dependency. An import hidden from them would fail offline, in compiled programs, and
+ * wherever the user has not installed NATS. The same goes for certificates (0.4 MB) and `ws`.
+ */
+const builtIn: Readonly<Record<typeof BUILT_IN[number], () => Backend | Promise<Backend>>> = {
+  memory: () => openMemoryBucket,
+  sqlite: async () => (await loadSqlite()).openSqliteBucket,
+  nats: async () => (await loadNats()).openNatsBucket,
+  postgres: async () => (await loadPostgres()).openPostgresBucket,
+};
+
+/** What opens all buckets of one system in place of their backends, as for a reader of a storage. */
+export class BackendStandIn {
+  open: Backend | undefined = undefined;
+}
+
+/** Whether a system only shows its buckets as they are stored. No lease or record expires there. */
+export function onlyShowsBuckets(host: ServiceHost): boolean {
+  return host.service(BackendStandIn).open !== undefined;
+}
+
+/**
+ * Finds a backend.
+ *
+ * @throws {TypeError} No backend of this process has the name.
+ */
+export async function backendNamed(name: string): Promise<Backend> {
+  const own = BUILT_IN.find((one) => one === name);
+  const backend = registeredBackend(name) ?? await (own && builtIn[own]());
+  if (backend !== undefined) return backend;
+  const known = listBackends().join(", ");
+  throw new TypeError(
+    `Cannot open queue with backend "${name}": Unknown backend, known are ${known}; call ` +
+      "registerBackend on every node",
+  );
+}
+
+/** Whether a backend keeps its records on a server, which one node may reach and another not. */
+export function hasServer(backend: string | undefined): boolean {
+  return (backend === "postgres" || backend === "nats") && registeredBackend(backend) === undefined;
+}
+
+/** Loads the probe of a backend that {@link hasServer}. */
+export async function probeOf(backend: string): Promise<ServerProbe> {
+  return backend === "nats" ? (await loadNats()).probeNats : (await loadPostgres()).probePostgres;
+}
+
+/** Names the places in which two sets of options keep their records, if those differ. */
+export async function differingPlaces(
+  host: ServiceHost,
+  backend: string,
+  options: { readonly own: BackendOptions; readonly known: BackendOptions },
+): Promise<[own: string, known: string] | undefined> {
+  const { own, known } = options;
+  if (!hasServer(backend)) return undefined;
+  if (backend === "postgres") {
+    const code = await loadOutsideCalls(() => import("./postgres/place.ts"));
+    return await code.differingPlaces(own, known, host);
+  }
+  const streamsOf = ({ prefix = "pulsing" }: BackendOptions) =>
+    `the streams with prefix "${prefix}"`;
+  return streamsOf(own) === streamsOf(known) ? undefined : [streamsOf(own), streamsOf(known)];
+}
+
+/** Whether two definitions name the same servers of the same backend. */
+export async function isSameAddress(
+  one: QueueDefinition,
+  other: QueueDefinition,
+): Promise<boolean> {
+  if (one.backend !== other.backend || !hasServer(one.backend)) return false;
+  const read = one.backend === "nats"
+    ? (await loadOutsideCalls(() => import("../../databases/nats/options.ts"))).natsOptions
+    : (await loadOutsideCalls(() => import("./postgres/place.ts"))).optionsIn;
+  return read(one.backendOptions ?? {}).address === read(other.backendOptions ?? {}).address;
+}
+
+/** What a new queue gets of the option `storage` of a system; `undefined` without the option. */
+export async function queueStorageOf(host: ServiceHost): Promise<QueueDefinition | undefined> {
+  if (host.storage === undefined) return undefined;
+  return await withStorageFolder(
+    { ...withPlainOptions(host.storage), hasSystemStorage: true },
+    host,
+  );
+}
+
+/** Whether a built-in backend has an option of each name. */
+export async function knowsOptions(backend: string, options: BackendOptions): Promise<boolean> {
+  const names = ["maxBytes"];
+  if (backend === "nats") {
+    names.push(
+      ...(await loadOutsideCalls(() => import("../../databases/nats/options.ts"))).OPTION_NAMES,
+    );
+  } else if (backend === "postgres") {
+    names.push(
+      ...(await loadOutsideCalls(() => import("../../databases/postgres/options.ts"))).OPTION_NAMES,
+    );
+  }
+  return Object.keys(options).every((name) => names.includes(name));
+}
+
+/** Makes the folder of a queue in files absolute: each node may run in a different folder. */
+export async function withStorageFolder(
+  requested: QueueDefinition,
+  { logger }: ServiceHost,
+): Promise<QueueDefinition> {
+  if (requested.backend !== "sqlite") return requested;
+  const { checkedFolderOf } = await loadSqlite();
+  const storagePath = checkedFolderOf(requested.storagePath, logger);
+  return {
+    ...requested,
+    storagePath,
+    ...(requested.storagePath === undefined && { isAnyPath: true }),
+  };
+}

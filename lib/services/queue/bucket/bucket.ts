@@ -1,0 +1,394 @@
+/**
+ * The actor that serves a bucket, on the node that owns it.
+ *
+ * Other nodes call its methods, also nodes of other versions: do not rename them, nor the fields of
+ * what they take and return.
+ *
+ * @module
+ */
+
+import type { NodeId } from "../../../base/address.ts";
+import type { QueueRetention } from "../../../base/contracts/queue_options.ts";
+import { context } from "../../../actors/system/global.ts";
+import {
+  actorOn,
+  findOn,
+  type KeyedActor,
+  onOwnersChange,
+  type OwnersChange,
+} from "../../hosting/key_owners.ts";
+import { runInBackground } from "../../hosting/run_outside_call.ts";
+import { remote, type RemoteClass } from "../../../actors/system/remote.ts";
+import { runtimeActor } from "../../../actors/system/services/runtime_actor_marks.ts";
+import { hostOf, type ServiceHost } from "../../../actors/system/services/service_host.ts";
+import type { ActorContext } from "../../../actors/system/actor_system.ts";
+import type { GroupUpdate, SeatTerms } from "../groups/bucket_group.ts";
+import type { ShareRequest } from "../groups/group_shares.ts";
+import type * as jobs from "../job_messages.ts";
+import type { Removal } from "../upkeep/queue_removal.ts";
+import { bucketActorName, bucketKey, type BucketName } from "../bucket_name.ts";
+import { queueStorageOf } from "../backend_loading.ts";
+import type { QueueDefinition } from "../definition.ts";
+import { Notifier } from "../notifier.ts";
+import { NodeBuckets } from "./node_buckets.ts";
+import { Ownership } from "./ownership.ts";
+import { notOwner } from "../ownership_error.ts";
+import { type Attachment, attachmentOf, UNKNOWN_QUEUE } from "./open_reply.ts";
+import { statsOf, type StatsReply } from "./bucket_stats.ts";
+import { removeIfIdle } from "./idle_queue_removal.ts";
+import { offer } from "./handover_offer.ts";
+import type { ServedBucket } from "./served_bucket.ts";
+import { type PutReply, type PutRequest, type PutTarget, storeBatch } from "./store_batch.ts";
+import type { ReadLimits, StoredBatch } from "../storage.ts";
+import type { BucketPart } from "./takeover.ts";
+
+/** What the actor needs while it runs. */
+interface BucketRuntime {
+  readonly actor: ActorContext;
+  readonly host: ServiceHost;
+  readonly ownership: Ownership;
+  /** Where `put` stores batches. */
+  readonly target: PutTarget;
+  /** Calls the actor when members come and go. */
+  readonly ownersListener: Disposable;
+  /** Lists the bucket among those of the node. */
+  readonly registration: Disposable;
+}
+
+/** Serves one bucket, as long as this node owns it; see `ownership.ts`. */
+class Bucket {
+  readonly #name: BucketName;
+  readonly #defined = new Notifier();
+  readonly #ended = new AbortController();
+  #startedRuntime: BucketRuntime | undefined = undefined;
+  #offering: Promise<void> | undefined = undefined;
+
+  constructor(queue: string, bucketId: number) {
+    this.#name = { queue, bucketId };
+  }
+
+  onStart(): void {
+    const actor = context();
+    const host = hostOf(actor.system).inRoom("queue");
+    const ownership = new Ownership(host, this.#name, (nodeId) => {
+      return findOn(host, nodeId, bucketActorName(this.#name), QueueBucket);
+    }, () => this.#removeIfIdle());
+    this.#startedRuntime = {
+      actor,
+      host,
+      ownership,
+      target: {
+        name: this.#name,
+        clock: host.clock,
+        served: () => ownership.owned.served,
+        signal: () => this.#signal(),
+      },
+      ownersListener: onOwnersChange(host, (change) => this.#ownersChanged(change)),
+      registration: host.service(NodeBuckets).add({
+        ...this.#name,
+        get open() {
+          return ownership.open;
+        },
+        handOver: () => this.#handOver(),
+        checkOwner: () => this.#ownersChanged("nodes"),
+        useOwnOptions: () => ownership.useOwnOptions(),
+        abandon: () => this.#abandon(),
+      }),
+    };
+  }
+
+  async onStop(): Promise<void> {
+    this.#ended.abort();
+    this.#startedRuntime?.ownersListener[Symbol.dispose]();
+    this.#startedRuntime?.registration[Symbol.dispose]();
+    await this.#startedRuntime?.ownership.close();
+  }
+
+  /**
+   * Opens the bucket if it is not open yet, and returns what a handle needs to know.
+   *
+   * @param requested What the handle knows of the queue, or requests for it.
+   * @param from A node that has the bucket open and wants this one to take it over.
+   */
+  async attach(requested: QueueDefinition, from?: NodeId): Promise<Attachment> {
+    const wasOpen = this.#ownership.open !== undefined;
+    try {
+      const open = await this.#ownership.take(requested);
+      if (open === undefined) return UNKNOWN_QUEUE;
+      this.#defined.notify();
+      if (wasOpen && from !== undefined) await this.#ownership.merge(from);
+      // A bucket that was lost with its node gets its retention back from the handles that know it.
+      const { served } = this.#ownership.owned;
+      if (requested.retention && !served.retention && served.log.canDelete) {
+        await served.retain(requested.retention);
+      }
+      return attachmentOf(this.#ownership.owned);
+    } finally {
+      this.#ownersChanged("nodes"); // stops this actor if another node owns the bucket
+    }
+  }
+
+  /** The option `storage` of this node, for a visitor that is about to create the queue. */
+  async systemStorage(): Promise<QueueDefinition | undefined> {
+    return await queueStorageOf(this.#host);
+  }
+
+  /** Waits until the number of buckets is known: until the queue has a first writer. */
+  async defined(): Promise<void> {
+    const signal = this.#signal();
+    while (this.#ownership.open?.definition.numBuckets === undefined && !signal.aborted) {
+      await this.#defined.wait(signal);
+    }
+  }
+
+  /** Stores a batch. */
+  put(request: PutRequest): number | Promise<PutReply> {
+    this.#served.idleness.touch();
+    return storeBatch(request, this.#runtime.target);
+  }
+
+  /**
+   * Returns the batches from an offset on.
+   *
+   * @param wait Whether to wait until there is one, or the caller gives up.
+   * @param opening The opening of the log to which the offset belongs.
+   */
+  read(
+    offset: number,
+    limits: ReadLimits,
+    wait: boolean,
+    opening?: number,
+  ): readonly StoredBatch[] | Promise<readonly StoredBatch[]> {
+    const { log, idleness } = this.#ownership.ownedSince(opening).served;
+    idleness.touch();
+    return !wait || Math.max(offset, log.start) < log.end
+      ? log.read(offset, limits)
+      : this.#readLater(offset, limits, opening);
+  }
+
+  /** Makes everything durable that was put before. */
+  async flush(): Promise<void> {
+    await this.#ownership.owned.log.flush();
+  }
+
+  /** Statistics of the bucket. */
+  stats(): Promise<StatsReply> {
+    return statsOf(this.#served, this.#host.nodeId);
+  }
+
+  /** Tells a reader of a group its share of the buckets. Only bucket 0 is asked. */
+  async *shares(request: ShareRequest): AsyncGenerator<readonly number[], void> {
+    yield* this.#asMember(request.group, ({ shares }, signal) => shares.follow(request, signal));
+  }
+
+  /**
+   * Adds a reader to a group, for as long as it reads this stream.
+   *
+   * @param reader The id of the reader.
+   * @param grant The last grant that the reader got, if it lost the connection to this bucket.
+   * @returns Whether the reader has the bucket: at once, and after every change.
+   */
+  async *attend(
+    group: string,
+    reader: string,
+    grant?: number,
+    terms?: SeatTerms,
+  ): AsyncGenerator<GroupUpdate, void> {
+    yield* this.#asMember(
+      group,
+      async ({ groups }, signal) => (await groups.open(group)).attend(reader, grant, signal, terms),
+    );
+  }
+
+  /** Takes the bucket back from a reader, for the next one of its group. */
+  async giveBack(group: string, grant: number): Promise<void> {
+    await (await this.#served.groups.open(group)).giveBack(grant);
+  }
+
+  /** Stores how far a group has read; `false` if another reader has the bucket by now. */
+  async commit(group: string, grant: number, offset: number, opening?: number): Promise<boolean> {
+    this.#ownership.ownedSince(opening).served.jobs.tidySoon();
+    return await (await this.#served.groups.open(group)).commit(grant, offset);
+  }
+
+  /** Tells a worker whether there are jobs: at once, and whenever there are some again. */
+  async *watchJobs(group: string, holder: string): AsyncGenerator<boolean, void> {
+    yield* this.#asMember(
+      group,
+      ({ jobs }, signal) => jobs.withGroup(group, (one) => one.watch(holder, signal)),
+    );
+  }
+
+  /** Leases jobs to a worker or reader. */
+  takeJobs(request: jobs.TakeRequest): Promise<jobs.TakeReply> {
+    return this.#served.jobs.withGroup(request.group, (group) => group.take(request));
+  }
+
+  /** Ends and renews leases. */
+  reportJobs(request: jobs.ReportRequest): Promise<jobs.ReportReply> {
+    return this.#served.jobs.withGroup(request.group, (group) => group.report(request));
+  }
+
+  /** Permits starts within the rate limit of a group. Only bucket 0 is asked. */
+  permitStarts(request: jobs.PermitRequest): Promise<jobs.PermitReply> {
+    return this.#served.jobs.withGroup(request.group, (group) => group.limiter.permit(request));
+  }
+
+  /** Removes a job that no group has begun; `false` if there is none. */
+  removeJob(request: jobs.RemoveRequest): Promise<boolean> {
+    return this.#served.jobs.remove(request);
+  }
+
+  /** The groups that have dead letters here. */
+  groupsWithDead(): string[] {
+    return this.#served.jobs.groupsWithDead;
+  }
+
+  /** Lists, sends back or removes a page of dead letters. */
+  deadJobs(request: jobs.DeadRequest): Promise<jobs.DeadReply> {
+    return this.#served.jobs.dead(request);
+  }
+
+  /** Replaces the retention. */
+  async retain(retention: QueueRetention): Promise<void> {
+    await this.#served.retain(retention);
+  }
+
+  /** Removes a group, or the bucket; `false` if it is in use. */
+  async remove(removal: Removal): Promise<boolean> {
+    const isRemoved = await this.#served.remove(removal);
+    if (this.#ownership.open === undefined) this.#stop();
+    return isRemoved;
+  }
+
+  /** Hands the bucket over to its new owner, one part per call; see `takeover.ts`. */
+  async leave(to: NodeId, from: number, fromKey?: string): Promise<BucketPart | undefined> {
+    const part = await this.#ownership.handOver(to, from, fromKey);
+    if (part === undefined) this.#stop();
+    return part;
+  }
+
+  async #readLater(
+    offset: number,
+    limits: ReadLimits,
+    opening: number | undefined,
+  ): Promise<readonly StoredBatch[]> {
+    const signal = this.#signal();
+    for (;;) {
+      const { log } = this.#ownership.ownedSince(opening);
+      if (Math.max(offset, log.start) < log.end || signal.aborted) {
+        return await log.read(offset, limits);
+      }
+      await log.newRecords.wait(signal);
+    }
+  }
+
+  /** Counts the caller as a member of a group for as long as it reads a stream. */
+  async *#asMember<T>(
+    group: string,
+    open: (
+      served: ServedBucket,
+      signal: AbortSignal,
+    ) => AsyncIterable<T> | Promise<AsyncIterable<T>>,
+  ): AsyncGenerator<T, void> {
+    const { signal } = context();
+    const served = this.#served;
+    using _member = served.idleness.enter(group);
+    yield* await open(served, AbortSignal.any([this.#signal(), served.log.ended]));
+    // The bucket has stopped or moved, and the caller still wants it: it must look for it again.
+    if (!signal.aborted) throw notOwner(this.#name, this.#host.nodeId);
+  }
+
+  async #removeIfIdle(): Promise<void> {
+    const host = this.#host;
+    const find = (name: BucketName) =>
+      actorOn(host, host.service(NodeBuckets).ownerOf(name), bucketActor(name));
+    const { definition } = attachmentOf(this.#ownership.owned);
+    await removeIfIdle(this.#name, definition, find, host.logger);
+  }
+
+  get #served(): ServedBucket {
+    return this.#ownership.owned.served;
+  }
+
+  get #ownership(): Ownership {
+    return this.#runtime.ownership;
+  }
+
+  get #host(): ServiceHost {
+    return this.#runtime.host;
+  }
+
+  get #runtime(): BucketRuntime {
+    if (this.#startedRuntime !== undefined) return this.#startedRuntime;
+    throw new TypeError("Cannot use bucket: it was not spawned");
+  }
+
+  /** Aborts when the caller gives up, or the bucket stops. */
+  #signal(): AbortSignal {
+    return AbortSignal.any([context().signal, this.#ended.signal]);
+  }
+
+  /** Ends the waiting calls first: an actor stops only after its calls. */
+  #stop(): void {
+    this.#ended.abort();
+    this.#runtime.actor.stop();
+  }
+
+  /** Callers learn that their calls were cut off, so the next owner checks what they send again. */
+  #abandon(): void {
+    this.#ownership.open?.log.abandon();
+    this.#host.system.kill(bucketActorName(this.#name));
+    this.onStop().catch(() => {}); // a kill skips it, and the storage may never answer
+  }
+
+  #ownersChanged(change: OwnersChange): void {
+    if (change === "shutdown") {
+      this.#ended.abort();
+      return;
+    }
+    const step = this.#ownership.nextStep();
+    if (step === "end") this.#stop();
+    else if (step === "offer") {
+      this.#offering ??= runInBackground(() => this.#offer()).catch((error) => {
+        this.#host.logger.error("a bucket cannot be given to its owner", {
+          error,
+        });
+      }).finally(() => {
+        this.#offering = undefined;
+      });
+    }
+  }
+
+  /** Hands records in memory over to the next owner, since this node leaves. */
+  async #handOver(): Promise<void> {
+    await this.#ownership.settled();
+    if (this.#ownership.open?.log.volatile === undefined) return;
+    this.#ownersChanged("nodes");
+    await this.#offering;
+  }
+
+  async #offer(): Promise<void> {
+    const { host, ownership } = this.#runtime;
+    const attachOn = async (owner: NodeId) => {
+      const actor = await actorOn(host, owner, bucketActor(this.#name));
+      await actor.attach(attachmentOf(ownership.owned).definition, host.nodeId);
+    };
+    await offer({ host, ownership, name: this.#name, signal: this.#ended.signal, attachOn });
+  }
+}
+
+/** The class under which all nodes know {@link Bucket}. */
+export const QueueBucket: RemoteClass<typeof Bucket> = remote(runtimeActor(Bucket), {
+  name: "pulsing-bucket",
+});
+
+/** Describes the actor of a bucket, so that it can be found or made on its owner. */
+export function bucketActor(name: BucketName): KeyedActor<typeof QueueBucket> {
+  return {
+    key: bucketKey(name),
+    name: bucketActorName(name),
+    cls: QueueBucket,
+    args: [name.queue, name.bucketId],
+  };
+}

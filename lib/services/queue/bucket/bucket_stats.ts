@@ -1,0 +1,63 @@
+/** The numbers of an open bucket, for `stats()` and for metrics. */
+
+import type { NodeId } from "../../../base/address.ts";
+import type { QueueRetention } from "../../../base/contracts/queue_options.ts";
+import type { BucketStats, GroupStats } from "../../../base/contracts/queues.ts";
+import type { QueueFigures } from "../../../actors/system/node_report.ts";
+import { endsWithin } from "../../../base/platform/clock.ts";
+import { putTimeOf } from "../batch_header.ts";
+import { groupsIn } from "../group_offsets.ts";
+import { ONE_BATCH } from "../batch_scan.ts";
+import type { ServedBucket } from "./served_bucket.ts";
+
+/** How long to wait for the age of a record. Stats matter most when the storage has problems. */
+const AGE_MS = 1_000;
+
+/** Part of the protocol between nodes. Versions without jobs leave out what is optional. */
+export interface StatsReply extends Omit<BucketStats, "groups"> {
+  /** A list, since not every name of a group can be the key of an encoded object. */
+  readonly groups?: readonly (readonly [string, GroupStats])[];
+  readonly retention?: QueueRetention | undefined;
+}
+
+/** The answer to `stats()`. */
+export async function statsOf(bucket: ServedBucket, nodeId: NodeId): Promise<StatsReply> {
+  const { log: { start, end, waiting, newCommits }, retention } = bucket;
+  return {
+    nodeId,
+    start,
+    end,
+    waiting: waiting + newCommits.waiting,
+    retention,
+    groups: await groupStatsOf(bucket),
+  };
+}
+
+/** The figures for metrics, which do not wait for the storage. */
+export function figuresOf({ name, log, jobs }: ServedBucket): QueueFigures {
+  const groups = [...groupsIn(log.commits)].map(([name, committed]) => {
+    const { lag, running, delayed, dead } = jobs.backlog(name, committed);
+    return { name, lag, running, delayed, failed: dead };
+  });
+  return { name: name.queue, buckets: 1, records: log.end - log.start, dropped: 0, groups };
+}
+
+/** The stats of all groups, by their names. */
+async function groupStatsOf(bucket: ServedBucket): Promise<(readonly [string, GroupStats])[]> {
+  const { log, jobs, idleness, host: { clock } } = bucket;
+  return await Promise.all([...groupsIn(log.commits)].map(async ([group, committed]) => {
+    const backlog = jobs.backlog(group, committed);
+    let putAt: number | undefined;
+    const readAge = async () => {
+      const [batch] = await log.read(backlog.firstWaiting, ONE_BATCH);
+      putAt = batch && putTimeOf(batch.bytes);
+    };
+    await endsWithin(clock, readAge().catch(() => {}), AGE_MS); // the group's readers get the error
+    const { firstWaiting: _, dueSince, ...counts } = backlog;
+    const since = Math.min(dueSince, putAt ?? Infinity);
+    const oldestAgeMs = since === Infinity
+      ? undefined
+      : Math.max(0, Math.floor(clock.wallTime()) - since);
+    return [group, { ...counts, oldestAgeMs, isActive: idleness.isActive(group) }] as const;
+  }));
+}

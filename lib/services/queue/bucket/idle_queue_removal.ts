@@ -1,0 +1,34 @@
+/** Removes a queue when all its buckets have been idle for `queueIdleMs`. */
+
+import type { Logger } from "../../../base/platform/logger.ts";
+import type { BucketName } from "../bucket_name.ts";
+import type { QueueDefinition } from "../definition.ts";
+import { type Removal, removeEverywhere } from "../upkeep/queue_removal.ts";
+
+/** The actor of another bucket of the same queue. */
+interface Sibling {
+  attach(definition: QueueDefinition): Promise<{ readonly hasJobs?: true }>;
+  remove(removal: Removal): Promise<boolean>;
+}
+
+/** Called by an idle bucket. Bucket 0 decides; the others only make sure that bucket 0 is open. */
+export async function removeIfIdle(
+  { queue, bucketId }: BucketName,
+  definition: QueueDefinition,
+  find: (name: BucketName) => Promise<Sibling>,
+  logger: Logger,
+): Promise<void> {
+  const open = async (bucketId: number) => {
+    const sibling = await find({ queue, bucketId });
+    return (await sibling.attach(definition)).hasJobs ? sibling : undefined;
+  };
+  if (bucketId !== 0) {
+    await open(0);
+    return;
+  }
+  const { numBuckets = 1, retention: { queueIdleMs: idleMs = Infinity } = {} } = definition;
+  const isRemoved = await removeEverywhere(numBuckets, { idleMs }, async (bucketId, removal) => {
+    return await (await open(bucketId))?.remove(removal) ?? false;
+  });
+  if (isRemoved) logger.info("an idle queue was removed", { queue });
+}

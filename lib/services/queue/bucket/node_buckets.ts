@@ -1,0 +1,171 @@
+/** The buckets that one node has, and how it hands them over when it leaves the cluster. */
+
+import type { NodeId } from "../../../base/address.ts";
+import { endsWithin } from "../../../base/platform/clock.ts";
+import { ownerOf, possibleOwners } from "../../hosting/key_owners.ts";
+import { runInBackground } from "../../hosting/run_outside_call.ts";
+import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
+import { hasServer } from "../backend_loading.ts";
+import { bucketKey, type BucketName, isOutageActor, outageActorName } from "../bucket_name.ts";
+import { isComplete, type QueueDefinition, withMissing } from "../definition.ts";
+import type { OwnedBucket } from "./ownership.ts";
+
+/** How many queues the warning about lost records names. */
+const MAX_NAMED = 10;
+
+/** A bucket on this node. */
+export interface NodeBucket extends BucketName {
+  /** The log and the definition; `undefined` if the bucket is not open on this node. */
+  readonly open: OwnedBucket | undefined;
+  /**
+   * Hands the bucket over to its next owner if its records would end with this node.
+   *
+   * @returns Resolves when the next owner has everything, or no node takes it. Never rejects.
+   */
+  handOver(): Promise<void>;
+  /** Checks whether the bucket has another owner now. */
+  checkOwner(): void;
+  /** See `Ownership.useOwnOptions`. */
+  useOwnOptions(): Promise<void>;
+  /** Ends the bucket as a crash would, without waiting for its storage. */
+  abandon(): void;
+}
+
+/** Lists the buckets of one node. */
+export class NodeBuckets {
+  readonly #host: ServiceHost;
+  readonly #buckets = new Set<NodeBucket>();
+  /**
+   * Nodes that announced to this one that they leave. They are still members, but own no buckets.
+   */
+  readonly #leaving = new Set<NodeId>();
+
+  constructor(host: ServiceHost) {
+    this.#host = host.inRoom("queue");
+    host.onShutdown("hand-over", (timeoutMs) => this.#handOverAll(timeoutMs));
+    host.cluster.onChange((paths) => {
+      if (paths?.some(isOutageActor) ?? true) this.#followOutages();
+    });
+  }
+
+  /** Adds a bucket, until the result is disposed. */
+  add(bucket: NodeBucket): Disposable {
+    this.#buckets.add(bucket);
+    return {
+      [Symbol.dispose]: () => {
+        this.#buckets.delete(bucket);
+      },
+    };
+  }
+
+  /** Collects what the open buckets of this node know of a queue; empty if there are none. */
+  definitionOf(queue: string): QueueDefinition {
+    let known: QueueDefinition = {};
+    for (const bucket of this.#buckets) {
+      if (bucket.queue !== queue || bucket.open === undefined) continue;
+      known = withMissing(known, bucket.open.definition);
+      if (isComplete(known)) break;
+    }
+    return known;
+  }
+
+  /** The queues that have an open bucket here. */
+  get queues(): string[] {
+    return [...new Set([...this.#buckets].flatMap(({ queue, open }) => open ? [queue] : []))];
+  }
+
+  /** A bucket, if it is open here. */
+  find({ queue, bucketId }: BucketName): OwnedBucket | undefined {
+    return [...this.#buckets].find((one) => one.queue === queue && one.bucketId === bucketId)?.open;
+  }
+
+  /** Renews all leases of a holder, and returns their buckets. */
+  keepLeases(queue: string, holder: string): number[] {
+    return [...this.#buckets].filter((one) =>
+      one.queue === queue && one.open?.served.jobs.keep(holder)
+    ).map(({ bucketId }) => bucketId);
+  }
+
+  /** The node that owns a bucket, as far as this node knows. */
+  ownerOf(name: BucketName): NodeId {
+    return ownerOf(this.#host, bucketKey(name), this.#leaving.union(this.#inOutage(name.queue)));
+  }
+
+  /** The nodes that can have buckets of a queue. */
+  possibleOwners(queue: string): readonly NodeId[] {
+    const inOutage = this.#inOutage(queue);
+    return possibleOwners(this.#host).filter((nodeId) => !inOutage.has(nodeId));
+  }
+
+  /** Makes the buckets of a queue use the options with which this node has just opened it. */
+  useOwnOptions(queue: string): void {
+    for (const bucket of this.#buckets) {
+      if (bucket.queue !== queue) continue;
+      // The next call opens the bucket again, and gets the error.
+      runInBackground(() => bucket.useOwnOptions()).catch(() => {});
+    }
+  }
+
+  /** Ends the buckets of a queue at once. Their callers look for them again. */
+  abandon(queue: string): void {
+    for (const bucket of this.#buckets) if (bucket.queue === queue) bucket.abandon();
+  }
+
+  /** The nodes that announced to this one that they leave. */
+  get leaving(): readonly NodeId[] {
+    return [...this.#leaving];
+  }
+
+  /** Whether a node announced that it leaves. */
+  isLeaving(nodeId: NodeId): boolean {
+    return this.#leaving.has(nodeId);
+  }
+
+  /** Excludes a node that leaves from the owners of buckets. */
+  markLeaving(nodeId: NodeId): void {
+    const members = new Set(possibleOwners(this.#host));
+    for (const gone of this.#leaving) if (!members.has(gone)) this.#leaving.delete(gone);
+    this.#leaving.add(nodeId);
+  }
+
+  /** The nodes that cannot reach the server of a queue; see `queue_outages.ts`. */
+  #inOutage(queue: string): ReadonlySet<NodeId> {
+    const announced = this.#host.cluster.names.instances(outageActorName(queue));
+    return new Set(announced.map(({ nodeId }) => nodeId));
+  }
+
+  #followOutages(): void {
+    for (const bucket of this.#buckets) {
+      if (hasServer(bucket.open?.definition.backend)) bucket.checkOwner();
+    }
+  }
+
+  /**
+   * Hands over what would be lost with this node.
+   *
+   * Warns about records that no other node has taken over in time.
+   */
+  async #handOverAll(timeoutMs: number): Promise<void> {
+    if (this.#host.node.address === undefined) return; // no other node could take them
+    const { clock, logger } = this.#host;
+    this.markLeaving(this.#host.nodeId);
+    const given = Promise.all([...this.#buckets].map((bucket) => bucket.handOver()));
+    await endsWithin(clock, given, timeoutMs);
+    const lost = this.#unreadRecords();
+    if (lost.size === 0) return;
+    logger.warn("records in memory end with this node: no other one has taken them over", {
+      records: [...lost.values()].reduce((sum, count) => sum + count, 0),
+      queues: Object.fromEntries([...lost].slice(0, MAX_NAMED)),
+    });
+  }
+
+  /** Counts the unread records that only this node has, by queue. */
+  #unreadRecords(): ReadonlyMap<string, number> {
+    const counts = new Map<string, number>();
+    for (const { queue, open } of this.#buckets) {
+      const count = open?.log.unread ?? 0;
+      if (count > 0) counts.set(queue, (counts.get(queue) ?? 0) + count);
+    }
+    return counts;
+  }
+}

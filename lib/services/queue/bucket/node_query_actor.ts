@@ -1,0 +1,215 @@
+/**
+ * An actor that answers questions of other nodes about all queues of its node.
+ *
+ * A handle learns the definition of a queue from bucket 0. If that bucket was lost with its node,
+ * its next owner asks the nodes that have the other buckets.
+ *
+ * Other nodes call the methods, also nodes of other versions: do not rename them.
+ *
+ * @module
+ */
+
+import type { NodeId } from "../../../base/address.ts";
+import { isPulsingError } from "../../../base/errors.ts";
+import type { LeaseHolder } from "../../../base/contracts/lease_keeper.ts";
+import { sleep } from "../../../base/platform/clock.ts";
+import { context } from "../../../actors/system/global.ts";
+import {
+  actorOn,
+  findOn,
+  type KeyedActor,
+  otherOwners,
+  possibleOwners,
+} from "../../hosting/key_owners.ts";
+import { remote, type RemoteClass } from "../../../actors/system/remote.ts";
+import { runtimeActor } from "../../../actors/system/services/runtime_actor_marks.ts";
+import { hostOf, type ServiceHost } from "../../../actors/system/services/service_host.ts";
+import {
+  type FullDefinition,
+  isComplete,
+  type QueueDefinition,
+  withMissing,
+} from "../definition.ts";
+import { NodeBuckets } from "./node_buckets.ts";
+import { probeServer } from "./open_log.ts";
+import { askUnlessSuspect } from "./peer_retries.ts";
+
+/** Answers for all buckets of one node. */
+class Node {
+  get #host(): ServiceHost {
+    return hostOf(context().system).inRoom("queue");
+  }
+
+  /** Returns what the buckets of this node know of a queue; empty if it has none. */
+  definitionOf(queue: string): QueueDefinition {
+    return this.#host.service(NodeBuckets).definitionOf(queue);
+  }
+
+  /**
+   * Called by a node that leaves, on the next owner of one of its buckets.
+   *
+   * @param leaving The caller, and other nodes that it knows to be leaving. All others still count
+   * them as owners.
+   * @returns Whether this node can take over buckets: not if it leaves as well.
+   */
+  succeed(leaving: readonly NodeId[]): boolean {
+    const buckets = this.#host.service(NodeBuckets);
+    if (buckets.isLeaving(this.#host.nodeId)) return false;
+    for (const nodeId of leaving) buckets.markLeaving(nodeId);
+    return true;
+  }
+
+  /** Rejects unless this node reaches the server of a queue. */
+  async probeServer(queue: string, definition: FullDefinition): Promise<void> {
+    const host = this.#host;
+    const known = host.service(NodeBuckets).definitionOf(queue);
+    await probeServer(host, queue, { ...definition, ...known });
+  }
+
+  /** The queues that have an open bucket on this node. */
+  queues(): string[] {
+    return this.#host.service(NodeBuckets).queues;
+  }
+
+  /** Renews all leases of a holder whose thread may be blocked, and returns their buckets. */
+  keepLeases(queue: string, holder: string): number[] {
+    return this.#host.service(NodeBuckets).keepLeases(queue, holder);
+  }
+
+  /** Keeps the leases of a holder in a worker thread of this node, until the call is cancelled. */
+  async keepLeasesOf(holder: LeaseHolder): Promise<void> {
+    const { clock, ended } = this.#host;
+    const either = AbortSignal.any([context().signal, ended]);
+    while (!either.aborted) {
+      keepAtOwners(this.#host, holder);
+      await sleep(clock, holder.leaseMs / 3, either).catch(() => {}); // the holder has ended
+    }
+  }
+}
+
+/** The class under which all nodes know {@link Node}. */
+const QueueNode: RemoteClass<typeof Node> = remote(runtimeActor(Node), {
+  name: "pulsing-queue-node",
+});
+const NODE: KeyedActor<typeof QueueNode> = {
+  key: "",
+  name: "queue/node",
+  cls: QueueNode,
+  args: [],
+};
+
+/** Remembers, for each system, that its node actor is being started. */
+class NodeStart {
+  started: Promise<unknown> | undefined = undefined;
+}
+
+/** Starts the actor of this node if it does not run yet. Tries again after a failure. */
+export async function startQueueNode(host: ServiceHost): Promise<void> {
+  const start = host.service(NodeStart);
+  try {
+    start.started ??= actorOn(host, host.nodeId, NODE);
+    await start.started;
+  } catch (error) {
+    start.started = undefined;
+    throw error;
+  }
+}
+
+/** Finds the actor of a node, and starts it if it does not run yet. */
+export function queueNodeOn(
+  host: ServiceHost,
+  nodeId: NodeId,
+): ReturnType<typeof actorOn<typeof QueueNode>> {
+  return actorOn(host, nodeId, NODE);
+}
+
+/**
+ * Tells the next owner of a bucket that this node leaves.
+ *
+ * @returns Whether that node can take the bucket over.
+ */
+export async function announceLeaving(host: ServiceHost, nodeId: NodeId): Promise<boolean> {
+  return await (await queueNodeOn(host, nodeId)).succeed(host.service(NodeBuckets).leaving);
+}
+
+/**
+ * Asks all nodes what they know of a queue, until its definition is complete.
+ *
+ * @returns Empty if no bucket of the queue is open.
+ */
+export async function findDefinition(host: ServiceHost, queue: string): Promise<QueueDefinition> {
+  let known = host.service(NodeBuckets).definitionOf(queue);
+  for (const others of otherOwners(host)) {
+    if (isComplete(known)) break;
+    const answers = await Promise.all(others.map((nodeId) => definitionOn(host, nodeId, queue)));
+    known = answers.reduce(withMissing, known);
+  }
+  return known;
+}
+
+/** The names of the queues that have an open bucket on any node, sorted. */
+export async function listQueues(host: ServiceHost): Promise<string[]> {
+  const lists = await Promise.all(
+    possibleOwners(host).map(async (nodeId) => {
+      const ask = async () => await (await findOn(host, nodeId, NODE.name, QueueNode))?.queues();
+      return await askUnlessSuspect(host, nodeId, ask).catch((error) => {
+        if (!isPulsingError(error, "method-not-found")) throw error; // older nodes cannot list theirs
+      }) ?? [];
+    }),
+  );
+  return [...new Set(lists.flat())].sort();
+}
+
+/** Makes the node of a worker thread keep the leases of a holder, until the signal aborts. */
+export async function keepFromNode(
+  host: ServiceHost,
+  holder: LeaseHolder,
+  signal: AbortSignal,
+): Promise<void> {
+  const node = await actorOn(host, host.nodeId, NODE);
+  node.$with({ signal }).keepLeasesOf(holder).catch(() => {}); // the call ends by being cancelled
+}
+
+/** Asks the owners of a queue's buckets to renew the leases of a holder. Waits for none of them. */
+export function keepAtOwners(
+  host: ServiceHost,
+  holder: LeaseHolder,
+  onKept?: (bucketId: number) => void,
+): void {
+  const { id, queue, numBuckets: length, leaseMs: timeoutMs } = holder;
+  if (possibleOwners(host).length === 0) return; // a visitor has lost its cluster
+  const owners = Array.from(
+    { length },
+    (_, bucketId) => host.service(NodeBuckets).ownerOf({ queue, bucketId }),
+  );
+  const keep = async (nodeId: NodeId) => {
+    const node = await findOn(host, nodeId, NODE.name, QueueNode);
+    const kept = await node?.$with({ timeoutMs }).keepLeases(queue, id) ?? [];
+    for (const bucketId of kept) onKept?.(bucketId);
+  };
+  for (const nodeId of new Set(owners)) {
+    keep(nodeId).catch((error) =>
+      host.logger.debug("leases were not kept", { queue, nodeId, error })
+    );
+  }
+}
+
+async function definitionOn(
+  host: ServiceHost,
+  nodeId: NodeId,
+  queue: string,
+): Promise<QueueDefinition> {
+  try {
+    const ask = async () => {
+      return await (await findOn(host, nodeId, NODE.name, QueueNode))?.definitionOf(queue);
+    };
+    return await askUnlessSuspect(host, nodeId, ask) ?? {};
+  } catch (error) {
+    host.logger.debug("a node does not say what a queue is", {
+      queue,
+      nodeId,
+      error,
+    });
+    return {};
+  }
+}

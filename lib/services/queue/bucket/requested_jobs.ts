@@ -1,0 +1,34 @@
+/** Puts the jobs that other programs have left in the storage of a queue. */
+
+import type { QueueWriter } from "../../../base/contracts/queues.ts";
+import type { RequestHandler } from "../../../base/contracts/stored_requests.ts";
+import { asError, isPulsingError } from "../../../base/errors.ts";
+import { propertiesOf } from "../../../base/properties.ts";
+import { lazyQueues } from "../../../actors/system/services/lazy_services.ts";
+import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
+
+/** How long one try may take. */
+const TIMEOUT_MS = 10_000;
+
+/** Makes the handler for a queue. A repeated request finds the id of its job taken. */
+export function jobRequestHandler(host: ServiceHost, queue: string): RequestHandler {
+  let opening: Promise<QueueWriter<object>> | undefined;
+  return async ({ target, value }) => {
+    // Not before the first job: a writer fixes the number of buckets, if nobody has chosen it.
+    opening ??= lazyQueues(() => host).write<object>(queue).catch((error) => {
+      opening = undefined;
+      throw error;
+    });
+    const writer = await opening;
+    try {
+      await writer.put(propertiesOf(value), { jobId: String(target), timeoutMs: TIMEOUT_MS });
+      return undefined;
+    } catch (error) {
+      const isRefused = isPulsingError(error)
+        ? !error.retryable && ["limit-exceeded", "not-encodable"].includes(error.kind)
+        : error instanceof TypeError || error instanceof RangeError;
+      if (isRefused) return asError(error);
+      throw error;
+    }
+  };
+}

@@ -1,0 +1,148 @@
+/** Everything that lives as long as one log of a bucket is open: its groups, jobs and retention. */
+
+import type { QueueRetention } from "../../../base/contracts/queue_options.ts";
+import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
+import type { BucketLog } from "../bucket_log.ts";
+import type { BucketName } from "../bucket_name.ts";
+import { committedOffsets, grantKeyOf } from "../group_offsets.ts";
+import { BucketGroups } from "../groups/bucket_groups.ts";
+import { GroupShares } from "../groups/group_shares.ts";
+import { BucketJobs } from "../jobs/bucket_jobs.ts";
+import { Mutex } from "../mutex.ts";
+import { BucketIdleness, idleKeyOf, usedKeyOf } from "../upkeep/bucket_idleness.ts";
+import type { Removal } from "../upkeep/queue_removal.ts";
+import { retentionIn, storeRetention } from "../upkeep/stored_retention.ts";
+import { startSweeper } from "../upkeep/sweeper.ts";
+import { figuresOf } from "./bucket_stats.ts";
+import { jobRequestHandler } from "./requested_jobs.ts";
+
+/** The metadata that distinguishes a bucket from a removed one of the same name. */
+export const GENERATION = "$generation";
+
+/** The parts of an open bucket. They end when its log is closed. */
+export class ServedBucket {
+  readonly name: BucketName;
+  readonly log: BucketLog;
+  readonly host: ServiceHost;
+  readonly groups: BucketGroups;
+  readonly shares: GroupShares = new GroupShares();
+  readonly jobs: BucketJobs;
+  readonly idleness: BucketIdleness;
+  readonly onIdle: () => Promise<unknown>;
+  readonly #retaining = new Mutex();
+  #sweeper = new AbortController();
+  #retention: QueueRetention | undefined = undefined;
+  #generation: number | undefined = undefined;
+
+  /** @param onIdle Called when the bucket has been idle for as long as its queue may be. */
+  constructor(
+    host: ServiceHost,
+    name: BucketName,
+    log: BucketLog,
+    onIdle: ServedBucket["onIdle"],
+  ) {
+    this.host = host;
+    this.name = name;
+    this.log = log;
+    this.onIdle = onIdle;
+    this.groups = new BucketGroups({ bucketId: name.bucketId, log, host });
+    this.jobs = new BucketJobs(name, log, host);
+    this.idleness = new BucketIdleness(log);
+    const figures = host.addFigures(() => ({ queues: log.isOpen ? [figuresOf(this)] : [] }));
+    const inMemory = host.addInMemory(() => (
+      { records: log.isOpen && log.volatile !== undefined ? log.end - log.start : 0 }
+    ));
+    log.ended.addEventListener("abort", () => {
+      inMemory[Symbol.dispose]();
+      figures[Symbol.dispose]();
+      this.jobs[Symbol.dispose]();
+      this.#sweeper.abort();
+    }, { once: true });
+  }
+
+  /** `undefined` if none was ever set. */
+  get retention(): QueueRetention | undefined {
+    return this.#retention;
+  }
+
+  /** A random number for each time that the bucket was created, if its storage outlives nodes. */
+  get generation(): number | undefined {
+    return this.#generation;
+  }
+
+  /** Continues with what is stored. */
+  async resume(): Promise<void> {
+    const { log } = this;
+    await this.#rewindGroups();
+    await this.jobs.resume();
+    await this.groups.resume();
+    if (log.canDelete && log.volatile === undefined) {
+      if (!log.commits.has(GENERATION)) await log.commit(GENERATION, this.host.random.next());
+      this.#generation = log.commits.get(GENERATION);
+    }
+    this.#sweep();
+    if (this.name.bucketId === 0) log.takeRequests(jobRequestHandler(this.host, this.name.queue));
+  }
+
+  /** Replaces the retention. */
+  async retain(retention: QueueRetention): Promise<void> {
+    this.log.upkeep("set the retention of");
+    await this.#retaining.run(() => storeRetention(this.log, retention));
+    this.#sweep();
+  }
+
+  /** Deletes the records before an offset. */
+  async trim(offset: number): Promise<void> {
+    await this.jobs.beforeTrim(offset);
+    await this.log.use(async () => {
+      const { start } = this.log;
+      await this.log.upkeep("trim").trim(offset);
+      this.jobs.afterTrim(start, this.log.start);
+    });
+    this.log.newCommits.notify();
+    this.jobs.tidySoon();
+  }
+
+  /** Removes a group, or the bucket; `false` if it is in use. */
+  async remove({ group, idleMs, isTrial }: Removal): Promise<boolean> {
+    const { log, idleness, host: { clock } } = this;
+    const upkeep = log.upkeep(group === undefined ? "remove" : "remove a group of");
+    const isFree = () =>
+      !idleness.isActive(group) &&
+      (idleMs === 0 || idleness.idleMs(clock.wallTime(), group) >= idleMs);
+    if (isTrial) return isFree();
+    if (group === undefined) return await log.destroyIf(isFree);
+    await this.groups.settled(group);
+    return await log.use(async () => {
+      if (!isFree()) return false;
+      this.groups.forget(group);
+      idleness.forget(group);
+      await this.jobs.forget(group);
+      for (const name of [idleKeyOf(group), usedKeyOf(group), grantKeyOf(group), group]) {
+        await upkeep.forget(name);
+      }
+      log.newCommits.notify();
+      return true;
+    });
+  }
+
+  /** Moves groups back to the end of a log that has lost its last records, or they would skip new ones. */
+  async #rewindGroups(): Promise<void> {
+    const { log } = this;
+    if (log.volatile !== undefined) return;
+    const ahead = committedOffsets(log.commits).filter(([, offset]) => offset > log.end);
+    for (const [group] of ahead) await log.commit(group, log.end);
+  }
+
+  /** Starts a sweeper for the stored retention, unless one is running with the same rules. */
+  #sweep(): void {
+    const retention = retentionIn(this.log.commits);
+    if (JSON.stringify(retention) === JSON.stringify(this.#retention) || this.log.ended.aborted) {
+      return;
+    }
+    this.#retention = retention;
+    this.#sweeper.abort();
+    this.#sweeper = new AbortController();
+    startSweeper(this, retention ?? {}, this.#sweeper.signal);
+  }
+}

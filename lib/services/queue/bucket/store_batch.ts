@@ -1,0 +1,93 @@
+/** Stores a batch. If the bucket is full, the batch waits until there is space for it. */
+
+import { abortAfter, type Clock } from "../../../base/platform/clock.ts";
+import { isPulsingError } from "../../../base/errors.ts";
+import { within } from "../../../actors/system/services/waiting.ts";
+import type { BucketName } from "../bucket_name.ts";
+import type { BatchLabel } from "../job_messages.ts";
+import type { ServedBucket } from "./served_bucket.ts";
+
+/** A batch to store. Part of the protocol between nodes: do not rename its fields. */
+export interface PutRequest {
+  /** The header of the batch, and the encoded records. */
+  readonly bytes: Uint8Array;
+  /** The number of records. */
+  readonly count: number;
+  /** How long to wait for free space, and for the storage, in milliseconds. */
+  readonly patienceMs: number;
+  /** Set if the batch may be stored already: the lowest offset at which it can be. */
+  readonly from?: number;
+  /** The ids, delays and traces of its records. */
+  readonly labels?: readonly BatchLabel[];
+}
+
+/** The offset of the first record of a batch; of each record if they have ids. */
+export type PutReply = number | number[];
+
+/** The bucket that stores it. */
+export interface PutTarget {
+  readonly name: BucketName;
+  readonly clock: Clock;
+  /** What is open now: the bucket may open another log while the batch waits. */
+  served(): ServedBucket;
+  /** Aborts when the current caller gives up, or the bucket stops. */
+  signal(): AbortSignal;
+}
+
+/**
+ * Stores a batch. If the bucket is full, it tries again after each commit of a group.
+ *
+ * @throws The last error of the log, if the time is over or the bucket is not full.
+ */
+export function storeBatch(request: PutRequest, target: PutTarget): number | Promise<PutReply> {
+  const { count: commits } = target.served().log.newCommits;
+  const retry = (refusal: unknown) => retryWhenFreed(refusal, commits, request, target);
+  try {
+    const offset = append(request, target);
+    return offset instanceof Promise ? offset.catch(retry) : offset;
+  } catch (refusal) {
+    return retry(refusal);
+  }
+}
+
+function append(
+  request: PutRequest,
+  { name, clock, served }: PutTarget,
+): number | Promise<PutReply> {
+  const { labels, from, patienceMs } = request;
+  const offset = served().jobs.put(request, labels, from);
+  if (!(offset instanceof Promise)) return offset; // storages in memory and files answer at once
+  const operation = `store in bucket ${name.bucketId} of queue "${name.queue}"`;
+  return within(clock, offset, operation, { timeoutMs: patienceMs });
+}
+
+/**
+ * @param commits How many commits there were before the first try. One since then may have freed
+ * space.
+ */
+async function retryWhenFreed(
+  refusal: unknown,
+  commits: number,
+  request: PutRequest,
+  target: PutTarget,
+): Promise<PutReply> {
+  using patience = abortAfter(target.clock, request.patienceMs, [target.signal()]);
+  let error = refusal;
+  let seen = commits;
+  for (;;) {
+    if (!isFull(error) || patience.signal.aborted) throw error;
+    if (target.served().log.newCommits.count === seen) {
+      await target.served().log.newCommits.wait(patience.signal);
+    }
+    seen = target.served().log.newCommits.count;
+    try {
+      return await append(request, target);
+    } catch (again) {
+      error = again;
+    }
+  }
+}
+
+function isFull(error: unknown): boolean {
+  return isPulsingError(error, "limit-exceeded") && error.retryable;
+}

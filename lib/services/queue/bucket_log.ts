@@ -1,0 +1,417 @@
+/** The open log of a bucket: runs the calls of all its users on one storage, one at a time. */
+
+import type { NodeId } from "../../base/address.ts";
+import type { RequestHandler } from "../../base/contracts/stored_requests.ts";
+import { isPulsingError, type PulsingError } from "../../base/errors.ts";
+import { headerOf } from "./batch_header.ts";
+import type { BucketName } from "./bucket_name.ts";
+import { committedByAll, committedOffsets, type GroupOffsets } from "./group_offsets.ts";
+import type { LockedStorage } from "./lone_owner.ts";
+import { Notifier } from "./notifier.ts";
+import { notOwner } from "./ownership_error.ts";
+import type {
+  BucketStorage,
+  ReadLimits,
+  RecordBatch,
+  StorageUpkeep,
+  StoredBatch,
+  VolatileStorage,
+} from "./storage.ts";
+import { Mutex } from "./mutex.ts";
+import { BucketState } from "./state/bucket_state.ts";
+import { NO_UPKEEP, storageError } from "./storage_error.ts";
+import type { StorageReport } from "./storage_reports.ts";
+import { batchesOf, findBatch, PART_LIMITS } from "./batch_scan.ts";
+
+/** The id of every log that outlives its node. */
+export const LASTING = "lasting";
+
+/** The size up to which the last batch is kept in memory. */
+const KEPT_BATCH_BYTES = 16_384;
+
+/** What a log needs. */
+export interface BucketLogOptions {
+  /** Identifies the log. It changes when the records were lost: old offsets are invalid then. */
+  readonly id: string;
+  readonly name: BucketName;
+  /** The node that has the log open. */
+  readonly nodeId: NodeId;
+  readonly storage: BucketStorage;
+  /** Where the state of jobs is kept; in memory if absent. */
+  readonly state?: BucketState;
+  /** The largest message that the links of this node take, in bytes. */
+  readonly maxMessageBytes: number;
+  readonly report?: StorageReport;
+}
+
+/**
+ * A part of a log in memory on its way to another node.
+ *
+ * Part of the protocol between nodes: do not rename its fields.
+ */
+export interface LogPart {
+  /** The offset at which the batches begin; the end of the log if there are none. */
+  readonly start: number;
+  readonly batches: readonly StoredBatch[];
+  /** What was committed so far, metadata included. */
+  readonly groups: readonly (readonly [group: string, offset: number])[];
+}
+
+/** Which batches a log is known to have, while the records of other nodes are merged into it. */
+export class KnownBatches {
+  /** The headers of the batches before {@link KnownBatches.end}. */
+  readonly headers: Set<string> = new Set();
+  /** The offset up to which the log was searched. */
+  end = 0;
+}
+
+/** Appends and reads, one call to the storage at a time. */
+export class BucketLog {
+  readonly id: string;
+  readonly state: BucketState;
+  /** Where the log ended when it was opened. */
+  readonly openedEnd: number;
+  /** Notified when records are appended or jobs are due, and when the log is closed. */
+  readonly newRecords: Notifier = new Notifier();
+  /** Notified when a group commits, since that may free space, and when the log is closed. */
+  readonly newCommits: Notifier = new Notifier();
+  readonly #name: BucketName;
+  readonly #nodeId: NodeId;
+  readonly #storage: LockedStorage;
+  readonly #partBytes: number;
+  readonly #report: StorageReport | undefined;
+  readonly #ended = new AbortController();
+  readonly #mutex = new Mutex();
+  /** The commits since the log was opened, if the storage cannot list all. */
+  readonly #seenCommits = new Map<string, number>();
+  #isTakenOver = false;
+  #lastBatch: StoredBatch | undefined = undefined;
+  /** The error for all further calls, once the log is closed or handed over. */
+  #refusal: PulsingError | undefined = undefined;
+  /** The offset up to which the new owner has received the records. */
+  #handedOver = 0;
+
+  constructor({ id, name, nodeId, storage, state, maxMessageBytes, report }: BucketLogOptions) {
+    this.id = id;
+    this.openedEnd = storage.end;
+    this.state = state ?? new BucketState(storage);
+    this.#name = name;
+    this.#nodeId = nodeId;
+    this.#storage = storage;
+    this.#partBytes = maxMessageBytes / 2;
+    this.#report = report;
+  }
+
+  /** Aborts when the log is closed. */
+  get ended(): AbortSignal {
+    return this.#ended.signal;
+  }
+
+  /** Whether the log takes calls: it is neither closed nor handed over. */
+  get isOpen(): boolean {
+    return this.#refusal === undefined;
+  }
+
+  /** The offset of the oldest record; 0 if the storage does not report it. */
+  get start(): number {
+    return this.#storage.upkeep?.start() ?? this.volatile?.start ?? 0;
+  }
+
+  /** What is known to be committed, metadata included. */
+  get commits(): GroupOffsets {
+    return this.#storage.upkeep?.commits() ?? this.volatile?.groups ?? this.#seenCommits;
+  }
+
+  /** Whether {@link BucketLog.upkeep} can be used. */
+  get canDelete(): boolean {
+    return this.#storage.upkeep !== undefined;
+  }
+
+  /** Whether {@link BucketLog.confirm} checks anything. */
+  get canConfirm(): boolean {
+    return this.#storage.confirm !== undefined;
+  }
+
+  /** The offset that the next record gets. */
+  get end(): number {
+    return this.#storage.end;
+  }
+
+  /** See {@link LockedStorage.endedOwner}. */
+  get endedOwner(): NodeId | undefined {
+    return this.#storage.endedOwner;
+  }
+
+  /** See {@link BucketStorage.maxBatchBytes}. */
+  get maxBatchBytes(): number | undefined {
+    return this.#storage.maxBatchBytes;
+  }
+
+  /**
+   * How many unread records would be lost with this node.
+   *
+   * They are only in its memory, and not committed by all groups.
+   */
+  get unread(): number {
+    const { volatile } = this;
+    if (volatile === undefined || !this.isOpen) return 0;
+    const { start, end, groups } = volatile;
+    return end - Math.max(start, this.#handedOver, committedByAll(groups));
+  }
+
+  /** Whether the bucket must be opened again, usually since another node has opened it. */
+  get isTakenOver(): boolean {
+    return this.#isTakenOver;
+  }
+
+  /** How many calls wait for the storage, or are running. */
+  get waiting(): number {
+    return this.#mutex.waiting;
+  }
+
+  /** The storage, if it is a volatile one: a new owner must copy its records. */
+  get volatile(): VolatileStorage | undefined {
+    return isVolatile(this.#storage) ? this.#storage : undefined;
+  }
+
+  /**
+   * Appends a batch.
+   *
+   * @param from Set if the batch may be stored already: the lowest offset at which it can be.
+   * @returns The offset of its first record.
+   */
+  append(bytes: Uint8Array, count: number, from?: number): number | Promise<number> {
+    return this.use(() => {
+      if (from === undefined) return this.#add(bytes, count);
+      return findBatch(this.#storage, bytes, from).then((offset) =>
+        offset ?? this.#add(bytes, count)
+      );
+    });
+  }
+
+  /** Returns the batches from the one that contains an offset on. */
+  read(
+    offset: number,
+    limits: ReadLimits,
+  ): readonly StoredBatch[] | Promise<readonly StoredBatch[]> {
+    return offset >= this.end
+      ? []
+      : this.use(() => this.#storage.read(offset, this.#fitting(limits)));
+  }
+
+  /**
+   * Returns the last batch without asking the storage, if it is small and has an offset. That does not
+   * detect a takeover, so the caller must write before it answers.
+   */
+  lastBatchWith(offset: number): StoredBatch | undefined {
+    const last = this.#lastBatch;
+    const isIn = last && offset >= Math.max(last.offset, this.start) &&
+      offset < last.offset + last.count;
+    return isIn ? last : undefined;
+  }
+
+  /** Announces a batch that was appended within {@link BucketLog.use}. Returns its offset. */
+  noteAppend(offset: number, { count, bytes }: RecordBatch): number {
+    // Only a server is slow to ask. The bytes are copied, since they may be part of a large buffer.
+    const isKept = this.canConfirm && bytes.length <= KEPT_BATCH_BYTES;
+    this.#lastBatch = isKept ? { offset, count, bytes: new Uint8Array(bytes) } : undefined;
+    this.noteWrite();
+    this.newRecords.notify();
+    return offset;
+  }
+
+  /** See {@link BucketStorage.confirm}. */
+  async confirm(): Promise<void> {
+    await this.use((storage) => storage.confirm?.());
+  }
+
+  /** See {@link BucketStorage.takeRequests}. It ends when the log is closed. */
+  takeRequests(handler: RequestHandler): void {
+    const requests = this.ended.aborted ? undefined : this.#storage.takeRequests?.(handler);
+    if (requests) this.ended.addEventListener("abort", () => requests[Symbol.dispose]());
+  }
+
+  /** Makes everything durable that was appended before. */
+  flush(): void | Promise<void> {
+    return this.use(async () => {
+      await this.state.flush();
+      await this.#storage.flush();
+    });
+  }
+
+  /** Stores a number under the name of a group, or of metadata; see `BucketStorage.commit`. */
+  async commit(group: string, offset: number): Promise<void> {
+    await this.use(() => this.#storage.commit(group, offset));
+    this.noteWrite();
+    this.noteCommit(group, offset);
+  }
+
+  /** Notes that the storage has taken a write, which ends a trouble of the queue. */
+  noteWrite(): void {
+    this.#report?.written();
+  }
+
+  /** Announces a commit that was made within {@link BucketLog.use}, or by an earlier owner. */
+  noteCommit(group: string, offset: number): void {
+    if (!this.canDelete) this.#seenCommits.set(group, offset);
+    this.newCommits.notify();
+  }
+
+  /** @throws {PulsingRuntimeError} kind `"unsupported"`: the storage has no upkeep. */
+  upkeep(verb: string): StorageUpkeep {
+    if (this.#storage.upkeep !== undefined) return this.#storage.upkeep;
+    throw storageError(verb, this.#name, NO_UPKEEP);
+  }
+
+  /** Deletes the bucket, if a condition still holds when all earlier calls have ended. */
+  async destroyIf(isFree: () => boolean): Promise<boolean> {
+    return await this.use(async () => {
+      if (!isFree()) return false;
+      try {
+        await this.state.destroy();
+        await this.upkeep("remove").destroy();
+        return true;
+      } finally {
+        this.abandon();
+      }
+    });
+  }
+
+  /** Refuses all further calls, so that the bucket is opened again from what is stored. */
+  abandon(): void {
+    this.#isTakenOver = true;
+    this.#refuse(this.#nodeId);
+  }
+
+  /** The number that was last stored under a name, 0 if none was. */
+  committed(group: string): number | Promise<number> {
+    return this.use(() => this.#storage.committed(group));
+  }
+
+  /** Closes the log after all running calls. Later calls fail with `"not-owner"`. */
+  async close(): Promise<void> {
+    this.#ended.abort();
+    await this.#mutex.run(async () => {
+      this.#refuse(this.#nodeId);
+      const closeStorage = async () => await this.#storage.close();
+      await Promise.all([closeStorage(), this.state.close()]);
+    });
+  }
+
+  /**
+   * Hands records in memory over to another node, one part per call.
+   *
+   * With the last part the log stops taking calls, including those that are already waiting: every
+   * record that was confirmed to a writer must be in the parts.
+   *
+   * @param from The offset up to which the other node has the records.
+   */
+  async handOver(storage: VolatileStorage, to: NodeId, from: number): Promise<LogPart> {
+    return await this.#mutex.run(async () => {
+      this.#handedOver = from;
+      const start = Math.max(from, storage.start);
+      const batches = await storage.read(start, this.#fitting(PART_LIMITS));
+      const last = batches.at(-1);
+      const isLast = last === undefined || last.offset + last.count === storage.end;
+      if (isLast) this.#refuse(to);
+      // If the rest never arrives, new records get its offsets, and must not count as committed.
+      const end = isLast ? Infinity : last.offset + last.count;
+      const groups = new Map(storage.groups);
+      for (const [group, done] of committedOffsets(groups)) groups.set(group, Math.min(done, end));
+      return { start, batches, groups: [...groups] };
+    });
+  }
+
+  /** Takes calls again, after the node that received the log is gone. */
+  resume(): void {
+    this.#refusal = undefined;
+    this.#handedOver = 0; // what that node had received is only here
+  }
+
+  /** Appends a batch of the former owner, which this log continues. */
+  async adopt(batch: StoredBatch): Promise<void> {
+    await this.use(() => this.#adopt(batch));
+  }
+
+  /**
+   * Appends the batches of another node's log that this one does not have.
+   *
+   * Two nodes on different sides of a partition may both have opened a bucket in memory. Both may
+   * have the same older batches, and several nodes may hand them over at once: so comparing and
+   * appending is one call to the storage.
+   *
+   * @param known Belongs to this log. With the same object for the next parts, only what is new in
+   * the log is searched.
+   * @param onAdopt Called right before a batch is appended.
+   */
+  async adoptMissing(
+    batches: readonly StoredBatch[],
+    known: KnownBatches,
+    onAdopt?: (batch: StoredBatch, offset: number) => void,
+  ): Promise<void> {
+    if (batches.length === 0) return;
+    await this.use(async () => {
+      for await (const { bytes } of batchesOf(this.#storage, known.end)) {
+        known.headers.add(headerOf(bytes));
+      }
+      for (const batch of batches) {
+        const header = headerOf(batch.bytes);
+        if (known.headers.has(header)) continue;
+        known.headers.add(header);
+        onAdopt?.(batch, this.end);
+        this.#adopt(batch);
+      }
+      known.end = this.end;
+    });
+  }
+
+  /**
+   * Calls the storage once all earlier calls have ended. Detects a takeover by another node.
+   */
+  use<R>(work: (storage: BucketStorage) => R | Promise<R>): R | Promise<R> {
+    return this.#mutex.run(() => {
+      if (this.#refusal !== undefined) throw this.#refusal;
+      try {
+        const result = work(this.#storage);
+        return result instanceof Promise ? result.catch((error) => this.#failed(error)) : result;
+      } catch (error) {
+        return this.#failed(error);
+      }
+    });
+  }
+
+  /** Refuses all further calls. Those that wait are woken, to look for the bucket elsewhere. */
+  #refuse(nodeId: NodeId): void {
+    this.#refusal = notOwner(this.#name, nodeId);
+    this.newRecords.notify();
+    this.newCommits.notify();
+  }
+
+  #failed(error: unknown): never {
+    if (isPulsingError(error, "not-owner")) this.#isTakenOver = true;
+    this.#report?.failed(error);
+    throw error;
+  }
+
+  #add(bytes: Uint8Array, count: number): number | Promise<number> {
+    const offset = this.#storage.end;
+    const batch = { count, bytes };
+    const added = this.#storage.append(batch);
+    if (added instanceof Promise) return added.then(() => this.noteAppend(offset, batch));
+    return this.noteAppend(offset, batch);
+  }
+
+  #adopt(batch: StoredBatch): void {
+    this.volatile?.adopt(batch);
+    this.newRecords.notify();
+  }
+
+  #fitting({ records, bytes }: ReadLimits): ReadLimits {
+    return { records, bytes: Math.min(bytes, this.#partBytes) };
+  }
+}
+
+/** Whether a storage loses its records when its node ends. */
+export function isVolatile(storage: BucketStorage): storage is VolatileStorage {
+  return "startAt" in storage;
+}

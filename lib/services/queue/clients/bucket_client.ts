@@ -1,0 +1,236 @@
+/** Calls a bucket on the node that owns it, and finds it again when it has moved. */
+
+import type { NodeId } from "../../../base/address.ts";
+import { sleep } from "../../../base/platform/clock.ts";
+import { TurnQuota } from "../../../base/platform/time_slice.ts";
+import { isPulsingError, PulsingTimeoutError } from "../../../base/errors.ts";
+import { effectOfFailedCall } from "../../../base/failed_calls.ts";
+import { actorOn } from "../../hosting/key_owners.ts";
+import { runInBackground } from "../../hosting/run_outside_call.ts";
+import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
+import { untilAborted } from "../../../actors/system/services/waiting.ts";
+import type { Attachment } from "../bucket/open_reply.ts";
+import { bucketActor, type QueueBucket } from "../bucket/bucket.ts";
+import type { BucketName } from "../bucket_name.ts";
+import type { QueueDefinition } from "../definition.ts";
+import { NodeBuckets } from "../bucket/node_buckets.ts";
+import { storageError } from "../storage_error.ts";
+import { backoffMs } from "../../../base/platform/backoff.ts";
+import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
+
+/** The bucket's actor, with its methods. */
+export type BucketProxy = Awaited<ReturnType<typeof QueueBucket.spawn>>;
+
+/** A bucket that was found, with the answer of its actor. */
+export interface FoundBucket extends Attachment {
+  readonly actor: BucketProxy;
+}
+
+/** What an owner of an earlier version may lack. */
+export type BucketFeature = "jobs" | "rateLimit" | "remove";
+
+/** The field with which an owner announces each feature. */
+const FEATURE_FIELDS = {
+  jobs: "hasJobs",
+  rateLimit: "hasRateLimits",
+  remove: "hasJobRemoval",
+} as const;
+
+/** What a handle knows of its queue. */
+export interface KnownQueue {
+  /** What is known of the queue, or requested for it. */
+  readonly definition: QueueDefinition;
+  /** The storage to create the queue in, while `definition` has none. It may have another one. */
+  readonly fallback: QueueDefinition;
+  /**
+   * Adds what a bucket knows of the queue.
+   *
+   * @throws {TypeError | RangeError} The handle requests something else.
+   */
+  learn(definition: QueueDefinition): void;
+}
+
+/** A call to a bucket. */
+export interface BucketCall<R> {
+  /**
+   * Makes the call. It is called again if the bucket has moved.
+   *
+   * @param mayBeDone Whether an earlier try may have done its work.
+   */
+  readonly call: (bucket: FoundBucket, mayBeDone: boolean) => Promise<R>;
+  /** Describes the call, for the error when its time is over. */
+  readonly operation: string;
+  /** How long to look for the bucket, in milliseconds. */
+  readonly timeoutMs: number;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/**
+ * The first wait between two tries. It doubles with each try.
+ *
+ * A bucket moves within milliseconds. It takes longer to notice that its owner is dead.
+ */
+const FIRST_RETRY_MS = 5;
+
+/** The longest wait between two tries. */
+const LAST_RETRY_MS = 250;
+
+/**
+ * How long to wait for a storage that a process outside of the cluster has open.
+ *
+ * A program that is restarted may overlap with its old process for a moment. A member gets the
+ * whole timeout: it hands the bucket over, or is declared dead.
+ */
+const NON_MEMBER_MS = 5_000;
+
+/**
+ * How many calls may begin in one turn of the event loop, if a queue has more buckets than this.
+ */
+export const CALLS_PER_TURN = 64;
+
+/** Limits the calls to buckets in each turn of the event loop, for all clients of a system. */
+class CallQuota extends TurnQuota {
+  constructor({ clock }: ServiceHost) {
+    super(clock, CALLS_PER_TURN);
+  }
+}
+
+/** Calls one bucket, wherever it is. */
+export class BucketClient {
+  readonly name: BucketName;
+  readonly #host: ServiceHost;
+  readonly #queue: KnownQueue;
+  #bucket: FoundBucket | undefined = undefined;
+  #finding: Promise<FoundBucket> | undefined = undefined;
+  /** The last generation of the bucket that an owner has reported, and how often it has changed. */
+  #generation: number | undefined = undefined;
+  #removals = 0;
+
+  constructor(host: ServiceHost, name: BucketName, queue: KnownQueue) {
+    this.#host = host;
+    this.name = name;
+    this.#queue = queue;
+  }
+
+  /** Looks for the bucket again at the next call, and asks again what the queue is. */
+  forget(bucket: FoundBucket | undefined = this.#bucket): void {
+    if (this.#bucket === bucket) this.#bucket = undefined;
+  }
+
+  /**
+   * Calls the bucket, and tries again until it is found.
+   *
+   * @throws {PulsingTimeoutError} The bucket was not found in time; the last error is the `cause`.
+   * @throws {PulsingRuntimeError} The storage cannot be opened, for example kind
+   * `"storage-in-use"`.
+   * @throws Errors of the call itself.
+   */
+  async run<R>({ call, operation, timeoutMs, signal }: BucketCall<R>): Promise<R> {
+    const { clock, ended } = this.#host;
+    const turn = this.turn();
+    if (turn !== undefined) await turn;
+    // The signals are combined only for a wait: most calls have none, and combining is expensive.
+    const either = () => signal === undefined ? ended : AbortSignal.any([signal, ended]);
+    const deadline = clock.now() + timeoutMs;
+    let heldSince: number | undefined;
+    let hint: NodeId | undefined;
+    let mayBeDone = false;
+    for (let failures = 0;; failures++) {
+      const waitMs = backoffMs(FIRST_RETRY_MS, LAST_RETRY_MS, failures);
+      signal?.throwIfAborted();
+      ended.throwIfAborted();
+      let bucket: FoundBucket | undefined;
+      try {
+        bucket = this.#bucket ?? await untilAborted(this.#find(hint), either());
+        return await call(bucket, mayBeDone);
+      } catch (error) {
+        // While the bucket is not open anywhere, any retryable error may be temporary.
+        const canWait = bucket === undefined && isPulsingError(error) && error.retryable;
+        const effect = effectOfFailedCall(error) ?? (canWait ? "not-done" : undefined);
+        if (effect === undefined) throw error;
+        let until = deadline;
+        if (this.#isHeldByNonMember(error)) {
+          // The shorter wait applies only to this error: a later outage gets the whole timeout.
+          heldSince ??= clock.now();
+          until = Math.min(deadline, heldSince + NON_MEMBER_MS);
+        }
+        this.forget(bucket);
+        mayBeDone ||= bucket !== undefined && effect === "maybe-done";
+        hint = hint === undefined && isPulsingError(error, "not-owner") ? error.nodeId : undefined;
+        if (clock.now() + waitMs > until) throw finalError(error, operation, timeoutMs);
+      }
+      if (hint === undefined) await sleep(clock, waitMs, either());
+    }
+  }
+
+  /**
+   * Calls a method that versions without a feature do not have.
+   *
+   * @throws {PulsingRuntimeError} kind `"unsupported"`, retryable: the owner is of such a version.
+   */
+  runNew<R>(
+    verb: string,
+    call: (actor: BucketProxy) => Promise<R>,
+    signal?: AbortSignal,
+    feature?: BucketFeature,
+  ): Promise<R> {
+    return this.run({
+      call: (bucket) => call(this.withJobs(verb, bucket, feature)),
+      operation: `${verb} bucket ${this.name.bucketId} of queue "${this.name.queue}"`,
+      timeoutMs: DEFAULT_TIMEOUT_MS,
+      signal,
+    });
+  }
+
+  /** The actor of a bucket; throws as {@link BucketClient.runNew} does. */
+  withJobs(verb: string, bucket: FoundBucket, feature: BucketFeature = "jobs"): BucketProxy {
+    if (bucket[FEATURE_FIELDS[feature]]) return bucket.actor;
+    this.forget(bucket); // the bucket may have a newer owner next time
+    const state = `its owner is too old for ${feature}, upgrade all nodes`;
+    throw storageError(verb, this.name, { kind: "unsupported", retryable: true, state });
+  }
+
+  /**
+   * Resolves when one more call may begin or be cancelled; `undefined` if it may at once.
+   *
+   * Calling thousands of buckets at once would hold the event loop for hundreds of milliseconds.
+   */
+  turn(): Promise<void> | undefined {
+    if ((this.#queue.definition.numBuckets ?? 0) <= CALLS_PER_TURN) return undefined;
+    return this.#host.service(CallQuota).step();
+  }
+
+  #isHeldByNonMember(error: unknown): boolean {
+    if (!isPulsingError(error, "storage-in-use") || error.nodeId === undefined) return false;
+    return this.#host.members().every(({ nodeId }) => nodeId !== error.nodeId);
+  }
+
+  #find(hint: NodeId | undefined): Promise<FoundBucket> {
+    this.#finding ??= runInBackground(() => this.#attach(hint)).finally(() => {
+      this.#finding = undefined;
+    });
+    return this.#finding;
+  }
+
+  async #attach(hint: NodeId | undefined): Promise<FoundBucket> {
+    const owner = hint ?? this.#host.service(NodeBuckets).ownerOf(this.name);
+    const actor = await actorOn(this.#host, owner, bucketActor(this.name));
+    const attachment = await actor.$with({ timeoutMs: DEFAULT_TIMEOUT_MS }).attach(
+      { ...this.#queue.fallback, ...this.#queue.definition },
+    );
+    this.#queue.learn(attachment.definition);
+    const { logId, generation = this.#generation } = attachment;
+    if (generation !== (this.#generation ?? generation)) this.#removals++;
+    this.#generation = generation;
+    this.#bucket = { ...attachment, logId: `${logId} ${this.#removals}`, actor };
+    return this.#bucket;
+  }
+}
+
+/** The error when the time is over: why the storage cannot be opened, or else a timeout. */
+function finalError(cause: unknown, operation: string, timeoutMs: number): unknown {
+  if (effectOfFailedCall(cause) === undefined && !isPulsingError(cause, "timeout")) return cause;
+  const error = new PulsingTimeoutError(operation, timeoutMs);
+  Object.defineProperty(error, "cause", { value: cause, configurable: true, writable: true });
+  return error;
+}

@@ -1,0 +1,224 @@
+/** The position of one reader in one bucket, with the records that it has prefetched. */
+
+import { PulsingRuntimeError } from "../../../base/errors.ts";
+import { MAX_FETCHED_BYTES, MAX_FETCHED_RECORDS } from "../../../base/fixed_limits.ts";
+import { runInBackground } from "../../hosting/run_outside_call.ts";
+import { readRecords } from "../../hosting/encoded_records.ts";
+import { HEADER_BYTES } from "../batch_header.ts";
+import { ONE_BATCH } from "../batch_scan.ts";
+import { LASTING } from "../bucket_log.ts";
+import type { BucketClient, FoundBucket } from "./bucket_client.ts";
+import { ReadTrail } from "./read_trail.ts";
+import type { ReadLimits, StoredBatch } from "../storage.ts";
+
+const FETCH_LIMITS: ReadLimits = { records: MAX_FETCHED_RECORDS, bytes: MAX_FETCHED_BYTES };
+
+/** How to ask the bucket for records. */
+export interface Fetch {
+  /** Whether to wait for a record if there is none. */
+  readonly wait: boolean;
+  /** How long to look for the bucket, in milliseconds. */
+  readonly timeoutMs: number;
+  readonly signal?: AbortSignal;
+}
+
+/** Decoded records with consecutive offsets. */
+interface Run {
+  /** The offset of the first record. */
+  readonly offset: number;
+  readonly records: readonly unknown[];
+}
+
+/** Reads one bucket in its order. */
+export class BucketCursor {
+  /** Called when records were fetched. */
+  onFilled: (() => void) | undefined = undefined;
+  /** How many times it has gone back because the log had lost records. */
+  rewinds = 0;
+  readonly #client: BucketClient;
+  readonly #trail = new ReadTrail();
+  /** The bucket for which the position is known to be valid. */
+  #checked: FoundBucket | undefined = undefined;
+  /** The offset of the next record to give out. */
+  #offset: number;
+  /** The offset behind the last fetched record. */
+  #fetched: number;
+  /** Counts the seeks: the answer to a fetch from before the last one is ignored. */
+  #moves = 0;
+  #logId: string | undefined = undefined;
+  /** Fetched batches that are not decoded yet, and the offset of the next record to decode. */
+  #batches: StoredBatch[] = [];
+  #encoded: number;
+  #runs: Run[] = [];
+  /** The index of the next record in the first run. */
+  #next = 0;
+  /** How many records are decoded, but not given out. */
+  #ready = 0;
+  #available = 0;
+  #polling: Promise<void> | undefined = undefined;
+
+  constructor(client: BucketClient, offset = 0) {
+    this.#client = client;
+    this.#offset = offset;
+    this.#fetched = offset;
+    this.#encoded = offset;
+  }
+
+  get bucketId(): number {
+    return this.#client.name.bucketId;
+  }
+
+  /** The offset of the next record to give out. */
+  get offset(): number {
+    return this.#offset;
+  }
+
+  /** How many records are fetched, but not given out. */
+  get available(): number {
+    return this.#available;
+  }
+
+  /** Continues with the record at an offset. */
+  seek(offset: number): void {
+    this.#trail.cut(offset);
+    this.#moves++;
+    this.#polling = undefined;
+    this.#offset = offset;
+    this.#fetched = offset;
+    this.#encoded = offset;
+    this.#batches = [];
+    this.#runs = [];
+    this.#next = 0;
+    this.#ready = 0;
+    this.#available = 0;
+  }
+
+  /**
+   * Decodes the next records, so that {@link BucketCursor.take} cannot fail.
+   *
+   * @throws {PulsingRuntimeError} kind `"not-decodable"`: the next record is damaged, or contains
+   * types that this program does not have. The cursor stays in front of it.
+   */
+  prepare(count: number): void {
+    let [batch] = this.#batches;
+    while (this.#ready < count && batch !== undefined && this.#decode(batch)) {
+      [batch] = this.#batches;
+    }
+  }
+
+  /** Gives out prepared records. Fewer than `count` if one of them cannot be decoded. */
+  take(count: number): unknown[] {
+    const taken: unknown[] = [];
+    for (let [run] = this.#runs; run !== undefined && taken.length < count; [run] = this.#runs) {
+      const { offset, records } = run;
+      const end = Math.min(records.length, this.#next + count - taken.length);
+      for (; this.#next < end; this.#next++) taken.push(records[this.#next]);
+      this.#offset = offset + end;
+      if (end < records.length) break;
+      this.#runs.shift();
+      this.#next = 0;
+    }
+    this.#ready -= taken.length;
+    this.#available -= taken.length;
+    return taken;
+  }
+
+  /** Fetches the records that the bucket has now. Calls at the same time share one request. */
+  poll(options: Omit<Fetch, "wait">): Promise<void> {
+    if (this.#polling !== undefined) return this.#polling;
+    const fetch = () => this.fetch({ ...options, wait: false });
+    const polling: Promise<void> = runInBackground(fetch).finally(() => {
+      if (this.#polling === polling) this.#polling = undefined;
+    });
+    this.#polling = polling;
+    return polling;
+  }
+
+  /** Fetches the next records from the bucket. */
+  async fetch({ wait, timeoutMs, signal }: Fetch): Promise<void> {
+    const { queue, bucketId } = this.#client.name;
+    await this.#client.run({
+      call: async (bucket) => {
+        if (bucket !== this.#checked) await this.follow(bucket);
+        const moves = this.#moves;
+        const actor = signal === undefined ? bucket.actor : bucket.actor.$with({ signal });
+        const batches = await actor.read(this.#fetched, FETCH_LIMITS, wait, bucket.opening);
+        if (moves === this.#moves) this.#accept(batches);
+      },
+      operation: `read bucket ${bucketId} of queue "${queue}"`,
+      timeoutMs,
+      signal,
+    });
+  }
+
+  /**
+   * Checks the position at a bucket that was found anew. It starts over if the log is another one, and
+   * goes back to where the log has lost records.
+   */
+  async follow(bucket: FoundBucket): Promise<void> {
+    const { logId, actor, opening, end, openedEnd } = bucket;
+    if (this.#logId !== undefined && this.#logId !== logId) this.seek(0);
+    this.#logId = logId;
+    const batchAt = async (offset: number) =>
+      (await actor.read(offset, ONE_BATCH, false, opening))[0];
+    while (logId.startsWith(LASTING) && bucket !== this.#checked) {
+      const moves = this.#moves;
+      const lostFrom = await this.#trail.lostFrom({ end, openedEnd, batchAt });
+      if (moves !== this.#moves) continue;
+      if (lostFrom === undefined) break;
+      this.rewind(Math.min(lostFrom, this.#offset));
+    }
+    this.#checked = bucket;
+  }
+
+  /** Goes back to an offset, because the log has lost what came after it. */
+  rewind(offset: number): void {
+    this.rewinds++;
+    this.seek(offset);
+  }
+
+  /** Adds fetched batches. Fetches at the same time may return the same ones, which are ignored. */
+  #accept(batches: readonly StoredBatch[]): void {
+    for (const batch of batches) {
+      const end = batch.offset + batch.count;
+      if (end <= this.#fetched) continue;
+      this.#batches.push(batch);
+      this.#trail.add(batch);
+      this.#available += end - Math.max(batch.offset, this.#fetched);
+      this.#fetched = end;
+      this.onFilled?.();
+    }
+  }
+
+  /**
+   * Decodes a batch.
+   *
+   * @returns `false` if one of its records is damaged. The batch stays, and fails when that is
+   * next.
+   */
+  #decode(batch: StoredBatch): boolean {
+    const offset = Math.max(this.#encoded, batch.offset); // the bucket may have deleted records
+    const records: unknown[] = [];
+    let isWhole = false;
+    try {
+      readRecords(batch.bytes, HEADER_BYTES, offset - batch.offset, records);
+      this.#batches.shift();
+      isWhole = true;
+    } catch (error) {
+      if (this.#ready + records.length === 0) throw this.#undecodable(offset, error);
+    }
+    if (records.length > 0) this.#runs.push({ offset, records });
+    this.#ready += records.length;
+    this.#encoded = offset + records.length;
+    return isWhole;
+  }
+
+  #undecodable(offset: number, cause: unknown): PulsingRuntimeError {
+    const { queue, bucketId } = this.#client.name;
+    return new PulsingRuntimeError(
+      `Cannot decode record ${offset} of bucket ${bucketId} of queue "${queue}": ` +
+        `it is damaged or has unknown types, skip it with setOffset(${offset + 1}, ${bucketId})`,
+      { kind: "not-decodable", cause },
+    );
+  }
+}

@@ -1,0 +1,14 @@
+/** The part of a reader that takes records as jobs. */
+
+import type { TakenRecord } from "../../../base/contracts/jobs.ts";
+import type { QueueGetOptions } from "../../../base/contracts/queue_options.ts";
+
+/** Holds the leases of one reader. */
+export interface JobTaker<T> {
+  /** See `QueueReader.take`. The options are checked already. */
+  take(options: QueueGetOptions): Promise<TakenRecord<T>[]>;
+  /** Gives back the records that have no outcome yet. */
+  giveBack(): void;
+  /** Gives them back, and ends all waits. */
+  close(): Promise<void>;
+}

@@ -1,0 +1,233 @@
+/** What writers and readers of a queue have in common. */
+
+import { isPulsingError, PulsingActorError, PulsingRuntimeError } from "../../../base/errors.ts";
+import type { QueueRetention, QueueWaitOptions } from "../../../base/contracts/queue_options.ts";
+import type { QueueStats } from "../../../base/contracts/queues.ts";
+import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
+import { WAIT_OPTIONS } from "../../../actors/system/services/waiting.ts";
+import {
+  hasServer,
+  isSameAddress,
+  knowsOptions,
+  queueStorageOf,
+  withStorageFolder,
+} from "../backend_loading.ts";
+import { NodeBuckets } from "../bucket/node_buckets.ts";
+import { BucketClient, type FoundBucket, type KnownQueue } from "./bucket_client.ts";
+import {
+  checkAgreement,
+  isEnoughToOpen,
+  type QueueDefinition,
+  withMissing,
+} from "../definition.ts";
+import { checkOptions } from "../../../base/options.ts";
+import { withPlainOptions } from "../../../base/contracts/storage_options.ts";
+import { OwnOptions } from "../own_options.ts";
+import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
+import { queueStatsOf } from "./queue_stats.ts";
+
+/** A queue, as one writer or reader knows it. */
+export class QueueHandle implements KnownQueue {
+  readonly queue: string;
+  fallback: QueueDefinition = {};
+  readonly #host: ServiceHost;
+  readonly #clients: BucketClient[] = [];
+  #definition: QueueDefinition;
+  /** What was requested, with its functions, until the queue is first opened. */
+  #requested: QueueDefinition | undefined;
+
+  /** @param requested What the writer or reader requests for the queue. */
+  constructor(host: ServiceHost, queue: string, requested: QueueDefinition) {
+    this.#host = host;
+    this.queue = queue;
+    this.#definition = withPlainOptions(requested);
+    this.#requested = requested;
+  }
+
+  /** Opens a queue. A new one gets the storage of the system, unless the request names one. */
+  static async open(
+    host: ServiceHost,
+    queue: string,
+    { requested, signal }: { requested: QueueDefinition; signal: AbortSignal | undefined },
+  ): Promise<QueueHandle> {
+    const handle = new QueueHandle(host, queue, await withStorageFolder(requested, host));
+    const mayHaveStorage = host.storage !== undefined || host.cluster.isVisitor;
+    if (mayHaveStorage && requested.backend === undefined) {
+      await handle.#fallBackOnStorage(signal);
+    }
+    await handle.open(signal);
+    return handle;
+  }
+
+  get definition(): QueueDefinition {
+    return this.#definition;
+  }
+
+  learn(definition: QueueDefinition): void {
+    checkAgreement(this.queue, definition, this.#definition);
+    this.#definition = withMissing(definition, this.#definition);
+    this.fallback = {};
+  }
+
+  /** The client of a bucket. */
+  bucket(bucketId: number): BucketClient {
+    const name = { queue: this.queue, bucketId };
+    this.#clients[bucketId] ??= new BucketClient(this.#host, name, this);
+    return this.#clients[bucketId];
+  }
+
+  /** Opens bucket 0, which knows the definition of the queue as soon as any node does. */
+  async open(signal?: AbortSignal): Promise<FoundBucket> {
+    const call = (bucket: FoundBucket) => Promise.resolve(bucket);
+    const operation = `open queue "${this.queue}"`;
+    const requested = this.#requested ?? {};
+    this.#requested = undefined;
+    const own = this.#host.service(OwnOptions);
+    const undo = own.set(this.queue, requested);
+    try {
+      const timeoutMs = DEFAULT_TIMEOUT_MS;
+      const bucket = await this.bucket(0).run({ call, operation, timeoutMs, signal });
+      await own.check(this.queue, bucket.definition, requested);
+      if (requested.backendOptions) this.#host.service(NodeBuckets).useOwnOptions(this.queue);
+      return bucket;
+    } catch (error) {
+      undo();
+      throw asMisuse(error);
+    }
+  }
+
+  /** Waits until the number of buckets is known, see `Bucket.defined`. */
+  async defined(signal: AbortSignal): Promise<void> {
+    while (this.#definition.numBuckets === undefined && !signal.aborted) {
+      await this.bucket(0).run({
+        call: ({ actor }) => actor.$with({ signal }).defined(),
+        operation: `wait for queue "${this.queue}"`,
+        timeoutMs: Infinity,
+        signal,
+      });
+      this.bucket(0).forget();
+      await this.open(signal);
+    }
+  }
+
+  /** Calls all buckets at the same time. Fails with the first call that fails. */
+  async each<R>(
+    operation: string,
+    call: (bucket: FoundBucket) => Promise<R>,
+    { timeoutMs = DEFAULT_TIMEOUT_MS, signal }: QueueWaitOptions = {},
+  ): Promise<R[]> {
+    const { numBuckets = 0 } = this.#definition;
+    const all = Array.from({ length: numBuckets }, (_, bucketId) => {
+      return this.bucket(bucketId).run({ call, operation, timeoutMs, signal });
+    });
+    return await Promise.all(all);
+  }
+
+  /** Statistics of the queue and all its buckets. */
+  async stats(options: QueueWaitOptions = {}): Promise<QueueStats> {
+    checkOptions("stats", options, WAIT_OPTIONS);
+    const { signal, timeoutMs = DEFAULT_TIMEOUT_MS } = options;
+    const operation = `read the stats of queue "${this.queue}"`;
+    const call = ({ actor }: FoundBucket) => actor.$with({ signal, timeoutMs }).stats();
+    const all = await this.each(operation, call, { signal, timeoutMs });
+    return queueStatsOf(this.queue, this.#definition, all);
+  }
+
+  /** The number of buckets, asked for again if it is not known; 0 before the first writer. */
+  async countBuckets(): Promise<number> {
+    if (this.#definition.numBuckets === undefined) {
+      this.bucket(0).forget();
+      await this.open();
+    }
+    return this.#definition.numBuckets ?? 0;
+  }
+
+  /** Replaces the retention of all buckets. */
+  async retain(retention: QueueRetention, signal?: AbortSignal): Promise<void> {
+    await Promise.all(Array.from({ length: this.#definition.numBuckets ?? 0 }, (_, bucketId) => {
+      return this.bucket(bucketId).runNew(
+        "set the retention of",
+        (actor) => actor.retain(retention),
+        signal,
+      ).catch((error) => {
+        if (!isPulsingError(error, "unsupported") || !error.retryable) throw error;
+        // The bucket's owner is too old. The next one gets the retention with the definition.
+      });
+    }));
+    this.learn({ retention });
+  }
+
+  /** Asks for the queue first, so that an existing one gets none of the options of `storage`. */
+  async #fallBackOnStorage(signal: AbortSignal | undefined): Promise<void> {
+    const probe = new QueueHandle(this.#host, this.queue, {});
+    const { definition: existing } = await probe.open(signal);
+    const storage = this.#host.cluster.isVisitor
+      ? await this.#storageOfMembers(probe.bucket(0), existing, signal)
+      : await queueStorageOf(this.#host);
+    const fallback = existing.backend === undefined ? storage ?? {} : existing;
+    const { backendOptions } = this.#definition;
+    if (backendOptions !== undefined) {
+      if (!await knowsOptions(storage?.backend ?? "memory", backendOptions)) return;
+      if (fallback.hasSystemStorage && hasServer(fallback.backend)) {
+        // A node of 0.4.0 would look for the server in the queue's own options alone.
+        if (existing.backend === undefined && hasOldMember(this.#host)) return;
+        await this.#completeOptions(fallback);
+      }
+    }
+    this.fallback = fallback;
+    // Memory would refuse "always", and code that asks for it must run in tests too.
+    if (storage?.backend === "memory") {
+      this.#definition = { ...this.#definition, durability: "flush" };
+    }
+  }
+
+  /** Adds the way to a queue's server to the requested `backendOptions`, unless they name one. */
+  async #completeOptions(queue: QueueDefinition): Promise<void> {
+    const { backendOptions: own = {} } = this.#requested ?? {};
+    if ((own["url"] ?? own["servers"]) !== undefined) return;
+    const { storage = {} } = this.#host;
+    const backendOptions = {
+      ...queue.backendOptions,
+      ...await isSameAddress(storage, queue) ? storage.backendOptions : {},
+      ...Object.fromEntries(Object.entries(own).filter(([, value]) => value !== undefined)),
+    };
+    this.#requested = { ...this.#requested, backendOptions };
+    this.#definition = withPlainOptions(this.#definition, backendOptions);
+  }
+
+  /** The storage of the node that owns a bucket, or else that of the visitor. */
+  async #storageOfMembers(
+    bucket: BucketClient,
+    existing: QueueDefinition,
+    signal: AbortSignal | undefined,
+  ): Promise<QueueDefinition | undefined> {
+    // A queue that exists tells the storage itself, also on members that are too old to be asked.
+    if (existing.backend !== undefined) return existing.hasSystemStorage ? existing : undefined;
+    const own = await queueStorageOf(this.#host);
+    try {
+      const call = ({ actor }: FoundBucket) => actor.$with({ signal }).systemStorage();
+      const operation = `open queue "${this.queue}"`;
+      return await bucket.run({ call, operation, timeoutMs: DEFAULT_TIMEOUT_MS, signal }) ?? own;
+    } catch (error) {
+      if (!isPulsingError(error, "method-not-found")) throw error;
+      if (own !== undefined || !isEnoughToOpen(this.#definition)) return own;
+      throw new PulsingRuntimeError(
+        `Cannot create queue "${this.queue}" from a visitor: a member is too old to tell its ` +
+          'storage, upgrade all nodes, open the queue on a member first, or set "backend"',
+        { kind: "unsupported" },
+      );
+    }
+  }
+}
+
+function hasOldMember(host: ServiceHost): boolean {
+  return host.cluster.reachable().some((member) => host.isOlder(member));
+}
+
+/** Turns a bucket's error about options back into the `TypeError` or `RangeError` that it threw. */
+function asMisuse(error: unknown): unknown {
+  if (!(error instanceof PulsingActorError)) return error;
+  const { message, errorName } = error;
+  if (errorName === "TypeError") return new TypeError(message, { cause: error });
+  return errorName === "RangeError" ? new RangeError(message, { cause: error }) : error;
+}

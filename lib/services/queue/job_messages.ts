@@ -1,0 +1,197 @@
+/**
+ * What writers and workers tell a bucket about jobs, and what it answers.
+ *
+ * Part of the protocol between nodes: do not rename the fields.
+ *
+ * @module
+ */
+
+import type { JobFailure, RateLimit } from "../../base/contracts/jobs.ts";
+import type { NewestQuery } from "./dead_letter_order.ts";
+
+/** What a `put` says about its records. */
+export interface PutLabel {
+  readonly jobId?: string | undefined;
+  readonly delayMs?: number | undefined;
+  readonly traceparent?: string | undefined;
+}
+
+/** A label with the place of its records in a batch. Either all records have an id, or none. */
+export interface BatchLabel extends PutLabel {
+  readonly index: number;
+  readonly count: number;
+}
+
+/** A request that can be repeated: with the same `serial` it has no further effect. */
+export interface HolderRequest {
+  readonly group: string;
+  /** The random id of a worker or reader. */
+  readonly holder: string;
+  readonly serial: number;
+}
+
+/** Asks for jobs. */
+export interface TakeRequest extends HolderRequest {
+  readonly limit: number;
+  readonly attempts: number;
+  readonly leaseMs: number;
+  /** Whether the holder can run a job alone; see {@link LeasedJob.isReserved}. */
+  readonly canReserve?: boolean;
+  /** How many jobs to prefetch; see {@link LeasedJob.isAhead}. Owners before 0.2.0 give none. */
+  readonly ahead?: number;
+  /** A report to store in the same write. Owners before 0.2.0 ignore it. */
+  readonly report?: ReportRequest | undefined;
+}
+
+/** A record with its label. */
+export interface JobRecord {
+  readonly offset: number;
+  /** The encoded record, with its length before it. */
+  readonly bytes: Uint8Array;
+  readonly putAt: number | undefined;
+  readonly jobId?: string | undefined;
+  readonly traceparent?: string | undefined;
+}
+
+/** A job for which the holder has got a lease. */
+export interface LeasedJob extends JobRecord {
+  readonly attempt: number;
+  /**
+   * The job must run alone: it may have killed its last worker, and this is its last attempt. The
+   * attempt counts only after a report names it as `begun`.
+   */
+  readonly isReserved?: true | undefined;
+  /**
+   * The job is prefetched: it is beyond the `limit` of the request. If the holder stops renewing it
+   * before it has reported the job as `begun`, the attempt does not count.
+   */
+  readonly isAhead?: true | undefined;
+}
+
+/** The answer to a {@link TakeRequest}. */
+export interface TakeReply {
+  readonly jobs: readonly LeasedJob[];
+  /** Whether to ask again. If not, the bucket tells the holder when it has jobs. */
+  readonly hasMore: boolean;
+  /** The answer to the report of the request. */
+  readonly report?: ReportReply | undefined;
+  /** Absent if the owner is older than 0.2.0, and ignores the delay of an unused lease. */
+  readonly canPostpone?: true;
+}
+
+/** Names a lease of a holder: the job, and the request that took it. */
+export type LeaseName = readonly [offset: number, serial: number];
+
+/** How a lease ends. */
+export type JobOutcome =
+  | { readonly kind: "done" }
+  | {
+    readonly kind: "retry";
+    readonly delayMs: number;
+    readonly error: JobFailure;
+    /** The job did not end by itself: its lease ran out, or its holder gave it back. */
+    readonly isInterrupted?: true;
+  }
+  | { readonly kind: "fail"; readonly error: JobFailure }
+  /** The attempt does not count: the job has not begun, or is postponed. */
+  | { readonly kind: "unused"; readonly delayMs?: number };
+
+/** Ends some leases, and renews others. */
+export interface ReportRequest extends HolderRequest {
+  readonly outcomes: readonly (readonly [LeaseName, JobOutcome])[];
+  readonly renewals: readonly LeaseName[];
+  /** Reserved or prefetched jobs that have begun, so that their attempts count. */
+  readonly begun?: readonly LeaseName[];
+}
+
+/** The leases that had ended before, as indexes into `outcomes` and into `renewals`. */
+export interface ReportReply {
+  readonly refused: readonly number[];
+  readonly lost: readonly number[];
+}
+
+/** Asks bucket 0 for the permission to start jobs, and ends the holder's last permit. */
+export interface PermitRequest extends HolderRequest, RateLimit {
+  /** How many jobs were started with the permit of the request before. */
+  readonly used: number;
+  readonly wanted: number;
+  /** How long after its time the holder may use a permit. */
+  readonly validMs: number;
+  /** The `book` of the last answer that the holder has got. */
+  readonly book: string | undefined;
+}
+
+/** The answer to a {@link PermitRequest}. */
+export interface PermitReply {
+  /** How many jobs may start. */
+  readonly count: number;
+  /** When they may start, or else when to ask again. */
+  readonly afterMs: number;
+  /** Changes when the list of starts was lost. */
+  readonly book: string;
+}
+
+/** Removes a job that no group has begun. */
+export interface RemoveRequest {
+  readonly jobId: string;
+  /** A random id, so that a repeated request gets the same answer. */
+  readonly removal: string;
+}
+
+/** Asks for one page of dead letters. */
+export interface DeadRequest {
+  readonly action: "list" | "retry" | "remove";
+  readonly group: string;
+  readonly jobId?: string | undefined;
+  /** The `next` of the page before. */
+  readonly from?: string | undefined;
+  /** Lists only the newest letters of the page. An older owner ignores it, and lists them all. */
+  readonly newest?: NewestQuery | undefined;
+}
+
+/** A dead letter without its record. */
+export interface DeadRow {
+  readonly offset: number;
+  readonly jobId: string;
+  readonly putAt: number | undefined;
+  readonly error: JobFailure;
+  readonly attempts: number;
+  readonly failedAt: number;
+}
+
+/** The answer to a {@link DeadRequest}. */
+export interface DeadReply {
+  /** Empty unless they were to be listed. */
+  readonly letters: readonly (DeadRow & JobRecord)[];
+  readonly count: number;
+  /** Where the next page begins, if there may be one. */
+  readonly next: string | undefined;
+}
+
+/** The outcome of an attempt whose lease was not renewed. */
+export const LEASE_LOST: JobOutcome = {
+  kind: "retry",
+  delayMs: 0,
+  isInterrupted: true,
+  error: { name: "LeaseLost", message: "the worker did not renew its lease in time" },
+};
+
+/** At most what the numbers, the trace and the names of fields take for one job in a message. */
+const FIELD_BYTES = 256;
+
+/** An upper bound for the size of a job, a dead letter or an outcome in a message. */
+export function messageBytesOf(
+  { bytes, jobId = "" }: Partial<JobRecord>,
+  { name = "", message = "", code = "", stack = "", cause }: Partial<JobFailure> = {},
+): number {
+  const own = (bytes?.length ?? 0) + 3 * (jobId + name + message + code + stack).length;
+  return FIELD_BYTES + own + (cause === undefined ? 0 : messageBytesOf({}, cause));
+}
+
+/** The id of a job, which is its place if it was put without one. */
+export function jobIdOf(
+  bucketId: number,
+  { jobId, offset }: Pick<JobRecord, "jobId" | "offset">,
+): string {
+  return jobId ?? `${bucketId}:${offset}`;
+}

@@ -1,0 +1,292 @@
+/** The jobs of one bucket, for all its groups. */
+
+import { isPulsingError } from "../../../base/errors.ts";
+import { MAX_FETCHED_BYTES, MAX_JOB_STATE_BYTES } from "../../../base/fixed_limits.ts";
+import { NodeHolds } from "../../../actors/system/holds/node_holds.ts";
+import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
+import type { Timer } from "../../../base/platform/clock.ts";
+import type { BucketLog } from "../bucket_log.ts";
+import type { BucketName } from "../bucket_name.ts";
+import { committedByAll, groupsIn } from "../group_offsets.ts";
+import type { BatchLabel, DeadReply, DeadRequest, RemoveRequest } from "../job_messages.ts";
+import { HAS_STATE } from "../state/bucket_state.ts";
+import { LoggedTable } from "../state/logged_table.ts";
+import { type Changes, textKey } from "../state/typed_rows.ts";
+import type { BucketStorage, RecordBatch } from "../storage.ts";
+import { storageError, type StorageFailure } from "../storage_error.ts";
+import { deadPage } from "./dead_letter_requests.ts";
+import { deletedOffsetOf, notesBefore, withNotes } from "./deleted_batch_headers.ts";
+import { type DropCount, DroppedJobs } from "./dropped_jobs.ts";
+import { backlogOf, type GroupJobCounts } from "./group_job_counts.ts";
+import { GroupJobs } from "./group_jobs.ts";
+import { GroupRows, progressRows } from "./group_rows.ts";
+import { removeJob } from "./job_removal.ts";
+import { type JobStore, writeState } from "./job_store.ts";
+import { putLabelled, undoUnfinishedPut } from "./labelled_put.ts";
+import { Labels, NEVER } from "./labels.ts";
+
+/** How many rows of each kind one cleanup deletes. */
+const TIDY_ROWS = 1_024;
+
+/** How long after a change the cleanup runs. */
+const TIDY_MS = 1_000;
+
+/** How long deleted dead letters may stay in a logged table. Erasing them writes all its rows. */
+const ERASE_MS = 15_000;
+
+/** Above this size of the state in memory, traces are not stored: they must never fill it. */
+const MAX_TRACED_BYTES = MAX_JOB_STATE_BYTES / 16;
+
+const STATE_FULL: StorageFailure = {
+  kind: "limit-exceeded",
+  retryable: true,
+  state:
+    `the ids, delays and dead letters of its jobs take more than ${MAX_JOB_STATE_BYTES} bytes, ` +
+    'remove dead letters or set "retention"',
+};
+
+/** Opens the state of jobs when it is first needed. Valid as long as the same log is open. */
+export class BucketJobs implements Disposable {
+  readonly #name: BucketName;
+  readonly #log: BucketLog;
+  readonly #host: ServiceHost;
+  readonly #groups = new Map<string, GroupJobs>();
+  readonly #dropped: DropCount;
+  #store: JobStore | undefined = undefined;
+  #tidying: Timer | undefined = undefined;
+  #erasing: Timer | undefined = undefined;
+  #isEnded = false;
+
+  constructor(name: BucketName, log: BucketLog, host: ServiceHost) {
+    this.#name = name;
+    this.#log = log;
+    this.#host = host;
+    this.#dropped = host.service(DroppedJobs).of(name.queue);
+  }
+
+  /** Continues with the stored state, if there is any. Call it before anything is appended. */
+  async resume(): Promise<void> {
+    if (await this.#log.committed(HAS_STATE) === 0) return;
+    await this.#use(async (store) => {
+      for (const { group } of progressRows(store.table).values(Infinity)) {
+        await this.#open(store, group);
+      }
+    });
+  }
+
+  /** Appends a batch with or without labels; see `putLabelled`. */
+  put(
+    batch: RecordBatch,
+    labels?: readonly BatchLabel[],
+    from?: number,
+  ): number | Promise<number | number[]> {
+    const { bytes, count } = batch;
+    if (from !== undefined && this.#store !== undefined && labels?.[0]?.jobId === undefined) {
+      const offset = deletedOffsetOf(this.#store.table, bytes);
+      if (offset !== undefined) return offset;
+    }
+    const used = this.#log.state.memory.bytes;
+    if (used > MAX_JOB_STATE_BYTES) {
+      this.tidySoon();
+      throw storageError("put into", this.#name, STATE_FULL);
+    }
+    const kept = labels?.filter(({ jobId, delayMs }) =>
+      jobId || delayMs || used < MAX_TRACED_BYTES
+    );
+    if (!kept?.length) return this.#log.append(bytes, count, from);
+    return this.#use((store) => putLabelled(store, { bytes, count }, kept, from));
+  }
+
+  /** Call it before the records up to an offset are deleted; see `deleted_batch_headers.ts`. */
+  async beforeTrim(offset: number): Promise<void> {
+    const now = this.#host.clock.wallTime();
+    const notes = await notesBefore(this.#log, offset, now);
+    if (notes.size > 0) {
+      await this.#use((store) => writeState(store, withNotes(store.table, notes, now)));
+    }
+  }
+
+  /** Reports the unfinished jobs among records that were deleted. Runs within `BucketLog.use`. */
+  afterTrim(from: number, to: number): void {
+    const groups = groupsIn(this.#log.commits);
+    for (const [group, committed] of groups) {
+      const first = Math.max(from, committed);
+      if (first >= to) continue;
+      const ledger = this.#groups.get(group)?.ledger;
+      this.#dropped.add(group, ledger?.unfinishedIn(first, to) ?? to - first);
+    }
+    if (groups.size > 0) return;
+    // Before the first worker, only records with an id or a delay are known to be jobs.
+    const labels = this.#store?.labels.between(from, to, Infinity) ?? [];
+    const jobs = labels.filter(({ jobId, dueAt }) => dueAt !== NEVER && (jobId ?? dueAt));
+    this.#dropped.add(undefined, jobs.reduce((sum, { count }) => sum + count, 0));
+  }
+
+  /** Runs a step of a group, which counts as a group of the bucket from then on. */
+  withGroup<R>(group: string, step: (jobs: GroupJobs) => R | Promise<R>): Promise<R> {
+    return this.#use(async (store) => {
+      const reading = this.#host.service(NodeHolds).untilRead();
+      if (reading !== undefined) await reading; // else a `take` might find no jobs
+      return await step(this.#groups.get(group) ?? await this.#open(store, group));
+    });
+  }
+
+  /** The groups that have dead letters. */
+  get groupsWithDead(): string[] {
+    return [...this.#groups].flatMap(([group, { ledger }]) =>
+      ledger.progress.dead > 0 ? [group] : []
+    ).sort();
+  }
+
+  dead(request: DeadRequest): Promise<DeadReply> {
+    return this.#use(async (store) => {
+      const jobs = this.#groups.get(request.group);
+      if (jobs === undefined) return { letters: [], count: 0, next: undefined };
+      const reply = await deadPage(store, jobs.ledger, request);
+      jobs.changed();
+      this.#log.newCommits.notify(); // puts may wait for room in the state
+      return reply;
+    });
+  }
+
+  /** See {@link removeJob}. A removal survives a power loss, since the job would run otherwise. */
+  async remove(request: RemoveRequest): Promise<boolean> {
+    const isRemoved = await this.#use((store) =>
+      removeJob(store, [...this.#groups.values()].map(({ ledger }) => ledger), request)
+    );
+    if (!isRemoved) return false;
+    for (const jobs of this.#groups.values()) jobs.changed();
+    await this.#log.flush();
+    return true;
+  }
+
+  /** See {@link GroupJobs.keep}. */
+  keep(holder: string): boolean {
+    return [...this.#groups.values()].some((jobs) => jobs.keep(holder));
+  }
+
+  backlog(group: string, committed: number): GroupJobCounts {
+    const jobs = this.#groups.get(group);
+    return backlogOf(this.#log, committed, this.#store && jobs && [this.#store, jobs.ledger]);
+  }
+
+  /** Deletes the rows of a group in one write. Runs within `BucketLog.use`. */
+  async forget(group: string): Promise<void> {
+    const store = this.#store;
+    if (store === undefined) return;
+    const changes: Changes = new Map();
+    const { all } = new GroupRows(store.table, group);
+    for (const [key] of all.entries(Infinity)) all.delete(changes, key);
+    progressRows(store.table).delete(changes, textKey(group));
+    await writeState(store, changes);
+    store.table.eraseDeleted?.();
+    this.#eraseSoon(store);
+    this.#groups.get(group)?.[Symbol.dispose]();
+    this.#groups.delete(group);
+  }
+
+  /** Deletes labels and ids that are not needed any more, in a moment. */
+  tidySoon(delayMs: number = TIDY_MS): void {
+    const store = this.#store;
+    if (store === undefined || this.#isEnded) return;
+    this.#tidying ??= this.#host.clock.setTimer(() => {
+      void this.#tidy(store);
+    }, delayMs);
+  }
+
+  [Symbol.dispose](): void {
+    this.#isEnded = true;
+    this.#dropped[Symbol.dispose]();
+    this.#tidying?.cancel();
+    this.#erasing?.cancel();
+    for (const jobs of this.#groups.values()) jobs[Symbol.dispose]();
+  }
+
+  async #use<R>(step: (store: JobStore) => Promise<R>): Promise<R> {
+    return await this.#log.use(async (storage) => {
+      this.#store ??= await this.#openStore(storage);
+      const store = this.#store;
+      this.tidySoon();
+      return await step(store);
+    });
+  }
+
+  async #openStore(storage: BucketStorage): Promise<JobStore> {
+    const { clock, limits } = this.#host;
+    const table = await this.#log.state.open();
+    const store: JobStore = {
+      name: this.#name,
+      log: this.#log,
+      storage,
+      table,
+      labels: new Labels(table),
+      replyBytes: Math.min(MAX_FETCHED_BYTES, limits.maxMessageBytes / 4),
+      now: () => Math.floor(clock.wallTime()),
+      onDropped: (group, count) => this.#dropped.add(group, count),
+    };
+    await undoUnfinishedPut(store).catch(ignoreDamage);
+    return store;
+  }
+
+  async #open(store: JobStore, group: string): Promise<GroupJobs> {
+    const jobs = new GroupJobs(store, group, this.#host);
+    const committed = await store.storage.committed(group);
+    if (committed === 0) await store.storage.commit(group, 0);
+    this.#log.noteCommit(group, committed);
+    const step = await jobs.ledger.begin();
+    jobs.ledger.rows.forgetRemoved(step);
+    await jobs.ledger.finish(step); // the last owner may not have committed
+    await jobs.endOrphanedLeases().catch(ignoreDamage);
+    this.#groups.set(group, jobs);
+    if (this.#isEnded) jobs[Symbol.dispose]();
+    jobs.changed();
+    return jobs;
+  }
+
+  async #tidy(store: JobStore): Promise<void> {
+    const { log, labels } = store;
+    try {
+      await log.use(async () => {
+        this.#tidying = undefined;
+        this.#eraseSoon(store);
+        const changes: Changes = new Map();
+        const done = Math.min(log.end, committedByAll(log.commits));
+        const hasMore = labels.tidy(changes, log.start, done, store.now(), TIDY_ROWS);
+        if (changes.size === 0) return;
+        await writeState(store, changes);
+        log.newCommits.notify(); // puts may wait for room in the state
+        if (hasMore) this.tidySoon(0);
+      });
+    } catch (error) {
+      this.#tidying = undefined;
+      this.#host.logger.debug("the state of jobs is not tidied yet", { ...this.#name, error });
+    }
+  }
+
+  #eraseSoon({ log, table }: JobStore): void {
+    if (!(table instanceof LoggedTable) || !table.hasDeletedRecords || this.#isEnded) return;
+    this.#erasing ??= this.#host.clock.setTimer(() => {
+      void this.#erase(log, table);
+    }, ERASE_MS);
+  }
+
+  async #erase(log: BucketLog, table: LoggedTable): Promise<void> {
+    try {
+      await log.use(async () => {
+        if (!table.hasDeletedRecords) return;
+        await table.compact().catch((error) => {
+          log.abandon(); // as after any failed write; the next opening tries again
+          throw error;
+        });
+      });
+    } catch (error) {
+      this.#host.logger.debug("dead letters are not erased yet", { ...this.#name, error });
+    }
+    this.#erasing = undefined;
+  }
+}
+
+/** A damaged batch must not keep the rest of the bucket from opening. */
+function ignoreDamage(error: unknown): void {
+  if (!isPulsingError(error, "storage-corrupt")) throw error;
+}

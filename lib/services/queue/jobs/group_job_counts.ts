@@ -1,0 +1,65 @@
+/** Counts what a group has left to do at one bucket. */
+
+import type { GroupStats } from "../../../base/contracts/queues.ts";
+import type { BucketLog } from "../bucket_log.ts";
+import type { GroupLedger } from "./group_ledger.ts";
+import type { JobStore } from "./job_store.ts";
+import { NEVER } from "./labels.ts";
+
+/** How many rows are read to find delayed and removed jobs. Further ones count as waiting. */
+const MAX_COUNTED = 2_048;
+
+/** The numbers of a group, and where to find its oldest waiting record. */
+export interface GroupJobCounts extends Omit<GroupStats, "oldestAgeMs" | "isActive"> {
+  /** The first waiting record that had no delay; the end of the log if there is none. */
+  readonly firstWaiting: number;
+  /** The earliest due time of the due jobs that were delayed or given back; else `Infinity`. */
+  readonly dueSince: number;
+}
+
+/** Counts without a call to the storage. A group that only commits has no ledger. */
+export function backlogOf(
+  log: BucketLog,
+  committed: number,
+  jobs?: readonly [JobStore, GroupLedger],
+): GroupJobCounts {
+  const from = Math.min(log.end, Math.max(log.start, committed, jobs?.[1].progress.next ?? 0));
+  const unread = log.end - from;
+  if (jobs === undefined) {
+    return {
+      lag: unread,
+      waiting: unread,
+      delayed: 0,
+      running: 0,
+      dead: 0,
+      firstWaiting: from,
+      dueSince: Infinity,
+    };
+  }
+  const [store, ledger] = jobs;
+  const { pending, dead } = ledger.progress;
+  const running = ledger.leases.size;
+  const now = store.now();
+  const due = ledger.due(now, MAX_COUNTED);
+  let delayed = due.length < MAX_COUNTED ? pending - due.length : 0;
+  let removed = 0;
+  let firstWaiting = from;
+  let dueSince = due[0]?.dueAt ?? Infinity;
+  for (const { offset, count, dueAt } of store.labels.between(from, log.end, MAX_COUNTED)) {
+    if (dueAt === undefined) continue;
+    if (offset <= firstWaiting) firstWaiting = offset + count;
+    if (dueAt === NEVER) removed++;
+    else if (dueAt > now) delayed += offset + count - Math.max(offset, from);
+    else dueSince = Math.min(dueSince, dueAt);
+  }
+  const waiting = unread + pending - delayed - removed;
+  return {
+    lag: waiting + delayed + running,
+    waiting,
+    delayed,
+    running,
+    dead,
+    firstWaiting,
+    dueSince,
+  };
+}

@@ -1,0 +1,258 @@
+/**
+ * Serves the workers of one group at one bucket: times their leases, and wakes them.
+ *
+ * Leases are timed by counting ticks. So a pause of this node, during which renewals wait unread,
+ * does not end them, and no clocks of two machines are compared. A new owner of the bucket gives
+ * every stored lease its full time, unless its holder has certainly ended; see `lone_owner.ts`.
+ *
+ * Under a stored hold the bucket has no jobs for anyone, so it also stops a visitor that has just
+ * started, or is too old to know of holds.
+ *
+ * @module
+ */
+
+import type { Timer } from "../../../base/platform/clock.ts";
+import { NodeHolds } from "../../../actors/system/holds/node_holds.ts";
+import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
+import {
+  jobIdOf,
+  type LeaseName,
+  type ReportReply,
+  type ReportRequest,
+  type TakeReply,
+  type TakeRequest,
+} from "../job_messages.ts";
+import { onlyShowsBuckets } from "../backend_loading.ts";
+import { GroupLedger } from "./group_ledger.ts";
+import type { Lease, Step } from "./group_rows.ts";
+import type { JobStore } from "./job_store.ts";
+import { StartLimiter } from "./start_limiter.ts";
+
+const TICK_MS = 250;
+
+/** The longest wait for a due job. Due times are wall times, and the wall clock may jump. */
+const LONGEST_SLEEP_MS = 60_000;
+
+/**
+ * How many hex digits of a holder's id choose the row of its receipt, which bounds the rows.
+ *
+ * If another holder overwrites it, a repeated report is refused although it was stored.
+ */
+const RECEIPT_DIGITS = 3;
+
+/** A request with these limits gets only the jobs of an answer that was lost. */
+const NO_NEW_JOBS = { limit: 0, ahead: 0 };
+
+/** The jobs of a group. `take` and `report` run within `BucketLog.use`. */
+export class GroupJobs implements Disposable {
+  readonly ledger: GroupLedger;
+  readonly limiter: StartLimiter;
+  readonly #store: JobStore;
+  readonly #host: ServiceHost;
+  /** For how many ticks a lease was not renewed; absent for none. */
+  readonly #silences = new WeakMap<Lease, number>();
+  /** The connected holders, and whether each one knows that there are jobs. */
+  readonly #watchers = new Map<string, { isTold: boolean }>();
+  #ticker: Timer | undefined = undefined;
+  #alarm: Timer | undefined = undefined;
+  readonly #holds: NodeHolds;
+  readonly #leasesExpire: boolean;
+  readonly #ended = new AbortController();
+
+  constructor(store: JobStore, group: string, host: ServiceHost) {
+    this.ledger = new GroupLedger(store, group);
+    this.limiter = new StartLimiter(store, this.ledger.rows, host);
+    this.#store = store;
+    this.#host = host;
+    this.#leasesExpire = !onlyShowsBuckets(host);
+    this.#holds = host.service(NodeHolds);
+    this.#holds.onChange(() => this.changed(), this.#ended.signal);
+    this.#holds.addRunning(() => this.ledger.leases.size, this.#ended.signal);
+  }
+
+  /** Yields at once whether there are jobs, then `true` whenever there are some again. */
+  async *watch(holder: string, signal: AbortSignal): AsyncGenerator<boolean, void> {
+    const { log } = this.#store;
+    const watcher = { isTold: this.#hasJobs };
+    this.#watchers.set(holder, watcher);
+    try {
+      this.changed();
+      yield watcher.isTold;
+      while (!signal.aborted && log.isOpen) {
+        if (watcher.isTold || !this.#hasJobs) await log.newRecords.wait(signal);
+        else {
+          watcher.isTold = true;
+          yield true;
+        }
+      }
+    } finally {
+      if (this.#watchers.get(holder) === watcher) this.#watchers.delete(holder);
+      if (this.#watchers.size === 0) this.#alarm?.cancel();
+    }
+  }
+
+  async take(request: TakeRequest): Promise<TakeReply> {
+    const { ledger } = this;
+    const { holder, serial, report } = request;
+    const step = await ledger.begin();
+    const stored = report && await this.#addReport(step, report);
+    const jobs = await ledger.take(step, this.#isHeld ? { ...request, ...NO_NEW_JOBS } : request);
+    if (report !== undefined || jobs.length > 0 || ledger.hasMore) await ledger.finish(step);
+    // The request may be a repetition.
+    for (const { offset } of jobs) this.#renew(holder, [offset, serial]);
+    const hasMore = this.#hasJobs;
+    const watcher = this.#watchers.get(holder);
+    if (watcher !== undefined) watcher.isTold = hasMore;
+    this.changed();
+    return { jobs, hasMore, report: stored?.(), canPostpone: true };
+  }
+
+  async report(request: ReportRequest): Promise<ReportReply> {
+    const step = await this.ledger.begin();
+    const stored = await this.#addReport(step, request);
+    await this.ledger.finish(step);
+    this.changed();
+    return stored();
+  }
+
+  /** Renews all leases of a holder whose thread is blocked; `false` if it has none. */
+  keep(holder: string): boolean {
+    const held = [...this.ledger.leases.values()].filter((lease) => lease.holder === holder);
+    for (const lease of held) this.#silences.delete(lease);
+    return held.length > 0;
+  }
+
+  /** Ends the leases whose holders have ended with the last owner. Runs within `BucketLog.use`. */
+  async endOrphanedLeases(): Promise<void> {
+    const { endedOwner } = this.#store.storage;
+    if (endedOwner === undefined) return;
+    const orphaned = [...this.ledger.leases.values()].filter(({ node }) => node === endedOwner);
+    if (orphaned.length > 0) await this.#end(orphaned);
+  }
+
+  /** Sets the timers and wakes idle workers, after a step of the ledger. */
+  changed(): void {
+    if (this.#ended.signal.aborted) return;
+    const { clock } = this.#host;
+    const { leases, dueAt } = this.ledger;
+    if (leases.size > 0 && this.#leasesExpire) {
+      this.#ticker ??= clock.setTimer(() => {
+        void this.#tick();
+      }, TICK_MS);
+    }
+    this.#alarm?.cancel();
+    const waitMs = dueAt - this.#store.now();
+    if (waitMs > 0 && waitMs < Infinity && this.#watchers.size > 0) {
+      this.#alarm = clock.setTimer(() => this.changed(), Math.min(waitMs, LONGEST_SLEEP_MS));
+    }
+    const isAnyIdle = [...this.#watchers.values()].some(({ isTold }) => !isTold);
+    if (isAnyIdle && this.#hasJobs) this.#store.log.newRecords.notify();
+  }
+
+  [Symbol.dispose](): void {
+    this.#ended.abort();
+    this.#ticker?.cancel();
+    this.#alarm?.cancel();
+  }
+
+  get #isHeld(): boolean {
+    return this.#holds.holdsEverywhere(this.#store.name);
+  }
+
+  get #hasJobs(): boolean {
+    return this.ledger.hasMore && !this.#isHeld;
+  }
+
+  /** @returns A function that makes the answer, once the step is stored. */
+  async #addReport(step: Step, request: ReportRequest): Promise<() => ReportReply> {
+    const { holder, serial, outcomes, renewals, begun = [] } = request;
+    const { ledger } = this;
+    const slot = holder.slice(0, RECEIPT_DIGITS);
+    const receipt = ledger.rows.receipts.get(slot);
+    const isRepeated = receipt?.holder === holder && receipt.serial === serial;
+    const refused = isRepeated ? [...receipt.refused] : [];
+    const interrupted: Lease[] = [];
+    for (const [index, [name, outcome]] of isRepeated ? [] : outcomes.entries()) {
+      const lease = this.#leaseOf(holder, name);
+      if (lease === undefined) refused.push(index);
+      else {
+        await ledger.settle(step, lease, outcome);
+        if (outcome.kind === "retry" && outcome.isInterrupted) interrupted.push(lease);
+      }
+    }
+    if (step.ended.length > 0) {
+      ledger.rows.receipts.set(step.changes, slot, { holder, serial, refused });
+    }
+    for (const lease of begun.map((name) => this.#leaseOf(holder, name))) {
+      if (!lease?.isReserved && !lease?.isAhead) continue;
+      const attempt = lease.isReserved ? lease.attempt + 1 : lease.attempt;
+      step.begun.push({ ...lease, attempt, isReserved: undefined, isAhead: undefined });
+    }
+    return () => {
+      this.#warnOfDead(interrupted);
+      const lost = renewals.flatMap((name, index) => this.#renew(holder, name) ? [] : [index]);
+      return { refused, lost };
+    };
+  }
+
+  #leaseOf(holder: string, [offset, serial]: LeaseName): Lease | undefined {
+    const lease = this.ledger.leases.get(offset);
+    return lease?.holder === holder && lease.serial === serial ? lease : undefined;
+  }
+
+  #renew(holder: string, name: LeaseName): boolean {
+    const lease = this.#leaseOf(holder, name);
+    if (lease !== undefined) this.#silences.delete(lease);
+    return lease !== undefined;
+  }
+
+  async #tick(): Promise<void> {
+    const { log, name } = this.#store;
+    try {
+      await log.use(() => this.#expire());
+    } catch (error) {
+      this.#host.logger.debug("leases that have run out are not ended yet", {
+        ...name,
+        error,
+      });
+    }
+    this.#ticker = undefined;
+    this.changed();
+  }
+
+  async #expire(): Promise<void> {
+    const expired: Lease[] = [];
+    for (const lease of this.ledger.leases.values()) {
+      const ticks = this.#silences.get(lease) ?? 0;
+      this.#silences.set(lease, ticks + 1);
+      if (ticks * TICK_MS > lease.leaseMs) expired.push(lease);
+    }
+    if (this.#ended.signal.aborted) return;
+    if (expired.length === 0) return await this.ledger.commit();
+    await this.#end(expired);
+  }
+
+  async #end(expired: readonly Lease[]): Promise<void> {
+    const step = await this.ledger.begin();
+    for (const lease of expired) await this.ledger.settle(step, lease, undefined);
+    await this.ledger.finish(step);
+    this.#warnOfDead(expired);
+  }
+
+  /** Logs interrupted jobs that became dead letters. Workers only log those whose handler threw. */
+  #warnOfDead(interrupted: readonly Lease[]): void {
+    const { name } = this.#store;
+    for (const lease of interrupted) {
+      if (lease.attempt < lease.attempts || lease.isReserved) continue;
+      this.#host.logger.warn(
+        "a job was interrupted in its last attempt, and is a dead letter",
+        {
+          queue: name.queue,
+          group: this.ledger.progress.group,
+          jobId: jobIdOf(name.bucketId, lease),
+          attempt: lease.attempt,
+        },
+      );
+    }
+  }
+}

@@ -1,0 +1,180 @@
+/**
+ * The rows that one group has in the state table of a bucket.
+ *
+ * A job at `next` or behind it is only in the log, so a backlog takes no rows. A job before `next`
+ * is finished unless it has a row. This is a stored format: do not rename keys or fields.
+ *
+ * ```text
+ * g/<group>                      progress
+ * j/<group>/l/<offset>           a lease
+ * j/<group>/p/<offset>           a pending job: it was delayed, or given back
+ * j/<group>/t/<time>/<offset>    the same jobs in the order in which they are due
+ * j/<group>/d/<id>/<offset>      a dead letter
+ * j/<group>/v/<offset>/<part>    the copy of its record, which outlives the one in the log
+ * j/<group>/r/<slot>             the answer to the last report of a holder
+ * j/<group>/s                    the recent starts under a rate limit, in bucket 0
+ * ```
+ *
+ * @module
+ */
+
+import { fromHex, toHex } from "../../../base/platform/hex.ts";
+import type { DeadRow } from "../job_messages.ts";
+import { NEVER } from "./labels.ts";
+import type { StartBook } from "./start_book.ts";
+import { type Changes, LAST_KEY, numberKey, textKey, TypedRows } from "../state/typed_rows.ts";
+import type { StateTable } from "../storage.ts";
+
+/** Copies are split, so that every row fits into a message when a bucket moves. */
+const COPY_PART_BYTES = 8_192;
+
+/** How far a group is, and how many pending and dead jobs it has. */
+export interface Progress {
+  readonly group: string;
+  /** The first offset that the group has not looked at. */
+  next: number;
+  pending: number;
+  dead: number;
+}
+
+/** A job that is neither finished nor dead. */
+export interface OpenJob {
+  readonly offset: number;
+  /** How many attempts have begun. */
+  readonly attempt: number;
+  /** Set if it was a dead letter: its record is then read from the copy. */
+  readonly copy?: Pick<DeadRow, "jobId" | "putAt"> | undefined;
+  /** Set if the lease of its last attempt expired. The job may have killed its worker. */
+  readonly isSuspect?: true | undefined;
+}
+
+/** A job that can be taken from a time on. */
+export interface PendingJob extends OpenJob {
+  readonly dueAt: number;
+  /** Set if a handler has run with it. `attempt` does not show that for a postponed job. */
+  readonly hasRun?: true | undefined;
+}
+
+/** A job that a holder has taken, with the terms of its request. */
+export interface Lease extends OpenJob {
+  readonly jobId: string | undefined;
+  readonly holder: string;
+  readonly serial: number;
+  readonly attempts: number;
+  readonly leaseMs: number;
+  /** The node that gave it out, if the holder ends with that node; see `lone_owner.ts`. */
+  readonly node?: string | undefined;
+  /** Set while the job waits to run alone. `attempt` does not include the coming one. */
+  readonly isReserved?: true | undefined;
+  /** Set until a prefetched job is known to have begun. `attempt` includes the coming one. */
+  readonly isAhead?: true | undefined;
+}
+
+/** Lets a report be answered again, although its leases have ended. */
+export interface Receipt {
+  readonly holder: string;
+  readonly serial: number;
+  readonly refused: readonly number[];
+}
+
+/** The changes of one step, with the progress after it. */
+export interface Step {
+  readonly changes: Changes;
+  readonly progress: Progress;
+  readonly begun: Lease[];
+  readonly ended: Lease[];
+  /** The jobs that become pending, and those that no longer are. */
+  readonly postponed: PendingJob[];
+  readonly resumed: PendingJob[];
+  /** Whether it deletes the copy of a record. */
+  isErasing?: true;
+}
+
+/** The progress of all groups, by the keys of their names. */
+export function progressRows(table: StateTable): TypedRows<Progress> {
+  return new TypedRows(table, "g/");
+}
+
+/** Reads and changes the rows of a group. */
+export class GroupRows {
+  /** All rows except the progress. */
+  readonly all: TypedRows<unknown>;
+  readonly leases: TypedRows<Lease>;
+  readonly pending: TypedRows<number>;
+  readonly byTime: TypedRows<PendingJob>;
+  readonly dead: TypedRows<DeadRow>;
+  readonly receipts: TypedRows<Receipt>;
+  readonly starts: TypedRows<StartBook>;
+  readonly #copies: TypedRows<string>;
+
+  constructor(table: StateTable, group: string) {
+    const prefix = `j/${textKey(group)}/`;
+    this.all = new TypedRows(table, prefix);
+    this.leases = new TypedRows(table, `${prefix}l/`);
+    this.pending = new TypedRows(table, `${prefix}p/`);
+    this.byTime = new TypedRows(table, `${prefix}t/`);
+    this.dead = new TypedRows(table, `${prefix}d/`);
+    this.receipts = new TypedRows(table, `${prefix}r/`);
+    this.starts = new TypedRows(table, `${prefix}s`);
+    this.#copies = new TypedRows(table, `${prefix}v/`);
+  }
+
+  /** The pending jobs that are due, the oldest first. */
+  due(now: number, limit: number): PendingJob[] {
+    return this.byTime.values(limit, "", numberKey(now + 1));
+  }
+
+  pendingAt(dueAt: number, offset: number): PendingJob | undefined {
+    return this.byTime.get(timeKey({ dueAt, offset }));
+  }
+
+  /** Deletes the removed jobs that an owner of 0.4.0 has taken for delayed ones. */
+  forgetRemoved(step: Step): void {
+    for (const job of this.byTime.values(Infinity, numberKey(NEVER))) this.removePending(step, job);
+  }
+
+  addPending({ changes, progress, postponed }: Step, job: PendingJob): void {
+    this.pending.set(changes, numberKey(job.offset), job.offset);
+    this.byTime.set(changes, timeKey(job), job);
+    postponed.push(job);
+    progress.pending++;
+  }
+
+  removePending({ changes, progress, resumed }: Step, job: PendingJob): void {
+    this.pending.delete(changes, numberKey(job.offset));
+    this.byTime.delete(changes, timeKey(job));
+    resumed.push(job);
+    progress.pending--;
+  }
+
+  addDead({ changes, progress }: Step, row: DeadRow, record: Uint8Array): void {
+    this.dead.set(changes, `${textKey(row.jobId)}/${numberKey(row.offset)}`, row);
+    for (let at = 0; at < record.length; at += COPY_PART_BYTES) {
+      const part = toHex(record.subarray(at, at + COPY_PART_BYTES));
+      this.#copies.set(changes, `${numberKey(row.offset)}/${numberKey(at)}`, part);
+    }
+    progress.dead++;
+  }
+
+  /** The record of a job that is or was a dead letter. */
+  copyOf(offset: number): Uint8Array {
+    return fromHex(this.#partsOf(offset).map(([, part]) => part).join(""));
+  }
+
+  hasCopy(offset: number): boolean {
+    return this.#copies.get(`${numberKey(offset)}/${numberKey(0)}`) !== undefined;
+  }
+
+  removeCopy(step: Step, offset: number): void {
+    for (const [key] of this.#partsOf(offset)) this.#copies.delete(step.changes, key);
+    step.isErasing = true;
+  }
+
+  #partsOf(offset: number): (readonly [string, string])[] {
+    return this.#copies.entries(Infinity, numberKey(offset), numberKey(offset) + LAST_KEY);
+  }
+}
+
+function timeKey({ dueAt, offset }: Pick<PendingJob, "dueAt" | "offset">): string {
+  return `${numberKey(dueAt)}/${numberKey(offset)}`;
+}

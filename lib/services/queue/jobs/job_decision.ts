@@ -1,0 +1,44 @@
+/**
+ * Decides what becomes of a job when its lease ends.
+ *
+ * ```text
+ *   in the log ──► leased ──► finished
+ *        │          ▲  │ └──► dead
+ *        ▼          │  ▼       │
+ *        └───────► pending ◄───┘ sent back
+ * ```
+ *
+ * @module
+ */
+
+import type { JobFailure } from "../../../base/contracts/jobs.ts";
+import type { JobOutcome } from "../job_messages.ts";
+import type { Lease } from "./group_rows.ts";
+
+/** The state of a job after a lease. */
+export type JobFate =
+  | { readonly kind: "finished" }
+  /** `attempt` is the number of attempts that it has used. */
+  | { readonly kind: "pending"; readonly attempt: number; readonly dueAt: number }
+  | { readonly kind: "dead"; readonly error: JobFailure };
+
+/** @param now Milliseconds since 1970. */
+export function decideFate(
+  { attempt, attempts, isReserved }: Pick<Lease, "attempt" | "attempts" | "isReserved">,
+  outcome: JobOutcome,
+  now: number,
+): JobFate {
+  const dueAt = now + Math.ceil("delayMs" in outcome ? outcome.delayMs ?? 0 : 0);
+  if (isReserved) return { kind: "pending", attempt, dueAt };
+  switch (outcome.kind) {
+    case "done":
+      return { kind: "finished" };
+    case "unused":
+      return { kind: "pending", attempt: attempt - 1, dueAt };
+    case "fail":
+      return { kind: "dead", error: outcome.error };
+    case "retry":
+      if (attempt >= attempts) return { kind: "dead", error: outcome.error };
+      return { kind: "pending", attempt, dueAt };
+  }
+}

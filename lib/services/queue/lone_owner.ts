@@ -1,0 +1,25 @@
+/**
+ * What a storage knows of owners without an address.
+ *
+ * No other node can reach such an owner, so all workers and readers of its buckets end with it, and
+ * the next owner need not wait for them. Only the lock of "sqlite" proves that end: a server cannot
+ * tell a dead client from one that is cut off.
+ *
+ * @module
+ */
+
+import type { NodeId } from "../../base/address.ts";
+import type { BucketOpening, BucketStorage } from "./storage.ts";
+
+/** The opening of a bucket by a node that may have no address. */
+export interface LoneOpening extends BucketOpening {
+  readonly isLone?: boolean;
+}
+
+/** A storage that can prove the end of an owner without an address. */
+export interface LockedStorage extends BucketStorage {
+  /** This node, if it has no address. */
+  readonly loneOwner?: NodeId | undefined;
+  /** The owner before this one, if it had no address and has certainly ended. */
+  readonly endedOwner?: NodeId | undefined;
+}

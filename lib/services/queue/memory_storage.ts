@@ -1,0 +1,169 @@
+/**
+ * The backend "memory": fast and bounded. Its records are lost when the node that owns the bucket
+ * dies.
+ *
+ * @module
+ */
+
+import { PulsingRuntimeError } from "../../base/errors.ts";
+import { DEFAULT_BUCKET_BYTES } from "../../base/fixed_limits.ts";
+import { integer, readOptions, withDefault } from "../../base/options.ts";
+import { partitionPoint } from "../../base/platform/partition_point.ts";
+import { committedByAll, committedOffsets } from "./group_offsets.ts";
+import type {
+  Backend,
+  BucketOpening,
+  ReadLimits,
+  RecordBatch,
+  StorageUpkeep,
+  StoredBatch,
+  VolatileStorage,
+} from "./storage.ts";
+
+/** Roughly what a batch costs beside its bytes. Without it, small batches would not count. */
+const BATCH_BYTES = 128;
+
+/** How many groups an error names when they prevent a full bucket from deleting records. */
+const MAX_NAMED = 5;
+
+const OPTIONS = { maxBytes: withDefault(integer(1), DEFAULT_BUCKET_BYTES) };
+
+/** Opens an empty bucket in memory. */
+export const openMemoryBucket: Backend = (opening) => {
+  const { maxBytes } = readOptions('the backend "memory"', opening.backendOptions, OPTIONS);
+  return new MemoryStorage(opening, maxBytes);
+};
+
+/** The records of one bucket, in an array. */
+class MemoryStorage implements VolatileStorage {
+  readonly groups = new Map<string, number>();
+  readonly upkeep: StorageUpkeep = {
+    start: () => this.start,
+    commits: () => this.groups,
+    forget: (name) => {
+      this.groups.delete(name);
+    },
+    trim: (offset) => this.#trim(offset),
+    destroy: () => this.#trim(this.#end),
+  };
+  readonly #bucket: string;
+  readonly #maxBytes: number;
+  /** Batches before `#first` are deleted. They are cut off once they make up half of the array. */
+  #batches: (StoredBatch | undefined)[] = [];
+  #first = 0;
+  #bytes = 0;
+  #end = 0;
+
+  constructor({ queue, bucketId }: BucketOpening, maxBytes: number) {
+    this.#bucket = `bucket ${bucketId} of queue "${queue}"`;
+    this.#maxBytes = maxBytes;
+  }
+
+  get end(): number {
+    return this.#end;
+  }
+
+  get start(): number {
+    return this.#batches[this.#first]?.offset ?? this.#end;
+  }
+
+  startAt(offset: number): void {
+    this.#end = offset;
+  }
+
+  append(batch: RecordBatch): void {
+    const cost = batch.bytes.length + BATCH_BYTES;
+    if (this.#bytes + cost > this.#maxBytes) this.#makeRoom(cost);
+    this.adopt(batch);
+  }
+
+  adopt({ count, bytes }: RecordBatch): void {
+    this.#batches.push({ offset: this.#end, count, bytes });
+    this.#end += count;
+    this.#bytes += bytes.length + BATCH_BYTES;
+  }
+
+  read(offset: number, limits: ReadLimits): readonly StoredBatch[] {
+    const found: StoredBatch[] = [];
+    let records = 0;
+    let bytes = 0;
+    for (let index = this.#indexOf(offset); index < this.#batches.length; index++) {
+      const batch = this.#batches[index];
+      if (batch === undefined) continue;
+      records += batch.offset + batch.count - Math.max(offset, batch.offset);
+      bytes += batch.bytes.length;
+      if (found.length > 0 && (records > limits.records || bytes > limits.bytes)) break;
+      found.push(batch);
+    }
+    return found;
+  }
+
+  flush(): void {}
+
+  commit(group: string, offset: number): void {
+    this.groups.set(group, offset);
+  }
+
+  committed(group: string): number {
+    return this.groups.get(group) ?? 0;
+  }
+
+  close(): void {}
+
+  /** Finds the batch that contains an offset, or the first one after it. */
+  #indexOf(offset: number): number {
+    const isBefore = (batch: StoredBatch | undefined) =>
+      batch !== undefined && batch.offset + batch.count <= offset;
+    return partitionPoint(this.#batches, isBefore, this.#first);
+  }
+
+  /**
+   * Deletes the oldest batches that all groups have committed, until a new one fits.
+   *
+   * @throws {PulsingRuntimeError} kind `"limit-exceeded"`: it does not fit.
+   */
+  #makeRoom(cost: number): void {
+    const done = committedByAll(this.groups);
+    while (this.#bytes + cost > this.#maxBytes) {
+      const oldest = this.#batches[this.#first];
+      if (oldest === undefined || oldest.offset + oldest.count > done) throw this.#isFull(cost);
+      this.#trim(oldest.offset + oldest.count);
+    }
+  }
+
+  #trim(offset: number): void {
+    for (;;) {
+      const oldest = this.#batches[this.#first];
+      if (oldest === undefined || oldest.offset + oldest.count > offset) break;
+      this.#batches[this.#first] = undefined;
+      this.#first++;
+      this.#bytes -= oldest.bytes.length + BATCH_BYTES;
+    }
+    if (this.#first * 2 < this.#batches.length) return;
+    this.#batches = this.#batches.slice(this.#first);
+    this.#first = 0;
+  }
+
+  /** Names the groups that have not committed the oldest batch, as a part of an error message. */
+  #holders(): string {
+    const done = committedByAll(this.groups);
+    const last = committedOffsets(this.groups).filter(([, offset]) => offset === done);
+    const named = last.slice(0, MAX_NAMED).map(([group]) => `"${group}"`).join(", ");
+    if (named === "") return "no group has";
+    return last.length > MAX_NAMED
+      ? `group ${named} and others have not`
+      : `group ${named} has not`;
+  }
+
+  #isFull(cost: number): PulsingRuntimeError {
+    const canFit = cost <= this.#maxBytes;
+    const state = canFit
+      ? `it is full with ${this.#maxBytes} bytes that ${this.#holders()} committed, commit what a ` +
+        'group has read or raise "maxBytes"'
+      : `${cost} bytes at once are more than its "maxBytes", ${this.#maxBytes}`;
+    return new PulsingRuntimeError(`Cannot put into ${this.#bucket}: ${state}`, {
+      kind: "limit-exceeded",
+      retryable: canFit,
+    });
+  }
+}

@@ -1,0 +1,118 @@
+/**
+ * Takes over a bucket on a NATS server, so that the server refuses its former owner.
+ *
+ * Each bucket has two subjects: one for its records, one for the commits of its groups. Every
+ * message names the sequence number that must be the last one of its subject. So after the new
+ * owner has written one message to a subject, the server refuses the next message of the former
+ * owner.
+ *
+ * ```text
+ * sequence   writer         expected last
+ *       41   node A                    40    stored
+ *       42   node B: claim             41    stored; node B owns the bucket
+ *        -   node A                    41    refused: the last message is 42
+ *       43   node B                    42    stored
+ * ```
+ *
+ * A stream may have no room for the claim. The bucket opens all the same, and its first write is the
+ * claim. If the former owner writes first, the new one is refused and opens the bucket again.
+ *
+ * A node that is not known to be gone keeps its bucket until it closes it; see `owner_presence.ts`.
+ *
+ * @module
+ */
+
+import { nuid } from "@nats-io/transport-node";
+import type { NatsClient } from "../../../databases/nats/client.ts";
+import { problemOf } from "../../../databases/nats/failure.ts";
+import type { BucketOpening } from "../storage.ts";
+import { storageError } from "../storage_error.ts";
+import { decodeCommits } from "./commit_codec.ts";
+import { closedName, expectFree, hold } from "./owner_presence.ts";
+import { endOf } from "./message_header.ts";
+import { type Message, StreamClient } from "./stream_client.ts";
+import { planStream } from "./stream_plan.ts";
+import { SubjectWriter } from "./subject_writer.ts";
+
+/** How often to try to take over a subject to which its former owner still writes. */
+const MAX_CLAIMS = 100;
+
+/** The subjects of a bucket that this node has taken over. */
+export interface Claim {
+  readonly log: SubjectWriter;
+  readonly groups: SubjectWriter;
+  /** How far each group had committed. */
+  readonly committed: ReadonlyMap<string, number>;
+  /**
+   * Lets other nodes open the bucket. Never fails.
+   *
+   * @param commits The current commits; `undefined` if the bucket was deleted.
+   */
+  release(commits: Uint8Array | undefined): Promise<void>;
+}
+
+/**
+ * Takes over the subjects of a bucket. Creates the streams of its queue if there are none.
+ *
+ * @throws {PulsingRuntimeError} kind `"storage-in-use"`: a node that may be alive has the bucket
+ * open.
+ */
+export async function claimSubjects(client: NatsClient, opening: BucketOpening): Promise<Claim> {
+  const writer = `${opening.nodeId}.${nuid.next()}`;
+  const subjectOf = async (what: "log" | "groups") => {
+    const plan = planStream(opening, client.options, what);
+    return new SubjectWriter(await StreamClient.open(client, plan, opening), writer, opening.clock);
+  };
+  const held = hold(client, opening, writer);
+  const log = await subjectOf("log");
+  const groups = await subjectOf("groups");
+  // If the log had no room for a claim, only the commits name the former owner.
+  const former = (await groups.fetchLast())?.entry;
+  if (former !== undefined) await expectFree(client, opening, former);
+  await claim(log, opening, async ({ entry }) => {
+    const isChecked = [entry.writer, closedName(entry.writer)].includes(former?.writer ?? "");
+    if (!isChecked) await expectFree(client, opening, entry);
+    return new Uint8Array();
+  });
+  const committed = decodeCommits(await claim(groups, opening, ({ bytes }) => bytes));
+  const release = async (commits: Uint8Array | undefined) => {
+    held.unsubscribe();
+    if (commits === undefined || !client.isConnected) return;
+    await groups.signOff(closedName(writer), commits).catch(() => {}); // others then ask the holder
+  };
+  return { log, groups, committed, release };
+}
+
+/** Runs a write that can be left out if there is no room for it; returns `undefined` then. */
+export async function unlessFull<T>(write: Promise<T>): Promise<T | undefined> {
+  try {
+    return await write;
+  } catch (error) {
+    if (["stream-full", "server-full"].includes(problemOf(error))) return undefined;
+    throw error;
+  }
+}
+
+/**
+ * Writes a message after the last one of a subject. From then on the former writer is refused.
+ *
+ * @param contentOf Returns what to write, given the last message.
+ * @returns That content.
+ */
+async function claim(
+  subject: SubjectWriter,
+  opening: BucketOpening,
+  contentOf: (last: Message) => Uint8Array | Promise<Uint8Array>,
+): Promise<Uint8Array> {
+  for (let tries = 0; tries < MAX_CLAIMS; tries++) {
+    const last = await subject.fetchLast();
+    const bytes = last === undefined ? new Uint8Array() : await contentOf(last);
+    const outcome = await unlessFull(subject.publish(endOf(subject.last), 0, bytes));
+    if (outcome === "stored" || outcome === undefined) return bytes;
+  }
+  throw storageError("open", opening, {
+    kind: "storage-in-use",
+    retryable: true,
+    state: "others write to it all the time, end them first",
+  });
+}

@@ -1,0 +1,125 @@
+/** A stream on a NATS server, as one bucket sees it. */
+
+import type { StoredMsg, StreamConfig } from "@nats-io/jetstream";
+import type { NatsClient } from "../../../databases/nats/client.ts";
+import { DirectReads } from "../../../databases/nats/direct_reads.ts";
+import { findOrCreate, NatsStream } from "../../../databases/nats/stream.ts";
+import { missingSetting } from "../../../databases/nats/stream_settings.ts";
+import type { BucketOpening } from "../storage.ts";
+import { storageError } from "../storage_error.ts";
+import { type Entry, ENTRY_HEADER, parseEntry, sequenceOf } from "./message_header.ts";
+import { configOf, type StreamPlan } from "./stream_plan.ts";
+
+/** A message of a bucket, with its parsed header. */
+export interface Message {
+  readonly entry: Entry;
+  readonly bytes: Uint8Array;
+}
+
+/** Who may answer a read. Any replica is faster, but may be behind the leader. */
+export type Source = "leader" | "any";
+
+/**
+ * Reads the messages of one bucket. Each request is made once; callers retry with
+ * {@link StreamClient.run}.
+ *
+ * Behind a leaf node, a message is read directly, and the leader only says that there is none.
+ */
+export class StreamClient extends NatsStream<StreamPlan> {
+  readonly direct: DirectReads;
+  readonly #opening: BucketOpening;
+
+  constructor(client: NatsClient, plan: StreamPlan, opening: BucketOpening, config: StreamConfig) {
+    super(client, plan, config, opening.signal);
+    this.direct = new DirectReads(this, opening.clock);
+    this.#opening = opening;
+  }
+
+  /**
+   * Creates the stream if there is none. The only change to an existing one is a higher size limit.
+   *
+   * @throws {PulsingRuntimeError} kind `"storage-failed"`: the stream cannot hold the bucket.
+   */
+  static async open(
+    client: NatsClient,
+    plan: StreamPlan,
+    opening: BucketOpening,
+  ): Promise<StreamClient> {
+    const first = configOf(plan, plan.holds === "records" ? plan.maxBytes : undefined);
+    const find = () => findOrCreate(client, first, configOf(plan, plan.maxBytes));
+    const { config } = await client.run(find, opening.signal);
+    const stream = new StreamClient(client, plan, opening, config);
+    stream.#checkSettings();
+    await stream.adjust((message, fields) => stream.#warn(message, fields));
+    return stream;
+  }
+
+  /** The last message of the bucket, from the leader. */
+  async last(): Promise<Message | undefined> {
+    const indexed = await this.indexedLast();
+    if (indexed !== undefined || await this.next(1, "leader") === undefined) return indexed;
+    const { state } = await this.info();
+    const entryAt = async (sequence: number) => (await this.next(sequence, "leader"))?.entry;
+    return await this.next(await sequenceOf(Infinity, state.last_seq, entryAt) - 1, "leader");
+  }
+
+  /**
+   * The message that the server's index lists as the bucket's last one.
+   *
+   * After a full account has refused a message, NATS 2.9 finds none, until it stores the next one.
+   */
+  async indexedLast(): Promise<Message | undefined> {
+    const { name, subject } = this.plan;
+    const query = { last_by_subj: subject };
+    let last = this.client.isJetStreamRemote ? messageOf(await this.direct.get(query)) : undefined;
+    if (last === undefined) {
+      return messageOf(await this.client.manager.streams.getMessage(name, query));
+    }
+    // The replica that has answered may be behind. What is written meanwhile does not matter.
+    for (let end = Infinity; last.entry.sequence < end;) {
+      const next = await this.next(last.entry.sequence + 1, "leader");
+      if (next === undefined) break;
+      if (end === Infinity) end = (await this.info()).state.last_seq;
+      last = next;
+    }
+    return last;
+  }
+
+  /** The first message of the bucket at a sequence number or after it. */
+  async next(sequence: number, source: Source): Promise<Message | undefined> {
+    const query = { seq: sequence, next_by_subj: this.plan.subject };
+    const found = source === "any" || this.client.isJetStreamRemote
+      ? await this.direct.get(query)
+      : null;
+    return messageOf(found ?? await this.client.manager.streams.getMessage(this.plan.name, query));
+  }
+
+  #checkSettings(): void {
+    const { address } = this.client.options;
+    const missing = missingSetting(this.plan, this.config);
+    if (missing !== undefined) {
+      throw storageError("open", this.#opening, {
+        kind: "storage-failed",
+        retryable: false,
+        address,
+        state: `the stream "${this.plan.name}" on the NATS server at "${address}" needs ${missing}`,
+      });
+    }
+  }
+
+  /** All buckets share the stream, so only the first one warns. */
+  #warn(message: string, fields: Readonly<Record<string, unknown>>): void {
+    const { queue, bucketId, logger } = this.#opening;
+    if (bucketId === 0) logger.warn(message, { queue, stream: this.plan.name, ...fields });
+  }
+}
+
+function messageOf(stored: StoredMsg | null | undefined): Message | undefined {
+  if (!stored) return undefined;
+  const entry = parseEntry(stored.seq, stored.header?.get(ENTRY_HEADER) ?? "");
+  // A copy: the client returns a Buffer on the memory that it received from the socket.
+  if (entry !== undefined) return { entry, bytes: new Uint8Array(stored.data) };
+  throw new TypeError(
+    `Cannot read message ${stored.seq} of "${stored.subject}": no queue has written it`,
+  );
+}

@@ -1,0 +1,57 @@
+/** Lets many calls wait for the next change of something. */
+
+import { PulsingRuntimeError } from "../../base/errors.ts";
+import { MAX_BUCKET_WAITERS } from "../../base/fixed_limits.ts";
+
+/** Wakes all waiting calls at once. */
+export class Notifier {
+  readonly #waiting = new Set<() => void>();
+  #count = 0;
+
+  /** How many calls are waiting. */
+  get waiting(): number {
+    return this.#waiting.size;
+  }
+
+  /** How many notifications there were; a higher number than before means a missed one. */
+  get count(): number {
+    return this.#count;
+  }
+
+  /** Wakes all waiting calls. */
+  notify(): void {
+    this.#count++;
+    if (this.#waiting.size === 0) return;
+    const woken = [...this.#waiting];
+    this.#waiting.clear();
+    for (const wake of woken) wake();
+  }
+
+  /**
+   * Waits for the next notification.
+   *
+   * @param signal Ends the wait early, without an error.
+   * @throws {PulsingRuntimeError} kind `"limit-exceeded"`: too many calls are waiting.
+   */
+  async wait(signal: AbortSignal): Promise<void> {
+    if (signal.aborted) return;
+    if (this.#waiting.size >= MAX_BUCKET_WAITERS) throw tooMany();
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.#waiting.add(resolve);
+    const wake = () => resolve();
+    signal.addEventListener("abort", wake, { once: true });
+    try {
+      await promise;
+    } finally {
+      this.#waiting.delete(resolve);
+      signal.removeEventListener("abort", wake);
+    }
+  }
+}
+
+function tooMany(): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    `Cannot wait for records of a bucket: ${MAX_BUCKET_WAITERS} calls do already`,
+    { kind: "limit-exceeded", retryable: true },
+  );
+}

@@ -1,0 +1,113 @@
+/** Stores the appends and commits of many buckets with one statement, and so with one commit. */
+
+import { Batcher } from "../../../databases/postgres/batcher.ts";
+import type { PostgresClient } from "../../../databases/postgres/client.ts";
+import { isLockedOut, type RequestFailure } from "../../../databases/postgres/failure.ts";
+import type { Statement, Value } from "../../../databases/postgres/statement.ts";
+import type { Clock } from "../../../base/platform/clock.ts";
+import type { RecordBatch } from "../storage.ts";
+
+/** One write to a bucket. It says what the bucket is afterwards, so it may be stored twice. */
+export interface BucketWrite {
+  readonly id: number;
+  readonly claim: number;
+  readonly writes: number;
+  readonly end: number;
+  readonly size: number;
+  readonly batch?: RecordBatch;
+  readonly commits?: Uint8Array;
+  /** A write to another bucket in the same transaction. If that is refused, so is this one. */
+  readonly first?: BucketWrite | undefined;
+}
+
+/** What became of a write. `"refused again"`: an earlier try of it may have been stored. */
+export type Outcome = "stored" | "refused" | "refused again";
+
+/** Takes one write of each bucket at a time. */
+export type SharedCommits = Batcher<BucketWrite, Outcome | RequestFailure>;
+
+/** One commit is prepared while another one waits for the disk. */
+const CONCURRENCY = 2;
+
+/**
+ * Makes the shared commits of a holder. A row that another session locks fails only its own write.
+ */
+export function sharedCommits(client: PostgresClient, holder: string, clock: Clock): SharedCommits {
+  return new Batcher<BucketWrite, Outcome | RequestFailure>({
+    clock,
+    concurrency: CONCURRENCY,
+    sizeOf,
+    async run(all, since) {
+      try {
+        return all.map(await commit(client, holder, all, since));
+      } catch (error) {
+        if (!isLockedOut(error) || all.length === 1) throw error;
+        const free = await unlocked(client, all, since).catch(() => Promise.reject(error));
+        const isFree = (write: BucketWrite) => idsOf(write).every((id) => free.has(id));
+        const outcomeOf = await commit(client, holder, all.filter(isFree), since);
+        return all.map((write) => isFree(write) ? outcomeOf(write) : error);
+      }
+    },
+  });
+}
+
+async function commit(
+  client: PostgresClient,
+  holder: string,
+  all: readonly BucketWrite[],
+  since: number,
+): Promise<(write: BucketWrite) => Outcome> {
+  const statement = statementOf(client.options.schema, holder, all);
+  const { results: [result], isRepeat } = await client.write([statement], since);
+  const stored = new Set(result?.rows.map(({ claim }) => claim));
+  const refusal = isRepeat ? "refused again" : "refused";
+  return ({ claim }) => stored.has(claim) ? "stored" : refusal;
+}
+
+/** Returns the claims of the writes that it accepts. */
+function statementOf(schema: string, holder: string, all: readonly BucketWrite[]): Statement {
+  const sql = `SELECT ${schema}.queue_write($1, $2, $3, $4, $5, $6, $7, $8, $9) AS claim`;
+  const values = [holder, ...columnsOf(all.map((write) => write.first ?? write))];
+  const later = all.filter(({ first }) => first !== undefined);
+  if (later.length === 0) return [sql, ...values];
+  // A write whose first one was refused gets the id NULL, which no bucket has.
+  const both = `WITH accepted AS MATERIALIZED (${sql})
+    SELECT claim FROM accepted UNION ALL SELECT ${schema}.queue_write($1, ARRAY(
+      SELECT CASE WHEN ($18::int8[])[n] IN (SELECT claim FROM accepted) THEN ($10::int8[])[n] END
+      FROM generate_subscripts($10::int8[], 1) n ORDER BY n
+    ), $11, $12, $13, $14, $15, $16, $17)`;
+  return [both, ...values, ...columnsOf(later), later.map(({ first }) => first?.claim)];
+}
+
+/** The arrays that `queue_write` takes. */
+function columnsOf(all: readonly BucketWrite[]): Value[] {
+  return [
+    ...(["id", "claim", "writes", "end", "size"] as const).map((name) =>
+      all.map((write) => write[name])
+    ),
+    all.map(({ batch }) => batch?.count),
+    all.map(({ batch }) => batch?.bytes),
+    all.map(({ commits }) => commits),
+  ];
+}
+
+function sizeOf({ batch, commits, first }: BucketWrite): number {
+  return ((batch?.bytes ?? commits)?.length ?? 0) + (first ? sizeOf(first) : 0);
+}
+
+function idsOf({ id, first }: BucketWrite): number[] {
+  return first ? [first.id, id] : [id];
+}
+
+/** The ids of the buckets that no other transaction has locked. */
+async function unlocked(
+  client: PostgresClient,
+  all: readonly BucketWrite[],
+  since: number,
+): Promise<ReadonlySet<unknown>> {
+  const { results: [result] } = await client.write([[
+    `SELECT id FROM ${client.options.schema}.queue_buckets WHERE id = ANY ($1) FOR UPDATE SKIP LOCKED`,
+    all.flatMap(idsOf),
+  ]], since);
+  return new Set(result?.rows.map(({ id }) => id));
+}

@@ -1,0 +1,10 @@
+/** Decides which bucket of a queue a record goes to. */
+
+import { md5, remainderOf } from "../hosting/md5.ts";
+
+/**
+ * The bucket of a record, from the value in its bucket column. `null` and `undefined` count as "".
+ */
+export function bucketOf(value: unknown, numBuckets: number): number {
+  return remainderOf(md5(String(value ?? "")), numBuckets);
+}

@@ -1,0 +1,17 @@
+/** What the backends "postgres" and "nats" share beyond the contract of all backends. */
+
+import type { StorageFailures } from "../../base/platform/storage_failures.ts";
+import type { BucketOpening } from "./storage.ts";
+
+/** The opening of a bucket on a server. */
+export interface ServerOpening extends BucketOpening {
+  /** Set if this node has no `backendOptions` for the queue. Those of another one lack its functions. */
+  readonly areOptionsBorrowed?: boolean;
+  /** Is told of outages of the server. */
+  readonly failures?: StorageFailures;
+  /** Tells the node that the server does not answer. */
+  readonly onUnreachable?: (() => void) | undefined;
+}
+
+/** Logs in to the server of a bucket, and changes nothing. Rejects if that fails. */
+export type ServerProbe = (opening: ServerOpening) => Promise<void>;

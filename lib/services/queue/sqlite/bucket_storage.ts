@@ -1,0 +1,464 @@
+/** A bucket in a file that this node has taken over. */
+
+import { type Clock, machineOf, sleep } from "../../../base/platform/clock.ts";
+import { isPulsingError } from "../../../base/errors.ts";
+import { committedByAll, type GroupOffsets } from "../group_offsets.ts";
+import type { CommittingTable } from "../committing_table.ts";
+import type { LockedStorage, LoneOpening } from "../lone_owner.ts";
+import type {
+  BucketOpening,
+  ReadLimits,
+  RecordBatch,
+  StorageUpkeep,
+  StoredBatch,
+} from "../storage.ts";
+import { noRoom, NOT_OWNER, storageError } from "../storage_error.ts";
+import { isIntact, type SqliteBatches } from "./batches.ts";
+import type { ClaimedBucket } from "./claim.ts";
+import { isBusy, isFull, sqliteFailure } from "../../../databases/sqlite/errors.ts";
+import { StrayCopies } from "../../../databases/sqlite/stray_copies.ts";
+import type { BucketFiles, Statement } from "./files.ts";
+import { SqliteGroups } from "./groups.ts";
+import { SqliteTable } from "./table.ts";
+
+/** How long another process may write before this one gives up. */
+const BUSY_MS = 5_000;
+const RETRY_MS = 10;
+
+/**
+ * How long writes trust that the files were not replaced. On Linux, a `stat` of the "-wal" file
+ * before each durable write made that write 40 % slower.
+ */
+const TRUST_MS = 20;
+
+/** The size limit of a file that SQLite has by default. */
+const MAX_PAGES = 4_294_967_294;
+
+/** What can be asked of a bucket at any time, even while a write waits for the disk. */
+interface Outline {
+  readonly start: number;
+  readonly end: number;
+  /** Only if the write changes them. */
+  commits?: GroupOffsets;
+}
+
+/** One bucket in its open file. */
+export class SqliteStorage implements LockedStorage {
+  readonly loneOwner: string | undefined;
+  readonly endedOwner: string | undefined;
+  readonly upkeep: StorageUpkeep = {
+    start: () => this.#beforeSync?.start ?? this.#batches.start,
+    commits: () =>
+      this.#beforeSync?.commits ?? this.#read("list the groups of", () => this.#groups.all()),
+    forget: (name) =>
+      this.#delete("remove a group of", () => {
+        this.#hideCommits();
+        this.#groups.forget(name);
+      }),
+    trim: (offset) =>
+      this.#delete("trim", () => {
+        this.#batches.trim(offset);
+        this.#eraseAfter("delete");
+      }),
+    destroy: () =>
+      this.#delete("remove", () => {
+        this.#isClosed = true;
+        this.#strays?.close();
+        this.#files.destroy();
+      }),
+  };
+  readonly #opening: BucketOpening;
+  readonly #files: BucketFiles;
+  readonly #batches: SqliteBatches;
+  readonly #groups: SqliteGroups;
+  readonly #countFlush: Statement;
+  readonly #selectEpoch: Statement;
+  readonly #epoch: number;
+  #end: number;
+  /** The size limit of the batches, if the file as a whole has none. */
+  #maxBatchBytes: number | undefined = undefined;
+  /**
+   * Decides when the file is rebuilt to erase copies of deleted rows. The first delete creates it.
+   */
+  #strays: StrayCopies | undefined = undefined;
+  #isClosed = false;
+  /** Whether something was written that may not have reached the disk. */
+  #isDirty = false;
+  /** The state that readers see until the pending write is synced to disk. */
+  #beforeSync: Outline | undefined = undefined;
+  /** After a failed sync, only the next opening can tell what is stored. */
+  #hasSyncFailed = false;
+  #trustedUntil = -Infinity;
+
+  constructor(opening: LoneOpening, files: BucketFiles, claimed: ClaimedBucket) {
+    const { batches, epoch, end } = claimed;
+    this.loneOwner = opening.isLone ? opening.nodeId : undefined;
+    this.endedOwner = claimed.endedOwner;
+    this.#opening = opening;
+    this.#files = files;
+    this.#batches = batches;
+    this.#groups = new SqliteGroups(files.database, epoch);
+    this.#countFlush = files.database.prepare(
+      "UPDATE bucket SET flushes = flushes + 1 WHERE epoch = ?",
+    );
+    this.#selectEpoch = files.database.prepare("SELECT 1 FROM bucket WHERE epoch = ?");
+    this.#epoch = epoch;
+    this.#end = end;
+    this.#markDurable();
+    this.#markLoneOwner(opening.nodeId);
+    if (batches.start > 0) this.#eraseAfter("change"); // the last owner may have been killed
+  }
+
+  get end(): number {
+    return this.#beforeSync?.end ?? this.#end;
+  }
+
+  append(batch: RecordBatch): void | Promise<void> {
+    return this.#change("append to", () => {
+      if (!this.#add(batch)) throw this.#notOwner("append to");
+      this.#end += batch.count;
+    });
+  }
+
+  /**
+   * Returns the batches before a damaged one. A read that begins with a damaged batch fails: the
+   * error says at which offset to continue.
+   */
+  read(offset: number, limits: ReadLimits): readonly StoredBatch[] {
+    if (this.#hasSyncFailed) throw this.#notOwner("read from");
+    const found: StoredBatch[] = [];
+    try {
+      this.#readInto(found, offset, limits);
+    } catch (error) {
+      if (found.length === 0) throw this.#explained(`read offset ${offset} of`, error);
+    }
+    return found;
+  }
+
+  /** Waits for the disk once. Includes what was appended before the bucket was last opened. */
+  flush(): void | Promise<void> {
+    if (!this.#isDirty) return;
+    return this.#write("flush", () => {
+      const isGone = this.#isClosed && !this.#files.areInPlace(); // closing does not refuse that
+      if (isGone || !this.#files.canSync) return this.#flushByCommit();
+      return this.#sync("flush", () => {
+        // The mark of a later owner must stay.
+        if (this.#isOwner()) this.#markDurable();
+        this.#isDirty = false;
+      });
+    });
+  }
+
+  commit(group: string, offset: number): void | Promise<void> {
+    return this.#change("commit to", () => {
+      this.#hideCommits();
+      if (!this.#groups.commit(group, offset)) throw this.#notOwner("commit to");
+    });
+  }
+
+  committed(group: string): number {
+    if (this.#hasSyncFailed) throw this.#notOwner("read a group of");
+    return this.#read("read a group of", () => this.#groups.committed(group));
+  }
+
+  async openStateTable(): Promise<CommittingTable> {
+    const { database } = this.#files;
+    const { clock, backendOptions: { maxBytes } } = this.#opening;
+    const verb = "keep the jobs of";
+    // Finishing jobs is what frees a full bucket, so their state must always fit.
+    if (maxBytes !== undefined) this.#maxBatchBytes = Number(maxBytes);
+    const table = await afterOthers(clock, () => {
+      database.exec(`PRAGMA max_page_count = ${MAX_PAGES}`);
+      return new SqliteTable(database, this.#epoch);
+    }).catch((error) => Promise.reject(this.#explained(verb, error)));
+    return {
+      get: (key) => this.#read(verb, () => table.get(key)),
+      range: (from, to, limit) => this.#read(verb, () => table.range(from, to, limit)),
+      write: (changes) =>
+        this.#change(verb, () => {
+          if (!table.write(changes)) throw this.#notOwner(verb);
+        }),
+      writeAndCommit: (changes, { group, offset }) =>
+        this.#change(verb, () => {
+          this.#hideCommits();
+          const commit = () => this.#groups.commit(group, offset);
+          if (!table.write(changes, commit)) throw this.#notOwner(verb);
+        }),
+      eraseDeleted: () => this.#eraseAfter("delete"),
+    };
+  }
+
+  async close(): Promise<void> {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    try {
+      if (!this.#hasSyncFailed) await this.flush();
+    } finally {
+      // The workers of a node that lives on keep their jobs, although the lock is free.
+      if (!this.#opening.signal?.aborted) this.#markLoneOwner("");
+      this.#strays?.close();
+      this.#files[Symbol.dispose]();
+    }
+  }
+
+  /**
+   * Appends a batch. A full bucket deletes what all groups have committed.
+   *
+   * @throws {PulsingRuntimeError} kind `"limit-exceeded"`: the batch still does not fit.
+   */
+  #add(batch: RecordBatch): boolean {
+    const { maxBytes } = this.#opening.backendOptions;
+    const limit = this.#maxBatchBytes;
+    do {
+      if (limit !== undefined && this.#batches.bytes + batch.bytes.length > limit) continue;
+      try {
+        return this.#batches.add(this.#end, batch);
+      } catch (error) {
+        if (maxBytes === undefined || !isFull(error)) throw error;
+      }
+    } while (this.#deleteDone());
+    const failure = noRoom(`"${this.#files.path}", or its disk,`, {
+      canFit: batch.bytes.length < Number(maxBytes),
+    });
+    throw storageError("append to", this.#opening, failure);
+  }
+
+  #deleteDone(): boolean {
+    const hasDeleted = this.#batches.deleteDone(committedByAll(this.#groups.all()));
+    if (hasDeleted) this.#eraseAfter("delete");
+    return hasDeleted;
+  }
+
+  /** Plans to remove what is deleted from SQLite's log, and from the unused space of its pages. */
+  #eraseAfter(write: "delete" | "change"): void {
+    const { clock } = this.#opening;
+    if (machineOf(clock) !== undefined || this.#isClosed) return; // a simulated disk has no pages
+    this.#strays ??= new StrayCopies(clock, {
+      emptyLog: () => this.#erase(() => this.#files.emptyWal()),
+      rebuild: () => this.#erase(() => this.#files.rebuild()),
+    });
+    this.#strays.after(write);
+  }
+
+  /** Returns `false` if another process is in the way. */
+  #erase(step: () => boolean | void): boolean {
+    const { path: file } = this.#files;
+    try {
+      return step() ?? true;
+    } catch (error) {
+      if (isBusy(error)) return false;
+      this.#opening.logger.warn("deleted records cannot be erased from a file", { file, error });
+      return true;
+    }
+  }
+
+  #readInto(found: StoredBatch[], offset: number, limits: ReadLimits): void {
+    let next = Math.max(offset, this.#batches.start);
+    let records = 0;
+    let length = 0;
+    while (next < this.#end) {
+      const row = this.#batches.find(next);
+      const behind = row === undefined ? 0 : row.offset + row.count;
+      if (row === undefined || behind <= next || !isIntact(row)) throw this.#damaged(next);
+      records += behind - next;
+      length += row.bytes.length;
+      if (found.length > 0 && (records > limits.records || length > limits.bytes)) return;
+      found.push({ offset: row.offset, count: row.count, bytes: row.bytes });
+      next = behind;
+    }
+  }
+
+  #read<R>(verb: string, work: () => R): R {
+    try {
+      return work();
+    } catch (error) {
+      throw this.#explained(verb, error);
+    }
+  }
+
+  /** Refuses a former owner, even if there is nothing to delete. */
+  #delete(verb: string, work: () => void): void | Promise<void> {
+    return this.#change(verb, () => {
+      if (this.#countFlush.run(this.#epoch).changes === 0) throw this.#notOwner(verb);
+      work();
+    });
+  }
+
+  /** Commits a change. With `durability: "always"`, nothing shows it before it is durable. */
+  #change(verb: string, commit: () => void): void | Promise<void> {
+    return this.#write(verb, () => {
+      if (this.#opening.durability === "flush") {
+        commit();
+        this.#isDirty = !this.#isClosed;
+        return;
+      }
+      return this.#changeDurably(verb, commit);
+    });
+  }
+
+  #changeDurably(verb: string, commit: () => void): void | Promise<void> {
+    const before = { start: this.#batches.start, end: this.#end };
+    const show = () => {
+      this.#beforeSync = undefined;
+      if (this.#end > before.end) this.#markDurable();
+    };
+    this.#beforeSync = before;
+    try {
+      commit();
+    } catch (error) {
+      // A full bucket may have deleted old batches before it refused the new one.
+      if (this.#batches.start > before.start) return this.#failAfterSync(verb, show, error);
+      show();
+      throw error;
+    }
+    if (this.#isClosed) return; // the bucket was destroyed
+    return this.#sync(verb, show);
+  }
+
+  async #failAfterSync(verb: string, onDurable: () => void, error: unknown): Promise<never> {
+    await this.#sync(verb, onDurable);
+    throw this.#explained(verb, error);
+  }
+
+  /** Call it within {@link SqliteStorage.#change}, before the table of groups is changed. */
+  #hideCommits(): void {
+    if (this.#beforeSync !== undefined) this.#beforeSync.commits = this.#groups.all();
+  }
+
+  /** Waits for the disk, unless SQLite has done so in the commit. */
+  #sync(verb: string, onDurable: () => void): void | Promise<void> {
+    const fail = (error: unknown) => {
+      this.#hasSyncFailed = true;
+      throw this.#explained(verb, error);
+    };
+    try {
+      const synced = this.#files.canSync ? this.#files.sync(this.#opening.clock) : undefined;
+      if (synced instanceof Promise) return synced.then(onDurable).catch(fail);
+      onDurable();
+    } catch (error) {
+      fail(error);
+    }
+  }
+
+  /**
+   * A transaction that waits for the disk makes all earlier ones durable as well. If nothing changes
+   * here, another node has opened the bucket, and its opening was such a transaction.
+   */
+  #flushByCommit(): void {
+    const { database } = this.#files;
+    database.exec("PRAGMA synchronous = FULL");
+    try {
+      if (this.#countFlush.run(this.#epoch).changes !== 0) this.#markDurable();
+    } finally {
+      database.exec("PRAGMA synchronous = NORMAL");
+    }
+    this.#isDirty = false;
+  }
+
+  /** Writes at once if no other process does. While this node owns the bucket, none does. */
+  #write(verb: string, work: () => void | Promise<void>): void | Promise<void> {
+    if (this.#hasSyncFailed) throw this.#notOwner(verb);
+    try {
+      this.#checkFiles(verb);
+      return work();
+    } catch (error) {
+      if (!isBusy(error)) throw this.#explained(verb, error);
+    }
+    return afterOthers(this.#opening.clock, work).catch((error) => {
+      throw this.#explained(verb, error);
+    });
+  }
+
+  /**
+   * Refuses a write that would go to files which nobody else can find.
+   *
+   * SQLite itself deletes the "-wal" file once this process has lost its locks; see
+   * `guarded_connection.ts`. After `"not-owner"` the bucket is opened again, with new locks.
+   */
+  #checkFiles(verb: string): void {
+    const { clock, durability, logger } = this.#opening;
+    const files = this.#files;
+    const now = clock.now();
+    const isDurable = verb === "flush" || durability === "always";
+    if (this.#isClosed || (now < this.#trustedUntil && (!isDurable || files.exist()))) return;
+    this.#trustedUntil = files.areInPlace() ? now + TRUST_MS : now;
+    if (now < this.#trustedUntil) return;
+    // A later owner may have removed the bucket.
+    if (this.#isOwner()) {
+      files.rescue();
+      const message =
+        'a "-wal" file was deleted, so its bucket is opened again: leave its folder alone';
+      logger.warn(message, { file: files.path });
+    }
+    throw this.#notOwner(verb);
+  }
+
+  #isOwner(): boolean {
+    return this.#selectEpoch.get(this.#epoch) !== undefined;
+  }
+
+  /**
+   * Notes that everything has reached the disk. A failure is only logged.
+   *
+   * Without the note, lost records may go unnoticed after a crash, but nothing else fails.
+   */
+  #markDurable(): void {
+    try {
+      this.#files.writeMark(this.#end);
+    } catch (error) {
+      const { path: file } = this.#files;
+      this.#opening.logger.warn("how far a log is durable cannot be written down", { file, error });
+    }
+  }
+
+  #markLoneOwner(nodeId: string): void {
+    if (this.loneOwner === undefined) return;
+    try {
+      this.#files.writeLoneOwner(nodeId);
+    } catch (error) {
+      const { path: file } = this.#files;
+      this.#opening.logger.warn("the owner of a bucket cannot be written down", { file, error });
+    }
+  }
+
+  #notOwner(verb: string): Error {
+    return storageError(verb, this.#opening, NOT_OWNER);
+  }
+
+  #damaged(offset: number): Error {
+    const next = this.#batches.nextAfter(offset) ?? this.#end;
+    return storageError(`read offset ${offset} of`, this.#opening, {
+      kind: "storage-corrupt",
+      retryable: false,
+      state: `its batch in "${this.#files.path}" is damaged, restore it or read on from ${next}`,
+    });
+  }
+
+  #explained(verb: string, error: unknown): Error {
+    return explained(verb, this.#opening, this.#files.path, error);
+  }
+}
+
+/** Runs work that needs exclusive access. Repeats it while another process is writing. */
+export async function afterOthers<T>(clock: Clock, work: () => T | Promise<T>): Promise<T> {
+  const deadline = clock.now() + BUSY_MS;
+  while (true) {
+    try {
+      return await work();
+    } catch (error) {
+      if (!isBusy(error) || clock.now() >= deadline) throw error;
+    }
+    await sleep(clock, RETRY_MS);
+  }
+}
+
+/** Turns an error of SQLite into one that says what to do. */
+export function explained(
+  verb: string,
+  opening: BucketOpening,
+  path: string,
+  error: unknown,
+): Error {
+  if (isPulsingError(error)) return error;
+  return storageError(verb, opening, sqliteFailure(path, error, "maxBytes"), error);
+}

@@ -1,0 +1,157 @@
+/**
+ * Takes over a bucket in a file, so that its former owner cannot write to it any more.
+ *
+ * The file counts how often it was opened: this number is its epoch. Every write has the epoch of
+ * its own opening as a condition, and so does nothing after the next opening:
+ *
+ * ```text
+ * node A opens the file       epoch 1
+ * node A appends a batch      if the epoch is 1: stored
+ * node A freezes, and is declared dead
+ * node B opens the file       epoch 2
+ * node A thaws, and appends   if the epoch is 1: nothing changes, and node A gets "not-owner"
+ * ```
+ *
+ * A node that is not known to be gone keeps its bucket: its process holds a lock on a second file
+ * as long as it lives.
+ *
+ * @module
+ */
+
+import { BATCHES_SCHEMA, isIntact, SqliteBatches } from "./batches.ts";
+import { type BucketFiles, type Database, processId } from "./files.ts";
+import { GROUPS_SCHEMA } from "./groups.ts";
+import type { BucketName } from "../bucket_name.ts";
+import type { BucketOpening } from "../storage.ts";
+import { storageError } from "../storage_error.ts";
+import { ERASE_DELETED } from "../../../databases/sqlite/connection.ts";
+import { inTransaction } from "../../../databases/sqlite/transaction.ts";
+
+/** "Puls" in ASCII. Every SQLite application can mark its files with such a number. */
+const APPLICATION_ID = 0x50756c73;
+const VERSION = 1;
+
+/** `epoch` counts the openings; `node` and `process` belong to the last one. */
+const SCHEMA = `
+PRAGMA application_id = ${APPLICATION_ID};
+PRAGMA user_version = ${VERSION};
+CREATE TABLE IF NOT EXISTS bucket (
+  only INTEGER PRIMARY KEY CHECK (only = 1), epoch INTEGER NOT NULL, node TEXT NOT NULL,
+  process INTEGER NOT NULL, flushes INTEGER NOT NULL
+) STRICT;
+INSERT OR IGNORE INTO bucket VALUES (1, 0, '', 0, 0);
+${GROUPS_SCHEMA};
+${BATCHES_SCHEMA};
+`;
+
+/** The last opening of a bucket. */
+interface Holder {
+  readonly epoch: number;
+  readonly node: string;
+  readonly process: number;
+}
+
+/** A bucket that this node has taken over. */
+export interface ClaimedBucket {
+  readonly batches: SqliteBatches;
+  readonly epoch: number;
+  /** The offset that the next record gets. */
+  readonly end: number;
+  /** The last owner, if it had no address and kept the lock until its end. */
+  readonly endedOwner: string | undefined;
+}
+
+/**
+ * Takes over a bucket, or changes nothing if that fails.
+ *
+ * Everything happens in one transaction, which is on the disk when this returns. If several nodes
+ * try at the same time, the first one succeeds, and the others see that it has the bucket.
+ *
+ * @throws {PulsingRuntimeError} kind `"storage-in-use"` or `"storage-corrupt"`.
+ */
+export function claimBucket(files: BucketFiles, opening: BucketOpening): ClaimedBucket {
+  const { database } = files;
+  checkFormat(files, opening);
+  database.exec("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON");
+  database.exec(ERASE_DELETED);
+  return inTransaction(database, () => {
+    database.exec(SCHEMA);
+    const holder = holderOf(database);
+    const epoch = (holder?.epoch ?? 0) + 1;
+    const wasFree = files.lock();
+    if (!wasFree) seizeLock(files, opening, holder);
+    const { nodeId } = opening;
+    const lone = files.readLoneOwner();
+    const hasEnded = wasFree && lone !== "" && lone === holder?.node && lone !== nodeId;
+    database.prepare("UPDATE bucket SET epoch = ?, node = ?, process = ?")
+      .run(epoch, nodeId, processId);
+    const batches = new SqliteBatches(database, epoch);
+    const end = recoverEnd(files, batches, opening);
+    return { batches, epoch, end, endedOwner: hasEnded ? lone : undefined };
+  });
+}
+
+/** The last opening of a bucket; `undefined` if there is none. */
+function holderOf(database: Database): Holder | undefined {
+  const query = "SELECT epoch, node, process FROM bucket";
+  return database.prepare(query).get() as Holder | undefined; // the table is strict
+}
+
+/** Checks that the file is new, or one of this package. Other files are not changed. */
+export function checkFormat(
+  { path, database }: Pick<BucketFiles, "path" | "database">,
+  opening: BucketName,
+): void {
+  const numberOf = (query: string) => Object.values(database.prepare(query).get() ?? {})[0];
+  if (numberOf("SELECT count(*) FROM sqlite_schema") === 0) return;
+  const isOurs = numberOf("PRAGMA application_id") === APPLICATION_ID;
+  if (isOurs && numberOf("PRAGMA user_version") === VERSION) return;
+  const what = isOurs ? "of another version of this package" : "no file of a queue";
+  throw storageError("open", opening, {
+    kind: "storage-failed",
+    retryable: false,
+    state: `"${path}" is ${what}, choose another "storagePath" or "storage"`,
+  });
+}
+
+/** Takes over a lock that is held, if its node is gone. */
+function seizeLock(files: BucketFiles, opening: BucketOpening, holder?: Holder): void {
+  const { node = "", process } = holder ?? {};
+  const mayTake = node === opening.nodeId || opening.isGone(node);
+  if (mayTake && files.seizeLock(opening.logger)) return;
+  throw storageError("open", opening, {
+    kind: "storage-in-use",
+    retryable: true,
+    nodeId: node,
+    state:
+      `node "${node}", process ${process}, has "${files.path}" open, shut it down or join its cluster`,
+  });
+}
+
+/**
+ * Finds the end of the log, after a crash as well.
+ *
+ * A damaged batch at the end is deleted if it was never durable. It is an error if a durable batch
+ * is damaged, or missing.
+ */
+function recoverEnd(files: BucketFiles, batches: SqliteBatches, opening: BucketOpening): number {
+  const durable = files.readMark();
+  let last = batches.find(Number.MAX_SAFE_INTEGER);
+  while (last !== undefined && !isIntact(last) && last.offset >= durable) {
+    opening.logger.warn("a batch that was not written to its end is cut off", {
+      file: files.path,
+      offset: last.offset,
+    });
+    batches.remove(last.offset);
+    last = batches.find(Number.MAX_SAFE_INTEGER);
+  }
+  const end = last === undefined ? batches.start : last.offset + last.count;
+  const first = last === undefined || isIntact(last) ? end : last.offset;
+  if (first === end && end >= durable) return end;
+  throw storageError("open", opening, {
+    kind: "storage-corrupt",
+    retryable: false,
+    state: `"${files.path}" has lost records from offset ${first} on that were durable, ` +
+      `restore it, or remove "${files.markPath}" to go on without them`,
+  });
+}

@@ -1,0 +1,95 @@
+/**
+ * The backend "sqlite": one file for each bucket. Its records survive crashes and power failures.
+ *
+ * A row has a whole batch and its checksum, so a batch costs one insert, however many records it
+ * has. For how a bucket moves to another node, see `claim.ts`.
+ *
+ * A bucket waits for the disk in `flush`, and with `durability: "always"` in each write; see
+ * `lib/databases/sqlite/log_sync.ts`. The files must be on a local disk. Locks and shared memory do not work
+ * over a network.
+ *
+ * @module
+ */
+
+import { isPulsingError } from "../../../base/errors.ts";
+import { machineOf } from "../../../base/platform/clock.ts";
+import { checkFolderPath } from "../../../base/platform/folder_path.ts";
+import type { Logger } from "../../../base/platform/logger.ts";
+import { integer, readOptions } from "../../../base/options.ts";
+import { storedName } from "../../../databases/sqlite/files.ts";
+import { safeName } from "../bucket_file_path.ts";
+import type { Backend, BucketOpening } from "../storage.ts";
+import { claimBucket } from "./claim.ts";
+import { absolutePath, SqliteFiles } from "./files.ts";
+import { simulatedFiles } from "./simulated_files.ts";
+import { afterOthers, explained, SqliteStorage } from "./bucket_storage.ts";
+
+/** The folder of queues that set none, relative to the one in which the process runs. */
+const DEFAULT_FOLDER = "queue_storage";
+
+const PAGE_BYTES = 4_096;
+/** The smallest `maxBytes`: enough for the empty tables and some batches. */
+const OPTIONS = { maxBytes: integer(65_536) };
+
+/**
+ * Opens a bucket in `<storagePath>/<queue>/`, and creates its files if there are none.
+ *
+ * `backendOptions.maxBytes` limits the file of each bucket, rounded down to 4 KiB; without it only
+ * the disk is a limit. A full bucket first deletes what all its groups have committed. If a batch
+ * still does not fit, it is refused as a whole, and can be put again later. In a bucket with jobs it
+ * limits the records only, and the state of the jobs comes on top.
+ *
+ * @throws {PulsingRuntimeError} kind `"storage-in-use"`: another process has the bucket open, and
+ * its node may be alive; `"storage-corrupt"`: durable records are damaged or missing;
+ * `"storage-failed"`: the files cannot be created or written. The messages say what to do.
+ */
+export const openSqliteBucket: Backend = async (opening) => {
+  const { backendOptions, queue, bucketId } = opening;
+  const maxPages = maxPagesOf(backendOptions);
+  const folder = folderOf(opening.storagePath);
+  const stem = absolutePath(`${folder}/${storedName(folder, safeName(queue))}/bucket_${bucketId}`);
+  try {
+    return await afterOthers(opening.clock, () => open(stem, opening, maxPages));
+  } catch (error) {
+    throw explained("open", opening, `${stem}.sqlite`, error);
+  }
+};
+
+/** The absolute path of a queue's folder, for all nodes: they may run in different folders. */
+export function folderOf(storagePath: string = DEFAULT_FOLDER): string {
+  return absolutePath(storagePath);
+}
+
+/** Like {@link folderOf}, for a path as the user has written it; see {@link checkFolderPath}. */
+export function checkedFolderOf(storagePath: string | undefined, logger: Logger): string {
+  checkFolderPath('"storagePath"', storagePath, logger);
+  return folderOf(storagePath);
+}
+
+/** Tries to open a bucket once. Closes its files if that fails. */
+async function open(
+  stem: string,
+  opening: BucketOpening,
+  maxPages: number | undefined,
+): Promise<SqliteStorage> {
+  const simulated = machineOf(opening.clock)?.storage;
+  const files = simulated === undefined ? new SqliteFiles(stem) : simulatedFiles(stem, simulated);
+  const { database } = files;
+  try {
+    const claimed = claimBucket(files, opening);
+    if (maxPages !== undefined) database.exec(`PRAGMA max_page_count = ${maxPages}`);
+    await files.inherit(opening.clock);
+    const syncsLater = opening.durability === "flush" || files.canSync;
+    if (syncsLater) database.exec("PRAGMA synchronous = NORMAL");
+    return new SqliteStorage(opening, files, claimed);
+  } catch (error) {
+    if (isPulsingError(error, "storage-corrupt")) files.abandon();
+    else files[Symbol.dispose]();
+    throw error;
+  }
+}
+
+function maxPagesOf(options: Readonly<Record<string, unknown>>): number | undefined {
+  const { maxBytes } = readOptions('the backend "sqlite"', options, OPTIONS);
+  return maxBytes === undefined ? undefined : Math.floor(maxBytes / PAGE_BYTES);
+}

@@ -1,0 +1,156 @@
+/** Opens writers, readers and workers of queues: the implementation of `system.queue`. */
+
+import { PulsingRuntimeError } from "../../base/errors.ts";
+import type { JobHandler, QueueWorker, QueueWorkOptions } from "../../base/contracts/jobs.ts";
+import { endsWithin } from "../../base/platform/clock.ts";
+import type { QueueReadOptions, QueueWriteOptions } from "../../base/contracts/queue_options.ts";
+import type { JobWriter, QueueReader, Queues } from "../../base/contracts/queues.ts";
+import { fromHex } from "../../base/platform/hex.ts";
+import { randomId } from "../../base/platform/random.ts";
+import { TimeSlice } from "../../base/platform/time_slice.ts";
+import type { ServiceHost } from "../../actors/system/services/service_host.ts";
+import { checkArgument } from "../../base/options.ts";
+import { SelectedBuckets } from "./clients/selected_buckets.ts";
+import { GroupBuckets } from "./clients/group_buckets.ts";
+import { QueueHandle } from "./clients/queue_handle.ts";
+import {
+  checkQueueName,
+  definitionIn,
+  GROUP,
+  resolveReadOptions,
+  resolveWriteOptions,
+} from "./queue_option_checks.ts";
+import { ShardedReader } from "./clients/sharded_reader.ts";
+import { ShardedWriter } from "./clients/sharded_writer.ts";
+import { listQueues } from "./bucket/node_query_actor.ts";
+import { remove } from "./clients/removal.ts";
+import { leaseTermsOf, workTermsOf } from "./job_options.ts";
+import { DeadJobs } from "./workers/dead_jobs.ts";
+import { JobSource } from "./workers/job_source.ts";
+import { JobWorker } from "./workers/job_worker.ts";
+import { ReaderJobs } from "./workers/reader_jobs.ts";
+
+/** How long `work` waits for all buckets to know its group, before it starts with the others. */
+const JOIN_MS = 5_000;
+
+/** The queues of a cluster, reached through one system. */
+export function queuesOf(root: ServiceHost): Queues {
+  const host = root.inRoom("queue");
+  const { clock } = host;
+  return {
+    write: (name, options) => write(host, name, options),
+    read: (name, options) => read(host, name, options),
+    work: (name, handler, options) => work(host, name, handler, options),
+    deadLetters: async (name, options) =>
+      new DeadJobs(await openKnown(host, name, options), options?.group),
+    list: () => listQueues(host),
+    stats: async (name, options) => await (await openKnown(host, name, options)).stats(),
+    remove: async (name, options) => await remove(await open(host, name, options), clock),
+    removeGroup: async (name, group, options) => {
+      checkArgument("group", group, GROUP);
+      await remove(await open(host, name, options), clock, group);
+    },
+  };
+}
+
+async function write<T extends object>(
+  host: ServiceHost,
+  queue: string,
+  options: QueueWriteOptions = {},
+): Promise<JobWriter<T>> {
+  checkQueueName(queue);
+  const { definition: requested, batchSize } = resolveWriteOptions(queue, options);
+  const handle = await QueueHandle.open(host, queue, { requested, signal: options.signal });
+  if (options.retention !== undefined) {
+    await handle.retain({ ...options.retention }, options.signal);
+  }
+  const { bucketColumn = "", numBuckets = 0 } = handle.definition; // `open` has learnt both
+  const { clock, random, limits: { maxMessageBytes } } = host;
+  const writerId = fromHex(randomId(random));
+  return new ShardedWriter({
+    handle,
+    bucketColumn,
+    numBuckets,
+    batchSize,
+    maxMessageBytes,
+    durability: options.durability ?? "flush",
+    writerId,
+    clock,
+    slice: new TimeSlice(clock),
+    host,
+  });
+}
+
+async function read<T extends object>(
+  host: ServiceHost,
+  queue: string,
+  options: QueueReadOptions = {},
+): Promise<QueueReader<T>> {
+  const terms = leaseTermsOf(queue, options);
+  const handle = await open(host, queue, options);
+  const { group } = options;
+  const buckets = group === undefined ? new SelectedBuckets(handle, options) : new GroupBuckets({
+    handle,
+    group,
+    leaseMs: terms.leaseMs,
+    reader: randomId(host.random),
+    host,
+  });
+  try {
+    await buckets.begin(options.signal);
+  } catch (error) {
+    await buckets.close();
+    throw error;
+  }
+  const openTaker = () => new ReaderJobs<T>(host, handle, terms);
+  return new ShardedReader({ host, handle, buckets, group, openTaker });
+}
+
+async function work<T extends object>(
+  host: ServiceHost,
+  queue: string,
+  handler: JobHandler<T>,
+  options: QueueWorkOptions = {},
+): Promise<QueueWorker> {
+  checkQueueName(queue);
+  if (typeof handler !== "function") {
+    throw new TypeError(`Cannot work on queue "${queue}": expected a function that does a job`);
+  }
+  const terms = workTermsOf(queue, options);
+  const requested = definitionIn(queue, options);
+  const handle = await QueueHandle.open(host, queue, { requested, signal: options.signal });
+  const { clock, draining } = host;
+  draining.throwIfAborted();
+  const source = new JobSource(host, handle, terms);
+  await endsWithin(clock, source.until(() => !source.isAwaited), JOIN_MS);
+  const { failure } = source;
+  if (failure === undefined) return new JobWorker({ host, queue, source, handler, terms });
+  await source.close();
+  throw failure;
+}
+
+/** Refuses an unknown queue. It would look empty, although it may have records on a disk. */
+async function openKnown(
+  host: ServiceHost,
+  queue: string,
+  options?: QueueReadOptions,
+): Promise<QueueHandle> {
+  const handle = await open(host, queue, options);
+  const { backend, numBuckets } = handle.definition;
+  if (backend !== undefined || numBuckets !== undefined) return handle;
+  throw new PulsingRuntimeError(
+    `Cannot find queue "${queue}": no node has it open, check its name or pass its storage options`,
+    { kind: "actor-not-found" },
+  );
+}
+
+/** Opens a queue without deciding on its buckets, which is up to its first writer. */
+async function open(
+  host: ServiceHost,
+  queue: string,
+  options: QueueReadOptions = {},
+): Promise<QueueHandle> {
+  checkQueueName(queue);
+  const requested = resolveReadOptions(queue, options);
+  return await QueueHandle.open(host, queue, { requested, signal: options.signal });
+}

@@ -1,0 +1,95 @@
+/** Applies the retention of a queue to one bucket, at intervals. */
+
+import { effectOfFailedCall } from "../../../base/failed_calls.ts";
+import type { QueueRetention } from "../../../base/contracts/queue_options.ts";
+import { startInBackground } from "../../hosting/run_outside_call.ts";
+import { NodeHolds } from "../../../actors/system/holds/node_holds.ts";
+import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
+import { sleep } from "../../../base/platform/clock.ts";
+import { onlyShowsBuckets } from "../backend_loading.ts";
+import type { BucketLog } from "../bucket_log.ts";
+import type { BucketName } from "../bucket_name.ts";
+import { groupsIn } from "../group_offsets.ts";
+import type { BucketIdleness } from "./bucket_idleness.ts";
+import { ExpiredRecords } from "./expired_records.ts";
+import type { Removal } from "./queue_removal.ts";
+
+/** The shortest interval between sweeps. */
+const SHORTEST_MS = 50;
+/** The longest interval with `maxBytes` or `deleteConsumed`, which any put or commit can affect. */
+const SIZE_MS = 1_000;
+/** The longest interval otherwise. */
+const LONGEST_MS = 60_000;
+
+/** The bucket that is swept. */
+export interface SweptBucket {
+  readonly name: BucketName;
+  readonly log: BucketLog;
+  readonly idleness: BucketIdleness;
+  readonly host: ServiceHost;
+  trim(offset: number): Promise<void>;
+  remove(removal: Removal): Promise<boolean>;
+  /** Called when the bucket has been idle for `queueIdleMs`. */
+  onIdle(): Promise<unknown>;
+}
+
+/** Sweeps until the signal aborts, but not under a hold. A retention without rules sets no timer. */
+export function startSweeper(
+  bucket: SweptBucket,
+  retention: QueueRetention,
+  signal: AbortSignal,
+): void {
+  if (Object.keys(retention).length === 0 || onlyShowsBuckets(bucket.host)) return;
+  const { name, log, host: { clock, logger } } = bucket;
+  const expired = new ExpiredRecords(log, retention);
+  let trimmed = 0; // may be within a batch, which then stays
+  const holds = bucket.host.service(NodeHolds);
+  const sweep = async () => {
+    const now = Math.floor(clock.wallTime());
+    await removeIdle(bucket, retention, now);
+    const end = await expired.end(now);
+    if (end <= Math.max(log.start, trimmed) || signal.aborted) return;
+    const { start } = log;
+    await bucket.trim(end);
+    if (log.start === start) trimmed = end; // otherwise the storage may have left some for later
+  };
+  startInBackground(async () => {
+    for (let isFailing = false; !signal.aborted;) {
+      try {
+        const isBehind = expired.isBehind && !isFailing && !holds.holds(name);
+        await sleep(clock, isBehind ? 0 : intervalOf(retention), signal);
+        if (!holds.holds(name)) await sweep();
+        isFailing = false;
+      } catch (error) {
+        if (signal.aborted) return;
+        const level = isFailing || effectOfFailedCall(error) !== undefined ? "debug" : "warn";
+        logger[level]("the retention of a queue cannot be applied", { ...name, error });
+        isFailing = true;
+      }
+    }
+  });
+}
+
+async function removeIdle(
+  bucket: SweptBucket,
+  retention: QueueRetention,
+  now: number,
+): Promise<void> {
+  const { name, log, idleness, host: { logger } } = bucket;
+  const { groupIdleMs = Infinity, queueIdleMs } = retention;
+  for (const group of groupIdleMs === Infinity ? [] : groupsIn(log.commits).keys()) {
+    await idleness.mark(now, group);
+    if (idleness.idleMs(now, group) < groupIdleMs) continue;
+    if (!await bucket.remove({ group, idleMs: groupIdleMs })) continue;
+    if (name.bucketId === 0) logger.info("an idle group was removed", { queue: name.queue, group });
+  }
+  if (queueIdleMs === undefined) return;
+  await idleness.mark(now);
+  if (idleness.idleMs(now) >= queueIdleMs) await bucket.onIdle();
+}
+
+function intervalOf(retention: QueueRetention): number {
+  const { maxAgeMs = Infinity, groupIdleMs = Infinity, queueIdleMs = Infinity } = retention;
+  const longest = retention.deleteConsumed || retention.maxBytes ? SIZE_MS : LONGEST_MS;
+  return Math.max(SHORTEST_MS, Math.min(longest, Math.min(maxAgeMs, groupIdleMs, queueIdleMs) / 8));
+}

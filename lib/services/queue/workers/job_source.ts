@@ -1,0 +1,224 @@
+/** Takes the jobs of a group from all buckets of a queue, for one worker or reader. */
+
+import { isPulsingError } from "../../../base/errors.ts";
+import { runInBackground } from "../../hosting/run_outside_call.ts";
+import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
+import { endsWithin, sleep } from "../../../base/platform/clock.ts";
+import { randomId } from "../../../base/platform/random.ts";
+import type { BucketFeature } from "../clients/bucket_client.ts";
+import type { QueueHandle } from "../clients/queue_handle.ts";
+import type { JobOutcome } from "../job_messages.ts";
+import type { LeaseTerms, WorkTerms } from "../job_options.ts";
+import { Notifier } from "../notifier.ts";
+import type { HeldJob } from "./held_leases.ts";
+import { JobFetcher } from "./job_fetcher.ts";
+import { type Holder, HolderCalls } from "./holder_calls.ts";
+import { Pace } from "./jobs_ahead.ts";
+import { keepLeases, type KeptLeases } from "./lease_keeper.ts";
+
+/** How long to wait for a bucket before the next one is asked. */
+const SLOW_BUCKET_MS = 250;
+const RETRY_MS = 1_000;
+
+/** How many times in a row a worker asks one bucket, so that its outcomes go with the requests. */
+const STAY_REQUESTS = 64;
+/** How long a worker stays with one bucket at most. */
+const STAY_MS = 100;
+
+const GIVEN_BACK: JobOutcome = {
+  kind: "retry",
+  delayMs: 0,
+  isInterrupted: true,
+  error: { name: "Unfinished", message: "the job was given back before it was finished" },
+};
+
+/** Asks the buckets that have jobs, in turn. */
+export class JobSource {
+  /** Jobs are prefetched only for a caller that records here how long they take. */
+  readonly pace: Pace = new Pace();
+  readonly #handle: QueueHandle;
+  readonly #holder: Holder;
+  readonly #closed = new AbortController();
+  readonly #changes = new Notifier();
+  readonly #starting: Promise<void>;
+  /** Jobs for the callers of `take`. If there is no caller, they are given back. */
+  readonly #arrived: HeldJob[] = [];
+  #buckets: readonly JobFetcher[] = [];
+  #kept: KeptLeases | undefined = undefined;
+  #callers = 0;
+  #turn = 0;
+  /** The bucket whose turn it is, with what is left of its turn. */
+  #stay: { readonly bucket: JobFetcher; readonly until: number; left: number } | undefined;
+  #hasWarnedOfVersion = false;
+
+  constructor(host: ServiceHost, handle: QueueHandle, terms: LeaseTerms | WorkTerms) {
+    this.#handle = handle;
+    this.#holder = {
+      ...terms,
+      host,
+      id: randomId(host.random),
+      isWorker: "concurrency" in terms,
+      ended: AbortSignal.any([this.#closed.signal, host.ended]),
+      keptMsAgo: (bucketId) => this.#kept?.msAgo(bucketId) ?? Infinity,
+      onFailure: (...failure) => this.#warn(...failure),
+    };
+    this.#starting = runInBackground(() => this.#start(host));
+  }
+
+  /** An error of a bucket that a retry will not fix, if there is one. */
+  get failure(): unknown {
+    return this.#buckets.map(({ channel }) => channel.failure)
+      .find((error) => error !== undefined && !(isPulsingError(error) && error.retryable));
+  }
+
+  /** Whether a bucket has yet to answer. */
+  get isAwaited(): boolean {
+    if (this.#buckets.length === 0) return this.#handle.definition.numBuckets !== undefined;
+    return this.#buckets.some(({ isAwaited }) => isAwaited);
+  }
+
+  /** Whether a bucket is worth asking. */
+  get isReady(): boolean {
+    return this.#buckets.some(({ isReady }) => isReady);
+  }
+
+  /** Whether it has jobs without an outcome. */
+  get hasLeases(): boolean {
+    return this.#buckets.some(({ leases }) => leases.size > 0);
+  }
+
+  /** Waits until a condition on the properties above holds, or the signal aborts. */
+  async until(condition: () => boolean, signal: AbortSignal = this.#holder.ended): Promise<void> {
+    while (!condition() && !signal.aborted) await this.#changes.wait(signal);
+  }
+
+  /** A new channel to bucket 0, which keeps the rate limit. It ends with the holder. */
+  limiterCalls(): HolderCalls {
+    const holder = { ...this.#holder, id: randomId(this.#holder.host.random) };
+    return new HolderCalls(this.#handle.bucket(0), holder);
+  }
+
+  /** Makes the next `take` ask even the buckets that are not known to have jobs. */
+  assumeJobs(): void {
+    for (const bucket of this.#buckets) bucket.assumeJobs();
+  }
+
+  /**
+   * Waits for at least one job. The caller must settle each, and begin a reserved one itself.
+   *
+   * @param signal Ends the wait without jobs.
+   * @param givesUp Asked whenever no bucket has jobs.
+   */
+  async take(limit: number, signal: AbortSignal, givesUp?: () => boolean): Promise<HeldJob[]> {
+    this.#callers++;
+    try {
+      for (;;) {
+        const ahead = this.#buckets.find(({ leases }) => leases.ahead.size > 0)?.leases.ahead;
+        if (ahead === undefined) await this.#askRound(limit, signal);
+        else this.#arrived.push(...ahead.next(limit));
+        if (signal.aborted) return [];
+        const now = this.#holder.host.clock.now();
+        const jobs = this.#arrived.splice(0, limit)
+          .filter((job) => job.leased.isReserved || job.begin(now));
+        if (jobs.length > 0) return jobs;
+        if (this.#arrived.length > 0 || this.isReady) continue;
+        if (givesUp?.()) return [];
+        await this.#changes.wait(signal);
+      }
+    } finally {
+      this.#callers--;
+      this.#accept([]);
+    }
+  }
+
+  /** Aborts all jobs without an outcome, and gives them back. */
+  giveBack(): void {
+    for (const { leases } of this.#buckets) leases.giveUp(GIVEN_BACK);
+  }
+
+  /** Gives all jobs back, and waits for up to `limits.shutdownTimeoutMs` until that is stored. */
+  async close(alsoReported?: Promise<unknown>): Promise<void> {
+    const { clock, limits } = this.#holder.host;
+    this.giveBack();
+    const reported = this.#buckets.map(async (bucket) => {
+      if (bucket.channel.failure === undefined) await bucket.asking;
+      bucket.leases.ahead.giveBack();
+      await bucket.leases.reported;
+    });
+    await endsWithin(clock, Promise.all([...reported, alsoReported]), limits.shutdownTimeoutMs);
+    this.#closed.abort();
+    await this.#starting;
+    await this.#kept?.[Symbol.asyncDispose]();
+  }
+
+  async #start(host: ServiceHost): Promise<void> {
+    const handle = this.#handle;
+    const holder = this.#holder;
+    const { id, leaseMs, ended, host: { clock } } = holder;
+    while (handle.definition.numBuckets === undefined && !ended.aborted) {
+      await handle.defined(ended).catch(async (error) => {
+        if (!ended.aborted) this.#warn(0, error);
+        await sleep(clock, RETRY_MS, ended).catch(() => {}); // the holder has ended
+      });
+    }
+    if (ended.aborted) return;
+    const { queue, definition: { numBuckets = 0 } } = handle;
+    this.#kept = await keepLeases(host, { id, queue, numBuckets, leaseMs });
+    this.#buckets = Array.from({ length: numBuckets }, (_, bucketId) => {
+      return new JobFetcher(
+        new HolderCalls(handle.bucket(bucketId), holder),
+        () => this.#changes.notify(),
+        () => this.#staying()?.leases.bucketId === bucketId,
+      );
+    });
+  }
+
+  /** Asks each bucket at most once, until there are enough jobs. */
+  async #askRound(limit: number, signal: AbortSignal): Promise<void> {
+    const { length } = this.#buckets;
+    const { clock } = this.#holder.host;
+    if (this.#arrived.length >= limit || signal.aborted) return;
+    const ahead = this.pace.ahead(limit);
+    if (this.#staying()?.isReady) this.#turn--;
+    else this.#stay = undefined;
+    for (let step = 0; step < length && this.#arrived.length < limit && !signal.aborted; step++) {
+      const bucket = this.#buckets[this.#turn % length];
+      this.#turn++;
+      if (!bucket?.isReady) {
+        this.#stay = undefined;
+        continue;
+      }
+      if (this.#stay?.bucket === bucket) this.#stay.left--;
+      else this.#stay = { bucket, until: clock.now() + STAY_MS, left: STAY_REQUESTS };
+      const wanted = { limit: limit - this.#arrived.length, ahead };
+      const askedAt = clock.now();
+      await endsWithin(clock, bucket.ask(wanted, (jobs) => this.#accept(jobs)), SLOW_BUCKET_MS);
+      this.pace.requestMs = clock.now() - askedAt;
+    }
+  }
+
+  #staying(): JobFetcher | undefined {
+    const { isWorker, host: { clock } } = this.#holder;
+    const stay = this.#stay;
+    return isWorker && stay && stay.left > 0 && clock.now() < stay.until ? stay.bucket : undefined;
+  }
+
+  #accept(jobs: readonly HeldJob[]): void {
+    this.#arrived.push(...jobs);
+    if (this.#callers > 0) return;
+    for (const job of this.#arrived.splice(0)) void job.settle({ kind: "unused" });
+  }
+
+  #warn(bucketId: number, error: unknown, feature: BucketFeature = "jobs"): void {
+    const { group, host: { logger } } = this.#holder;
+    const fields = { queue: this.#handle.queue, group, bucketId };
+    this.#changes.notify();
+    if (!isPulsingError(error, "unsupported")) {
+      return logger.warn("a worker cannot use a bucket", { ...fields, error });
+    }
+    if (this.#hasWarnedOfVersion) return;
+    this.#hasWarnedOfVersion = true;
+    const message = `jobs wait in buckets whose owner is too old for ${feature}: upgrade all nodes`;
+    logger.warn(message, fields);
+  }
+}

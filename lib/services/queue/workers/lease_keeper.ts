@@ -1,0 +1,135 @@
+/**
+ * Keeps the leases of a holder whose event loop is blocked by a job.
+ *
+ * To other nodes a blocked process looks like a frozen one. Only a second thread can tell them apart:
+ *
+ * - For a holder in a worker thread, that is the thread of its node.
+ * - For a holder on the node's own thread, it is a small keeper thread. When the heartbeats of the
+ *   node stop, it connects to the cluster by itself; see `keeper_renewals.ts`.
+ *
+ * A node that is alone needs neither: its buckets pause with it, see `jobs/group_jobs.ts`.
+ *
+ * @module
+ */
+
+import type {
+  KeeperAccess,
+  KeeperThread,
+  LeaseHolder,
+} from "../../../base/contracts/lease_keeper.ts";
+import { isTransportName } from "../../../actors/system/options/named_transports.ts";
+import { hasStorageLinks, STORAGE_ADDRESS } from "../../../actors/system/options/storage_links.ts";
+import type { SystemOptions } from "../../../actors/system/options/system_options.ts";
+import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
+import { workerLauncher } from "../../../actors/system/workers/default_launcher.ts";
+import { systemClock, type Timer } from "../../../base/platform/clock.ts";
+import { keepFromNode } from "../bucket/node_query_actor.ts";
+
+const BEATS_PER_LEASE = 12;
+const MAX_SEEDS = 5;
+
+/** Keeps leases until it is disposed. */
+export interface KeptLeases extends AsyncDisposable {
+  /** How long ago the keeper thread last renewed those at a bucket. */
+  msAgo(bucketId: number): number;
+}
+
+/** Begins to keep the leases of a holder. Never rejects. */
+export async function keepLeases(
+  host: ServiceHost,
+  holder: LeaseHolder,
+): Promise<KeptLeases | undefined> {
+  const { nodeOptions, clock, logger } = host;
+  if (clock !== systemClock) return undefined; // simulated time does not pass while a job blocks
+  if (nodeOptions !== undefined) return await host.service(LeaseKeeper).add(holder);
+  const ended = new AbortController();
+  await keepFromNode(host, holder, ended.signal).catch((error) => logger.warn(NOT_KEPT, { error }));
+  return { msAgo: () => Infinity, [Symbol.asyncDispose]: () => Promise.resolve(ended.abort()) };
+}
+
+const NOT_KEPT = "leases cannot be renewed while a job blocks the event loop";
+
+/** Shares one keeper thread among the holders of a node. It starts when there is another node. */
+class LeaseKeeper {
+  readonly #host: ServiceHost;
+  readonly #options: SystemOptions;
+  readonly #holders = new Map<LeaseHolder, SharedArrayBuffer>();
+  #thread: Promise<KeeperThread | undefined> | undefined = undefined;
+  #timer: Timer | undefined = undefined;
+
+  constructor(host: ServiceHost) {
+    this.#host = host.inRoom("queue");
+    this.#options = host.nodeOptions as SystemOptions; // a worker thread has no keeper
+  }
+
+  async add(holder: LeaseHolder): Promise<KeptLeases> {
+    const bytes = holder.numBuckets * BigInt64Array.BYTES_PER_ELEMENT;
+    const keptAt = new BigInt64Array(new SharedArrayBuffer(bytes));
+    this.#holders.set(holder, keptAt.buffer);
+    await this.#beat();
+    return {
+      msAgo: (bucketId) =>
+        Math.abs(this.#options.clock.wallTime() - Number(Atomics.load(keptAt, bucketId))),
+      [Symbol.asyncDispose]: () => this.#remove(holder),
+    };
+  }
+
+  async #remove(holder: LeaseHolder): Promise<void> {
+    this.#holders.delete(holder);
+    if (this.#holders.size > 0) return await this.#beat();
+    const thread = this.#thread;
+    this.#thread = undefined;
+    this.#timer?.cancel();
+    await (await thread)?.stop();
+  }
+
+  async #beat(): Promise<void> {
+    const holders = [...this.#holders];
+    const intervalMs = Math.min(...holders.map(([{ leaseMs }]) => leaseMs)) / BEATS_PER_LEASE;
+    this.#timer?.cancel();
+    if (this.#host.ended.aborted) return;
+    this.#timer = this.#options.clock.setTimer(() => {
+      void this.#beat();
+    }, intervalMs);
+    const access = this.#access();
+    if (access !== undefined) this.#thread ??= this.#launch();
+    (await this.#thread)?.beat({ intervalMs, access, holders });
+  }
+
+  async #launch(): Promise<KeeperThread | undefined> {
+    const onError = (error: unknown): undefined => {
+      this.#host.logger.warn(NOT_KEPT, { error });
+    };
+    return await workerLauncher()
+      .then((launcher) => launcher.launchKeeper?.(onError))
+      .catch(onError);
+  }
+
+  #access(): KeeperAccess | undefined {
+    const {
+      cluster,
+      passphrase = "",
+      acceptedPassphrase = "",
+      role,
+      headAddr,
+      storage,
+      transport: given = "tcp",
+    } = this.#options;
+    const transport = typeof given === "string" ? given : given.name;
+    if (!isTransportName(transport) || role === "head") return undefined;
+    const common = { cluster, passphrase, acceptedPassphrase };
+    if (headAddr !== undefined) return { ...common, transport, headAddr };
+    const seeds = this.#host.members()
+      .filter(({ nodeId, addr, status }) =>
+        nodeId !== this.#host.nodeId && addr !== "" && status === "alive"
+      )
+      .slice(0, MAX_SEEDS).map(({ addr }) => addr);
+    if (seeds.length === 0) return undefined;
+    if (!hasStorageLinks(this.#options)) return { ...common, transport, seeds };
+    // A function cannot be passed to another thread.
+    if (storage === undefined || typeof storage.backendOptions?.["password"] === "function") {
+      return undefined;
+    }
+    return { ...common, storage, seeds: [STORAGE_ADDRESS] };
+  }
+}

@@ -1,0 +1,109 @@
+/**
+ * A worker's side of a rate limit: it gets a permit before it takes jobs, and says how many began.
+ *
+ * So a job that waits for the limit has no lease, and loses nothing with the worker.
+ *
+ * @module
+ */
+
+import type { RateLimit } from "../../../base/contracts/jobs.ts";
+import { untilAborted } from "../../../actors/system/services/waiting.ts";
+import { sleep } from "../../../base/platform/clock.ts";
+import type { PermitReply } from "../job_messages.ts";
+import type { Answer, HolderCalls } from "./holder_calls.ts";
+
+/** How long a permit lasts, unless leases are shorter. A worker that dies holds it for that long. */
+const VALID_MS = 5_000;
+
+/** Allows some starts for a short time. Disposing of it gives the rest back. */
+export interface Permit extends Disposable {
+  readonly count: number;
+  /** For how long it lasts. */
+  readonly validMs: number;
+  /** Counts a job that starts in this very turn; `false` if the permit has run out. */
+  use(): boolean;
+}
+
+/** Holds one permit at a time. */
+export class StartPermits {
+  readonly #channel: HolderCalls;
+  readonly #limit: RateLimit;
+  readonly #validMs: number;
+  #serial = 0;
+  /** The starts of the last permit, until the bucket is told. */
+  #used: number | undefined = undefined;
+  #book: string | undefined = undefined;
+  #last: Promise<Answer<PermitReply>> = Promise.resolve([undefined, 0]);
+
+  constructor(channel: HolderCalls, limit: RateLimit) {
+    this.#channel = channel;
+    this.#limit = limit;
+    this.#validMs = Math.min(VALID_MS, channel.holder.leaseMs);
+  }
+
+  /** Resolves when the bucket knows all that was used and given back. */
+  report(): Promise<unknown> {
+    return this.#used === undefined ? this.#last : this.#ask(0);
+  }
+
+  /** Waits for a permit for at least one start; `undefined` if the signal aborts first. */
+  async acquire(wanted: number, signal: AbortSignal): Promise<Permit | undefined> {
+    const { clock } = this.#channel.holder.host;
+    try {
+      for (;;) {
+        signal.throwIfAborted();
+        const [reply, sentAt] = await untilAborted(this.#ask(wanted), signal);
+        if (reply === undefined) return undefined;
+        // Timers can fire early.
+        const from = clock.now() + reply.afterMs;
+        while (clock.now() < from) await sleep(clock, Math.ceil(from - clock.now()), signal);
+        if (reply.count > 0) return this.#permit(reply.count, sentAt + reply.afterMs);
+      }
+    } catch {
+      void this.#ask(0); // the signal has aborted, perhaps with a permit on its way
+      return undefined;
+    }
+  }
+
+  #permit(count: number, from: number): Permit {
+    const { clock } = this.#channel.holder.host;
+    const until = from + this.#validMs;
+    let used = 0;
+    return {
+      count,
+      validMs: until - clock.now(),
+      use: () => {
+        if (clock.now() >= until) return false;
+        used++;
+        return true;
+      },
+      [Symbol.dispose]: () => {
+        this.#used = used;
+        // A worker with room asks again in the next turn, and that request carries the number.
+        const report = () => {
+          void this.report();
+        };
+        clock.defer(() => clock.defer(report));
+      },
+    };
+  }
+
+  /** Requests go one after the other, since each ends the permit of the one before. */
+  #ask(wanted: number): Promise<Answer<PermitReply>> {
+    const used = this.#used ?? 0;
+    this.#used = undefined;
+    const { id: holder, group } = this.#channel.holder;
+    const terms = { ...this.#limit, group, holder, validMs: this.#validMs };
+    this.#last = this.#last.then(async (): Promise<Answer<PermitReply>> => {
+      const request = { ...terms, serial: this.#serial, wanted, used, book: this.#book };
+      this.#serial++;
+      const [reply, sentAt] = await this.#channel.call(
+        (actor) => actor.permitStarts(request),
+        "rateLimit",
+      );
+      this.#book = reply?.book;
+      return [reply, sentAt];
+    });
+    return this.#last;
+  }
+}

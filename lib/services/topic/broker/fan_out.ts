@@ -1,0 +1,309 @@
+/** Decides which reader gets which message of a topic. Works without time, network and actors. */
+
+import { DEFAULT_TOPIC_OUTBOX, MAX_TOPIC_OUTBOX_BYTES } from "../../../base/fixed_limits.ts";
+import { ExpectedSessions, type FormerReaders } from "./expected_sessions.ts";
+import { AwaitedMessages } from "./awaited_messages.ts";
+import { BatchLog } from "./batch_log.ts";
+import type {
+  Attachment,
+  BatchResult,
+  Delivery,
+  EvictionCause,
+  Outcome,
+  Progress,
+  PublishedBatch,
+  PublishReply,
+  ReaderEntry,
+  ReaderProgress,
+} from "../broker_protocol.ts";
+import { DELIVERY_BYTES, type SessionState } from "./session_state.ts";
+import { SessionStates } from "./session_states.ts";
+import { evictionOf, hasRoom, type Subscriber, subscriberOf } from "./subscriber.ts";
+
+/** How long messages are kept for readers that come back, in milliseconds. */
+export const HISTORY_MS = 30_000;
+
+const NONE: readonly number[] = Object.freeze([]);
+
+/** The state of one broker: its messages, sessions and readers. */
+export class FanOut {
+  /** Identifies the broker: positions are only valid for one broker. */
+  readonly id: string;
+  readonly sessions: SessionStates = new SessionStates();
+  readonly counts: { totalPublished: number; totalDelivered: number; totalFailed: number } = {
+    totalPublished: 0,
+    totalDelivered: 0,
+    totalFailed: 0,
+  };
+  readonly #log = new BatchLog();
+  readonly #awaited = new AwaitedMessages();
+  readonly #expected = new ExpectedSessions(this.sessions);
+
+  constructor(id: string) {
+    this.id = id;
+  }
+
+  /** Whether readers are expected that are not here yet. */
+  get hasAbsent(): boolean {
+    return !this.#expected.isEmpty;
+  }
+
+  /** The position of the next message. */
+  get end(): number {
+    return this.#log.end;
+  }
+
+  /**
+   * The position up to which publishers need not keep their messages.
+   *
+   * All readers have handled them. While readers are expected, it is the oldest message that they
+   * would get.
+   */
+  get settled(): number {
+    return this.hasAbsent ? Math.min(this.#handled, this.#log.start) : this.#handled;
+  }
+
+  get #handled(): number {
+    return Math.min(this.#log.end, this.sessions.handled);
+  }
+
+  /**
+   * Attaches a session.
+   *
+   * If it was attached to this broker before, its readers continue where they were. If it comes
+   * from another broker, they get the messages of the last {@link HISTORY_MS}. The session ignores
+   * those that it had already.
+   *
+   * @param now The time on the broker's clock.
+   */
+  attach({ session, readers, before }: Attachment<unknown>, now: number): SessionState {
+    const { start, end } = this.#log;
+    const isBack = before?.broker === this.id;
+    let next = end;
+    if (isBack) next = Math.max(start, before.received);
+    else if (before !== undefined) next = this.#log.since(now - HISTORY_MS);
+    const state = this.sessions.open(session, next);
+    if (isBack) state.next = next;
+    const keys = new Set(readers.map(({ key }) => key));
+    for (const key of [...state.subscribers.keys()]) if (!keys.has(key)) this.leave(state, key);
+    for (const reader of readers) {
+      const { key, handled } = reader;
+      if (state.subscribers.has(key)) continue;
+      let from = end;
+      if (handled !== undefined) from = isBack ? Math.max(start, handled) : next;
+      const subscriber = subscriberOf(reader, from);
+      state.subscribers.set(key, subscriber);
+      this.#awaited.expect(subscriber, from);
+    }
+    state.before = before?.broker;
+    this.#expected.come(session);
+    if (before !== undefined && !isBack) this.gather(before);
+    else if (!this.hasAbsent) this.forgetAbsent();
+    return state;
+  }
+
+  /** Expects the readers of another broker. Publishers that wait also wait for them. */
+  gather(former: FormerReaders): void {
+    this.#expected.expect(former);
+    if (this.hasAbsent) this.#awaited.isGathering = true;
+    else this.forgetAbsent();
+  }
+
+  /** Expects a lost session back, and keeps the messages that its readers would get. */
+  expectBack(session: string): void {
+    this.#expected.lose(session);
+  }
+
+  /** Answers publishers without the readers that are not here yet. */
+  answerWithoutAbsent(): void {
+    this.#awaited.isGathering = false;
+  }
+
+  /** Expects no readers any more. */
+  forgetAbsent(): void {
+    this.#expected.clear();
+    this.#awaited.isGathering = false;
+    this.#release();
+  }
+
+  /** Removes a session. Its readers have failed to handle all messages that they had left. */
+  detach(session: string): void {
+    const state = this.sessions.get(session);
+    if (state === undefined) return;
+    for (const key of [...state.subscribers.keys()]) this.leave(state, key);
+    this.sessions.delete(session);
+    this.#awaited.forget(state);
+    this.#release();
+  }
+
+  /** Adds readers. They get the messages from {@link FanOut.end} on. */
+  join(state: SessionState, readers: readonly ReaderEntry[]): void {
+    const { end } = this.#log;
+    if (state.subscribers.size === 0) state.next = end;
+    for (const reader of readers) {
+      if (state.subscribers.has(reader.key)) continue;
+      state.subscribers.set(reader.key, subscriberOf(reader, end));
+    }
+  }
+
+  /** Removes a reader that was stopped. It has failed to handle the messages that it had left. */
+  finish(state: SessionState, reader: ReaderProgress): void {
+    this.#advance(state, reader);
+    this.leave(state, reader.key);
+  }
+
+  /** Removes a reader. */
+  leave(state: SessionState, key: string): void {
+    const subscriber = state.subscribers.get(key);
+    if (subscriber === undefined) return;
+    state.subscribers.delete(key);
+    this.#awaited.leave(subscriber);
+  }
+
+  /**
+   * Adds the messages of a session.
+   *
+   * @param isForced Whether to accept batches even if no reader has room for them.
+   * @param now The time on the broker's clock.
+   */
+  publish(
+    state: SessionState,
+    batches: readonly PublishedBatch[],
+    isForced: boolean,
+    now: number,
+  ): PublishReply {
+    const results = new Map<number, BatchResult>();
+    for (const batch of batches) {
+      const result = batch.seq <= state.lastSeq
+        ? state.results.get(batch.seq) ?? this.#forgotten()
+        : this.#accept(state, batch, isForced, now);
+      if (result === undefined) break;
+      results.set(batch.seq, result);
+    }
+    state.results = results;
+    this.#release();
+    return {
+      results: [...results.values()],
+      settled: this.settled,
+      listeners: this.sessions.listeners,
+    };
+  }
+
+  /** The next delivery to a session; `undefined` if there is nothing to send. */
+  next(
+    state: SessionState,
+    isEnding: boolean,
+    maxBytes: number = DELIVERY_BYTES,
+  ): Delivery | undefined {
+    const listeners = this.sessions.listenersOf(isEnding);
+    const delivery = state.delivery(this.#log, isEnding, maxBytes);
+    return delivery && { ...delivery, broker: this.id, listeners };
+  }
+
+  /** Evicts the readers of a node that will never accept a delivery. */
+  refused(state: SessionState, { end }: Delivery): void {
+    for (const { key } of [...state.subscribers.values()]) this.#evict(state, key, "refused");
+    state.next = end;
+  }
+
+  /** Notes what the readers of a session have handled. */
+  progress(state: SessionState, { handled, others }: Progress): void {
+    const different = new Set(others.map(({ key }) => key));
+    for (const reader of others) this.#advance(state, reader);
+    for (const key of [...state.subscribers.keys()]) {
+      if (!different.has(key)) this.#advance(state, { key, handled, failed: NONE });
+    }
+    this.#release();
+  }
+
+  /**
+   * The outcome of a message whose publisher gives up. Readers without a result count as failed.
+   */
+  giveUp(state: SessionState, seq: number): Outcome | undefined {
+    return this.#awaited.giveUp(state, seq);
+  }
+
+  /** Adds a batch for all readers that have room; `undefined` if no reader has. */
+  #accept(
+    state: SessionState,
+    batch: PublishedBatch,
+    isForced: boolean,
+    now: number,
+  ): BatchResult | undefined {
+    const readers: Subscriber[] = [];
+    const full: (readonly [SessionState, Subscriber])[] = [];
+    for (const other of this.sessions) {
+      for (const subscriber of other.subscribers.values()) {
+        if (subscriber.readerId === batch.writerId) continue;
+        if (hasRoom(subscriber, this.#log)) readers.push(subscriber);
+        else full.push([other, subscriber]);
+      }
+    }
+    if (readers.length === 0 && full.length > 0 && !isForced) return undefined;
+    const at = this.#log.end;
+    this.#log.add(batch, state.session, now);
+    for (const subscriber of readers) subscriber.missed = 0;
+    const subscriberCount = readers.length + full.length;
+    const ids = full.map(([, { readerId }]) => readerId);
+    for (const [index, mode] of batch.awaited ?? []) {
+      const { seq, writerId } = batch;
+      this.#awaited.add(at + index, {
+        state,
+        seq: seq + index,
+        mode,
+        writerId,
+        readers,
+        full: ids,
+      });
+    }
+    for (const [other, subscriber] of full) this.#miss(other, subscriber, at, batch.count);
+    state.lastSeq = batch.seq + batch.count - 1;
+    this.counts.totalPublished += batch.count;
+    this.counts.totalDelivered += batch.count * readers.length;
+    this.counts.totalFailed += batch.count * full.length;
+    return { end: this.#log.end, subscriberCount, full: ids };
+  }
+
+  #advance(state: SessionState, { key, handled, failed }: ReaderProgress): void {
+    const subscriber = state.subscribers.get(key);
+    if (subscriber === undefined || handled <= subscriber.handled) return;
+    this.counts.totalFailed += this.#awaited.judge(subscriber, handled, failed);
+    subscriber.handled = handled;
+    if (subscriber.skipped.length > 0) {
+      subscriber.skipped = subscriber.skipped.filter(({ at }) => at >= handled);
+    }
+    this.#evictIfDue(state, subscriber);
+  }
+
+  #miss(state: SessionState, subscriber: Subscriber, at: number, count: number): void {
+    subscriber.missed += count;
+    subscriber.skipped = [...subscriber.skipped, { at, count }];
+    state.missed.push({ at, count, key: subscriber.key });
+    this.#evictIfDue(state, subscriber);
+  }
+
+  #evictIfDue(state: SessionState, subscriber: Subscriber): void {
+    const cause = evictionOf(subscriber);
+    if (cause !== undefined) this.#evict(state, subscriber.key, cause);
+  }
+
+  #evict(state: SessionState, key: string, cause: EvictionCause): void {
+    state.evicted.push({ key, cause, at: this.#log.end });
+    this.leave(state, key);
+  }
+
+  /**
+   * Deletes messages that no reader needs. For expected readers it keeps one full outbox at most.
+   */
+  #release(): void {
+    const { start, end } = this.#log;
+    const isKept = this.hasAbsent && this.#log.bytesFrom(start) < MAX_TOPIC_OUTBOX_BYTES;
+    const oldest = isKept ? end - DEFAULT_TOPIC_OUTBOX : end;
+    this.#log.release(Math.min(this.#handled, this.sessions.next, oldest));
+  }
+
+  /** The result of a repeated batch that is too old to be remembered. */
+  #forgotten(): BatchResult {
+    return { end: this.#log.end, subscriberCount: this.sessions.subscriberCount, full: [] };
+  }
+}

@@ -1,0 +1,47 @@
+/** A reader, as the broker knows it. */
+
+import { MAX_TOPIC_OUTBOX_BYTES } from "../../../base/fixed_limits.ts";
+import type { BatchLog } from "./batch_log.ts";
+import type { EvictionCause, ReaderEntry } from "../broker_protocol.ts";
+
+/** After how many failures in a row a reader is evicted. */
+export const MAX_FAILURES = 3;
+
+const NONE: Subscriber["skipped"] = Object.freeze([]);
+
+/** What the broker knows of a reader. */
+export interface Subscriber {
+  readonly key: string;
+  readonly readerId: string;
+  readonly capacity: number;
+  /** The position up to which it has handled everything. */
+  handled: number;
+  /** The batches behind that position that it did not get. */
+  skipped: readonly { readonly at: number; readonly count: number }[];
+  /** How many messages in a row it had no room for. */
+  missed: number;
+  /** How many messages in a row it failed to handle. Only those count whose publishers wait. */
+  failures: number;
+}
+
+/** Makes a reader that has handled everything up to a position. */
+export function subscriberOf(entry: ReaderEntry, handled: number): Subscriber {
+  const { key, readerId, capacity } = entry;
+  return { key, readerId, capacity, handled, skipped: NONE, missed: 0, failures: 0 };
+}
+
+/**
+ * Whether a reader has room for a batch.
+ *
+ * Its outbox is the part of the log that it has not handled.
+ */
+export function hasRoom({ handled, skipped, capacity }: Subscriber, log: BatchLog): boolean {
+  const waiting = skipped.reduce((waiting, { count }) => waiting - count, log.end - handled);
+  return waiting === 0 || (waiting < capacity && log.bytesFrom(handled) < MAX_TOPIC_OUTBOX_BYTES);
+}
+
+/** Why a reader must be evicted; `undefined` if it may stay. */
+export function evictionOf({ missed, failures }: Subscriber): EvictionCause | undefined {
+  if (missed >= MAX_FAILURES) return "no-room";
+  return failures >= MAX_FAILURES ? "failures" : undefined;
+}

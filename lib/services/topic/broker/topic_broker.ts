@@ -1,0 +1,340 @@
+/**
+ * The actor that distributes the messages of a topic, on the node that owns the topic.
+ *
+ * Other nodes call its methods, also nodes of other versions: do not rename them. For what they
+ * exchange, see `broker_protocol.ts`.
+ *
+ * @module
+ */
+
+import { endsWithin, type Timer } from "../../../base/platform/clock.ts";
+import type { NodeId } from "../../../base/address.ts";
+import { isPulsingError, type PulsingRuntimeError } from "../../../base/errors.ts";
+import { randomId } from "../../../base/platform/random.ts";
+import { rendezvousOwner } from "../../hosting/rendezvous.ts";
+import { context } from "../../../actors/system/global.ts";
+import {
+  actorOn,
+  findOn,
+  onOwnersChange,
+  ownerOf,
+  possibleOwners,
+} from "../../hosting/key_owners.ts";
+import { outsideCalls, startInBackground } from "../../hosting/run_outside_call.ts";
+import { remote, type RemoteClass } from "../../../actors/system/remote.ts";
+import { runtimeActor } from "../../../actors/system/services/runtime_actor_marks.ts";
+import { hostOf, type ServiceHost } from "../../../actors/system/services/service_host.ts";
+import type { ActorContext } from "../../../actors/system/actor_system.ts";
+import type { TopicStats } from "../../../base/contracts/topics.ts";
+import { type FormerReaders, GATHERING_MS } from "./expected_sessions.ts";
+import type {
+  Attached,
+  Attachment,
+  Delivery,
+  Outcome,
+  Progress,
+  PublishedBatch,
+  PublishReply,
+  ReaderEntry,
+  ReaderProgress,
+} from "../broker_protocol.ts";
+import { FanOut, HISTORY_MS } from "./fan_out.ts";
+import { DELIVERY_BYTES, type SessionState } from "./session_state.ts";
+import { meetOthers } from "./other_brokers.ts";
+import { type DeliveryReceiver, DeliverySender } from "./delivery_sender.ts";
+import { notAttached, notOwner } from "../topic_errors.ts";
+import { brokerPath, topicKey } from "../broker_address.ts";
+
+/** How long a broker may take to send its last messages when it is stopped, in milliseconds. */
+const PASS_ON_MS = 2_000;
+
+/** Distributes the messages of one topic. */
+class Broker {
+  readonly #topic: string;
+  readonly #fanOut: FanOut;
+  /** The attached sessions, by their ids. */
+  readonly #senders = new Map<string, DeliverySender>();
+  /** The context of the start, for work that does not belong to a call. */
+  #startContext: ActorContext | undefined = undefined;
+  #ownHost: ServiceHost | undefined = undefined;
+  #owners: Disposable | undefined = undefined;
+  /** Limits the wait for expected readers, or for the first session. */
+  #timer: Timer | undefined = undefined;
+  /** Whether the broker only sends what it has, since another node owns the topic. */
+  #isEnding = false;
+  /** Resolves when the brokers of other nodes were contacted. */
+  readonly #met = Promise.withResolvers<void>();
+  readonly #sendAll = (): void => {
+    for (const sender of this.#senders.values()) void sender.send();
+  };
+
+  /** @param id Identifies the broker: positions are only valid for one broker. */
+  constructor(topic: string, id: string) {
+    this.#topic = topic;
+    this.#fanOut = new FanOut(id);
+  }
+
+  onStart(): void {
+    this.#startContext = context();
+    this.#timer = this.#host.clock.setTimer(() => this.#stopIfUnused(), HISTORY_MS);
+    this.#owners = onOwnersChange(this.#host, () => this.#checkOwner());
+    const figures = this.#host.addFigures(() => {
+      const { topic: name, subscriberCount: readers, totalPublished: published } = this.stats();
+      return { topics: [{ name, readers, published }] };
+    });
+    // Not in `onStop`, which a shutdown abandons when its time is over.
+    this.#context.signal.addEventListener("abort", () => {
+      figures[Symbol.dispose]();
+      for (const sender of this.#senders.values()) sender.end();
+      this.#timer?.cancel();
+    });
+    startInBackground(() => this.#meetOthers());
+  }
+
+  /** Sends the last messages before the node ends. */
+  async onStop(): Promise<void> {
+    this.#owners?.[Symbol.dispose]();
+    this.#isEnding = true;
+    const sent = Promise.all([...this.#senders.values()].map((sender) => sender.send()));
+    await endsWithin(this.#host.clock, sent, PASS_ON_MS);
+  }
+
+  /** Attaches a session: a new one, one that comes back, or one from another broker. */
+  async attach(attachment: Attachment<DeliveryReceiver>): Promise<Attached> {
+    await this.#met.promise;
+    this.#checkOwner();
+    if (this.#isEnding) {
+      this.#stopIfUnused();
+      throw this.#notOwner();
+    }
+    const { session } = attachment;
+    this.#senders.get(session)?.end();
+    const state = this.#fanOut.attach(attachment, this.#host.clock.now());
+    this.#senders.set(session, this.#senderOf(state, attachment));
+    this.#timer?.cancel();
+    if (this.#fanOut.hasAbsent) this.#awaitAbsent();
+    this.#sendSoon();
+    return { broker: this.#fanOut.id, next: state.next, end: this.#fanOut.end };
+  }
+
+  /** Adds and removes readers of a session. New readers get the messages from the answer on. */
+  change(session: string, joined: readonly ReaderEntry[], left: readonly ReaderProgress[]): number {
+    const state = this.#stateOf(session);
+    for (const reader of left) this.#fanOut.finish(state, reader);
+    this.#fanOut.join(state, joined);
+    this.#sendSoon();
+    return this.#fanOut.end;
+  }
+
+  /** Removes a session. */
+  detach(session: string): void {
+    this.#drop(session);
+  }
+
+  /**
+   * Accepts messages of a session.
+   *
+   * @param isForced Whether to accept batches even if no reader has room for them.
+   */
+  publish(session: string, batches: readonly PublishedBatch[], isForced: boolean): PublishReply {
+    const state = this.#stateOf(session);
+    if (this.#isEnding) throw this.#notOwner();
+    const reply = this.#fanOut.publish(state, batches, isForced, this.#host.clock.now());
+    outsideCalls(this.#sendAll); // at once, so that the deliveries are written before the answer
+    return reply;
+  }
+
+  /**
+   * Notes what the readers of a session have handled. The answer is that of {@link Broker.renew}.
+   */
+  progress(session: string, progress: Progress): number {
+    this.#fanOut.progress(this.#stateOf(session), progress);
+    this.#sendSoon();
+    return this.#fanOut.settled;
+  }
+
+  /** The outcome of a message whose publisher gives up; `undefined` if it is unknown. */
+  giveUp(session: string, seq: number): Outcome | undefined {
+    return this.#fanOut.giveUp(this.#stateOf(session), seq);
+  }
+
+  /**
+   * Confirms that a session is attached.
+   *
+   * @returns The position up to which publishers need not keep their messages.
+   */
+  renew(session: string): number {
+    this.#stateOf(session);
+    return this.#fanOut.settled;
+  }
+
+  /** Called by a new broker of the same topic on another node, see `other_brokers.ts`. */
+  meet(): FormerReaders {
+    this.#checkOwner();
+    const { id, sessions } = this.#fanOut;
+    return { broker: id, listeners: sessions.listenersOf(this.#isEnding) };
+  }
+
+  stats(): TopicStats {
+    const { sessions: { subscriberCount }, counts } = this.#fanOut;
+    return { topic: this.#topic, subscriberCount, ...counts };
+  }
+
+  get #context(): ActorContext {
+    this.#startContext ??= context();
+    return this.#startContext;
+  }
+
+  get #host(): ServiceHost {
+    this.#ownHost ??= hostOf(this.#context.system).inRoom("topic");
+    return this.#ownHost;
+  }
+
+  async #meetOthers(): Promise<void> {
+    const host = this.#host;
+    const find = (nodeId: NodeId) => findOn(host, nodeId, brokerPath(this.#topic), TopicBroker);
+    for (const former of await meetOthers(host, find)) this.#fanOut.gather(former);
+    this.#met.resolve();
+  }
+
+  /**
+   * Limits the wait for expected readers: publishers soon get their answers without them. Messages
+   * are kept for longer.
+   */
+  #awaitAbsent(): void {
+    const { clock } = this.#host;
+    this.#timer?.cancel();
+    this.#timer = clock.setTimer(() => {
+      this.#fanOut.answerWithoutAbsent();
+      this.#sendSoon();
+      this.#timer = clock.setTimer(() => this.#fanOut.forgetAbsent(), HISTORY_MS);
+    }, GATHERING_MS);
+  }
+
+  #stateOf(session: string): SessionState {
+    const sender = this.#senders.get(session);
+    if (sender !== undefined) return sender.state;
+    throw notAttached(this.#topic);
+  }
+
+  #notOwner(): PulsingRuntimeError {
+    return notOwner(this.#topic, ownerOf(this.#host, topicKey(this.#topic)));
+  }
+
+  /** Removes the sessions of lost nodes, and checks whether this node still owns the topic. */
+  #checkOwner(): void {
+    const host = this.#host;
+    const nodes = new Set(possibleOwners(host));
+    for (const [session, sender] of this.#senders) {
+      if (nodes.has(sender.nodeId)) sender.isMember = true;
+      else if (sender.isMember) this.#drop(session);
+    }
+    this.#isEnding = ownerOf(host, topicKey(this.#topic)) !== host.nodeId;
+    if (this.#isEnding) this.#sendSoon();
+  }
+
+  #drop(session: string): void {
+    this.#senders.get(session)?.end();
+    this.#senders.delete(session);
+    this.#fanOut.detach(session);
+    this.#sendSoon();
+    this.#stopIfUnused();
+  }
+
+  /**
+   * Stops the actor if no session is attached. The next session makes a new broker.
+   *
+   * If the topic has moved, the actor stays for a while: the new broker may ask how many readers to
+   * expect.
+   */
+  #stopIfUnused(): void {
+    if (this.#senders.size > 0) return;
+    const isAsked = this.#isEnding && this.#fanOut.sessions.listenersOf(this.#isEnding) > 0;
+    if (!isAsked) return this.#context.stop();
+    this.#timer?.cancel();
+    this.#timer = this.#host.clock.setTimer(() => this.#context.stop(), GATHERING_MS);
+  }
+
+  #sendSoon(): void {
+    startInBackground(this.#sendAll);
+  }
+
+  #senderOf(
+    state: SessionState,
+    { session, desk, nodeId }: Attachment<DeliveryReceiver>,
+  ): DeliverySender {
+    const { clock, logger, limits } = this.#host;
+    const about = { topic: this.#topic, nodeId };
+    const maxBytes = Math.min(DELIVERY_BYTES, limits.maxMessageBytes / 2);
+    return new DeliverySender({
+      state,
+      receiver: desk,
+      nodeId,
+      clock,
+      next: () => {
+        const delivery = this.#fanOut.next(state, this.#isEnding, maxBytes);
+        return delivery?.isLast ? this.#withSuccessor(delivery) : delivery;
+      },
+      delivered: (delivery) => {
+        state.delivered(delivery);
+        if (delivery.isLast) this.#drop(session);
+      },
+      refused: (delivery, error) => {
+        logger.error("a node does not take messages of a topic", { ...about, error });
+        this.#fanOut.refused(state, delivery);
+      },
+      lost: (error) => { // the session attaches again when it can, and continues
+        logger.debug("readers of a topic cannot be reached", { ...about, error });
+        const isOver = state.subscribers.size === 0 || isPulsingError(error, "actor-stopped");
+        this.#drop(session);
+        if (isOver || this.#isEnding) return;
+        this.#fanOut.expectBack(session);
+        this.#awaitAbsent();
+      },
+    });
+  }
+
+  /**
+   * Adds the next broker to the last delivery.
+   *
+   * The session may not know yet that a new node has joined and owns the topic.
+   */
+  async #withSuccessor(delivery: Delivery): Promise<Delivery> {
+    const host = this.#host;
+    const others = possibleOwners(host).filter((nodeId) => nodeId !== host.nodeId);
+    const next = rendezvousOwner(topicKey(this.#topic), others);
+    if (next === undefined) return delivery;
+    try {
+      return { ...delivery, successor: (await findBroker(host, this.#topic, next)).$ref };
+    } catch {
+      return delivery; // the session looks for the broker itself
+    }
+  }
+}
+
+/** The class under which all nodes know brokers. Classes of users cannot have its name. */
+export const TopicBroker: RemoteClass<typeof Broker> = remote(runtimeActor(Broker), {
+  name: "pulsing-broker",
+});
+
+/** A broker, with its methods. */
+export type BrokerProxy = Awaited<ReturnType<typeof actorOn<typeof TopicBroker>>>;
+
+/**
+ * Finds the broker of a topic, and makes one if there is none.
+ *
+ * @param nodeId The node of the broker. By default the owner of the topic, as far as this node
+ * knows.
+ */
+export async function findBroker(
+  host: ServiceHost,
+  topic: string,
+  nodeId: NodeId = ownerOf(host, topicKey(topic)),
+): Promise<BrokerProxy> {
+  return await actorOn(host, nodeId, {
+    key: topicKey(topic),
+    name: brokerPath(topic),
+    cls: TopicBroker,
+    args: [topic, randomId(host.random)],
+  });
+}

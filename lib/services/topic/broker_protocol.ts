@@ -1,0 +1,168 @@
+/**
+ * What the broker of a topic and its sessions send each other.
+ *
+ * Each node has one session for each topic that it uses, for all its writers and readers:
+ *
+ * ```text
+ * session                                 broker
+ *     | -- attach(readers) --------------> |  knows the session and its readers
+ *     | -- publish(batches) -------------> |  answers when it has the messages
+ *     | <--------- Delivery of batches --- |  goes to each session with readers
+ *     | -- progress ---------------------> |  what the readers have handled, or failed to handle
+ *     | <-------- Delivery of outcomes --- |  for publishers that wait for readers
+ * ```
+ *
+ * The publisher encodes messages once, and they travel in batches. The broker never decodes them. A
+ * position is the number of a message at one broker; another broker has other positions.
+ *
+ * Nodes of different versions exchange these types: do not rename their fields.
+ *
+ * @module
+ */
+
+import type { NodeId } from "../../base/address.ts";
+import type { ActorContext } from "../../actors/system/actor_system.ts";
+import type { PublishMode } from "../../base/contracts/topics.ts";
+
+/** A batch of messages, as a session publishes it. */
+export interface PublishedBatch {
+  /** The number of the first message among all messages of the session, from 1 on. */
+  readonly seq: number;
+  readonly count: number;
+  /** The encoded messages, see `encoded_records.ts`. */
+  readonly bytes: Uint8Array;
+  /**
+   * The id of the writer, if a reader may have the same one. That reader does not get the batch.
+   */
+  readonly writerId?: string;
+  /** The messages whose publishers wait for readers: their index in the batch, and their mode. */
+  readonly awaited?: readonly (readonly [index: number, mode: PublishMode])[];
+}
+
+/** A batch, as the broker sends it to readers. */
+export interface BrokerBatch extends PublishedBatch {
+  /** The position of the first message. */
+  readonly at: number;
+  /** The session that published the batch. */
+  readonly from: string;
+}
+
+/** A reader, as its session describes it to the broker. */
+export interface ReaderEntry {
+  /** Identifies the reader. Several readers may have the same `readerId`. */
+  readonly key: string;
+  readonly readerId: string;
+  /** The maximum number of messages that wait for the reader. */
+  readonly capacity: number;
+  /** The position up to which the reader has handled everything; absent for a new one. */
+  readonly handled?: number;
+}
+
+/** What a session knows of its last broker. */
+export interface FormerBroker {
+  readonly broker: string;
+  /** The position up to which the session has received everything. */
+  readonly received: number;
+  /** How many sessions with readers that broker had; 0 if unknown. */
+  readonly listeners: number;
+}
+
+/** What a session sends when it attaches to a broker. */
+export interface Attachment<Receiver> {
+  readonly session: string;
+  /** The actor that receives each {@link Delivery}. */
+  readonly desk: Receiver;
+  readonly nodeId: NodeId;
+  readonly readers: readonly ReaderEntry[];
+  /** The broker to which the session was attached before. */
+  readonly before?: FormerBroker;
+}
+
+/** The answer to an attached session. */
+export interface Attached {
+  /** The id of the broker. */
+  readonly broker: string;
+  /** The position of the next message that the session will receive. */
+  readonly next: number;
+  /** The position from which on new readers get all messages. */
+  readonly end: number;
+}
+
+/** What happened to a published batch. */
+export interface BatchResult {
+  /** The position behind its last message. */
+  readonly end: number;
+  readonly subscriberCount: number;
+  /** The ids of the readers that had no room for it. */
+  readonly full: readonly string[];
+}
+
+/** The answer to published batches. */
+export interface PublishReply {
+  /** The results of the first batches. The others were not accepted, since no reader has room. */
+  readonly results: readonly BatchResult[];
+  /** The position up to which the session need not keep its messages. */
+  readonly settled: number;
+  /** How many sessions have readers. */
+  readonly listeners: number;
+}
+
+/** What readers did with a message whose publisher waits. */
+export interface Outcome {
+  readonly seq: number;
+  readonly subscriberCount: number;
+  readonly delivered: number;
+  readonly failedSubscribers: readonly string[];
+}
+
+/** Why a reader was evicted. */
+export type EvictionCause = "no-room" | "failures" | "refused";
+
+/** A reader that was evicted. */
+export interface Eviction {
+  readonly key: string;
+  readonly cause: EvictionCause;
+  /** The position from which on the reader gets no messages. */
+  readonly at: number;
+}
+
+/** What one reader has handled. */
+export interface ReaderProgress {
+  readonly key: string;
+  /** The position up to which the reader has handled everything. */
+  readonly handled: number;
+  /** The positions of messages that it failed to handle. Only those whose publishers wait. */
+  readonly failed: readonly number[];
+}
+
+/** What a broker sends to a session, for all its readers and writers. */
+export interface Delivery {
+  readonly broker: string;
+  /** The position behind the last message that the delivery covers. */
+  readonly end: number;
+  readonly batches: readonly BrokerBatch[];
+  readonly missed: readonly MissedBatch[];
+  readonly outcomes: readonly Outcome[];
+  readonly evicted: readonly Eviction[];
+  /** How many sessions with readers the broker has. */
+  readonly listeners: number;
+  /** Whether the broker stops after this delivery, since another node owns the topic. */
+  readonly isLast: boolean;
+  /** The next broker. The session may not know its node yet. */
+  readonly successor?: ActorContext["self"];
+}
+
+/** A batch that a reader had no room for. */
+export interface MissedBatch {
+  readonly at: number;
+  readonly count: number;
+  readonly key: string;
+}
+
+/** What the readers of a session have handled. */
+export interface Progress {
+  /** The position up to which the readers have handled everything, without failures to report. */
+  readonly handled: number;
+  /** The readers for which that is not true. */
+  readonly others: readonly ReaderProgress[];
+}

@@ -1,0 +1,245 @@
+/** A reader of a topic, as users see it. */
+
+import { PulsingRuntimeError } from "../../base/errors.ts";
+import type {
+  MessageCallback,
+  TopicReader,
+  TopicWaitOptions,
+} from "../../base/contracts/topics.ts";
+import { WAIT_OPTIONS, within } from "../../actors/system/services/waiting.ts";
+import type { EvictionCause } from "./broker_protocol.ts";
+import type { Inbox, InboxOwner } from "./session/inbox.ts";
+import { MessageIterator } from "./message_iterator.ts";
+import { MAX_FAILURES } from "./broker/subscriber.ts";
+import type { TopicSession } from "./session/topic_session.ts";
+import type { ObservedWork, ServiceHost } from "../../actors/system/services/service_host.ts";
+import { callback as aFunction, checkArgument, checkOptions } from "../../base/options.ts";
+
+/** What a reader needs. */
+export interface ReaderParts {
+  readonly topic: string;
+  readonly readerId: string;
+  readonly capacity: number;
+  readonly host: ServiceHost;
+  /** Returns the session of this node for the topic. */
+  session(): TopicSession;
+}
+
+/** A started reader. */
+interface Running {
+  readonly session: TopicSession;
+  readonly inbox: Inbox;
+  readonly joined: Promise<void>;
+}
+
+/** Passes each message to all callbacks and loops. */
+export class Reader<T> implements TopicReader<T>, InboxOwner {
+  readonly topic: string;
+  readonly readerId: string;
+  readonly capacity: number;
+  readonly #parts: ReaderParts;
+  /** Replaced instead of changed, since a message may be on its way through the list. */
+  #callbacks: readonly MessageCallback<T>[] = [];
+  #onEvicted: readonly ((error: PulsingRuntimeError) => void)[] = [];
+  readonly #iterators = new Set<MessageIterator<T>>();
+  #missed = 0;
+  /** The message that is being handled. It may come from before the last `start`. */
+  #handling: Promise<boolean> | undefined = undefined;
+  /** The span of the current message, if the node has telemetry. */
+  #work: ObservedWork | undefined = undefined;
+  /** Set while the reader is started. */
+  #running: Running | undefined = undefined;
+
+  constructor(parts: ReaderParts) {
+    this.#parts = parts;
+    this.topic = parts.topic;
+    this.readerId = parts.readerId;
+    this.capacity = parts.capacity;
+  }
+
+  get missed(): number {
+    return this.#missed;
+  }
+
+  onMessage(callback: MessageCallback<T>): Disposable {
+    checkArgument("callback", callback, aFunction);
+    // One callback may be added twice.
+    const own: MessageCallback<T> = (message) => callback(message);
+    this.#callbacks = [...this.#callbacks, own];
+    return {
+      [Symbol.dispose]: () => {
+        this.#callbacks = this.#callbacks.filter((other) => other !== own);
+      },
+    };
+  }
+
+  onEvicted(callback: (error: PulsingRuntimeError) => void): Disposable {
+    checkArgument("callback", callback, aFunction);
+    const own = (error: PulsingRuntimeError) => callback(error);
+    this.#onEvicted = [...this.#onEvicted, own];
+    return {
+      [Symbol.dispose]: () => {
+        this.#onEvicted = this.#onEvicted.filter((other) => other !== own);
+      },
+    };
+  }
+
+  async start(options: TopicWaitOptions = {}): Promise<void> {
+    checkOptions("start", options, WAIT_OPTIONS);
+    options.signal?.throwIfAborted();
+    if (this.#callbacks.length === 0 && this.#iterators.size === 0) {
+      throw new TypeError(
+        `Cannot start reader of topic "${this.topic}": it needs at least one callback, see onMessage`,
+      );
+    }
+    if (this.#running === undefined) {
+      this.#missed = 0;
+      const session = this.#parts.session();
+      this.#running = { session, ...session.join(this) };
+    }
+    const operation = `start reader of topic "${this.topic}"`;
+    await within(this.#parts.host.clock, this.#running.joined, operation, options);
+  }
+
+  async stop(): Promise<void> {
+    await this.#stop(false);
+  }
+
+  async #stop(isDone: boolean): Promise<void> {
+    const running = this.#running;
+    this.#running = undefined;
+    for (const iterator of this.#iterators) iterator.end();
+    await running?.session.leave(running.inbox, isDone);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.stop();
+  }
+
+  [Symbol.asyncIterator](): AsyncIterator<T, undefined> {
+    const iterator = new MessageIterator<T>({
+      begin: async () => {
+        this.#iterators.add(iterator);
+        await this.start().catch((error) => {
+          this.#iterators.delete(iterator);
+          throw error;
+        });
+      },
+      end: async () => {
+        this.#iterators.delete(iterator);
+        if (this.#iterators.size === 0 && this.#callbacks.length === 0) await this.#stop(true);
+      },
+    });
+    return iterator;
+  }
+
+  /**
+   * Passes a message to all callbacks. Not async, so that synchronous callbacks cost no promise.
+   */
+  handle(message: unknown): boolean | Promise<boolean> {
+    if (this.#handling !== undefined) return this.#handling.then(() => this.handle(message));
+    const said = message as T; // the user declares the type of the topic
+    const callbacks = this.#iterators.size === 0 ? this.#callbacks : [
+      ...this.#callbacks,
+      ...[...this.#iterators].map((iterator) => (one: T) => iterator.put(one)),
+    ];
+    this.#work = this.#parts.host.observer()?.begin({
+      kind: "process",
+      service: "topic",
+      name: this.topic,
+    });
+    // With a closure in place of `bind`, each delivery would allocate, measured or not.
+    const handled = this.#work?.run(this.#handle.bind(this, said, callbacks, 0, false)) ??
+      this.#handle(said, callbacks, 0, false);
+    if (typeof handled === "boolean") return handled;
+    this.#handling = handled.finally(() => {
+      this.#handling = undefined;
+    });
+    return this.#handling;
+  }
+
+  missedMessages(count: number): void {
+    this.#missed += count;
+  }
+
+  ended(cause: EvictionCause | undefined): void {
+    this.#running = undefined;
+    const error = cause && evicted(this.topic, this.readerId, cause);
+    for (const iterator of this.#iterators) iterator.end(error);
+    if (error === undefined) return;
+    for (const callback of this.#onEvicted) this.#call(() => callback(error));
+    const isHeard = this.#onEvicted.length > 0 || this.#iterators.size > 0;
+    if (!isHeard) this.#parts.host.logger.warn("a reader was evicted", { error });
+  }
+
+  #handle(
+    message: T,
+    callbacks: readonly MessageCallback<T>[],
+    first: number,
+    hasFailed: boolean,
+  ): boolean | Promise<boolean> {
+    for (let index = first; index < callbacks.length; index++) {
+      try {
+        const answer = callbacks[index]?.(message);
+        if (!isThenable(answer)) continue;
+        return this.#handleLater(answer, message, callbacks, index + 1, hasFailed);
+      } catch (error) {
+        this.#failed(error);
+        hasFailed = true;
+      }
+    }
+    this.#work?.end();
+    return hasFailed;
+  }
+
+  async #handleLater(
+    answer: PromiseLike<unknown>,
+    message: T,
+    callbacks: readonly MessageCallback<T>[],
+    next: number,
+    hasFailed: boolean,
+  ): Promise<boolean> {
+    try {
+      await answer;
+    } catch (error) {
+      this.#failed(error);
+      hasFailed = true;
+    }
+    return await this.#handle(message, callbacks, next, hasFailed);
+  }
+
+  #call(callback: () => void): void {
+    try {
+      callback();
+    } catch (error) {
+      this.#failed(error);
+    }
+  }
+
+  #failed(error: unknown): void {
+    this.#work?.end(error);
+    const { topic, readerId } = this;
+    this.#parts.host.logger.error("a callback of a topic's reader failed", {
+      topic,
+      readerId,
+      error,
+    });
+  }
+}
+
+function isThenable(value: unknown): value is PromiseLike<unknown> {
+  return typeof value === "object" && value !== null &&
+    typeof (value as Partial<PromiseLike<unknown>>).then === "function"; // false if it is absent
+}
+
+function evicted(topic: string, readerId: string, cause: EvictionCause): PulsingRuntimeError {
+  const why = {
+    "no-room": `it had no room for ${MAX_FAILURES} messages in a row, it is too slow`,
+    "failures": `it failed to handle ${MAX_FAILURES} messages in a row`,
+    "refused": "a message could not be delivered to this node, which may take only smaller ones",
+  }[cause];
+  return new PulsingRuntimeError(
+    `Cannot go on reading topic "${topic}" as "${readerId}": ${why}; start it again to go on`,
+    { kind: "reader-evicted", retryable: true },
+  );
+}

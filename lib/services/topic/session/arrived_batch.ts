@@ -1,0 +1,65 @@
+/** A received batch, decoded once for all readers of a node. */
+
+import { readRecords, splitRecords } from "../../hosting/encoded_records.ts";
+import type { BrokerBatch } from "../broker_protocol.ts";
+
+/** Stands for a message that cannot be decoded. */
+const DAMAGED = Symbol("damaged");
+
+/** A received batch. */
+export class ArrivedBatch {
+  /** The id of the broker that sent it, to which its position belongs. */
+  readonly broker: string;
+  readonly at: number;
+  readonly count: number;
+  /** Whether this node had the messages already, from a broker that was lost. */
+  readonly isRepeated: boolean;
+  /** The decoded messages, the same objects for all readers; empty if the batch is repeated. */
+  readonly messages: readonly unknown[];
+  /** The error, if at least one message cannot be decoded. */
+  readonly damage: unknown = undefined;
+  readonly #batch: BrokerBatch;
+  readonly #awaited: ReadonlySet<number> | undefined;
+
+  /**
+   * @throws {PulsingRuntimeError} kind `"not-decodable"`: the bytes cannot be split into messages.
+   */
+  constructor(broker: string, batch: BrokerBatch, isRepeated: boolean) {
+    this.broker = broker;
+    this.at = batch.at;
+    this.count = batch.count;
+    this.isRepeated = isRepeated;
+    this.messages = [];
+    try {
+      if (!isRepeated) this.messages = readRecords(batch.bytes, 0, 0);
+    } catch (error) {
+      this.damage = error;
+      this.messages = splitRecords(batch.bytes).map(readOrDamaged);
+    }
+    this.#batch = batch;
+    this.#awaited = batch.awaited && new Set(batch.awaited.map(([index]) => index));
+  }
+
+  /** Whether the publisher of a message waits for readers. */
+  isAwaited(index: number): boolean {
+    return this.#awaited?.has(index) ?? false;
+  }
+
+  /** Whether a message cannot be decoded. */
+  isDamaged(index: number): boolean {
+    return this.messages[index] === DAMAGED;
+  }
+
+  /** Identifies a message, whichever broker sends it. */
+  idOf(index: number): string {
+    return `${this.#batch.from} ${this.#batch.seq + index}`;
+  }
+}
+
+function readOrDamaged(bytes: Uint8Array): unknown {
+  try {
+    return readRecords(bytes, 0, 0)[0];
+  } catch {
+    return DAMAGED;
+  }
+}

@@ -1,0 +1,85 @@
+/** The calls of a session to the broker to which it is attached. */
+
+import type { NodeId } from "../../../base/address.ts";
+import { ANSWER_MS } from "./broker_finder.ts";
+import type {
+  Attached,
+  Attachment,
+  Outcome,
+  Progress,
+  PublishedBatch,
+  PublishReply,
+  ReaderEntry,
+  ReaderProgress,
+} from "../broker_protocol.ts";
+import type { DeliveryReceiver } from "../broker/delivery_sender.ts";
+import type { BrokerProxy } from "../broker/topic_broker.ts";
+
+/** How long to wait for the result of a message after the publisher's time is over. */
+const GIVE_UP_MS = 500;
+
+/** Calls one broker for one session. Pending calls end when the session leaves the broker. */
+export class BrokerClient {
+  /** The node of the broker. */
+  readonly nodeId: NodeId;
+  /** Whether the node was seen among the members: if it is missing later, it is lost. */
+  isMember: boolean;
+  readonly #broker: BrokerProxy;
+  readonly #session: string;
+  readonly #ended = new AbortController();
+
+  constructor(broker: BrokerProxy, session: string, isMember: boolean) {
+    this.nodeId = broker.$ref.nodeId;
+    this.isMember = isMember;
+    this.#broker = broker.$with({ signal: this.#ended.signal });
+    this.#session = session;
+  }
+
+  /** Attaches the session. Fails if the broker's node does not own the topic. */
+  attach(known: Omit<Attachment<DeliveryReceiver>, "session">): Promise<Attached> {
+    return this.#within(ANSWER_MS).attach({ session: this.#session, ...known });
+  }
+
+  /**
+   * Adds and removes readers. The answer is the position from which on new ones get all messages.
+   */
+  change(joined: readonly ReaderEntry[], left: readonly ReaderProgress[]): Promise<number> {
+    return this.#broker.change(this.#session, joined, left);
+  }
+
+  publish(batches: readonly PublishedBatch[], isForced: boolean): Promise<PublishReply> {
+    return this.#broker.publish(this.#session, batches, isForced);
+  }
+
+  /** Reports what readers have handled. The answer is that of {@link BrokerClient.renew}. */
+  progress(progress: Progress): Promise<number> {
+    return this.#broker.progress(this.#session, progress);
+  }
+
+  /**
+   * Checks that the broker still knows the session.
+   *
+   * @returns The position up to which the session need not keep its messages.
+   */
+  renew(): Promise<number> {
+    return this.#within(ANSWER_MS).renew(this.#session);
+  }
+
+  /** The outcome of a message whose publisher gives up. */
+  giveUp(seq: number): Promise<Outcome | undefined> {
+    return this.#within(GIVE_UP_MS).giveUp(this.#session, seq);
+  }
+
+  async detach(): Promise<void> {
+    await this.#broker.detach(this.#session);
+  }
+
+  /** Ends all calls. */
+  end(reason: unknown): void {
+    this.#ended.abort(reason);
+  }
+
+  #within(timeoutMs: number): BrokerProxy {
+    return this.#broker.$with({ signal: this.#ended.signal, timeoutMs });
+  }
+}

@@ -1,0 +1,166 @@
+/** The messages that wait for one reader, on its own node. */
+
+import type { ArrivedBatch } from "./arrived_batch.ts";
+import type { BrokerBatch, EvictionCause } from "../broker_protocol.ts";
+import type { TimeSlice } from "../../../base/platform/time_slice.ts";
+
+/** The reader that handles the messages. */
+export interface InboxOwner {
+  readonly readerId: string;
+  readonly capacity: number;
+  /** Handles a message. Returns whether that failed. */
+  handle(message: unknown): boolean | Promise<boolean>;
+  /** Called with the number of messages that it had no room for, or that cannot be decoded. */
+  missedMessages(count: number): void;
+  /** Called when it gets no more messages: after an eviction, or when the node ends. */
+  ended(cause: EvictionCause | undefined): void;
+}
+
+/** How many failed messages are remembered, in case they are published again. */
+const MAX_REMEMBERED_FAILURES = 64;
+
+/**
+ * After how many messages of a batch the broker is told of the reader's progress.
+ *
+ * Publishers wait at most one second for free room, so the broker must learn of it in time. A
+ * report after each message would cost async callbacks a quarter of their rate.
+ */
+const REPORTED_MESSAGES = 8;
+
+/** Passes messages to a reader, one after the other. */
+export class Inbox {
+  /** Identifies the reader. Several readers may have the same `readerId`. */
+  readonly key: string;
+  readonly owner: InboxOwner;
+  /** The position from which on the reader gets messages; `undefined` until the broker says it. */
+  begin: number | undefined = undefined;
+  /** Messages that the reader failed to handle, until the broker is told. */
+  failed: { readonly broker: string; readonly at: number }[] = [];
+  readonly #batches: ArrivedBatch[] = [];
+  readonly #failures = new Set<string>();
+  /** The position of the message that is being handled. */
+  #at: { broker: string; position: number } | undefined = undefined;
+  #isStopped = false;
+  /** Resolves when no message is being handled. */
+  #idle: Promise<void> = Promise.resolve();
+  /** Why and where the broker has evicted the reader. It still handles the messages before that. */
+  #eviction: { readonly cause: EvictionCause; readonly at: number } | undefined = undefined;
+
+  constructor(key: string, owner: InboxOwner) {
+    this.key = key;
+    this.owner = owner;
+  }
+
+  /** Whether there is something to do, and nothing running that does it. */
+  get hasWork(): boolean {
+    return this.#at === undefined && (this.#batches.length > 0 || this.isEvicted);
+  }
+
+  /** Whether a message is being handled. */
+  get isRunning(): boolean {
+    return this.#at !== undefined;
+  }
+
+  /** Whether the broker has evicted the reader. */
+  get isEvicted(): boolean {
+    return this.#eviction !== undefined;
+  }
+
+  /**
+   * The position up to which the reader has handled everything.
+   *
+   * @param broker The broker to which the position belongs.
+   * @param received The position up to which the session has received messages from that broker.
+   * @param attached The position at which the session began with that broker.
+   */
+  handled(broker: string, received: number, attached: number): number {
+    const [next] = this.#batches;
+    const at = this.#at ?? (next && { broker: next.broker, position: next.at });
+    if (at === undefined) return received;
+    return at.broker === broker ? at.position : attached;
+  }
+
+  /**
+   * Whether the reader gets a batch.
+   *
+   * It gets those between its start and its eviction, except for those of its own writer.
+   */
+  isFor({ at, writerId }: BrokerBatch): boolean {
+    return at >= (this.begin ?? Infinity) && at < (this.#eviction?.at ?? Infinity) &&
+      writerId !== this.owner.readerId;
+  }
+
+  put(batch: ArrivedBatch): void {
+    if (!this.#isStopped) this.#batches.push(batch);
+  }
+
+  /** Notes an eviction. The reader is told after it has handled the messages that it has. */
+  evict(cause: EvictionCause, at: number): void {
+    this.#eviction ??= { cause, at };
+  }
+
+  /** Stops the reader, since the node ends. */
+  end(): void {
+    this.stop();
+    this.owner.ended(undefined);
+  }
+
+  /** Stops handling messages. Resolves when the current message is handled. */
+  stop(): Promise<void> {
+    this.#isStopped = true;
+    const [next] = this.#batches;
+    if (next !== undefined) this.#at ??= { broker: next.broker, position: next.at };
+    this.#batches.length = 0;
+    return this.#idle;
+  }
+
+  /**
+   * Handles all messages.
+   *
+   * @param onProgress Called after each message whose publisher waits, after every few others, and
+   * at the end.
+   * @param slice Lets a backlog make way for timers and I/O.
+   */
+  run(onProgress: () => void, slice?: TimeSlice): Promise<void> {
+    this.#idle = this.#run(onProgress, slice);
+    return this.#idle;
+  }
+
+  async #run(onProgress: () => void, slice: TimeSlice | undefined): Promise<void> {
+    for (let batch = this.#batches.shift(); batch !== undefined; batch = this.#batches.shift()) {
+      const at = { broker: batch.broker, position: batch.at };
+      this.#at = at;
+      for (let index = 0; index < batch.count && !this.#isStopped; index++) {
+        const handled = this.#handle(batch, index);
+        const isFailed = typeof handled === "boolean" ? handled : await handled;
+        if (isFailed) this.#fail(batch, index);
+        at.position = batch.at + index + 1;
+        if (batch.isAwaited(index) || index % REPORTED_MESSAGES === 0) onProgress();
+        const hasMore = index + 1 < batch.count || this.#batches.length > 0;
+        const pause = hasMore ? slice?.pause() : undefined;
+        if (pause !== undefined) await pause;
+      }
+      onProgress(); // there is room again, even if more batches wait
+    }
+    if (!this.#isStopped) this.#at = undefined; // else later messages are not handled
+    if (this.#eviction !== undefined && !this.#isStopped) this.owner.ended(this.#eviction.cause);
+    onProgress();
+  }
+
+  /** Returns whether a message has failed. A repeated one has the result of the first time. */
+  #handle(batch: ArrivedBatch, index: number): boolean | Promise<boolean> {
+    if (batch.isRepeated) return this.#failures.has(batch.idOf(index));
+    if (!batch.isDamaged(index)) return this.owner.handle(batch.messages[index]);
+    this.owner.missedMessages(1);
+    return true;
+  }
+
+  #fail(batch: ArrivedBatch, index: number): void {
+    if (!batch.isAwaited(index)) return;
+    this.failed.push({ broker: batch.broker, at: batch.at + index });
+    this.#failures.add(batch.idOf(index));
+    if (this.#failures.size <= MAX_REMEMBERED_FAILURES) return;
+    const [oldest] = this.#failures;
+    if (oldest !== undefined) this.#failures.delete(oldest);
+  }
+}

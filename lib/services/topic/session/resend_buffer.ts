@@ -1,0 +1,271 @@
+/**
+ * The published messages of a node, kept until all readers have handled them.
+ *
+ * If the broker is lost, the session sends them to the next one.
+ *
+ * @module
+ */
+
+import type { Clock } from "../../../base/platform/clock.ts";
+import { PulsingRuntimeError } from "../../../base/errors.ts";
+import {
+  MAX_WAITING_PUBLICATION_BYTES,
+  MAX_WAITING_PUBLICATIONS,
+} from "../../../base/fixed_limits.ts";
+import { RecordWriter } from "../../hosting/encoded_records.ts";
+import type { PublishOptions, PublishResult } from "../../../base/contracts/topics.ts";
+import type { Outcome, PublishReply } from "../broker_protocol.ts";
+import { OutgoingBatch } from "./outgoing_batch.ts";
+import { lateError, Publication } from "./publication.ts";
+
+/** The timeout of messages without one of their own, in milliseconds. */
+export const PUBLISH_TIMEOUT_MS = 30_000;
+
+/** The number of messages, and their size, at which a batch is closed. */
+const BATCH_MESSAGES = 1_024;
+const BATCH_BYTES = 262_144;
+/** The maximum number of batches that are sent together, and their maximum size. */
+const SENT_BATCHES = 16;
+const SENT_BYTES = 4_194_304;
+/** How long publishers wait while no reader has room, in milliseconds. */
+const FULL_WAIT_MS = 1_000;
+
+/** What a {@link ResendBuffer} needs. */
+export interface PublishBufferOptions {
+  readonly topic: string;
+  readonly clock: Clock;
+  /** The largest message that the links of this node take, in bytes. */
+  readonly maxMessageBytes: number;
+  /** Called when the time of a `"best-effort"` message is over. */
+  giveUp(publication: Publication): void;
+}
+
+/** Batches of messages, in the order of their publication. */
+export class ResendBuffer {
+  readonly #topic: string;
+  readonly #clock: Clock;
+  readonly #giveUp: (publication: Publication) => void;
+  readonly #batchBytes: number;
+  readonly #sentBytes: number;
+  readonly #records = new RecordWriter(0);
+  #seq = 0;
+  /** The number of messages that no broker has accepted, and the size of their closed batches. */
+  #waiting = 0;
+  #waitingBytes = 0;
+  /** The open batch, the last one of `#unsent`. */
+  #filling: OutgoingBatch | undefined = undefined;
+  #unsent: OutgoingBatch[] = [];
+  /** Batches that a broker has accepted, but not all readers have handled. */
+  #unsettled: OutgoingBatch[] = [];
+  /** Since when no reader has had room. */
+  #fullSince: number | undefined = undefined;
+  /** Messages whose publishers wait for readers, by their numbers. */
+  readonly #awaited = new Map<number, Publication>();
+
+  constructor({ topic, clock, maxMessageBytes, giveUp }: PublishBufferOptions) {
+    this.#topic = topic;
+    this.#clock = clock;
+    this.#giveUp = giveUp;
+    this.#batchBytes = Math.min(BATCH_BYTES, maxMessageBytes / 2);
+    this.#sentBytes = Math.min(SENT_BYTES, maxMessageBytes / 2);
+  }
+
+  /** Whether there are messages that no broker has accepted. */
+  get isUnsent(): boolean {
+    return this.#unsent.length > 0;
+  }
+
+  /** Whether there are messages that would be lost with the broker. */
+  get isUnsettled(): boolean {
+    return this.#unsettled.length > 0 || this.#awaited.size > 0;
+  }
+
+  /** Whether publishers have waited long enough for readers without room. */
+  get isForced(): boolean {
+    return this.#clock.now() - (this.#fullSince ?? Infinity) >= FULL_WAIT_MS;
+  }
+
+  /**
+   * Adds a message. It is encoded at once.
+   *
+   * @param writerId The id of the writer, if a reader may have the same one.
+   * @throws {PulsingRuntimeError} kind `"not-encodable"` or `"limit-exceeded"`.
+   */
+  add(
+    message: unknown,
+    writerId: string | undefined,
+    { mode = "fire-and-forget", timeoutMs, signal }: PublishOptions,
+  ): Promise<PublishResult> {
+    signal?.throwIfAborted();
+    const bytes = this.#waitingBytes + this.#records.length;
+    if (this.#waiting >= MAX_WAITING_PUBLICATIONS || bytes > MAX_WAITING_PUBLICATION_BYTES) {
+      throw tooMany(this.#topic, this.#waiting, bytes);
+    }
+    this.#encode(message, writerId);
+    this.#filling ??= this.#begin(writerId);
+    const batch = this.#filling;
+    const isLimited = mode !== "fire-and-forget" || timeoutMs !== undefined || signal !== undefined;
+    this.#seq++;
+    const publication = new Publication(this.#seq, mode, timeoutMs ?? PUBLISH_TIMEOUT_MS);
+    batch.publications.push(publication);
+    this.#waiting++;
+    if (publication.isAwaited) this.#awaited.set(publication.seq, publication);
+    if (isLimited) this.#limit(publication, batch, signal);
+    return publication.result;
+  }
+
+  /** The next batches to send. A large one is sent alone. */
+  next(): readonly OutgoingBatch[] {
+    this.#seal();
+    const batches = this.#unsent.slice(0, SENT_BATCHES);
+    let bytes = 0;
+    for (const [index, { sealed }] of batches.entries()) {
+      bytes += sealed?.bytes.length ?? 0;
+      if (bytes > this.#sentBytes) return batches.slice(0, Math.max(1, index));
+    }
+    return batches;
+  }
+
+  /** Fails batches that no broker will ever accept, since they are too large. */
+  refused(batches: readonly OutgoingBatch[], reason: unknown): void {
+    for (const batch of batches) {
+      this.#remove(batch);
+      for (const publication of batch.publications) this.failed(publication, reason);
+    }
+  }
+
+  /**
+   * Notes that a broker has accepted the first of some batches.
+   *
+   * @returns Whether it has accepted all. Otherwise no reader has room for the next one.
+   */
+  taken(batches: readonly OutgoingBatch[], reply: PublishReply): boolean {
+    for (const [index, result] of reply.results.entries()) {
+      const batch = batches[index];
+      if (batch === undefined) break;
+      this.#remove(batch);
+      batch.taken(result);
+      this.#unsettled.push(batch);
+    }
+    this.settled(reply.settled);
+    const { length } = reply.results;
+    if (length > 0) this.#fullSince = undefined;
+    if (length === batches.length) return true;
+    this.#fullSince ??= this.#clock.now();
+    return false;
+  }
+
+  /** Forgets the messages before a position: all readers have handled them. */
+  settled(position: number): void {
+    const isOpen = ({ end = Infinity }: OutgoingBatch) => end > position;
+    if (!this.#unsettled.every(isOpen)) this.#unsettled = this.#unsettled.filter(isOpen);
+  }
+
+  /**
+   * Prepares for the next broker. What not all readers have handled is sent again, in its order.
+   */
+  lost(): void {
+    this.#unsent = [...this.#unsettled, ...this.#unsent];
+    this.#unsettled = [];
+  }
+
+  /** Passes results of readers to the publishers that wait for them. */
+  decided(outcomes: readonly Outcome[]): void {
+    for (const outcome of outcomes) {
+      this.#awaited.get(outcome.seq)?.decided(outcome);
+      this.#awaited.delete(outcome.seq);
+    }
+  }
+
+  /** Fails a message. */
+  failed(publication: Publication, reason: unknown): void {
+    this.#awaited.delete(publication.seq);
+    publication.fail(reason);
+  }
+
+  /** Fails all messages, and accepts no more. */
+  close(reason: unknown): void {
+    for (const batch of [...this.#unsent]) {
+      batch.timer?.cancel();
+      for (const publication of batch.publications) publication.fail(reason);
+    }
+    for (const publication of this.#awaited.values()) publication.fail(reason);
+    this.#awaited.clear();
+    this.#unsent = [];
+    this.#unsettled = [];
+    this.#filling = undefined;
+  }
+
+  /** Adds a message to the open batch, or to a new one. */
+  #encode(message: unknown, writerId: string | undefined): void {
+    const filling = this.#filling;
+    const isFitting = filling !== undefined && filling.writerId === writerId &&
+      filling.publications.length < BATCH_MESSAGES && this.#records.length < this.#batchBytes;
+    if (!isFitting) this.#seal();
+    const { length } = this.#records;
+    this.#records.add(message);
+    // A large message gets a batch of its own, so that no other one is refused together with it.
+    if (length > 0 && this.#records.length > this.#batchBytes) this.#seal(length);
+  }
+
+  #begin(writerId: string | undefined): OutgoingBatch {
+    const batch = new OutgoingBatch(writerId);
+    const expire = () => {
+      batch.expire(this.#topic, PUBLISH_TIMEOUT_MS);
+      this.#removeIfOver(batch);
+    };
+    batch.timer = this.#clock.setTimer(expire, PUBLISH_TIMEOUT_MS);
+    this.#unsent.push(batch);
+    return batch;
+  }
+
+  /** Removes a batch that no broker has accepted, and whose publishers have all given up. */
+  #removeIfOver(batch: OutgoingBatch): void {
+    const isOver = batch.end === undefined && batch.publications.every(({ isOver }) => isOver);
+    if (isOver) this.#remove(batch);
+  }
+
+  /** Removes a batch from those to send. */
+  #remove(batch: OutgoingBatch): void {
+    const index = this.#unsent.indexOf(batch); // mostly 0
+    if (index < 0) return;
+    if (batch === this.#filling) this.#seal(); // later messages need a new batch
+    this.#unsent.splice(index, 1);
+    batch.timer?.cancel();
+    // The batch was accepted by a lost broker, and not counted since.
+    if (batch.end !== undefined) return;
+    this.#waiting -= batch.publications.length;
+    this.#waitingBytes -= batch.sealed?.bytes.length ?? 0;
+  }
+
+  #seal(length: number = this.#records.length): void {
+    if (this.#filling === undefined) return;
+    const bytes = this.#records.take(length);
+    this.#waitingBytes += bytes.length;
+    this.#filling.seal(bytes);
+    this.#filling = undefined;
+  }
+
+  #limit(publication: Publication, batch: OutgoingBatch, signal: AbortSignal | undefined): void {
+    const { timeoutMs } = publication;
+    const timer = this.#clock.setTimer(() => {
+      if (publication.mode === "best-effort") this.#giveUp(publication);
+      else this.failed(publication, lateError(this.#topic, timeoutMs));
+    }, timeoutMs);
+    const onAbort = () => this.failed(publication, signal?.reason);
+    signal?.addEventListener("abort", onAbort, { once: true });
+    publication.bind(() => {
+      timer.cancel();
+      signal?.removeEventListener("abort", onAbort);
+      this.#removeIfOver(batch);
+    });
+  }
+}
+
+function tooMany(topic: string, count: number, bytes: number): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    `Cannot publish to topic "${topic}": ${count} messages of ${bytes} bytes wait already, await ` +
+      "what publish returns",
+    { kind: "limit-exceeded", retryable: true },
+  );
+}

@@ -1,0 +1,325 @@
+/** The connection of one node to the broker of a topic, for all its writers and readers. */
+
+import { sleep } from "../../../base/platform/clock.ts";
+import { randomId } from "../../../base/platform/random.ts";
+import { RateLimitedWarnings } from "../../../base/platform/rate_limited_warnings.ts";
+import { onOwnersChange, possibleOwners } from "../../hosting/key_owners.ts";
+import { startInBackground } from "../../hosting/run_outside_call.ts";
+import { runtimeActor } from "../../../actors/system/services/runtime_actor_marks.ts";
+import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
+import type { PublishOptions, PublishResult, TopicStats } from "../../../base/contracts/topics.ts";
+import { ANSWER_MS, BrokerFinder } from "./broker_finder.ts";
+import { BrokerClient } from "./broker_client.ts";
+import type { Delivery, Progress } from "../broker_protocol.ts";
+import { Inbox, type InboxOwner } from "./inbox.ts";
+import { ReaderRunner } from "./reader_runner.ts";
+import { ResendBuffer } from "./resend_buffer.ts";
+import { lateError, type Publication } from "./publication.ts";
+import { ReaderChanges } from "./reader_changes.ts";
+import { RenewalTimer } from "./renewal_timer.ts";
+import type { DeliveryReceiver } from "../broker/delivery_sender.ts";
+import { type BrokerProxy, findBroker, TopicBroker } from "../broker/topic_broker.ts";
+import { brokerEnded, isRefusal, shutDown } from "../topic_errors.ts";
+
+/** The wait before batches are sent again that no reader had room for, in milliseconds. */
+const FULL_RETRY_MS = 5;
+
+/** Publishes and receives messages. If the broker is lost or moves, it finds the next one. */
+export class TopicSession {
+  readonly #topic: string;
+  readonly #host: ServiceHost;
+  readonly #id: string;
+  readonly #finder: BrokerFinder;
+  readonly #buffer: ResendBuffer;
+  readonly #runner: ReaderRunner;
+  readonly #changes: ReaderChanges;
+  readonly #ended = new AbortController();
+  readonly #onEnd: () => void;
+  readonly #renewal: RenewalTimer;
+  readonly #warnings: RateLimitedWarnings;
+  #receiver: DeliveryReceiver | undefined = undefined;
+  #owners: Disposable | undefined = undefined;
+  #broker: BrokerClient | undefined = undefined;
+  /** The next broker, as named by the last one. */
+  #successor: BrokerProxy | undefined = undefined;
+  #isWorking = false;
+
+  /** @param onEnd Called when the session can no longer be used, perhaps twice. */
+  constructor(host: ServiceHost, topic: string, onEnd: () => void) {
+    this.#topic = topic;
+    this.#host = host;
+    this.#runner = new ReaderRunner(
+      host.clock,
+      (progress) => this.#sendProgress(progress),
+      (error) => this.#warnDamaged(error),
+    );
+    this.#changes = new ReaderChanges(this.#runner.readers);
+    this.#id = randomId(this.#host.random);
+    this.#finder = new BrokerFinder(host, topic);
+    this.#onEnd = onEnd;
+    this.#renewal = new RenewalTimer(this.#host.clock, () => this.#renew());
+    const { clock, logger, limits: { maxMessageBytes } } = this.#host;
+    this.#warnings = new RateLimitedWarnings(clock, logger);
+    const giveUp = (late: Publication) => {
+      void this.#giveUp(late);
+    };
+    this.#buffer = new ResendBuffer({ topic, clock, maxMessageBytes, giveUp });
+  }
+
+  /** Whether nothing depends on the session. */
+  get isIdle(): boolean {
+    const { isUnsent, isUnsettled } = this.#buffer;
+    const { readers } = this.#runner;
+    return !isUnsent && !isUnsettled && readers.isEmpty && !this.#changes.isDue;
+  }
+
+  /** Publishes a message, see {@link ResendBuffer.add}. */
+  publish(
+    message: unknown,
+    writerId: string | undefined,
+    options: PublishOptions,
+  ): Promise<PublishResult> {
+    this.#ended.signal.throwIfAborted();
+    const result = this.#buffer.add(message, writerId, options);
+    this.#work();
+    return result;
+  }
+
+  /** Starts a reader. */
+  join(owner: InboxOwner): { readonly inbox: Inbox; readonly joined: Promise<void> } {
+    this.#ended.signal.throwIfAborted();
+    if (this.#host.draining.aborted) throw shutDown(this.#topic);
+    const inbox = new Inbox(randomId(this.#host.random), owner);
+    const joined = this.#changes.join(inbox);
+    this.#work();
+    return { inbox, joined };
+  }
+
+  /**
+   * Stops a reader. Resolves when the broker does not count it any more.
+   *
+   * @param isDone Whether the reader will finish its current message, which then counts as handled.
+   */
+  async leave(inbox: Inbox, isDone: boolean): Promise<void> {
+    const stopped = inbox.stop();
+    if (isDone) await stopped;
+    const left = this.#changes.leave(inbox);
+    this.#work();
+    await left;
+  }
+
+  /**
+   * Ends all readers, because the node shuts down. Messages can still be published.
+   *
+   * @returns See {@link ReaderRunner.end}.
+   */
+  endReaders(): Promise<unknown> | undefined {
+    const inboxes = [...this.#runner.readers.inboxes];
+    const finished = this.#runner.end();
+    const leave = () => {
+      for (const inbox of inboxes) void this.#changes.leave(inbox);
+      this.#work();
+    };
+    if (finished === undefined) leave();
+    return finished?.then(leave); // a message counts as handled if its callback finishes
+  }
+
+  /** The statistics of the broker. */
+  async stats(): Promise<TopicStats> {
+    const broker = await findBroker(this.#host, this.#topic);
+    return await broker.$with({ timeoutMs: ANSWER_MS }).stats();
+  }
+
+  /** Ends a session that is not used. */
+  retire(): void {
+    const broker = this.#broker;
+    const receiver = this.#receiver;
+    this.#onEnd(); // later users get a new session
+    startInBackground(async () => {
+      await broker?.detach().catch(() => {}); // the broker may be gone
+      this.close(brokerEnded(this.#topic));
+      if (receiver !== undefined) await this.#host.system.stop(receiver.actorId);
+    });
+  }
+
+  /** Ends the session, and fails everything that waits. */
+  close(reason: unknown): void {
+    if (this.#ended.signal.aborted) return;
+    this.#ended.abort(reason);
+    this.#owners?.[Symbol.dispose]();
+    this.#renewal.set(false);
+    this.#broker?.end(reason);
+    this.#buffer.close(reason);
+    this.#changes.close(reason);
+    for (const inbox of [...this.#runner.readers.inboxes]) inbox.end();
+    this.#onEnd();
+  }
+
+  get #hasWork(): boolean {
+    if (this.#ended.signal.aborted) return false;
+    if (this.#buffer.isUnsent || this.#changes.isDue) return true;
+    const isNeeded = !this.#runner.readers.isEmpty || this.#buffer.isUnsettled;
+    return this.#broker === undefined && isNeeded;
+  }
+
+  /** Attaches to a broker and sends what there is to send. Runs outside of the caller's call. */
+  #work(): void {
+    if (this.#isWorking) return;
+    this.#isWorking = true;
+    startInBackground(async () => {
+      while (this.#hasWork) {
+        const broker = this.#broker ?? await this.#connect();
+        if (broker === undefined) break;
+        try {
+          if (this.#changes.isDue) {
+            await this.#changes.send((begun, left) => broker.change(begun, left));
+          }
+          if (this.#buffer.isUnsent) await this.#send(broker);
+        } catch (error) {
+          this.#disconnect(broker, error);
+        }
+      }
+      this.#isWorking = false;
+      this.#renewLater();
+    });
+  }
+
+  async #connect(): Promise<BrokerClient | undefined> {
+    try {
+      this.#receiver ??= await this.#openReceiver();
+      const receiver = this.#receiver;
+      const attach = (found: BrokerProxy) => this.#attach(found, receiver);
+      const successor = this.#successor;
+      this.#successor = undefined;
+      return await this.#finder.search(attach, this.#ended.signal, successor);
+    } catch {
+      this.close(shutDown(this.#topic)); // nothing else makes a search fail
+      return undefined;
+    }
+  }
+
+  async #attach(found: BrokerProxy, receiver: DeliveryReceiver): Promise<BrokerClient> {
+    const isMember = possibleOwners(this.#host).includes(found.$ref.nodeId);
+    const broker = new BrokerClient(found, this.#id, isMember);
+    await this.#changes.sendAll(async (known) => {
+      const attached = await broker.attach({
+        desk: receiver,
+        nodeId: this.#host.nodeId,
+        ...known,
+      });
+      this.#broker = broker; // the first delivery may arrive before the caller continues
+      return attached;
+    });
+    return broker;
+  }
+
+  async #openReceiver(): Promise<DeliveryReceiver> {
+    const receiver = await this.#host.system.spawn(runtimeActor({
+      receive: (delivery) => this.#receive(delivery as Delivery), // only brokers know the actor
+      onStop: () => this.close(shutDown(this.#topic)),
+    }));
+    this.#owners = onOwnersChange(this.#host, () => this.#ownersChanged());
+    return receiver;
+  }
+
+  async #send(broker: BrokerClient): Promise<void> {
+    const { isForced } = this.#buffer;
+    const batches = this.#buffer.next();
+    const sealed = batches.flatMap(({ sealed }) => sealed ?? []);
+    const reply = await broker.publish(sealed, isForced).catch((error) => {
+      if (!isRefusal(error)) throw error;
+      this.#buffer.refused(batches, error);
+    });
+    if (reply === undefined) return;
+    this.#runner.readers.listeners = reply.listeners;
+    if (this.#buffer.taken(batches, reply)) return;
+    await sleep(this.#host.clock, FULL_RETRY_MS, this.#ended.signal).catch(() => {});
+  }
+
+  /** Leaves a broker that is gone, or does not know the session, and looks for the next one. */
+  #disconnect(broker: BrokerClient, reason: unknown): void {
+    if (this.#broker !== broker) return;
+    this.#broker = undefined;
+    broker.end(reason);
+    this.#changes.lost();
+    this.#buffer.lost();
+    this.#work();
+  }
+
+  #ownersChanged(): void {
+    const broker = this.#broker;
+    if (broker === undefined || broker.nodeId === this.#host.nodeId) return;
+    if (possibleOwners(this.#host).includes(broker.nodeId)) broker.isMember = true;
+    else if (broker.isMember) this.#disconnect(broker, brokerEnded(this.#topic));
+  }
+
+  #receive(delivery: Delivery): Promise<void> | void {
+    const { known } = this.#changes; // until then new readers do not know their position
+    return known === undefined ? this.#accept(delivery) : known.then(() => this.#accept(delivery));
+  }
+
+  #accept(delivery: Delivery): void {
+    const broker = this.#broker;
+    if (broker === undefined || !this.#runner.accept(delivery)) throw brokerEnded(this.#topic);
+    this.#buffer.decided(delivery.outcomes);
+    this.#renewLater();
+    if (!delivery.isLast) return;
+    this.#successor = delivery.successor?.asType(TopicBroker);
+    this.#disconnect(broker, brokerEnded(this.#topic));
+  }
+
+  #warnDamaged(error: unknown): void {
+    const fields = { topic: this.#topic, error };
+    this.#warnings.warn(
+      "damaged",
+      "readers of a topic miss a message that cannot be decoded",
+      fields,
+    );
+  }
+
+  async #sendProgress(progress: Progress): Promise<boolean> {
+    const broker = this.#broker;
+    if (broker === undefined) return false;
+    try {
+      this.#buffer.settled(await broker.progress(progress));
+      if (!this.#buffer.isUnsettled) this.#renewLater();
+      return true;
+    } catch (error) {
+      this.#disconnect(broker, error);
+      return false;
+    }
+  }
+
+  /** Checks now and then that the broker is alive, as long as something depends on it. */
+  #renewLater(): void {
+    const { nodeId } = this.#broker ?? this.#host;
+    const isListening = nodeId !== this.#host.nodeId && !this.#runner.readers.isEmpty;
+    const isNeeded = isListening || this.#buffer.isUnsettled;
+    const isOpen = this.#broker !== undefined && !this.#ended.signal.aborted;
+    this.#renewal.set(isOpen && isNeeded);
+  }
+
+  async #renew(): Promise<void> {
+    const broker = this.#broker;
+    if (broker === undefined) return;
+    try {
+      this.#buffer.settled(await broker.renew());
+    } catch (error) {
+      this.#disconnect(broker, error);
+    }
+    this.#renewLater();
+  }
+
+  /**
+   * Asks for the result of a `"best-effort"` message whose time is over. Late readers have failed.
+   */
+  async #giveUp(publication: Publication): Promise<void> {
+    try {
+      const outcome = await this.#broker?.giveUp(publication.seq);
+      if (outcome !== undefined) return this.#buffer.decided([outcome]);
+    } catch {
+      // the result is unknown
+    }
+    this.#buffer.failed(publication, lateError(this.#topic, publication.timeoutMs));
+  }
+}

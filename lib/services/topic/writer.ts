@@ -1,0 +1,121 @@
+/** A writer of a topic, as users see it. */
+
+import { PulsingRuntimeError } from "../../base/errors.ts";
+import type {
+  PublishOptions,
+  PublishResult,
+  TopicStats,
+  TopicWaitOptions,
+  TopicWriter,
+} from "../../base/contracts/topics.ts";
+import { WAIT_OPTIONS, within } from "../../actors/system/services/waiting.ts";
+import type { TopicSession } from "./session/topic_session.ts";
+import type { ServiceHost } from "../../actors/system/services/service_host.ts";
+import { currentGate } from "../hosting/run_outside_call.ts";
+import { checkOptions, oneOf, type OptionTable } from "../../base/options.ts";
+
+const PUBLISH_OPTIONS: OptionTable<PublishOptions> = {
+  mode: oneOf("fire-and-forget", "best-effort", "wait-all", "wait-any"),
+  ...WAIT_OPTIONS,
+};
+const NO_OPTIONS: PublishOptions = Object.freeze({});
+
+/** What a writer needs. */
+export interface WriterParts {
+  readonly topic: string;
+  readonly writerId: string;
+  /** Whether the user has chosen the id: then a reader may have the same one. */
+  readonly isNamed: boolean;
+  readonly host: ServiceHost;
+  /** Returns the session of this node for the topic. */
+  session(): TopicSession;
+}
+
+/** Publishes through the session that all writers of a node share. */
+export class Writer<T> implements TopicWriter<T> {
+  readonly topic: string;
+  readonly writerId: string;
+  readonly #parts: WriterParts;
+  /** The number of messages that are being published: `close` waits for them. */
+  #pending = 0;
+  #idle: PromiseWithResolvers<void> | undefined = undefined;
+  readonly #onSettled = (): void => {
+    this.#pending--;
+    if (this.#pending > 0) return;
+    this.#idle?.resolve();
+    this.#idle = undefined;
+  };
+  #isClosed = false;
+
+  constructor(parts: WriterParts) {
+    this.#parts = parts;
+    this.topic = parts.topic;
+    this.writerId = parts.writerId;
+  }
+
+  publish(message: T, options: PublishOptions = NO_OPTIONS): Promise<PublishResult> {
+    const work = this.#parts.host.observer()?.begin({
+      kind: "send",
+      service: "topic",
+      name: this.topic,
+    });
+    const gate = currentGate();
+    const sent = gate?.pass(message, (copy) => this.#publish(copy, options)) ??
+      this.#publish(message, options);
+    const published = work === undefined ? sent : work.endWith(sent);
+    // Nobody needs to handle the rejection, as with a tell. `#publish` has done so for its promise.
+    if (isTold(options) && (gate ?? work) !== undefined) published.catch(() => {});
+    return published;
+  }
+
+  /**
+   * Publishes a message. Not async, and with one `then`: more promises cost a tenth of the time.
+   */
+  #publish(message: T, options: PublishOptions): Promise<PublishResult> {
+    let result: Promise<PublishResult>;
+    try {
+      if (options !== NO_OPTIONS) checkOptions("publish", options, PUBLISH_OPTIONS);
+      if (this.#isClosed) throw closed(this.topic);
+      const { isNamed, writerId } = this.#parts;
+      result = this.#parts.session().publish(message, isNamed ? writerId : undefined, options);
+    } catch (error) {
+      result = Promise.reject(error);
+    }
+    this.#pending++;
+    if (!isTold(options)) return result.finally(this.#onSettled);
+    result.then(this.#onSettled, this.#onSettled);
+    return result;
+  }
+
+  async stats(options: TopicWaitOptions = {}): Promise<TopicStats> {
+    checkOptions("stats", options, WAIT_OPTIONS);
+    const { host, session } = this.#parts;
+    return await within(
+      host.clock,
+      session().stats(),
+      `ask for stats of topic "${this.topic}"`,
+      options,
+    );
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    if (this.#pending === 0) return;
+    this.#idle ??= Promise.withResolvers();
+    await this.#idle.promise;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close();
+  }
+}
+
+function isTold(options: PublishOptions | undefined): boolean {
+  return (options?.mode ?? "fire-and-forget") === "fire-and-forget";
+}
+
+function closed(topic: string): PulsingRuntimeError {
+  return new PulsingRuntimeError(`Cannot publish to topic "${topic}": the writer is closed`, {
+    kind: "stream-closed",
+  });
+}

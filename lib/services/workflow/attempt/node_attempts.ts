@@ -1,0 +1,84 @@
+/**
+ * The attempts of one node, which its shutdown waits for.
+ *
+ * @module
+ */
+
+import { SHUTDOWN_SHARE } from "../../hosting/retry_policy.ts";
+import { NodeHolds } from "../../../actors/system/holds/node_holds.ts";
+import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
+import { endsWithin } from "../../../base/platform/clock.ts";
+import { outOfShutdownTime } from "../errors.ts";
+import type { Attempt } from "./attempt.ts";
+
+/** Tracks each attempt of a node, from its start until its run has stored its end. */
+export class NodeAttempts {
+  readonly #services: ServiceHost;
+  readonly #all = new Set<Attempt>();
+  /** The attempts by the label of their run. No set is empty. */
+  readonly #byRun = new Map<string, Set<Attempt>>();
+  #lastToken: number;
+
+  constructor(services: ServiceHost) {
+    const { ended, random } = services;
+    this.#services = services;
+    this.#lastToken = random.next();
+    services.service(NodeHolds).addRunning(() => this.size, ended);
+    ended.addEventListener("abort", () => {
+      for (const attempt of this.#all) attempt.onReceipt({ kind: "over", reason: ended.reason });
+    });
+  }
+
+  get size(): number {
+    return this.#all.size;
+  }
+
+  nextToken(): number {
+    this.#lastToken++;
+    return this.#lastToken;
+  }
+
+  add(attempt: Attempt): void {
+    const { label } = attempt.env;
+    const ofRun = this.#byRun.get(label) ?? new Set();
+    this.#all.add(attempt);
+    this.#byRun.set(label, ofRun.add(attempt));
+    attempt.whenClosed(() => {
+      this.#all.delete(attempt);
+      ofRun.delete(attempt);
+      if (ofRun.size === 0) this.#byRun.delete(label);
+    });
+  }
+
+  hasRun(label: string): boolean {
+    return this.#byRun.has(label);
+  }
+
+  /** Resolves when a run has stored the ends of all attempts that it now has on this node. */
+  whenRunClosed(label: string): Promise<unknown> {
+    return allClosed([...this.#byRun.get(label) ?? []]);
+  }
+
+  /**
+   * Lets the attempts of a workflow run for their share of the shutdown time, and then interrupts
+   * those that are still running.
+   *
+   * @returns Resolves when the outcomes of all these attempts are stored.
+   */
+  async finish(workflow: string): Promise<void> {
+    const { clock, limits } = this.#services;
+    const attempts = [...this.#all].filter(({ env }) => env.workflow === workflow);
+    if (attempts.length === 0) return;
+    const closed = allClosed(attempts);
+    if (await endsWithin(clock, closed, SHUTDOWN_SHARE * limits.shutdownTimeoutMs)) return;
+    const reason = outOfShutdownTime(workflow);
+    for (const attempt of attempts) attempt.interrupt(reason);
+    await closed;
+  }
+}
+
+function allClosed(attempts: readonly Attempt[]): Promise<unknown> {
+  return Promise.all(
+    attempts.map((one) => new Promise<void>((resolve) => one.whenClosed(resolve))),
+  );
+}

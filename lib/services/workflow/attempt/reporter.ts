@@ -1,0 +1,118 @@
+/**
+ * Connects an attempt with its run after the entity instance that began the attempt has ended.
+ *
+ * A reporter calls the run like any caller, so it finds the run after a move or an outage. Reports
+ * carry the items and the outcome. Between reports, an open stream proves to the run that the
+ * attempt is alive. When that stream ends, the reporter sends another report: the run may have
+ * moved, or given the attempt up.
+ *
+ * @module
+ */
+
+import { Envelope } from "../../../actors/actor/calls/envelope.ts";
+import { runAcrossTurns } from "../../../actors/actor/current_call.ts";
+import { isPulsingError } from "../../../base/errors.ts";
+import { backoffMs } from "../../../base/platform/backoff.ts";
+import { sleep } from "../../../base/platform/clock.ts";
+import { inMicrotask } from "../../../base/platform/microtask.ts";
+import type { Attempt, AttemptListener } from "./attempt.ts";
+import { NodeAttempts } from "./node_attempts.ts";
+import type { ReportTarget } from "./reports.ts";
+
+/** The pause after the first report that fails. It doubles with each further one. */
+const FIRST_PAUSE_MS = 10;
+/**
+ * The longest pause between two reports. It grows with the number of attempts on the node, so that
+ * they make about 1 000 tries a second in all.
+ */
+const LONGEST_PAUSE_MS = 1_000;
+/** The shortest time between two calls of `watchAttempt`, in case each stream ends at once. */
+const MIN_WATCH_MS = 250;
+
+/** Sends the reports of one attempt, until a receipt closes the attempt or the system ends. */
+export class Reporter implements AttemptListener {
+  readonly #attempt: Attempt;
+  readonly #run: ReportTarget;
+  readonly #closed = new AbortController();
+  #isWatching = false;
+  #wake: (() => void) | undefined = undefined;
+
+  /** Takes over as the listener of an attempt. */
+  static start(attempt: Attempt): void {
+    const reporter = new Reporter(attempt);
+    // The sender has the user of the run, but does not end when the attempt is aborted.
+    const sender = new Envelope(undefined, undefined);
+    sender.chain = attempt.envelope.chain;
+    attempt.listener = reporter;
+    runAcrossTurns(sender, inMicrotask, () => reporter.#reportAll());
+  }
+
+  constructor(attempt: Attempt) {
+    this.#attempt = attempt;
+    this.#run = attempt.env.entity.proxy<ReportTarget>({ signal: this.#closed.signal });
+    attempt.whenClosed(() => {
+      this.#closed.abort();
+      this.#wake?.();
+    });
+  }
+
+  onItem(): void {
+    this.#wake?.();
+  }
+
+  onOutcome(): void {
+    this.#wake?.();
+  }
+
+  async #reportAll(): Promise<void> {
+    const attempt = this.#attempt;
+    const { services } = attempt.env;
+    let failures = 0;
+    while (!attempt.isClosed) {
+      try {
+        attempt.onReceipt(await this.#run.report(attempt.report()));
+        failures = 0;
+        await this.#untilNews();
+      } catch (error) {
+        this.#onFailure(error);
+        const longestMs = Math.max(LONGEST_PAUSE_MS, services.service(NodeAttempts).size);
+        await this.#pause(backoffMs(FIRST_PAUSE_MS, longestMs, failures));
+        failures++;
+      }
+    }
+  }
+
+  /** Handles the failures of a report that another try would not fix. */
+  #onFailure(error: unknown): void {
+    // A node of version 0.2.0 owns the run, and has given the attempt up.
+    if (isPulsingError(error, "method-not-found")) this.#attempt.onReceipt({ kind: "over" });
+    const isTooLarge = isPulsingError(error, "limit-exceeded") && !error.retryable;
+    if (isTooLarge && this.#attempt.hasNews) this.#attempt.refuseReport(error);
+  }
+
+  async #untilNews(): Promise<void> {
+    if (this.#attempt.isClosed) return;
+    if (!this.#isWatching) void this.#watch();
+    if (this.#attempt.hasNews) return;
+    await new Promise<void>((resolve) => {
+      this.#wake = resolve;
+    });
+  }
+
+  async #watch(): Promise<void> {
+    const { id, env: { services: { clock } } } = this.#attempt;
+    const beganAt = clock.now();
+    this.#isWatching = true;
+    try {
+      await Array.fromAsync(await this.#run.watchAttempt(id));
+    } catch { /* the next report finds out why */ }
+    await this.#pause(beganAt + MIN_WATCH_MS - clock.now());
+    this.#isWatching = false;
+    this.#wake?.();
+  }
+
+  /** Waits for a time, or until the attempt is closed. */
+  #pause(ms: number): Promise<void> {
+    return sleep(this.#attempt.env.services.clock, ms, this.#closed.signal).catch(() => {});
+  }
+}

@@ -1,0 +1,172 @@
+/**
+ * Sends the commands of a parent to its children, and records what they report.
+ *
+ * @module
+ */
+
+import { runAcrossTurns } from "../../../actors/actor/current_call.ts";
+import { isPulsingError } from "../../../base/errors.ts";
+import { hostsTooOld } from "../errors.ts";
+import { type Child, isCancel } from "../journal/child_table.ts";
+import type { Outbox } from "../messages/outbox.ts";
+import { callRun } from "../messages/run_calls.ts";
+import type { RunHome } from "../run_home.ts";
+import {
+  type ChildCommand,
+  type ChildEnd,
+  type ChildId,
+  childKey,
+  type CommandAnswer,
+} from "./child_commands.ts";
+
+/** While its children report, a parent stays in memory for one `idleMs` per this many entries. */
+const ENTRIES_PER_IDLE_TIME = 10;
+
+/** The children of one loaded run. */
+export class ChildRuns {
+  readonly #home: RunHome;
+  readonly #outbox: Outbox;
+  #hasReports = false;
+  #hasRevived = false;
+
+  constructor(home: RunHome, outbox: Outbox) {
+    this.#home = home;
+    this.#outbox = outbox;
+  }
+
+  /**
+   * How many times `idleMs` the run should stay in memory for the next report.
+   *
+   * A report to a sleeping parent makes the parent replay its whole journal. A time that grows with
+   * the journal keeps a large parent from spending more of its time on replays than a small one.
+   */
+  get idleFactor(): number {
+    const { entries, children } = this.#home.journal.history;
+    if (!this.#hasReports || !children?.hasOpen) return 1;
+    return Math.max(1, entries.size / ENTRIES_PER_IDLE_TIME);
+  }
+
+  /**
+   * Whether a command that continues a cancelled child may still be undelivered. The child will ask
+   * for a confirmation, which the parent can give only after a replay.
+   */
+  get isReviving(): boolean {
+    return this.#hasRevived && !this.#outbox.isEmpty;
+  }
+
+  /** Puts a command into the outbox for each child that may not know its desired state. */
+  sendChanges(): void {
+    for (const child of this.#home.journal.history.children?.takeChanged() ?? []) {
+      const topic = `child ${child.step}`;
+      const isTold = child.phase === "started" ? !isCancel(child.wish) : child.phase === "ended";
+      if (isTold) this.#outbox.drop(topic);
+      else {
+        const command = this.#commandFor(child);
+        if (child.wasCancelled && !isCancel(child.wish)) this.#hasRevived = true;
+        this.#outbox.put(topic, () => this.#send(child.workflow, command));
+      }
+    }
+  }
+
+  /** Whether a command still matches the child's round and desired state in the journal. */
+  confirms(command: ChildId & Pick<ChildCommand, "wish">): boolean {
+    const child = this.#openChild(command);
+    if (child?.wish !== command.wish) return false;
+    // A retry undoes aborts. Only a replay reveals whether the workflow aborts the child again.
+    return isCancel(child.wish) || !child.wasCancelled || this.#home.hasMatched;
+  }
+
+  /** Records the end of a child, unless that end is recorded already or comes too late. */
+  takeEnd(end: ChildEnd): void {
+    const child = this.#openChild(end);
+    const { journal } = this.#home;
+    if (child === undefined || journal.history.end !== undefined) return;
+    this.#hasReports = true;
+    this.#markStarted(child);
+    this.#recordEnd(this.#storable(end));
+  }
+
+  /** Replaces a child's result with an error if it is too large for the parent's storage. */
+  #storable(end: ChildEnd): ChildEnd {
+    const { values } = this.#home.env;
+    try {
+      values.checkSize(end.value ?? end.error?.bytes, `the result of child "${end.step}"`);
+      return end.error ? { ...end, error: values.fit(end.error) } : end;
+    } catch (error) {
+      return { ...end, value: undefined, error: values.encodeError(error) };
+    }
+  }
+
+  async #send(workflow: string, command: ChildCommand): Promise<"delivered" | "later"> {
+    const answer = await this.#ask(workflow, command);
+    if (answer === "later") return answer;
+    const child = this.#openChild(command);
+    if (child === undefined || this.#home.journal.history.end !== undefined) return "delivered";
+    if (answer === "accepted") this.#markStarted(child);
+    else this.#recordEnd({ ...command, state: "failed", error: answer.refusal });
+    this.#home.writeSoon();
+    return "delivered";
+  }
+
+  /** Sends a command to a child. A permanent failure of the call counts as a refusal. */
+  async #ask(workflow: string, command: ChildCommand): Promise<CommandAnswer> {
+    const { services, entity, values } = this.#home.env;
+    const to = { workflow, id: childKey(entity.key, command.step) };
+    const call = () => callRun<CommandAnswer>(services, { to, method: "obey", argument: command });
+    try {
+      return await runAcrossTurns(entity.envelope(command.user), call);
+    } catch (error) {
+      if (command.args === undefined) throw error;
+      if (isPulsingError(error, "method-not-found")) {
+        return { refusal: values.encodeError(hostsTooOld("start a child of", workflow)) };
+      }
+      if (!isPulsingError(error, "limit-exceeded") || error.retryable) throw error;
+      return { refusal: values.encodeError(error) };
+    }
+  }
+
+  #commandFor({ step, birth, round, wish, wasCancelled, phase, args }: Child): ChildCommand {
+    const { journal } = this.#home;
+    const { workflow, entity } = this.#home.env;
+    const { uid = "", user, traceparent } = journal.history.start ?? {};
+    const parent = { workflow, id: entity.key };
+    const startArgs = phase === "unconfirmed" ? args : undefined;
+    return {
+      parent,
+      uid,
+      step,
+      birth,
+      round,
+      wish,
+      wasCancelled,
+      args: startArgs,
+      user,
+      traceparent,
+    };
+  }
+
+  #markStarted({ step, phase }: Child): void {
+    if (phase === "unconfirmed") {
+      this.#home.journal.add({ kind: "childState", step, state: "started" });
+    }
+  }
+
+  #recordEnd({ step, state, value, error, tokens }: ChildEnd): void {
+    const { journal } = this.#home;
+    const entry = journal.history.entries.get(step);
+    journal.add({ kind: "childState", step, state, ...(tokens && { tokens }) });
+    // The entry may have been forgotten, aborted or cancelled.
+    if (entry?.kind !== "child" || entry.end !== undefined) return;
+    if (error !== undefined) journal.add({ kind: "failed", step, error });
+    else journal.add({ kind: "done", step, ...(value && { value }) });
+    this.#home.onChildEnd(step);
+  }
+
+  #openChild({ uid, step, round }: ChildId): Child | undefined {
+    const { start, children } = this.#home.journal.history;
+    const child = children?.get(step);
+    return start?.uid === uid && child?.round === round && child.phase !== "ended"
+      ? child
+      : undefined;
+  }
+}

@@ -1,0 +1,69 @@
+/**
+ * Reports the outcome of a child run to its parent.
+ *
+ * @module
+ */
+
+import { isPulsingError } from "../../../base/errors.ts";
+import { maxBytesOf } from "../journal/error_stacks.ts";
+import { sumOfTokens } from "../journal/tokens.ts";
+import type { Outbox } from "../messages/outbox.ts";
+import { callInBatch } from "../messages/run_calls.ts";
+import type { RunHome } from "../run_home.ts";
+import type { RunAddress } from "../workflow_types.ts";
+import { type ChildEnd, childIdOf, type ParentLink } from "./child_commands.ts";
+
+const TOPIC = "parent";
+
+/** Reports the end of one loaded run to its parent. */
+export class ParentReport {
+  /** The link to the parent that the next write stores. */
+  link: ParentLink;
+  readonly #home: RunHome;
+  readonly #outbox: Outbox;
+  readonly #parent: RunAddress;
+  /** The link for which a report has been put into the outbox. */
+  #sent: ParentLink | undefined = undefined;
+
+  constructor(home: RunHome, outbox: Outbox, stored: { parent: RunAddress; link: ParentLink }) {
+    this.#home = home;
+    this.#outbox = outbox;
+    this.#parent = stored.parent;
+    this.link = stored.link;
+  }
+
+  /** Switches to a new link, for which the run's end has yet to be reported. */
+  follow(link: ParentLink): void {
+    this.link = link;
+    this.#outbox.drop(TOPIC);
+  }
+
+  /** Puts the end of the run into the outbox, unless the parent has received it. */
+  sendChanges(): void {
+    const { link } = this;
+    const { end, entries, earlierTokens } = this.#home.journal.history;
+    if (end === undefined || link.isReported || link === this.#sent) return;
+    const { state, value, error } = end;
+    const tokens = sumOfTokens([...entries.values(), { tokens: earlierTokens }]);
+    const report = { ...childIdOf(link), state, value, error, tokens };
+    this.#sent = link;
+    this.#outbox.put(TOPIC, async () => {
+      await this.#send(report).catch((error) => this.#sendFailure(report, error));
+      if (this.link === link) this.link = { ...link, isReported: true };
+      return "delivered";
+    });
+  }
+
+  #send(end: ChildEnd): Promise<void> {
+    const call = { to: this.#parent, method: "takeChildEnds", argument: end };
+    const bytes = (end.value ?? end.error?.bytes)?.length ?? 0;
+    return callInBatch(this.#home.env.services, call, bytes + maxBytesOf(end.error?.stacks));
+  }
+
+  /** Sends the parent an error in place of a result that is too large for a message. */
+  #sendFailure(end: ChildEnd, error: unknown): Promise<void> {
+    if (!isPulsingError(error, "limit-exceeded") || error.retryable) throw error;
+    const stored = this.#home.env.values.encodeError(error);
+    return this.#send({ ...childIdOf(end), state: "failed", error: stored, tokens: end.tokens });
+  }
+}

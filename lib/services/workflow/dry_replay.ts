@@ -1,0 +1,121 @@
+/**
+ * Replays the runs of an export for `checkReplay`, with the same `Execution` as a host uses.
+ *
+ * Each replay is stopped right after its gate. No step may begin, and no record is written or sent.
+ *
+ * @module
+ */
+
+import { Envelope } from "../../actors/actor/calls/envelope.ts";
+import type { EntityKey } from "../../actors/actor/entity_context.ts";
+import type { ImportOptions } from "../entity/backup/entity_management.ts";
+import { WORKFLOW_PREFIX } from "../entity/key.ts";
+import { exportedEntities, type ExportedEntity } from "../entity/backup/exported_entities.ts";
+import { asError } from "../../base/errors.ts";
+import { untilAborted } from "../../actors/system/services/waiting.ts";
+import { systemClock } from "../../base/platform/clock.ts";
+import { inMicrotask } from "../../base/platform/microtask.ts";
+import { Execution } from "./execution/execution.ts";
+import type { Ending } from "./execution/run_end.ts";
+import { Journal } from "./journal/journal.ts";
+import type { JournalRecord, StoredOutput } from "./journal/journal_records.ts";
+import { Values } from "./journal/values.ts";
+import { firstIndexOf, isOpen, type RunSummary } from "./run/run_fields.ts";
+import { labelOfRun } from "./run_environment.ts";
+import type { ExecutionEnvironment, ExecutionHome } from "./run_home.ts";
+import type { WorkflowDefinition } from "./workflow_types.ts";
+
+/** How long the replay of one run may take, in case it awaits something outside of its steps. */
+const TIMEOUT_MS = 30_000;
+
+/** The members of `ExecutionHome` that prevent an execution from beginning steps or writing. */
+const INERT = {
+  mayBegin: false,
+  lacksSlot: false,
+  isForced: false,
+  write: () => Promise.resolve(),
+  writeSoon: beyondGate,
+  wakeStep: beyondGate,
+  onReplayed: beyondGate,
+} satisfies Partial<ExecutionHome>;
+
+/**
+ * Yields each open run of an export. `message` is set if the run would pause or fail, and says why.
+ */
+export async function* replayExport(
+  definition: WorkflowDefinition,
+  bytes: Uint8Array | AsyncIterable<Uint8Array>,
+  options: Pick<ImportOptions, "from" | "signal" | "onProgress">,
+): AsyncGenerator<{ id: EntityKey; message: string | undefined }, void> {
+  const { from = WORKFLOW_PREFIX + definition.name, signal = new AbortController().signal } =
+    options;
+  const lists = ["journal", "emitted"];
+  for await (const run of exportedEntities(bytes, { ...options, from, lists })) {
+    const summary = run.state as RunSummary; // the export is of a workflow
+    if (!isOpen(summary)) continue;
+    const journal = new Journal(systemClock, 0, firstIndexOf(summary));
+    const [records = [], output = []] = run.items;
+    for (const item of records) journal.history.apply(run.codec.decode(item) as JournalRecord);
+    const readOutput = (from: number) =>
+      Promise.resolve(output.slice(from).map((item) => run.codec.decode(item) as StoredOutput));
+    const message = await replay(environmentOf(run, definition), { journal, readOutput }, signal);
+    yield { id: run.key, message };
+  }
+}
+
+async function replay(
+  env: ExecutionEnvironment,
+  { journal, readOutput }: Pick<ExecutionHome, "journal" | "readOutput">,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  const verdict = Promise.withResolvers<string | undefined>();
+  const finish = (message: string | undefined) => {
+    execution.stop();
+    verdict.resolve(message);
+  };
+  const end = ({ outcome }: Ending) => {
+    const isCancelled = journal.history.cancel !== undefined;
+    if ("value" in outcome || isCancelled) return finish(undefined);
+    finish(`Cannot continue ${env.label}: it would fail (${asError(outcome.error)})`);
+  };
+  const isRunning = (step: string) =>
+    journal.history.entries.get(step)?.history.at(-1)?.state === "running";
+  const execution = new Execution({
+    ...INERT,
+    env,
+    journal,
+    readOutput,
+    attempts: { has: isRunning, begin: beyondGate, abort: () => {} },
+    end,
+    beginRound: () => finish(undefined),
+    onMatch: () => inMicrotask(() => finish(undefined)), // the same turn may still end the run
+    pause: ({ message }) => finish(message),
+  }, undefined);
+  const stuck = `Cannot replay ${env.label}: it awaits something outside of its steps`;
+  const timer = systemClock.setTimer(() => finish(stuck), TIMEOUT_MS);
+  try {
+    return await untilAborted(verdict.promise, signal);
+  } finally {
+    timer.cancel();
+    execution.stop();
+  }
+}
+
+function environmentOf(
+  { key, codec }: ExportedEntity,
+  definition: WorkflowDefinition,
+): ExecutionEnvironment {
+  const envelope = () => new Envelope(undefined, undefined);
+  return {
+    services: { clock: systemClock, service: beyondGate },
+    entity: { key, envelope, hasOlderHosts: false, commonJournalFormat: Infinity, warn: () => {} },
+    definition: { ...definition, version: definition.version ?? 1 },
+    workflow: definition.name,
+    label: labelOfRun(key, definition.name),
+    values: new Values(codec, Infinity),
+  };
+}
+
+function beyondGate(): never {
+  throw new Error("Cannot change a run: it is only being checked");
+}

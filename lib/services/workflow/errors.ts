@@ -1,0 +1,227 @@
+/**
+ * The errors of runs. A `label` names a run, as in `run "7" of workflow "refund"`.
+ *
+ * @module
+ */
+
+import { PulsingRuntimeError, PulsingTimeoutError } from "../../base/errors.ts";
+import { type Entry, nameOf } from "./journal/history.ts";
+
+/** The most steps, sleeps and waits of one round. A replay reads them all. */
+export const MAX_STEPS = 100_000;
+/** The most events in the inbox of one run, which holds them until a wait consumes them. */
+export const MAX_EVENTS = 1_024;
+/** The most bytes in the inbox of one run. A loaded run has its whole inbox in memory. */
+export const MAX_INBOX_BYTES = 1_073_741_824;
+/**
+ * The most characters in the name or the id of an event. An awake run has all event ids in memory.
+ */
+export const MAX_EVENT_TEXT = 1_024;
+/** The most steps that a message names. */
+const MAX_NAMED_STEPS = 20;
+
+/**
+ * The errors that `result` has thrown for runs that have ended. A step that throws such an error is
+ * not retried, since it would get the same error again.
+ */
+export const finalErrors: WeakSet<object> = new WeakSet();
+
+/** A rejection that does not end the process if nobody awaits it. */
+export function quietRejection(error: unknown): Promise<never> {
+  const rejected = Promise.reject(error);
+  rejected.catch(() => {});
+  return rejected;
+}
+
+/** The error for a call that the state of its run does not allow. */
+export function wrongState(verb: string, label: string, why: string): Error {
+  return new PulsingRuntimeError(`Cannot ${verb} ${label}: ${why}`, { kind: "wrong-state" });
+}
+
+/** The error that a cancel throws in the workflow, and with which `result` rejects. */
+export function cancelled(label: string): Error {
+  return new PulsingRuntimeError(`Cannot finish ${label}: it was cancelled`, { kind: "cancelled" });
+}
+
+/** The error that aborts the steps that are open when their run ends. */
+export function ended(label: string): Error {
+  return new PulsingRuntimeError(`Cannot finish the step: ${label} has ended`, {
+    kind: "cancelled",
+  });
+}
+
+/** The error that aborts the steps that are open at a `continueWith`. */
+export function roundEnded(label: string): Error {
+  return new PulsingRuntimeError(`Cannot finish the step: ${label} has begun a new round`, {
+    kind: "cancelled",
+  });
+}
+
+/** The error that aborts the steps of a run that is deleted. */
+export function deleted(label: string): Error {
+  return new PulsingRuntimeError(`Cannot finish the step: ${label} was deleted`, {
+    kind: "cancelled",
+  });
+}
+
+/** The error that aborts an attempt that its run no longer waits for. */
+export function givenUp(label: string): Error {
+  return new PulsingRuntimeError(`Cannot finish the step here: ${label} has left this node`, {
+    kind: "not-owner",
+    retryable: true,
+  });
+}
+
+/** The error for attempts that are still running when their share of a shutdown is over. */
+export function outOfShutdownTime(workflow: string): Error {
+  return new PulsingRuntimeError(
+    `Cannot finish the step here: workflow "${workflow}" has left this node, raise the limit ` +
+      '"shutdownTimeoutMs" for long steps',
+    { kind: "not-owner", retryable: true },
+  );
+}
+
+/** The error of a wait or a child whose `timeoutMs` has passed. */
+export function timedOut(label: string, { kind, step, names, timeoutMs }: Entry): Error {
+  const method = kind === "child" ? "child" : "waitFor";
+  const argument = names === undefined ? `"${nameOf(step)}"` : `["${names.join('", "')}"]`;
+  return new PulsingTimeoutError(`${method}(${argument}) in ${label}`, timeoutMs);
+}
+
+export function died(step: string): Error {
+  return new PulsingRuntimeError(
+    `Cannot finish step "${step}": its last attempt has died with its process`,
+    { kind: "node-lost" },
+  );
+}
+
+export function killsProcess(label: string, times: number): Error {
+  return new PulsingRuntimeError(
+    `Cannot continue ${label}: its code has killed its process ${times} times in a row, look for ` +
+      "a promise that rejects before it is awaited, then call retry()",
+    { kind: "node-lost" },
+  );
+}
+
+/**
+ * The error that refuses a retry, because a step began after the failure.
+ *
+ * @param repeated The finished steps that a forced retry would run again.
+ */
+export function mayBeUndone(
+  label: string,
+  { failed, later, repeated }: { failed: Entry; later: string; repeated: readonly string[] },
+): Error {
+  const inChild = failed.kind === "child"
+    ? `, and is forced for the child "${failed.step}" too`
+    : "";
+  const why = `step "${later}" has begun after "${failed.step}" failed; it may have undone ` +
+    "earlier steps, so check that and use retry({ force: true }), which would run " +
+    runAgain(repeated) + inChild;
+  return wrongState("retry", label, why);
+}
+
+/** The error that ends a retried run whose code has left out a step that has run. */
+export function leftOut(label: string, step: string): Error {
+  const why = `step "${step}" has run, and the workflow no longer asks for it before it goes on ` +
+    "(if a deploy has changed the steps, put that behind run.version and retry without force); " +
+    "it may have undone earlier steps, so check that and use retry({ force: true }), which would " +
+    `run ${runAgain([])}`;
+  return wrongState("retry", label, why);
+}
+
+/** Completes "would run …" with finished steps. It names the first ones, and counts the rest. */
+export function runAgain(steps: readonly string[]): string {
+  if (steps.length === 0) return "no finished step again";
+  const names = steps.slice(0, MAX_NAMED_STEPS).map((step) => `"${step}"`).join(", ");
+  const more = steps.length > MAX_NAMED_STEPS ? ` and ${steps.length - MAX_NAMED_STEPS} more` : "";
+  return `the finished ${steps.length === 1 ? "step" : "steps"} ${names}${more} again`;
+}
+
+export function keyIsUsed(name: string, key: string): Error {
+  return new TypeError(
+    `Cannot begin "${name}" with the key ${JSON.stringify(key)}: the run has used that key under ` +
+      "this name before, give each item its own",
+  );
+}
+
+export function needsUpgrade(verb: string, label: string, option = "force"): Error {
+  return new PulsingRuntimeError(
+    `Cannot ${verb} ${label} with "${option}": upgrade all its hosts to version 0.3.0 of this package`,
+    { kind: "unsupported" },
+  );
+}
+
+export function lateEmit(step: string): Error {
+  return new TypeError(`Cannot emit after step "${step}" has ended: await the code that emits`);
+}
+
+export function insideStep(kind: Entry["kind"], name: string, outer: string): Error {
+  return new TypeError(
+    `Cannot begin ${kind} "${name}" inside step "${outer}": a replay skips the code of steps, ` +
+      "so move it out into the workflow; for a tool of durable, name the tool in inWorkflow",
+  );
+}
+
+export function changedKind(label: string, { step, kind }: Entry, now: Entry["kind"]): Error {
+  return new PulsingRuntimeError(
+    `Cannot replay ${label}: "${step}" was a ${kind} and is a ${now} now, give the ${now} ` +
+      "another name and call retry()",
+    { kind: "not-deterministic" },
+  );
+}
+
+export function tooManySteps(label: string): Error {
+  return new PulsingRuntimeError(
+    `Cannot continue ${label}: it has ${MAX_STEPS} steps, sleeps and waits, let a long loop ` +
+      "return run.continueWith()",
+    { kind: "limit-exceeded" },
+  );
+}
+
+export function tooManyEvents(label: string, amount: string = `${MAX_EVENTS}`): Error {
+  return new PulsingRuntimeError(
+    `Cannot send to ${label}: it has ${amount} events that no waitFor() has taken, check ` +
+      "their names or send again later",
+    { kind: "limit-exceeded", retryable: true },
+  );
+}
+
+export function tooLongEventText(label: string): Error {
+  return new PulsingRuntimeError(
+    `Cannot send to ${label}: the name or the id has more than ${MAX_EVENT_TEXT} characters, ` +
+      "put the data into the value",
+    { kind: "limit-exceeded" },
+  );
+}
+
+/** The error for a feature that an older host lacks. `verb` completes "Cannot … workflow". */
+export function hostsTooOld(verb: string, workflow: string): Error {
+  return new PulsingRuntimeError(
+    `Cannot ${verb} workflow "${workflow}": upgrade all its hosts to version 0.3.0 of this package`,
+    { kind: "unsupported" },
+  );
+}
+
+export function idIsTaken(label: string): Error {
+  const why = "another run has that id, cancel or delete it and call retry()";
+  return wrongState("start the child", label, why);
+}
+
+/** The error that refuses a delete for the moment. The handle of the run repeats the call. */
+export function hasUnsent(label: string): Error {
+  return new PulsingRuntimeError(
+    `Cannot delete ${label} yet: it has ended, but has not reached its parent, a child or its ` +
+      "limiter, check that their workflows are hosted and call $delete() again",
+    { kind: "wrong-state", retryable: true },
+  );
+}
+
+/** The error for a reader whose last event is no longer in the output. */
+export function outputChanged(index: number): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    `Cannot read the output after event ${index}: the run was replaced or its storage has lost ` +
+      "writes, begin at 0 again",
+    { kind: "wrong-state" },
+  );
+}

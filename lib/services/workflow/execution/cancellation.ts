@@ -1,0 +1,137 @@
+/**
+ * How a cancel without `force` reaches a workflow.
+ *
+ * 1. The pending entries are rejected, except for steps with `cancellable: false`. Once the cancel
+ *    has rejected an entry, entries that are opened later are left alone, so the workflow can run
+ *    steps to clean up.
+ * 2. `run.signal` aborts at a place that the journal fixes, so the place is the same in each
+ *    replay.
+ * 3. When the workflow returns or throws, the run still waits for its cancelled children, and for
+ *    its steps with `cancellable: false`, which the end of the run would abort.
+ *
+ * @module
+ */
+
+import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
+import { runAcrossTurns } from "../../../actors/actor/current_call.ts";
+import { cancelled, ended } from "../errors.ts";
+import type { Entry } from "../journal/history.ts";
+import type { ExecutionHome } from "../run_home.ts";
+import type { OwnOutput } from "./own_output.ts";
+import type { PendingEntry } from "./pending_entries.ts";
+import type { Ending } from "./run_end.ts";
+
+/** The parts of an execution on which a cancel acts. */
+export interface CancelTarget {
+  /** The context in which the listeners of `run.signal` run. */
+  readonly envelope: Envelope;
+  readonly pending: ReadonlyMap<string, PendingEntry>;
+  readonly output: OwnOutput;
+  /** Ends a pending entry with an error, unless it has ended. */
+  reject(pending: PendingEntry, kind: "aborted" | "cancelled", error: unknown): void;
+}
+
+/**
+ * Applies the journal's cancel to one execution. It does nothing in a run that is not cancelled.
+ */
+export class Cancellation {
+  readonly #home: ExecutionHome;
+  readonly #target: CancelTarget;
+  readonly #controller = new AbortController();
+  #heldEnding: Ending | undefined = undefined;
+  #isAnnounced = false;
+
+  constructor(home: ExecutionHome, target: CancelTarget) {
+    this.#home = home;
+    this.#target = target;
+  }
+
+  /** The signal that the workflow gets as `run.signal`. */
+  get signal(): AbortSignal {
+    return this.#controller.signal;
+  }
+
+  /** Whether the workflow's function has ended, and the run waits for the clean-up. */
+  get isHoldingEnd(): boolean {
+    return this.#heldEnding !== undefined;
+  }
+
+  /** The run's postponed ending, once the clean-up is over; otherwise `undefined`. */
+  get dueEnding(): Ending | undefined {
+    return this.isHoldingEnd && !this.#isCleaningUp ? this.#heldEnding : undefined;
+  }
+
+  /** Rejects the cancellable entries, if the run has a cancel that has rejected no entry yet. */
+  deliver(): void {
+    if (this.#home.journal.history.cancel !== "asked") return;
+    const cancellable = [...this.#target.pending.values()].filter(isCancellable);
+    const error = cancellable.length > 0 ? cancelled(this.#home.env.label) : undefined;
+    for (const pending of cancellable) this.#target.reject(pending, "cancelled", error);
+  }
+
+  /**
+   * Makes the output of all cancelled steps readable to the workflow and notifies their watchers,
+   * before the first of these steps is settled.
+   *
+   * @param next The entry that would be settled now.
+   * @returns Whether the cancel was announced just now. The turn must then settle no entry.
+   */
+  announce(next: PendingEntry | undefined): boolean {
+    const { cancel, entries } = this.#home.journal.history;
+    if (cancel === undefined || next === undefined || this.#isAnnounced) return false;
+    if (entries.get(next.id)?.end?.kind !== "cancelled") return false;
+    this.#isAnnounced = true;
+    for (const { id, step } of this.#target.pending.values()) {
+      const entry = entries.get(id);
+      if (entry?.end?.kind !== "cancelled" || !entry.hasOutput) continue;
+      this.#target.output.onEnded(entry);
+      step?.code.options.watcher?.beforeCancel();
+    }
+    return true;
+  }
+
+  /** Aborts `run.signal` if {@link abortsSignal} holds for the entry that is being settled. */
+  onSettled({ end }: Entry): void {
+    const { journal, env } = this.#home;
+    const { pending, envelope } = this.#target;
+    const cancelIndex = journal.history.cancelled?.index;
+    if (cancelIndex === undefined || end === undefined || this.signal.aborted) return;
+    if (!abortsSignal(end, { cancelIndex, stillPending: pending.size })) return;
+    runAcrossTurns(envelope, () => this.#controller.abort(cancelled(env.label)));
+  }
+
+  /**
+   * Cancels the children that a cancelled workflow leaves open, and postpones the end of the run
+   * until the clean-up is over.
+   */
+  onReturn(ending: Ending): void {
+    const { cancel, children } = this.#home.journal.history;
+    if (cancel === undefined) return;
+    for (const { step } of children?.open() ?? []) {
+      const child = this.#target.pending.get(step);
+      if (child !== undefined) this.#target.reject(child, "aborted", ended(this.#home.env.label));
+    }
+    if (this.#isCleaningUp) this.#heldEnding = ending;
+  }
+
+  /** Whether a cancelled child has not ended, or a step is pending that a cancel does not abort. */
+  get #isCleaningUp(): boolean {
+    if (this.#home.journal.history.children?.hasCancelling) return true;
+    return this.#target.pending.values().some((pending) => !isCancellable(pending));
+  }
+}
+
+/**
+ * Whether `run.signal` aborts when an entry with this end is settled: the cancel has ended the
+ * entry, or the entry has ended after the cancel and no other entry is pending.
+ */
+export function abortsSignal(
+  end: NonNullable<Entry["end"]>,
+  { cancelIndex, stillPending }: { cancelIndex: number; stillPending: number },
+): boolean {
+  return end.kind === "cancelled" || (stillPending === 0 && end.index > cancelIndex);
+}
+
+function isCancellable({ step }: PendingEntry): boolean {
+  return step?.code.options.cancellable !== false;
+}

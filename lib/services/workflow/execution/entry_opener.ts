@@ -1,0 +1,208 @@
+/**
+ * Handles a workflow's calls of `run.step`, `run.sleep`, `run.waitFor` and `run.child`.
+ *
+ * Each call gets an id, is compared with the journal, and becomes a pending entry. Nothing here
+ * begins a step or settles an entry: `Turns` does that.
+ *
+ * @module
+ */
+
+import { currentEnvelope } from "../../../actors/actor/current_call.ts";
+import { Attempt } from "../attempt/attempt.ts";
+import { hostsTooOld, insideStep, MAX_STEPS, quietRejection, tooManySteps } from "../errors.ts";
+import { type Entry, nameOf } from "../journal/history.ts";
+import { requireNewHosts } from "../journal/journal_format.ts";
+import { keyOf } from "../journal/step_keys.ts";
+import type { Mismatch } from "../mismatches.ts";
+import type { ExecutionHome } from "../run_home.ts";
+import { type CheckedWaitOptions, checkKey, checkName } from "../step_options.ts";
+import { WARNINGS } from "../warnings.ts";
+import type { Blame } from "./blame.ts";
+import type { Mistakes } from "./mistakes.ts";
+import type { PendingEntries, PendingEntry } from "./pending_entries.ts";
+import type { Replay } from "./replay.ts";
+import type { ReplayGate } from "./replay_gate.ts";
+import type { Ask, ChildPlan, Plan } from "./run_context.ts";
+import { Step } from "./step.ts";
+import { neverSettled, StepPromise } from "./step_promise.ts";
+
+/** The parts of an execution that its opener uses. */
+export interface OpenerTarget {
+  readonly entries: PendingEntries;
+  readonly replay: Replay;
+  readonly gate: ReplayGate;
+  readonly blame: Blame;
+  readonly mistakes: Mistakes;
+  /** Whether no turn is running or scheduled. */
+  isIdle(): boolean;
+  isStopped(): boolean;
+  /** Reports that the workflow has asked for an entry after the execution has stopped. */
+  onLateCode(): void;
+  /** Stops the execution, and pauses the run. */
+  pause(mismatch: Mismatch): void;
+  /** Ends the run with an error that the workflow cannot catch. */
+  fail(error: unknown): void;
+  /** Like `fail`, but pauses the run if the replay has missed a recorded entry. */
+  failUnlessMissed(error: unknown): void;
+}
+
+/** Opens the entries of one execution. */
+export class EntryOpener {
+  readonly #home: ExecutionHome;
+  readonly #target: OpenerTarget;
+  #hasNewChild = false;
+
+  constructor(home: ExecutionHome, target: OpenerTarget) {
+    this.#home = home;
+    this.#target = target;
+  }
+
+  /** Whether this execution has recorded a child that the journal did not have. */
+  get hasNewChild(): boolean {
+    return this.#hasNewChild;
+  }
+
+  readonly ask: Ask = <T>(
+    kind: Entry["kind"],
+    name: string,
+    plan: (id: string) => Plan,
+    key?: unknown,
+  ) => {
+    const outer = currentEnvelope()?.payload;
+    if (outer instanceof Attempt) {
+      const error = insideStep(kind, name, outer.id.step);
+      outer.refuse(error);
+      return quietRejection(error);
+    }
+    if (this.#target.isStopped()) {
+      this.#target.onLateCode();
+      return neverSettled();
+    }
+    const { entries, replay, blame, mistakes } = this.#target;
+    try {
+      const id = replay.nextId(checkName(kind, name), checkKey(kind, name, key));
+      const { promise, resolve, reject } = StepPromise.pending();
+      const pending = { id, turn: entries.settledCount, promise, resolve, reject };
+      const planned = plan(id);
+      replay.count(name, id);
+      blame.onAsked(planned);
+      // Between two turns, only a timer, I/O or other foreign code can have resumed the workflow.
+      if (this.#target.isIdle()) this.#home.env.entity.warn(WARNINGS.awaitOutside, { step: id });
+      mistakes.checkAsk(name, id);
+      this.#open(kind, pending, planned);
+      return promise as Promise<unknown> as Promise<T>; // the user has declared the type
+    } catch (error) {
+      return quietRejection(error);
+    }
+  };
+
+  /**
+   * Returns whether all hosts know a feature. If not, it fails the run until a retry. Code that does
+   * not fit its journal pauses instead, since the retry would repeat a step that it has renamed.
+   */
+  admits(feature: string): boolean {
+    try {
+      requireNewHosts(this.#home, feature);
+      return true;
+    } catch (error) {
+      this.#target.failUnlessMissed(error);
+      return false;
+    }
+  }
+
+  /**
+   * Makes an entry pending, and queues its recorded end or whatever will end it.
+   *
+   * A wait or a child is recorded in the next turn, as a step is. So its record in an open run
+   * proves that the workflow has not thrown right after asking for it.
+   */
+  #open(kind: Entry["kind"], pending: PendingEntry, planned: Plan): void {
+    const { entries, replay, gate } = this.#target;
+    const mismatch = gate.checkAsk(pending.id, kind);
+    if (mismatch !== undefined) return this.#target.pause(mismatch);
+    const entry = this.#entry(pending.id);
+    const refusal = entry ? replay.checkKind(entry, kind) : this.#checkNewEntry(kind);
+    if (refusal !== undefined) return this.#target.fail(refusal);
+    const isNewKey = entry === undefined && keyOf(pending.id) !== undefined;
+    if (isNewKey && !this.admits('the option "key"')) return;
+    if ("names" in planned) {
+      if (entry === undefined && !this.admits("waitFor with a list")) return;
+      pending.hasList = true;
+    }
+    if (planned instanceof Step && planned.needsLine && !this.admits('the option "rateLimit"')) {
+      return;
+    }
+    const { signal } = planned instanceof Step ? planned.code.options : planned;
+    if (signal !== undefined) pending.signal = signal;
+    if (planned instanceof Step) pending.step = planned;
+    entries.add(pending);
+    if (entry?.end !== undefined) return entries.markReady(pending, entry.end.index);
+    if (planned instanceof Step) entries.steps.add(planned);
+    else if ("workflow" in planned) gate.hold(() => this.#openChild(pending.id, planned));
+    else this.#openWait(kind === "wait" ? kind : "sleep", pending.id, planned);
+    if (signal !== undefined) this.#rejectOnAbort(pending, signal);
+  }
+
+  /** Returns the error that ends the run, if it may not have one more entry of this kind. */
+  #checkNewEntry(kind: Entry["kind"]): Error | undefined {
+    const { label, entity, workflow } = this.#home.env;
+    const { settledCount, byId } = this.#target.entries;
+    const total = settledCount + byId.size;
+    if (total >= MAX_STEPS) return tooManySteps(label);
+    if (kind === "child" && entity.hasOlderHosts) return hostsTooOld("use children in", workflow);
+    if (total === MAX_STEPS / 2) entity.warn(WARNINGS.manySteps);
+    return undefined;
+  }
+
+  /** Records a child if it is new, and watches its timeout. The timeout restarts after a retry. */
+  #openChild(step: string, { workflow, args, timeoutMs }: ChildPlan): void {
+    const { journal } = this.#home;
+    const recorded = this.#entry(step);
+    if (recorded?.end !== undefined) return; // the child has reported while the gate was closed
+    if (recorded === undefined) {
+      this.#hasNewChild = true;
+      journal.add({ kind: "child", step, workflow, args });
+    }
+    if (recorded?.dueAt === undefined && timeoutMs < Infinity) {
+      journal.add({ kind: "timeout", step, timeoutMs });
+    }
+    this.#watch(step);
+  }
+
+  /** Records a sleep or a wait unless the journal has it as open, and watches its time or event. */
+  #openWait(kind: "sleep" | "wait", step: string, { dueAt, names }: CheckedWaitOptions): void {
+    const { entries, gate, mistakes } = this.#target;
+    const { dueAt: recorded, isSkipped } = this.#entry(step) ?? {};
+    const watch = () => this.#watch(step);
+    const isRecorded = recorded !== undefined && !isSkipped;
+    // Waits of one name get events in the order of asking, so none may pass a wait that is held.
+    if (isRecorded) return gate.isHolding ? gate.hold(watch) : watch();
+    if (kind === "wait" && recorded === undefined) {
+      const earlier = (names ?? [nameOf(step)]).map((name) => entries.waits.oldest(name));
+      mistakes.checkWait(step, earlier.find(Boolean));
+    }
+    gate.hold(() => {
+      this.#home.journal.add({ kind, step, dueAt: recorded ?? dueAt, ...(names && { names }) });
+      watch();
+    });
+  }
+
+  /** Adds a recorded sleep, wait or child to the open waits. */
+  #watch(step: string): void {
+    this.#target.entries.waits.add(this.#entry(step) as Entry); // a record has made the entry
+  }
+
+  #rejectOnAbort(pending: PendingEntry, signal: AbortSignal): void {
+    const { entries, gate } = this.#target;
+    pending.onAbort = () => {
+      gate.hold(() => entries.reject(pending, "aborted", signal.reason));
+      gate.release();
+    };
+    if (signal.aborted) pending.onAbort();
+    else signal.addEventListener("abort", pending.onAbort);
+  }
+
+  #entry(id: string): Entry | undefined {
+    return this.#home.journal.history.entries.get(id);
+  }
+}

@@ -1,0 +1,306 @@
+/**
+ * One call of a workflow's function, from the top. It replays what is recorded, then goes on.
+ *
+ * ```text
+ * the workflow ─ run.step, … ─► EntryOpener ─► PendingEntries ─► Turns ─ settles ─► the workflow
+ * ```
+ *
+ * `Execution` connects these parts and calls the function. It alone stops the function, pauses the
+ * run or ends it.
+ *
+ * `ReplayGate` decides whether code that differs from its journal pauses the run, and `Replay` what
+ * happens otherwise. `Cancellation` has the rules for cancels.
+ *
+ * @module
+ */
+
+import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
+import { outsideCalls, runAcrossTurns } from "../../../actors/actor/current_call.ts";
+import { inMicrotask } from "../../../base/platform/microtask.ts";
+import type { Mismatch } from "../mismatches.ts";
+import type { EmittedItem } from "../run_control.ts";
+import type { ExecutionHome } from "../run_home.ts";
+import { WARNINGS } from "../warnings.ts";
+import { Blame } from "./blame.ts";
+import { Cancellation } from "./cancellation.ts";
+import { Continuation } from "./continuation.ts";
+import { EntryOpener } from "./entry_opener.ts";
+import { ExecutionControl } from "./execution_control.ts";
+import { Mistakes } from "./mistakes.ts";
+import { OwnOutput } from "./own_output.ts";
+import { PendingEntries } from "./pending_entries.ts";
+import { Replay } from "./replay.ts";
+import type { ReplayCrashGuard } from "./replay_crash_guard.ts";
+import { ReplayGate } from "./replay_gate.ts";
+import { runContext } from "./run_context.ts";
+import type { Ending, Outcome } from "./run_end.ts";
+import { neverSettled } from "./step_promise.ts";
+import { Turns } from "./turns.ts";
+
+/** Runs a workflow's function once. After `stop`, none of the workflow's promises settles. */
+export class Execution {
+  readonly #home: ExecutionHome;
+  /** The context of the workflow's own code. */
+  readonly #envelope: Envelope;
+  readonly #blame = new Blame();
+  readonly #entries: PendingEntries;
+  readonly #mistakes: Mistakes;
+  readonly #output: OwnOutput;
+  readonly #replay: Replay;
+  readonly #gate: ReplayGate;
+  readonly #cancellation: Cancellation;
+  readonly #opener: EntryOpener;
+  readonly #turns: Turns;
+  readonly #control: ExecutionControl;
+  #isStopped = false;
+  #onLateCode: (() => void) | undefined = undefined;
+
+  /** Calls the workflow in a microtask. `guard` is `undefined` unless this is a replay. */
+  constructor(home: ExecutionHome, guard: ReplayCrashGuard | undefined) {
+    this.#home = home;
+    this.#envelope = home.env.entity.envelope(home.journal.history.start?.user);
+    this.#entries = new PendingEntries(home, this.#blame, () => this.wake());
+    this.#mistakes = new Mistakes(home, this.#entries.byId);
+    this.#output = new OwnOutput(home);
+    this.#replay = new Replay(home);
+    this.#gate = new ReplayGate(home, this.#replay);
+    this.#cancellation = new Cancellation(home, {
+      envelope: this.#envelope,
+      pending: this.#entries.byId,
+      output: this.#output,
+      reject: (pending, kind, error) => this.#entries.reject(pending, kind, error),
+    });
+    this.#opener = this.#createOpener();
+    this.#turns = this.#createTurns(guard);
+    this.#control = this.#createControl();
+    // Any caller may wake a run, so the workflow must not inherit its caller's async values.
+    outsideCalls(() => inMicrotask(() => this.#run()));
+  }
+
+  /** Whether the execution is working, as opposed to waiting for a time, an event or a slot. */
+  get isActive(): boolean {
+    return !this.#turns.isIdle || this.awaitsOutside || this.#entries.steps.isWorking ||
+      (this.isBlocked && !this.#home.lacksSlot);
+  }
+
+  /** Whether steps are ready to begin, but the run does not allow that yet. */
+  get isBlocked(): boolean {
+    return this.#entries.steps.hasPostponed;
+  }
+
+  /** Whether the workflow awaits something that is not a step, a sleep or a wait. */
+  get awaitsOutside(): boolean {
+    return this.#entries.byId.size === 0 && this.#turns.isIdle && !this.#cancellation.isHoldingEnd;
+  }
+
+  /** Whether only sleeps, waits and children are open. */
+  get isWaiting(): boolean {
+    return !this.isActive && !this.#entries.hasSteps;
+  }
+
+  /** Whether a step is in a pause during which the run keeps its slot. */
+  get keepsSlot(): boolean {
+    return this.#entries.waits.keepsSlot;
+  }
+
+  /** The wall time at which the next sleep, timeout or backoff ends. */
+  get dueAt(): number {
+    return this.#entries.waits.dueAt;
+  }
+
+  /** Schedules a turn, unless one is scheduled already. */
+  wake(): void {
+    this.#turns.wake();
+  }
+
+  /** Abandons the workflow's function where it is. Running attempts go on. */
+  stop(): void {
+    this.#isStopped = true;
+    this.#control.onStopped();
+    this.#entries.release();
+  }
+
+  /** Calls back once if the workflow asks for something, returns or throws after `stop`. */
+  watchLateCode(callback: () => void): void {
+    this.#onLateCode = () => {
+      this.#onLateCode = undefined;
+      callback();
+    };
+  }
+
+  /** Continues a step after its attempt. A step that is opened later finds that end recorded. */
+  onAttemptEnd(id: string): void {
+    const step = this.#entries.byId.get(id)?.step;
+    if (step !== undefined) this.#entries.steps.onAttemptEnd(step);
+    this.wake();
+  }
+
+  /** Advances a step again, because its rate limit has answered or called it. */
+  wakeStep(id: string): void {
+    const step = this.#entries.byId.get(id)?.step;
+    if (step !== undefined) this.#entries.steps.wake(step);
+    this.wake();
+  }
+
+  /** Queues a child that has ended. A child that is opened later finds that end recorded. */
+  onChildEnd(id: string): void {
+    this.#entries.onChildEnd(id);
+    this.wake();
+  }
+
+  #createOpener(): EntryOpener {
+    return new EntryOpener(this.#home, {
+      entries: this.#entries,
+      replay: this.#replay,
+      gate: this.#gate,
+      blame: this.#blame,
+      mistakes: this.#mistakes,
+      isIdle: () => this.#turns.isIdle,
+      isStopped: () => this.#isStopped,
+      onLateCode: () => this.#onLateCode?.(),
+      pause: (mismatch) => this.#pause(mismatch),
+      fail: (error) => this.#fail(error),
+      failUnlessMissed: (error) => this.#failUnlessMissed(error),
+    });
+  }
+
+  #createTurns(guard: ReplayCrashGuard | undefined): Turns {
+    return new Turns(this.#home, {
+      entries: this.#entries,
+      replay: this.#replay,
+      gate: this.#gate,
+      blame: this.#blame,
+      mistakes: this.#mistakes,
+      cancellation: this.#cancellation,
+      output: this.#output,
+      hasNewChild: () => this.#opener.hasNewChild,
+      isStopped: () => this.#isStopped,
+      passGate: () => this.#passGate(undefined),
+      end: (ending) => this.#end(ending),
+      fail: (error) => this.#fail(error),
+    }, guard);
+  }
+
+  #createControl(): ExecutionControl {
+    return new ExecutionControl(this.#home, {
+      ownCall: this.#envelope,
+      blame: this.#blame,
+      gate: this.#gate,
+      output: this.#output,
+      replay: this.#replay,
+      ask: this.#opener.ask,
+      wake: () => this.wake(),
+      refuseResult: (why, advice) => {
+        const mismatch = this.#isStopped ? undefined : this.#gate.refuseResult({ why, advice });
+        if (mismatch !== undefined) this.#pause(mismatch);
+        return this.#isStopped ? neverSettled() : Promise.resolve();
+      },
+      fail: (error) => {
+        this.#failUnlessMissed(error);
+        return neverSettled();
+      },
+      takeOutput: (steps) => this.#takeOutput(steps),
+    });
+  }
+
+  async #run(): Promise<void> {
+    if (this.#isStopped) return;
+    const { readArgs, env: { definition: { body } } } = this.#home;
+    const mismatch = this.#gate.checkVersion();
+    if (mismatch !== undefined) return this.#pause(mismatch);
+    const reading = readArgs && this.#readArgs(readArgs);
+    // No turn may run before the function is called. A failed read counts as its error, below.
+    if (reading !== undefined) await Promise.allSettled([reading]);
+    if (this.#isStopped) return;
+    this.#turns.start();
+    try {
+      const args = reading === undefined ? this.#storedArgs() : await reading;
+      const { signal } = this.#cancellation;
+      const { ask } = this.#opener;
+      const continuation = new Continuation(this.#home, (next) => this.#onResult(undefined, next));
+      const { continueWith } = continuation;
+      const context = runContext(this.#home, { signal, continueWith, ask, control: this.#control });
+      const value = await runAcrossTurns(this.#envelope, body, context, ...args);
+      continuation.checkReturn();
+      this.#onResult(value, undefined);
+    } catch (error) {
+      if (!this.#passGate({ error })) return;
+      const ending = this.#blame.endingFor(error);
+      this.#control.onThrown(error, ending.culprit);
+      this.#onReturn(ending);
+    }
+  }
+
+  /** Handles the function's return value, or else the arguments of `continueWith`. */
+  #onResult(value: unknown, nextArgs: Uint8Array | undefined): void {
+    const { journal, env: { entity } } = this.#home;
+    if (!this.#passGate({ value })) return;
+    if (this.#turns.isIdle) entity.warn(WARNINGS.awaitOutside);
+    this.#mistakes.checkReturn(this.#entries.steps.fresh);
+    const refusal = this.#replay.onReturn();
+    if (refusal !== undefined) return this.#fail(refusal);
+    const continues = nextArgs !== undefined && journal.history.cancel === undefined;
+    if (!continues) this.#onReturn({ outcome: { value } });
+    else if (this.#opener.admits("continueWith")) this.#home.beginRound(nextArgs);
+  }
+
+  #storedArgs(): unknown[] {
+    const { journal, env: { values } } = this.#home;
+    return values.decode(journal.history.start?.args) as unknown[]; // checked by `start`
+  }
+
+  async #readArgs(read: NonNullable<ExecutionHome["readArgs"]>): Promise<unknown[]> {
+    const stopped = new AbortController();
+    this.#control.onStop(() => stopped.abort());
+    return await read(this.#storedArgs(), stopped.signal);
+  }
+
+  /** Returns whether the execution may change the run, and pauses the run if the gate refuses. */
+  #passGate(outcome: Outcome | undefined): boolean {
+    if (this.#isStopped) this.#onLateCode?.();
+    const mismatch = this.#isStopped ? undefined : this.#gate.pass(outcome);
+    if (mismatch !== undefined) this.#pause(mismatch);
+    if (this.#isStopped) return false;
+    this.#gate.release();
+    return true;
+  }
+
+  #takeOutput(steps: readonly string[]): Promise<EmittedItem[]> {
+    if (this.#isStopped) this.#onLateCode?.();
+    return new Promise((resolve) => {
+      this.#turns.queueRead(async () => {
+        const items = await this.#output.take(new Set(steps));
+        if (!this.#isStopped) resolve(items);
+      });
+    });
+  }
+
+  /** Pauses the run. The workflow is stopped, since a throw would run its `catch` and `finally`. */
+  #pause(mismatch: Mismatch): void {
+    this.stop();
+    // Code that also kills its process must not be tried for ever.
+    this.#turns.afterSurvival(() => this.#home.pause(mismatch));
+  }
+
+  /** Ends the run when its function has returned or thrown, unless a cancel has to clean up. */
+  #onReturn(ending: Ending): void {
+    this.#cancellation.onReturn(ending);
+    if (this.#cancellation.isHoldingEnd) this.wake();
+    else this.#end(ending);
+  }
+
+  /** Ends the run with an error that the workflow cannot catch. */
+  #fail(error: unknown): void {
+    this.#end({ outcome: { error } });
+  }
+
+  #failUnlessMissed(error: unknown): void {
+    if (this.#passGate({ error })) this.#fail(error);
+  }
+
+  #end(ending: Ending): void {
+    if (this.#isStopped) return;
+    if ("error" in ending.outcome) this.#replay.onFailure();
+    this.#home.end(ending);
+  }
+}

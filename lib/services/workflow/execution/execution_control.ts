@@ -1,0 +1,149 @@
+/**
+ * The `RunControl` of an execution: the features that only `durable` uses.
+ *
+ * @module
+ */
+
+import { currentEnvelope } from "../../../actors/actor/current_call.ts";
+import type { Clock, Timer } from "../../../base/platform/clock.ts";
+import type { LogFields } from "../../../base/platform/logger.ts";
+import { OutputTicks } from "../attempt/output_ticks.ts";
+import { causeChain } from "../journal/error_fields.ts";
+import type { Entry } from "../journal/history.ts";
+import type { RunControl, TimeoutPlace } from "../run_control.ts";
+import type { ExecutionHome } from "../run_home.ts";
+import type { Blame } from "./blame.ts";
+import type { OwnOutput } from "./own_output.ts";
+import type { Replay } from "./replay.ts";
+import type { ReplayGate } from "./replay_gate.ts";
+import type { Ask } from "./run_context.ts";
+
+/** The parts of an execution that its control uses. */
+export interface ControlTarget extends Pick<RunControl, "refuseResult" | "fail" | "takeOutput"> {
+  readonly ownCall: object;
+  readonly blame: Blame;
+  readonly gate: ReplayGate;
+  readonly output: OwnOutput;
+  readonly replay: Replay;
+  readonly ask: Ask;
+  wake(): void;
+}
+
+/** A timeout that has ended a loop of the SDK. */
+interface FiredTimeout {
+  readonly step: string;
+  readonly reason: unknown;
+  /** The last entry that was settled before the loop ended. */
+  lastOfLoop?: Entry | undefined;
+}
+
+/** The execution calls `onStopped` and `onThrown`. The other members are those of `RunControl`. */
+export class ExecutionControl implements RunControl {
+  readonly refuseResult: RunControl["refuseResult"];
+  readonly fail: RunControl["fail"];
+  readonly takeOutput: RunControl["takeOutput"];
+  readonly currentCall: RunControl["currentCall"] = currentEnvelope;
+  readonly ownCall: object;
+  readonly clock: Clock;
+  readonly #home: ExecutionHome;
+  readonly #target: ControlTarget;
+  /**
+   * The value of `Journal.firstUnseen` when this execution began. Earlier records count as
+   * replayed.
+   */
+  readonly #firstUnseen: number;
+  readonly #onStop: (() => void)[] = [];
+  readonly #timeouts: FiredTimeout[] = [];
+  #isStopped = false;
+
+  constructor(home: ExecutionHome, target: ControlTarget) {
+    this.#home = home;
+    this.#target = target;
+    this.#firstUnseen = home.journal.firstUnseen;
+    this.ownCall = target.ownCall;
+    this.clock = home.env.services.clock;
+    this.refuseResult = target.refuseResult;
+    this.fail = target.fail;
+    this.takeOutput = target.takeOutput;
+  }
+
+  suspectResult(fitOf: (error: unknown) => number): void {
+    const { blame, gate } = this.#target;
+    if (gate.lastSettled !== undefined) blame.suspectResult(gate.lastSettled.step, fitOf);
+  }
+
+  stepsWithOutput(): string[] {
+    return [...this.#target.output.steps];
+  }
+
+  isAbortReason(error: unknown): boolean {
+    return this.#target.blame.isAbortReason(error);
+  }
+
+  warn(message: string, fields?: LogFields): void {
+    this.#home.env.entity.warn(message, fields);
+  }
+
+  readonly onNextTick = (callback: () => void): Timer =>
+    this.#home.env.services.service(OutputTicks).onNext(callback);
+
+  isReplaying(): boolean {
+    const end = this.#target.gate.lastSettled?.end;
+    return end ? end.index < this.#firstUnseen : this.#home.journal.history.entries.size > 0;
+  }
+
+  onStop(callback: () => void): void {
+    if (this.#isStopped) callback();
+    else this.#onStop.push(callback);
+  }
+
+  /** A timeout is recorded as a sleep that was aborted at once. */
+  timeoutAfterResult(): TimeoutPlace {
+    const { ask, blame, gate, replay, wake } = this.#target;
+    const name = `${gate.lastSettled?.step.replace("#", ":")}:timeout`;
+    const step = replay.nextId(name);
+    const fire = (reason: unknown) => {
+      this.#timeouts.push({ step, reason });
+      const plan = { dueAt: Infinity, signal: AbortSignal.abort(reason) };
+      return ask<never>("sleep", name, () => plan);
+    };
+    const record = (reason: unknown) => {
+      if (this.#isStopped) return;
+      wake();
+      fire(reason).catch(() => {}); // the caller has the reason
+    };
+    const onLoopEnd = () => {
+      const fired = this.#timeouts.find((one) => one.step === step);
+      if (fired !== undefined) fired.lastOfLoop ??= gate.lastSettled;
+    };
+    const entry = this.#home.journal.history.entries.get(step);
+    if (entry?.error === undefined || entry.isSkipped) return { record, onLoopEnd };
+    const reason = this.#home.env.values.decodeError(entry.error);
+    blame.onStoredError(entry, reason);
+    return { record, onLoopEnd, recorded: { reason, fired: fire(reason) } };
+  }
+
+  onStopped(): void {
+    this.#isStopped = true;
+    for (const callback of this.#onStop.splice(0)) callback();
+  }
+
+  /**
+   * Forgets the timeouts that have failed the run, so that a retry continues their loops.
+   *
+   * As with a step, a timeout has failed the run if its reason is among the error's causes, or if
+   * its loop was the workflow's last work. A retry alone would leave such a timeout in place if a
+   * tool has run steps since, because it treats the timeout as handled.
+   */
+  onThrown(error: unknown, culprit: string | undefined): void {
+    const { journal } = this.#home;
+    if (journal.history.cancel !== undefined) return;
+    const { lastSettled } = this.#target.gate;
+    for (const { step, reason, lastOfLoop } of this.#timeouts) {
+      if (step === culprit) continue; // a retry reopens it
+      const isLast = lastOfLoop === lastSettled;
+      const isCause = causeChain(error).some((cause) => cause === reason);
+      if (isLast || isCause) journal.add({ kind: "forgotten", step });
+    }
+  }
+}

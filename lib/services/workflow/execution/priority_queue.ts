@@ -1,0 +1,48 @@
+/**
+ * A queue that returns the item with the lowest rank first. Equal ranks stay in insertion order.
+ *
+ * @module
+ */
+
+import { partitionPoint } from "../../../base/platform/partition_point.ts";
+
+/** A priority queue in a sorted array, since most items arrive in order and go to its end. */
+export class PriorityQueue<T> {
+  #items: { readonly rank: number; readonly item: T }[] = [];
+  #head = 0;
+
+  /** The lowest rank; `Infinity` if the queue is empty. */
+  get firstRank(): number {
+    return this.#items[this.#head]?.rank ?? Infinity;
+  }
+
+  get first(): T | undefined {
+    return this.#items[this.#head]?.item;
+  }
+
+  add(rank: number, item: T): void {
+    this.#items.splice(this.#after(rank), 0, { rank, item });
+  }
+
+  delete(rank: number, item: T): void {
+    if (item === this.first) {
+      this.shift();
+      return;
+    }
+    const index = this.#items.findLastIndex((one) => one.rank === rank && one.item === item);
+    if (index >= this.#head) this.#items.splice(index, 1);
+  }
+
+  shift(): T | undefined {
+    const { first } = this;
+    this.#head++;
+    if (2 * this.#head < this.#items.length) return first;
+    this.#items = this.#items.slice(this.#head);
+    this.#head = 0;
+    return first;
+  }
+
+  #after(rank: number): number {
+    return partitionPoint(this.#items, (one) => one.rank <= rank, this.#head);
+  }
+}

@@ -1,0 +1,104 @@
+/**
+ * The pure rules for a replay whose code does not ask for all that the journal has recorded.
+ *
+ * {@link firstMissed} says whether that pauses the run. If not, {@link decideUnasked} says what
+ * becomes of each such entry. Usually a change of the code has dropped it, and it is skipped. After
+ * a retry, it may be a step that only the failed execution has reached, such as a refund in a
+ * `catch`.
+ *
+ * @module
+ */
+
+import { isPulsingError } from "../../../base/errors.ts";
+import { type Entry, hasEffects, type History } from "../journal/history.ts";
+
+/** The progress of a workflow, at a turn in which no pending entry has a recorded end. */
+export interface ReplayProgress {
+  /** Whether the workflow has any step, sleep, wait or child pending. */
+  readonly hasPending: boolean;
+  /** Whether the workflow has asked for a step that would begin now, or for a new child. */
+  readonly hasNewWork: boolean;
+}
+
+/**
+ * The moment at which a replay is compared with the journal: when the workflow is past its records,
+ * when it returns before that, or when the run fails.
+ */
+export type ReplayMoment = "past-records" | "return" | "failure";
+
+/** The circumstances in which a recorded entry was not asked for. */
+export interface UnaskedFacts extends Pick<History, "retry" | "cancel"> {
+  readonly moment: ReplayMoment;
+  /** Whether the entry has a running attempt. */
+  readonly hasAttempt: boolean;
+}
+
+/**
+ * The point at which a replay meets its gate. The lists have only entries that pass
+ * {@link isBinding}.
+ */
+export interface ReplayStop<Recorded> {
+  readonly hasVersion: boolean;
+  /** The workflow's error; `undefined` if the workflow has returned or needs something new. */
+  readonly failure: { readonly error: unknown } | undefined;
+  readonly unasked: readonly Recorded[];
+  /** The recorded entries that the workflow has asked for after its last result. */
+  readonly justAsked: readonly Recorded[];
+  /** The index of the record with the last result that the workflow has received. */
+  readonly settledIndex: number;
+}
+
+/**
+ * Whether unchanged code is certain to ask for an entry in each replay.
+ *
+ * A retry undoes a failure, and the workflow may then go another way. After a cancel, branches can
+ * begin entries although the workflow's function has ended.
+ */
+export function isBinding(
+  { isSkipped, begunIndex }: Pick<Entry, "isSkipped" | "begunIndex">,
+  { retryIndex, cancelled }: Pick<History, "retryIndex" | "cancelled">,
+): boolean {
+  return !isSkipped && begunIndex > retryIndex && begunIndex < (cancelled?.index ?? Infinity);
+}
+
+/** Returns the entry for which a run pauses; `undefined` if the replay may go on or end. */
+export function firstMissed<Recorded extends Pick<Entry, "begunIndex">>(
+  { hasVersion, failure, unasked, justAsked, settledIndex }: ReplayStop<Recorded>,
+): Recorded | undefined {
+  if (hasVersion && unasked.length > 0) return unasked[0];
+  if (failure === undefined) return undefined;
+  if (!hasVersion && isPulsingError(failure.error, "business")) return undefined;
+  // An entry that began before the last result may be a step that an earlier deploy has removed.
+  return [...unasked, ...justAsked].find(({ begunIndex }) => begunIndex > settledIndex);
+}
+
+/** Whether a replay is over. After a retry, recorded steps may still follow a sleep or a wait. */
+export function isPastRecords(
+  { retry }: Pick<History, "retry">,
+  progress: ReplayProgress,
+): boolean {
+  return retry === undefined ? progress.hasPending : progress.hasNewWork;
+}
+
+/**
+ * Decides about a recorded entry that the replay has not asked for.
+ *
+ * - `"keep"`: the entry stays as it is.
+ * - `"skip"`: the entry no longer counts as open, and prevents no retry.
+ * - `"forget"`: the entry is dropped, so its step runs anew if the workflow asks for it later.
+ * - `"refuse"`: the run fails, since the step may have undone earlier ones.
+ */
+export function decideUnasked(
+  entry: Pick<Entry, "kind" | "end" | "isSkipped" | "isAhead" | "saves">,
+  { moment, retry, cancel, hasAttempt }: UnaskedFacts,
+): "keep" | "skip" | "forget" | "refuse" {
+  if (entry.isSkipped || entry.isAhead) return "keep";
+  // A running attempt is left to finish, since the workflow may still come to its step.
+  if (entry.end === undefined) return moment === "past-records" && !hasAttempt ? "skip" : "keep";
+  if (!hasEffects(entry)) return "keep";
+  if (moment === "failure") return retry === undefined ? "skip" : "keep";
+  if (retry === undefined || cancel !== undefined) return "keep";
+  if (retry !== "forced") return "refuse";
+  // The retry has forgotten the clean-ups of a failed step. New code may still ask for the others.
+  return entry.saves === "draft" ? "forget" : "skip";
+}

@@ -1,0 +1,105 @@
+/**
+ * Builds `run`, the first argument of a workflow's function.
+ *
+ * @module
+ */
+
+import { keyText } from "../../entity/key.ts";
+import { captureScopes } from "../../../base/platform/async_scope.ts";
+import { childKey } from "../children/child_commands.ts";
+import type { Entry } from "../journal/history.ts";
+import { CONTROL, type RunControl } from "../run_control.ts";
+import type { ExecutionEnvironment, ExecutionHome } from "../run_home.ts";
+import {
+  checkChildOptions,
+  type CheckedChildOptions,
+  type CheckedWaitOptions,
+  checkSleepOptions,
+  checkStepOptions,
+  checkWaitNames,
+  checkWaitOptions,
+  nameOfList,
+} from "../step_options.ts";
+import type { WaitForOptions, WorkflowContext } from "../workflow_types.ts";
+import { Step } from "./step.ts";
+
+/** A child with its encoded arguments. */
+export type ChildPlan = Omit<CheckedChildOptions, "args"> & { readonly args: Uint8Array };
+
+/** The checked arguments of a step, a sleep or wait, or a child. */
+export type Plan = Step | CheckedWaitOptions | ChildPlan;
+
+/**
+ * Opens an entry, and returns its promise. If `plan` throws, that promise rejects with the error.
+ *
+ * @param key The unchecked option `key` of a step or a child.
+ * @typeParam T The type that the user has declared for the result.
+ */
+export type Ask = <T>(
+  kind: Entry["kind"],
+  name: string,
+  plan: (id: string) => Plan,
+  key?: unknown,
+) => Promise<T>;
+
+/** The parts of an execution behind `run`. */
+interface ContextParts extends Pick<WorkflowContext, "signal" | "continueWith"> {
+  readonly ask: Ask;
+  readonly control: RunControl;
+}
+
+/** Makes the first argument of a workflow's function. */
+export function runContext(
+  home: ExecutionHome,
+  { signal, continueWith, ask, control }: ContextParts,
+): WorkflowContext & { readonly [CONTROL]: RunControl } {
+  const { user, plannedAt } = home.journal.history.start ?? {};
+  const now = () => home.env.services.clock.wallTime();
+  return {
+    [CONTROL]: control,
+    id: home.env.entity.key,
+    version: home.journal.history.version,
+    plannedAt: plannedAt === undefined ? undefined : new Date(plannedAt),
+    user: user === undefined ? undefined : JSON.parse(user),
+    signal,
+    continueWith,
+    step: (name, body, given) =>
+      ask("step", name, (id) => {
+        const options = checkStepOptions(name, body, given);
+        options.watcher?.onAsked(id);
+        return new Step(home, id, { body, options, inScopes: captureScopes() });
+      }, given?.key),
+    sleep: (name, options) => ask("sleep", name, () => checkSleepOptions(name, options, now())),
+    waitFor: <T>(events: string | readonly string[], options?: WaitForOptions) => {
+      const name = isList(events) ? nameOfList(events) : events;
+      return ask<T>("wait", name, () => {
+        const checked = checkWaitOptions(name, options, now());
+        return isList(events) ? { ...checked, names: checkWaitNames(events) } : checked;
+      });
+    },
+    child: (name, workflow, ...[options]) =>
+      ask(
+        "child",
+        name,
+        (id) => planChild(home.env, id, checkChildOptions(name, workflow, options)),
+        options?.key,
+      ),
+  };
+}
+
+function isList(events: string | readonly string[]): events is readonly string[] {
+  return Array.isArray(events);
+}
+
+/**
+ * Encodes a child's arguments. Throws if the arguments or the child's id cannot be stored, and does
+ * so in each replay too.
+ */
+function planChild(
+  { entity, values }: ExecutionEnvironment,
+  step: string,
+  options: CheckedChildOptions,
+): ChildPlan {
+  keyText(childKey(entity.key, step));
+  return { ...options, args: values.encode(options.args, `the arguments of child "${step}"`) };
+}

@@ -1,0 +1,80 @@
+/**
+ * Records how a run has ended.
+ *
+ * @module
+ */
+
+import { isPulsingError } from "../../../base/errors.ts";
+import { shortText } from "../../../actors/system/node_log.ts";
+import { cancelled } from "../errors.ts";
+import type { ErrorFields } from "../journal/error_fields.ts";
+import type { Journal } from "../journal/journal.ts";
+import type { RunRecord } from "../journal/journal_records.ts";
+import type { RunEnvironment } from "../run_environment.ts";
+import { TroubledRuns } from "../troubled_runs.ts";
+import { WARNINGS } from "../warnings.ts";
+
+/** How long `pulsing status` reports a failed run as needing attention: a day, as its text says. */
+const FAILURE_SHOWN_MS = 86_400_000;
+
+/** The result or the error of a workflow. `fields` accompany an error that is sent to a reader. */
+export type Outcome =
+  | { readonly value: unknown }
+  | { readonly error: unknown; readonly fields?: ErrorFields | undefined };
+
+/** Why a run ends. */
+export interface Ending {
+  readonly outcome: Outcome;
+  /** The step whose failure `retry` would undo. */
+  readonly culprit?: string | undefined;
+  /** The index of the first abort that the workflow made as it threw, as in a `finally`. */
+  readonly abortIndex?: number | undefined;
+  /** Whether `cancel({ force: true })` ends the run. */
+  readonly isForced?: true;
+}
+
+/** Adds the last record of a run to its journal, and counts the run in the metrics. */
+export function endRun(env: RunEnvironment, journal: Journal, ending: Ending): void {
+  const { services, workflow, entity } = env;
+  const { inbox, inboxSize, start } = journal.history;
+  const record = lastRecord(env, journal, ending);
+  journal.add(record);
+  if (inboxSize > 0) entity.warn(WARNINGS.untaken, { events: inboxSize, names: [...inbox.keys()] });
+  const durationMs = services.clock.wallTime() - (start?.at ?? 0);
+  services.observer()?.countRun({ kind: "run", workflow, state: record.state, durationMs });
+}
+
+function lastRecord(
+  env: RunEnvironment,
+  journal: Journal,
+  { outcome, culprit, abortIndex, isForced }: Ending,
+): RunRecord & { readonly kind: "end" } {
+  const { entity, values, label } = env;
+  if ("error" in outcome && !isExpected(outcome.error)) {
+    entity.warn("a workflow has failed", { error: outcome.error });
+  }
+  if (journal.history.cancel !== undefined) {
+    const error = values.encodeError(cancelled(label));
+    return { kind: "end", state: "cancelled", error, ...(isForced && { isForced }) };
+  }
+  if ("error" in outcome) {
+    const error = values.encodeError(outcome.error);
+    if (!isExpected(outcome.error)) countFailure(env, outcome.error);
+    return { kind: "end", state: "failed", error, culprit, ...(abortIndex && { abortIndex }) };
+  }
+  try {
+    const value = values.encode(outcome.value, `the result of ${label}`);
+    return { kind: "end", state: "done", value };
+  } catch (error) {
+    return lastRecord(env, journal, { outcome: { error } });
+  }
+}
+
+function countFailure(env: RunEnvironment, error: unknown): void {
+  const expiresAt = env.services.clock.wallTime() + FAILURE_SHOWN_MS;
+  env.services.service(TroubledRuns).add("failed", env, { error: shortText(error), expiresAt });
+}
+
+function isExpected(error: unknown): boolean {
+  return isPulsingError(error, "business") || isPulsingError(error, "cancelled");
+}

@@ -1,0 +1,117 @@
+/**
+ * The history of a loaded run, with its records and output that are not written yet.
+ *
+ * A new record changes the history at once, so the workflow gets a result before it is durable.
+ * Everything else waits for the write: the next step begins, and readers get new data, only
+ * afterwards. The end of one step and the start of the next therefore share one commit.
+ *
+ * @module
+ */
+
+import type { Clock } from "../../../base/platform/clock.ts";
+import { History } from "./history.ts";
+import type {
+  ChildRecord,
+  JournalRecord,
+  RunRecord,
+  StepRecord,
+  StoredOutput,
+} from "./journal_records.ts";
+import { firstRecordsOfRound } from "./rounds.ts";
+
+/** One run's records and output. */
+export class Journal {
+  /** The history of the current round. `beginRound` replaces it. */
+  history: History;
+  readonly records: JournalRecord[] = [];
+  readonly output: StoredOutput[] = [];
+  /** The length of the run's output, including what is not written yet. */
+  outputLength: number;
+  /**
+   * The index of the first record that is new to the workflow's code. The records from there on
+   * were added since the run was loaded, and no execution has received their results.
+   */
+  firstUnseen: number = Infinity;
+  /** Whether `requireNewHosts` has admitted a feature since the run was loaded. */
+  hasNewFormat = false;
+  readonly #clock: Clock;
+
+  constructor(clock: Clock, outputLength: number, firstIndex = 0) {
+    this.history = new History(firstIndex);
+    this.#clock = clock;
+    this.outputLength = outputLength;
+  }
+
+  /** Adds a record. If it voids its step's output, the output gets a `"retry"` event. */
+  add(record: RunRecord | ChildRecord | StepRecord & { readonly step: string }): void {
+    const dated: JournalRecord = { ...record, at: this.#clock.wallTime() };
+    if (dated.kind === "childState") this.#addChildEvent(dated.step, dated.state);
+    else if (dated.kind === "end") this.#announceCancels();
+    else if ("step" in dated && this.#voidsOutput(dated)) {
+      this.#addOutput({ kind: "retry", step: dated.step });
+      Object.assign(dated, { isVoided: true });
+    }
+    this.records.push(dated);
+    this.history.apply(dated);
+  }
+
+  /** Begins the next round. The write of its records has to delete those of the round before. */
+  beginRound(args: Uint8Array, version: number | undefined): void {
+    const start = { args, version, outputLength: this.outputLength, now: this.#clock.wallTime() };
+    const records = firstRecordsOfRound(this.history, start);
+    this.history = new History(this.history.length);
+    for (const record of records) {
+      this.records.push(record);
+      this.history.apply(record);
+    }
+  }
+
+  /** Adds an item that the running attempt of a step has emitted to the output. */
+  addItem(step: string, value: Uint8Array): void {
+    if (!this.history.entries.get(step)?.hasOutput) this.add({ kind: "emitted", step });
+    this.#addOutput({ kind: "item", step, value });
+  }
+
+  /**
+   * Restores the results that an execution has dropped from the history after it decoded them.
+   *
+   * @param stored A history to which all written records have been applied.
+   */
+  restoreValues(stored: History): void {
+    for (const record of this.records) stored.apply(record);
+    for (const entry of this.history.entries.values()) {
+      entry.value = stored.entries.get(entry.step)?.value;
+    }
+  }
+
+  #addChildEvent(step: string, state: ChildRecord["state"]): void {
+    const { workflow = "" } = this.history.children?.get(step) ?? {};
+    this.#addOutput({ kind: "child", step, workflow, state });
+  }
+
+  /**
+   * Reports the open children as cancelled in the output, since the output ends before the children
+   * do.
+   */
+  #announceCancels(): void {
+    for (const { step, phase } of this.history.children?.open() ?? []) {
+      if (phase === "started") this.#addChildEvent(step, "cancelled");
+    }
+  }
+
+  #addOutput(event: StoredOutput): void {
+    this.output.push(event);
+    this.outputLength++;
+  }
+
+  /**
+   * Whether a record voids its step's output. A cancel does not, so a chat's client can still
+   * display the partial answer.
+   */
+  #voidsOutput({ kind, step }: StepRecord & { readonly step: string }): boolean {
+    const { entries, cancel } = this.history;
+    const isFailure = (kind === "failed" || kind === "aborted") && cancel === undefined;
+    const isReplaced = kind === "attempt" || kind === "forgotten";
+    return (isFailure || isReplaced) && entries.get(step)?.hasOutput === true;
+  }
+}

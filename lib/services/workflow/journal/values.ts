@@ -1,0 +1,106 @@
+/**
+ * Encodes the arguments, results, events, items and errors of a run.
+ *
+ * Each value is encoded by itself. So a value that cannot be stored fails where it arises, and a
+ * replay gets the same copy as the first run.
+ *
+ * @module
+ */
+
+import type { ValueCodec } from "../../entity/workflow_support.ts";
+import { asError, isPulsingError, PulsingRuntimeError } from "../../../base/errors.ts";
+import { fromErrorValue, toErrorRecord } from "../../../actors/wire/wire_error.ts";
+import { fieldsOf, withFields } from "./error_fields.ts";
+import { maxBytesOf, stacksOf, withStacks } from "./error_stacks.ts";
+import type { StoredError } from "./journal_records.ts";
+
+/** How many characters of an error's message `status` shows. */
+const MAX_MESSAGE = 1_000;
+/** The largest value: 16 MiB of data, and room for its encoding and for small fields beside it. */
+const MAX_VALUE_BYTES = 16 * 1_048_576 + 65_536;
+/** The largest value on a storage that does not state how large an item may be. */
+const SAFE_VALUE_BYTES = 1_000_000;
+/** The bytes reserved for the other fields of a record: names, the user, and an error's message. */
+const RECORD_BYTES = 32_768;
+
+/** Converts between values and the bytes in a journal. */
+export class Values {
+  readonly #codec: ValueCodec;
+  readonly #maxBytes: number;
+
+  /**
+   * @param maxItemBytes The size of the largest record that the storage accepts, if it is known.
+   */
+  constructor(codec: ValueCodec, maxItemBytes: number | undefined) {
+    this.#codec = codec;
+    this.#maxBytes = maxItemBytes === undefined ? SAFE_VALUE_BYTES : maxValueBytes(maxItemBytes);
+  }
+
+  /**
+   * Encodes a value for the journal or the output.
+   *
+   * @param what Completes "Cannot store …".
+   * @throws {PulsingRuntimeError} Kind `"not-encodable"` or `"limit-exceeded"`.
+   */
+  encode(value: unknown, what: string): Uint8Array {
+    let bytes: Uint8Array;
+    try {
+      bytes = this.#codec.encodeItem(value);
+    } catch (cause) {
+      const kind = isPulsingError(cause) ? cause.kind : "not-encodable";
+      const why = asError(cause).message.replace(/^Cannot store the \w+: /, "");
+      throw new PulsingRuntimeError(`Cannot store ${what}: ${why}`, { kind });
+    }
+    this.checkSize(bytes, what);
+    return bytes;
+  }
+
+  /** Throws the kind `"limit-exceeded"` if an encoded value is too large for the storage. */
+  checkSize(bytes: Uint8Array | undefined, what: string): void {
+    if (bytes === undefined || bytes.length <= this.#maxBytes) return;
+    throw new PulsingRuntimeError(
+      `Cannot store ${what}: its ${bytes.length} bytes exceed ${this.#maxBytes}, keep the data ` +
+        "elsewhere and pass its id",
+      { kind: "limit-exceeded" },
+    );
+  }
+
+  /** Decodes a value into a copy that shares no memory with the record. */
+  decode(bytes: Uint8Array | undefined): unknown {
+    return bytes && this.#codec.decode(bytes.slice());
+  }
+
+  /** Encodes an error, without its cause and details if those cannot be stored. Never throws. */
+  encodeError(thrown: unknown): StoredError {
+    const error = asError(thrown);
+    const message = error.message.slice(0, MAX_MESSAGE);
+    const fields = fieldsOf(error);
+    const stacks = stacksOf(error);
+    const facts = { message, ...(fields && { fields }), ...(stacks && { stacks }) };
+    try {
+      return this.fit({ bytes: this.encode(error, "the error"), ...facts });
+    } catch {
+      const without = { cause: undefined, details: undefined, errors: undefined };
+      const plain = fromErrorValue({ ...toErrorRecord(error), ...without, message });
+      return { bytes: this.#codec.encode(plain), ...facts };
+    }
+  }
+
+  /** Leaves out the stacks of an error if the storage has no room for them. */
+  fit({ stacks, ...error }: StoredError): StoredError {
+    const hasRoom = error.bytes.length + maxBytesOf(stacks) <= this.#maxBytes;
+    return stacks && hasRoom ? { ...error, stacks } : error;
+  }
+
+  decodeError({ bytes, fields, stacks }: StoredError): unknown {
+    return withStacks(withFields(this.decode(bytes), fields), stacks);
+  }
+}
+
+/**
+ * The largest value for a storage. With small items, as on NATS, the record gets less extra room.
+ */
+function maxValueBytes(maxItemBytes: number): number {
+  const recordBytes = Math.min(RECORD_BYTES, Math.ceil(maxItemBytes / 32));
+  return Math.min(MAX_VALUE_BYTES, maxItemBytes - recordBytes);
+}

@@ -1,0 +1,55 @@
+/**
+ * Calls the functions in the option `concurrency`, and checks what they return.
+ *
+ * @module
+ */
+
+import type { EntityKey } from "../../../actors/actor/entity_context.ts";
+import { checkOption, integer } from "../../../base/options.ts";
+import type { ConcurrencyOptions } from "../workflow_types.ts";
+
+/** The longest key, as JSON in UTF-8. It is part of the keys of a stored map. */
+const MAX_KEY_BYTES = 512;
+const LIMIT = integer(0);
+
+/**
+ * Returns the concurrency key of a run. Without a `key` function, all runs have the same key.
+ *
+ * @throws What the function throws, or a `TypeError` or `RangeError` if it returns no valid key.
+ */
+export function keyOfRun(
+  { key: keyOf }: ConcurrencyOptions,
+  { id, args, label }: { id: EntityKey; args: unknown[]; label: string },
+): string {
+  const key: unknown = keyOf === undefined ? "" : keyOf(id, ...args);
+  if (typeof key !== "string") {
+    throw new TypeError(
+      `Cannot start ${label}: "concurrency.key" must return a string, not ${typeof key}`,
+    );
+  }
+  if (new TextEncoder().encode(JSON.stringify(key)).length <= MAX_KEY_BYTES) return key;
+  throw new RangeError(
+    `Cannot start ${label}: "concurrency.key" has returned more than ${MAX_KEY_BYTES} bytes`,
+  );
+}
+
+/**
+ * How many slots a key may have. If the function fails for one key, that key has one slot.
+ *
+ * @param onMistake Gets the error if `perKey` throws or returns an invalid limit.
+ */
+export function limitOfKey(
+  options: ConcurrencyOptions | undefined,
+  key: string,
+  onMistake: (error: unknown) => void,
+): number {
+  const { perKey = Infinity } = options ?? {};
+  if (typeof perKey === "number") return perKey;
+  try {
+    const limit = perKey(key) ?? NaN;
+    return limit === Infinity ? limit : checkOption("concurrency", "perKey", limit, LIMIT);
+  } catch (error) {
+    onMistake(error);
+    return 1;
+  }
+}

@@ -1,0 +1,46 @@
+/**
+ * The messages between a run and the limiter of its workflow.
+ *
+ * A run creates a new ticket each time that it needs a slot. It works only after it has stored the
+ * grant of that ticket, and gives the ticket back only after it has stored that it has stopped. The
+ * limiter counts a slot from before the grant until after the return. So a late or repeated message
+ * can waste a slot for a moment, but never exceeds a limit: the run declines a grant that it does
+ * not wait for.
+ *
+ * @module
+ */
+
+import type { EntityKey } from "../../../actors/actor/entity_context.ts";
+
+/** One request of one run for a slot. Tickets are stored and sent, so their fields are fixed. */
+export interface RunTicket {
+  readonly id: EntityKey;
+  /** The `uid` in the start record of the run. */
+  readonly uid: string;
+  /** Counts the tickets of the run from 1. */
+  readonly number: number;
+  /** The run's concurrency key, as `concurrency.key` has returned it. */
+  readonly key: string;
+  /** The wall time at which the run has started. */
+  readonly startedAt: number;
+  /** The wall time at which the run has created this ticket. */
+  readonly since: number;
+}
+
+/** A run's message to the limiter. Both kinds also return the run's previous ticket. */
+export interface RunTicketChange {
+  readonly kind: "request" | "return";
+  readonly ticket: RunTicket;
+}
+
+/** The latest ticket of a run and its phase, as the run stores them. */
+export interface StoredRunSlot extends Pick<RunTicket, "key" | "number" | "since"> {
+  readonly phase: "queued" | "held" | "free";
+  /** Whether the limiter knows of this phase. The name is stored, and so is fixed. */
+  readonly isTold: boolean;
+}
+
+/** Returns a name that is unique among the tickets of a workflow. */
+export function nameOfTicket({ uid, number }: Pick<RunTicket, "uid" | "number">): string {
+  return `${uid}/${number}`;
+}

@@ -1,0 +1,105 @@
+/**
+ * Calls the entity of another run, alone or in a batch.
+ *
+ * An entity handles one call at a time, and each call waits for the write of the previous call. So
+ * a node batches the calls that its runs make to one receiver: a thousand children report in a few
+ * writes.
+ *
+ * A batch leaves after one microtask. The `Batcher` of PostgreSQL waits for a turn of the event
+ * loop, which would delay each start and each end of a child.
+ *
+ * @module
+ */
+
+import { outsideCalls } from "../../../actors/actor/current_call.ts";
+import { WORKFLOW_PREFIX } from "../../entity/key.ts";
+import { callEntity } from "../../entity/workflow_support.ts";
+import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
+import type { RunAddress } from "../workflow_types.ts";
+
+const MAX_BATCH_ITEMS = 256;
+/** The most bytes in one batch. A larger item travels alone. */
+const MAX_BATCH_BYTES = 262_144;
+
+/** A call of a method that takes one argument. */
+export interface RunCall<Argument> {
+  readonly to: RunAddress;
+  readonly method: string;
+  readonly argument: Argument;
+}
+
+interface Item extends PromiseWithResolvers<unknown> {
+  readonly argument: unknown;
+  readonly bytes: number;
+}
+
+/**
+ * The items that wait on one node, by receiver and method. A list exists as long as batches are
+ * being sent to its receiver.
+ */
+class NodeBatches {
+  readonly waiting = new Map<string, Item[]>();
+}
+
+/** Calls a method of another run's entity, which returns an `Answer`. */
+export function callRun<Answer>(
+  services: ServiceHost,
+  { to, method, argument }: RunCall<unknown>,
+): Promise<Answer> {
+  const call = { className: WORKFLOW_PREFIX + to.workflow, key: to.id, method, args: [argument] };
+  return callEntity(services, call) as Promise<Answer>; // as the caller says
+}
+
+/**
+ * Calls a method that takes a list of arguments, and returns a list of answers or nothing.
+ *
+ * @param bytes The size of the values in the argument.
+ */
+export function callInBatch<Answer>(
+  services: ServiceHost,
+  call: RunCall<unknown>,
+  bytes = 0,
+): Promise<Answer> {
+  const { waiting } = services.service(NodeBatches);
+  const name = JSON.stringify([call.to.workflow, call.to.id, call.method]);
+  const item = { argument: call.argument, bytes, ...Promise.withResolvers() };
+  const items = waiting.get(name);
+  if (items !== undefined) items.push(item);
+  else {
+    waiting.set(name, [item]);
+    outsideCalls(() => sendBatches(services, call, name));
+  }
+  return item.promise as Promise<Answer>; // as the caller says
+}
+
+async function sendBatches(
+  services: ServiceHost,
+  call: RunCall<unknown>,
+  name: string,
+): Promise<void> {
+  const { waiting } = services.service(NodeBatches);
+  const items = waiting.get(name) ?? [];
+  await undefined; // the items of this tick join the first batch
+  while (items.length > 0) {
+    const batch = items.splice(0, batchLength(items));
+    try {
+      const argument = batch.map((item) => item.argument);
+      const answers = await callRun<unknown[] | undefined>(services, { ...call, argument });
+      for (const [index, item] of batch.entries()) item.resolve(answers?.[index]);
+    } catch (error) {
+      for (const item of batch) item.reject(error);
+    }
+  }
+  waiting.delete(name);
+}
+
+function batchLength(items: readonly Item[]): number {
+  let length = 0;
+  let total = 0;
+  for (const { bytes } of items) {
+    total += bytes;
+    if (length === MAX_BATCH_ITEMS || (length > 0 && total > MAX_BATCH_BYTES)) break;
+    length++;
+  }
+  return length;
+}

@@ -1,0 +1,62 @@
+/**
+ * The reasons for which a run pauses. A `label` names a run, as in `run "7" of workflow "refund"`.
+ *
+ * @module
+ */
+
+import { asError } from "../../base/errors.ts";
+import { type Entry, nameOf } from "./journal/history.ts";
+
+/** How many characters of a thrown error a message quotes. */
+const MAX_QUOTE = 500;
+
+/** A way in which the code of a workflow does not fit a run's journal. */
+export interface Mismatch {
+  readonly kind: "version" | "throw" | "unasked" | "changed-kind" | "result";
+  /** A text that is the same for the runs that one mistake has paused. */
+  readonly cause: string;
+  /** The text of `status().paused.error`. */
+  readonly message: string;
+  /** The error that the workflow has thrown, if any. */
+  readonly thrown?: unknown;
+}
+
+export function newerVersion(label: string, versions: { run: number; host: number }): Mismatch {
+  const cause =
+    `it was started under version ${versions.run} and its host has version ${versions.host}`;
+  const message = `Cannot continue ${label}: ${cause}; deploy version ${versions.run} or later`;
+  return { kind: "version", cause, message };
+}
+
+/** @param next The entry with which the stored run went on. */
+export function threwEarly(label: string, next: Entry, thrown: unknown): Mismatch {
+  const error = asError(thrown);
+  const cause = `${error.name}: ${error.message}`.slice(0, MAX_QUOTE);
+  const message = `Cannot replay ${label}: its code threw where the run had gone on to ` +
+    `${next.kind} "${next.step}" (${cause}); fix the code or roll it back`;
+  return { kind: "throw", cause, message, thrown };
+}
+
+/** @param instead The id of the first new entry that the replay has asked for, if any. */
+export function leftUnasked(label: string, entry: Entry, instead: string | undefined): Mismatch {
+  const action = instead === undefined ? "leaves out" : `calls "${instead}" without reaching`;
+  const message = `Cannot replay ${label}: its code ${action} the stored ${entry.kind} ` +
+    `"${entry.step}"; roll the change back or put it behind run.version, or else look for a ` +
+    "caught error, or a timer, I/O or randomness outside of steps";
+  return { kind: "unasked", cause: nameOf(instead ?? entry.step), message };
+}
+
+export function otherKind(label: string, { step, kind }: Entry, now: Entry["kind"]): Mismatch {
+  const message = `Cannot replay ${label}: "${step}" was a ${kind} and is a ${now} now; roll the ` +
+    "change back or put it behind run.version";
+  return { kind: "changed-kind", cause: nameOf(step), message };
+}
+
+export function refusedResult(
+  label: string,
+  { step }: Entry,
+  { why, advice }: { why: string; advice: string },
+): Mismatch {
+  const message = `Cannot replay ${label}: step "${step}" ${why}; ${advice}`;
+  return { kind: "result", cause: why, message };
+}

@@ -1,0 +1,153 @@
+/**
+ * `rateLimit`, which declares how fast the steps of a cluster may call a provider.
+ *
+ * Every program loads this file, so it has only the checks and the entity class that stores a limit.
+ * `rates/rate_messages.ts` explains how steps and their limit work together.
+ *
+ * @module
+ */
+
+import { DEFAULT_BACKEND, entity } from "../entity/entity.ts";
+import { storedMap } from "../entity/stored_collections.ts";
+import {
+  anything,
+  integer,
+  type OptionTable,
+  range,
+  readOptionBag,
+  required,
+  withDefault,
+} from "../../base/options.ts";
+import { LateModule } from "../../base/platform/late_module.ts";
+import type { RateKeeper, RateState } from "./rates/rate_keeper.ts";
+import {
+  IS_RATE_LIMIT,
+  RATE_LIMIT_PREFIX,
+  type RateBatch,
+  type Waiter,
+} from "./rates/rate_messages.ts";
+import type { RateRule } from "./rates/rate_window.ts";
+import type { StepRateLimit, WorkflowOptions } from "./workflow_types.ts";
+
+/**
+ * The options of {@link rateLimit}. A limit is stored as a workflow is, and has the same options
+ * and defaults for that.
+ *
+ * @category Workflows
+ */
+export interface RateLimitOptions extends
+  Pick<
+    WorkflowOptions,
+    "backend" | "storagePath" | "backendOptions" | "adoptStorage" | "system"
+  > {
+  /** The most attempts that start in any `perMs`. */
+  readonly count: number;
+  /**
+   * No attempt starts while the model steps of `durable` have reported more tokens than this in the
+   * last `perMs`, input plus output. A step reports its tokens when it ends, so the steps that are
+   * running can exceed this number.
+   *
+   * @default Infinity
+   */
+  readonly tokens?: number;
+  /** The length of the sliding window, in milliseconds. */
+  readonly perMs: number;
+}
+
+const OPTIONS = {
+  count: required(integer(1)),
+  tokens: withDefault(range("a number above 0", (tokens) => tokens > 0), Infinity),
+  perMs: required(range("a finite number from 1 on", (ms) => ms >= 1 && ms < Infinity)),
+  backend: anything,
+  storagePath: anything,
+  backendOptions: anything,
+  adoptStorage: anything,
+  system: anything,
+} satisfies OptionTable<RateLimitOptions>;
+
+const code = new LateModule(() => import("./rates/rate_keeper.ts"), "in simulations too");
+
+/**
+ * Declares a limit for the attempts of steps. Give it to them as their option `rateLimit`.
+ *
+ * The limit holds by its name across the workflows and nodes of a cluster, also over a restart.
+ * Steps wait for it in order, and waiting costs no attempt and no slot. Declare it once in each
+ * process, beside the workflows that use it. A second declaration replaces the first, as in a hot
+ * reload. `docs/workflows.md` has the details.
+ *
+ * An attempt costs the limit one commit before it starts, and up to two for its reports. It shares
+ * them with the other attempts of its node.
+ *
+ * @param name The name in the cluster and in the storage: up to 50 of `A-Z a-z 0-9 _ -`.
+ * @param options How many attempts and tokens fit into which time, and the storage.
+ * @throws {TypeError | RangeError} The name or an option is wrong.
+ * @category Workflows
+ *
+ * @example At most two mails in 100 ms
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * const mail = pul.rateLimit("mail", { count: 2, perMs: 100, backend: "memory" });
+ * const Invite = pul.workflow("invite", (run, guests: string[]) => {
+ *   const send = () => run.step("send", () => Date.now(), { rateLimit: mail });
+ *   return Promise.all(guests.map(send));
+ * }, { backend: "memory" });
+ * await pul.init();
+ * await Invite.at("party").start(["ann", "bob", "eve"]);
+ * const times = await Invite.at("party").result();
+ * assert.ok(Math.max(...times) - Math.min(...times) >= 100);
+ * await pul.shutdown();
+ * ```
+ */
+export function rateLimit(name: string, options: RateLimitOptions): StepRateLimit {
+  if (typeof name !== "string" || !/^[\w-]{1,50}$/.test(name)) {
+    const expected = 'expected 1 to 50 ASCII letters, digits, "_" and "-"';
+    throw new TypeError(`Cannot name a rate limit "${String(name)}": ${expected}`);
+  }
+  const what = `rate limit "${name}"`;
+  const { count, tokens, perMs, ...storage } = readOptionBag(what, options, OPTIONS);
+  const cls = limitClass({ name, count, tokens, perMs });
+  const hosted = entity(cls, { ...storage, name: cls.name });
+  const declared = {
+    name,
+    [IS_RATE_LIMIT]: true,
+    [Symbol.asyncDispose]: () => hosted[Symbol.asyncDispose](),
+  };
+  return declared;
+}
+
+/**
+ * Makes the entity class of a limit, which has one key. Its fields are stored and other nodes call
+ * its methods, so all their names are fixed.
+ */
+function limitClass(rule: RateRule) {
+  class Limit {
+    state: RateState = { usage: [], heldUntil: 0, turns: [], waiting: 0, lastPlace: 0 };
+    line = storedMap<Waiter>();
+    #keeper!: RateKeeper;
+
+    onStart() {
+      const start = ({ RateKeeper }: NonNullable<typeof code.loaded>) => {
+        this.#keeper = new RateKeeper(this, rule);
+      };
+      return code.loaded === undefined ? code.load().then(start) : start(code.loaded);
+    }
+    onStop() {
+      this.#keeper?.stop();
+    }
+    exchange(batch: RateBatch) {
+      return this.#keeper.exchange(batch);
+    }
+    dismiss(place: number) {
+      return this.#keeper.dismiss(place);
+    }
+    wake() {
+      return this.#keeper.wake();
+    }
+  }
+  return Object.defineProperties(Limit, {
+    name: { value: RATE_LIMIT_PREFIX + rule.name },
+    [DEFAULT_BACKEND]: { value: "sqlite" },
+  });
+}

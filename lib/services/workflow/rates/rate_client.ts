@@ -1,0 +1,199 @@
+/**
+ * Sends the requests and reports of one node to a rate limit, one batch at a time.
+ *
+ * A batch has all reports so far. So the limit knows the tokens and the 429 of an attempt before it
+ * answers the node's next request, also after a failed call.
+ *
+ * @module
+ */
+
+import { outsideCalls } from "../../../actors/actor/current_call.ts";
+import { callEntity } from "../../entity/workflow_support.ts";
+import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
+import { Backoff } from "../../../base/platform/backoff.ts";
+import { sleep } from "../../../base/platform/clock.ts";
+import { RateLimitedWarnings } from "../../../base/platform/rate_limited_warnings.ts";
+import {
+  RATE_LIMIT_KEY,
+  RATE_LIMIT_PREFIX,
+  type RateAnswer,
+  type RateAsk,
+  type RateBatch,
+  type RatePlace,
+  type Waiter,
+} from "./rate_messages.ts";
+import { RatePermit } from "./rate_permit.ts";
+
+const MAX_BATCH_ASKS = 256;
+/** The longest pause that a provider can impose on all users of a limit. */
+const MAX_HOLD_MS = 60_000;
+const FIRST_PAUSE_MS = 10;
+const LAST_PAUSE_MS = 2_000;
+/** After this many failed calls in a row, reports wait for the next request. */
+const MAX_REPORT_FAILURES = 16;
+
+/** A request without an answer. `onAnswer` gets a permit, or a place in the line. */
+export interface OpenAsk {
+  readonly ask: RateAsk;
+  onAnswer(answer: RatePermit | RatePlace): void;
+}
+
+/** The clients of one node, by the names of their limits. */
+export class RateClients {
+  readonly #services: ServiceHost;
+  readonly #clients = new Map<string, RateClient>();
+
+  constructor(services: ServiceHost) {
+    this.#services = services;
+  }
+
+  of(name: string): RateClient {
+    const client = this.#clients.get(name) ?? new RateClient(this.#services, name);
+    this.#clients.set(name, client);
+    return client;
+  }
+}
+
+/** One node's connection to one limit. Requests are repeated until the limit answers. */
+export class RateClient {
+  readonly #services: ServiceHost;
+  readonly #name: string;
+  readonly #warnings: RateLimitedWarnings;
+  /** The requests without an answer, by {@link keyOf} their steps. */
+  readonly #asks = new Map<string, OpenAsk>();
+  readonly #reported: Record<"used" | "unused", number[]> = { used: [], unused: [] };
+  #tokens = 0;
+  /** The end of a pause that the limit does not know yet, on the node's clock. */
+  #heldUntil: number | undefined = undefined;
+  /** The permits whose attempts are running. */
+  readonly #running = new Set<RatePermit>();
+  #sending: Promise<void> | undefined = undefined;
+
+  constructor(services: ServiceHost, name: string) {
+    this.#services = services;
+    this.#name = name;
+    this.#warnings = new RateLimitedWarnings(services.clock, services.logger);
+  }
+
+  /** Asks for a permit, and returns a function that withdraws the request. */
+  ask(open: OpenAsk): () => void {
+    this.#asks.set(keyOf(open.ask.waiter), open);
+    this.#sendSoon();
+    return () => this.#remove(open);
+  }
+
+  /** Whether a step of this node waits for an answer. */
+  isAsking(waiter: Waiter): boolean {
+    return this.#asks.has(keyOf(waiter));
+  }
+
+  /** Notes an attempt that has started, until its permit has ended. */
+  track(permit: RatePermit): void {
+    this.#running.add(permit);
+    void permit.ended.then(() => this.#running.delete(permit));
+  }
+
+  report(outcome: "used" | "unused", countedAt: number): void {
+    this.#reported[outcome].push(countedAt);
+    this.#sendSoon();
+  }
+
+  addTokens(tokens: number): void {
+    this.#tokens += tokens;
+    this.#sendSoon();
+  }
+
+  /** Holds back all users of the limit, because the provider has asked for a pause. */
+  hold(ms: number): void {
+    const until = this.#services.clock.now() + Math.min(ms, MAX_HOLD_MS);
+    this.#heldUntil = Math.max(this.#heldUntil ?? 0, until);
+    this.#sendSoon();
+  }
+
+  /** Resolves when the running attempts have ended, and their reports are sent. */
+  readonly untilReported = async (): Promise<void> => {
+    await Promise.all(this.#running.values().map(({ ended }) => ended));
+    await this.#sending;
+  };
+
+  get #hasReports(): boolean {
+    const { used, unused } = this.#reported;
+    return used.length + unused.length + this.#tokens > 0 || this.#heldUntil !== undefined;
+  }
+
+  /** Returns whether the request was still open. A replay may have asked anew for its step. */
+  #remove(open: OpenAsk): boolean {
+    const key = keyOf(open.ask.waiter);
+    return this.#asks.get(key) === open && this.#asks.delete(key);
+  }
+
+  #sendSoon(): void {
+    this.#sending ??= outsideCalls(() => this.#sendAll());
+  }
+
+  async #sendAll(): Promise<void> {
+    const { clock, draining } = this.#services;
+    const pauses = new Backoff(FIRST_PAUSE_MS, LAST_PAUSE_MS);
+    let failures = 0;
+    await undefined; // the requests and reports of this tick join the first batch
+    while (this.#asks.size > 0 || (this.#hasReports && failures < MAX_REPORT_FAILURES)) {
+      try {
+        await this.#sendBatch();
+        failures = 0;
+        pauses.reset();
+      } catch (error) {
+        if (draining.aborted) break; // no step of this node begins any more
+        failures++;
+        const fields = { rateLimit: this.#name, error };
+        this.#warnings.warn("unreached", "a rate limit cannot be reached", fields);
+        await sleep(clock, pauses.next(), draining).catch(() => {}); // the last try follows
+      }
+    }
+    this.#sending = undefined;
+  }
+
+  /**
+   * Sends one batch. If that fails, its tokens and its pause are sent again, since counting them
+   * twice is safe. Its permits are not: they stay counted at their latest time.
+   */
+  async #sendBatch(): Promise<void> {
+    const { clock } = this.#services;
+    const sentAt = clock.now();
+    const heldUntil = this.#heldUntil;
+    const asks = [...this.#asks.values().take(MAX_BATCH_ASKS)];
+    const batch: RateBatch = {
+      asks: asks.map(({ ask }) => ask),
+      used: this.#reported.used.splice(0),
+      unused: this.#reported.unused.splice(0),
+      tokens: this.#tokens,
+      holdMs: (heldUntil ?? sentAt) - sentAt,
+    };
+    const call = { method: "exchange", argument: batch };
+    const answers = await callLimit<RateAnswer[]>(this.#services, this.#name, call);
+    this.#tokens -= batch.tokens;
+    if (this.#heldUntil === heldUntil) this.#heldUntil = undefined;
+    for (const [index, answer] of answers.entries()) {
+      const open = asks[index] as OpenAsk; // each request has one answer
+      const given = answer.kind === "wait"
+        ? answer
+        : new RatePermit(answer, { client: this, clock, askedAt: sentAt });
+      if (this.#remove(open)) open.onAnswer(given);
+      else if (given instanceof RatePermit) given.end();
+    }
+  }
+}
+
+/** Calls a method of a limit's entity, which returns an `Answer`. */
+export function callLimit<Answer>(
+  services: ServiceHost,
+  name: string,
+  { method, argument }: { method: string; argument: unknown },
+): Promise<Answer> {
+  const target = { className: RATE_LIMIT_PREFIX + name, key: RATE_LIMIT_KEY };
+  // The caller knows the answer of its method.
+  return callEntity(services, { ...target, method, args: [argument] }) as Promise<Answer>;
+}
+
+function keyOf({ run, step }: Waiter): string {
+  return JSON.stringify([run.workflow, run.id, step]);
+}

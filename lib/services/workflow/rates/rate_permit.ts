@@ -1,0 +1,73 @@
+/**
+ * The permission for one attempt to start under a rate limit.
+ *
+ * @module
+ */
+
+import { outsideCalls } from "../../../actors/actor/current_call.ts";
+import type { Clock, Timer } from "../../../base/platform/clock.ts";
+import { PERMIT_MS, type RateGrant } from "./rate_messages.ts";
+
+/** Takes what an attempt has to tell its limit. `RateClient` implements it. */
+export interface PermitClient {
+  track(permit: RatePermit): void;
+  report(outcome: "used" | "unused", countedAt: number): void;
+  addTokens(tokens: number): void;
+  hold(ms: number): void;
+}
+
+/** Where and when a permit was asked for. `askedAt` is a time of the node's clock. */
+interface PermitOrigin {
+  readonly client: PermitClient;
+  readonly clock: Clock;
+  readonly askedAt: number;
+}
+
+/** One permit. Whoever has it calls `end`, whether an attempt has started or not. */
+export class RatePermit {
+  readonly client: PermitClient;
+  readonly #grant: RateGrant;
+  readonly #clock: Clock;
+  readonly #validUntil: number;
+  readonly #end = Promise.withResolvers<void>();
+  /** Reports the start once the request has had time to travel. It is set when the attempt starts. */
+  #timer: Timer | undefined = undefined;
+  #isReported = false;
+
+  constructor(grant: RateGrant, { client, clock, askedAt }: PermitOrigin) {
+    this.client = client;
+    this.#grant = grant;
+    this.#clock = clock;
+    this.#validUntil = askedAt + PERMIT_MS;
+  }
+
+  /** Whether an attempt that starts now is one that the window has counted. */
+  get isValid(): boolean {
+    return this.#clock.now() <= this.#validUntil;
+  }
+
+  /** Resolves after `end`. */
+  get ended(): Promise<void> {
+    return this.#end.promise;
+  }
+
+  /** Notes that the function of the attempt is called now. */
+  use(): void {
+    const report = () => this.#report("used");
+    this.#timer = outsideCalls(() => this.#clock.setTimer(report, this.#grant.travelMs));
+    this.client.track(this);
+  }
+
+  /** Notes that the attempt has ended, or that none will start. A second call is harmless. */
+  end(): void {
+    this.#timer?.cancel();
+    this.#report(this.#timer === undefined ? "unused" : "used");
+    this.#end.resolve();
+  }
+
+  #report(outcome: "used" | "unused"): void {
+    if (this.#isReported) return;
+    this.#isReported = true;
+    this.client.report(outcome, this.#grant.countedAt);
+  }
+}

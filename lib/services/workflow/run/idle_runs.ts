@@ -1,0 +1,101 @@
+/**
+ * Bounds the memory of the loaded runs that only wait: for a time, an event, a child, a slot or
+ * other code. Such a run is in memory only to avoid a replay.
+ *
+ * @module
+ */
+
+import { outsideCalls } from "../../../actors/actor/current_call.ts";
+import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
+import type { Timer } from "../../../base/platform/clock.ts";
+import type { History } from "../journal/history.ts";
+import { callRun } from "../messages/run_calls.ts";
+import type { RunEnvironment } from "../run_environment.ts";
+import { WARNINGS } from "../warnings.ts";
+import { TIMER } from "./run_fields.ts";
+
+/** The estimated memory of a loaded run and of each of its records, without their values. */
+const RUN_BYTES = 16_384;
+const RECORD_BYTES = 256;
+/**
+ * This many runs stay loaded whatever their size, so that a huge run is not replayed after each
+ * wait.
+ */
+const MIN_RUNS = 8;
+/**
+ * How long a run that waits in a long queue for a slot stays loaded. A run that has begun goes
+ * before new runs, so it may get the next slot.
+ */
+const LONG_QUEUE_MS = 1_000;
+
+/** A loaded run that has nothing to do. */
+export interface IdleRun {
+  readonly journal: { readonly history: Pick<History, "firstIndex" | "length" | "valueBytes"> };
+  readonly isInLongQueue: boolean;
+  /** Unloads the run, unless it has got work by then. */
+  evict(): void;
+}
+
+/**
+ * The idle runs of all workflows of a node. Those that have been idle longest are unloaded first.
+ */
+export class IdleRuns {
+  readonly #services: ServiceHost;
+  readonly #runs = new Map<IdleRun, { bytes: number; timer: Timer | undefined }>();
+  /** The labels of the runs that `recall` is waking. */
+  readonly #recalling = new Set<string>();
+  #bytes = 0;
+
+  constructor(services: ServiceHost) {
+    this.#services = services;
+  }
+
+  /**
+   * Adds a run or marks it as the most recently idle, and evicts the oldest runs beyond the limit.
+   */
+  add(run: IdleRun): void {
+    const { clock, limits } = this.#services;
+    const { firstIndex, length, valueBytes } = run.journal.history;
+    const bytes = RUN_BYTES + (length - firstIndex) * RECORD_BYTES + valueBytes;
+    const setTimer = () => clock.setTimer(() => this.#evict(run), LONG_QUEUE_MS);
+    this.delete(run);
+    this.#runs.set(run, { bytes, timer: run.isInLongQueue ? outsideCalls(setTimer) : undefined });
+    this.#bytes += bytes;
+    for (const oldest of this.#runs.keys()) {
+      if (this.#bytes <= limits.idleRunBytes || this.#runs.size <= MIN_RUNS) return;
+      this.#evict(oldest);
+    }
+  }
+
+  delete(run: IdleRun): void {
+    const entry = this.#runs.get(run);
+    if (entry === undefined) return;
+    entry.timer?.cancel();
+    this.#bytes -= entry.bytes;
+    this.#runs.delete(run);
+  }
+
+  /**
+   * Wakes an evicted run whose code has gone on. That run only seemed idle: it awaited a timer or
+   * I/O beside an open wait, so nothing that is stored would bring it back.
+   *
+   * The run then stays loaded as if there were no `idleRunBytes`.
+   */
+  recall({ workflow, entity, label }: RunEnvironment): void {
+    const call = { to: { workflow, id: entity.key }, method: TIMER, argument: undefined };
+    entity.warn(WARNINGS.awaitOutside);
+    this.#recalling.add(label);
+    void outsideCalls(() => callRun(this.#services, call))
+      .catch((error) => entity.warn("an unloaded run cannot be woken", { error }))
+      .finally(() => this.#recalling.delete(label));
+  }
+
+  isRecalling({ label }: RunEnvironment): boolean {
+    return this.#recalling.has(label);
+  }
+
+  #evict(run: IdleRun): void {
+    this.delete(run);
+    outsideCalls(() => run.evict());
+  }
+}

@@ -1,0 +1,141 @@
+/**
+ * The heartbeat of a run that is working, in its stored state.
+ *
+ * A lease has two uses. The run's stored timer is due when it ends, so the run continues if its
+ * node dies. And a process outside of the holder's cluster leaves the run alone until the lease
+ * ends.
+ *
+ * @module
+ */
+
+import { outsideCalls } from "../../../actors/actor/current_call.ts";
+import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
+import type { Timer } from "../../../base/platform/clock.ts";
+
+/** The shortest time between two renewals. */
+const RENEW_MS = 1_500;
+/**
+ * Each lease of a node lengthens the time between renewals, so that the node writes at most 500
+ * renewals a second.
+ */
+const RENEW_MS_PER_LEASE = 2;
+/** Renewals come early, at multiples of this time, so that many share one commit. */
+const BATCH_MS = 500;
+/** How late a renewal may be. */
+const SLACK_MS = 2_500;
+/** In this last part of a lease, other clusters avoid writes, so that the holder can renew it. */
+const RESERVED_MS = 2_000;
+export const SHORTEST_LEASE_MS: number = RENEW_MS + SLACK_MS;
+
+/** A lease as it is stored. The names of its fields are fixed. */
+export interface StoredLease {
+  readonly nodeId: string;
+  /** The wall time at which the lease ends. */
+  readonly until: number;
+  /** How many replays in a row have begun, and have not been recorded as survived. */
+  readonly replays: number;
+}
+
+/** Counts the leases that one node holds. */
+class NodeLeases {
+  count = 0;
+}
+
+/** The lease of one run, as one instance sees it. */
+export class Lease {
+  /** The lease that the next write stores. */
+  stored: StoredLease | undefined;
+  readonly #services: ServiceHost;
+  readonly #renew: () => Promise<void>;
+  /** The timer of the next renewal, while this instance holds the lease. */
+  #timer: Timer | undefined = undefined;
+
+  /** @param renew Writes the run. Never rejects. */
+  constructor(services: ServiceHost, stored: StoredLease | undefined, renew: () => Promise<void>) {
+    this.#services = services;
+    this.stored = stored;
+    this.#renew = renew;
+  }
+
+  /** Whether a process outside of this cluster holds the lease, or has died holding it just now. */
+  get isForeign(): boolean {
+    return foreignLease(this.#services, this.stored) !== "none";
+  }
+
+  /** How many replays in a row have died with their process. Read this before `hold` resets it. */
+  get deadReplays(): number {
+    const { nodeId, clock } = this.#services;
+    const { stored } = this;
+    if (stored === undefined || stored.nodeId === nodeId) return 0;
+    return stored.until <= clock.wallTime() ? stored.replays : 0;
+  }
+
+  /** Acquires the lease unless this instance holds it, and renews it from now on. */
+  hold(): void {
+    if (this.#timer !== undefined) return;
+    this.#services.service(NodeLeases).count++;
+    this.#schedule(this.#extend(0));
+  }
+
+  /** Sets how many replays count as dead, if this instance holds the lease. */
+  setReplays(replays: number): void {
+    if (this.#timer !== undefined && this.stored) this.stored = { ...this.stored, replays };
+  }
+
+  /** Stops renewing. The lease stays stored, for attempts that go on without this instance. */
+  abandon(): void {
+    if (this.#timer === undefined) return;
+    this.setReplays(0);
+    this.#services.service(NodeLeases).count--;
+    this.#timer.cancel();
+    this.#timer = undefined;
+  }
+
+  /** Stops renewing, and lets the next write remove the lease. */
+  release(): void {
+    this.abandon();
+    this.stored = undefined;
+  }
+
+  /** Moves the end of the lease forward, and returns the time until the next renewal. */
+  #extend(replays: number): number {
+    const { nodeId, clock } = this.#services;
+    const { count } = this.#services.service(NodeLeases);
+    const renewMs = Math.max(RENEW_MS, RENEW_MS_PER_LEASE * count);
+    this.stored = { nodeId, until: clock.wallTime() + renewMs + SLACK_MS, replays };
+    return renewMs;
+  }
+
+  #schedule(delayMs: number): void {
+    const onDue = async () => {
+      const timer = this.#timer;
+      const renewMs = this.#extend(this.stored?.replays ?? 0);
+      await this.#renew();
+      if (this.#timer === timer) this.#schedule(renewMs);
+    };
+    const { clock } = this.#services;
+    const batchedMs = delayMs - (clock.now() + delayMs) % BATCH_MS;
+    this.#timer = outsideCalls(() => clock.setTimer(onDue, batchedMs));
+  }
+}
+
+/**
+ * Whether a process outside of this cluster holds a lease, and whether its renewal is late.
+ *
+ * Each write by this process makes the holder load the run again. A series of such writes could
+ * keep a late holder from renewing, and the holder's running steps would count as lost.
+ */
+export function foreignLease(
+  services: ServiceHost,
+  lease: StoredLease | undefined,
+): "none" | "fresh" | "late" {
+  if (lease === undefined || isInCluster(services, lease.nodeId)) return "none";
+  const leftMs = lease.until - services.clock.wallTime();
+  if (leftMs <= 0) return "none";
+  return leftMs < RESERVED_MS ? "late" : "fresh";
+}
+
+/** Whether a node is this one, or a member of its cluster that is not known to be dead. */
+export function isInCluster(services: ServiceHost, nodeId: string): boolean {
+  return nodeId === services.nodeId || services.cluster.standing(nodeId) === "member";
+}

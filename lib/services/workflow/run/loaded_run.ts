@@ -1,0 +1,600 @@
+/**
+ * A run whose journal is in memory. `run_states.ts` lists its states.
+ *
+ * **Replayed.** Loading runs no code. The workflow is replayed when a call that changes the run, or
+ * the stored timer, resumes it and its code is `not-running`; `#shouldReplay` has the exceptions.
+ * Code that is still in memory is only woken. Code that has paused here is replayed again only by
+ * `tryAgain`, since a report of a child or an attempt would find the same mismatch.
+ *
+ * **Stored.** Every write of the journal goes through `#store`. A call stores its change in its own
+ * transaction, with `begin` or `resume`. Between calls, `write` stores the run in a turn of the
+ * entity: before a replay, when the execution is idle or lets the event loop run, after a step that
+ * once died with its process, when an attempt or the outbox has something to store, when the lease
+ * is renewed, at the end of the run, at a pause, and in a handover. The function of a step is
+ * called, and a message is sent, only after the write that records it.
+ *
+ * **Unloaded.** The first write that finds the run ended and all its messages delivered unloads it,
+ * and so does a retry. `IdleRuns` evicts an open run that only waits, also if readers keep its
+ * entity awake. Any run leaves memory with the instance of its entity: when the key moves, a write
+ * fails, the run is deleted, or the entity sleeps, which `isBusy` prevents.
+ *
+ * **Held.** Under a hold no execution begins, and no attempt. Code that is in memory goes on beside
+ * its running attempts, and is stopped once it has only steps that may not begin. The run then has
+ * no lease, and its stored timer is due, so it goes on when the hold lets timers fire again.
+ *
+ * One stored timer brings a run back. It is due with the next sleep, timeout or resent message, or
+ * when the lease of a working run ends, which happens only if the instance is gone. A queued run
+ * is also woken by the limiter's grant.
+ *
+ * @module
+ */
+
+import { outsideCalls } from "../../../actors/actor/current_call.ts";
+import type { SideWork } from "../../entity/workflow_support.ts";
+import { afterMicrotasks } from "../../../base/platform/after_microtasks.ts";
+import { inMicrotask } from "../../../base/platform/microtask.ts";
+import { cancelled, ended, givenUp, killsProcess, roundEnded } from "../errors.ts";
+import { Execution } from "../execution/execution.ts";
+import { MAX_DEAD_REPLAYS, ReplayCrashGuard } from "../execution/replay_crash_guard.ts";
+import { type Ending, endRun } from "../execution/run_end.ts";
+import { afterFirstTurn } from "../execution/turns.ts";
+import { smallDigestOf } from "../journal/digest.ts";
+import { History } from "../journal/history.ts";
+import type { Journal } from "../journal/journal.ts";
+import { RUN_VERSION_SINCE_0_3, RUN_VERSION_SINCE_0_5 } from "../journal/journal_format.ts";
+import type { StoredOutput } from "../journal/journal_records.ts";
+import type { Mismatch } from "../mismatches.ts";
+import type { RunEnvironment } from "../run_environment.ts";
+import type { RunHome } from "../run_home.ts";
+import { WARNINGS } from "../warnings.ts";
+import { type IdleRun, IdleRuns } from "./idle_runs.ts";
+import { Lease } from "./lease.ts";
+import { OpenAttempts } from "./open_attempts.ts";
+import { Pause } from "./pause.ts";
+import { Relations } from "./relations.ts";
+import { dropEarlierRounds, hasEndedForGood, type RunFields, TIMER } from "./run_fields.ts";
+import { RunOutput } from "./run_output.ts";
+import type { RunReader } from "./run_reader.ts";
+import {
+  type CodeState,
+  type InstanceState,
+  nextCodeState,
+  nextInstanceState,
+} from "./run_states.ts";
+import { argumentReader, shrinkArguments } from "./stored_arguments.ts";
+import { activityOf, isWorking, planLease, planWrite, type RunFacts } from "./write_plan.ts";
+
+/**
+ * How long steps may go on when their key moves while a node of version 0.2.0 hosts the workflow.
+ */
+const OLD_MOVE_MS = 2_000;
+/** After this many writes in a row, the event loop gets a turn. A write to memory needs none. */
+const WRITES_IN_A_ROW = 8;
+
+/** The data and the callbacks that `RunKeeper` passes to a run that it loads. */
+export interface LoadedRunOptions {
+  readonly journal: Journal;
+  readonly fields: RunFields;
+  readonly reader: RunReader;
+  /**
+   * Is called when neither a replay nor a message to the limiter is under way. The keeper then
+   * returns the run's load permit.
+   */
+  onSettled(): void;
+  /** Is called when the run is unloaded. The keeper then drops its reference to the run. */
+  onUnload(): void;
+}
+
+/**
+ * A run in memory, from the call that loads its journal until it is unloaded or its instance ends.
+ */
+export class LoadedRun implements RunHome, SideWork, IdleRun {
+  readonly env: RunEnvironment;
+  readonly journal: Journal;
+  readonly attempts: OpenAttempts;
+  readonly readArgs: RunHome["readArgs"];
+  /** The run's children, parent and slot; `undefined` while it has none of them. */
+  relations: Relations | undefined = undefined;
+  hasMatched = false;
+  readonly #options: LoadedRunOptions;
+  readonly #lease: Lease;
+  readonly #pause: Pause;
+  readonly #output: RunOutput;
+  /** Whether an eviction has interrupted this run's code. The run is then not evicted again. */
+  readonly #isRecalled: boolean;
+  #code: CodeState = { kind: "not-running" };
+  #instance: InstanceState = { kind: "active" };
+  /** The callbacks to run once the next `write` is durable. */
+  #afterWrite: (() => void)[] = [];
+  #isWriteDue = false;
+  /** Whether the next `write` unloads the run, provided that the run is idle then. */
+  #isEvictionDue = false;
+  #writes = 0;
+  /** The time of the stored timer, if this instance has set it. */
+  #wakeAt: number | undefined = undefined;
+  /** Wakes a handover that waits for the local attempts. */
+  #recheck: (() => void) | undefined = undefined;
+
+  constructor(env: RunEnvironment, options: LoadedRunOptions) {
+    const { journal, fields } = options;
+    const { lease, parent, slot } = fields.state;
+    this.#options = options;
+    this.env = env;
+    this.journal = journal;
+    journal.firstUnseen = journal.history.length;
+    this.attempts = new OpenAttempts(this, lease?.until ?? 0);
+    this.readArgs = argumentReader(env, journal.history);
+    this.#lease = new Lease(env.services, lease && { ...lease }, () => this.#renew());
+    this.#pause = new Pause(env, fields.state);
+    this.#output = new RunOutput(env, fields);
+    this.#isRecalled = env.services.service(IdleRuns).isRecalling(env);
+    if (parent || slot || journal.history.children) {
+      this.relations = new Relations(this, fields.state);
+    }
+  }
+
+  /** Whether the run keeps its entity awake. A run that only waits does not. */
+  get isBusy(): boolean {
+    return this.#handover !== undefined || isWorking(this.#facts) || this.attempts.hasLocal ||
+      this.relations?.outbox.isBusy === true;
+  }
+
+  get mayBegin(): boolean {
+    if (this.#code.kind !== "running" || this.#instance.kind !== "active") return false;
+    const { entity, services } = this.env;
+    return !entity.isHostLeaving && !services.draining.aborted && !entity.isHeld && !this.lacksSlot;
+  }
+
+  get lacksSlot(): boolean {
+    return this.relations?.slot?.mayWork === false;
+  }
+
+  get isForced(): boolean {
+    return this.#pause.stored?.isForced === true;
+  }
+
+  /** Whether the run waits for its first slot, so that none of its code has run. */
+  get awaitsFirstSlot(): boolean {
+    return this.relations?.slot?.awaitsFirstSlot === true;
+  }
+
+  get isInLongQueue(): boolean {
+    return this.relations?.slot?.isInLongQueue === true;
+  }
+
+  /**
+   * Starts the first execution of the run, unless the key has moved, the run is held, or it waits
+   * for its first slot. Stores the run in the current call.
+   */
+  begin(): void {
+    if (!this.env.entity.hasMoved && !this.env.entity.isHeld && !this.awaitsFirstSlot) {
+      const execution = new Execution(this, undefined);
+      this.#code = nextCodeState(this.#code, { kind: "begin", execution });
+    }
+    this.#storeInCall();
+  }
+
+  /**
+   * Like `begin`, but the write of the current call also takes the first attempts.
+   *
+   * This is not for a user's `start`. A program may exit as soon as that has resolved, and would
+   * use up an attempt of each first step.
+   */
+  beginWithAttempts(): void {
+    this.begin();
+    if (this.#execution !== undefined) this.env.entity.delayWrite(afterFirstTurn());
+  }
+
+  /**
+   * Wakes or replays the workflow after a call has changed the run. Stores the run in that call.
+   */
+  resume(): void {
+    if (this.#isHeldAtRest) this.#stopCode();
+    if (this.#execution !== undefined) this.#execution.wake();
+    else if (this.#shouldReplay) this.#planReplay();
+    this.#storeInCall();
+  }
+
+  /** Begins the steps that a hold has kept waiting beside a running attempt. */
+  onHoldLifted(): void {
+    if (this.#execution?.isBlocked) this.#execution.wake();
+  }
+
+  /** Resumes the run, and replays it even if its code has paused here. */
+  tryAgain(): Promise<void> | void {
+    return this.#code.kind === "paused" ? this.#replayPaused() : this.resume();
+  }
+
+  /** Tries a paused run again, and lets that replay skip the entries that do not fit. */
+  tryByForce(): Promise<void> | void {
+    this.#pause.force();
+    return this.tryAgain();
+  }
+
+  /** Resumes the run for its stored timer. The entity removes that timer, so it is set anew. */
+  onTimer(): Promise<void> | void {
+    this.#wakeAt = undefined;
+    const now = this.env.services.clock.wallTime();
+    const isEarly = this.#code.kind === "paused" && now < this.#code.nextTryAt;
+    return isEarly ? this.resume() : this.tryAgain();
+  }
+
+  pause(mismatch: Mismatch): void {
+    this.#stopCode();
+    this.#releaseSurvivor();
+    const nextTryAt = this.#pause.begin(mismatch);
+    this.#code = nextCodeState(this.#code, { kind: "pause", nextTryAt });
+    void this.write();
+  }
+
+  onMatch(): void {
+    this.hasMatched = true;
+    this.#pause.end("matched");
+  }
+
+  end(ending: Ending): void {
+    endRun(this.env, this.journal, ending);
+    this.#pause.end("run-ended");
+    this.#stopCode();
+    this.attempts.abortAll(() => ended(this.env.label));
+    void this.write();
+  }
+
+  beginRound(args: Uint8Array): void {
+    this.#stopCode();
+    this.#releaseSurvivor();
+    this.attempts.abortAll(() => roundEnded(this.env.label));
+    this.journal.beginRound(args, this.env.definition.version);
+    if (this.#shouldReplay) this.#planReplay();
+    else void this.write();
+  }
+
+  onAttemptEnd(step: string): void {
+    this.#execution?.onAttemptEnd(step);
+  }
+
+  wakeStep(step: string): void {
+    this.#execution?.wakeStep(step);
+  }
+
+  onChildEnd(step: string): void {
+    this.#execution?.onChildEnd(step);
+  }
+
+  onReplayed(): void {
+    this.#code = nextCodeState(this.#code, { kind: "survive" });
+    this.#lease.setReplays(0);
+    this.#afterWrite.push(() => this.#releaseSurvivor());
+  }
+
+  async countItems(step: string, from: number): Promise<number> {
+    let count = 0;
+    for await (const page of this.#output.pages(from, this.#output.length)) {
+      count += page.filter((event) => event.step === step).length;
+    }
+    return count;
+  }
+
+  async readOutput(from: number): Promise<StoredOutput[]> {
+    const { outputLength } = this.journal;
+    try {
+      if (this.#output.length < outputLength) await this.write();
+      return (await Array.fromAsync(this.#output.pages(from, outputLength))).flat();
+    } catch (error) {
+      if (this.#execution !== undefined) this.#fail(error);
+      return [];
+    }
+  }
+
+  writeSoon(): void {
+    if (this.#execution !== undefined) return this.#execution.wake(); // it writes when it is idle
+    if (this.#isWriteDue) return;
+    this.#isWriteDue = true;
+    const write = () => {
+      this.#isWriteDue = false;
+      void this.write();
+    };
+    inMicrotask(() => afterMicrotasks(write));
+  }
+
+  async write(): Promise<void> {
+    let callbacks: (() => void)[] = [];
+    let length = 0;
+    try {
+      await this.env.entity.turn(this.journal.history.start?.user, () => {
+        callbacks = this.#afterWrite.splice(0);
+        const handOutReceipts = this.attempts.checkpoint();
+        if (handOutReceipts !== undefined) callbacks.push(handOutReceipts);
+        if (this.#isHeldAtRest && this.#execution?.isBlocked) this.#stopCode();
+        this.#store();
+        length = this.journal.history.length;
+        if (this.#isEvictionDue) this.#unloadIfIdle();
+      });
+    } catch (error) {
+      this.#fail(error);
+      return;
+    }
+    this.#options.reader.dropDigestsBelow(length);
+    if (this.awaitsFirstSlot && this.isInLongQueue) this.env.entity.sleepIfIdle();
+    if (callbacks.length === 0) return this.#reportActivity();
+    const turn = this.#yieldAfterWrite();
+    if (turn !== undefined) await turn;
+    for (const callback of callbacks) callback();
+    this.#recheck?.();
+    this.#reportActivity();
+  }
+
+  evict(): void {
+    this.#isEvictionDue = true;
+    void this.write().then(() => this.env.entity.sleepIfIdle());
+  }
+
+  /** Hands the run over because its key moves. Attempts go on, and report to the next instance. */
+  finish(): Promise<void> | undefined {
+    this.#recheck?.();
+    if (!this.isBusy) {
+      this.stop();
+      return undefined;
+    }
+    const handover = this.#handover ?? outsideCalls(() => this.#handOver());
+    this.#instance = nextInstanceState(this.#instance, { kind: "hand-over", handover });
+    return handover;
+  }
+
+  /**
+   * Gives the run up without another write. Local attempts go on, and report to the next instance.
+   */
+  stop(): void {
+    this.#instance = nextInstanceState(this.#instance, { kind: "stop" });
+    this.#stopCode();
+    this.#releaseSurvivor();
+    this.attempts.detach();
+    this.relations?.outbox.stop();
+    this.env.services.service(IdleRuns).delete(this);
+    this.#recheck?.();
+  }
+
+  /**
+   * Drops an ended or stopped run from memory. If it still has messages, its stored timer loads it
+   * again.
+   */
+  unload(): void {
+    this.#instance = nextInstanceState(this.#instance, { kind: "unload" });
+    this.relations?.outbox.stop();
+    this.env.services.service(IdleRuns).delete(this);
+    this.#options.onUnload();
+  }
+
+  #unloadIfIdle(): void {
+    this.#isEvictionDue = false;
+    if (!this.#isIdle) return;
+    this.#execution?.watchLateCode(() => this.env.services.service(IdleRuns).recall(this.env));
+    this.stop();
+    this.unload();
+  }
+
+  /**
+   * Reports the run's activity after a write to the load permits and to `IdleRuns`, which both
+   * bound the node's memory.
+   */
+  #reportActivity(): void {
+    if (this.#instance.kind === "unloaded") return; // the keeper may have loaded the run anew
+    const isTelling = this.relations?.slot?.stored.isTold === false;
+    if (!isTelling && !("guard" in this.#code)) this.#options.onSettled();
+    const idleRuns = this.env.services.service(IdleRuns);
+    if (this.#isIdle && !this.#isRecalled) idleRuns.add(this);
+    else idleRuns.delete(this);
+  }
+
+  /**
+   * Whether the run only waits, and has no slot. Its stored timer or a call would bring it back.
+   */
+  get #isIdle(): boolean {
+    if (this.#instance.kind !== "active" || this.attempts.size > 0 || this.isBusy) return false;
+    if (this.hasMatched && this.relations?.children.isReviving) return false;
+    return this.relations?.slot?.stored.phase !== "held";
+  }
+
+  /** Resolves when the event loop has had a turn; `undefined` if it needs none yet. */
+  #yieldAfterWrite(): Promise<void> | undefined {
+    const { clock, node: { dispatcher } } = this.env.services;
+    this.#writes++;
+    if (this.#writes % WRITES_IN_A_ROW !== 0) return dispatcher.countStep();
+    return new Promise((resolve) => clock.defer(resolve));
+  }
+
+  get #facts(): RunFacts {
+    return { code: this.#code, hasAttempts: this.attempts.size > 0, end: this.journal.history.end };
+  }
+
+  get #execution(): Execution | undefined {
+    return "execution" in this.#code ? this.#code.execution : undefined;
+  }
+
+  get #handover(): Promise<void> | undefined {
+    return "handover" in this.#instance ? this.#instance.handover : undefined;
+  }
+
+  /** Whether the code is in memory under a hold, and no attempt needs it. */
+  get #isHeldAtRest(): boolean {
+    return this.#code.kind === "running" && this.attempts.size === 0 && this.env.entity.isHeld;
+  }
+
+  /** Whether `resume` replays the workflow, as opposed to only storing what the call has added. */
+  get #shouldReplay(): boolean {
+    if (this.#code.kind !== "not-running") return false;
+    if (this.journal.history.end !== undefined || this.awaitsFirstSlot) return false;
+    if (this.#instance.kind === "left" || this.env.entity.hasMoved) return false;
+    // A run stays with the process outside of this cluster that holds its lease, and a held run
+    // rests, unless an attempt has made contact with this instance.
+    return !(this.#lease.isForeign || this.env.entity.isHeld) || this.attempts.hasContact;
+  }
+
+  /** Reloads the results that the last try has dropped from memory, and resumes the run. */
+  async #replayPaused(): Promise<void> {
+    const stored = new History(this.journal.history.firstIndex);
+    try {
+      await this.#options.reader.catchUp(stored, (record) => record);
+    } catch (error) {
+      this.#fail(error); // the journal already has the change of this call
+      throw error;
+    }
+    this.journal.restoreValues(stored);
+    this.#stopCode();
+    this.resume();
+  }
+
+  /** Counts the replay as crashed before it begins. If the process survives, the count is reset. */
+  #planReplay(): void {
+    const deaths = this.#lease.deadReplays;
+    if (deaths >= MAX_DEAD_REPLAYS) {
+      return this.end({ outcome: { error: killsProcess(this.env.label, deaths) } });
+    }
+    const guard = new ReplayCrashGuard(this.env.services, deaths);
+    this.#code = nextCodeState(this.#code, { kind: "plan-replay", guard });
+    this.#lease.hold();
+    this.#lease.setReplays(deaths);
+    this.attempts.expire();
+    guard.awaitTurn(() => {
+      this.#lease.setReplays(deaths + 1);
+      this.#afterWrite.push(() => this.#replay());
+      this.writeSoon();
+    });
+  }
+
+  #replay(): void {
+    if (this.#code.kind !== "awaiting-replay") return; // the code was stopped during the write
+    const execution = new Execution(this, this.#code.guard);
+    this.#code = nextCodeState(this.#code, { kind: "replay", execution });
+  }
+
+  #stopCode(): void {
+    this.#execution?.stop();
+    if ("guard" in this.#code) this.#code.guard.end();
+    this.#code = nextCodeState(this.#code, { kind: "stop" });
+    this.#lease.abandon();
+  }
+
+  /** Lets the next suspect of this node begin, if the replay of this run has held it back. */
+  #releaseSurvivor(): void {
+    if ("survivor" in this.#code) this.#code.survivor?.end();
+  }
+
+  /** Writes the renewed lease, after the checks that a working run needs from time to time. */
+  #renew(): Promise<void> {
+    this.attempts.expire();
+    this.env.entity.breakCycles(this.#options.reader.streams, this.attempts.envelopes);
+    if (this.#execution?.awaitsOutside) {
+      if (this.journal.history.cancel !== "asked") this.env.entity.warn(WARNINGS.awaitOutside);
+      else this.end({ outcome: { error: cancelled(this.env.label) } });
+    }
+    return this.write();
+  }
+
+  /**
+   * Stops the code and writes a last time. Without a host of 0.2.0, the instance is `left` at once.
+   */
+  async #handOver(): Promise<void> {
+    const { attempts } = this;
+    const { entity, services: { clock } } = this.env;
+    const interrupt = () => attempts.interruptLocal(givenUp(this.env.label));
+    const isOldMove = entity.hasOlderHosts && !entity.isHostLeaving;
+    const timer = isOldMove ? clock.setTimer(interrupt, OLD_MOVE_MS) : undefined;
+    // The attempts could not report to a node of version 0.2.0.
+    while (attempts.hasLocal && entity.hasOlderHosts) {
+      await new Promise<void>((resolve) => {
+        this.#recheck = resolve;
+      });
+    }
+    timer?.cancel();
+    this.#instance = nextInstanceState(this.#instance, { kind: "stop" });
+    this.#stopCode();
+    await this.write();
+    this.stop();
+    this.#instance = nextInstanceState(this.#instance, { kind: "handed-over" });
+  }
+
+  /**
+   * Stores the run in a call. A failure ends the instance, since the journal in memory cannot be
+   * rolled back.
+   */
+  #storeInCall(): void {
+    try {
+      this.#store();
+    } catch (error) {
+      this.#fail(error);
+      throw error;
+    }
+    this.#reportActivity();
+  }
+
+  /**
+   * Adds the new records, output and state to the write of the entity's current turn, as
+   * `write_plan.ts` decides.
+   */
+  #store(): void {
+    if (this.#instance.kind === "unloaded") return;
+    const { state, journal: records } = this.#options.fields;
+    const { journal } = this;
+    for (const record of journal.records.splice(0)) records.push(record);
+    dropEarlierRounds(this.#options.fields, journal.history);
+    for (const event of journal.output.splice(0)) this.#output.push(event);
+    // Version 0.2.0 would treat forgotten steps as done.
+    if (journal.history.generations.size > 0) this.env.entity.raiseVersion(RUN_VERSION_SINCE_0_3);
+    if (journal.hasNewFormat) this.env.entity.raiseVersion(RUN_VERSION_SINCE_0_5);
+    const facts = this.#facts;
+    const leaseAction = planLease(facts, this.#lease);
+    if (leaseAction === "hold") this.#lease.hold();
+    if (leaseAction === "release") this.#lease.release();
+    if (state.lease !== this.#lease.stored) state.lease = this.#lease.stored;
+    if (journal.history.children !== undefined) this.relations ??= new Relations(this, state);
+    const resendAt = this.relations?.store(state, activityOf(facts)) ?? Infinity;
+    const plan = planWrite(facts, {
+      now: this.env.services.clock.wallTime(),
+      leaseUntil: this.#lease.stored?.until,
+      isPaused: this.#pause.stored !== undefined,
+      isQueued: state.slot?.phase === "queued",
+      awaitsFirstSlot: this.awaitsFirstSlot,
+      resendAt,
+      keepMs: this.env.definition.keepMs,
+    });
+    state.state = plan.state;
+    this.#pause.store(state);
+    this.#storeDigest();
+    if (state.endedAt !== facts.end?.at) {
+      state.endedAt = facts.end?.at;
+      if (hasEndedForGood(state)) this.#shrink();
+    }
+    if (plan.wakeAt !== this.#wakeAt) this.env.entity.setTimer(TIMER, plan.wakeAt);
+    this.#wakeAt = plan.wakeAt;
+    if (plan.shouldUnload) this.unload();
+  }
+
+  /** Drops what only a replay would need, and packs the output. */
+  #shrink(): void {
+    shrinkArguments(this.env, this.journal.history, this.#options.fields);
+    this.#output.pack();
+  }
+
+  /**
+   * Puts the journal's digest into the summary of a run at rest. A run with a lease keeps it in
+   * memory. Each change of the summary is encoded and wakes the run's readers, and a write would
+   * interrupt another replica that holds the lease.
+   */
+  #storeDigest(): void {
+    const { fields: { state }, reader } = this.#options;
+    const { history } = this.journal;
+    if (this.#lease.stored !== undefined) {
+      const digest = smallDigestOf(history);
+      if (digest !== undefined) reader.addDigest(digest);
+    } else if (state.digest?.length !== history.length) state.digest = smallDigestOf(history);
+  }
+
+  /** Ends the instance after a failed write. The next instance loads what is stored. */
+  #fail(error: unknown): void {
+    this.stop();
+    if (!this.env.entity.canStore) return; // the entity has logged why
+    this.env.entity.warn("a run cannot be stored", { error });
+    this.env.entity.fail();
+  }
+}

@@ -1,0 +1,88 @@
+/**
+ * The stored output of a loaded run.
+ *
+ * A streamed answer is stored as many small events, which take several times its text. So the write
+ * that ends a chat's run for good replaces them by one compressed item at the index of the last
+ * event. The list keeps its length, and readers get the same events at the same indexes as before.
+ *
+ * @module
+ */
+
+import { gunzip, gzip } from "../../../base/platform/gzip.ts";
+import type { StoredOutput } from "../journal/journal_records.ts";
+import type { RunEnvironment } from "../run_environment.ts";
+import type { RunFields } from "./run_fields.ts";
+import { hasArgumentRules } from "./stored_arguments.ts";
+
+/** A larger output is not packed, so that a run neither holds nor compresses much. */
+const MAX_PACKED_BYTES = 512 * 1_024;
+/** What an event takes besides its value, roughly. */
+const EVENT_BYTES = 64;
+/** The format of journals from which on hosts can read a packed output. */
+const PACKING_FORMAT = 3;
+
+/** Adds to the output of one run, reads it, and packs it. */
+export class RunOutput {
+  readonly #env: RunEnvironment;
+  readonly #list: RunFields["emitted"];
+  /**
+   * The events by their index, so that packing costs no read; `undefined` if the output will not be
+   * packed. After a replay, the earlier events arrive here when the workflow reads its answer.
+   */
+  #known: Map<number, StoredOutput> | undefined;
+  #knownBytes = 0;
+
+  constructor(env: RunEnvironment, { emitted }: RunFields) {
+    this.#env = env;
+    this.#list = emitted;
+    this.#known = hasArgumentRules(env) ? new Map() : undefined;
+  }
+
+  /** How many events have been added. */
+  get length(): number {
+    return this.#list.length;
+  }
+
+  /** In a turn: adds an event. */
+  push(event: StoredOutput): void {
+    this.#remember(this.#list.length, event);
+    this.#list.push(event);
+  }
+
+  /** Reads a range of the events, in pages of a bounded size. */
+  async *pages(from: number, to: number): AsyncIterable<StoredOutput[]> {
+    let index = from;
+    for await (const page of this.#env.entity.pages(this.#list, from, to)) {
+      const events = page.filter((item) => item.kind !== "packed"); // the run has ended meanwhile
+      for (const event of events) this.#remember(index++, event);
+      yield events;
+    }
+  }
+
+  /** In a turn: packs the output, if all of it is known and every host can read the result. */
+  pack(): void {
+    const { entity } = this.#env;
+    const { length } = this.#list;
+    const known = this.#known;
+    this.#known = undefined;
+    if (length === 0 || known?.size !== length) return;
+    if (entity.commonJournalFormat < PACKING_FORMAT) return;
+    const events = Array.from({ length }, (_, index) => known.get(index));
+    const value = gzip(entity.codec.encode(events));
+    if (value.length + EVENT_BYTES > (entity.maxItemBytes ?? Infinity)) return;
+    this.#list.set(length - 1, { kind: "packed", value });
+    this.#list.deleteBefore(length - 1);
+  }
+
+  #remember(index: number, event: StoredOutput): void {
+    if (this.#known === undefined || this.#known.has(index)) return;
+    this.#known.set(index, event);
+    this.#knownBytes += EVENT_BYTES + (event.kind === "item" ? event.value.length : 0);
+    if (this.#knownBytes > MAX_PACKED_BYTES) this.#known = undefined;
+  }
+}
+
+/** Returns the events of a packed output, from the index 0 on. */
+export function unpack({ entity }: RunEnvironment, value: Uint8Array): StoredOutput[] {
+  return entity.codec.decode(gunzip(value)) as StoredOutput[]; // `pack` wrote it
+}

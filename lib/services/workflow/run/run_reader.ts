@@ -1,0 +1,228 @@
+/**
+ * Answers `status`, `output` and `result` from what is stored. Reading never loads or replays a
+ * run.
+ *
+ * @module
+ */
+
+import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
+import { currentEnvelope } from "../../../actors/actor/current_call.ts";
+import { childKey } from "../children/child_commands.ts";
+import type { Outcome } from "../execution/run_end.ts";
+import { type Digest, digestOf } from "../journal/digest.ts";
+import { withStacks } from "../journal/error_stacks.ts";
+import { type Entry, History } from "../journal/history.ts";
+import {
+  type JournalRecord,
+  type StoredOutput,
+  withoutValues,
+} from "../journal/journal_records.ts";
+import type { RunEnvironment } from "../run_environment.ts";
+import type { OutputEvent, RunStatus, StepStatus } from "../workflow_types.ts";
+import { type DetailQuery, detailsOf, outlineOf, type RunDetails, sizeOf } from "./inspection.ts";
+import {
+  checkStarted,
+  firstIndexOf,
+  hasEnded,
+  pauseOf,
+  type RunFields,
+  type RunSummary,
+} from "./run_fields.ts";
+import { unpack } from "./run_output.ts";
+import { obstacleToRetryFrom } from "./run_retries.ts";
+import { withValues } from "./status_values.ts";
+
+/**
+ * How often `status` reads a run whose round ends during the read. The last read may lack steps and
+ * values, so that a run of very short rounds still gets an answer.
+ */
+const MAX_READS = 4;
+
+/** The part of a round that `status` has read so far. */
+interface ReadRound {
+  /** The history, without values. */
+  readonly history: History;
+  /** The size of the value in each of its records. */
+  readonly sizes: number[];
+}
+
+/** What a status says about a run as a whole. */
+interface StoredFacts {
+  readonly summary: RunSummary;
+  readonly outputLength: number;
+  readonly digest: Digest;
+  readonly end: History["end"];
+}
+
+/** Reads the stored fields of one run, and changes none. */
+export class RunReader {
+  readonly env: RunEnvironment;
+  /** The calls of `output` and `result` that are open. */
+  readonly streams: Set<Envelope> = new Set();
+  readonly #fields: RunFields;
+  #stored: ReadRound | undefined = undefined;
+  /** The digests of a run that works here, from that of the stored journal to the newest. */
+  readonly #digests: Digest[] = [];
+
+  constructor(env: RunEnvironment, fields: RunFields) {
+    this.env = env;
+    this.#fields = fields;
+  }
+
+  async status(
+    lastSteps: number | undefined,
+    detail?: "values" | "outline",
+    query?: DetailQuery,
+  ): Promise<RunStatus | RunDetails> {
+    for (let reads = 1;; reads++) {
+      const firstIndex = firstIndexOf(this.#fields.state);
+      const status = await this.#readStatus(lastSteps, detail, query);
+      if (firstIndex === firstIndexOf(this.#fields.state) || reads === MAX_READS) return status;
+    }
+  }
+
+  async #readStatus(
+    lastSteps: number | undefined,
+    detail: "values" | "outline" | undefined,
+    query: DetailQuery | undefined,
+  ): Promise<RunStatus | RunDetails> {
+    // The summary and the lengths are read before any await, so they belong to one write.
+    const { state: summary, journal, emitted } = this.#fields;
+    const stored = { summary, outputLength: emitted.length };
+    const digest = lastSteps === 0 && detail === undefined ? this.#storedDigest() : undefined;
+    if (digest !== undefined) {
+      const hasError = summary.state === "failed" || summary.state === "cancelled";
+      const last = hasError ? await journal.at(digest.length - 1) : undefined;
+      return statusOf({ ...stored, digest, end: last?.kind === "end" ? last : undefined }, []);
+    }
+    const firstIndex = firstIndexOf(summary);
+    if (this.#stored?.history.firstIndex !== firstIndex) {
+      this.#stored = { history: new History(firstIndex), sizes: [] };
+    }
+    const { history, sizes } = this.#stored;
+    await this.catchUp(history, (record) => {
+      sizes.push(sizeOf(record));
+      return withoutValues(record);
+    });
+    const source = { journal, values: this.env.values };
+    if (query !== undefined) {
+      const retries = query.retries === true && !obstacleToRetryFrom(this.env, summary);
+      return await detailsOf({ ...query, retries }, history, source);
+    }
+    const entries = [...history.entries.values()];
+    const shown = entries.slice(Math.max(0, entries.length - (lastSteps ?? Infinity)));
+    const steps = shown.map((entry) => this.#describe(history, entry));
+    const status = statusOf({ ...stored, digest: digestOf(history), end: history.end }, steps);
+    if (detail === "outline") return outlineOf(status, history, sizes);
+    return detail === "values" ? await withValues(status, history, source) : status;
+  }
+
+  async *output(from: number): AsyncGenerator<OutputEvent> {
+    let index = from;
+    for await (const event of this.#follow("read the output of", from)) {
+      const { step } = event;
+      if (event.kind === "retry") yield { kind: "retry", index, step };
+      else if (event.kind === "child") {
+        yield { ...event, index, id: childKey(this.env.entity.key, step) };
+      } else yield { kind: "item", index, step, value: this.env.values.decode(event.value) };
+      index++;
+    }
+  }
+
+  async result(): Promise<Outcome> {
+    for (;;) {
+      await this.#follow("await", Infinity).next();
+      const last = await this.#fields.journal.at(-1);
+      if (last?.kind !== "end") continue; // a retry has reopened the run meanwhile
+      if (last.error === undefined) return { value: this.env.values.decode(last.value) };
+      const { bytes, fields, stacks } = last.error;
+      // The frames are part of the error, so a link sends them only under `sendStacks`.
+      return { error: withStacks(this.env.values.decode(bytes), stacks), fields };
+    }
+  }
+
+  /** Keeps the digest of a write that does not store it. */
+  addDigest(digest: Digest): void {
+    if (this.#digests.at(-1)?.length !== digest.length) this.#digests.push(digest);
+  }
+
+  /** Drops the digests that are out of date once a journal of this length is stored. */
+  dropDigestsBelow(length: number): void {
+    while ((this.#digests[0]?.length ?? length) < length) this.#digests.shift();
+  }
+
+  /**
+   * Applies the stored records that a history lacks, and stops if a new round deletes them. Several
+   * callers may do so at once.
+   */
+  async catchUp(
+    history: History,
+    convert: (record: JournalRecord) => JournalRecord,
+  ): Promise<void> {
+    const { journal } = this.#fields;
+    let from = history.length;
+    for await (const page of this.env.entity.pages(journal, from, journal.length)) {
+      if (firstIndexOf(this.#fields.state) !== history.firstIndex) return;
+      for (const record of page.slice(history.length - from)) history.apply(convert(record));
+      from += page.length;
+    }
+  }
+
+  /** The digest of the stored journal; `undefined` if only the journal itself can tell. */
+  #storedDigest(): Digest | undefined {
+    const { state, journal: { length } } = this.#fields;
+    return [state.digest, ...this.#digests].find((digest) => digest?.length === length);
+  }
+
+  #describe(history: History, entry: Entry): StepStatus {
+    const status = history.describe(entry);
+    const child = entry.kind === "child" ? history.children?.get(entry.step) : undefined;
+    if (child === undefined) return status;
+    return { ...status, workflow: child.workflow, id: childKey(this.env.entity.key, entry.step) };
+  }
+
+  /** Yields the stored output from an index on, until the run has ended. */
+  async *#follow(verb: string, from: number): AsyncGenerator<StoredOutput> {
+    const fields = this.#fields;
+    checkStarted(fields.state, { verb, label: this.env.label });
+    const { entity } = this.env;
+    const reader = currentEnvelope() as Envelope; // a stream of the entity runs
+    this.streams.add(reader);
+    try {
+      let next = from;
+      const isComplete = () => hasEnded(fields.state);
+      for await (const item of entity.followUntil(fields.emitted, from, isComplete)) {
+        const events = item.kind === "packed" ? unpack(this.env, item.value).slice(next) : [item];
+        next += events.length;
+        for (const event of events) yield event;
+      }
+    } finally {
+      this.streams.delete(reader);
+    }
+  }
+}
+
+function statusOf(
+  { summary, outputLength, digest, end }: StoredFacts,
+  steps: StepStatus[],
+): RunStatus {
+  const { state, startedAt, endedAt, parent, round } = summary;
+  const { waitingFor = [], untaken, cancelledAt } = digest;
+  const paused = pauseOf(summary);
+  return {
+    state,
+    steps,
+    stepCount: digest.steps,
+    waitingFor: [...waitingFor],
+    ...(untaken !== undefined && { untaken: [...untaken] }),
+    outputLength,
+    ...(round !== undefined && { round: round.number }),
+    ...(paused !== undefined && { paused }),
+    ...(parent !== undefined && { parent }),
+    ...(startedAt !== undefined && { startedAt }),
+    ...(cancelledAt !== undefined && { cancelledAt }),
+    ...(endedAt !== undefined && { endedAt }),
+    ...(end?.culprit !== undefined && { failedStep: end.culprit }),
+    ...(end?.error && { error: end.error.message }),
+  };
+}

@@ -1,0 +1,185 @@
+/**
+ * The operations on a run that `durable` and `chat` need beyond the public `WorkflowContext`.
+ *
+ * The AI SDK catches the errors of tools and hands them to the model, so a throw cannot stop its
+ * loop.
+ *
+ * @module
+ */
+
+import type { EntityKey } from "../../actors/actor/entity_context.ts";
+import type { ServiceHost } from "../../actors/system/services/service_host.ts";
+import { type Clock, systemClock, type Timer } from "../../base/platform/clock.ts";
+import type { LogFields } from "../../base/platform/logger.ts";
+import type { StepOptions, WorkflowContext } from "./workflow_types.ts";
+
+/** The key of the control in a context. A bundler may give `durable` another copy of this file. */
+export const CONTROL: unique symbol = Symbol.for("pulsing.runControl");
+
+/**
+ * The key of a step option that marks a step as only saving a draft or a result. Such a step undoes
+ * nothing, so it prevents no retry.
+ */
+export const SAVES: unique symbol = Symbol.for("pulsing.saves");
+
+/**
+ * The kind of data that a step saves. A `"draft"` is the partial result after a failure or a
+ * cancel. A retry forgets the step that saved a draft, so that the step runs again.
+ */
+export type Saved = "draft" | "result";
+
+/** The key of the step option that holds a {@link StepWatcher}. */
+export const WATCHER: unique symbol = Symbol.for("pulsing.stepWatcher");
+
+/** Callbacks through which the workflow's code observes one step. */
+export interface StepWatcher {
+  /** Is called with the step's id, such as `"model#1"`, when the workflow asks for the step. */
+  onAsked(step: string): void;
+  /**
+   * Is called if a cancel ends the step after it has emitted, a turn before `run.signal` aborts.
+   */
+  beforeCancel(): void;
+}
+
+/** A value that a step has emitted. */
+export interface EmittedItem {
+  readonly step: string;
+  readonly value: unknown;
+}
+
+/**
+ * The key of a step option that makes the run keep its slot in short pauses, as with `retryForMs`.
+ */
+export const KEEPS_SLOT: unique symbol = Symbol.for("pulsing.keepsSlot");
+
+/** The key of the step option with the {@link Callee}, which is recorded for the live page. */
+export const CALLS: unique symbol = Symbol.for("pulsing.calls");
+
+/** The model or the tool that a step calls. */
+export type Callee =
+  | {
+    readonly kind: "model";
+    readonly model: string;
+    readonly provider: string;
+    /** Finds the SDK's `usage` in the result of the step. */
+    usageOf(result: unknown): unknown;
+    /** The `Retry-After` of a 429 in milliseconds; `undefined` for any other error. */
+    holdMsOf(error: unknown): number | undefined;
+  }
+  | { readonly kind: "tool"; readInput(): unknown };
+
+/** The options of a step, including those that only `lib/ai` sets. */
+export interface InternalStepOptions extends StepOptions {
+  readonly [SAVES]?: Saved | undefined;
+  readonly [WATCHER]?: StepWatcher | undefined;
+  readonly [KEEPS_SLOT]?: true;
+  readonly [CALLS]?: Callee | undefined;
+}
+
+/** The key under which a workflow's function has its {@link ArgumentRules}. */
+export const ARGUMENT_RULES: unique symbol = Symbol.for("pulsing.argumentRules");
+
+/** Lets a workflow store less than the arguments that its function gets. */
+export interface ArgumentRules<Args extends unknown[] = unknown[]> {
+  /**
+   * Adds what is stored elsewhere, before each execution but those of `checkReplay`. It has to
+   * outlast outages until the signal aborts or the node shuts down.
+   */
+  complete(
+    stored: Args,
+    run: { readonly id: EntityKey; readonly services: ServiceHost; readonly signal: AbortSignal },
+  ): Promise<{ readonly args: Args; readonly addedBytes: number }>;
+  /** Returns what a run keeps of its arguments once nothing can replay it. */
+  keptAtEnd(stored: Args): Args;
+}
+
+/** A timeout that has fired in an earlier execution. */
+export interface RecordedTimeout {
+  readonly reason: unknown;
+  /** Rejects when the replay reaches the place of the timeout. */
+  readonly fired: Promise<never>;
+}
+
+/** The journal entry for a timeout that ends a loop of the SDK. */
+export interface TimeoutPlace {
+  readonly recorded?: RecordedTimeout;
+  record(reason: unknown): void;
+  /** Marks the end of the loop, so that later steps do not count as part of it. */
+  onLoopEnd(): void;
+}
+
+/** Stops a run in ways that its code cannot catch, and paces its output. Each execution has one. */
+export interface RunControl {
+  /**
+   * Pauses the run, because the code does not fit the result of the step that has just settled.
+   *
+   * @param why Completes `step "model#1" …`.
+   * @returns Never resolves, unless a forced retry has overridden the refusal for that step.
+   */
+  refuseResult(why: string, advice: string): Promise<void>;
+  /**
+   * Lets a retry repeat the step that has just settled, if the workflow throws because of its result.
+   *
+   * @param fitOf Says how well an error or one of its causes fits that result; 0 if not at all. The
+   * step with the best fit is blamed, or the last of those.
+   */
+  suspectResult(fitOf: (error: unknown) => number): void;
+  /** Ends the run with an error. Never resolves. */
+  fail(error: Error): Promise<never>;
+  /**
+   * Returns the steps whose ends the workflow has reached, and whose output `takeOutput` has not
+   * returned yet.
+   */
+  stepsWithOutput(): string[];
+  /**
+   * Removes and returns the items of some of the `stepsWithOutput`. No entry settles meanwhile, so
+   * all replays agree.
+   */
+  takeOutput(steps: readonly string[]): Promise<EmittedItem[]>;
+  /**
+   * Whether a signal has ended a step or a wait with this error, now or in an earlier execution.
+   */
+  isAbortReason(error: unknown): boolean;
+  warn(message: string, fields?: LogFields): void;
+  /**
+   * Calls back at the next tick at which the steps of this node emit their buffered output. The
+   * timer outlives the execution.
+   */
+  onNextTick(callback: () => void): Timer;
+  readonly clock: Clock;
+  /** Identifies the running code, in any run. Each execution and each attempt has its own value. */
+  readonly currentCall: () => object | undefined;
+  /** The result of {@link currentCall} within this execution's own code. */
+  readonly ownCall?: object;
+  /**
+   * Whether the result that the workflow has received last is replayed: it was stored before the
+   * run was loaded, or an earlier execution has received it.
+   */
+  isReplaying(): boolean;
+  /** Calls back when the workflow's function is abandoned or has ended. */
+  onStop(callback: () => void): void;
+  /** The journal's entry for a timeout that follows the step that has just settled. */
+  timeoutAfterResult(): TimeoutPlace;
+}
+
+/** The control of a context that a test has written by hand. It has no run to stop. */
+const WITHOUT_RUN: RunControl = {
+  refuseResult: () => Promise.resolve(),
+  suspectResult: () => {},
+  fail: (error) => Promise.reject(error),
+  stepsWithOutput: () => [],
+  takeOutput: () => Promise.resolve([]),
+  isAbortReason: () => false,
+  warn: () => {},
+  onNextTick: (callback) => systemClock.setTimer(callback, 0),
+  clock: systemClock,
+  currentCall: () => undefined,
+  isReplaying: () => false,
+  onStop: () => {},
+  timeoutAfterResult: () => ({ record: () => {}, onLoopEnd: () => {} }),
+};
+
+/** Returns the control behind the first argument of a workflow. */
+export function controlOf(run: WorkflowContext): RunControl {
+  return Reflect.get(run, CONTROL) ?? WITHOUT_RUN;
+}

@@ -1,0 +1,263 @@
+/**
+ * Checks the options of steps, sleeps and waits, and decides what follows a failed attempt.
+ *
+ * @module
+ */
+
+import { isPulsingError } from "../../base/errors.ts";
+import {
+  abortSignal,
+  anything,
+  boolean,
+  check,
+  checkOption,
+  duration,
+  isObject,
+  isText,
+  list,
+  type OptionTable,
+  range,
+  readOptionBag,
+  withDefault,
+} from "../../base/options.ts";
+import { propertiesOf } from "../../base/properties.ts";
+import {
+  ATTEMPTS,
+  type BackoffRange,
+  backoffRangeOf,
+  DELAY,
+  MAX_DELAY_MS,
+  RETRY_OPTIONS,
+  retryDelay,
+} from "../hosting/retry_policy.ts";
+import { finalErrors } from "./errors.ts";
+import { IS_RATE_LIMIT } from "./rates/rate_messages.ts";
+import {
+  type Callee,
+  CALLS,
+  type InternalStepOptions,
+  KEEPS_SLOT,
+  type Saved,
+  SAVES,
+  type StepWatcher,
+  WATCHER,
+} from "./run_control.ts";
+import type { SleepOptions, StepContext, StepOptions, WaitForOptions } from "./workflow_types.ts";
+
+/**
+ * The longest pause in which a run may keep its slot, and the longest backoff under `retryForMs`.
+ */
+export const SHORT_PAUSE_MS = 60_000;
+
+const TIME = range("a Date, or milliseconds from 0 on", (ms) => ms >= 0 && ms <= 8.64e15);
+
+/** The most names in the list of one wait. Each record of the wait has them all in its id. */
+const MAX_WAIT_NAMES = 100;
+
+/** The most characters in a key. Each record of its step has the key. */
+const MAX_KEY_LENGTH = 1_024;
+const KEY = check<string>(
+  `a well-formed text of up to ${MAX_KEY_LENGTH} characters`,
+  (key) => isText(key) && key.length <= MAX_KEY_LENGTH && key.isWellFormed(),
+);
+
+const FORMS = {
+  step: "run.step(name, () => work())",
+  sleep: "run.sleep(name, { afterMs })",
+  wait: "run.waitFor(name)",
+  child: "run.child(name, workflow, { args })",
+};
+
+const STEP = {
+  attempts: ATTEMPTS,
+  key: anything, // see `checkKey`
+  retryForMs: duration,
+  rateLimit: check("what rateLimit() returns", (one) => isObject(one) && IS_RATE_LIMIT in one),
+  ...RETRY_OPTIONS,
+  cancellable: withDefault(boolean, true),
+  signal: abortSignal,
+} satisfies OptionTable<StepOptions>;
+const SLEEP = { afterMs: DELAY, at: anything, signal: abortSignal } satisfies OptionTable<
+  SleepOptions
+>;
+const WAIT = {
+  timeoutMs: withDefault(duration, Infinity),
+  signal: abortSignal,
+} satisfies OptionTable<WaitForOptions>;
+const CHILD = { key: anything, args: withDefault(list, []), ...WAIT };
+
+/** The options of a step, with their defaults. */
+export interface CheckedStepOptions
+  extends
+    Required<Omit<StepOptions, "key" | "retryAfter" | "retryForMs" | "rateLimit" | "signal">> {
+  readonly signal: AbortSignal | undefined;
+  readonly retryAfter: StepOptions["retryAfter"];
+  readonly retryForMs: number | undefined;
+  /** The name of the step's rate limit. */
+  readonly rateLimit: string | undefined;
+  /**
+   * Whether the run keeps its slot in short pauses, so that a queued run does not start and fail in
+   * the same outage.
+   */
+  readonly keepsSlot: boolean;
+  readonly saves: Saved | undefined;
+  readonly watcher: StepWatcher | undefined;
+  readonly callee: Callee | undefined;
+}
+
+/** An attempt that has thrown. */
+export interface StepFailure {
+  readonly error: unknown;
+  readonly step: StepContext;
+  /** The time since the step's first failure. */
+  readonly failingForMs: number;
+  /** A random number from 0 to 1: steps that failed together should not return together. */
+  readonly chance: number;
+}
+
+/** The checked options of a sleep or a wait. */
+export interface CheckedWaitOptions {
+  readonly dueAt: number;
+  /** The events of a wait that was given a list. */
+  readonly names?: readonly string[];
+  readonly signal: AbortSignal | undefined;
+}
+
+/** The checked options of a child. */
+export interface CheckedChildOptions {
+  readonly workflow: string;
+  readonly args: readonly unknown[];
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal | undefined;
+}
+
+/** Returns the name of an entry, or throws a `TypeError` if it is missing. */
+export function checkName(kind: keyof typeof FORMS, name: unknown): string {
+  if (typeof name === "string" && name !== "") return name;
+  throw new TypeError(`Cannot begin a ${kind} without a name: call ${FORMS[kind]}`);
+}
+
+/** Returns the option `key` of a step or a child. Throws a `TypeError` if it is no valid key. */
+export function checkKey(kind: keyof typeof FORMS, name: string, key: unknown): string | undefined {
+  return key === undefined ? undefined : checkOption(`${kind} "${name}"`, "key", key, KEY);
+}
+
+/** Checks the function and the options of a step. Throws a `TypeError` or `RangeError`. */
+export function checkStepOptions(
+  name: string,
+  body: unknown,
+  options: InternalStepOptions | undefined,
+): CheckedStepOptions {
+  const what = `step "${name}"`;
+  if (typeof body !== "function") {
+    throw new TypeError(`Cannot begin ${what}: expected a function, as in ${FORMS.step}`);
+  }
+  const read = readOptionBag(what, options, STEP);
+  const { attempts, timeoutMs, retryAfter, retryForMs, cancellable, signal } = read;
+  const backoff = stepBackoffOf(what, read);
+  const keepsSlot = retryForMs !== undefined || options?.[KEEPS_SLOT] === true;
+  return {
+    attempts,
+    timeoutMs,
+    retryAfter,
+    retryForMs,
+    rateLimit: read.rateLimit?.name,
+    cancellable,
+    signal,
+    keepsSlot,
+    saves: options?.[SAVES],
+    watcher: options?.[WATCHER],
+    callee: options?.[CALLS],
+    ...backoff,
+  };
+}
+
+/** The shortest and the longest pause of a step, with their defaults. */
+export function stepBackoffOf(what: string, given: StepOptions): BackoffRange {
+  return backoffRangeOf(what, given, given.retryForMs === undefined ? undefined : SHORT_PAUSE_MS);
+}
+
+/** Checks that a sleep has exactly one valid time. Throws a `TypeError` or `RangeError`. */
+export function checkSleepOptions(
+  name: string,
+  options: SleepOptions,
+  now: number,
+): CheckedWaitOptions {
+  const what = `sleep "${name}"`;
+  const { afterMs, at, signal } = readOptionBag(what, options, SLEEP);
+  if ((afterMs === undefined) === (at === undefined)) {
+    throw new TypeError(`Cannot begin ${what}: expected either { afterMs } or { at }`);
+  }
+  if (typeof at === "string") checkOption(what, "at", at, TIME); // quotes the text, not NaN
+  const time = afterMs === undefined ? Number(at) : now + Math.max(0, afterMs);
+  return { dueAt: checkOption(what, "at", time, TIME), signal };
+}
+
+/** Checks the options of a wait. Throws a `TypeError` or `RangeError`. */
+export function checkWaitOptions(
+  name: string,
+  options: WaitForOptions | undefined,
+  now: number,
+): CheckedWaitOptions {
+  const { timeoutMs, signal } = readOptionBag(`wait "${name}"`, options, WAIT);
+  return { dueAt: timeoutMs > MAX_DELAY_MS ? Infinity : now + timeoutMs, signal };
+}
+
+/**
+ * The name of a wait with a list, such as `"approve|reject"`. It is sorted, so that the order of the
+ * list may change between replays. {@link checkWaitNames} refuses a list that is not valid.
+ */
+export function nameOfList(names: readonly unknown[]): string {
+  return [...new Set(names.filter(isText))].sort().join("|");
+}
+
+/** Checks the list of a wait, and drops repeated names. Throws a `TypeError` or `RangeError`. */
+export function checkWaitNames(given: readonly unknown[]): string[] {
+  const names = [...new Set(given)].map((name) => checkName("wait", name));
+  if (names.length <= MAX_WAIT_NAMES) return names;
+  throw new RangeError(
+    `Cannot wait for ${names.length} events: a list has at most ${MAX_WAIT_NAMES} names, use one ` +
+      "name and put the rest into the value",
+  );
+}
+
+/** Checks the workflow and the options of a child. Throws a `TypeError` or `RangeError`. */
+export function checkChildOptions(
+  name: string,
+  given: unknown,
+  options: Partial<Omit<CheckedChildOptions, "workflow">> | undefined,
+): CheckedChildOptions {
+  const what = `child "${name}"`;
+  const { name: workflow, at } = propertiesOf(given);
+  if (typeof given !== "object" || typeof workflow !== "string" || typeof at !== "function") {
+    throw new TypeError(
+      `Cannot begin ${what}: expected what workflow() returns, as in ${FORMS.child}`,
+    );
+  }
+  const { args, timeoutMs, signal } = readOptionBag(what, options, CHILD);
+  return { workflow, args, timeoutMs: timeoutMs > MAX_DELAY_MS ? Infinity : timeoutMs, signal };
+}
+
+/**
+ * The delay before the next attempt; `"never"` if the error is final.
+ *
+ * @param onMistake Gets the error if `retryAfter` throws or returns an invalid value.
+ */
+export function delayAfter(
+  options: CheckedStepOptions,
+  { error, step, failingForMs, chance }: StepFailure,
+  onMistake: (error: unknown) => void,
+): number | "never" {
+  const { attempts, retryAfter, retryForMs } = options;
+  const isFinal = isPulsingError(error, "business") || (isObject(error) && finalErrors.has(error));
+  const leftMs = (retryForMs ?? Infinity) - failingForMs;
+  const isLast = retryForMs === undefined ? step.attempt >= attempts : leftMs <= 0;
+  if (isFinal || isLast) return "never";
+  const delay = retryDelay("the step", options, {
+    attempt: step.attempt,
+    retryAfter: () => retryAfter?.(error, step),
+    onMistake,
+    chance: () => chance,
+  });
+  return delay === "never" ? delay : Math.min(delay, leftMs);
+}

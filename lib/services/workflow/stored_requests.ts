@@ -1,0 +1,60 @@
+/**
+ * Carries out the starts and events that other programs have left in the storage of a workflow.
+ *
+ * @module
+ */
+
+import type { StoredRequest } from "../../base/contracts/stored_requests.ts";
+import { type ErrorKind, isPulsingError } from "../../base/errors.ts";
+import type { RunState, Workflows } from "./workflow_types.ts";
+
+type Run = ReturnType<Workflows["at"]>;
+
+/** How long one try may take. */
+const TIMEOUT_MS = 10_000;
+/** The states in which a run accepts no more events. */
+const ENDED: readonly RunState[] = ["done", "failed", "cancelled"];
+/** The error kinds that mean that the request itself is unacceptable, so it is not tried again. */
+const REFUSALS: readonly ErrorKind[] = ["limit-exceeded", "not-encodable", "actor-error"];
+
+/**
+ * Delivers a stored request. A repeated start finds its run, and a repeated event has the same id.
+ */
+export async function deliverToRun(
+  request: StoredRequest,
+  runAt: (id: StoredRequest["target"]) => Run,
+): Promise<Error | undefined> {
+  try {
+    const run = runAt(request.target).$with({ timeoutMs: TIMEOUT_MS });
+    if (request.kind !== "start") return await sendEvent(run, request);
+    await run.start(...request.value as unknown[]); // the storage has checked it
+    return undefined;
+  } catch (error) {
+    if (error instanceof TypeError) return error; // the id is reserved
+    if (isPulsingError(error) && !error.retryable && REFUSALS.includes(error.kind)) return error;
+    throw error;
+  }
+}
+
+/**
+ * Sends an event. If the run refuses it, this returns the error if the run has ended, and throws
+ * the error if the run has not started yet.
+ */
+async function sendEvent(run: Run, request: StoredRequest): Promise<Error | undefined> {
+  const refusal = await trySend(run, request);
+  if (refusal === undefined) return undefined;
+  const { state } = await run.status({ lastSteps: 0 });
+  if (!ENDED.includes(state)) throw refusal;
+  // Since the first try, the run may have started, taken the event from another node, and ended.
+  return await trySend(run, request);
+}
+
+async function trySend(run: Run, { id, event, value }: StoredRequest): Promise<Error | undefined> {
+  try {
+    await run.send(event, value, { id });
+    return undefined;
+  } catch (error) {
+    if (isPulsingError(error, "wrong-state") && !error.retryable) return error;
+    throw error;
+  }
+}

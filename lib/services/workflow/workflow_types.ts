@@ -1,0 +1,836 @@
+/**
+ * The types of the arguments and the result of `workflow`.
+ *
+ * @module
+ */
+
+import type { CallOptions } from "../../actors/actor/calls/call_options.ts";
+import type { EntityKey } from "../../actors/actor/entity_context.ts";
+import type { ReplyStream } from "../../actors/actor/reply_stream.ts";
+import type { EntityAtOptions, EntityOptions } from "../entity/entity_types.ts";
+import type { EntityManagement, KeysOptions } from "../entity/backup/entity_management.ts";
+
+/**
+ * The options of all runs of a workflow. Give every node the same ones.
+ *
+ * @typeParam Args The arguments of the workflow after its first one.
+ * @category Workflows
+ */
+export interface WorkflowOptions<Args extends unknown[] = unknown[]> extends
+  Pick<
+    EntityOptions,
+    "storagePath" | "backendOptions" | "adoptStorage" | "idleMs" | "maxAwake" | "system"
+  > {
+  /**
+   * The version of the workflow's code, a positive integer. Raise it when the steps change, and
+   * branch on `run.version`. `docs/deploys.md` has the details.
+   *
+   * With a version, a run pauses if its replay leaves out a stored step. A run always pauses on a
+   * host whose version is lower than the run's.
+   *
+   * @default none: runs have version 1, and their replays may add and leave out steps
+   */
+  readonly version?: number;
+  /**
+   * Where the runs are kept, as for entities.
+   *
+   * @default "sqlite" with a `storagePath`, else the `storage` of the system, else "sqlite"
+   */
+  readonly backend?: NonNullable<EntityOptions["backend"]>;
+  /**
+   * Milliseconds after which a run that has ended is deleted. Its id can then be started again.
+   *
+   * A new or shorter time does not apply to runs that have already ended. Delete those with
+   * `pulsing workflow NAME --delete --older-than 30d`.
+   *
+   * @default Infinity
+   */
+  readonly keepMs?: number;
+  /**
+   * How many runs work at once, on all nodes together. The others are `"queued"`.
+   *
+   * @default no limit
+   */
+  readonly concurrency?: ConcurrencyOptions<Args>;
+  /**
+   * Starts one run, without arguments, for each time of a cron expression.
+   *
+   * @default none, which also removes the schedule of an earlier deploy
+   */
+  readonly schedule?: WorkflowSchedule;
+}
+
+/**
+ * When a workflow starts by itself. The id of each run is its planned time as ISO text.
+ *
+ * Runs may overlap. After a downtime, only the latest missed time runs. A new or changed schedule
+ * catches nothing up.
+ *
+ * @category Workflows
+ */
+export interface WorkflowSchedule {
+  /**
+   * A cron expression, such as `"0 9 * * MON-FRI"`: minute, hour, day, month and day of the week.
+   * A sixth field in front is the second.
+   */
+  readonly cron: string;
+  /**
+   * The IANA time zone of `cron`, such as `"Europe/Oslo"`.
+   *
+   * @default "UTC"
+   */
+  readonly timeZone?: string;
+}
+
+/**
+ * The limits of a workflow. A run has a slot only while it works, not while it waits.
+ *
+ * Within a key, runs that have begun go first, and then the oldest. Runs that were started while
+ * the workflow had no limits need no slot.
+ *
+ * A deploy may change or remove the limits, also for queued runs. A run that is cancelled before
+ * its first slot ends without running any code.
+ *
+ * @typeParam Args The arguments of the workflow after its first one.
+ * @category Workflows
+ */
+export interface ConcurrencyOptions<Args extends unknown[] = unknown[]> {
+  /**
+   * Returns the key of a run, such as its tenant. It is called once, and `start` throws its error.
+   * A key has at most 512 bytes as JSON.
+   *
+   * @default one key for all runs
+   */
+  key?(id: EntityKey, ...args: Args): string;
+  /**
+   * The slots of each key. A function is asked every 5 s, and may return 0 to hold a key back.
+   * If it throws or returns an invalid value, the key gets one slot and a warning is logged.
+   *
+   * @default Infinity
+   */
+  readonly perKey?: number | ((key: string) => number);
+  /**
+   * The slots of all keys together. The key with the fewest slots gets the next slot, and keys with
+   * equally many are served round-robin.
+   *
+   * @default Infinity
+   */
+  readonly total?: number;
+}
+
+/**
+ * The first argument of a workflow. Its steps, sleeps, waits and children are recorded, and are not
+ * repeated in a replay.
+ *
+ * Between steps, the code may await promises, `process.nextTick` and streams of data in memory,
+ * but not timers, I/O or work on other threads.
+ *
+ * @category Workflows
+ */
+export interface WorkflowContext {
+  /** The key of the run. */
+  readonly id: EntityKey;
+  /**
+   * The `version` of the host that has started the run, or 1 if it had none. Only `continueWith`
+   * changes it.
+   */
+  readonly version: number;
+  /** The time for which the `schedule` has started the run; `undefined` for any other run. */
+  readonly plannedAt?: Date | undefined;
+  /** The user who has started the run. Calls from its steps carry that user. */
+  readonly user: unknown;
+  /**
+   * A signal that aborts when a cancel reaches the workflow, at the same place in each replay.
+   *
+   * A loop that catches the errors of its steps checks it, or passes it to the SDK that has the
+   * loop.
+   */
+  readonly signal: AbortSignal;
+  /**
+   * Runs a function at least once, and stores its result. After that it never runs again.
+   *
+   * The function sees the caller's `AsyncLocalStorage` values. It is not retried if it awaits the
+   * `result` of a failed or cancelled run. The copy of an error keeps its class name, `message`,
+   * `cause`, and own properties that are numbers, booleans or strings of up to 256 characters.
+   *
+   * @param name Identifies the step, together with its `key` or else with how often this name has
+   * occurred in the run.
+   * @returns A copy of the result, which must be plain data. Rejects with a copy of the last error.
+   */
+  step<T>(name: string, body: (step: StepContext) => T, options?: StepOptions): Promise<Awaited<T>>;
+  /**
+   * Waits for a time, which is fixed when the run first gets here. A sleeping run needs no memory.
+   */
+  sleep(name: string, options: SleepOptions): Promise<void>;
+  /**
+   * Takes the oldest event of this name that `send` has stored, or waits for one.
+   *
+   * It returns the event's value, if any. A wait that loses a `Promise.race` still takes the next
+   * event, so pass a list to wait for one of several events.
+   *
+   * @throws {PulsingTimeoutError} No event has come within `timeoutMs`.
+   */
+  waitFor<T = unknown>(name: string, options?: WaitForOptions): Promise<T>;
+  /**
+   * Takes the oldest event that has one of these names, or waits for one. The other events stay.
+   *
+   * @param names Up to 100 names, in any order.
+   * @returns The name and the value of the event.
+   * @throws {PulsingTimeoutError} No event has come within `timeoutMs`.
+   */
+  waitFor<T = unknown, Name extends string = string>(
+    names: readonly Name[],
+    options?: WaitForOptions,
+  ): Promise<{ name: Name; value: T }>;
+  /**
+   * Starts a run of a workflow exactly once, and waits for its end. The wait needs no memory.
+   *
+   * The child's id is this run's, as an array, and the name with its count: `["r1", "ask#3"]`. It
+   * has this run's user and trace, and is cancelled when this run is cancelled, ends or is deleted.
+   *
+   * The child has the `version` of its own workflow. Its arguments and result must fit the limits
+   * of both backends. If somebody else cancels or deletes it, the call rejects with `"cancelled"`.
+   *
+   * A parent that is deleted and started again replaces its finished children. The call fails with
+   * `"wrong-state"` if the id belongs to a run that is not a child, or to another parent's
+   * unfinished child. If that child has been cancelled, it first gets 10 s to clean up.
+   *
+   * @param workflow The child's workflow, which any node may host. The child waits while none does.
+   * @returns A copy of the child's result. Rejects with a copy of its error.
+   * @throws {PulsingTimeoutError} The child has not reported its end within `timeoutMs`.
+   */
+  child<Args extends unknown[], Result>(
+    name: string,
+    workflow: Pick<Workflows<Args, Result>, "name" | "at">,
+    ...options: [] extends Args ? [options?: Partial<ChildOptions<NoInfer<Args>>>]
+      : [options: ChildOptions<NoInfer<Args>>]
+  ): Promise<Result>;
+  /**
+   * Ends this round of the run, and begins the function anew: `return run.continueWith(memory)`.
+   *
+   * The run keeps its id, its output, its untaken events and the ids of its last 1 024 events. It
+   * drops its stored steps, and gets the `version` of its host. Open steps are aborted and open
+   * children are cancelled, as at a return. A cancelled run ends instead.
+   *
+   * @param args The arguments of the next round. They must be plain data, and their types are not
+   * checked.
+   * @throws {TypeError} It is called inside a step, or in the run of a chat.
+   */
+  continueWith(...args: unknown[]): never;
+}
+
+/**
+ * Options of `child`.
+ *
+ * @typeParam Args The arguments of the child's workflow after its first one.
+ * @category Workflows
+ */
+export interface ChildOptions<Args extends unknown[] = unknown[]> {
+  /** The arguments of the child. They may be left out if it needs none. */
+  readonly args: Readonly<Args>;
+  /**
+   * The item that the child works on, as for a step. The child's id is then such as
+   * `["r1", "ask#=ann"]`, and has at most 512 bytes like any other.
+   *
+   * @default none: the child is identified by its count
+   */
+  readonly key?: string;
+  /**
+   * Milliseconds after which the child is cancelled, including the time in which it is queued. The
+   * time is fixed when the run first gets here, and begins anew at a `retry`.
+   *
+   * It runs until the parent has the result, so a child can finish and still time out while the
+   * parent's hosts are down.
+   *
+   * @default Infinity
+   */
+  readonly timeoutMs?: number;
+  /** A signal that cancels the child. `child` then rejects at once with the signal's reason. */
+  readonly signal?: AbortSignal;
+}
+
+/**
+ * Names a run of any workflow.
+ *
+ * @category Workflows
+ */
+export interface RunAddress {
+  /** The name of the run's workflow. */
+  readonly workflow: string;
+  /** The id of the run. */
+  readonly id: EntityKey;
+}
+
+/**
+ * The state of a child in its parent's output: the child has been started, or how it has ended.
+ *
+ * @category Workflows
+ */
+export type ChildState = "started" | "done" | "failed" | "cancelled";
+
+/**
+ * The argument of a step's function, which describes one attempt.
+ *
+ * @category Workflows
+ */
+export interface StepContext {
+  /**
+   * The step's idempotency key for other services: unique across runs, the same in each attempt.
+   */
+  readonly stepId: string;
+  /**
+   * The number of this attempt, from 1. An attempt that a shutdown has interrupted is not counted.
+   */
+  readonly attempt: number;
+  /** Whether the step may have begun before, also in an attempt that was not counted. */
+  readonly isRepeat: boolean;
+  /**
+   * A signal that aborts at the timeout, at the end of a shutdown, and when the step or run is
+   * ended.
+   */
+  readonly signal: AbortSignal;
+  /**
+   * Adds a value to the run's output. Resolves when it is buffered, and rejects after the attempt.
+   */
+  readonly emit: (value: unknown) => Promise<void>;
+}
+
+/**
+ * A limit for the attempts of steps, from `rateLimit`. Disposing of it ends this process's part in
+ * keeping the limit.
+ *
+ * @category Workflows
+ */
+export interface StepRateLimit extends AsyncDisposable {
+  /** The name by which the limit holds across workflows and nodes. */
+  readonly name: string;
+}
+
+/**
+ * How a step is repeated when it fails. A `PulsingBusinessError` is final at once.
+ *
+ * @category Workflows
+ */
+export interface StepOptions {
+  /**
+   * The item that the step works on, such as a customer's id. It identifies the step instead of the
+   * count of its name, as in `"charge#=ann"`. It has at most 1 024 characters, and a run may use it
+   * only once under a name.
+   *
+   * `retry` gives a failed step with a key fresh attempts, even if the workflow has caught the error
+   * and gone on to other keys. It does not if a step with the same key or with none began after the
+   * failure, since that may be a clean-up.
+   *
+   * @default none: the step is identified by its count
+   */
+  readonly key?: string;
+  /**
+   * How often the step may run. The first attempt that dies with its process counts. A later
+   * attempt that dies counts only if it ran alone.
+   *
+   * @default 5
+   */
+  readonly attempts?: number;
+  /**
+   * For how many milliseconds after the first failure the step is tried again, to outlast an
+   * outage. The last pause is cut short to end at that time, even one that `retryAfter` has set.
+   *
+   * `attempts` then counts only attempts that die with their process. The run keeps its slot during
+   * pauses of up to a minute, so queued runs do not meet the outage.
+   *
+   * @default none: `attempts` bounds all failures
+   */
+  readonly retryForMs?: number;
+  /**
+   * The limit that each attempt waits for, as `pul.rateLimit` has returned it. The wait counts
+   * neither as an attempt nor toward `timeoutMs`, and the run needs no slot for it.
+   */
+  readonly rateLimit?: StepRateLimit;
+  /**
+   * The delay after the first failed attempt, in milliseconds. It doubles with each further one,
+   * and up to a quarter is added at random.
+   *
+   * @default 1 000, or `maxBackoffMs` if that is less
+   */
+  readonly minBackoffMs?: number;
+  /**
+   * The longest delay between two attempts, in milliseconds.
+   *
+   * @default 3 600 000, or 60 000 with `retryForMs`; `minBackoffMs` if that is more
+   */
+  readonly maxBackoffMs?: number;
+  /**
+   * Decides what follows when an attempt has thrown. It cannot add attempts.
+   *
+   * @returns The delay in milliseconds, `"never"` to fail at once, or `undefined` for the usual
+   * backoff. If it throws or returns anything else, that is logged and the backoff applies.
+   */
+  readonly retryAfter?: (error: unknown, step: StepContext) => number | "never" | undefined;
+  /**
+   * Milliseconds after which an attempt fails and its signal aborts, even if it never returns.
+   *
+   * @default Infinity
+   */
+  readonly timeoutMs?: number;
+  /**
+   * Whether `cancel()` aborts the step and its attempts. A cancel with `force` always does.
+   *
+   * @default true
+   */
+  readonly cancellable?: boolean;
+  /** A signal that ends the step with the signal's reason, without a further attempt. */
+  readonly signal?: AbortSignal;
+}
+
+/**
+ * Options of `cancel` and `retry`.
+ *
+ * @category Workflows
+ */
+export interface ForceOptions {
+  /**
+   * Whether `cancel` ends the run without any clean-up, and `retry` goes on although steps may have
+   * undone earlier ones, or the code leaves out stored steps.
+   *
+   * @default false
+   */
+  readonly force?: boolean;
+}
+
+/**
+ * Options of `retry`.
+ *
+ * @category Workflows
+ */
+export interface RetryOptions extends ForceOptions {
+  /**
+   * The id of a step, such as `"model#3"`, to run again with each one that began after it had ended.
+   * They get new `stepId`s. It may also be the id of a sleep, a wait or a child.
+   *
+   * The run may be failed or done. If other finished steps would run again, the retry needs `force`.
+   * The waits among them take their events again, but approvals are asked for anew.
+   *
+   * A child refuses, since its parent has its outcome. So does the done run of a chat's answer.
+   *
+   * @default the step whose failure has ended the run
+   */
+  readonly from?: string;
+}
+
+/**
+ * When a sleep ends. Give either `afterMs` or `at`.
+ *
+ * @category Workflows
+ */
+export interface SleepOptions {
+  /** How long the sleep lasts, in milliseconds. */
+  readonly afterMs?: number;
+  /** When the sleep ends: a date, or milliseconds since 1970. */
+  readonly at?: Date | number;
+  /** A signal that ends the sleep early, with the signal's reason. */
+  readonly signal?: AbortSignal;
+}
+
+/**
+ * Options of `waitFor`.
+ *
+ * @category Workflows
+ */
+export interface WaitForOptions {
+  /**
+   * How long to wait for the event, in milliseconds.
+   *
+   * @default Infinity
+   */
+  readonly timeoutMs?: number;
+  /** A signal that ends the wait with the signal's reason. The wait then takes no event. */
+  readonly signal?: AbortSignal;
+}
+
+/**
+ * The state of a run: `"queued"` while it needs a slot, and `"waiting"` while it has only sleeps,
+ * waits and children open, or is paused.
+ *
+ * A run is `"running"` between the attempts of a step. To find the runs that wait for a person,
+ * list the waiting ones and check `status().waitingFor`.
+ *
+ * @category Workflows
+ */
+export type RunState =
+  | "not-started"
+  | "queued"
+  | "running"
+  | "waiting"
+  | "done"
+  | "failed"
+  | "cancelled";
+
+/**
+ * An event of a run's output. `"retry"` says that the items of that step so far are void.
+ *
+ * `index` counts all events of the run from 0, and `step` is such as `"add#3"`.
+ *
+ * `"retry"` appears when a step is retried, fails for good or is aborted by its `signal`, but not
+ * when the run is cancelled. `chatTransport` skips the events about children.
+ *
+ * @category Workflows
+ */
+export type OutputEvent<T = unknown> =
+  | { readonly kind: "item"; readonly index: number; readonly step: string; readonly value: T }
+  | { readonly kind: "retry"; readonly index: number; readonly step: string }
+  | {
+    readonly kind: "child";
+    readonly index: number;
+    readonly step: string;
+    readonly workflow: string;
+    readonly id: EntityKey;
+    readonly state: ChildState;
+  };
+
+/**
+ * The stored state of a run. Times are milliseconds since 1970.
+ *
+ * @category Workflows
+ */
+export interface RunStatus {
+  /** The state of the run. */
+  readonly state: RunState;
+  /** The run's steps, sleeps, waits and children, in the order in which they began. */
+  readonly steps: readonly StepStatus[];
+  /**
+   * How many steps, sleeps, waits and children the run has, also if `lastSteps` leaves some out.
+   */
+  readonly stepCount: number;
+  /** The names of the events that the run waits for, and that have not been sent yet. */
+  readonly waitingFor: readonly string[];
+  /** Present while the run is paused, because its code does not fit what it has stored. */
+  readonly paused?: RunPause;
+  /**
+   * The names of the events that were sent and that no wait has taken; absent if there are none.
+   */
+  readonly untaken?: readonly string[];
+  /** The index that the next event of the run's output gets. */
+  readonly outputLength: number;
+  /** The number of the round after a `continueWith`, from 2. Steps and `args` are of that round. */
+  readonly round?: number;
+  /** The run that has started this one as its child. */
+  readonly parent?: RunAddress;
+  /** When the run was started; absent before that. */
+  readonly startedAt?: number;
+  /** When the run was first cancelled. It may still be cleaning up. */
+  readonly cancelledAt?: number;
+  /** When the run has ended; absent before that, and again after `retry`. */
+  readonly endedAt?: number;
+  /**
+   * The step or child whose failure has ended the run, such as `"ask#3"`. A model's step counts if
+   * its answer has failed the schema of `output`.
+   */
+  readonly failedStep?: string;
+  /** The message of the error with which the run has ended. */
+  readonly error?: string;
+  /** The arguments of `start`. Present only with the option `values`. */
+  readonly args?: readonly unknown[];
+  /** The user who has started the run, if any. Present only with the option `values`. */
+  readonly user?: unknown;
+}
+
+/**
+ * @internal What a run's stream `follow` tells of its status. `steps` has only the newest ones. While
+ * the run works and after its end, only `state` and `outputLength` are filled in.
+ */
+export type RunProgress = Pick<
+  RunStatus,
+  "state" | "outputLength" | "waitingFor" | "steps" | "untaken" | "paused" | "cancelledAt"
+>;
+
+/** @internal An event of `follow`. A progress has the `index` of the output before it, or -1. */
+export type FollowedEvent =
+  | OutputEvent
+  | { readonly kind: "progress"; readonly index: number; readonly progress: RunProgress };
+
+/**
+ * Why a run is paused. It accepts events meanwhile, and continues by itself once its code fits.
+ *
+ * @category Workflows
+ */
+export interface RunPause {
+  /** When the pause began, in milliseconds since 1970. */
+  readonly at: number;
+  /** A message that says what did not fit in the last try, and what to do about it. */
+  readonly error: string;
+}
+
+/**
+ * One step, sleep, wait or child of a run.
+ *
+ * @category Workflows
+ */
+export interface StepStatus {
+  /** The name that the workflow has given, such as `"add"`. */
+  readonly name: string;
+  /** The name with its count or key, such as `"add#3"` or `"charge#=ann"`, as in the output. */
+  readonly step: string;
+  /** Whether `step`, `sleep`, `waitFor` or `child` has begun this entry. */
+  readonly kind: "step" | "sleep" | "wait" | "child";
+  /** The events of a wait with a list. Its `name` joins them, as in `"approve|reject"`. */
+  readonly names?: readonly string[];
+  /** The name of the event that a wait with a list has taken. */
+  readonly taken?: string;
+  /** The name of the child's workflow, if this entry is a child. */
+  readonly workflow?: string;
+  /** The id of the child, if this entry is a child. */
+  readonly id?: EntityKey;
+  /**
+   * The state of the entry. A step is `"waiting"` between attempts, and `"cancelled"` if it was
+   * aborted or the run ended first.
+   */
+  readonly state: "running" | "waiting" | "done" | "failed" | "cancelled";
+  /** How many attempts count toward the step's limit; 0 for sleeps, waits and children. */
+  readonly attempts: number;
+  /** The message of the entry's last error, unless the entry is done. */
+  readonly error?: string;
+  /**
+   * Present while the step waits for its turn, because it has died with its process more than once.
+   */
+  readonly isHeldBack?: true;
+  /** The name of the rate limit for which the step waits. Such a step has no `dueAt`. */
+  readonly rateLimit?: string;
+  /** When the entry first began. */
+  readonly startedAt: number;
+  /** When the entry or its run has ended; absent before that. */
+  readonly endedAt?: number;
+  /** When the sleep ends, the wait times out, or the next attempt begins. Present while waiting. */
+  readonly dueAt?: number;
+  /**
+   * The step's result or the wait's event, once it is done. Present only with the option `values`.
+   */
+  readonly value?: unknown;
+  /** The step's last 20 attempts, including those that do not count. */
+  readonly history: readonly AttemptStatus[];
+}
+
+/**
+ * One attempt of a step.
+ *
+ * @category Workflows
+ */
+export interface AttemptStatus {
+  /**
+   * The state of the attempt. It is `"lost"` if it died with its process, and `"interrupted"` if a
+   * shutdown, a signal or a cancel has ended it.
+   */
+  readonly state: "running" | "done" | "failed" | "lost" | "interrupted";
+  /** The node on which the attempt ran. */
+  readonly nodeId: string;
+  /** When the attempt began. */
+  readonly startedAt: number;
+  /** When the attempt has ended. For a lost attempt, this is when the loss was noticed. */
+  readonly endedAt?: number;
+  /** The message of the error with which the attempt has failed. */
+  readonly error?: string;
+}
+
+/**
+ * One run of a workflow, wherever it is. All methods but `start`, `status` and `$delete` reject
+ * with the kind `"wrong-state"` if it has not been started.
+ *
+ * @typeParam Args The arguments of the workflow after its first one.
+ * @typeParam Result What the workflow returns.
+ * @category Workflows
+ */
+export interface WorkflowRun<Args extends unknown[] = unknown[], Result = unknown> {
+  /**
+   * Starts the run. Resolves with `true` once it is stored, or `false` if it was started before.
+   */
+  start(...args: Args): Promise<boolean>;
+  /**
+   * Stores an event, which is kept until a `waitFor` of that name takes it.
+   *
+   * @param options An event whose `id` the run has already received is ignored, so the call can be
+   * repeated.
+   * @throws {PulsingRuntimeError} Kind `"wrong-state"`: the run has ended. Kind `"limit-exceeded"`:
+   * it has 1 024 events that nobody has taken.
+   */
+  send(name: string, value?: unknown, options?: { readonly id?: string }): Promise<void>;
+  /**
+   * Streams the output from an index on, through crashes and moves, and ends with the run.
+   *
+   * It fails with `"wrong-state"` if the index is beyond the output of an active run, or if the
+   * storage has lost output that was already read.
+   */
+  output<T = unknown>(options?: { readonly from?: number }): ReplyStream<OutputEvent<T>>;
+  /**
+   * Waits for the end of the run, through crashes and moves. Rejects with the run's error.
+   *
+   * An open `result` or `output` suspends `idleMs`, but not `limits.idleRunBytes`. Both fail with
+   * `"call-cycle"` in an entity that a step of the run calls, since each would wait for the other.
+   */
+  result(): Promise<Result>;
+  /**
+   * Returns what is stored about the run, and runs no code of the workflow.
+   *
+   * If the run is deleted or its node dies meanwhile, the call is repeated.
+   *
+   * @param options `lastSteps` lists only so many steps. `values` adds `args`, `user` and the
+   * `value` of each listed step; a gateway refuses it.
+   */
+  status(options?: { readonly lastSteps?: number; readonly values?: boolean }): Promise<RunStatus>;
+  /**
+   * Aborts the open steps, sleeps and waits, which throw the kind `"cancelled"` in the workflow.
+   *
+   * Resolves once the cancel is stored; `result` waits for the clean-up. Does nothing after the
+   * end. If the run's node dies meanwhile, the call is repeated.
+   *
+   * @param options With `force`, the run ends at once, and no more of its code runs.
+   */
+  cancel(options?: ForceOptions): Promise<void>;
+  /**
+   * Continues a failed run at its failed step, with fresh attempts.
+   *
+   * If the workflow then leaves out a step that has run, such as a refund, the run fails again.
+   *
+   * A paused run is tried again, and `status` shows a moment later whether it has continued. The
+   * call does nothing if the run has continued from a pause already, and has not failed since.
+   *
+   * The failed step is the one whose error ended the run, directly or as a `cause`. Otherwise it is
+   * the last step that failed, if no step, sleep or wait was called afterwards. Without one, the
+   * run is just replayed. Whatever the failure has aborted gets fresh attempts too, and so do the
+   * failed steps that have a `key`.
+   *
+   * @param options With `force`, the run forgets the steps that began after the failure. It also
+   * continues without the stored steps that its code leaves out, which keep their results. With
+   * `from`, it goes back to an earlier step.
+   * @throws {PulsingRuntimeError} Kind `"wrong-state"`: the run has not failed, or has begun other
+   * steps after that failure. The message names the finished steps that `force` would run again.
+   */
+  retry(options?: RetryOptions): Promise<void>;
+  /**
+   * Deletes the run in any state. Its steps are aborted, its children cancelled, and no `finally`
+   * runs.
+   *
+   * It first ends the run, then waits until its children and parent are notified. If no node hosts
+   * their workflows for 60 s, it rejects and the run is not deleted.
+   */
+  $delete(): Promise<void>;
+  /** Returns the same run with options for its calls. `timeoutMs` covers all tries of a call. */
+  $with(options: CallOptions): WorkflowRun<Args, Result>;
+}
+
+/**
+ * Options of `keys` of a workflow.
+ *
+ * @category Workflows
+ */
+export interface RunKeysOptions extends KeysOptions {
+  /** Selects only the runs in this state. That reads the record of each run, but wakes none. */
+  readonly state?: RunState;
+}
+
+/**
+ * The state of a run that has been started.
+ *
+ * @category Workflows
+ */
+export type ListedState = Exclude<RunState, "not-started">;
+
+/**
+ * A run as `list` yields it. Times are milliseconds since 1970.
+ *
+ * @category Workflows
+ */
+export interface RunRow {
+  /** The key of the run. */
+  readonly id: EntityKey;
+  /** The state of the run. */
+  readonly state: ListedState;
+  /** When the run was started. A retry does not change that. */
+  readonly startedAt: number;
+  /** When the run has ended; absent before that, and again after `retry`. */
+  readonly endedAt?: number;
+  /** The run that has started this one as its child. */
+  readonly parent?: RunAddress;
+  /** Since when and why the run is paused. Only the rows of `list({ paused: true })` have it. */
+  readonly paused?: RunPause;
+}
+
+/**
+ * The number of runs in each state.
+ *
+ * @category Workflows
+ */
+export type RunCounts = Readonly<Record<ListedState, number>>;
+
+/**
+ * Selects runs for `list`.
+ *
+ * @category Workflows
+ */
+export interface RunFilter {
+  /**
+   * Selects only ids that begin with this text, or with these parts. `["acme"]` selects a tenant.
+   */
+  readonly prefix?: string | readonly string[] | undefined;
+  /** Selects only runs in this state, or in one of these. */
+  readonly state?: ListedState | readonly ListedState[] | undefined;
+  /** Selects only the runs that are paused, or only the others. `limit` counts those that match. */
+  readonly paused?: boolean | undefined;
+  /** The last row of the page before. That run may be gone, and new runs do not shift the page. */
+  readonly after?: Pick<RunRow, "id" | "startedAt"> | undefined;
+  /** The most rows to list. By default there is no limit. */
+  readonly limit?: number | undefined;
+}
+
+/**
+ * Options of `list`.
+ *
+ * @category Workflows
+ */
+export interface RunListOptions extends RunFilter, Omit<KeysOptions, "prefix"> {}
+
+/**
+ * The runs of one workflow.
+ *
+ * @category Workflows
+ */
+export interface Workflows<Args extends unknown[] = unknown[], Result = unknown>
+  extends Omit<EntityManagement, "keys"> {
+  /** The name that was passed to `workflow`. */
+  readonly name: string;
+  /**
+   * Returns the run of a key. Nothing is sent before its first call.
+   *
+   * @throws {TypeError | RangeError} The key is not one that an entity could have.
+   */
+  at(id: EntityKey, options?: EntityAtOptions): WorkflowRun<Args, Result>;
+  /** Lists the ids of the stored runs. */
+  keys(options?: RunKeysOptions): AsyncIterableIterator<EntityKey>;
+  /**
+   * Lists runs, the newest first, and wakes none. The list reflects every change that was stored
+   * before the listing began.
+   *
+   * SQLite and PostgreSQL have an index for this. On other backends it reads each run with the
+   * prefix.
+   */
+  list(options?: RunListOptions): AsyncIterableIterator<RunRow>;
+  /** Counts the runs in each state, as `list` would find them. */
+  counts(options?: KeysOptions): Promise<RunCounts>;
+}
+
+/**
+ * A workflow that this process runs. Disposing it hands its runs to other nodes, as a shutdown
+ * does.
+ *
+ * @category Workflows
+ */
+export interface Workflow<Args extends unknown[] = unknown[], Result = unknown>
+  extends Workflows<Args, Result>, AsyncDisposable {}
+
+/** A workflow with its checked options. */
+export interface WorkflowDefinition {
+  readonly name: string;
+  readonly body: (run: WorkflowContext, ...args: unknown[]) => unknown;
+  readonly keepMs: number;
+  readonly version: number | undefined;
+  readonly concurrency: ConcurrencyOptions | undefined;
+  readonly schedule: Required<WorkflowSchedule> | undefined;
+}
