@@ -127,7 +127,7 @@ export type {
   ImportResult,
   KeysOptions,
   TransferProgress,
-} from "./lib/services/entity/backup/entity_management.ts";
+} from "./lib/services/entity/export/entity_management.ts";
 export type {
   EntityContext,
   EntityKey,

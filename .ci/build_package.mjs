@@ -70,7 +70,7 @@ const BUNDLES = {
   services: (imports) =>
     imports(
       "lib/services/entity/node_entities.ts",
-      "lib/services/entity/backup/operations.ts",
+      "lib/services/entity/export/operations.ts",
       "lib/services/workflow/node_workflows.ts",
       "lib/services/queue/system_queues.ts",
       "lib/services/topic/system_topics.ts",

@@ -64,7 +64,7 @@ const ON_NODE: readonly string[] = [
   "tests/openai/official_client_test.ts",
   "tests/openai/upstream/",
   "tests/python/",
-  "tests/system/pool/",
+  "tests/pool/",
   "tests/transports/hand_over_test.ts",
   "tests/transports/http_handler_test.ts",
   "tests/workflow/",

@@ -26,7 +26,7 @@ import {
   type OpenMailbox,
   type Packet,
   PostgresMailbox,
-} from "../lib/databases/postgres/mailbox.ts";
+} from "../lib/databases/postgres/packet_table.ts";
 import { postgresOptions } from "../lib/databases/postgres/options.ts";
 import type { PostgresNode } from "../lib/databases/postgres/pool.ts";
 import type { Clock } from "../lib/base/platform/clock.ts";

@@ -8,8 +8,8 @@
 import { createHash } from "node:crypto";
 import { BACKUP_FORMAT, type Part } from "../../lib/operations/backup/backup_format.ts";
 import { PAGE_BYTES } from "../../lib/operations/backup/snapshot.ts";
-import { FrameWriter } from "../../lib/services/entity/backup/frames.ts";
-import type { EntityPart } from "../../lib/services/entity/backup/transfer.ts";
+import { FrameWriter } from "../../lib/services/entity/export/frames.ts";
+import type { EntityPart } from "../../lib/services/entity/export/transfer.ts";
 import { RecordCodec } from "../../lib/services/entity/storage/record_codec.ts";
 import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 import type * as pul from "../../mod.ts";

@@ -53,7 +53,7 @@ export type RepeatingCaller =
   | `chat.${"route" | "client" | "poll"}`
   | `run.${"stream" | "status" | "cancel" | "$delete" | "steering"}`
   | `changes.${"opening" | "reading"}`
-  | "entity.backup"
+  | "entity.export"
   | "queue.peer";
 
 /**
@@ -87,7 +87,7 @@ const IS_REPEATED_BY: Readonly<Record<RepeatingCaller, (error: PulsingError) => 
   /** An open stream of `$changes`. It has no deadline, and outlasts outages. */
   "changes.reading": (error) => isElsewhere(error) || error.retryable,
   /** `keys`, `export` and `import`. They wait for keys that move, but not for a failed storage. */
-  "entity.backup": (error) =>
+  "entity.export": (error) =>
     isElsewhere(error) || error.kind === "node-lost" || error.kind === "shutdown",
 
   /** A question about a queue to one certain node. If the bucket has moved, that is the answer. */

@@ -2,7 +2,7 @@
 
 import { RUN_TABLES } from "../services/entity/storage/postgres/run_tables.ts";
 import { ENTITY_TABLES } from "../services/entity/storage/postgres/tables.ts";
-import { PACKET_TABLES } from "../databases/postgres/mailbox.ts";
+import { PACKET_TABLES } from "../databases/postgres/packet_table.ts";
 import { NODE_TABLES } from "../databases/postgres/node_list.ts";
 import { REQUEST_TABLES } from "../databases/postgres/request_tables.ts";
 import { type Tables, tablesScript } from "../databases/postgres/tables.ts";

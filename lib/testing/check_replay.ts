@@ -1,7 +1,7 @@
 /** `checkReplay`, which tests the code of a workflow against exported runs. */
 
 import type { EntityKey } from "../actors/actor/entity_context.ts";
-import type { ImportOptions } from "../services/entity/backup/entity_management.ts";
+import type { ImportOptions } from "../services/entity/export/entity_management.ts";
 import {
   abortSignal,
   byteSource,

@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { BACKUP_FORMAT } from "../../lib/operations/backup/backup_format.ts";
 import { RestoreMark } from "../../lib/operations/backup/restore_mark.ts";
 import { RestoreTarget } from "../../lib/operations/backup/restore_target.ts";
-import { FrameWriter } from "../../lib/services/entity/backup/frames.ts";
+import { FrameWriter } from "../../lib/services/entity/export/frames.ts";
 import { RecordCodec } from "../../lib/services/entity/storage/record_codec.ts";
 import { NodeHolds } from "../../lib/actors/system/holds/node_holds.ts";
 import { hostOf } from "../../lib/actors/system/services/service_host.ts";

@@ -72,7 +72,7 @@ const REPEATED: Record<RepeatingCaller, string> = {
   "run.steering":    "yes   yes        yes      yes     yes    yes   yes  -         if     -",
   "changes.opening": "yes   yes        yes      -       yes    yes   -    -         -      -",
   "changes.reading": "yes   yes        yes      if      yes    if    if   if        if     if",
-  "entity.backup":   "yes   yes        yes      -       yes    yes   -    yes       -      -",
+  "entity.export":   "yes   yes        yes      -       yes    yes   -    yes       -      -",
   "queue.peer":      "yes   yes        yes      yes     -      yes   yes  -         -      -",
 };
 

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "../harness.ts";
-import { membersOn, quietCluster, Scorer } from "../system/pool/pool_actors.ts";
+import { membersOn, quietCluster, Scorer } from "../pool/pool_actors.ts";
 import { viewerOf } from "./viewer.ts";
 
 test("the live page shows the members of a visitor's pool, and finds them by the pool's id", async () => {

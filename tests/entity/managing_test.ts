@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import * as pul from "../../mod.ts";
-import { dropsOf } from "../../lib/services/entity/backup/staging.ts";
+import { dropsOf } from "../../lib/services/entity/export/staging.ts";
 import { MemoryStorage } from "../../lib/services/entity/storage/memory_storage.ts";
 import { openSqliteStorage } from "../../lib/services/entity/storage/sqlite/storage.ts";
 import { hostOf } from "../../lib/actors/system/services/service_host.ts";

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { scriptOfAllParts } from "../../lib/cli/postgres_parts.ts";
-import { PostgresMailbox } from "../../lib/databases/postgres/mailbox.ts";
+import { PostgresMailbox } from "../../lib/databases/postgres/packet_table.ts";
 import { postgresOptions } from "../../lib/databases/postgres/options.ts";
 import { sleep, systemClock } from "../../lib/base/platform/clock.ts";
 import type { LogEntry } from "../../lib/base/platform/logger.ts";

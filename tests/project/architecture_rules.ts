@@ -56,7 +56,15 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
       "lib/actors/cluster",
       "lib/actors/worker",
     ],
+    "lib/actors/pool",
     ...["lib/databases/nats/options.ts", "lib/databases/postgres/options.ts"], // to check the option `storage`
+  ],
+  "lib/actors/pool": [
+    "lib/base",
+    "lib/base/platform",
+    "lib/actors/actor",
+    "lib/actors/system",
+    "lib/actors/cluster/membership/member.ts",
   ],
   "lib/system": ["lib/actors/actor", "lib/actors/wire"], // an entry point
   "lib/services/hosting": [
@@ -106,8 +114,8 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     ],
     ...[
       "lib/services/entity/key.ts",
-      "lib/services/entity/backup/entity_management.ts",
-      "lib/services/entity/backup/exported_entities.ts",
+      "lib/services/entity/export/entity_management.ts",
+      "lib/services/entity/export/exported_entities.ts",
       "lib/services/entity/workflow_support.ts",
     ],
   ],
@@ -256,7 +264,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     ...[
       "lib/services/entity/entity.ts",
       "lib/services/entity/key.ts",
-      "lib/services/entity/backup/entity_management.ts",
+      "lib/services/entity/export/entity_management.ts",
     ],
     ...[
       "lib/base",
@@ -290,8 +298,8 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/services/entity/key.ts",
     "lib/services/entity/storage/storage_methods.ts",
     ...[
-      "lib/services/entity/backup/entity_management.ts",
-      "lib/services/entity/backup/management.ts",
+      "lib/services/entity/export/entity_management.ts",
+      "lib/services/entity/export/management.ts",
     ],
     ...[
       "lib/services/workflow/workflow.ts",
@@ -311,7 +319,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/actors/system/workers/worker_system.ts", // the entry of a thread puts it together, as mod.ts does
     ...["lib/services/queue/workers/keeper_renewals.ts", "mod.ts"], // the same for the keeper thread
     ...[
-      "lib/databases/postgres/mailbox.ts",
+      "lib/databases/postgres/packet_table.ts",
       "lib/databases/postgres/options.ts",
       "lib/databases/postgres/pool.ts",
     ],
@@ -362,12 +370,6 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/actors/system/unique": [
     ...["lib/actors/system/node", "lib/actors/system/placement"],
     ...["lib/actors/system/resolving", "lib/actors/system/services"],
-  ],
-  // several actors behind one proxy, loaded on demand
-  "lib/actors/system/pool": [
-    "lib/actors/system/node",
-    "lib/actors/system/placement",
-    "lib/actors/system/services",
   ],
   // links and gossip, loaded on demand
   "lib/actors/system/network": ["lib/actors/system/options", "lib/actors/system/node"],
@@ -424,7 +426,7 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/services/entity/ownership": ["lib/services/entity/storage"], // who owns a key, and which storage a class uses
   "lib/services/entity/calls": ["lib/services/entity/storage", "lib/services/entity/ownership"], // the sender's side
   // `keys`, `export` and `import`
-  "lib/services/entity/backup": [
+  "lib/services/entity/export": [
     "lib/services/entity/storage",
     "lib/services/entity/ownership",
   ],
@@ -432,13 +434,13 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/services/entity/runs": [
     "lib/services/entity/storage",
     "lib/services/entity/ownership",
-    "lib/services/entity/backup",
+    "lib/services/entity/export",
   ],
   // one awake entity: its state, transactions and timers
   "lib/services/entity/instance": [
     "lib/services/entity/storage",
     "lib/services/entity/ownership",
-    "lib/services/entity/backup/staging.ts",
+    "lib/services/entity/export/staging.ts",
     "lib/services/entity/instance/collections",
   ],
   "lib/services/entity/instance/collections": [
@@ -449,7 +451,7 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/services/entity/host": [
     "lib/services/entity/storage",
     "lib/services/entity/ownership",
-    "lib/services/entity/backup",
+    "lib/services/entity/export",
     "lib/services/entity/runs",
     "lib/services/entity/instance",
     "lib/services/entity/instance/collections",

@@ -29,11 +29,11 @@ const PARTS: readonly (readonly [modules: RegExp, loadedBy?: string])[] = [
   [/^node_modules\//], // among them the driver of PostgreSQL, and the library for cron
   [/^lib\/(?:operations|dashboard|cli|actors\/system\/telemetry)\//],
   [/^lib\/(?:gateway|client|http|openai|testing)\//],
-  [/^lib\/services\/entity\/backup\/(?:operations|exporting|export_format|importing|listing|host_calls)\.ts/],
+  [/^lib\/services\/entity\/export\/(?:operations|exporting|export_format|importing|listing|host_calls)\.ts/],
   [/^lib\/actors\/link\/(?:bulk|streams)\/|^transports\/(?:port|sockets)\//, "cluster"],
   [/^lib\/services\/(?:topic\/|queue\/(?!backends\.ts))/, "queue"],
   [/^lib\/services\/entity\/(?:host\/|instance\/|calls\/|ownership\/|cron\.ts)/, "entity"],
-  [/^lib\/services\/entity\/backup\/(?:backup_work|cursors)\.ts/, "entity"],
+  [/^lib\/services\/entity\/export\/(?:export_work|cursors)\.ts/, "entity"],
 ];
 
 const ROOT_URL = new URL("../../", import.meta.url).href;

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import type { Connection } from "../../lib/base/contracts/transport.ts";
 import { PulsingRuntimeError } from "../../lib/base/errors.ts";
-import { MAX_BYTES, MAX_PACKETS, type Packet } from "../../lib/databases/postgres/mailbox.ts";
+import { MAX_BYTES, MAX_PACKETS, type Packet } from "../../lib/databases/postgres/packet_table.ts";
 import { ManualClock } from "../../lib/testing/time/manual_clock.ts";
 import { sleep } from "../../lib/base/platform/clock.ts";
 import { silentLogger } from "../../lib/base/platform/logger.ts";

@@ -1,7 +1,7 @@
 /** The loop that carries the packets of one host to and from its mailbox, one exchange at a time. */
 
 import { asError } from "../../lib/base/errors.ts";
-import type { Mailbox, OpenMailbox, Packet } from "../../lib/databases/postgres/mailbox.ts";
+import type { Mailbox, OpenMailbox, Packet } from "../../lib/databases/postgres/packet_table.ts";
 import { Backoff } from "../../lib/base/platform/backoff.ts";
 import { type Clock, endsWithin, sleep } from "../../lib/base/platform/clock.ts";
 import { StoppableClock } from "../../lib/base/platform/stoppable_clock.ts";

@@ -16,7 +16,7 @@
  */
 
 import type { Connection, ConnectionHandler } from "../../lib/base/contracts/transport.ts";
-import type { Packet } from "../../lib/databases/postgres/mailbox.ts";
+import type { Packet } from "../../lib/databases/postgres/packet_table.ts";
 import type { Clock } from "../../lib/base/platform/clock.ts";
 import { UnsentBytes } from "./unsent_bytes.ts";
 

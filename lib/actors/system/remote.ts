@@ -30,7 +30,7 @@ import type { ActorSystem } from "./actor_system.ts";
 import { getSystem } from "./global.ts";
 import { declarePython, type PlacedClass } from "./placement/placed_class.ts";
 import { placementOf } from "./placement/placement.ts";
-import type { AnyPoolOptions } from "./pool/pool_settings.ts";
+import type { AnyPoolOptions } from "../pool/pool_settings.ts";
 import type { Pool, PoolArguments } from "./pool_types.ts";
 import type { PythonClass, PythonSpawnOptions } from "./python_class.ts";
 import type { PythonOptions } from "./python_declaration.ts";
@@ -247,7 +247,7 @@ const STATICS = {
 
 type GivenPoolOptions = AnyPoolOptions & Pick<RemoteResolveOptions, "system">;
 
-const poolCode = new LateModule(() => import("./pool/pool.ts"), "in simulations too");
+const poolCode = new LateModule(() => import("../pool/pool.ts"), "in simulations too");
 
 async function startPool(
   cls: PlacedClass,

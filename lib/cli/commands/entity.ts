@@ -9,7 +9,7 @@ import type {
   EntityManagement,
   KeysOptions,
   TransferProgress,
-} from "../../services/entity/backup/entity_management.ts";
+} from "../../services/entity/export/entity_management.ts";
 import { WORKFLOW_PREFIX } from "../../services/entity/key.ts";
 import {
   type EntityClass,

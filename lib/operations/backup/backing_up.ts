@@ -2,7 +2,7 @@
 
 import type { BackupSummary, LeftOut } from "../../base/contracts/backups.ts";
 import type { StorageOptions } from "../../base/contracts/storage_options.ts";
-import { FrameWriter } from "../../services/entity/backup/frames.ts";
+import { FrameWriter } from "../../services/entity/export/frames.ts";
 import { storageName } from "../../services/entity/ownership/storage_claim.ts";
 import { RecordCodec } from "../../services/entity/storage/record_codec.ts";
 import { PulsingRuntimeError, PulsingTimeoutError } from "../../base/errors.ts";

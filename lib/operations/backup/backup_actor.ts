@@ -9,7 +9,7 @@
 import type { ActorProxy } from "../../actors/actor/classes/proxy.ts";
 import type { NodeId } from "../../base/address.ts";
 import type { BackupSummary } from "../../base/contracts/backups.ts";
-import { batchBytes } from "../../services/entity/backup/transfer.ts";
+import { batchBytes } from "../../services/entity/export/transfer.ts";
 import type { BucketName } from "../../services/queue/bucket_name.ts";
 import { actorOn } from "../../services/hosting/key_owners.ts";
 import { context } from "../../actors/system/global.ts";

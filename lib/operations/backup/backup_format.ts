@@ -8,8 +8,8 @@
  */
 
 import type { BackupSummary } from "../../base/contracts/backups.ts";
-import type { FrameFormat } from "../../services/entity/backup/frames.ts";
-import type { EntityPart } from "../../services/entity/backup/transfer.ts";
+import type { FrameFormat } from "../../services/entity/export/frames.ts";
+import type { EntityPart } from "../../services/entity/export/transfer.ts";
 import { PulsingRuntimeError } from "../../base/errors.ts";
 import type { BucketName } from "../../services/queue/bucket_name.ts";
 import type { StoredBatch, TableRow } from "../../services/queue/storage.ts";

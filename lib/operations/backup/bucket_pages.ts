@@ -1,6 +1,6 @@
 /** Turns a bucket into the parts of a backup. */
 
-import { batchBytes } from "../../services/entity/backup/transfer.ts";
+import { batchBytes } from "../../services/entity/export/transfer.ts";
 import { NodeBuckets } from "../../services/queue/bucket/node_buckets.ts";
 import type { BucketName } from "../../services/queue/bucket_name.ts";
 import type { GroupOffsets } from "../../services/queue/group_offsets.ts";

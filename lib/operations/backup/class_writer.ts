@@ -1,8 +1,8 @@
 /** Stores the entities of one class in batches, while the next batch is read. */
 
-import type { EntityPart } from "../../services/entity/backup/transfer.ts";
-import { sizeOf } from "../../services/entity/backup/transfer.ts";
-import { putsOf } from "../../services/entity/backup/backup_work.ts";
+import type { EntityPart } from "../../services/entity/export/transfer.ts";
+import { sizeOf } from "../../services/entity/export/transfer.ts";
+import { putsOf } from "../../services/entity/export/export_work.ts";
 import { labelOf } from "../../services/entity/errors.ts";
 import { isKeyText } from "../../services/entity/key.ts";
 import type { EntityRecord, ItemChange } from "../../services/entity/storage/entity_storage.ts";

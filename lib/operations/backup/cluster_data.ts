@@ -1,9 +1,9 @@
 /** The classes and queues that the members of a cluster have open. */
 
-import { partsOf } from "../../services/entity/backup/exporting.ts";
-import { HostCalls } from "../../services/entity/backup/host_calls.ts";
-import { keyPages } from "../../services/entity/backup/listing.ts";
-import type { EntityPart } from "../../services/entity/backup/transfer.ts";
+import { partsOf } from "../../services/entity/export/exporting.ts";
+import { HostCalls } from "../../services/entity/export/host_calls.ts";
+import { keyPages } from "../../services/entity/export/listing.ts";
+import type { EntityPart } from "../../services/entity/export/transfer.ts";
 import { HOST_PREFIX } from "../../services/entity/key.ts";
 import { routerOf } from "../../services/entity/node_entities.ts";
 import {

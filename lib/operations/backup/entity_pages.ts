@@ -1,6 +1,6 @@
 /** Turns the records and items of a class into the parts of an export, in pages. */
 
-import { type EntityPart, sizeOf } from "../../services/entity/backup/transfer.ts";
+import { type EntityPart, sizeOf } from "../../services/entity/export/transfer.ts";
 import { itemsMissing, labelOf } from "../../services/entity/errors.ts";
 import type {
   EntityStorage,

@@ -14,8 +14,8 @@
  */
 
 import type { BackupBytes, BackupSummary, LeftOut } from "../../base/contracts/backups.ts";
-import { chunksOf } from "../../services/entity/backup/export_format.ts";
-import { FrameReader } from "../../services/entity/backup/frames.ts";
+import { chunksOf } from "../../services/entity/export/export_format.ts";
+import { FrameReader } from "../../services/entity/export/frames.ts";
 import { HOLDS_CLASS, isClassName } from "../../services/entity/key.ts";
 import { RecordCodec } from "../../services/entity/storage/record_codec.ts";
 import { type ErrorKind, PulsingRuntimeError } from "../../base/errors.ts";

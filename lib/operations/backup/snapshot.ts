@@ -7,7 +7,7 @@
  * @module
  */
 
-import type { EntityPart } from "../../services/entity/backup/transfer.ts";
+import type { EntityPart } from "../../services/entity/export/transfer.ts";
 import type { BucketName } from "../../services/queue/bucket_name.ts";
 import type { BucketPart, RequestRow } from "./backup_format.ts";
 

@@ -2,7 +2,7 @@
 
 import type { BackupBytes, BackupOptions, BackupSummary } from "../../base/contracts/backups.ts";
 import type { StorageOptions } from "../../base/contracts/storage_options.ts";
-import { chunksOf } from "../../services/entity/backup/export_format.ts";
+import { chunksOf } from "../../services/entity/export/export_format.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../base/errors.ts";
 import { possibleOwners } from "../../services/hosting/key_owners.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";

@@ -6,7 +6,7 @@ import type { EntityKey } from "../../actors/actor/entity_context.ts";
 import type {
   EntityManagement,
   KeysOptions,
-} from "../../services/entity/backup/entity_management.ts";
+} from "../../services/entity/export/entity_management.ts";
 import { entity } from "../../services/entity/entity.ts";
 import { EntityTarget } from "../../services/entity/entity_target.ts";
 import { WORKFLOW_PREFIX } from "../../services/entity/key.ts";

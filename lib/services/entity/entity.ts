@@ -49,8 +49,8 @@ import { type CallRouter, type EntityCall, EntityTarget } from "./entity_target.
 import { checkClassName, HOST_PREFIX, keyText } from "./key.ts";
 import { QUIET } from "./protocol.ts";
 import { claimName, releaseName } from "./minified_names.ts";
-import type { EntityManagement } from "./backup/entity_management.ts";
-import { managementOf } from "./backup/management.ts";
+import type { EntityManagement } from "./export/entity_management.ts";
+import { managementOf } from "./export/management.ts";
 
 const BACKENDS: readonly unknown[] = ["memory", "sqlite", "nats", "postgres"];
 const BACKEND = check(

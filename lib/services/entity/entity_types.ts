@@ -9,7 +9,7 @@ import type { EntityKey } from "../../actors/actor/entity_context.ts";
 import type { StoredRequest } from "../../base/contracts/stored_requests.ts";
 import type { ActorSystem } from "../../actors/system/actor_system.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
-import type { EntityManagement } from "./backup/entity_management.ts";
+import type { EntityManagement } from "./export/entity_management.ts";
 import type { EntityBackend } from "./storage/entity_storage.ts";
 
 /**

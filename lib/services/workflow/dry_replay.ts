@@ -8,9 +8,9 @@
 
 import { Envelope } from "../../actors/actor/calls/envelope.ts";
 import type { EntityKey } from "../../actors/actor/entity_context.ts";
-import type { ImportOptions } from "../entity/backup/entity_management.ts";
+import type { ImportOptions } from "../entity/export/entity_management.ts";
 import { WORKFLOW_PREFIX } from "../entity/key.ts";
-import { exportedEntities, type ExportedEntity } from "../entity/backup/exported_entities.ts";
+import { exportedEntities, type ExportedEntity } from "../entity/export/exported_entities.ts";
 import { asError } from "../../base/errors.ts";
 import { untilAborted } from "../../actors/system/services/waiting.ts";
 import { systemClock } from "../../base/platform/clock.ts";

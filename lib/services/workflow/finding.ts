@@ -5,7 +5,7 @@
  */
 
 import type { EntityKey } from "../../actors/actor/entity_context.ts";
-import type { EntityManagement, KeysOptions } from "../entity/backup/entity_management.ts";
+import type { EntityManagement, KeysOptions } from "../entity/export/entity_management.ts";
 import { prefixText, RESERVED_KEYS } from "../entity/key.ts";
 import {
   type IndexedRun,

@@ -20,7 +20,7 @@ import {
   SELF_CHECKING,
   servicesOf,
 } from "../entity/entity.ts";
-import type { KeysOptions } from "../entity/backup/entity_management.ts";
+import type { KeysOptions } from "../entity/export/entity_management.ts";
 import type { Entities, ScheduleHost } from "../entity/entity_types.ts";
 import { NEW_RUN, RESERVED_KEYS, SCHEDULE_KEY, SLOTS_KEY, WORKFLOW_PREFIX } from "../entity/key.ts";
 import { storedList, storedMap } from "../entity/stored_collections.ts";

@@ -8,7 +8,7 @@ import type { CallOptions } from "../../actors/actor/calls/call_options.ts";
 import type { EntityKey } from "../../actors/actor/entity_context.ts";
 import type { ReplyStream } from "../../actors/actor/reply_stream.ts";
 import type { EntityAtOptions, EntityOptions } from "../entity/entity_types.ts";
-import type { EntityManagement, KeysOptions } from "../entity/backup/entity_management.ts";
+import type { EntityManagement, KeysOptions } from "../entity/export/entity_management.ts";
 
 /**
  * The options of all runs of a workflow. Give every node the same ones.

@@ -5,7 +5,7 @@ import { eventually } from "../../harness.ts";
 import { pul, startSystem } from "./package.ts";
 
 /** What tests let the node do. */
-export interface BackupHost {
+export interface ExportHost {
   readonly system: ActorSystem;
   fill(): Promise<void>;
   /** Finishes the work that `fill` has left, and tells what it has found and executed. */
@@ -25,7 +25,7 @@ class Notes {
 }
 
 /** What `startNode` calls. */
-export async function start(storage: string): Promise<BackupHost> {
+export async function start(storage: string): Promise<ExportHost> {
   const system = await startSystem({ storage });
   const steps: string[] = [];
   const notes = pul.entity(Notes, { system }).at("a");

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import process from "node:process";
 import * as pul from "../../../mod.ts";
 import { test } from "../../harness.ts";
-import { range, Scorer } from "../../system/pool/pool_actors.ts";
+import { range, Scorer } from "../../pool/pool_actors.ts";
 import { repetitions } from "../../tools/test_length.ts";
 import { collect } from "./collector.ts";
 

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import type * as pul from "../../../mod.ts";
-import { membersOn, range, Scorer, type ScorerProxy } from "../../system/pool/pool_actors.ts";
+import { membersOn, range, Scorer, type ScorerProxy } from "../../pool/pool_actors.ts";
 import type { Scenario } from "./scenario.ts";
 import type { Trial } from "./trial.ts";
 

@@ -29,8 +29,8 @@ import { earliest } from "../timer_schedule.ts";
 import { Alarms } from "./alarms.ts";
 import { AwakeEntities } from "./awake_entities.ts";
 import { Handover } from "./handover.ts";
-import type { BackupHost } from "../backup/backup_host.ts";
-import { sweepStaged } from "../backup/backup_work.ts";
+import type { ExportHost } from "../export/export_host.ts";
+import { sweepStaged } from "../export/export_work.ts";
 import { takeProbe } from "./probes.ts";
 import { maxMovedBytes, RecordMover } from "./record_mover.ts";
 import { RunIndexer } from "../runs/run_indexer.ts";
@@ -55,7 +55,7 @@ const LARGE_STATE_BYTES = 262_144;
 export type HostRouter = CallRouter & { readonly owners: KnownHosts };
 
 /** Assembles the parts of a host, and routes each call to the slot of its key. */
-export class EntityHost implements EntityHome, BackupHost {
+export class EntityHost implements EntityHome, ExportHost {
   readonly services: ServiceHost;
   definition: EntityDefinition;
   readonly storage: EntityStorage;

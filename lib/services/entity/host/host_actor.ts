@@ -32,13 +32,13 @@ import {
 import { FORMAT } from "../storage/record_codec.ts";
 import type { RunQuery } from "../storage/run_index.ts";
 import { describeTimer, plannedTime } from "../timer_schedule.ts";
-import type { Imported, KeysRequest, Step } from "../backup/transfer.ts";
+import type { Imported, KeysRequest, Step } from "../export/transfer.ts";
 import { load } from "./activation.ts";
-import { Cursors } from "../backup/cursors.ts";
+import { Cursors } from "../export/cursors.ts";
 import type { EntityHost } from "./entity_host.ts";
 import { itemPage } from "./item_pages.ts";
 
-const managing = new LateModule(() => import("../backup/backup_work.ts"), "in simulations too");
+const managing = new LateModule(() => import("../export/export_work.ts"), "in simulations too");
 
 /** The most keys in one answer to `handover`. */
 const MAX_BUSY_KEYS = 4_096;

@@ -15,7 +15,7 @@
 
 import { type Clock, endsWithin } from "../../../base/platform/clock.ts";
 import { replaced, storageFailed, writesLost } from "../errors.ts";
-import { dropsOf } from "../backup/staging.ts";
+import { dropsOf } from "../export/staging.ts";
 import type {
   EntityRecord,
   EntityStorage,

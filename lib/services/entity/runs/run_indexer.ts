@@ -7,7 +7,7 @@
 import { isPulsingError } from "../../../base/errors.ts";
 import { runInBackground } from "../../hosting/run_outside_call.ts";
 import { endsWithin } from "../../../base/platform/clock.ts";
-import type { BackupHost } from "../backup/backup_host.ts";
+import type { ExportHost } from "../export/export_host.ts";
 import { labelOf, notHere } from "../errors.ts";
 import { WORKFLOW_PREFIX } from "../key.ts";
 import { NewestRuns, runOf } from "./newest_runs.ts";
@@ -32,7 +32,7 @@ const WAIT_MS = 5_000;
 export type IndexWork<T> = AsyncGenerator<undefined, T | undefined>;
 
 type IndexHost = Pick<
-  BackupHost,
+  ExportHost,
   "services" | "definition" | "storage" | "codec" | "closed" | "warn"
 >;
 

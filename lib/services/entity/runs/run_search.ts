@@ -15,8 +15,8 @@ import {
   type RunQuery,
   type StateCounts,
 } from "../storage/run_index.ts";
-import { HostCalls } from "../backup/host_calls.ts";
-import { keyPages } from "../backup/listing.ts";
+import { HostCalls } from "../export/host_calls.ts";
+import { keyPages } from "../export/listing.ts";
 
 /** The records that a scan reads at a time. */
 const BATCH = 64;

@@ -10,17 +10,17 @@
  * @module
  */
 
-import { ActorRef } from "../../actor/actor_ref.ts";
-import { callGroup } from "../../actor/calls/call_group.ts";
-import type { CallOptions } from "../../actor/calls/call_options.ts";
-import type { AnyProxy } from "../../actor/classes/proxy.ts";
-import { captureSender, resumeCall } from "../../actor/current_call.ts";
-import { asError, PulsingRuntimeError } from "../../../base/errors.ts";
-import { type AsyncValues, captureValues } from "../../../base/platform/async_scope.ts";
-import { Line } from "../../../base/platform/line.ts";
-import { MemberLease } from "./member_lease.ts";
+import { ActorRef } from "../actor/actor_ref.ts";
+import { callGroup } from "../actor/calls/call_group.ts";
+import type { CallOptions } from "../actor/calls/call_options.ts";
+import type { AnyProxy } from "../actor/classes/proxy.ts";
+import { captureSender, resumeCall } from "../actor/current_call.ts";
+import { asError, PulsingRuntimeError } from "../../base/errors.ts";
+import { type AsyncValues, captureValues } from "../../base/platform/async_scope.ts";
+import { Line } from "../../base/platform/line.ts";
+import { MemberLease } from "./item_target.ts";
 import type { RunningPool } from "./running_pool.ts";
-import type { Member, Turn } from "./turns.ts";
+import type { Member, Turn } from "./call_queue.ts";
 
 /**
  * How many items are read ahead of the loop, for each call that the members can have at once. In

@@ -1,20 +1,20 @@
 /** A pool from its start to its end, apart from the proxies through which it is used. */
 
-import type { ActorRef } from "../../actor/actor_ref.ts";
-import type { CallOptions } from "../../actor/calls/call_options.ts";
-import { LIST_METHODS } from "../../actor/classes/methods.ts";
-import { type AnyProxy, standInProxy, typedProxy } from "../../actor/classes/proxy.ts";
-import { outsideCalls } from "../../actor/current_call.ts";
-import type { EndMode } from "../../actor/stop_options.ts";
-import { isPulsingError, PulsingRuntimeError } from "../../../base/errors.ts";
-import { isActorGone } from "../../../base/failed_calls.ts";
-import { machineOf } from "../../../base/platform/clock.ts";
-import { isPython } from "../placement/placed_class.ts";
-import type { Placement, PlacementParts } from "../placement/placement.ts";
-import { untilAborted } from "../services/waiting.ts";
+import type { ActorRef } from "../actor/actor_ref.ts";
+import type { CallOptions } from "../actor/calls/call_options.ts";
+import { LIST_METHODS } from "../actor/classes/methods.ts";
+import { type AnyProxy, standInProxy, typedProxy } from "../actor/classes/proxy.ts";
+import { outsideCalls } from "../actor/current_call.ts";
+import type { EndMode } from "../actor/stop_options.ts";
+import { isPulsingError, PulsingRuntimeError } from "../../base/errors.ts";
+import { isActorGone } from "../../base/failed_calls.ts";
+import { machineOf } from "../../base/platform/clock.ts";
+import { isPython } from "../system/placement/placed_class.ts";
+import type { Placement, PlacementParts } from "../system/placement/placement.ts";
+import { untilAborted } from "../system/services/waiting.ts";
 import type { PoolSettings } from "./pool_settings.ts";
 import { Roster } from "./roster.ts";
-import { type Member, Turns } from "./turns.ts";
+import { type Member, Turns } from "./call_queue.ts";
 
 /** The members of a pool and the calls that wait for them. */
 export class RunningPool {

@@ -1,21 +1,17 @@
 /** Sends each call of a pool to a free member. */
 
-import type { ActorTarget } from "../../actor/actor_ref.ts";
-import {
-  type CallOptions,
-  NO_CALL_OPTIONS,
-  withCallOptions,
-} from "../../actor/calls/call_options.ts";
-import { refused } from "../../actor/calls/refusal.ts";
-import { captureSender, GatedTarget, type Sender } from "../../actor/current_call.ts";
-import { ReplyStream, whenStreamEnds } from "../../actor/reply_stream.ts";
-import type { ActorId, NodeId } from "../../../base/address.ts";
-import { PulsingRuntimeError } from "../../../base/errors.ts";
-import { isActorGone } from "../../../base/failed_calls.ts";
-import { machineOf } from "../../../base/platform/clock.ts";
-import { rejectSoon } from "../../../base/platform/microtask.ts";
+import type { ActorTarget } from "../actor/actor_ref.ts";
+import { type CallOptions, NO_CALL_OPTIONS, withCallOptions } from "../actor/calls/call_options.ts";
+import { refused } from "../actor/calls/refusal.ts";
+import { captureSender, GatedTarget, type Sender } from "../actor/current_call.ts";
+import { ReplyStream, whenStreamEnds } from "../actor/reply_stream.ts";
+import type { ActorId, NodeId } from "../../base/address.ts";
+import { PulsingRuntimeError } from "../../base/errors.ts";
+import { isActorGone } from "../../base/failed_calls.ts";
+import { machineOf } from "../../base/platform/clock.ts";
+import { rejectSoon } from "../../base/platform/microtask.ts";
 import { isMethodsAnswer, type RunningPool } from "./running_pool.ts";
-import type { Member, Turn } from "./turns.ts";
+import type { Member, Turn } from "./call_queue.ts";
 
 /** A call on its way to a member. */
 interface PoolCall {

@@ -1,8 +1,8 @@
 /** `$map`: its order, how far it reads ahead, what it repeats, and how it ends. */
 
 import assert from "node:assert/strict";
-import * as pul from "../../../mod.ts";
-import { test } from "../../harness.ts";
+import * as pul from "../../mod.ts";
+import { test } from "../harness.ts";
 import { quietCluster, range, Scorer, type ScorerProxy } from "./pool_actors.ts";
 
 type Trio = readonly [pul.ActorSystem, pul.ActorSystem, pul.ActorSystem];

@@ -7,28 +7,28 @@
  * @module
  */
 
-import { outsideCalls } from "../../actor/current_call.ts";
-import type { PlacementOption } from "../../actor/spawn_options.ts";
-import type { NodeId } from "../../../base/address.ts";
-import type { MemberRecord } from "../../cluster/membership/member.ts";
+import { outsideCalls } from "../actor/current_call.ts";
+import type { PlacementOption } from "../actor/spawn_options.ts";
+import type { NodeId } from "../../base/address.ts";
+import type { MemberRecord } from "../cluster/membership/member.ts";
 import {
   asError,
   isPulsingError,
   type PulsingError,
   PulsingRuntimeError,
-} from "../../../base/errors.ts";
-import { Backoff } from "../../../base/platform/backoff.ts";
-import type { Timer } from "../../../base/platform/clock.ts";
+} from "../../base/errors.ts";
+import { Backoff } from "../../base/platform/backoff.ts";
+import type { Timer } from "../../base/platform/clock.ts";
 import {
   isInWorker,
   matchingMembers,
   type NodeQuery,
   noMatchingMember,
   unknownClass,
-} from "../placement/node_choice.ts";
-import type { PlacementParts } from "../placement/placement.ts";
-import { notRegistered } from "../placement/spawn_requests.ts";
-import { SystemActor } from "../system_actor.ts";
+} from "../system/placement/node_choice.ts";
+import type { PlacementParts } from "../system/placement/placement.ts";
+import { notRegistered } from "../system/placement/spawn_requests.ts";
+import { SystemActor } from "../system/system_actor.ts";
 
 /** How long a node may take to list its classes. The start of a pool waits for all answers. */
 const ASK_TIMEOUT_MS = 5_000;

@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
-import * as pul from "../../../mod.ts";
-import { eventually, test } from "../../harness.ts";
-import { actorClass, isAlive, plainPythonTest } from "../../python/interpreter.ts";
+import * as pul from "../../mod.ts";
+import { eventually, test } from "../harness.ts";
+import { actorClass, isAlive, plainPythonTest } from "../python/interpreter.ts";
 import { membersOn, quietCluster, range, Scorer, spreadOf } from "./pool_actors.ts";
 
 const addr = "127.0.0.1:0";

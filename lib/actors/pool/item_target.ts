@@ -1,16 +1,16 @@
 /** The target through which one item of `$map` calls its member. */
 
-import type { ActorTarget } from "../../actor/actor_ref.ts";
-import type { CallOptions } from "../../actor/calls/call_options.ts";
-import { refused } from "../../actor/calls/refusal.ts";
-import type { EndMode } from "../../actor/stop_options.ts";
-import type { Watcher } from "../../actor/termination_notice.ts";
-import type { ActorId, NodeId } from "../../../base/address.ts";
-import { isPulsingError } from "../../../base/errors.ts";
-import { effectOfFailedCall, isActorGone } from "../../../base/failed_calls.ts";
-import { machineOf } from "../../../base/platform/clock.ts";
+import type { ActorTarget } from "../actor/actor_ref.ts";
+import type { CallOptions } from "../actor/calls/call_options.ts";
+import { refused } from "../actor/calls/refusal.ts";
+import type { EndMode } from "../actor/stop_options.ts";
+import type { Watcher } from "../actor/termination_notice.ts";
+import type { ActorId, NodeId } from "../../base/address.ts";
+import { isPulsingError } from "../../base/errors.ts";
+import { effectOfFailedCall, isActorGone } from "../../base/failed_calls.ts";
+import { machineOf } from "../../base/platform/clock.ts";
 import { isMethodsAnswer, type RunningPool } from "./running_pool.ts";
-import type { Member } from "./turns.ts";
+import type { Member } from "./call_queue.ts";
 
 /** How many causes of an error are searched for the loss of a member. A chain may be a circle. */
 const MAX_CAUSES = 8;

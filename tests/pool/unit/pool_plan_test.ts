@@ -1,8 +1,8 @@
 /** On which nodes the members of a pool start. */
 
 import assert from "node:assert/strict";
-import { planStarts } from "../../../../lib/actors/system/pool/pool_plan.ts";
-import { test } from "../../../harness.ts";
+import { planStarts } from "../../../lib/actors/pool/pool_plan.ts";
+import { test } from "../../harness.ts";
 
 /** A seat is the name of its node, "-" if it is empty, and ends with "*" if it can move. */
 const CASES = [

@@ -24,7 +24,7 @@ import {
   type Outcome,
   sizeOf,
 } from "./transfer.ts";
-import type { BackupHost } from "./backup_host.ts";
+import type { ExportHost } from "./export_host.ts";
 
 /** The keys in one page of a listing. */
 const PAGE_KEYS = 1_000;
@@ -39,7 +39,7 @@ const UNSTAGED_BYTES = 8_192;
  * throws.
  */
 export async function* listKeys(
-  host: BackupHost,
+  host: ExportHost,
   { prefix, after, owners }: KeysRequest,
 ): AsyncGenerator<string[], string[]> {
   const { storage, definition: { name }, services: { nodeId } } = host;
@@ -65,7 +65,7 @@ export async function* listKeys(
 
 /** Copies entities in batches. Writes wait for the caller only if their entity exceeds a batch. */
 export async function* exportEntities(
-  host: BackupHost,
+  host: ExportHost,
   keys: readonly string[],
 ): AsyncGenerator<Exported, Exported> {
   const maxBytes = batchBytes(host.services.limits);
@@ -92,7 +92,7 @@ export async function* exportEntities(
   return { parts, finished: keys.length };
 }
 
-async function* copy(host: BackupHost, key: string): AsyncGenerator<EntityPart> {
+async function* copy(host: ExportHost, key: string): AsyncGenerator<EntityPart> {
   const { storage, codec, definition: { name }, services: { nodeId } } = host;
   const hold = await holdOwn(host, key);
   try {
@@ -118,7 +118,7 @@ async function* copy(host: BackupHost, key: string): AsyncGenerator<EntityPart> 
 
 /** Yields the items of one collection in batches, and returns their number. */
 async function* itemsOf(
-  host: BackupHost,
+  host: ExportHost,
   key: string,
   { index, head, revision }: { index: number; head: CollectionHead; revision: number },
 ): AsyncGenerator<ItemsPart, number> {
@@ -153,7 +153,7 @@ async function* itemsOf(
  * The items are staged under new ids, so they are invisible until the record refers to them.
  */
 export async function* importEntity(
-  host: BackupHost,
+  host: ExportHost,
   { key, record, items }: Imported,
   replace: boolean,
 ): AsyncGenerator<undefined, Outcome, ItemsPart[] | undefined> {
@@ -204,7 +204,7 @@ export async function* importEntity(
 
 /** Imports complete entities concurrently, so that their waits for the storage overlap. */
 export function importEntities(
-  host: BackupHost,
+  host: ExportHost,
   entities: readonly Imported[],
   replace: boolean,
 ): Promise<(Outcome | "elsewhere")[]> {
@@ -227,7 +227,7 @@ export function importEntities(
  * A key may move meanwhile and be imported on another node. So the staged ids are collected first,
  * and are dropped only if a second listing still shows the key as abandoned.
  */
-export async function sweepStaged(host: BackupHost): Promise<void> {
+export async function sweepStaged(host: ExportHost): Promise<void> {
   const { storage, owners, services: { clock } } = host;
   const before = clock.wallTime() - ABANDONED_MS;
   const report = (error: unknown) => {
@@ -255,7 +255,7 @@ export async function sweepStaged(host: BackupHost): Promise<void> {
  * If there is a record, the drop is a commit with a new revision. So when it races with the commit
  * of an import, one of the two is refused.
  */
-async function dropUnnamed(host: BackupHost, key: string, ids: Set<string>): Promise<void> {
+async function dropUnnamed(host: ExportHost, key: string, ids: Set<string>): Promise<void> {
   const { storage, codec, definition: { name } } = host;
   const hold = await holdOwn(host, key);
   try {
@@ -299,7 +299,7 @@ export function putsOf(
  * Returns the collections of a record, or none if it is damaged: an import may replace such a
  * record.
  */
-function headsIn({ codec }: BackupHost, record: Uint8Array): readonly CollectionHead[] {
+function headsIn({ codec }: ExportHost, record: Uint8Array): readonly CollectionHead[] {
   try {
     return codec.fromRecord(record, "").collections ?? [];
   } catch {
@@ -311,16 +311,16 @@ function headsIn({ codec }: BackupHost, record: Uint8Array): readonly Collection
  * Holds back the writes of a key until the result is disposed. Throws if this node is not the
  * owner.
  */
-async function holdOwn(host: BackupHost, key: string): Promise<Disposable> {
+async function holdOwn(host: ExportHost, key: string): Promise<Disposable> {
   if (!isKeyText(key)) throw malformedKey();
   if (await host.handover.untilFree(key)) return await host.holds.hold(key);
   throw notHere(host.definition.name, host.services.nodeId);
 }
 
-function checkOwn({ owners, services }: BackupHost, key: string): void {
+function checkOwn({ owners, services }: ExportHost, key: string): void {
   if (!owners.isOwn(key)) throw notHere(owners.name, services.nodeId);
 }
 
-async function revisionOf({ storage }: BackupHost, key: string): Promise<number | undefined> {
+async function revisionOf({ storage }: ExportHost, key: string): Promise<number | undefined> {
   return await (storage.revision?.(key) ?? (await storage.load(key))?.revision);
 }

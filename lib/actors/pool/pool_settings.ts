@@ -1,18 +1,18 @@
 /** The checked options of a pool. */
 
-import { checkPlacement, type PlacementOption } from "../../actor/spawn_options.ts";
-import { MAX_POOL_SIZE } from "../../../base/fixed_limits.ts";
-import { abortSignal, check, checkOptions, duration, integer } from "../../../base/options.ts";
-import { randomId } from "../../../base/platform/random.ts";
-import { keepArguments } from "../node/kept_arguments.ts";
+import { checkPlacement, type PlacementOption } from "../actor/spawn_options.ts";
+import { MAX_POOL_SIZE } from "../../base/fixed_limits.ts";
+import { abortSignal, check, checkOptions, duration, integer } from "../../base/options.ts";
+import { randomId } from "../../base/platform/random.ts";
+import { keepArguments } from "../system/node/kept_arguments.ts";
 import {
   checkForOtherNode,
   nameOf,
   type PlacedClass,
   type PlacedOptions,
-} from "../placement/placed_class.ts";
-import type { PlacementParts } from "../placement/placement.ts";
-import type { PoolOptions } from "../pool_types.ts";
+} from "../system/placement/placed_class.ts";
+import type { PlacementParts } from "../system/placement/placement.ts";
+import type { PoolOptions } from "../system/pool_types.ts";
 
 const DEFAULT_WAIT_MS = 30_000;
 const ID_DIGITS = 8;

@@ -1,10 +1,10 @@
 /** Starts a pool, and makes the proxy that users get. */
 
-import { ActorRef } from "../../actor/actor_ref.ts";
-import { type CallOptions, checkCallOptions } from "../../actor/calls/call_options.ts";
-import type { AnyProxy } from "../../actor/classes/proxy.ts";
-import { showAs } from "../../actor/inspect_hooks.ts";
-import { type EndMode, endModeOf, type StopOptions } from "../../actor/stop_options.ts";
+import { ActorRef } from "../actor/actor_ref.ts";
+import { type CallOptions, checkCallOptions } from "../actor/calls/call_options.ts";
+import type { AnyProxy } from "../actor/classes/proxy.ts";
+import { showAs } from "../actor/inspect_hooks.ts";
+import { type EndMode, endModeOf, type StopOptions } from "../actor/stop_options.ts";
 import {
   abortSignal,
   boolean,
@@ -15,13 +15,13 @@ import {
   type OptionTable,
   readOptions,
   withDefault,
-} from "../../../base/options.ts";
-import { machineOf } from "../../../base/platform/clock.ts";
-import { isPython, type PlacedClass } from "../placement/placed_class.ts";
-import { placementOf } from "../placement/placement.ts";
-import type { MapOptions } from "../pool_types.ts";
-import { type HostedSystem, hostOf } from "../services/service_host.ts";
-import { within } from "../services/waiting.ts";
+} from "../../base/options.ts";
+import { machineOf } from "../../base/platform/clock.ts";
+import { isPython, type PlacedClass } from "../system/placement/placed_class.ts";
+import { placementOf } from "../system/placement/placement.ts";
+import type { MapOptions } from "../system/pool_types.ts";
+import { type HostedSystem, hostOf } from "../system/services/service_host.ts";
+import { within } from "../system/services/waiting.ts";
 import { mapItems } from "./pool_map.ts";
 import { type AnyPoolOptions, poolSettings } from "./pool_settings.ts";
 import { PoolTarget } from "./pool_target.ts";

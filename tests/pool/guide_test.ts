@@ -7,11 +7,11 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { createInterface } from "node:readline";
-import { ownRuntime, runtimeCommand } from "../../../lib/testing/processes/child_process.ts";
-import * as pul from "../../../mod.ts";
-import { eventually, longTest, test } from "../../harness.ts";
-import { ROOT } from "../../tools/source_file.ts";
-import { temporaryFolder } from "../../tools/temporary_folder.ts";
+import { ownRuntime, runtimeCommand } from "../../lib/testing/processes/child_process.ts";
+import * as pul from "../../mod.ts";
+import { eventually, longTest, test } from "../harness.ts";
+import { ROOT } from "../tools/source_file.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { range } from "./pool_actors.ts";
 
 const PAGE = readFileSync(`${ROOT}docs/spreading_work.md`, "utf8");
@@ -20,7 +20,7 @@ const PROGRAMS = new Map(
     [, name, text],
   ) => [name!, text!]),
 );
-const ENTRY = new URL("../../../mod.ts", import.meta.url).href;
+const ENTRY = new URL("../../mod.ts", import.meta.url).href;
 const PATIENT = { timeoutMs: 120_000 };
 
 /** A folder with the programs. Its disposal kills those that still run. */

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
-import * as pul from "../../../mod.ts";
-import { test } from "../../harness.ts";
+import * as pul from "../../mod.ts";
+import { test } from "../harness.ts";
 import { membersOn, quietCluster, Scorer } from "./pool_actors.ts";
 
 test("a call goes to a free member, and the others wait in order", async () => {

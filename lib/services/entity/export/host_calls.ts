@@ -72,7 +72,7 @@ export class HostCalls {
    */
   async pauseAfter(error: unknown): Promise<void> {
     const { clock } = this.owners.services;
-    if (error !== undefined && !isWorthRepeating(error, "entity.backup")) throw error;
+    if (error !== undefined && !isWorthRepeating(error, "entity.export")) throw error;
     const now = clock.now();
     this.#stuckSince ??= now;
     const waitedMs = now - this.#stuckSince;

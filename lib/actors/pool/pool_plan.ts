@@ -1,6 +1,6 @@
 /** Decides on which nodes the members of a pool start. */
 
-import type { NodeId } from "../../../base/address.ts";
+import type { NodeId } from "../../base/address.ts";
 
 /** One member of a pool, as the plan sees it. */
 export interface Seat {

@@ -7,21 +7,21 @@
  * @module
  */
 
-import type { ActorRef } from "../../actor/actor_ref.ts";
-import { outsideCalls } from "../../actor/current_call.ts";
-import type { Watcher } from "../../actor/termination_notice.ts";
-import { type NodeId, SYSTEM_ACTOR_PATH } from "../../../base/address.ts";
-import { asError, isPulsingError } from "../../../base/errors.ts";
-import { causeOfFailedCall } from "../../../base/failed_calls.ts";
-import { backoffMs } from "../../../base/platform/backoff.ts";
-import { machineOf, sleep, type Timer } from "../../../base/platform/clock.ts";
-import { isInWorker } from "../placement/node_choice.ts";
-import type { Placement } from "../placement/placement.ts";
-import { runtimeActor } from "../services/runtime_actor_marks.ts";
+import type { ActorRef } from "../actor/actor_ref.ts";
+import { outsideCalls } from "../actor/current_call.ts";
+import type { Watcher } from "../actor/termination_notice.ts";
+import { type NodeId, SYSTEM_ACTOR_PATH } from "../../base/address.ts";
+import { asError, isPulsingError } from "../../base/errors.ts";
+import { causeOfFailedCall } from "../../base/failed_calls.ts";
+import { backoffMs } from "../../base/platform/backoff.ts";
+import { machineOf, sleep, type Timer } from "../../base/platform/clock.ts";
+import { isInWorker } from "../system/placement/node_choice.ts";
+import type { Placement } from "../system/placement/placement.ts";
+import { runtimeActor } from "../system/services/runtime_actor_marks.ts";
 import { PoolNodes } from "./pool_nodes.ts";
 import { planStarts, type Seat, type Start } from "./pool_plan.ts";
 import type { PoolSettings } from "./pool_settings.ts";
-import type { Member, Turns } from "./turns.ts";
+import type { Member, Turns } from "./call_queue.ts";
 
 /** The pauses before the replacement of a member that has lived for less than the longest. */
 const PAUSE = { firstMs: 10, longestMs: 5_000 };

@@ -1,5 +1,5 @@
 /**
- * What `backup_work.ts` needs from the host of a class.
+ * What `export_work.ts` needs from the host of a class.
  *
  * @module
  */
@@ -12,7 +12,7 @@ import type { EntityStorage } from "../storage/entity_storage.ts";
 import type { RecordCodec, RecordContent } from "../storage/record_codec.ts";
 
 /** The host on which keys are listed, exported and imported. */
-export interface BackupHost {
+export interface ExportHost {
   readonly services: ServiceHost;
   readonly definition: EntityDefinition;
   readonly storage: EntityStorage;

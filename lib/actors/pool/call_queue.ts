@@ -1,7 +1,7 @@
 /** Hands the free members of a pool to the calls that wait for one, in order. */
 
-import type { ActorRef } from "../../actor/actor_ref.ts";
-import { Line, type Place } from "../../../base/platform/line.ts";
+import type { ActorRef } from "../actor/actor_ref.ts";
+import { Line, type Place } from "../../base/platform/line.ts";
 
 /** A running actor of a pool. */
 export interface Member {

@@ -2,10 +2,10 @@
 
 import process from "node:process";
 import { threadId } from "node:worker_threads";
-import { TestCluster, type TestClusterOptions } from "../../../lib/testing/mod.ts";
-import { hostOf } from "../../../lib/actors/system/services/service_host.ts";
-import { sleep } from "../../../lib/base/platform/clock.ts";
-import * as pul from "../../../mod.ts";
+import { TestCluster, type TestClusterOptions } from "../../lib/testing/mod.ts";
+import { hostOf } from "../../lib/actors/system/services/service_host.ts";
+import { sleep } from "../../lib/base/platform/clock.ts";
+import * as pul from "../../mod.ts";
 
 class ScorerClass {
   readonly tag: unknown;
