@@ -1,5 +1,6 @@
 /**
- * The calls that wait for room on their link.
+ * The calls that wait to be sent because their link, the connection to another node or thread, is
+ * full.
  *
  * They are stored encoded, so their senders may change the arguments, and their size is known. They
  * are stored outside the connection, so they can be cancelled, and answers and gossip can overtake

@@ -1,5 +1,6 @@
 /**
- * What a link does while its connection is full: streams pause, and the peer is not read.
+ * What a link to another node or thread (the peer) does while its connection is full: it pauses the
+ * streams that it sends, and stops reading from the peer.
  *
  * Calls that find no room wait in `backlog.ts`.
  *

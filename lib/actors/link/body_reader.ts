@@ -1,4 +1,9 @@
-/** Decodes the values in the frames of one link. */
+/**
+ * Decodes the bodies of the frames that arrive over a link to another node or thread. A body is the
+ * encoded value of a frame: the arguments of a call, an answer, an error or an item of a stream.
+ *
+ * @module
+ */
 
 import type { Decoder } from "../wire/codec.ts";
 import { FULL_ERRORS } from "../wire/full_errors.ts";

@@ -1,4 +1,12 @@
-/** Encodes the values in the frames of one link, and sends large ones separately. */
+/**
+ * Encodes the bodies of the frames that a link sends to another node or thread. A body is the value
+ * of a frame, such as the arguments of a call or its answer.
+ *
+ * A small body goes into its frame. A large one is sent separately by `bulk/sender.ts`, and a call
+ * for which the link has no room waits in `backlog.ts`.
+ *
+ * @module
+ */
 
 import { PulsingRuntimeError } from "../../base/errors.ts";
 import type { Limits } from "../../base/limits.ts";

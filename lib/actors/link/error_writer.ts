@@ -1,4 +1,9 @@
-/** Writes the errors in the frames of one link, shortened when they are too large. */
+/**
+ * Encodes the errors that a link sends to another node or thread, such as that of a failed call. An
+ * error that is too large is shortened, so that it always gets through.
+ *
+ * @module
+ */
 
 import { isStream } from "../actor/reply_stream.ts";
 import type { Limits } from "../../base/limits.ts";

@@ -1,5 +1,7 @@
 /**
- * Takes the frames that the peer sends after the handshake, and gives each to its part of the link.
+ * Dispatches the frames that arrive from another node or thread (the peer) after the handshake. By
+ * its kind, each frame goes to the part of the link that handles calls, streams, watches or large
+ * messages.
  *
  * @module
  */

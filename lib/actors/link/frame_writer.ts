@@ -1,4 +1,9 @@
-/** Writes all frames that one side of a link sends after the handshake. */
+/**
+ * Writes all frames that a link sends to another node or thread (the peer) after the handshake:
+ * calls, answers, items of streams, watches and so on. `../wire/frame.ts` lists the kinds.
+ *
+ * @module
+ */
 
 import { type Terminated, TERMINATION_REASONS } from "../actor/termination_notice.ts";
 import { FrameKind } from "../wire/frame.ts";

@@ -1,5 +1,6 @@
 /**
- * How a link is closed without losing calls that are on their way.
+ * How a link to another node or thread (the peer) is closed without losing calls that are on their
+ * way.
  *
  * ```text
  * close()   goodbye ──────►           this side sends no new calls

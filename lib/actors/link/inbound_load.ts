@@ -1,4 +1,10 @@
-/** How much memory the messages of one peer take on this node, and when that is too much. */
+/**
+ * Estimates how much memory the messages that have arrived over one link (its load) take on this
+ * node. At a limit the link refuses further calls and stream items, so that another node cannot
+ * fill this one's memory.
+ *
+ * @module
+ */
 
 import { PulsingRuntimeError } from "../../base/errors.ts";
 

@@ -1,4 +1,9 @@
-/** The actors of this node that the peer of a link watches. */
+/**
+ * Serves the watches that arrive over a link: another node or thread (the peer) asks to be notified
+ * when an actor of this node ends. `remote_watches.ts` is the watching side.
+ *
+ * @module
+ */
 
 import type { Terminated, Watcher } from "../actor/termination_notice.ts";
 import { type ActorId, idIn } from "../../base/address.ts";

@@ -1,4 +1,9 @@
-/** The parts of a node that its links need. */
+/**
+ * The interface through which a link to another node or thread (the peer) uses the node at its own
+ * end: to find actors, to convert references, and to report events.
+ *
+ * @module
+ */
 
 import type { Envelope } from "../actor/calls/envelope.ts";
 import type { DeadLetters } from "../actor/dead_letters.ts";

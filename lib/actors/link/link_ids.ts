@@ -1,4 +1,4 @@
-/** The ids of the calls and streams of one link. */
+/** Generates the ids that identify calls and streams in the frames between two nodes or threads. */
 
 /**
  * Generates ids that never collide between the two sides: odd for the dialler, even for the

@@ -39,7 +39,10 @@ import type { NodeStanding } from "./remote_watches.ts";
 /** The parts of a node that its links need. */
 export interface LinksHost extends LinkHost {
   readonly transport: Transport;
-  /** Whether this node probes no member, so that only pings show it a link that is dead. */
+  /**
+   * Whether this node uses the cluster without being a member. It then probes no members, so only
+   * pings can detect a dead link.
+   */
   readonly isVisitor?: boolean;
   /** Makes the introduction of this node. */
   introduce(): Introduction;

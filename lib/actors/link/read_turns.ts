@@ -1,4 +1,9 @@
-/** Shares the event loop between links: limits what one link reads in one turn of the loop. */
+/**
+ * Limits how many frames a link to another node handles in one turn of the event loop, so that one
+ * busy link does not starve the others. The rest is read in later turns.
+ *
+ * @module
+ */
 
 import type { Connection } from "../../base/contracts/transport.ts";
 import { FrameKind, type FrameReader } from "../wire/frame.ts";

@@ -1,4 +1,9 @@
-/** The actors of other nodes that are watched by actors of this node. */
+/**
+ * Lets actors of this node watch actors of other nodes, that is, be notified when those end or
+ * their node is lost. `inbound_watches.ts` is the watched side.
+ *
+ * @module
+ */
 
 import type { Terminated, Watcher } from "../actor/termination_notice.ts";
 import type { ActorId, NodeId } from "../../base/address.ts";

@@ -1,4 +1,9 @@
-/** Counts how the bytes of messages are sent, and how many are copied for it. */
+/**
+ * The counters in a node's report that show how the bytes of its messages were sent, and how many
+ * were copied for it.
+ *
+ * @module
+ */
 
 /**
  * Bytes of messages since the start of a node, by the way they were sent.

@@ -1,4 +1,10 @@
-/** The content of a large message as it is sent: cut into pieces, or as whole buffers. */
+/**
+ * Prepares the bytes of a large message for `sender.ts`, which sends it to another node or thread.
+ * The bytes are cut into pieces, or kept as whole buffers if the connection can hand those over to
+ * the other side.
+ *
+ * @module
+ */
 
 import type { OutgoingBytes } from "../../wire/transfer.ts";
 import { copyBytes } from "../../../base/platform/byte_allocation.ts";

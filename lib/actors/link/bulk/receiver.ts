@@ -1,4 +1,10 @@
-/** Assembles large messages from their chunks, or takes them as buffers that are handed over. */
+/**
+ * Receives the large messages that another node or thread sends over a link. It assembles each from
+ * its chunks, or takes it as whole buffers that the connection hands over. `sender.ts` describes
+ * the frames.
+ *
+ * @module
+ */
 
 import { PulsingRuntimeError } from "../../../base/errors.ts";
 import type { Limits } from "../../../base/limits.ts";

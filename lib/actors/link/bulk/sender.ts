@@ -1,6 +1,6 @@
 /**
- * Sends large messages: in chunks, between which small frames are sent, or as whole buffers over a
- * connection that can hand those over.
+ * Sends large messages over a link to another node or thread: in chunks, between which small frames
+ * are sent, or as whole buffers over a connection that can hand those over.
  *
  * ```text
  * bulk   = id count length{count} kind head   announces a message: the lengths of its body and its
@@ -66,7 +66,11 @@ interface Sending extends BulkTransfer {
    */
   content: BulkContent;
   readonly onSettled: ((isSent: boolean) => void)[];
-  /** Set once it has settled. A stream asks for that some microtasks after it has sent an item. */
+  /**
+   * Whether the message was sent or given up; `undefined` until then. It is kept because a stream
+   * calls `whenSettled` some microtasks after it has sent an item, when the item may have left
+   * already.
+   */
   isSent: boolean | undefined;
   /** The number of pieces that were sent. */
   sentPieces: number;

@@ -1,5 +1,6 @@
 /**
- * How many bytes of large messages may be in flight on one link: its congestion window.
+ * The congestion window of a link to another node: how many bytes of large messages may be in
+ * flight on it.
  *
  * A socket accepts megabytes before it reports that it is full, and a small frame that is written
  * after them waits for all of them. So the peer reports the bytes that it has taken, and the sender

@@ -1,4 +1,12 @@
-/** Asks an actor that waits for the sender of the ask, which may be a call cycle. */
+/**
+ * Handles a possible deadlock between actors of different nodes or threads: actor A waits for an
+ * answer of B, and B asks A.
+ *
+ * A's side refuses that ask as a call cycle. But it is a deadlock only if B awaits the answer, so
+ * the ask is retried until B does, or until A accepts it.
+ *
+ * @module
+ */
 
 import { type OnRefused, refused } from "../../actor/calls/refusal.ts";
 import { ObservedPromise } from "../../actor/calls/await_detection.ts";

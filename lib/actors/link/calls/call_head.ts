@@ -1,5 +1,6 @@
 /**
- * Reads and writes the head of an ask or a tell: the fields in front of its body.
+ * Reads and writes the head of a call to another node or thread: the fields of an `ask` or `tell`
+ * frame in front of the encoded arguments.
  *
  * ```text
  * head = [call id] flags target [method] [remaining ms] [caller] [trace] [waiting] [headers]

@@ -1,4 +1,9 @@
-/** Takes the calls that the peer sends to actors of this node, and sends their answers. */
+/**
+ * The receiving side of calls over a link. It delivers the calls that another node or thread (the
+ * peer) sends to actors of this node, and sends their answers back.
+ *
+ * @module
+ */
 
 import type { ActorRef } from "../../actor/actor_ref.ts";
 import { actorStopped } from "../../actor/cell/stopped_target.ts";

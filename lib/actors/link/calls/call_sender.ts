@@ -1,4 +1,9 @@
-/** Sends calls to actors of the peer, and settles them when their answers arrive. */
+/**
+ * The sending side of calls over a link. It sends calls to the actors of another node or thread
+ * (the peer), and settles their promises when the answers arrive.
+ *
+ * @module
+ */
 
 import { rejectSoon } from "../../../base/platform/microtask.ts";
 import {

@@ -1,5 +1,6 @@
 /**
- * The open calls of one side of a link, by id.
+ * A fast map from id to call, for the unanswered calls on a link to another node or thread. A link
+ * has one for the calls that it has sent, and one for those that it has received.
  *
  * @module
  */

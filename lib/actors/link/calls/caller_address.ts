@@ -1,5 +1,6 @@
 /**
- * An actor and how to reach it, as one text that can be interned: the `caller` field of a call.
+ * The `caller` field of a call to another node or thread: the calling actor and how to reach it. It
+ * is one text, so that a link can send it once and later only its number (interning).
  *
  * ```text
  * <actor id> <node id> <host:port or nothing> <path or nothing>

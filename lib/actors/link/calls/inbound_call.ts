@@ -1,4 +1,9 @@
-/** A call that arrived over a link. */
+/**
+ * A call that has arrived from another node or thread, as the envelope that the called actor gets.
+ * It sends the actor's answer back over the link, and cancels the call at its deadline.
+ *
+ * @module
+ */
 
 import type { ActorRef } from "../../actor/actor_ref.ts";
 import type { WaitingActor } from "../../actor/calls/ask_cycle.ts";

@@ -1,4 +1,9 @@
-/** Builds the calls that are sent: a message with its caller, trace, deadline and headers. */
+/**
+ * Builds the data of a call to an actor of another node or thread (the peer): the message with its
+ * caller, trace, deadline and headers. `call_sender.ts` sends it.
+ *
+ * @module
+ */
 
 import { type WaitingActor, waitingActors } from "../../actor/calls/ask_cycle.ts";
 import { parseTraceparent, type TracePoint } from "../../actor/calls/trace_chain.ts";

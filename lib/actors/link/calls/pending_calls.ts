@@ -1,4 +1,9 @@
-/** The asks of one link that wait for their answer. */
+/**
+ * The asks that were sent over one link to another node or thread, and still wait for their answer.
+ * `call_sender.ts` looks them up here when an answer arrives, a caller gives up or the link ends.
+ *
+ * @module
+ */
 
 import type { OnRefused } from "../../actor/calls/refusal.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";

@@ -1,4 +1,9 @@
-/** Checks references that arrive from a peer, before anything is made of them. */
+/**
+ * Validates the actor references and node addresses that arrive from another node or thread, before
+ * they are used.
+ *
+ * @module
+ */
 
 import { hostPortOf, isId, isPath } from "../../../base/address.ts";
 import { faultOfNodeUrl, isNodeUrl } from "../../wire/node_url.ts";

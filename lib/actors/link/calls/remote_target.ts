@@ -1,4 +1,9 @@
-/** The target of a reference to an actor of another node or another thread. */
+/**
+ * What a reference does with its calls when its actor is on another node or thread: it sends them
+ * over the link to that node or thread, which it opens first if necessary.
+ *
+ * @module
+ */
 
 import type { ActorTarget } from "../../actor/actor_ref.ts";
 import {

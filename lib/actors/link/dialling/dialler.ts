@@ -1,5 +1,6 @@
 /**
- * Dials an address: connects, shakes hands, and reacts to the rejections that a new dial can solve.
+ * Opens a link to the node at an address: connects, runs the handshake, and reacts to the
+ * rejections that a new dial can solve.
  *
  * - `duplicate`: both nodes dialled at once, and the other dial has precedence. Waits for its link.
  * - `dead`: the other node believes that this one is dead. Raises the incarnation and dials again.

@@ -1,4 +1,9 @@
-/** The dials in progress, and the messages that wait for them. */
+/**
+ * Tracks the dials (attempts to open a link to another node or thread) that are in progress. All
+ * messages to one node wait for the same dial, and their number is limited.
+ *
+ * @module
+ */
 
 import { outsideCalls } from "../../actor/current_call.ts";
 import type { NodeId } from "../../../base/address.ts";

@@ -1,4 +1,10 @@
-/** Links to nodes by their id, when something is to be sent to them. */
+/**
+ * Opens links on demand: when something is to be sent to a node that has no link yet, it dials that
+ * node. It works with node ids and circuit breakers, and leaves the dial of an address to
+ * `dialler.ts`.
+ *
+ * @module
+ */
 
 import { isWildcardAddress, type NodeId } from "../../../base/address.ts";
 import type { Transport } from "../../../base/contracts/transport.ts";
@@ -95,7 +101,10 @@ export class NodeDialler {
     return rejected(unreachable(nodeId, "it was declared dead, or has left"));
   }
 
-  /** Messages wait as for a dial. If the link turns out to be gone, they take a new one. */
+  /**
+   * Makes messages wait, as they do for a dial, until the transport has reported all connections
+   * that have ended. If the node's link was among them, a new one is dialled.
+   */
   #openAfter(caughtUp: Promise<void>, nodeId: NodeId, address: string | undefined): Promise<Link> {
     return this.#dials.begin(nodeId, async () => {
       await caughtUp;

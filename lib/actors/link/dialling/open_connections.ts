@@ -1,4 +1,9 @@
-/** The open connections of one node, for its shutdown. */
+/**
+ * Tracks the open connections of a node to other nodes, so that its shutdown can wait for their
+ * end, and abort those that take too long.
+ *
+ * @module
+ */
 
 import type { Connection } from "../../../base/contracts/transport.ts";
 import type { Clock } from "../../../base/platform/clock.ts";

@@ -1,4 +1,9 @@
-/** Logs refused links that stay refused until somebody changes the settings of a node. */
+/**
+ * Logs the handshakes between nodes that will keep failing until somebody changes the settings of a
+ * node, such as its passphrase or the name of its cluster.
+ *
+ * @module
+ */
 
 import { PeerWithoutPassphraseError } from "../../../base/contracts/tls_credentials.ts";
 import { asError, isPulsingError } from "../../../base/errors.ts";

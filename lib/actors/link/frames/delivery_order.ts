@@ -1,4 +1,11 @@
-/** Keeps messages in the order of sending while a large one among them is still arriving. */
+/**
+ * Keeps the messages that arrive over a link in the order in which they were sent.
+ *
+ * A large message arrives in chunks, so small ones can overtake it. Those for the same actor or
+ * stream wait here until it is complete, in a queue that is called a lane.
+ *
+ * @module
+ */
 
 /** What must be delivered in order. */
 interface Lane {

@@ -1,4 +1,9 @@
-/** Reads the head of a frame: the fields in front of its body. */
+/**
+ * Reads the head of a frame that has arrived from another node or thread: the fields, such as ids
+ * and names, in front of its encoded value (the body).
+ *
+ * @module
+ */
 
 import { PulsingRuntimeError } from "../../../base/errors.ts";
 import { ByteReader } from "../../wire/byte_reader.ts";

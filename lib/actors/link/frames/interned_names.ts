@@ -1,4 +1,9 @@
-/** Interning of names: an actor's id or a method's name is sent once per link, later its number. */
+/**
+ * Shortens the frames between two nodes or threads by interning names: an actor's id or a method's
+ * name is sent as text once per link, and from then on as a number.
+ *
+ * @module
+ */
 
 import { PulsingRuntimeError } from "../../../base/errors.ts";
 import type { Limits } from "../../../base/limits.ts";

@@ -1,5 +1,6 @@
 /**
- * Collects the frames that one link sends, and writes those of one turn to the connection at once.
+ * The write buffer of a link to another node or thread. It collects the frames of one turn of the
+ * event loop, and writes them to the connection together.
  *
  * @module
  */
@@ -75,7 +76,7 @@ export class Outbox {
   #isHurried = false;
   /** Bytes that were pending in the round before. */
   #pendingBefore = 0;
-  /** The {@link splitWorkCount} of the round before. */
+  /** The {@link splitWorkCount} at the last check. While it grows, the write is put off. */
   #splitsBefore = 0;
   /** Whether the next write waits until no microtask is left. */
   #isInBurst = false;
@@ -255,7 +256,8 @@ export class Outbox {
 
   #writeWhenQuiet(): void {
     if (this.#splitsBefore !== splitWorkCount()) {
-      // An actor takes its messages some microtasks apart. A write for each would triple their cost.
+      // An actor handles its queued messages some microtasks apart, so more frames may follow.
+      // A write for each would triple their cost.
       this.#splitsBefore = splitWorkCount();
       return afterMicrotasks(this.#onRound);
     }

@@ -1,4 +1,9 @@
-/** A pool of reusable memory for the chunks of large messages. */
+/**
+ * A pool of reusable buffers (slabs), into which the links of a node copy the chunks of the large
+ * messages that they send.
+ *
+ * @module
+ */
 
 import type { Limits } from "../../../base/limits.ts";
 

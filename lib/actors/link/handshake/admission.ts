@@ -1,5 +1,6 @@
 /**
- * Decides which nodes one node links to.
+ * Decides during a handshake whether this node accepts a link to the other one, given that node's
+ * status in the cluster and any link or dial that already exists between the two.
  *
  * With a passphrase, time passes between `hello` and the proof. Meanwhile the other node may be
  * declared dead, or another link to it may come up, so the listener decides twice.

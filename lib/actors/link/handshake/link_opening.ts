@@ -1,4 +1,9 @@
-/** Turns a new connection into a link: first the handshake, then everything goes to the link. */
+/**
+ * Turns a new connection between two nodes into a link. It runs the handshake, as the dialling or
+ * the listening side, and afterwards passes all frames that arrive to the `Link`.
+ *
+ * @module
+ */
 
 import { isWildcardAddress } from "../../../base/address.ts";
 import type { Clock, Timer } from "../../../base/platform/clock.ts";
@@ -35,7 +40,7 @@ const NOTHING = new Uint8Array(0);
 /** What opening a link depends on. */
 export interface OpeningOptions {
   readonly host: LinkHost;
-  /** Measures `handshakeTimeoutMs`. Absent: the clock of the host. */
+  /** The clock for `handshakeTimeoutMs`. Absent: the node's own clock. */
   readonly silenceClock?: Clock;
   readonly connection: Connection;
   readonly isDialler: boolean;

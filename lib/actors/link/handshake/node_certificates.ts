@@ -1,5 +1,6 @@
 /**
- * Issues the certificates of one node, and renews them before they expire.
+ * Issues the TLS certificates with which a node that has a passphrase encrypts its links, and
+ * renews them before they expire.
  *
  * There is no timer: the age is checked whenever the certificate is needed. So a machine that wakes
  * up after a week of sleep also uses a new certificate at once.

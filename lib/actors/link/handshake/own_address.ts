@@ -1,4 +1,9 @@
-/** The address of a node that listens on all interfaces, as it learns it from other nodes. */
+/**
+ * Determines the address that a node advertises when it listens on all interfaces (`0.0.0.0` or
+ * `::`). Such a node does not know its own host, and learns it from the nodes that it links to.
+ *
+ * @module
+ */
 
 import { isWildcardAddress } from "../../../base/address.ts";
 import type { Logger } from "../../../base/platform/logger.ts";

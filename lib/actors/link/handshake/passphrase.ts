@@ -1,5 +1,6 @@
 /**
- * Derives keys from a passphrase, and makes proofs with them. Loaded only with a passphrase.
+ * Derives keys from the passphrase of a cluster, and makes the proofs with which two nodes show
+ * each other in the handshake that they know it. Loaded only with a passphrase.
  *
  * ```text
  * key       = scrypt(passphrase in NFC, "pulsing/" cluster, N = 2^14, r = 8, p = 1)     32 bytes

@@ -1,4 +1,9 @@
-/** Decides about a connection by its encryption and the certificate of the other side. */
+/**
+ * Decides whether a connection between two nodes may become a link, by whether it uses TLS and
+ * whether the other side's certificate is trusted. It also words the rejection for each fault.
+ *
+ * @module
+ */
 
 import { isTrusted, type Trust, type TrustFault } from "../../../base/contracts/tls_credentials.ts";
 import type { Side } from "./passphrase_proofs.ts";

@@ -1,4 +1,9 @@
-/** The consumer's end of a stream over a link. */
+/**
+ * The consumer's end of a stream whose producer is on another node or thread (the peer). It buffers
+ * the items that arrive over the link, and grants the producer credit for more as they are read.
+ *
+ * @module
+ */
 
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { isRunningCall } from "../../actor/current_call.ts";

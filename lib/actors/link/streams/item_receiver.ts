@@ -1,4 +1,9 @@
-/** Takes the items and ends of streams that the peer produces. */
+/**
+ * Handles the frames of the streams that another node or thread produces: it decodes each item, end
+ * or error, and passes it to its `InboundStream`.
+ *
+ * @module
+ */
 
 import { FrameKind } from "../../wire/frame.ts";
 import { type Body, type BodyReader, sizeOf } from "../body_reader.ts";

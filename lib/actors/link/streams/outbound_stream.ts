@@ -1,4 +1,9 @@
-/** The producer's end of a stream over a link. */
+/**
+ * The producer's end of a stream whose consumer is on another node or thread. It reads a local
+ * iterator, such as an actor's generator method, and sends the items over the link.
+ *
+ * @module
+ */
 
 import type { LocalStream } from "../../actor/cell/local_stream.ts";
 import { outsideCalls } from "../../actor/current_call.ts";

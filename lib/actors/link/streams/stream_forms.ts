@@ -1,4 +1,9 @@
-/** Streams that keep their type when they are sent: a `ReadableStream`, or a `Readable` of Node. */
+/**
+ * Lets a stream keep its type (its form) when it is sent to another node or thread: a
+ * `ReadableStream` arrives as a `ReadableStream`, and a `Readable` of Node as a `Readable`.
+ *
+ * @module
+ */
 
 import { type StreamSource, toWebStream } from "../../actor/reply_stream.ts";
 import type { StreamForm } from "../../wire/codec_hooks.ts";

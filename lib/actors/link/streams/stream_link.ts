@@ -1,4 +1,9 @@
-/** What the streams of a link need from it. */
+/**
+ * The interface through which both ends of a stream, `InboundStream` and `OutboundStream`, use the
+ * link that carries it between two nodes or threads.
+ *
+ * @module
+ */
 
 import type { Limits } from "../../../base/limits.ts";
 import type { Clock } from "../../../base/platform/clock.ts";

@@ -1,4 +1,9 @@
-/** The open streams of one link, by id. */
+/**
+ * The open streams of a link to another node or thread, in both directions, by id. A message
+ * contains only the id of a stream, and the items follow in frames of their own.
+ *
+ * @module
+ */
 
 import { LocalStream } from "../../actor/cell/local_stream.ts";
 import { ReplyStream } from "../../actor/reply_stream.ts";
