@@ -1,4 +1,9 @@
-/** Lists that also have named properties, such as the result of `text.match(/a/)`. */
+/**
+ * Helps the codec with arrays that also have named properties. It detects them, and takes apart and
+ * rebuilds the one sort that can be sent: the result of a match such as `text.match(/a/)`.
+ *
+ * @module
+ */
 
 /**
  * The longest list of numbers that is checked for named properties.

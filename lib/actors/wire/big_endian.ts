@@ -1,4 +1,4 @@
-/** Reads big-endian integers from bytes. */
+/** Reads big-endian integers from bytes, such as the length in front of a frame. */
 
 /** Reads an unsigned 32-bit integer; the array must have all four bytes. */
 export function uint32At(bytes: Uint8Array, at: number): number {

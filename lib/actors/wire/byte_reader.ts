@@ -1,4 +1,9 @@
-/** Reads numbers and strings from bytes that have arrived. */
+/**
+ * The lowest layer of the decoder of messages: reads MessagePack numbers, strings and raw bytes
+ * from an array, and checks that each lies within it.
+ *
+ * @module
+ */
 
 import { copyOf } from "./typed_array_decoding.ts";
 import { uint32At } from "./big_endian.ts";

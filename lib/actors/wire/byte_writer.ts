@@ -1,5 +1,5 @@
 /**
- * A growing buffer that frames and values are written to.
+ * A growing byte buffer, to which the encoder writes values and a link writes its frames.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Encodes values as bytes and decodes them: MessagePack with extension types.
+ * The codec of messages, which encodes values as bytes and decodes them: MessagePack with extension
+ * types.
  *
  * It keeps what structured clone keeps: `undefined`, `-0`, `NaN`, bigints, dates, regular
  * expressions, maps, sets, buffers and typed arrays, errors with their cause, cycles and shared

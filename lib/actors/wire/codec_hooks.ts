@@ -1,6 +1,6 @@
 /**
- * What the encoder and the decoder share: extension types, kinds of buffers, and the hooks for
- * references and streams.
+ * What the encoder and the decoder of messages share: the MessagePack extension types, the kinds of
+ * buffers, and the hooks with which their callers convert actor references and streams.
  *
  * @module
  */
@@ -40,7 +40,7 @@ export type Detached =
     readonly form?: StreamForm | undefined;
   };
 
-/** Adds to the records of errors, or takes from them. */
+/** Hooks that change which fields of an error are encoded, and restore them after decoding. */
 export interface ErrorRules {
   /** Returns the record to send. */
   write?<R extends { readonly message: string }>(record: R, error: Error): R;
@@ -61,7 +61,7 @@ export interface CodecHooks {
   readonly refusesInstances?: boolean;
   /** Whether errors are sent with the places in their stacks; absent: without. */
   readonly sendsStacks?: boolean;
-  /** Absent: errors have only their known fields, as they are stored. */
+  /** How errors are encoded. Absent: with their standard fields only, as in storage. */
   readonly errors?: ErrorRules | undefined;
   /** Called before an extension is decoded. It throws to refuse what the sender may not send. */
   checkExtension?(type: number): void;

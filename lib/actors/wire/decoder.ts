@@ -1,4 +1,9 @@
-/** Decodes values; the bytes may come from anywhere and are checked. */
+/**
+ * The decoder of messages: turns MessagePack with the extensions of `codec.ts` back into values.
+ * The bytes may come from anywhere, so they are checked.
+ *
+ * @module
+ */
 
 import { asError } from "../../base/errors.ts";
 import type { CodecLimits } from "../../base/codec_limits.ts";

@@ -1,4 +1,9 @@
-/** The items of an iterator that is sent as data. */
+/**
+ * Lets the encoder send the iterator of a collection, such as `map.keys()`, as data. Reading an
+ * iterator empties it, so its items are remembered in case the message is encoded again.
+ *
+ * @module
+ */
 
 /** All items of an iterator: a list, or a generator if they are too many for one message. */
 type Items = unknown[] | Generator<unknown>;

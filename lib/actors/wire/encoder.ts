@@ -1,4 +1,9 @@
-/** Encodes values; see `codec.ts` for what can be encoded. */
+/**
+ * The encoder of messages: writes values as MessagePack with extension types. See `codec.ts` for
+ * what can be encoded.
+ *
+ * @module
+ */
 
 import { isCollectionIterator } from "../../base/platform/is_collection_iterator.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../base/errors.ts";

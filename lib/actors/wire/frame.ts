@@ -1,5 +1,6 @@
 /**
- * The outermost layer of the protocol: the first bytes of a connection, and frames.
+ * The outermost layer of the protocol between nodes: the first bytes of a connection, and the
+ * frames into which all later bytes are divided.
  *
  * ```text
  * connection = magic frame*

@@ -1,4 +1,10 @@
-/** What errors carry between nodes and threads, beyond what is stored or shown to clients. */
+/**
+ * The codec's rules for errors that go to another node or thread. Such an error keeps its small
+ * custom fields, such as `status`, and an actor's error gets a line in its stack that names the
+ * failed call. By default, errors that are stored or sent to clients have neither.
+ *
+ * @module
+ */
 
 import { isPulsingError, type PulsingActorError } from "../../base/errors.ts";
 import { addFields, isKnownField, smallFieldsOf } from "../../base/own_fields.ts";
@@ -16,7 +22,10 @@ export const FULL_ERRORS: ErrorRules = {
   },
 };
 
-/** A runtime shows the stack of an uncaught error, but not always its fields. */
+/**
+ * Appends the failed call and its node to the error's stack, because a runtime prints the stack of
+ * an uncaught error, but not always its fields.
+ */
 function nameCall(error: PulsingActorError): void {
   const { stack = "", className, method = "receive", actor, nodeId } = error;
   const call = className === undefined ? method : `${className}.${method}`;

@@ -1,4 +1,4 @@
-/** The error for bytes that cannot be decoded. */
+/** The error that the decoder of messages throws for bytes that are not a valid value. */
 
 import { PulsingRuntimeError } from "../../base/errors.ts";
 

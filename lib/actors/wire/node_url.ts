@@ -1,4 +1,9 @@
-/** The address of a node behind an HTTP proxy: `ws://host/path` or `wss://host/path`. */
+/**
+ * Checks and converts the address of a node that is reached over WebSocket, behind an HTTP proxy:
+ * `ws://host/path` or `wss://host/path` instead of `host:port`.
+ *
+ * @module
+ */
 
 /** The path at which a node accepts WebSockets of other nodes. */
 export const WEBSOCKET_PATH = "/pulsing";

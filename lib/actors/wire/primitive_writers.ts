@@ -1,4 +1,9 @@
-/** Writes the values that contain no other values: numbers, strings, buffers, lengths of lists. */
+/**
+ * The lowest layer of the encoder of messages: writes as MessagePack the values that contain no
+ * other values (numbers, strings, buffers), and the lengths of lists.
+ *
+ * @module
+ */
 
 import type { ByteWriter } from "./byte_writer.ts";
 import { Ext, NODE_BUFFER, UINT8_VIEW } from "./codec_hooks.ts";

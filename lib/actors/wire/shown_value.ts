@@ -1,5 +1,6 @@
 /**
- * Shows a value of a peer in an error message.
+ * Formats an untrusted value for an error message, such as a malformed field of a
+ * `ZeroCopyDescriptor` that another node has sent.
  *
  * @module
  */

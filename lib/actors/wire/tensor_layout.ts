@@ -1,4 +1,9 @@
-/** Defines and checks the layout of arrays in buffers: type, shape and strides, as in numpy. */
+/**
+ * Defines and checks how a `ZeroCopyDescriptor` describes the tensor in its buffers: by element
+ * type, shape and strides, as in numpy.
+ *
+ * @module
+ */
 
 import { shownValue } from "./shown_value.ts";
 

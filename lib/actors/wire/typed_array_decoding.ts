@@ -1,4 +1,9 @@
-/** Makes typed arrays and buffers of bytes that have arrived. */
+/**
+ * The part of the decoder of messages that turns received bytes back into the typed array,
+ * `ArrayBuffer` or `Buffer` that was sent.
+ *
+ * @module
+ */
 
 import { toNodeBuffer } from "../../base/platform/node_buffer.ts";
 import { BARE_BUFFER, NODE_BUFFER, UINT8_VIEW, VIEWS } from "./codec_hooks.ts";

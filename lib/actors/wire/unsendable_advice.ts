@@ -1,4 +1,9 @@
-/** What to send in place of an object whose data cannot be read from outside. */
+/**
+ * The advice in the encoder's error for an object that cannot be sent in a message because its data
+ * cannot be read from outside, such as a `Promise` or a `Blob`: what to send instead.
+ *
+ * @module
+ */
 
 /** The advice for classes that users try to send, by the name that the runtimes give them. */
 const ADVICE: Readonly<Record<string, string>> = {

@@ -1,4 +1,10 @@
-/** Sends objects as their buffers with a description, instead of property by property. */
+/**
+ * The public API for sending objects with large buffers, such as tensors. A class with a `zerocopy`
+ * method is sent as a `ZeroCopyDescriptor`, which has its buffers and their layout, instead of
+ * property by property.
+ *
+ * @module
+ */
 
 import { lazyChecksumOf } from "../../base/platform/lazy_checksum.ts";
 import { type BufferLayout, checkLayout, type DType } from "./tensor_layout.ts";
