@@ -1,4 +1,9 @@
-/** Tells others in the same process that members, names or links have changed. */
+/**
+ * Lets code on this node listen or wait for changes in the cluster: of its members, of the names of
+ * its actors, or of this node's links. A lookup that waits for a name to appear is one user.
+ *
+ * @module
+ */
 
 import type { ActorPath } from "../../base/address.ts";
 import type { Clock } from "../../base/platform/clock.ts";
@@ -17,7 +22,7 @@ export class ChangeNotifier {
     this.#clock = clock;
   }
 
-  /** Whether somebody waits for a change of one name. */
+  /** Whether any listener waits for a change of one particular name. */
   get isNameAwaited(): boolean {
     return this.#byPath.size > 0;
   }

@@ -161,7 +161,7 @@ export class Cluster {
     return this.#role;
   }
 
-  /** The contact of a visitor with its cluster; `undefined` on members and in workers. */
+  /** Polls the cluster if this node is a visitor; `undefined` on members and in workers. */
   get polling(): VisitorPolling | undefined {
     return this.#polling;
   }
@@ -331,10 +331,10 @@ export class Cluster {
       random: this.#random,
       changes: this.#changes,
       signal: this.#left.signal,
-      view: this.#view as VisitorView, // a visitor has no other, and workers do not join
+      view: this.#view as VisitorView, // a visitor has no other view, and workers do not join
       handle: (event) => {
         this.#driver.handle((_view, now) => event(now));
-        this.names.cleanUp(); // a visitor has no ticks
+        this.names.cleanUp(); // members do this on a timer, which a visitor's view lacks
       },
       becomeFollower: () => {
         this.#role = "follower";

@@ -1,4 +1,9 @@
-/** Finds named actors anywhere in the cluster. */
+/**
+ * Finds named actors anywhere in the cluster. It looks them up in this node's own copy of the
+ * cluster's names (its view), and can wait for a name to appear.
+ *
+ * @module
+ */
 
 import type { Metadata } from "../actor/metadata.ts";
 import type { ActorId, ActorPath, NodeId } from "../../base/address.ts";

@@ -1,5 +1,6 @@
 /**
- * The name with which a node tells the cluster that one of its actors is restarting.
+ * How a node announces that one of its actors is restarting: it registers an extra name, the mark,
+ * in the cluster's registry of actor names. Callers then prefer other actors with the same name.
  *
  * The actor's own entry stays as it is. A node that heard of a newer version of that entry before
  * it got the entry would take the actor for stopped. Older nodes also pass on a name, but would

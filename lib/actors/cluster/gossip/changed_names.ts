@@ -1,4 +1,9 @@
-/** Notes which names have changed, so that only the calls that wait for those are woken. */
+/**
+ * Records which actor names in the cluster's registry have changed, so that only the calls that
+ * wait for one of those names are woken.
+ *
+ * @module
+ */
 
 import type { ActorPath } from "../../../base/address.ts";
 

@@ -1,5 +1,6 @@
 /**
- * Decides which updates a node sends to which others, and when.
+ * The spreading of gossip: decides which updates about members, actor names and loads a node sends
+ * to which other nodes, and when.
  *
  * Updates travel in two ways: in rounds of `gossip` messages to a few random members, and with all
  * other messages, such as probes.

@@ -1,4 +1,9 @@
-/** The updates that one node still has to send to others. */
+/**
+ * The gossip that a node still has to spread: a queue of updates about members, actor names and
+ * loads. `dissemination.ts` takes the updates for each message from it.
+ *
+ * @module
+ */
 
 import type { Updates } from "../messages.ts";
 import { estimatedBytes, listsOf, NO_UPDATES, type Update } from "./updates.ts";

@@ -1,4 +1,9 @@
-/** Updates about members, names and loads, and how they are packed into messages. */
+/**
+ * The updates that gossip spreads (about a member, an actor's name or a node's load), and how they
+ * are packed into cluster messages of limited size.
+ *
+ * @module
+ */
 
 import type { ClusterMessage, Updates } from "../messages.ts";
 import type { MemberUpdate } from "../membership/member.ts";

@@ -1,4 +1,10 @@
-/** Links a follower to its head, again whenever the link is lost. */
+/**
+ * Keeps a node linked to the head of its cluster, and dials again whenever the link is lost. In a
+ * cluster with a head, the other nodes (followers) learn all members and names from that one node
+ * instead of by gossip.
+ *
+ * @module
+ */
 
 import type { NodeBasics } from "../../actor/cell/cell_node.ts";
 import { isWildcardAddress, type NodeId } from "../../../base/address.ts";

@@ -1,4 +1,9 @@
-/** Gets the members and names that others know, before a node has joined. */
+/**
+ * The last step of joining a cluster: asks linked members for all members and actor names that they
+ * know, and waits until one of them has answered completely.
+ *
+ * @module
+ */
 
 import type { NodeId } from "../../../base/address.ts";
 import { PulsingRuntimeError } from "../../../base/errors.ts";

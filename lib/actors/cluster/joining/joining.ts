@@ -1,4 +1,9 @@
-/** Joins a cluster by dialling seeds until a member has sent its members and names. */
+/**
+ * Joins a cluster through its seeds, the configured addresses of other nodes. It dials them until a
+ * member has sent the members and actor names that it knows.
+ *
+ * @module
+ */
 
 import { PulsingRuntimeError } from "../../../base/errors.ts";
 import { lastingRefusal, RefusingSeeds } from "../../link/dialling/refusal_log.ts";

@@ -1,4 +1,9 @@
-/** Dials several seeds at the same time, so that one that does not answer delays no other. */
+/**
+ * Dials the seeds of a node that joins a cluster, which are the configured addresses of other
+ * nodes. The dials overlap, so that a seed that does not answer delays no other.
+ *
+ * @module
+ */
 
 import type { NodeBasics } from "../../actor/cell/cell_node.ts";
 import { endsWithin } from "../../../base/platform/clock.ts";

@@ -1,4 +1,9 @@
-/** Dials seeds after the node has joined, which reunites separated parts of a cluster. */
+/**
+ * Keeps dialling a node's seeds (the configured addresses of other nodes) after it has joined. That
+ * reunites parts of a cluster that were separated.
+ *
+ * @module
+ */
 
 import type { NodeId } from "../../../base/address.ts";
 import { sleep } from "../../../base/platform/clock.ts";

@@ -1,4 +1,9 @@
-/** Looks up the addresses of seeds. */
+/**
+ * Resolves the host names of seeds, the configured addresses through which a node joins a cluster,
+ * into the addresses to dial.
+ *
+ * @module
+ */
 
 import { asError } from "../../../base/errors.ts";
 import { type Random, shuffled } from "../../../base/platform/random.ts";

@@ -1,5 +1,6 @@
 /**
- * How much a node trusts its own observations: the local health of Lifeguard.
+ * How much a node trusts its own probes of other members: the "local health" of Lifeguard, an
+ * extension of the failure detector SWIM.
  *
  * A node that was paused, misses answers or was wrongly suspected is probably slow itself. It then
  * waits longer before it suspects others.

@@ -1,4 +1,9 @@
-/** What nodes know and exchange about the members of a cluster. */
+/**
+ * The record that nodes keep and exchange about each member of a cluster, and the rule that decides
+ * which of two records about one member wins.
+ *
+ * @module
+ */
 
 import { isIdText, type NodeId } from "../../../base/address.ts";
 import { isAddress } from "../../link/calls/ref_checks.ts";

@@ -1,5 +1,6 @@
 /**
- * The table of members that one node knows.
+ * The table of the cluster's members as one node knows them, each with its status: alive, suspect,
+ * dead or left.
  *
  * It only decides: updates from other nodes, results of probes and new links go in, and the updates
  * to pass on come out.
@@ -131,7 +132,10 @@ export class Membership {
     return this.merge(isDoubtful ? { ...update, status: "suspect", by } : update, now);
   }
 
-  /** Restores the fields of a known member that an older node dropped when it passed them on. */
+  /**
+   * Adds the optional fields of `record`, such as labels, that the known copy of that member lacks.
+   * A node of an older release drops the fields that it does not know when it passes a record on.
+   */
   complete(record: MemberRecord): void {
     const known = this.#members.get(record.nodeId);
     if (known === undefined || known === this.#self) return;

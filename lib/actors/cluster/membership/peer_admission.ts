@@ -1,4 +1,9 @@
-/** Decides whether a node may be linked, by what is known about it in the cluster. */
+/**
+ * Decides whether the handshake of another node is refused because of what the table of members
+ * says about its id.
+ *
+ * @module
+ */
 
 import type { Introduction, Rejection } from "../../link/handshake/handshake_messages.ts";
 import { isReachable, MAX_INCARNATION, type Member } from "./member.ts";

@@ -1,4 +1,9 @@
-/** The order in which a node probes the others: round robin, shuffled for each round. */
+/**
+ * The order in which a node probes the other members of its cluster to detect failures: round
+ * robin, shuffled for each round.
+ *
+ * @module
+ */
 
 import type { NodeId } from "../../../base/address.ts";
 import { type Random, randomInteger, shuffled } from "../../../base/platform/random.ts";

@@ -1,4 +1,9 @@
-/** What the links of a node show about its members: who can be reached, and whose data arrives. */
+/**
+ * Lets failure detection and gossip take the open links of a node into account: which members are
+ * linked, and from which of them data has arrived recently.
+ *
+ * @module
+ */
 
 import type { NodeId } from "../../../base/address.ts";
 import type { ClusterSettings } from "../settings.ts";

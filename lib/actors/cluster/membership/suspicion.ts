@@ -1,5 +1,6 @@
 /**
- * How long a suspect has to refute, as calculated by Lifeguard.
+ * How long a member that has failed a probe (a suspect) has to prove that it is alive before it is
+ * declared dead. The formula is that of Lifeguard, an extension of the failure detector SWIM.
  *
  * If only one node suspects a member, that node may be slow itself, so the member gets much time.
  * Each further node that could not reach the member shortens the time. It never falls below a

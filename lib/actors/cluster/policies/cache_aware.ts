@@ -1,4 +1,9 @@
-/** The policy that sends a text to the actor that has already seen its prefix. */
+/**
+ * A load-balancing policy for actors with the same name: it sends a text, such as a prompt, to the
+ * actor that has already seen its prefix and may have it cached.
+ *
+ * @module
+ */
 
 import type { ActorId } from "../../../base/address.ts";
 import {

@@ -1,4 +1,9 @@
-/** Reads the text of a call that some policies decide by. */
+/**
+ * Extracts from a call the text by which a load-balancing policy chooses an actor: the key for
+ * `ConsistentHashPolicy`, or the prompt for `CacheAwarePolicy`.
+ *
+ * @module
+ */
 
 import type { PolicyCall } from "./policies.ts";
 

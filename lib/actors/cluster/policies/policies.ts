@@ -1,4 +1,9 @@
-/** Policies that choose one of several actors with the same name. */
+/**
+ * Load balancing: the interface of a policy, which chooses one of several actors with the same name
+ * for a call, and the simple policies (round robin, random, power of two choices).
+ *
+ * @module
+ */
 
 import type { ActorId, ActorPath, NodeId } from "../../../base/address.ts";
 import { type Random, randomInteger, systemRandom } from "../../../base/platform/random.ts";

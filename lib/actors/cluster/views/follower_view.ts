@@ -1,5 +1,6 @@
 /**
- * The view of a follower: it takes all knowledge from its head.
+ * What a follower knows about the members and actor names of its cluster (its view). A follower is
+ * a node that learns all of this from one central node, the head, instead of by gossip.
  *
  * Only the head decides which members are dead. The follower tells the head about itself when they
  * are linked and with every probe, and passes nothing on to others. While the head is away, the

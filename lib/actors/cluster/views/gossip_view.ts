@@ -1,5 +1,6 @@
 /**
- * The view of a node that finds the others by gossip.
+ * What a node that gossips knows about the members and actor names of its cluster (its view), and
+ * how it keeps that up to date.
  *
  * It combines the parts of the protocol: probes and suspicions (SWIM), the dissemination of
  * updates, and comparisons that find what gossip has missed.

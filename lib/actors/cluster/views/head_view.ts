@@ -1,5 +1,7 @@
 /**
- * The view of a head: it knows all members and names, and sends them to its followers.
+ * What the head of a cluster knows about the members and actor names (its view). The head is a
+ * central node that replaces gossip: it knows all of them, and sends them to the other nodes, its
+ * followers.
  *
  * ```text
  * follower                        head                      other followers

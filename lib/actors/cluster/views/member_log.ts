@@ -1,4 +1,9 @@
-/** The log lines about members: one when a member is gone, one when it is back. */
+/**
+ * Writes the log lines about the members of a cluster: one when a member has died or left, one when
+ * it is back, and one when a node cannot be linked.
+ *
+ * @module
+ */
 
 import { type NodeId, SYSTEM_NAMESPACE } from "../../../base/address.ts";
 import type { Logger } from "../../../base/platform/logger.ts";

@@ -1,4 +1,9 @@
-/** Sends the messages of a view in parts of limited size, and long answers over several turns. */
+/**
+ * Writes the messages about the cluster's members and actor names to the links of a node. It splits
+ * them into parts of limited size, and spreads long answers over several turns of the event loop.
+ *
+ * @module
+ */
 
 import type { NodeBasics } from "../../actor/cell/cell_node.ts";
 import type { Link } from "../../link/link.ts";

@@ -1,4 +1,9 @@
-/** The warnings about members that are alive but cannot be dialled, with what to set. */
+/**
+ * Warns about members of the cluster that are alive but cannot be dialled, or that share one
+ * address. The warnings say which option to set.
+ *
+ * @module
+ */
 
 import type { NodeId } from "../../../base/address.ts";
 import type { Clock } from "../../../base/platform/clock.ts";

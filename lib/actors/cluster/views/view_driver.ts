@@ -1,5 +1,6 @@
 /**
- * Connects a {@link ClusterView} with the clock and the links of its node.
+ * Connects a {@link ClusterView}, the state machine that tracks the members and actor names of a
+ * cluster, with the clock and the links of its node.
  *
  * It tells the view the events, sends the messages that the view makes, and calls the view again
  * when something is due. All decisions are made by the view.

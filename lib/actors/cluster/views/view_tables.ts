@@ -1,4 +1,10 @@
-/** The tables that all views of a node have: members, names and loads. */
+/**
+ * The base class of all views. A view is what one node believes about its cluster, and each has the
+ * same three tables: members, actor names and loads. The subclasses (gossip, head, follower,
+ * visitor) differ in how they keep the tables up to date.
+ *
+ * @module
+ */
 
 import type { ActorId, ActorPath, NodeId } from "../../../base/address.ts";
 import type { Limits } from "../../../base/limits.ts";

@@ -1,5 +1,6 @@
 /**
- * The view of a visitor: a node that uses a cluster without being a member of it.
+ * What a visitor knows about the members and actor names of a cluster (its view). A visitor is a
+ * node that uses a cluster without being a member of it.
  *
  * A visitor has no address, so members neither list it nor send it updates. It asks one of them
  * with the messages of a comparison, which every version answers, and copies what that member
@@ -39,7 +40,10 @@ export class VisitorView extends ViewTables implements ClusterView {
     return super.revision + this.#answered;
   }
 
-  /** Requests a member's state. The summaries of an answer that is not complete yet still count. */
+  /**
+   * Asks a member for all members and names. If its previous answer is still incomplete, the
+   * summaries that have arrived are kept, and count towards the new answer.
+   */
   requestState(nodeId: NodeId): void {
     const isOpen = (this.#answers.get(nodeId)?.summaries.size ?? BUCKETS) < BUCKETS;
     if (!isOpen) this.#answers.set(nodeId, { summaries: new Map(), missingNames: 0 });
@@ -125,7 +129,10 @@ export class VisitorView extends ViewTables implements ClusterView {
     }
   }
 
-  /** Adds what a member has told the visitor itself: that it has left, or its labels. */
+  /**
+   * Corrects the polled record of a member with what that member has sent the visitor directly:
+   * that it has left, or its labels.
+   */
   #corrected(told: MemberRecord): MemberRecord {
     const known = this.member(told.nodeId);
     if (known?.status === "left") return known;

@@ -1,4 +1,10 @@
-/** The named actors of a node that shuts down, which only the node itself still finds. */
+/**
+ * The actor names of a node that is shutting down. The node withdraws them from the cluster, so
+ * that other nodes no longer find these actors, and keeps them here, so that its own code still
+ * does.
+ *
+ * @module
+ */
 
 import type { ActorId, ActorPath, NodeId } from "../../../base/address.ts";
 import type { ChangedNames } from "../gossip/changed_names.ts";

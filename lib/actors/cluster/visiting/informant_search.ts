@@ -1,4 +1,12 @@
-/** Finds the informant of a visitor: a member that sends it all members and names. */
+/**
+ * Finds a member from which a visitor can get the cluster's members and actor names. A visitor is a
+ * node that uses a cluster without being a member, and the member that it polls is its informant.
+ *
+ * The search tries the members that the visitor knows, then the seeds and the addresses that
+ * `discovery` lists.
+ *
+ * @module
+ */
 
 import type { NodeBasics } from "../../actor/cell/cell_node.ts";
 import { asError, isPulsingError, PulsingRuntimeError } from "../../../base/errors.ts";
@@ -14,7 +22,7 @@ import { isReachable, type Member } from "../membership/member.ts";
 /** The next address is tried after this time, while those before it may still answer. */
 const HEAD_START_MS = 250;
 
-/** How many addresses an error names. */
+/** The most addresses that the error of a failed search lists in its message. */
 const NAMED_FAILURES = 3;
 
 /** Where a visitor looks for its cluster. */
@@ -23,7 +31,10 @@ export interface Entrances {
   readonly seeds: readonly string[];
   /** Reads the addresses that the database of `discovery` lists now. */
   readonly discover: ((signal: AbortSignal) => Promise<readonly string[]>) | undefined;
-  /** Asks a follower for the members. Only its head, which is among them, answers comparisons. */
+  /**
+   * Asks a follower for the cluster's members, to find its head among them. A follower does not
+   * answer the visitor's polls; only the head does.
+   */
   membersOf(follower: Link, signal: AbortSignal): Promise<readonly Member[]>;
 }
 
@@ -32,13 +43,13 @@ export interface SearchOptions extends Entrances {
   readonly node: NodeBasics;
   readonly links: Links;
   readonly random: Random;
-  /** Ends the visit. */
+  /** Aborts when the visitor stops using the cluster. */
   readonly signal: AbortSignal;
   /** The members that the visitor has known so far. */
   members(): readonly Member[];
   /** Makes the visitor introduce itself as a follower from now on. */
   becomeFollower(): void;
-  /** Returns whether a member has sent its complete state within a short time. */
+  /** Asks a member for all members and names, and returns whether it has answered in time. */
   ask(link: Link, signal: AbortSignal): Promise<boolean>;
 }
 
@@ -75,7 +86,10 @@ export class InformantSearch {
     return this.#informant;
   }
 
-  /** Linked members come first. Dead ones count too, since the visitor may have been cut off. */
+  /**
+   * The addresses of the known members, the linked ones first. Dead members are included, since it
+   * may be the visitor that was cut off.
+   */
   #knownAddresses(): readonly string[] {
     const { links, random, members } = this.#options;
     const rank = (member: Member) => {
@@ -106,7 +120,7 @@ export class InformantSearch {
     }
   }
 
-  /** Never rejects. */
+  /** Tries each new address, with overlapping attempts. Records failures, and never rejects. */
   async #tryAll(addresses: readonly string[], signal: AbortSignal): Promise<void> {
     const tries: Promise<unknown>[] = [];
     for (const address of addresses) {
@@ -136,7 +150,10 @@ export class InformantSearch {
     this.#found.abort();
   }
 
-  /** Seeds also lead to a cluster that has a head, which accepts only followers. */
+  /**
+   * Dials an address. If the cluster turns out to have a head, it accepts only followers, so the
+   * visitor dials again as one.
+   */
   async #dial(address: string, signal: AbortSignal): Promise<Link> {
     const { links, becomeFollower } = this.#options;
     try {
@@ -149,7 +166,10 @@ export class InformantSearch {
   }
 }
 
-/** Whether the cluster refused the visitor because it has a head. Only the message says so. */
+/**
+ * Whether the visitor was refused because the cluster has a head. The rejection has no reason of
+ * its own for that, so its text is matched.
+ */
 function wantsFollower(error: unknown): boolean {
   return isRejected(error, "cluster") && String(error).endsWith("by a head");
 }

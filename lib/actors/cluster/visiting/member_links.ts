@@ -1,5 +1,5 @@
 /**
- * Keeps a visitor linked to every member.
+ * Keeps a visitor, a node that uses a cluster without being a member, linked to every member.
  *
  * Members cannot dial a visitor. They call and watch its actors over the links that it has opened.
  *
@@ -24,7 +24,7 @@ export interface MemberLinksOptions {
   readonly links: Links;
   readonly random: Random;
   readonly changes: ChangeNotifier;
-  /** Ends the visit. */
+  /** Aborts when the visitor stops using the cluster. */
   readonly signal: AbortSignal;
   members(): readonly Member[];
 }
@@ -32,7 +32,10 @@ export interface MemberLinksOptions {
 /** Dials the members to which a visitor has no link. */
 export class MemberLinks {
   readonly #options: MemberLinksOptions;
-  /** The members of the last round. They must wait, so that a link that keeps breaking is no loop. */
+  /**
+   * The members that the last round has dialled. They do not trigger an early round, so that a link
+   * that keeps breaking causes no busy loop.
+   */
   #dialled: ReadonlySet<NodeId> = new Set();
 
   constructor(options: MemberLinksOptions) {

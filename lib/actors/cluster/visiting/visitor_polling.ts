@@ -1,4 +1,10 @@
-/** Keeps a {@link VisitorView} up to date by polling one member, and another if that one fails. */
+/**
+ * Keeps a visitor's copy of the cluster's members and actor names, its {@link VisitorView}, up to
+ * date. A visitor is a node that uses a cluster without being a member, so it gets no gossip. It
+ * polls one member instead, and searches for another if that one fails.
+ *
+ * @module
+ */
 
 import { asError, isPulsingError } from "../../../base/errors.ts";
 import type { Link } from "../../link/link.ts";
@@ -11,30 +17,33 @@ import { MemberLinks } from "./member_links.ts";
 
 const ASK_INTERVAL_MS = 1_000;
 
-/** The polling interval per member, and its maximum. The answer grows with the cluster. */
+/** A large cluster sends longer answers, so the polling interval grows with it, up to `maxMs`. */
 const LARGE_CLUSTER = { perMemberMs: 30, maxMs: 3_000 };
 
-/** A visitor that is new, or waits for a name, asks so many times more often. */
+/** The factor by which a visitor polls more often while it is new or waits for a name. */
 const HURRY = 10;
 
-/** How long a visitor counts as new. Often its members are starting at the same time. */
+/** How long a visitor counts as new after a search. Members often start at the same time as it. */
 const NEW_MS = 3_000;
 
 /** The time for one search. Members that cannot be reached for this long count as dead. */
 const LOST_AFTER_MS = 5_000;
 
-/** The least time for the last search of a start. A timeout would hide why the others have failed. */
+/**
+ * The least time for a repeated search while the visitor starts, even past the deadline. A search
+ * that timed out at once would hide the errors of the earlier ones.
+ */
 const LAST_SEARCH_MS = 1_000;
 
 /** What {@link VisitorPolling} depends on. */
 export interface VisitorPollingOptions extends Omit<SearchOptions, "ask" | "members"> {
   readonly changes: ChangeNotifier;
   readonly view: VisitorView;
-  /** Runs an event of the view, and then does what the view wants. */
+  /** Runs a change of the view, then sends the view's messages and reports what has changed. */
   handle(event: (now: number) => void): void;
 }
 
-/** The contact of a visitor with its cluster. */
+/** Polls one member for the cluster's state, and keeps the visitor linked to all members. */
 export class VisitorPolling {
   readonly #options: VisitorPollingOptions & SearchOptions;
   readonly #memberLinks: MemberLinks;
@@ -146,7 +155,9 @@ export class VisitorPolling {
     }
   }
 
-  /** During an outage it is not: each try dials all addresses. */
+  /**
+   * Whether to poll at the faster rate. Never during an outage, when each try dials all addresses.
+   */
   #isInHurry(): boolean {
     const { node: { clock }, changes } = this.#options;
     if (this.#failure !== undefined) return false;
