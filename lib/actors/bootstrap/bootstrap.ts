@@ -1,4 +1,9 @@
-/** `bootstrap`: joins the cluster of all processes that Ray or torchrun has started. */
+/**
+ * The public function `bootstrap`. In a process that Ray or torchrun has started, it starts the
+ * global system, and joins it into one cluster with the other processes of that launcher.
+ *
+ * @module
+ */
 
 import { type Clock, systemClock } from "../../base/platform/clock.ts";
 import {

@@ -1,4 +1,9 @@
-/** `BootstrapRetries`: tries to start the global system for as long as a caller waits for it. */
+/**
+ * The retry loop of `bootstrap`: tries to start the global system inside Ray or torchrun for as
+ * long as a caller waits for it.
+ *
+ * @module
+ */
 
 import { type Clock, endsWithin, sleep } from "../../base/platform/clock.ts";
 import { asError, isPulsingError } from "../../base/errors.ts";

@@ -1,5 +1,6 @@
 /**
- * The option `discovery`: a meeting point in PostgreSQL.
+ * Implements the option `discovery`: nodes find each other through a table in PostgreSQL instead of
+ * a list of seeds.
  *
  * No node is chosen as the first. Each lists itself and then reads the list, so of two nodes at least
  * one finds the other. It keeps meeting the listed nodes that are no members, which also ends a
@@ -110,7 +111,11 @@ class Meeting implements AsyncDisposable {
     await this.#shared.leave();
   }
 
-  /** After an outage the list is empty or stale. A node that began alone would take all keys. */
+  /**
+   * Makes one attempt to join. After an outage of the database the list is empty or stale, so an
+   * empty list is read again after a pause: a node that began alone would own all entities and
+   * buckets.
+   */
   async #tryToJoin(isAfterOutage: boolean, signal: AbortSignal): Promise<void> {
     let listed = await this.#announce();
     if (isAfterOutage && listed.length === 0) {

@@ -1,4 +1,9 @@
-/** Starts the global system inside Ray or torchrun. The code of each is loaded on its first use. */
+/**
+ * The public functions `initInsideRay`, `initInsideTorchrun` and `cleanupRay`. The first two start
+ * the global system inside Ray or torchrun. The code for each launcher is loaded on its first use.
+ *
+ * @module
+ */
 
 import { loadOutsideCalls } from "../../base/platform/async_scope.ts";
 import type { ActorSystem } from "../system/actor_system.ts";

@@ -1,5 +1,6 @@
 /**
- * Finds out whether Ray or torchrun has started this process.
+ * Finds out for `bootstrap` whether Ray or torchrun has started this process, and so how to join
+ * the other processes.
  *
  * The code for each of them is loaded only if it is needed.
  *

@@ -1,4 +1,9 @@
-/** `SharedStart`: lets several callers share one start of the global system. */
+/**
+ * Lets several calls of `initInsideRay` or `initInsideTorchrun` share one start of the global
+ * system. The start is cancelled when no caller waits for it any more.
+ *
+ * @module
+ */
 
 import type { ActorSystem } from "../system/actor_system.ts";
 import { shutdownSignal } from "../system/global.ts";

@@ -1,4 +1,10 @@
-/** Nodes with the addresses at which others reach them. */
+/**
+ * The address that a node publishes in the store of Ray or torchrun, so that other nodes can dial
+ * it. This file validates such addresses, and completes that of a node which listens on all
+ * interfaces.
+ *
+ * @module
+ */
 
 import {
   formatHostPort,

@@ -1,5 +1,6 @@
 /**
- * Pure functions that decide which node is the seed of a cluster.
+ * Pure functions that decide which node is the seed of a cluster whose nodes find each other
+ * through the store of Ray or torchrun.
  *
  * The seed is the node through which all others join. The log of seeds names it, with some other
  * members as fallbacks. This is how a node joins:

@@ -1,4 +1,10 @@
-/** `Elector`: a meeting point that elects the first node of a cluster with a shared log. */
+/**
+ * Lets nodes that know no addresses of each other form one cluster, as they do inside Ray. Through
+ * a shared log (`seed_log.ts`) they elect a first node, the seed, and all others join through it.
+ * `election.ts` makes the decisions, and this file carries them out.
+ *
+ * @module
+ */
 
 import type { MeetingPoint, Newcomer } from "../../system/meeting_point.ts";
 import { countFailedRound, newcomerStep, NO_FAILED_ROUNDS } from "./election.ts";

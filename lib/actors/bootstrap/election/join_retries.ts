@@ -1,4 +1,9 @@
-/** `joinWithin`: tries to join a cluster until that succeeds or takes too long. */
+/**
+ * The retry loop with which a node inside Ray or torchrun joins its cluster: it repeats an attempt,
+ * with random pauses, until that succeeds or `joinTimeoutMs` is over.
+ *
+ * @module
+ */
 
 import { abortAfter, type Clock, sleep } from "../../../base/platform/clock.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../../base/errors.ts";

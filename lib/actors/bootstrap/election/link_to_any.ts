@@ -1,4 +1,9 @@
-/** Links a node to one of several others. */
+/**
+ * Dials the nodes that the store of Ray or torchrun names, and succeeds as soon as one of them is
+ * linked. That one link is enough to join their cluster.
+ *
+ * @module
+ */
 
 import { asError, isPulsingError, PulsingRuntimeError } from "../../../base/errors.ts";
 import type { Newcomer } from "../../system/meeting_point.ts";

@@ -1,4 +1,9 @@
-/** `SeedKeeper`: keeps the log of seeds up to date while a node is a member. */
+/**
+ * Keeps the log of seeds up to date while a node is a member of its cluster. The log lies in the
+ * store of Ray or torchrun, and names the node through which new ones join (the seed).
+ *
+ * @module
+ */
 
 import { backoffMs } from "../../../base/platform/backoff.ts";
 import { abortAfter, endsWithin, sleep } from "../../../base/platform/clock.ts";

@@ -1,4 +1,10 @@
-/** The log of seeds: the contract of the stores in which a cluster keeps its seed. */
+/**
+ * The interface and the record format of the log of seeds. The log lies in a store that all nodes
+ * can reach, and names the node through which new ones join the cluster (the seed). `../ray/` and
+ * `../torchrun/` each implement it.
+ *
+ * @module
+ */
 
 import { propertiesOf } from "../../../base/properties.ts";
 import { type NodeAddress, readNodeAddress } from "./dialable_node.ts";

@@ -1,4 +1,9 @@
-/** Finds the address of the Ray head, from environment variables and files of this machine. */
+/**
+ * Finds the address of the head of a Ray cluster, from environment variables and files of this
+ * machine. Nodes that run inside Ray find each other through that head.
+ *
+ * @module
+ */
 
 import { isHostPort, parseHostPort } from "../../../base/address.ts";
 import { type Environment, hintIfHidden } from "../../../base/platform/environment.ts";

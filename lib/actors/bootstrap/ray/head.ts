@@ -1,4 +1,9 @@
-/** `reachRay`: finds the head of the Ray cluster, and checks that it answers. */
+/**
+ * Finds the head of a Ray cluster, and checks that it answers. That is the first step of
+ * `initInsideRay`, whose nodes find each other through the head's key-value store.
+ *
+ * @module
+ */
 
 import { isLoopbackHost } from "../../../base/address.ts";
 import { type Clock, systemClock } from "../../../base/platform/clock.ts";

@@ -1,4 +1,9 @@
-/** The part of Protocol Buffers that the Ray head needs: messages of bytes and numbers. */
+/**
+ * A minimal encoder and decoder of Protocol Buffers, for the gRPC calls that `gcs_client.ts` makes
+ * to the head of a Ray cluster. It knows only fields of bytes and numbers.
+ *
+ * @module
+ */
 
 import { PulsingRuntimeError } from "../../../base/errors.ts";
 

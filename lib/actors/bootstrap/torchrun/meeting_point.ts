@@ -1,5 +1,6 @@
 /**
- * `TorchrunMeetingPoint`: links the nodes of a run through the store of torchrun's agent.
+ * Joins the processes of a torchrun run into one cluster. They find the seed, the node through
+ * which the others join, in the key-value store of torchrun's agent.
  *
  * ```text
  *   rank 0   writes itself as the seed, unless a node of an earlier record answers

@@ -1,4 +1,9 @@
-/** `ReplyReader`: reads a fixed number of bytes at a time from a connection. */
+/**
+ * Reads the replies of PyTorch's TCPStore for `tcp_store.ts`: a requested number of bytes at a
+ * time, however the connection has split them.
+ *
+ * @module
+ */
 
 import { PulsingRuntimeError } from "../../../base/errors.ts";
 import type { Connection, ConnectionHandler } from "../../../base/contracts/transport.ts";

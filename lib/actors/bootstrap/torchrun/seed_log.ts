@@ -1,4 +1,9 @@
-/** `TcpSeedLog`: the log of seeds in the store of torchrun's agent. */
+/**
+ * Stores the log of seeds in the key-value store of torchrun's agent. The log names the node
+ * through which new ones join (the seed); see `../election/seed_log.ts`.
+ *
+ * @module
+ */
 
 import type { Transport } from "../../../base/contracts/transport.ts";
 import { decodeRecord, encodeRecord, type SeedLog, type SeedRecord } from "../election/seed_log.ts";
