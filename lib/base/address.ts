@@ -203,7 +203,10 @@ export function parseHostPort(text: string): HostPort {
   return { host, port };
 }
 
-/** A wrong address for an error. It may be the URL of a database, with a password. */
+/**
+ * Removes the login and the query from a malformed address, so that an error can quote it. The
+ * address may be the URL of a database, with a password.
+ */
 export function withoutLogin(text: string): string {
   return String(text).replace(/\/\/.*@|\?.*/gs, (part) => part.startsWith("?") ? "" : "//");
 }

@@ -1,4 +1,9 @@
-/** The limits that encoding and decoding need. They stand apart so that the client loads no others. */
+/**
+ * The limits that the encoder and the decoder of messages need. They are not in `limits.ts`, so
+ * that the client of a gateway can load them without all other limits.
+ *
+ * @module
+ */
 
 /** The defaults of the `Limits` with these names. Between a client and a gateway they are fixed. */
 export const CODEC_LIMITS: CodecLimits = {

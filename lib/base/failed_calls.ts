@@ -1,4 +1,10 @@
-/** Whether a failed call may have run, and whether it is worth sending again. */
+/**
+ * Classifies the error of a failed actor call: whether the call may have run, and whether it is
+ * worth sending again. The retry loops of references, queues, entities, workflows and chats take
+ * their rules from here.
+ *
+ * @module
+ */
 
 import { type ErrorKind, isPulsingError, type PulsingError } from "./errors.ts";
 
@@ -64,11 +70,17 @@ export type RepeatingCaller =
  * may not be retryable, although the next attempt can go to another node.
  */
 const IS_REPEATED_BY: Readonly<Record<RepeatingCaller, (error: PulsingError) => boolean>> = {
-  /** A chat's route on a node. Its entities recognize a repeated call, so it outlasts outages. */
+  /** A chat's HTTP route. Its entities recognize a repeated call, so it retries through outages. */
   "chat.route": (error) => error.retryable || isReceiverLost(error),
-  /** A chat's client. Each call has already waited for a connection, so it does not wait again. */
+  /**
+   * A chat's client. It does not retry an unreachable node, because each call has already waited
+   * for a connection.
+   */
   "chat.client": (error) => error.retryable && error.kind !== "node-unreachable",
-  /** The polling beside a silent answer. The answer's stream reports a lasting loss of the run. */
+  /**
+   * The status polls of a chat while an answer's stream is silent. They can ignore temporary
+   * errors, because the stream itself reports a lasting loss of the run.
+   */
   "chat.poll": (error) => error.retryable,
 
   /** `output` and `result`. They wait as long as the run lasts, also while its host shuts down. */
@@ -77,12 +89,15 @@ const IS_REPEATED_BY: Readonly<Record<RepeatingCaller, (error: PulsingError) => 
   "run.status": (error) => hasCause(error, "gone", "moved", "cut-off"),
   /** `cancel` repeats if the run's host has died before the answer. A second cancel is harmless. */
   "run.cancel": (error) => hasCause(error, "cut-off"),
-  /** `delete` waits for the run's messages. It does not repeat a delete that may have happened. */
+  /**
+   * `delete` is repeated while the run still has messages to deliver, but not if it may have taken
+   * effect.
+   */
   "run.$delete": (error) => hasUnsentMessages(error),
-  /** An operator's change of a run. It has a condition, which makes every repetition safe. */
+  /** An operator's change of a run. The change is conditional, so every repetition is safe. */
   "run.steering": (error) => isReceiverLost(error) || hasUnsentMessages(error),
 
-  /** `$changes` until it has the first state. Like any call, it reports outages to its caller. */
+  /** An entity's `$changes` before its first state. Like any call, it fails during an outage. */
   "changes.opening": (error) => isElsewhere(error) || error.kind === "node-lost",
   /** An open stream of `$changes`. It has no deadline, and outlasts outages. */
   "changes.reading": (error) => isElsewhere(error) || error.retryable,
@@ -90,11 +105,14 @@ const IS_REPEATED_BY: Readonly<Record<RepeatingCaller, (error: PulsingError) => 
   "entity.export": (error) =>
     isElsewhere(error) || error.kind === "node-lost" || error.kind === "shutdown",
 
-  /** A question about a queue to one certain node. If the bucket has moved, that is the answer. */
+  /**
+   * A request about a queue to one particular node. If the bucket has moved away from that node,
+   * asking it again would not help.
+   */
   "queue.peer": (error) => isReceiverLost(error) && error.kind !== "not-owner",
 };
 
-/** Whether a caller repeats a call after this error. None does after an error of another family. */
+/** Whether a caller repeats a call after this error; never if it is not a `PulsingError`. */
 export function isWorthRepeating(error: unknown, caller: RepeatingCaller): boolean {
   return isPulsingError(error) && IS_REPEATED_BY[caller](error);
 }

@@ -1,5 +1,6 @@
 /**
- * The checker of options. A table per option type holds the names, their checks and their defaults.
+ * Validates the options that users pass to the public API. A table per option type holds the names,
+ * their checks and their defaults.
  *
  * ```ts ignore
  * const WORK_OPTIONS = {
@@ -159,7 +160,7 @@ export const abortSignal: Check<AbortSignal> = {
   accepts: (value) => value instanceof AbortSignal,
 };
 
-/** The bytes of an export or a backup. */
+/** The check of an argument that has the bytes of an export or a backup. */
 export const byteSource: Check<Uint8Array | AsyncIterable<Uint8Array>> = {
   expected: "a stream of bytes or a Uint8Array",
   accepts: (value) => value instanceof Uint8Array || Symbol.asyncIterator in Object(value),

@@ -34,7 +34,7 @@ export function smallFieldsOf(owner: object, isWanted: (name: string) => boolean
   return Object.fromEntries(fields.slice(0, MAX_FIELDS));
 }
 
-/** Whether a field is one that every error of this sort may have. */
+/** Whether a field is a standard one: of all errors or, for a `PulsingError`, of that family. */
 export function isKnownField(error: Error, name: string): boolean {
   if (KNOWN.includes(name)) return true;
   if (!isPulsingError(error)) return false;
@@ -55,7 +55,7 @@ export function addFields(error: Error, { fields }: { readonly fields?: unknown 
   }
 }
 
-/** The JSON form of an error for a client: only its known fields, whatever its `toJSON` shows. */
+/** The JSON form of an error for a client: only its known fields, whatever its `toJSON` returns. */
 export function clientJsonOf(error: Error): unknown {
   const { name, message } = error;
   const known = Object.entries(error).filter(([field]) => isKnownField(error, field));
@@ -63,7 +63,11 @@ export function clientJsonOf(error: Error): unknown {
   return withoutOrigin({ name, message, ...Object.fromEntries(known) });
 }
 
-/** Takes the names of methods that may not be exposed out of the fields of an error for a client. */
+/**
+ * Prepares the fields of an error for a client, which must not learn of methods that are not
+ * exposed. Removes the method and node of an actor's error, and the list of methods from a
+ * `"method-not-found"`.
+ */
 export function withoutOrigin<F extends { readonly message: string; readonly kind?: unknown }>(
   fields: F,
 ): F {

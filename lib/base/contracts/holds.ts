@@ -1,4 +1,10 @@
-/** Holds, which keep steps, jobs, timers and schedules from starting, and where they are stored. */
+/**
+ * The types of holds, and the interface of the record that stores them. A hold is an operator's
+ * pause: from `hold` until `resume`, it keeps workflow steps, jobs, timers and schedules from
+ * starting.
+ *
+ * @module
+ */
 
 /**
  * What `hold` and `resume` concern. Without an option, that is all work.
@@ -31,7 +37,7 @@ export interface HoldList {
   readonly restore?: string;
 }
 
-/** The record in a storage that has the holds, as a text. Calls must not overlap. */
+/** The record in a storage that contains the list of holds as a text. Calls must not overlap. */
 export interface HoldRecord {
   /** Returns the text, which may be a second old; `undefined` if none was ever stored. */
   read(): Promise<string | undefined>;

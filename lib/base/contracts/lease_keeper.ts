@@ -1,4 +1,10 @@
-/** The contract of the thread that renews leases while a job blocks the thread of its node. */
+/**
+ * The contract between the job workers of a node and the keeper thread. When a job blocks the
+ * node's own thread, the keeper renews the leases of the node's jobs, so that the queue does not
+ * give them to other workers.
+ *
+ * @module
+ */
 
 import type { StorageOptions } from "./storage_options.ts";
 
@@ -13,7 +19,7 @@ export interface LeaseHolder {
 /** The options with which the keeper reaches the cluster. */
 export interface KeeperAccess {
   readonly cluster: string;
-  /** Absent if the links go through the `storage`. */
+  /** The transport to other nodes; absent if links go through the database of `storage`. */
   readonly transport?: "tcp" | "websocket";
   readonly storage?: StorageOptions;
   readonly passphrase: string;

@@ -1,4 +1,9 @@
-/** The storage that the entities, workflows and queues of one system have by default. */
+/**
+ * The option `storage` of a system: where its entities, workflows and queues store their data by
+ * default.
+ *
+ * @module
+ */
 
 /**
  * The option `storage` as an object, for settings that its text cannot express.

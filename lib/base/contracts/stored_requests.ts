@@ -1,4 +1,10 @@
-/** Requests that programs without a node leave in a storage, for a workflow or a queue. */
+/**
+ * Requests that a program without a node writes into the database, for example with the SQL
+ * functions in PostgreSQL, to start a workflow run, send it an event or put a job. A node reads
+ * them there and carries them out.
+ *
+ * @module
+ */
 
 /**
  * A request to start a run, to send it an event, or to put a job.

@@ -1,4 +1,9 @@
-/** The certificates of nodes on encrypted connections, as transports use them. */
+/**
+ * The types of the TLS certificates with which nodes that have a passphrase encrypt their links,
+ * and of the result of checking one. Transports and the handshake share them.
+ *
+ * @module
+ */
 
 import type { NodeId } from "../address.ts";
 import { PulsingRuntimeError } from "../errors.ts";

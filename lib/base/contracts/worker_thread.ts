@@ -33,7 +33,9 @@ export interface WorkerSettings {
   readonly address: string | undefined;
   /** Whether the node uses its cluster without being a member. */
   readonly isVisitor: boolean;
-  /** Whether the process has `PULSING_HOLD`. */
+  /**
+   * Whether the variable `PULSING_HOLD` keeps this process from starting steps, jobs and timers.
+   */
   readonly isHeld?: boolean;
   readonly limits: Limits;
   readonly isolate: "reference" | "clone";

@@ -1,4 +1,9 @@
-/** The moment between the last microtask and the next I/O. */
+/**
+ * Runs a callback after the last pending microtask and before the next I/O. Writers use it to
+ * combine what those microtasks produce into one write.
+ *
+ * @module
+ */
 
 import { nextTick } from "node:process";
 

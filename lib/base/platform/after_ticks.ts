@@ -1,5 +1,6 @@
 /**
- * The moment at which all code waits for a timer or I/O: no microtask is left, and no tick.
+ * Waits for the moment at which all code waits for a timer or I/O: no microtask is left, and no
+ * tick.
  *
  * A tick is a callback of `process.nextTick`. Streams take turns between ticks and microtasks, some
  * once for each chunk, so no fixed number of ticks outlasts them. An immediate would, but it waits

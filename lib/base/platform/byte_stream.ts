@@ -1,4 +1,8 @@
-/** Turns a generator of bytes into a stream. */
+/**
+ * Turns an async generator of bytes into a `ReadableStream`, for backups and exports of entities.
+ *
+ * @module
+ */
 
 /** Makes a stream that does not prefetch, so that nothing begins before its first read. */
 export function streamOf(

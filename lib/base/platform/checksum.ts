@@ -1,5 +1,6 @@
 /**
- * Checksums of bytes, computed by the runtime at the speed of memory.
+ * CRC-32 checksums, for example of stored records and exports. The runtime's `node:zlib` computes
+ * them at the speed of memory.
  *
  * @module
  */

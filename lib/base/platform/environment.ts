@@ -1,4 +1,9 @@
-/** The environment variables of the process. */
+/**
+ * Reads environment variables, through an interface that tests can replace, and without making Deno
+ * ask for a permission.
+ *
+ * @module
+ */
 
 import { isGranted } from "./runtime.ts";
 

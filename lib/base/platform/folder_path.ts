@@ -1,4 +1,10 @@
-/** Refuses the path of a folder that was written for a shell, a URL or another tool. */
+/**
+ * Checks the path that a user gives for the folder of a SQLite storage. It refuses a path that was
+ * written for a shell, as a URL or for another tool, such as `~/data`, because that would silently
+ * create a folder of that very name.
+ *
+ * @module
+ */
 
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";

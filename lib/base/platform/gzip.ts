@@ -1,5 +1,6 @@
 /**
- * Compression of small stored values, at once and by the runtime.
+ * Synchronous gzip compression by the runtime, for small stored values in the output of a workflow
+ * run.
  *
  * @module
  */

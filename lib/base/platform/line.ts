@@ -1,9 +1,14 @@
-/** A queue that a value can also leave before its turn. */
+/**
+ * A first-in, first-out queue from whose middle a value can also be removed in constant time, such
+ * as a waiting call that is cancelled.
+ *
+ * @module
+ */
 
-/** Where a value stands in a {@link Line}. Only the line reads and changes it. */
+/** The list node of a value in a {@link Line}. Only the `Line` reads and changes it. */
 export interface Place<T> {
   readonly value: T;
-  /** `undefined` once the value has left. */
+  /** The list that contains the value; `undefined` once the value was removed. */
   line: Line<T> | undefined;
   previous: Place<T> | undefined;
   next: Place<T> | undefined;
@@ -41,7 +46,7 @@ export class Line<T> {
     return first?.value;
   }
 
-  /** Removes a value, if it still stands in this line. */
+  /** Removes a value, if it is still in this list. */
   delete(place: Place<T> | undefined): void {
     if (place?.line !== this) return;
     const { previous, next } = place;

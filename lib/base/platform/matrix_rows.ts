@@ -1,4 +1,9 @@
-/** Splits the matrix that a model returns into one result for each input. */
+/**
+ * Splits the matrix that a model returns for a batch of inputs into one row for each input. Batched
+ * actor methods and the OpenAI route for embeddings use it.
+ *
+ * @module
+ */
 
 import { isObject } from "../options.ts";
 

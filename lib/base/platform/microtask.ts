@@ -1,5 +1,6 @@
 /**
- * Microtasks for hot paths.
+ * Helpers for scheduling microtasks on hot paths, such as that of every call, where the standard
+ * functions are too slow.
  *
  * @module
  */
@@ -13,12 +14,18 @@ export function inMicrotask(callback: () => void): void {
   void SETTLED.then(callback);
 }
 
-/** Notes that the running code has left work for later microtasks, which it could have done now. */
+/**
+ * Notes that work which could run now was put off to a later microtask, such as the next message of
+ * an actor. A link then delays its write, so that the frames of that work go into the same one.
+ */
 export function noteSplitWork(): void {
   splits++;
 }
 
-/** How often {@link noteSplitWork} was called. While that grows, the work of a turn goes on. */
+/**
+ * How often {@link noteSplitWork} was called. While the count grows, more work is still to come in
+ * this turn of the event loop.
+ */
 export function splitWorkCount(): number {
   return splits;
 }

@@ -1,4 +1,9 @@
-/** The network interfaces of this machine. */
+/**
+ * Reads the IPv4 addresses of this machine's network interfaces. A node that listens on all
+ * interfaces needs them to find an address at which others can dial it.
+ *
+ * @module
+ */
 
 import { networkInterfaces } from "node:os";
 import { isGranted } from "./runtime.ts";

@@ -1,4 +1,9 @@
-/** The `Readable` streams of Node, in runtimes that have them. */
+/**
+ * Detects and makes `Readable` streams of Node, so that a `Readable` that is sent to another node
+ * or thread arrives as one.
+ *
+ * @module
+ */
 
 import { Readable } from "node:stream";
 

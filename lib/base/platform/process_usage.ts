@@ -1,4 +1,8 @@
-/** What the process uses of its machine. */
+/**
+ * Reads the memory and the CPU time that the process uses, for the reports and metrics of a node.
+ *
+ * @module
+ */
 
 import process from "node:process";
 import { cpuTimeMs } from "./runtime.ts";

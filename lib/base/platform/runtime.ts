@@ -1,4 +1,10 @@
-/** What the runtime can and may do, for errors that name the real cause. */
+/**
+ * Asks the JavaScript runtime (Deno, Bun or Node) what it can and may do: its version, its
+ * permissions, and whether file descriptors are left. With the answers, errors can name their real
+ * cause.
+ *
+ * @module
+ */
 
 import { PulsingRuntimeError } from "../errors.ts";
 import { propertiesOf } from "../properties.ts";

@@ -1,4 +1,4 @@
-/** Compares a secret with what a client has sent. */
+/** Compares a secret, such as an API key, with what a client has sent, in constant time. */
 
 /** Takes the same time wherever the texts differ. */
 export function isSame(key: string, given: string): boolean {

@@ -1,4 +1,9 @@
-/** A hash that no two texts share. It loads `node:crypto`, so only modules that load late use it. */
+/**
+ * SHA-256, for names that must differ whenever their texts do, such as those of prepared
+ * statements. This file imports `node:crypto`, so only modules that are loaded on demand use it.
+ *
+ * @module
+ */
 
 import { createHash } from "node:crypto";
 

@@ -1,4 +1,9 @@
-/** A listener for a signal that can tell whether the program has one too. */
+/**
+ * Listens for SIGTERM or SIGINT, and detects whether the user's program has its own handler for the
+ * signal. `termination.ts` needs that to decide who ends the process.
+ *
+ * @module
+ */
 
 import process from "node:process";
 import { propertiesOf } from "../properties.ts";

@@ -1,5 +1,6 @@
 /**
- * What the parts of a node see of a simulation. They find it with `machineOf(clock)`.
+ * The interface through which the parts of a node use the simulator of `@pulsing/core/testing` when
+ * they run in it. They find it with `machineOf(clock)`.
  *
  * Each part registers itself once, when it is created, and the simulator wraps its methods. So on a
  * real machine a call pays nothing for the simulator, not even a check.

@@ -1,11 +1,16 @@
-/** A clock that can stand still, for timeouts that must not count the time of an outage. */
+/**
+ * A clock that can be stopped and resumed. The PostgreSQL transport stops it while the database is
+ * down, so that timeouts do not count the time of the outage.
+ *
+ * @module
+ */
 
 import type { Clock, Timer } from "./clock.ts";
 
 interface Alarm {
   readonly callback: () => void;
   readonly dueAt: number;
-  /** The timer of the real clock, while this one runs. */
+  /** The timer on the underlying clock; `undefined` while the stoppable clock is stopped. */
   timer: Timer | undefined;
 }
 
@@ -14,7 +19,7 @@ export class StoppableClock implements Clock {
   readonly #real: Clock;
   readonly #alarms = new Set<Alarm>();
   #behindMs = 0;
-  /** The time that it shows while it stands still. */
+  /** What `now()` returns while the clock is stopped; `undefined` while it runs. */
   #stoppedAt: number | undefined = undefined;
 
   constructor(real: Clock) {

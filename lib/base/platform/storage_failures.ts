@@ -1,16 +1,21 @@
-/** Counts the failures of a node's storages, and keeps those that have not ended. */
+/**
+ * Counts the failed reads and writes of a node's storages, and remembers which queues, classes or
+ * servers are failing now. The reports and metrics of the node show both.
+ *
+ * @module
+ */
 
 import { isPulsingError } from "../errors.ts";
 import type { Clock } from "./clock.ts";
 
-/** A failure ends after this time without another one, even if nothing was written since. */
+/** A failure is no longer reported after this time, even if no write has succeeded since. */
 const SHOWN_MS = 300_000;
 /** The most subjects that are kept. Beyond that, the one that failed longest ago is forgotten. */
 const MAX_SUBJECTS = 256;
 
-/** The last failure of something that has not been written since. */
+/** The last failure of a queue, class or server that has had no successful write since. */
 export interface StorageTrouble {
-  /** Such as `queue emails`, or the address of a server. */
+  /** What has failed, such as `queue emails` or the address of a server. */
   readonly subject: string;
   /** Milliseconds since 1970. */
   readonly at: number;
@@ -46,7 +51,7 @@ export class StorageFailures {
     if (this.#troubles.size > MAX_SUBJECTS) this.#troubles.delete(oldest);
   }
 
-  /** Like {@link StorageFailures.add}, but returns `false` for what is no fault of a storage. */
+  /** Records an error if it is a fault of a storage, and returns whether it is one. */
   addError(subject: string, error: unknown): boolean {
     const isFault = isPulsingError(error, "storage-failed") ||
       isPulsingError(error, "storage-corrupt");

@@ -1,6 +1,11 @@
-/** A cache whose entries last only as long as something else holds their values. */
+/**
+ * A cache whose entries last only as long as other code refers to their values. A node uses it to
+ * return the same object each time that the same actor reference arrives.
+ *
+ * @module
+ */
 
-/** Gives the same object for a key, for as long as anybody could tell it from a new one. */
+/** Returns the same object for a key until that object is garbage collected. */
 export class WeakValues<V extends object> {
   readonly #entries = new Map<string, WeakRef<V>>();
   readonly #collected = new FinalizationRegistry<string>((key) => {
