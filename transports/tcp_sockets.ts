@@ -1,5 +1,6 @@
 /**
- * The part of the TCP transport that uses sockets.
+ * The part of the TCP transport that uses sockets: listening, dialling and looking up hosts.
+ * `tcp.ts` loads it on first use, because `node:net` is slow to load.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Answers requests of a `node:http` server with a handler that takes and returns web objects.
+ * Adapts a `fetch`-style handler, which takes a `Request` and returns a `Response`, to the
+ * `node:http` server on the port of a node. It serves the node's own routes, such as `/health`.
  *
  * @module
  */

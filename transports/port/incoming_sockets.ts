@@ -1,5 +1,6 @@
 /**
- * New connections on the port of a node, until it is known what they are.
+ * Sorts the new connections on the port of a node by their first bytes: another node, TLS or HTTP.
+ * Each then goes to the code that serves its protocol.
  *
  * @module
  */

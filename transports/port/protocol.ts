@@ -1,5 +1,6 @@
 /**
- * Detects from the first bytes of a connection which protocol it uses.
+ * Detects from the first bytes of a connection to the port of a node which protocol it uses: that
+ * between nodes, TLS or HTTP.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Answers HTTP requests with an error before any server handles them.
+ * Writes an HTTP error status directly to a socket and closes it. The port of a node uses this
+ * where it has no response object, as when it refuses a WebSocket.
  *
  * @module
  */

@@ -1,5 +1,7 @@
 /**
- * The connections of the HTTP application on the port of a node.
+ * Serves the user's HTTP application, such as a gateway, on the port of a node. This file manages
+ * its connections (their number, idle timeouts and WebSockets), and `web_exchange.ts` handles each
+ * request.
  *
  * @module
  */

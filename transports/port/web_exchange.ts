@@ -1,5 +1,7 @@
 /**
- * One request to the application of a node and its response, both streamed with backpressure.
+ * Handles one request to the user's HTTP application on the port of a node: passes it to the
+ * application's `fetch`, and writes the `Response` to `node:http`. Both bodies are streamed with
+ * backpressure.
  *
  * @module
  */

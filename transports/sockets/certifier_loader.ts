@@ -1,5 +1,5 @@
 /**
- * Loads the code for certificates and TLS.
+ * Loads the code for certificates and TLS on demand, since only nodes with a passphrase need it.
  *
  * @module
  */

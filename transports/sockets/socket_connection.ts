@@ -1,5 +1,6 @@
 /**
- * A connection on a socket of `node:net` or `node:tls`.
+ * Implements `Connection`, the byte stream under a link between nodes, on a socket of `node:net` or
+ * `node:tls`.
  *
  * @module
  */

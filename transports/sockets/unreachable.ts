@@ -1,5 +1,6 @@
 /**
- * The error of a dial that has failed.
+ * Makes the error that the TCP and WebSocket transports throw when they cannot connect to a node,
+ * also for lack of Deno's permission.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * A connection on a WebSocket of the package `ws`, for clients and servers.
+ * Implements `Connection`, the byte stream under a link between nodes, on a WebSocket of the
+ * package `ws`. The dialling and the listening side both use it.
  *
  * @module
  */

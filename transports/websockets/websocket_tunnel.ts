@@ -1,5 +1,6 @@
 /**
- * A WebSocket as a stream, on which two nodes speak TLS with each other.
+ * Wraps a WebSocket as a stream, so that two nodes can run their own TLS inside it. That keeps
+ * their link encrypted from end to end, although a proxy ends the outer TLS.
  *
  * ```text
  * node ══ TLS of the proxy ══► proxy ─── HTTP ───► node

@@ -1,5 +1,6 @@
 /**
- * Loads the package `ws`, and declares the part of it that is used.
+ * Loads the package `ws`, which the WebSockets of nodes and of HTTP applications use, and declares
+ * the part of it that is needed.
  *
  * @module
  */
