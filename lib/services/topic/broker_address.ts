@@ -1,4 +1,9 @@
-/** The key that decides on the owner of a topic, and the path of its broker. */
+/**
+ * Locates a topic's broker, the actor that distributes its messages: the key that decides which
+ * node owns the topic, and the path of the actor on that node.
+ *
+ * @module
+ */
 
 import { md5Hex } from "../hosting/md5.ts";
 

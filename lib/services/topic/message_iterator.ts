@@ -1,4 +1,4 @@
-/** Lets a user read a topic with a `for await` loop. */
+/** Lets a user read a topic with a `for await` loop: the async iterator of a topic's reader. */
 
 /** Where the messages of a loop come from. */
 export interface MessageSource {

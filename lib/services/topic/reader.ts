@@ -1,4 +1,11 @@
-/** A reader of a topic, as users see it. */
+/**
+ * The reader of a topic that users get from `system.topic`.
+ *
+ * It passes each message to the user's callbacks and `for await` loops. The messages come from the
+ * node's session, its one connection to the topic's broker.
+ *
+ * @module
+ */
 
 import { PulsingRuntimeError } from "../../base/errors.ts";
 import type {

@@ -1,4 +1,4 @@
-/** The errors of topics. */
+/** The errors of publish/subscribe topics, such as a broker that has moved or stopped. */
 
 import type { NodeId } from "../../base/address.ts";
 import {

@@ -1,4 +1,10 @@
-/** A writer of a topic, as users see it. */
+/**
+ * The writer of a topic that users get from `system.topic`.
+ *
+ * It publishes through the node's session, its one connection to the topic's broker.
+ *
+ * @module
+ */
 
 import { PulsingRuntimeError } from "../../base/errors.ts";
 import type {

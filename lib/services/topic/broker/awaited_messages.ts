@@ -1,4 +1,11 @@
-/** Messages whose publishers wait until readers have handled them. */
+/**
+ * Tracks the messages of a topic whose publishers wait until readers have handled them.
+ *
+ * The topic's broker collects the result of each reader here, and decides when to answer the
+ * publisher.
+ *
+ * @module
+ */
 
 import type { PublishMode } from "../../../base/contracts/topics.ts";
 import type { Outcome } from "../broker_protocol.ts";

@@ -1,4 +1,11 @@
-/** The batches of a topic that a reader may still need. */
+/**
+ * The batches of messages that a topic's broker keeps in memory, since a reader may still need
+ * them.
+ *
+ * A position is the number of a message at this broker.
+ *
+ * @module
+ */
 
 import { MAX_TOPIC_HISTORY, MAX_TOPIC_HISTORY_BYTES } from "../../../base/fixed_limits.ts";
 import { partitionPoint } from "../../../base/platform/partition_point.ts";

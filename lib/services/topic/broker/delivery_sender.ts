@@ -1,4 +1,11 @@
-/** Sends deliveries to one session. */
+/**
+ * Sends deliveries from a topic's broker to one session, and retries those that fail.
+ *
+ * A session is one node's connection to the broker. A delivery carries new messages for the readers
+ * of that node, and results for its publishers.
+ *
+ * @module
+ */
 
 import { backoffMs } from "../../../base/platform/backoff.ts";
 import { type Clock, sleep } from "../../../base/platform/clock.ts";
@@ -11,7 +18,7 @@ import type { SessionState } from "./session_state.ts";
 /** The actor of a session that receives deliveries. */
 export type DeliveryReceiver = ActorContext["self"];
 
-/** How often a failed delivery is repeated. After the last try its session counts as lost. */
+/** How many times a failed delivery is retried. After the last try, the session counts as lost. */
 const RETRIES = 4;
 const FIRST_PAUSE_MS = 50;
 const LONGEST_PAUSE_MS = 400;

@@ -1,4 +1,11 @@
-/** Sessions with readers that a broker expects, but that are not attached. */
+/**
+ * Tracks the sessions with readers that a topic's broker expects, but that are not attached.
+ *
+ * A session is one node's connection to the broker. It is expected while it moves here from the
+ * topic's former broker, or after it was lost. The broker keeps messages for its readers meanwhile.
+ *
+ * @module
+ */
 
 import type { FormerBroker } from "../broker_protocol.ts";
 import type { SessionStates } from "./session_states.ts";

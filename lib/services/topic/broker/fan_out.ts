@@ -1,4 +1,11 @@
-/** Decides which reader gets which message of a topic. Works without time, network and actors. */
+/**
+ * The logic of a topic's broker: decides which reader gets which message.
+ *
+ * It works without timers, network and actors; `topic_broker.ts` adds those. A session is one
+ * node's connection to the broker, and a position is the number of a message at this broker.
+ *
+ * @module
+ */
 
 import { DEFAULT_TOPIC_OUTBOX, MAX_TOPIC_OUTBOX_BYTES } from "../../../base/fixed_limits.ts";
 import { ExpectedSessions, type FormerReaders } from "./expected_sessions.ts";

@@ -1,4 +1,11 @@
-/** What a broker knows of one session, and what it has to send to it. */
+/**
+ * What a topic's broker knows of one session, and what it still has to send to it.
+ *
+ * A session is one node's connection to the broker, shared by the node's writers and readers of the
+ * topic.
+ *
+ * @module
+ */
 
 import type { BatchLog } from "./batch_log.ts";
 import type { BatchResult, Delivery, Eviction, MissedBatch, Outcome } from "../broker_protocol.ts";

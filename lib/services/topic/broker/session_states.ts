@@ -1,4 +1,11 @@
-/** The sessions that are attached to a broker. */
+/**
+ * The sessions that are attached to a topic's broker, with totals such as the number of readers.
+ *
+ * A session is one node's connection to the broker. A position is the number of a message at this
+ * broker.
+ *
+ * @module
+ */
 
 import { SessionState } from "./session_state.ts";
 

@@ -1,4 +1,9 @@
-/** A reader, as the broker knows it. */
+/**
+ * A reader of a topic as the broker tracks it: how far it has got, whether it has room for more
+ * messages, and when it is evicted for missing or failing too many.
+ *
+ * @module
+ */
 
 import { MAX_TOPIC_OUTBOX_BYTES } from "../../../base/fixed_limits.ts";
 import type { BatchLog } from "./batch_log.ts";

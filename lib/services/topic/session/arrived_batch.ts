@@ -1,4 +1,9 @@
-/** A received batch, decoded once for all readers of a node. */
+/**
+ * A batch of messages that a node has received from a topic's broker, decoded once for all readers
+ * of that node.
+ *
+ * @module
+ */
 
 import { readRecords, splitRecords } from "../../hosting/encoded_records.ts";
 import type { BrokerBatch } from "../broker_protocol.ts";

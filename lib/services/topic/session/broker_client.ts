@@ -1,4 +1,9 @@
-/** The calls of a session to the broker to which it is attached. */
+/**
+ * Makes the remote calls to a topic's broker for a session, which is one node's connection to that
+ * broker. A session has a new client for each broker to which it attaches.
+ *
+ * @module
+ */
 
 import type { NodeId } from "../../../base/address.ts";
 import { ANSWER_MS } from "./broker_finder.ts";

@@ -1,4 +1,11 @@
-/** Finds the broker of a topic. */
+/**
+ * Finds a topic's broker, the actor that distributes its messages, on the node that owns the topic.
+ *
+ * A node's session of the topic uses it to connect, at first and whenever the broker is lost or
+ * moves.
+ *
+ * @module
+ */
 
 import { sleep } from "../../../base/platform/clock.ts";
 import type { NodeId } from "../../../base/address.ts";

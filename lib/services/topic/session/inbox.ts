@@ -1,4 +1,11 @@
-/** The messages that wait for one reader, on its own node. */
+/**
+ * The messages of a topic that have arrived on a reader's node, and wait for that reader.
+ *
+ * The inbox passes them on one after the other, and tracks the reader's progress for the topic's
+ * broker. A position is the number of a message at that broker.
+ *
+ * @module
+ */
 
 import type { ArrivedBatch } from "./arrived_batch.ts";
 import type { BrokerBatch, EvictionCause } from "../broker_protocol.ts";

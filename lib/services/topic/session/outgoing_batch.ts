@@ -1,4 +1,4 @@
-/** A batch of messages on its way from a session to the broker. */
+/** A batch of messages that a node publishes to a topic, on its way to the topic's broker. */
 
 import type { Timer } from "../../../base/platform/clock.ts";
 import type { BatchResult, PublishedBatch } from "../broker_protocol.ts";

@@ -1,4 +1,11 @@
-/** A published message, for which its publisher waits. */
+/**
+ * One message that is being published to a topic, with the result that its publisher waits for.
+ *
+ * Depending on the mode, the result comes when the topic's broker has accepted the message, or when
+ * readers have handled it.
+ *
+ * @module
+ */
 
 import { PulsingTimeoutError } from "../../../base/errors.ts";
 import type { PublishMode, PublishResult } from "../../../base/contracts/topics.ts";

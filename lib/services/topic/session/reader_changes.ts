@@ -1,4 +1,9 @@
-/** Readers that were started or stopped, until the broker knows of them. */
+/**
+ * Collects the readers of a topic that were started or stopped on this node, until the topic's
+ * broker has confirmed the change.
+ *
+ * @module
+ */
 
 import type { Attached, Attachment, ReaderEntry, ReaderProgress } from "../broker_protocol.ts";
 import type { Inbox } from "./inbox.ts";

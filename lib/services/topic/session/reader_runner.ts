@@ -1,4 +1,9 @@
-/** Runs the readers of a session, and reports their progress to the broker. */
+/**
+ * Passes what a topic's broker delivers to the readers on this node, and reports their progress
+ * back to the broker. It is a part of `TopicSession`, the node's connection to that broker.
+ *
+ * @module
+ */
 
 import { startInBackground } from "../../hosting/run_outside_call.ts";
 import { isWithinWork, runWithinWork } from "../../hosting/within_work.ts";

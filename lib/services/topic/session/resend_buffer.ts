@@ -1,7 +1,7 @@
 /**
- * The published messages of a node, kept until all readers have handled them.
+ * The messages that a node has published to a topic, kept until all readers have handled them.
  *
- * If the broker is lost, the session sends them to the next one.
+ * If the topic's broker is lost, the node's `TopicSession` sends them to the next broker.
  *
  * @module
  */

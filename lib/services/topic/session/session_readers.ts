@@ -1,4 +1,12 @@
-/** The readers of a session, and what they have received and handled. */
+/**
+ * The readers of one topic on one node, and what they have received and handled.
+ *
+ * It is a part of the session, the node's connection to the topic's broker. It sorts deliveries
+ * into the readers' inboxes, and ignores repeated messages. A position is the number of a message
+ * at one broker.
+ *
+ * @module
+ */
 
 import { MAX_TOPIC_PUBLISHERS } from "../../../base/fixed_limits.ts";
 import { ArrivedBatch } from "./arrived_batch.ts";

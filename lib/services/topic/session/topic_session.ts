@@ -1,4 +1,10 @@
-/** The connection of one node to the broker of a topic, for all its writers and readers. */
+/**
+ * A session: the connection of one node to the broker of a topic, shared by all its writers and
+ * readers. The broker is the actor that distributes the topic's messages, on the node that owns the
+ * topic.
+ *
+ * @module
+ */
 
 import { sleep } from "../../../base/platform/clock.ts";
 import { randomId } from "../../../base/platform/random.ts";
