@@ -1,4 +1,9 @@
-/** `ClusterNode`: one node of a `TestCluster`. */
+/**
+ * `ClusterNode`: the public interface with which a test controls one simulated node of a
+ * `TestCluster`. `VirtualNode` implements it.
+ *
+ * @module
+ */
 
 import type { ActorSystem } from "../actors/system/actor_system.ts";
 import type { NodeDisk } from "./disk/node_disk.ts";

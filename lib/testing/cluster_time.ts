@@ -1,4 +1,9 @@
-/** `ClusterTime`: lets the simulated time of a test cluster pass. */
+/**
+ * `ClusterTime`: advances the simulated clock of a `TestCluster` while the test waits for
+ * something, and notices when the test hangs.
+ *
+ * @module
+ */
 
 import { PulsingRuntimeError } from "../base/errors.ts";
 import type { TimeControl } from "./time_control_registry.ts";

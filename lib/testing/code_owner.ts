@@ -1,4 +1,12 @@
-/** Tracks who owns the running code: a simulated node, a scenario, or neither. */
+/**
+ * Tracks who owns the running code in a test: a simulated node, a scenario of `simulate`, or
+ * neither.
+ *
+ * While a `TestCluster` exists, globals such as `setTimeout` and `Math.random` are replaced. The
+ * replacements use the clock and the random numbers of this owner.
+ *
+ * @module
+ */
 
 import type { ActorCell } from "../actors/actor/cell/actor_cell.ts";
 import { currentEnvelope } from "../actors/actor/current_call.ts";

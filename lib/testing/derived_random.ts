@@ -1,4 +1,9 @@
-/** The random numbers of a test cluster's parts, all derived from one seed. */
+/**
+ * Gives each part of a `TestCluster`, such as a node or the network, its own random numbers. All
+ * are derived from the cluster's seed, so a run can be repeated.
+ *
+ * @module
+ */
 
 import { type Random, seededRandom } from "../base/platform/random.ts";
 

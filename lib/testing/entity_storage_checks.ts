@@ -1,4 +1,9 @@
-/** The test suite that every storage of entities must pass. */
+/**
+ * The conformance tests for `EntityStorage`, the interface through which entities store their
+ * state. They are exported so that the author of a storage can run them against it.
+ *
+ * @module
+ */
 
 import type {
   EntityRecord,

@@ -1,4 +1,9 @@
-/** Deep equality of messages. */
+/**
+ * Deep equality for the testing tools: `TestProbe` matches messages with it, and `linearizable`
+ * compares values.
+ *
+ * @module
+ */
 
 import { ActorRef } from "../actors/actor/actor_ref.ts";
 import { refOfProxy } from "../actors/actor/classes/proxy.ts";

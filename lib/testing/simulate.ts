@@ -1,4 +1,9 @@
-/** `simulate`: runs a scenario once for each of many seeds. */
+/**
+ * `simulate`: deterministic simulation testing. It runs a scenario, the user's test of a simulated
+ * cluster, once for each of many seeds, and explains the first failure.
+ *
+ * @module
+ */
 
 import { systemEnvironment } from "../base/platform/environment.ts";
 import { escapeInLines } from "../base/platform/text_escaping.ts";

@@ -1,4 +1,9 @@
-/** `Stage`: what all machines of one test cluster share. */
+/**
+ * `Stage`: the internal state that all simulated nodes of one `TestCluster` share, such as the
+ * clock, the SQLite databases, the pending calls of the test and the recording.
+ *
+ * @module
+ */
 
 import type { ClusterTime } from "./cluster_time.ts";
 import { SqliteVolume } from "./disk/sqlite_volume.ts";

@@ -1,4 +1,4 @@
-/** Options of `TestCluster`, and their checks. */
+/** The options of `TestCluster`, the simulated cluster for tests, and their checks. */
 
 import { parseHostPort } from "../base/address.ts";
 import { LABELS } from "../actors/link/handshake/labels.ts";
@@ -113,7 +113,7 @@ export interface TestClusterOptions
   readonly configure?: (options: InitOptions, index: number) => InitOptions;
 }
 
-/** Options of {@link TestCluster.add}. They also hold after a restart of the node. */
+/** Options of {@link TestCluster.add}. They still apply after a restart of the node. */
 export interface AddNodeOptions {
   /**
    * The option `labels` of the node.

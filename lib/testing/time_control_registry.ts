@@ -1,4 +1,9 @@
-/** Which clock moves the time of a simulated system. */
+/**
+ * Maps each simulated actor system to the clock that moves its time. A `TestProbe` looks its system
+ * up here, so that it waits in simulated time within a `TestCluster`, and in real time elsewhere.
+ *
+ * @module
+ */
 
 import type { ActorSystem } from "../actors/system/actor_system.ts";
 import type { ManualClock } from "./time/manual_clock.ts";

@@ -1,4 +1,9 @@
-/** `VirtualNode`: one node of a test cluster, with its state and its system. */
+/**
+ * `VirtualNode`: one simulated node of a `TestCluster`, with its state and its actor system. It
+ * implements `ClusterNode`, through which a test pauses, kills and restarts the node.
+ *
+ * @module
+ */
 
 import type { Clock, Timer } from "../base/platform/clock.ts";
 import { PulsingRuntimeError } from "../base/errors.ts";
@@ -51,7 +56,7 @@ export class VirtualNode implements ClusterNode {
   readonly disk: VirtualDisk;
   /** The system that has joined last. Unlike `system`, it stays while the next one starts. */
   lastSystem: ActorSystem | undefined = undefined;
-  /** Whether its system uses the cluster without being a member. Known once it starts. */
+  /** Whether the node uses the cluster without being a member. It is set when the node starts. */
   isVisitor = false;
   readonly #cluster: NodeContext;
   #machine: VirtualMachine | undefined = undefined;

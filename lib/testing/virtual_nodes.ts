@@ -1,4 +1,9 @@
-/** The nodes of a test cluster: starts their systems, and records what they see. */
+/**
+ * All simulated nodes of a `TestCluster`: starts their actor systems, waits until they see each
+ * other, and records which members and names each one sees.
+ *
+ * @module
+ */
 
 import { PulsingRuntimeError } from "../base/errors.ts";
 import { ActorSystem } from "../actors/system/actor_system.ts";

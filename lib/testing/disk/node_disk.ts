@@ -1,4 +1,9 @@
-/** `NodeDisk`: the disk of one node of a `TestCluster`. */
+/**
+ * `NodeDisk`: the public interface of a simulated node's disk in a `TestCluster`. A test uses it to
+ * read and write files, and to cause faults of the disk. `VirtualDisk` implements it.
+ *
+ * @module
+ */
 
 /**
  * The files of a simulated node. They survive crashes and restarts.

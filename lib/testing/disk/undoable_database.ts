@@ -1,4 +1,11 @@
-/** `UndoableDatabase`: one SQLite database in memory, which can lose its last transaction. */
+/**
+ * `UndoableDatabase`: one SQLite database in memory, which can lose its last transaction.
+ *
+ * A `TestCluster` uses it in place of a file, to simulate a crash before a commit has reached the
+ * disk.
+ *
+ * @module
+ */
 
 import { oldRuntimeError } from "../../base/platform/runtime.ts";
 import type { SqliteDatabase } from "../../base/platform/simulated_machine.ts";

@@ -1,4 +1,10 @@
-/** Checkers of members and names: functions that look for errors in a history. */
+/**
+ * Checkers of cluster membership and actor names: functions with which a test searches the
+ * `History` of a `TestCluster` for nodes that disagree, or for ended members and actors that
+ * reappear.
+ *
+ * @module
+ */
 
 import type { NodeId } from "../../base/address.ts";
 import { violation } from "./checkers.ts";

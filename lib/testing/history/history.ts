@@ -1,7 +1,9 @@
 /**
- * `History`: records the events of a run, in order.
+ * `History`: records the events of a test run in order, such as calls, crashes and changes of
+ * membership.
  *
- * The checkers look for errors in it, and two runs with the same seed have the same text.
+ * Checkers such as `atMostOnce` look for errors in it. Two runs with the same seed have the same
+ * text.
  *
  * @module
  */
@@ -33,7 +35,10 @@ export type HistoryEvent =
     readonly node: string;
     readonly nodeId: NodeId;
     readonly state: NodeState;
-    /** Set for a visitor. The members and names that it sees are not recorded. */
+    /**
+     * Set for a visitor, a node that is no member. The history omits the members and names that it
+     * sees.
+     */
     readonly isVisitor?: true;
   }
   /**

@@ -1,5 +1,6 @@
 /**
- * A checker of linearizability for registers, and for maps as one register per key.
+ * Checks the `History` of a test for linearizability: of a register, or of a map as one register
+ * per key.
  *
  * It walks through the history with all states that the register may be in. When an operation
  * returns, it tries the orders of pending operations that end with this one. If no state is left,

@@ -1,4 +1,9 @@
-/** `ViewRecorder`: records changes in the members and names that one node sees. */
+/**
+ * `ViewRecorder`: records in the `History` of a `TestCluster` each change in the members and named
+ * actors that one node sees. The checkers in `cluster_checkers.ts` read those entries.
+ *
+ * @module
+ */
 
 import type { ActorId, ActorPath, NodeId } from "../../base/address.ts";
 import type { Member } from "../../actors/cluster/membership/member.ts";

@@ -1,4 +1,13 @@
-/** Wraps the actors of a simulated node, and the references through which it calls actors. */
+/**
+ * Wraps the actors of a simulated node in a `TestCluster`, and the references through which it
+ * calls actors.
+ *
+ * The wrappers run an actor's code with its node's clock and random numbers, track the calls that
+ * the test waits for, and record calls for reports. A cell is the runtime's side of an actor, and a
+ * target is where a reference leads.
+ *
+ * @module
+ */
 
 import type { ActorTarget } from "../../actors/actor/actor_ref.ts";
 import type { Envelope } from "../../actors/actor/calls/envelope.ts";

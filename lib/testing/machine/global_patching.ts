@@ -1,4 +1,12 @@
-/** Replaces functions of the runtime for simulated code, and puts them back. */
+/**
+ * Replaces functions of the JavaScript runtime, such as `setTimeout`, for code that runs in a
+ * `TestCluster`, and puts them back afterwards.
+ *
+ * This file has the mechanism. `globals.ts`, `timers.ts` and `outside_world.ts` say what is
+ * replaced.
+ *
+ * @module
+ */
 
 import modules from "node:module";
 import process from "node:process";
@@ -60,7 +68,7 @@ export function replaceImports(
   names: readonly string[],
 ): void {
   if (!("Bun" in globalThis)) return syncImports();
-  // Bun has this module even outside of `bun test`.
+  // Bun provides `bun:test` even outside of `bun test`.
   const { mock } = process.getBuiltinModule("bun:test") as BunTest;
   for (const name of names) {
     const real = Reflect.get(module, name);

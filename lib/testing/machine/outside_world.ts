@@ -1,4 +1,9 @@
-/** Refuses sockets in simulated nodes, and warns when they use real files or threads. */
+/**
+ * Keeps the simulated nodes of a `TestCluster` from real I/O, which a seed cannot repeat: refuses
+ * sockets, and warns when they use real files or threads.
+ *
+ * @module
+ */
 
 import fs, * as fsByName from "node:fs";
 import fsPromises, * as fsPromisesByName from "node:fs/promises";

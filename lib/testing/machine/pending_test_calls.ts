@@ -1,5 +1,6 @@
 /**
- * `PendingTestCalls`: the calls that a test has made through its nodes, until they settle.
+ * `PendingTestCalls`: the calls that a test has made through the nodes of its `TestCluster`, until
+ * they settle.
  *
  * A killed node runs no more code, so it cannot fail the calls that it had begun. But the test
  * lives on, and a workload that awaited such a call would stand still unnoticed.

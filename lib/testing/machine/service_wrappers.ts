@@ -1,4 +1,12 @@
-/** Wraps the system of a simulated node, and the writers and readers of its queues and topics. */
+/**
+ * Wraps the system of a simulated node in a `TestCluster`, and the writers and readers of its
+ * queues and topics.
+ *
+ * The wrappers let simulated time pass while the test waits for one of their methods, run the
+ * user's callbacks as code of the node, and record messages for reports.
+ *
+ * @module
+ */
 
 import { SYSTEM_ACTOR_PATH } from "../../base/address.ts";
 import { propertiesOf } from "../../base/properties.ts";

@@ -1,5 +1,6 @@
 /**
- * `SimulatedTimer`: what `setTimeout`, `setInterval` and `setImmediate` return in simulated code.
+ * `SimulatedTimer`: what `setTimeout`, `setInterval` and `setImmediate` return in code that runs on
+ * the simulated clock of a `TestCluster`.
  *
  * @module
  */

@@ -1,4 +1,9 @@
-/** Puts the timers of simulated code on its clock: the global ones, and those of `node:timers`. */
+/**
+ * Makes the timers of code that runs in a `TestCluster` use the simulated clock: the global timers,
+ * and those of `node:timers`.
+ *
+ * @module
+ */
 
 import timers, * as timersByName from "node:timers";
 import timerPromises, * as timerPromisesByName from "node:timers/promises";
@@ -53,7 +58,7 @@ function replaceCallbackTimers(holder: object): void {
 /** After an abort these call the real function, which at once throws the runtime's own error. */
 function replacePromiseTimers(module: { readonly scheduler: object }): void {
   const wait = (clock: Clock, ms: number, options: unknown) => {
-    const given = options as { signal?: AbortSignal } | undefined; // Node's signatures say so
+    const given = options as { signal?: AbortSignal } | undefined; // as in Node's signatures
     return sleep(clock, ms, given?.signal);
   };
   replaceTimed(module, "setTimeout", (clock, [ms, value, options], real) => {
@@ -63,7 +68,8 @@ function replacePromiseTimers(module: { readonly scheduler: object }): void {
     return wait(clock, 0, options).then(() => value, real);
   });
   replaceTimed(module, "setInterval", async function* (clock, [ms, value, options], real) {
-    const realTick = () => (real() as AsyncIterator<unknown>).next(); // what `setInterval` returns
+    // The real `setInterval` of `node:timers/promises` returns an async iterator.
+    const realTick = () => (real() as AsyncIterator<unknown>).next();
     for (let dueMs = clock.now() + usualDelay(ms);; dueMs += usualDelay(ms)) {
       await wait(clock, dueMs - clock.now(), options).catch(realTick);
       yield value;

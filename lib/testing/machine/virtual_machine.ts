@@ -1,4 +1,9 @@
-/** `VirtualMachine`: the process of a simulated node, from one start to the next end. */
+/**
+ * `VirtualMachine`: stands for the process of a simulated node in a `TestCluster`, from its start
+ * until it stops or is killed. Each restart of the node makes a new one.
+ *
+ * @module
+ */
 
 import type { ActorTarget } from "../../actors/actor/actor_ref.ts";
 import { ActorCell } from "../../actors/actor/cell/actor_cell.ts";

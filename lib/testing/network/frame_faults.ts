@@ -1,5 +1,6 @@
 /**
- * `FrameFaults`: loses or duplicates the control frames in a stream of bytes.
+ * `FrameFaults`: loses or duplicates the control frames on a connection in the simulated network of
+ * a `TestCluster`.
  *
  * Control frames carry the messages of the cluster protocol, such as gossip and probes.
  *

@@ -1,4 +1,9 @@
-/** The faults that a test causes in the network of its cluster. */
+/**
+ * The faults that a test causes in the simulated network of its `TestCluster`: the implementation
+ * of `cut`, `partition`, `delay`, `loss` and the like.
+ *
+ * @module
+ */
 
 import { checkDelay } from "../test_cluster_options.ts";
 import { checkArgument, number, typed } from "../../base/options.ts";

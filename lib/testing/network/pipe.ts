@@ -1,4 +1,9 @@
-/** `Pipe`: one direction of a connection in the simulated network. */
+/**
+ * `Pipe`: one direction of a connection in the simulated network of a `TestCluster`. It delivers
+ * the written bytes in order, after the delays that its `Route` draws.
+ *
+ * @module
+ */
 
 import type { Clock } from "../../base/platform/clock.ts";
 import { FrameFaults } from "./frame_faults.ts";

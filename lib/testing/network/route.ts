@@ -1,4 +1,9 @@
-/** `Route`: the path from one host of the simulated network to another one, with its faults. */
+/**
+ * `Route`: the path from one host to another one in the simulated network of a `TestCluster`, with
+ * its latency and its faults.
+ *
+ * @module
+ */
 
 import type { Clock } from "../../base/platform/clock.ts";
 import { type Random, randomFraction, seededRandom } from "../../base/platform/random.ts";

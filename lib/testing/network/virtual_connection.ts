@@ -1,4 +1,9 @@
-/** `VirtualConnection`: one end of a connection in the simulated network. */
+/**
+ * `VirtualConnection`: one end of a connection in the simulated network of a `TestCluster`. A node
+ * uses it in place of a TCP socket.
+ *
+ * @module
+ */
 
 import type { Connection, ConnectionHandler } from "../../base/contracts/transport.ts";
 import type { NodeClock } from "../time/node_clock.ts";

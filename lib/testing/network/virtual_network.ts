@@ -1,5 +1,5 @@
 /**
- * `VirtualNetwork`: a simulated network, with the faults of a real one.
+ * `VirtualNetwork`: the simulated network of a `TestCluster`, with the faults of a real one.
  *
  * Connections behave like those of TCP: bytes arrive in order, and none are lost, because TCP sends
  * lost data again. So a loss only causes a delay, and after a cut everything arrives. A connection

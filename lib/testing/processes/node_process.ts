@@ -1,4 +1,9 @@
-/** `NodeProcess`: one node of a `ProcessCluster`, with its process. */
+/**
+ * `NodeProcess`: starts, signals and watches the process of one node in a `ProcessCluster`, the
+ * test cluster whose nodes are real processes.
+ *
+ * @module
+ */
 
 import type { NodeId } from "../../base/address.ts";
 import { type Clock, endsWithin } from "../../base/platform/clock.ts";

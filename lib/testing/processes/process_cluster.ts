@@ -282,7 +282,8 @@ export class ProcessCluster implements AsyncDisposable {
   async #isFormed(): Promise<boolean> {
     const running = this.#nodes.filter((node) => node.state === "running");
     const ids = running.map((node) => node.nodeId);
-    if (this.system.addr !== undefined) ids.push(this.system.nodeId); // a visitor is no member
+    // Without an address, the test's own node is a visitor and not a member.
+    if (this.system.addr !== undefined) ids.push(this.system.nodeId);
     const isComplete = (members: readonly Member[]) =>
       ids.every((id) => members.some(({ nodeId, status }) => nodeId === id && status === "alive"));
     if (!isComplete(this.system.members())) return false;

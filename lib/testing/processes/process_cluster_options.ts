@@ -1,4 +1,9 @@
-/** Options of `ProcessCluster`, and how it starts its processes. */
+/**
+ * The options of `ProcessCluster`, the test cluster whose nodes are real processes, and how it
+ * prepares the start of those processes.
+ *
+ * @module
+ */
 
 import { LABELS } from "../../actors/link/handshake/labels.ts";
 import { anything, checkOption, list, type OptionTable, readOptions } from "../../base/options.ts";

@@ -19,7 +19,7 @@ export interface NodeSettings {
   readonly seeds: readonly string[];
   readonly cluster: string;
   readonly joinTimeoutMs: number;
-  /** They replace those of the script. */
+  /** The labels of the node. They replace the labels that its script sets. */
   readonly labels?: Readonly<Record<string, string>> | undefined;
   /** The process of the test. When it has ended, the node ends too. */
   readonly parentPid: number;

@@ -1,4 +1,11 @@
-/** `CallIndex`: what each call of a recorded run has led to. */
+/**
+ * `CallIndex`: looks up what each actor call in a recorded simulation has led to: further calls,
+ * changed fields, written files and sent messages.
+ *
+ * The report of a failed `simulate` uses it to find likely causes; see `clues.ts`.
+ *
+ * @module
+ */
 
 import { changesText } from "../trace/fields.ts";
 import type { Place, TracedCall, TraceEvent } from "../trace/trace.ts";

@@ -1,4 +1,9 @@
-/** `Clue`: a pattern behind a common mistake of distributed programs, found in a run. */
+/**
+ * `Clue`: a hint in the report of a failed `simulate`. It describes a pattern in the run that lies
+ * behind a common mistake of distributed programs, such as a message that took effect twice.
+ *
+ * @module
+ */
 
 import type { TracedCall, TraceEvent } from "../trace/trace.ts";
 import { type Effect, textOf } from "./call_index.ts";

@@ -1,4 +1,9 @@
-/** Finds the clues of a failed run, and chooses those that are related to its failure. */
+/**
+ * Finds the clues for the report of a failed `simulate`, and chooses those that are related to the
+ * failure. A clue is a suspicious pattern in the recorded run, such as a lost or repeated message.
+ *
+ * @module
+ */
 
 import { changesText } from "../trace/fields.ts";
 import type { TracedCall } from "../trace/trace.ts";

@@ -1,4 +1,9 @@
-/** Finds messages that nobody has handled. */
+/**
+ * Searches a recorded simulation for calls, queue records and topic messages that nobody has
+ * handled. The report of a failed `simulate` lists them as clues to the cause.
+ *
+ * @module
+ */
 
 import type { Place, TracedCall, TraceEvent } from "../trace/trace.ts";
 import { type CallIndex, contentOf, mainEffects, nameOf, stagesOf } from "./call_index.ts";

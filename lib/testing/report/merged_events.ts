@@ -1,4 +1,11 @@
-/** Merges the trace of a run with what its nodes believed, and puts names in the place of ids. */
+/**
+ * Makes the list of events for the report and the timeline of a simulation.
+ *
+ * It merges the trace (what the nodes did) with the history (what they believed about each other),
+ * and replaces the ids of nodes with their names.
+ *
+ * @module
+ */
 
 import type { History } from "../history/history.ts";
 import type { Trace, TraceEvent } from "../trace/trace.ts";

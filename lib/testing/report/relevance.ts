@@ -1,4 +1,9 @@
-/** `Relevance`: which actors and events can have a part in a failure. */
+/**
+ * `Relevance`: decides which actors and events of a simulation can have a part in its failure, so
+ * that the report of `simulate` can leave out the others.
+ *
+ * @module
+ */
 
 import type { TracedCall, TraceEvent } from "../trace/trace.ts";
 import { type CallIndex, isOfTest, methodOf } from "./call_index.ts";

@@ -1,4 +1,9 @@
-/** Finds messages that have taken effect twice, and why they were sent again. */
+/**
+ * Searches a recorded simulation for messages that have taken effect twice, and for the reason why
+ * they were sent again. The report of a failed `simulate` lists them as clues to the cause.
+ *
+ * @module
+ */
 
 import type { TracedCall, TraceEvent } from "../trace/trace.ts";
 import {

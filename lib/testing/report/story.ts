@@ -1,5 +1,5 @@
 /**
- * Summarizes the events of a run in about one page.
+ * Summarizes the events of a failed simulation in about one page, for the report of `simulate`.
  *
  * A successful call takes one line, and repetitions that changed nothing are folded. If that is
  * still too long, it keeps the lines that changed something, or are close to a fault or to the end.

@@ -1,4 +1,4 @@
-/** How reports write times, counts and lists. */
+/** Formats times, counts, lists and long lines for the text reports of `simulate`. */
 
 import { escapeControls } from "../../base/platform/text_escaping.ts";
 

@@ -1,5 +1,5 @@
 /**
- * The code that draws the timeline in the browser.
+ * The code that draws the timeline of a simulation in the browser; `timeline_page.ts` embeds it.
  *
  * It is a text because a package on JSR has no other files at run time than its modules.
  * `tests/e2e/browser/timeline.ts` runs it.

@@ -1,4 +1,9 @@
-/** The layout of the timeline. Its colours and fonts are those of `lib/http/page_theme.ts`. */
+/**
+ * The CSS of a simulation's timeline, which `timeline_page.ts` embeds. Its colours and fonts are
+ * those of `lib/http/page_theme.ts`.
+ *
+ * @module
+ */
 
 /** A style sheet. */
 export const TIMELINE_STYLE = `

@@ -1,4 +1,10 @@
-/** Finds calls that hang, and work that a crash has ended before it had sent its messages. */
+/**
+ * Searches a recorded simulation for calls that hang, and for handlers that a crash has ended
+ * before they had sent their messages. The report of a failed `simulate` lists them as clues to the
+ * cause.
+ *
+ * @module
+ */
 
 import type { TracedCall, TraceEvent } from "../trace/trace.ts";
 import {

@@ -1,4 +1,9 @@
-/** Compares two runs of one seed. */
+/**
+ * Finds the first event in which two runs of one seed differ. `simulate` runs a failed seed twice,
+ * and reports such a difference, since the scenario is then not repeatable.
+ *
+ * @module
+ */
 
 import { DISPOSED } from "../cluster_parts.ts";
 import { lineOf } from "../history/history.ts";

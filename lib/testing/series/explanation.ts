@@ -1,4 +1,9 @@
-/** Explains a failed seed: shrinks it, records it, and puts its report together. */
+/**
+ * Explains a seed for which a scenario of `simulate` has failed: shrinks the run to the faults and
+ * steps that the failure needs, records it, and puts the report together.
+ *
+ * @module
+ */
 
 import { DISPOSED } from "../cluster_parts.ts";
 import { type History, lineOf } from "../history/history.ts";

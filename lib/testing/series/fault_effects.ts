@@ -1,4 +1,10 @@
-/** Causes one planned fault in a cluster, and ends it. */
+/**
+ * Causes one fault in a simulated cluster, such as a crash or a partition, and ends it again.
+ *
+ * The faults are those that `fault_plan.ts` has drawn for `chaos` in a scenario of `simulate`.
+ *
+ * @module
+ */
 
 import { isPulsingError } from "../../base/errors.ts";
 import { type Clock, endsWithin, sleep } from "../../base/platform/clock.ts";

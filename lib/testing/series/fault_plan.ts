@@ -1,4 +1,11 @@
-/** Draws the faults of `chaos`, all before the first one begins, so that any can be left out. */
+/**
+ * Draws the random faults, such as crashes and partitions, for `chaos` in a scenario of `simulate`.
+ *
+ * All are drawn before the first one begins. So shrinking a failed run can leave out any of them
+ * without changing the others.
+ *
+ * @module
+ */
 
 import { anything, callback, checkOption, checkOptions } from "../../base/options.ts";
 import { type Random, randomInteger, shuffled } from "../../base/platform/random.ts";

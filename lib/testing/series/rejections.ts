@@ -1,5 +1,5 @@
 /**
- * Turns the unhandled rejections of a run into its failure.
+ * Makes a run of `simulate` fail if a promise in it rejects and nobody handles that.
  *
  * `bun test` calls no listener: it fails the test itself.
  *

@@ -1,4 +1,11 @@
-/** Which faults and steps of a seed take place, and the text that replays them. */
+/**
+ * The schedule of a run of `simulate`: which of its seed's faults and workload steps take place.
+ *
+ * Shrinking a failure leaves some of them out. The report prints the result as a value for the
+ * environment variable `PULSING_REPLAY`, which repeats that run.
+ *
+ * @module
+ */
 
 /** The variable that makes `simulate` run one schedule only. */
 export const REPLAY_VARIABLE = "PULSING_REPLAY";

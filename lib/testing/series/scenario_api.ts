@@ -1,4 +1,9 @@
-/** What a scenario of `simulate` can do. */
+/**
+ * The public interface that `simulate` passes to a scenario, the user's test function. With it the
+ * scenario starts a cluster, causes random faults, runs a workload and checks invariants.
+ *
+ * @module
+ */
 
 import type { ClusterNode } from "../cluster_node.ts";
 import type { History } from "../history/history.ts";

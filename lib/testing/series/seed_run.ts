@@ -1,4 +1,9 @@
-/** `SeedRun`: runs a scenario once, with one seed and one schedule. */
+/**
+ * `SeedRun`: runs a scenario of `simulate` once, with one seed and one schedule. The schedule says
+ * which of the seed's faults and workload steps take place.
+ *
+ * @module
+ */
 
 import {
   callback,

@@ -1,4 +1,9 @@
-/** Finds a small schedule that still fails, by delta debugging. */
+/**
+ * Shrinks a failed run of `simulate` by delta debugging: finds a small schedule, a subset of the
+ * run's faults and workload steps, that still fails in the same way.
+ *
+ * @module
+ */
 
 import type { Schedule } from "./replay_schedule.ts";
 

@@ -1,4 +1,4 @@
-/** Options of `simulate`, and their checks. */
+/** The options of `simulate`, which runs a test scenario with many seeds, and their checks. */
 
 import {
   anything,

@@ -1,4 +1,9 @@
-/** Counts what a series of seeds has done. */
+/**
+ * Adds up what the runs of one call of `simulate` have done, over all seeds: simulated time, calls
+ * and faults. The summary shows whether a passing test has exercised anything.
+ *
+ * @module
+ */
 
 import { counted } from "../report/text_formatting.ts";
 import type { SeedRun } from "./seed_run.ts";

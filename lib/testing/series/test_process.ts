@@ -1,4 +1,9 @@
-/** The real process that runs a simulation: its command, its files and its console. */
+/**
+ * What `simulate` needs of the real process to report a failure: the command that runs the test
+ * again, a way to save the timeline as a file, and the standard error stream.
+ *
+ * @module
+ */
 
 import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

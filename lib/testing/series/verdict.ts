@@ -1,4 +1,9 @@
-/** `Verdict`: whether one run has failed, and the checks that decide it. */
+/**
+ * `Verdict`: runs the checks and invariants of a scenario in one run of `simulate`, and keeps the
+ * first failure of that run.
+ *
+ * @module
+ */
 
 import type { Stage } from "../stage.ts";
 import { messageOf } from "../trace/describe.ts";

@@ -1,4 +1,9 @@
-/** The pause between two events of a simulation. */
+/**
+ * Waits for the next turn of the real event loop. A simulated clock does so between two timers, so
+ * that everything that follows from one has run before the next one fires.
+ *
+ * @module
+ */
 
 import { pendingImports } from "../../base/platform/async_scope.ts";
 import { realClock } from "./real_time.ts";

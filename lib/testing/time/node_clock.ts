@@ -1,4 +1,9 @@
-/** `NodeClock`: the event loop of one simulated node. */
+/**
+ * `NodeClock`: the clock and the event loop of one simulated node in a `TestCluster`. Pausing or
+ * killing the node works by delaying or dropping its callbacks here.
+ *
+ * @module
+ */
 
 import type { Clock, Timer } from "../../base/platform/clock.ts";
 import type { SimulatedMachine } from "../../base/platform/simulated_machine.ts";

@@ -1,4 +1,9 @@
-/** The time of the real machine, for code that runs while the globals are simulated. */
+/**
+ * The real clock and timers, for the testing tools themselves: while a `TestCluster` exists, the
+ * global ones are replaced with simulated ones.
+ *
+ * @module
+ */
 
 import type { Clock } from "../../base/platform/clock.ts";
 

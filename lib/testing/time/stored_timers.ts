@@ -1,4 +1,12 @@
-/** `StoredTimers`: lets long times pass by jumping from one stored timer to the next. */
+/**
+ * `StoredTimers`: tracks when the durable timers of entities and workflows in a `TestCluster` are
+ * due.
+ *
+ * The simulated clock can then jump from one to the next, so that a long time passes without
+ * simulating all of it.
+ *
+ * @module
+ */
 
 import { keyText, SCHEDULE_KEY, WORKFLOW_PREFIX } from "../../services/entity/key.ts";
 import { checkSpan, type ManualClock } from "./manual_clock.ts";

@@ -1,4 +1,4 @@
-/** `TimerHeap`: the timers of a manual clock, sorted by their times. */
+/** `TimerHeap`: the pending timers of a `ManualClock`, the clock of tests, sorted by due time. */
 
 import type { Timer } from "../../base/platform/clock.ts";
 

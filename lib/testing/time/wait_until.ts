@@ -1,4 +1,9 @@
-/** `until`: waits until a condition holds in a cluster. */
+/**
+ * Polls a condition until it is true or the time is over: the implementation of `until` for
+ * `TestCluster` and `ProcessCluster`.
+ *
+ * @module
+ */
 
 import { type Clock, endsWithin, sleep } from "../../base/platform/clock.ts";
 import { PulsingRuntimeError } from "../../base/errors.ts";

@@ -1,4 +1,11 @@
-/** Short texts of values, equal on all runtimes. Making one calls no getter of the value. */
+/**
+ * Describes values, calls and errors in one short line each, for the traces and reports of
+ * simulations.
+ *
+ * The texts are equal on all runtimes. Making one calls no getter of the value.
+ *
+ * @module
+ */
 
 import { ActorRef } from "../../actors/actor/actor_ref.ts";
 import { refOfProxy } from "../../actors/actor/classes/proxy.ts";

@@ -1,4 +1,9 @@
-/** The public fields of an actor at one moment, and how two such moments differ. */
+/**
+ * Takes snapshots of an actor's public fields, and lists how two snapshots differ. The trace of a
+ * simulation uses them to show what each call has changed.
+ *
+ * @module
+ */
 
 import { propertiesOf } from "../../base/properties.ts";
 import { describe, entriesOf } from "./describe.ts";

@@ -1,5 +1,6 @@
 /**
- * `Recorder`: turns calls and messages into events, and pairs each arrival with its departure.
+ * `Recorder`: turns the calls and messages in a `TestCluster` into events of its trace, and pairs
+ * the arrival of each message with its departure.
  *
  * Nothing is added to a message, because that would change the run. So an arrival is paired by
  * its addressee and text, by the process that has written it, and by the time of that write.
