@@ -1,4 +1,9 @@
-/** The initial state of actors made from one behaviour: each actor gets its own. */
+/**
+ * Gives each actor that is spawned from a behaviour (an actor written as a function, see
+ * `stateful`) its own copy of the initial state.
+ *
+ * @module
+ */
 
 /**
  * Returns a function that makes the initial state for one actor.

@@ -1,4 +1,9 @@
-/** The context of running code: which actor it belongs to and which message it handles. */
+/**
+ * Implements `context()`, which gives the code of an actor its own identity and the details of the
+ * message that it is handling: the caller, the deadline, the abort signal and so on.
+ *
+ * @module
+ */
 
 import type { ActorId, ActorPath, NodeId } from "../../base/address.ts";
 import { PulsingRuntimeError } from "../../base/errors.ts";

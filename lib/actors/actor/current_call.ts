@@ -1,5 +1,9 @@
 /**
- * The message that the running code handles, and how a call that is sent later keeps its sender.
+ * Tracks which message the running code is handling, also across `await`.
+ *
+ * `context()` reads the current message, and the calls that a handler makes inherit its deadline
+ * and trace. A call that is sent later, such as after a wait for its actor, keeps its original
+ * sender.
  *
  * @module
  */

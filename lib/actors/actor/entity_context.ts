@@ -1,4 +1,12 @@
-/** What the code of an entity has in its context, and how its messages wait for its state. */
+/**
+ * The part of `context()` that only entities have, such as their key and their stored timers. An
+ * entity is an actor that is addressed by a key and whose state is stored.
+ *
+ * Also defines the output gate, which delays an entity's outgoing messages until its changes are
+ * stored. These are only types; `services/entity/` implements them.
+ *
+ * @module
+ */
 
 import type { LogFields } from "../../base/platform/logger.ts";
 import type { ActorOperations, ActorRef } from "./actor_ref.ts";

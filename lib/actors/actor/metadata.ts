@@ -1,4 +1,9 @@
-/** The facts that an actor returns from its `metadata` hook. */
+/**
+ * Calls an actor's `metadata` hook and checks the result: a few strings by name, which the
+ * cluster's registry publishes with the actor's name.
+ *
+ * @module
+ */
 
 import { asActorError } from "../../base/errors.ts";
 import type { ActorHooks } from "./actor_interfaces.ts";

@@ -1,4 +1,9 @@
-/** Answers that consist of a sequence of items. */
+/**
+ * Streamed answers: `ReplyStream` is what a caller reads when an actor's method yields items
+ * instead of returning one value. Also decides which return values count as streams.
+ *
+ * @module
+ */
 
 import { isCollectionIterator } from "../../base/platform/is_collection_iterator.ts";
 import { refuseClones, showAs } from "./inspect_hooks.ts";
@@ -84,7 +89,8 @@ export class ReplyStream<T> implements AsyncIterable<T>, AsyncDisposable {
   constructor(source: StreamSource<T>) {
     this.#source = source;
     refuseClones(this, UNCLONEABLE);
-    // At the top level, this would keep the class in each bundle of the client.
+    // Done here on first use: at the module's top level, this side effect would keep the class in
+    // every bundle of the client.
     if (!(Symbol.toStringTag in this)) showAs(ReplyStream.prototype, "ReplyStream");
   }
 

@@ -179,7 +179,7 @@ const PLACEMENT_RULE = {
 const SPAWN_OPTIONS = {
   name: text,
   public: anything,
-  // A system takes a true one off before it spawns.
+  // A valid `unique: true` is handled and removed before this check, so only misuse gets here.
   unique: check("false, or true for a named actor without a parent", (value) => value === false),
   mailboxCapacity: orNull(CLASS_OPTIONS.mailboxCapacity),
   mailboxOverflow: orNull(CLASS_OPTIONS.mailboxOverflow),

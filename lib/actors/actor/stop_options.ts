@@ -1,4 +1,9 @@
-/** The ways in which an actor is ended from outside. */
+/**
+ * The options of `$stop` and `system.stop`, and the three ways to end an actor from outside: stop,
+ * drain and kill.
+ *
+ * @module
+ */
 
 import { boolean, checkOptions, type OptionTable } from "../../base/options.ts";
 

@@ -1,4 +1,9 @@
-/** Streams whose items are written by calls, instead of yielded by a generator. */
+/**
+ * Streams whose items are pushed with `writer.write`, instead of yielded by a generator.
+ * `StreamMessage.create` of the entry point `/messaging` makes them.
+ *
+ * @module
+ */
 
 import { asActorError, PulsingRuntimeError } from "../../base/errors.ts";
 import {

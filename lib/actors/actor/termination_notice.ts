@@ -1,4 +1,4 @@
-/** The notice that an actor has ended, and who gets it. */
+/** The notice that the watchers of an actor get when it has ended, with the possible reasons. */
 
 import type { ActorId, ActorPath, NodeId } from "../../base/address.ts";
 

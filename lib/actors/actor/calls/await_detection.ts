@@ -1,4 +1,11 @@
-/** Detects whether a handler awaits the start or the stop of an actor, to find call cycles. */
+/**
+ * Detects whether a message handler awaits the promise of a spawn or a stop that it has begun.
+ *
+ * The detection of call cycles in `ask_cycle.ts` needs this: a handler that does not await the
+ * promise cannot deadlock on it.
+ *
+ * @module
+ */
 
 import { currentEnvelope } from "../current_call.ts";
 import { Envelope } from "./envelope.ts";

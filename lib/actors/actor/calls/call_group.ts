@@ -1,8 +1,13 @@
-/** Calls that are cancelled together, and how a call listens to its signal. */
+/**
+ * Lets calls to actors listen to their abort signal. A call group is a signal that cancels many
+ * calls with a single listener, as a pool's `$map` needs for its items.
+ *
+ * @module
+ */
 
 import { Line } from "../../../base/platform/line.ts";
 
-/** The calls that wait with the signal of each group. */
+/** For each group's signal, the abort callbacks of the calls that use it. */
 const groups = new WeakMap<AbortSignal, Line<() => void>>();
 
 /**

@@ -1,4 +1,9 @@
-/** The options of a call, and how a caller waits for an answer within them. */
+/**
+ * The options of a call to an actor, such as its timeout and abort signal, and the code that
+ * enforces them while the caller waits for the answer.
+ *
+ * @module
+ */
 
 import { rejectSoon } from "../../../base/platform/microtask.ts";
 import type { Clock } from "../../../base/platform/clock.ts";
@@ -152,7 +157,8 @@ export function withCallOptions(
       resolve(bindStream(value, signal, outer));
     }, (error) => {
       finish();
-      // After a stall, the timer of a call that the handler has made can fire before this one.
+      // After the event loop was blocked, a call that the called actor has made may time out before
+      // this call's timer fires. The caller should still get the timeout of its own call.
       const isOvertaken = isPulsingError(error, "timeout") && clock.now() - now >= waitMs;
       reject(isOvertaken ? ownTimeout() : error);
     });

@@ -1,8 +1,9 @@
 /**
- * The user for whom a chain of calls runs.
+ * Passes the user whom a gateway has identified along a chain of calls between actors. Actors read
+ * it as `context().user`.
  *
- * The user is JSON text. Between threads and nodes it travels as a reserved header, so a call without
- * a user has no extra bytes, and older nodes can read a call with one.
+ * The user is JSON text. Between threads and nodes it travels as a reserved header, so a call
+ * without a user has no extra bytes, and nodes that know nothing of users can read a call with one.
  *
  * @module
  */

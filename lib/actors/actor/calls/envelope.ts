@@ -227,7 +227,7 @@ export class Envelope {
     return false;
   }
 
-  /** Whether the sender is a part of this node that logs the failure of the call. */
+  /** Whether the sender, a gateway on this node, logs a failure of the call itself. */
   get isLoggedBySender(): boolean {
     return false;
   }

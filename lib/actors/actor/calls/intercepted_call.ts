@@ -1,4 +1,9 @@
-/** A call as interceptors see it. */
+/**
+ * The description of a call that interceptors get, and the changes that they may make to it.
+ * Interceptors are functions of the user that run around every call to an actor.
+ *
+ * @module
+ */
 
 import type { ActorId, NodeId } from "../../../base/address.ts";
 import { anything, checkOptions, type OptionTable } from "../../../base/options.ts";

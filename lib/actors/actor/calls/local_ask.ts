@@ -1,4 +1,9 @@
-/** Asks whose answer settles a promise in the same thread. */
+/**
+ * The envelope of an ask whose caller is in the same thread as the actor. The answer settles a
+ * promise directly, instead of being sent over a link.
+ *
+ * @module
+ */
 
 import { inMicrotask } from "../../../base/platform/microtask.ts";
 import { GATEWAY_HEADER } from "./call_user.ts";

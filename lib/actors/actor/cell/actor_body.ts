@@ -1,4 +1,11 @@
-/** The user's object behind an actor: an instance of a class, or an object with `receive`. */
+/**
+ * The body of an actor: the adapter through which the runtime calls the user's object.
+ *
+ * This file has the interface and the two usual bodies, for an instance of a class and for an
+ * object with `receive`. Actors in worker threads and in Python have bodies of their own.
+ *
+ * @module
+ */
 
 import { asError, PulsingActorError, PulsingRuntimeError } from "../../../base/errors.ts";
 import { methodOffer } from "../../../base/method_offer.ts";
@@ -54,7 +61,7 @@ export interface ActorBody {
   readonly isBusy?: boolean;
   /** Set when the user's object lives in another process. */
   readonly process?: ActorProcess | undefined;
-  /** Tells the cell in the worker to stop after its waiting messages. Set with `isInWorker`. */
+  /** Asks the worker to stop the actor after its waiting messages. Set only with `isInWorker`. */
   drain?(): Promise<void>;
   /** Whether the restart policy hears of an error of a call. Absent: of all. */
   isFailure?(error: unknown): boolean;
@@ -137,7 +144,7 @@ export class ClassBody implements ActorBody {
     return { name, body: this.#ownProperty(name), form: "plain" };
   }
 
-  /** Names the class and its methods, for the error of a call. */
+  /** Lists the class and its methods, for the error of a call to a method that it lacks. */
   #offer({ cell }: Envelope): string {
     const names = this.methodNames().filter((name) => !cell?.entity || name !== "onIdle");
     return methodOffer(cell?.ref.target.className, names);

@@ -1,5 +1,5 @@
 /**
- * One actor of this node: its identity, its mailbox and its state.
+ * The cell of an actor of this node: its identity, mailbox and state, which survive restarts.
  *
  * ```text
  *   ask, tell ──► ActorCell ──► Mailbox ──► Dispatcher: runs the cell in turns

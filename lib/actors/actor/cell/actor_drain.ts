@@ -1,4 +1,9 @@
-/** Stops an actor once it has handled the messages that wait for it. */
+/**
+ * Implements a stop with `drain: true`: the actor stops once it has handled the messages that wait
+ * in its mailbox.
+ *
+ * @module
+ */
 
 import { outsideCalls, runAcrossTurns } from "../current_call.ts";
 import type { ActorCell } from "./actor_cell.ts";
@@ -13,7 +18,7 @@ export class ActorDrain {
   readonly #cell: ActorCell;
   readonly #ended = Promise.withResolvers<void>();
   #isCheckDue = false;
-  /** The runner whose instance in a worker was told to drain. */
+  /** For an actor in a worker: the runner that has already forwarded the drain to the worker. */
   #forwardedBy: ActorRunner | undefined = undefined;
 
   constructor(cell: ActorCell) {
@@ -51,11 +56,15 @@ export class ActorDrain {
     this.#cell.stop().catch(this.#ended.reject);
   }
 
-  /** The cell in the worker has a mailbox too. It stops by itself, and its end ends this cell. */
+  /**
+   * Forwards the drain to the actor's worker, which has a mailbox of its own. The actor stops there
+   * once that is empty, and this cell ends with it.
+   */
   #forward(runner: ActorRunner): void {
     if (this.#forwardedBy === runner) return;
     this.#forwardedBy = runner;
-    // As a hook, so that the worker learns which handlers wait for the drain.
+    // Sent in the context of a hook, so that the request names the handlers that wait for the
+    // drain. The worker needs them to detect call cycles.
     runAcrossTurns(runner.hookEnvelope, () => runner.drainInWorker())?.catch(this.#ended.reject);
   }
 }

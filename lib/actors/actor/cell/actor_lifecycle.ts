@@ -226,7 +226,8 @@ export class ActorLifecycle {
     if (waiter === undefined) return stopped;
     const wait = beginWait(waiter);
     const broken = unlessInCycle(stopped, wait, this.#cell);
-    // Only the worker knows which calls its instance is handling, so its drain gets all waits.
+    // For an actor in a worker, only the worker knows which calls are running and can detect a call
+    // cycle. So every wait is recorded, to be sent there with the drain.
     const isForWorker = this.draining !== undefined && this.#cell.runner.isInWorker;
     if (broken !== undefined && !isForWorker) return broken;
     this.#waits ??= [];

@@ -276,7 +276,8 @@ export class ActorRunner {
     try {
       const { state } = this.cell;
       this.cell.failed(error);
-      if (this.cell.state === state) logFailure(this.cell, envelope, error); // else a restart has
+      // If the state has changed, the restart policy has acted and logs the error itself.
+      if (this.cell.state === state) logFailure(this.cell, envelope, error);
     } finally {
       leaveTurn(previous);
     }
@@ -461,7 +462,10 @@ export class ActorRunner {
     if (running === undefined) throw this.#interrupted("was killed");
   }
 
-  /** Returns the hold for a call whose answer is copied, and could be changed before that. */
+  /**
+   * Returns the {@link AnswerHold} if the call needs one: its answer will be copied, and the
+   * actor's next message could change the answer before that.
+   */
   #holdFor(envelope: Envelope): AnswerHold | undefined {
     const isCopied = envelope instanceof LocalAsk
       ? this.cell.node.clone !== undefined

@@ -1,4 +1,9 @@
-/** One attempt to start an actor: its constructor and its `onStart`. */
+/**
+ * One attempt to start an actor: runs its constructor and its `onStart`. The actor's lifecycle
+ * makes one for the spawn and one for each restart.
+ *
+ * @module
+ */
 
 import { endsWithin } from "../../../base/platform/clock.ts";
 import type { ActorHooks } from "../actor_interfaces.ts";

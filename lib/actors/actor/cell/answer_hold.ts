@@ -11,7 +11,7 @@ import { inMicrotask, noteSplitWork } from "../../../base/platform/microtask.ts"
 import type { Envelope } from "../calls/envelope.ts";
 import type { ActorCell } from "./actor_cell.ts";
 
-/** The holds of one object. None lasts beyond the current turn of the event loop. */
+/** Delays the next message of one actor, never beyond the current turn of the event loop. */
 export class AnswerHold {
   /** False for actors of the runtime, which do not change what they have returned. */
   readonly isNeeded: boolean;
@@ -34,7 +34,9 @@ export class AnswerHold {
     return this.#pauses > 0 || (this.#returning !== undefined && this.#returning.size > 0);
   }
 
-  /** Holds for one microtask, so that a promise that is settled already runs its callbacks first. */
+  /**
+   * Delays the next message by one microtask, so that a settled promise runs its callbacks first.
+   */
   pause(): void {
     if (this.#cell.nextQueued !== undefined) noteSplitWork();
     this.#pauses++;
@@ -42,9 +44,9 @@ export class AnswerHold {
   }
 
   /**
-   * Holds from the moment at which a method has its result until {@link AnswerHold.release}.
+   * Delays the next message from when a method has its result until {@link AnswerHold.release}.
    *
-   * An interceptor may wait for anything, even for this actor. So the hold ends with the turn.
+   * An interceptor may wait for anything, even for this actor. So the delay ends with the turn.
    */
   follow(envelope: Envelope, result: unknown): void {
     if (!(result instanceof Promise)) return this.#hold(envelope, result);
@@ -52,7 +54,7 @@ export class AnswerHold {
     this.pause();
   }
 
-  /** Ends the hold of a call that is about to be answered. */
+  /** Stops delaying the next message for a call that is about to be answered. */
   release(envelope: Envelope): void {
     if (this.#returning?.delete(envelope)) this.#cell.wake();
   }

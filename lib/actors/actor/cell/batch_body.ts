@@ -155,7 +155,8 @@ export class BatchBody implements ActorBody {
       const gone = group.filter(({ envelope }) => envelope.isCancelled);
       for (const part of gone) failures.set(part, part.envelope.reason);
       if (parts.length === 0) continue;
-      if (group !== batch.parts) await nextTurn(batch.cell); // the answer before it is copied first
+      // When calls are repeated one by one, let the previous answer be copied before the next runs.
+      if (group !== batch.parts) await nextTurn(batch.cell);
       try {
         const error = share(batch.method, parts, await this.#call(batch, parts));
         if (error === undefined) continue;

@@ -1,4 +1,9 @@
-/** Failed and refused calls: answers the caller with the error, and keeps a record of it. */
+/**
+ * Handles the calls that an actor has failed or refused: gives the caller the error, logs it, and
+ * remembers the actor's last error for reports. A refused call is one that was never handled.
+ *
+ * @module
+ */
 
 import {
   asActorError,
@@ -73,9 +78,9 @@ function isThrownBy(
   return nodeId === cell.nodeId && method === envelope.method;
 }
 
-/** Logs a failure that only the caller would hear of, if it looks like a bug in the method. */
+/** Logs a method's error that only its caller would see otherwise, if it looks like a bug. */
 export function logFailure(cell: ActorCell, envelope: Envelope, thrown: unknown): void {
-  // These have entries of their own.
+  // Failures of tells, of cancelled calls and of a gateway's calls are logged elsewhere.
   if (!envelope.wantsReply || envelope.isCancelled || envelope.isLoggedBySender) return;
   if (cell.runner.isInWorker || cell.node.isRuntimeActor(cell)) return;
   if (Refusal.errorOf(thrown) !== undefined) return;

@@ -1,4 +1,11 @@
-/** What an {@link ActorCell} needs to know: its node, and its own options. */
+/**
+ * What an {@link ActorCell} needs from its node, and the options with which it is made.
+ *
+ * A cell is the runtime's side of one actor: its id, mailbox and state. `LocalNode` implements the
+ * node's interface, so the code of actors does not depend on the actor system.
+ *
+ * @module
+ */
 
 import type { ActorPath, NodeId } from "../../../base/address.ts";
 import type { Clock } from "../../../base/platform/clock.ts";

@@ -1,4 +1,9 @@
-/** The scheduler that lets the actors of a node take turns. */
+/**
+ * The scheduler of a node's actors. It lets those with waiting messages take turns, and regularly
+ * yields to the event loop so that I/O and timers run.
+ *
+ * @module
+ */
 
 import type { Clock } from "../../../base/platform/clock.ts";
 import type { Limits } from "../../../base/limits.ts";

@@ -1,4 +1,9 @@
-/** Logs the bugs in the methods of a node's actors, each at most once a minute. */
+/**
+ * Logs a warning when a method of an actor throws, since otherwise only its caller would see the
+ * bug. The same failure is logged at most once a minute on each node.
+ *
+ * @module
+ */
 
 import type { PulsingActorError } from "../../../base/errors.ts";
 import type { Clock } from "../../../base/platform/clock.ts";
@@ -19,7 +24,7 @@ interface Sort {
   readonly places: Set<unknown>;
 }
 
-/** Decides which failures are new, and warns of them. */
+/** Logs a warning for each failure that has not occurred yet in the current period. */
 export class FailureLog {
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -32,7 +37,9 @@ export class FailureLog {
     this.#logger = logger;
   }
 
-  /** Logs an error that names its origin, unless its method has just failed at the same line. */
+  /**
+   * Logs a method's error, unless the method has already failed at the same line in this period.
+   */
   add(error: PulsingActorError): void {
     this.#renewIfOver();
     if (this.#entries >= MAX_ENTRIES || !this.#isNew(error)) return;

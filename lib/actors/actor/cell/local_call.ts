@@ -1,4 +1,8 @@
-/** Sends messages to actors of the same node. */
+/**
+ * Sends asks and tells to an actor in the same thread, by putting them straight into its mailbox.
+ *
+ * @module
+ */
 
 import { rejectSoon } from "../../../base/platform/microtask.ts";
 import type { ActorIdentity, ActorTarget } from "../actor_ref.ts";

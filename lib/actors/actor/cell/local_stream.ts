@@ -1,4 +1,10 @@
-/** The source of a stream whose producer runs in this thread. */
+/**
+ * The producing end of a stream that an actor of this thread has returned, such as from a generator
+ * method. It runs the generator as the reader asks for items, whether that reader is local or
+ * behind a link.
+ *
+ * @module
+ */
 
 import { asActorError } from "../../../base/errors.ts";
 import type { ActorCell } from "./actor_cell.ts";

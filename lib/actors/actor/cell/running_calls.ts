@@ -1,5 +1,6 @@
 /**
- * Tracks the calls of an actor that go on after its turn, and fails those that outlast its stop.
+ * Tracks the async calls and streams that an actor has begun and not finished. A stop of the actor
+ * waits for them, and fails those that take too long.
  *
  * @module
  */

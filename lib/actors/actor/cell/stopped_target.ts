@@ -1,4 +1,9 @@
-/** References to actors of this node that have ended, and the errors of their calls. */
+/**
+ * What a reference points to when its actor on this node has already ended. Also makes the errors
+ * for calls to a stopped actor, and for calls that the actor's end has interrupted.
+ *
+ * @module
+ */
 
 import type { ActorId, ActorPath, NodeId } from "../../../base/address.ts";
 import { PulsingRuntimeError } from "../../../base/errors.ts";

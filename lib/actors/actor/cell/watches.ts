@@ -1,4 +1,9 @@
-/** The watchers of an actor, and the actors that it watches itself. */
+/**
+ * Records which watchers are to be notified when an actor ends, and which other actors it watches
+ * itself. The actor's lifecycle keeps this record.
+ *
+ * @module
+ */
 
 import type { ActorId, ActorPath } from "../../../base/address.ts";
 import { PulsingRuntimeError } from "../../../base/errors.ts";

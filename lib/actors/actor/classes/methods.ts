@@ -28,7 +28,10 @@ export const READ_ATTRIBUTE = "$get";
 /** The method name that lists the methods of an actor, for tools. */
 export const LIST_METHODS = "$methods";
 
-/** The method name that a cell answers on arrival, to show that earlier messages have arrived. */
+/**
+ * A reserved method name that is answered on arrival, without waiting in the mailbox. The answer
+ * proves to the sender that its earlier messages have arrived.
+ */
 export const FLUSH = "$flush";
 
 /** The method name that streams the state of an entity. */

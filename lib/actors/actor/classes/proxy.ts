@@ -225,7 +225,10 @@ class ProxyBase {
   // proxy, the methods below get that wrapper as `this`.
   readonly $ref: ActorRef;
   readonly [OPTIONS]: CallOptions | undefined;
-  /** Private, so that the proxy of `spawn` equals the other proxies of its actor. */
+  /**
+   * Whether disposing this proxy stops the actor. The field is private, so that the proxy from
+   * `spawn` still compares equal to the other proxies of its actor.
+   */
   #isOwner = false;
 
   constructor(ref: ActorRef, options?: CallOptions) {
@@ -385,7 +388,10 @@ export function owning<T>(proxy: ActorProxy<T>): ActorProxy<T> {
   return proxy;
 }
 
-/** Disposal does not throw these errors, since they would hide that of a call in the block. */
+/**
+ * Ignores a stop that failed because the actor is out of reach or the system is shut down. Thrown
+ * by the disposal, that error would hide the error of a call in the `await using` block.
+ */
 function ignoreIfOutOfReach(error: unknown): void {
   if (effectOfFailedCall(error) === undefined && !isPulsingError(error, "shutdown")) throw error;
 }

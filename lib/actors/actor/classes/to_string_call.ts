@@ -1,4 +1,9 @@
-/** Calls of methods that JavaScript itself calls to print an object, such as `toString`. */
+/**
+ * Lets an actor have methods such as `toString` and `toJSON`, which JavaScript also calls by
+ * itself. Printing the actor's proxy must not send a message, but awaiting such a call must.
+ *
+ * @module
+ */
 
 /** Methods that JavaScript and its tools call to turn an object into a text or into JSON. */
 export const TEXT_METHODS: ReadonlySet<string> = new Set([
