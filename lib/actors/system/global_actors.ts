@@ -1,4 +1,9 @@
-/** The functions that spawn and find actors in the global system. */
+/**
+ * The package's top-level functions that spawn, mount and find actors, such as `spawn` and
+ * `resolve`. They use the global system, which `init` starts.
+ *
+ * @module
+ */
 
 import type { Receiver } from "../actor/actor_interfaces.ts";
 import type { ActorRef } from "../actor/actor_ref.ts";

@@ -1,4 +1,9 @@
-/** A node's use of its meeting point, from its start to its shutdown. */
+/**
+ * Joins a node's meeting point when the node starts, and leaves it at shutdown. A meeting point is
+ * a shared place, such as a database, through which nodes find each other without `seeds`.
+ *
+ * @module
+ */
 
 import type { NodeId } from "../../base/address.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../base/errors.ts";

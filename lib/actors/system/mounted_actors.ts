@@ -1,4 +1,9 @@
-/** The existing objects that were made actors of a node with `mount`. */
+/**
+ * Implements `mount` and `unmount`, which make an existing object a named actor of a node and stop
+ * that actor again.
+ *
+ * @module
+ */
 
 import type { ActorCell } from "../actor/cell/actor_cell.ts";
 import { anything, checkOptions } from "../../base/options.ts";

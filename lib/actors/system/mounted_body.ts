@@ -1,4 +1,9 @@
-/** The body of a mounted object, whose constructor may still be running. */
+/**
+ * The adapter through which the runtime calls an object that `mount` has made an actor. An object
+ * may mount itself in its constructor, so its hooks have to wait until that has returned.
+ *
+ * @module
+ */
 
 import type { ActorHooks } from "../actor/actor_interfaces.ts";
 import type { ActorBody } from "../actor/cell/actor_body.ts";

@@ -46,7 +46,7 @@ export interface NetworkAccess {
   readonly transport: Transport;
   /** `undefined` without a passphrase: every host that reaches the node can call its actors. */
   readonly authentication: Authentication | undefined;
-  /** Whether the links go through the database, so that only who can log in there reaches the node. */
+  /** Whether the links go through the database, so that reaching the node needs a login there. */
   readonly isThroughStorage?: boolean;
 }
 

@@ -1,4 +1,10 @@
-/** The shutdown of a node with all its threads, up to the end of its last actor. */
+/**
+ * The first part of a node's shutdown, across its main thread and its workers: lets running calls
+ * finish, stops the user's actors, hands data in memory to other nodes, and stops the runtime's own
+ * actors. `node_lifecycle.ts` calls these steps.
+ *
+ * @module
+ */
 
 import type { Timer } from "../../base/platform/clock.ts";
 import type { ShutdownDeadline } from "./node/shutdown_deadline.ts";

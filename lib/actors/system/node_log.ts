@@ -1,4 +1,9 @@
-/** The log of a node: where each entry comes from, its JSON form, and the latest problems. */
+/**
+ * The logging of a node. Adds the current actor and trace to each entry, offers a JSON logger, and
+ * remembers the latest warnings, dead letters and other problems for the node's reports.
+ *
+ * @module
+ */
 
 import { formatTraceparent, type TracePoint } from "../actor/calls/trace_chain.ts";
 import { currentEnvelope } from "../actor/current_call.ts";

@@ -1,4 +1,9 @@
-/** The parts of one node, and the connections between them. */
+/**
+ * Builds the parts of an actor system and wires them together: its local actors, network, name
+ * resolution, placement and services. Each `ActorSystem` has one set of them.
+ *
+ * @module
+ */
 
 import { withDefaultTimeout } from "../actor/calls/call_options.ts";
 import { ClassBody } from "../actor/cell/actor_body.ts";

@@ -46,7 +46,7 @@ export interface ActorStatus {
   readonly lastError?: ErrorReport;
   /** The process of an actor in Python; absent for others, and while it starts. */
   readonly process?: ActorProcess;
-  /** Its place in a pool, if it is the member of one. */
+  /** The actor's pool and its index there, if it is a member of one. */
   readonly pool?: PoolPlace;
 }
 
@@ -446,7 +446,10 @@ export interface NodeReport extends ServiceFigures {
   readonly failedRuns?: NodeReport["pausedRuns"];
   /** What this node fails to read or store, the latest first; absent if all is well. */
   readonly storageTroubles?: readonly {
-    /** A class, a queue or a server. It is listed until its next write, for 5 minutes at most. */
+    /**
+     * The class, queue or server that has failed. It is listed until its next write, for 5 minutes
+     * at most.
+     */
     readonly subject: string;
     /** The wall time of its last failure. */
     readonly at: number;
@@ -457,17 +460,17 @@ export interface NodeReport extends ServiceFigures {
   readonly rateLimits?: readonly {
     /** The name of the limit. */
     readonly name: string;
-    /** How many steps are in its line. A cancelled step counts until its turn. */
+    /** How many steps wait for the limit. A cancelled step counts until its turn comes. */
     readonly waiting: number;
-    /** The workflow of the step that has joined the line last. */
+    /** The workflow of the step that began to wait last. */
     readonly workflow: string;
-    /** The option of this name. */
+    /** The limit's option `count`. */
     readonly count: number;
-    /** The option of this name; absent without it. */
+    /** The limit's option `tokens`; absent if it has none. */
     readonly tokens?: number;
-    /** The option of this name. */
+    /** The limit's option `perMs`. */
     readonly perMs: number;
-    /** The wall time until which a 429 holds the limit back; absent if none does. */
+    /** The wall time until which the limit is paused after an HTTP 429; absent if it is not. */
     readonly heldUntil?: number;
   }[];
   /** Empty unless the query asks for them. */

@@ -1,4 +1,11 @@
-/** The global systems that other copies of this package run in the same thread. */
+/**
+ * Finds the global systems that other copies of this package run in the same thread.
+ *
+ * A second copy comes from a bundler, from two installed versions, or from a reload by `bun --hot`.
+ * `init` uses this to detect a duplicate, and to shut down the system from before a reload.
+ *
+ * @module
+ */
 
 import { isBunHot, sharedByCopies } from "../../base/platform/package_copies.ts";
 

@@ -1,4 +1,9 @@
-/** Starts actors from what users pass to `spawn` and `mount`. */
+/**
+ * Starts an actor in this thread from what a user passes to `spawn` or `mount`: a class, an object
+ * with `receive`, a behaviour or an existing instance. It checks the options and wraps the object.
+ *
+ * @module
+ */
 
 import { isReceiver, type Receiver } from "../actor/actor_interfaces.ts";
 import { ClassBody, ReceiverBody } from "../actor/cell/actor_body.ts";
@@ -82,7 +87,7 @@ export class Spawning {
     return this.#ofClass(definition, rest, given, undefined, actorId);
   }
 
-  /** @param args The arguments of all starts, or a function that makes those of each. */
+  /** @param args The constructor's arguments, or a function that makes them anew for each start. */
   #ofClass(
     definition: RemoteClassDefinition,
     options: AnyClassSpawnOptions,

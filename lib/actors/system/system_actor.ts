@@ -1,4 +1,9 @@
-/** The system actor, `system/core`: every node has one, to answer questions and spawn actors. */
+/**
+ * The system actor, `system/core`, which every node has. Tools ask it for the node's state, and
+ * other nodes ask it to spawn or stop actors there.
+ *
+ * @module
+ */
 
 import type { ActorCell } from "../actor/cell/actor_cell.ts";
 import { lastErrorOf } from "../actor/cell/call_failure.ts";
@@ -46,13 +51,13 @@ export interface ObservedNode {
   cancel(id: string): Promise<boolean>;
   /** Spawns an actor on the node. */
   spawn(request: SpawnRequest): Promise<ActorRef>;
-  /** Whether an actor of the node may have an id. */
+  /** Whether the node may have an actor with this id. */
   has(actorId: ActorId): Promise<boolean>;
   /** Ends an actor of the node. */
   end(actorId: ActorId, mode: EndMode): Promise<void>;
   /** Whether a public name is in use on the node. */
   nameState(name: string): NameState;
-  /** Yields when it has the node's lock for a name, and holds that until the signal aborts. */
+  /** Takes the node's lock for a name, yields once, and keeps the lock until the signal aborts. */
   lockName(name: string, signal: AbortSignal): AsyncGenerator<void>;
   /** Adds or lifts holds on the node. */
   changeHolds(change: HoldChange): Promise<HoldAnswer>;

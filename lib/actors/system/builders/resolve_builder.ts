@@ -1,4 +1,9 @@
-/** The resolution of a name as chained methods, with policies and lazy references. */
+/**
+ * The builder that `system.resolving()` returns. It finds actors by name, with chained options such
+ * as a load-balancing policy, and makes references that choose an actor at each call.
+ *
+ * @module
+ */
 
 import type { ActorRef } from "../../actor/actor_ref.ts";
 import type { NodeId } from "../../../base/address.ts";

@@ -1,4 +1,4 @@
-/** The options of a new actor as chained methods. */
+/** The builder that `system.spawning()` returns: the options of `spawn` as chained methods. */
 
 import type { Receiver } from "../../actor/actor_interfaces.ts";
 import type { ActorRef } from "../../actor/actor_ref.ts";

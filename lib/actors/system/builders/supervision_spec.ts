@@ -1,4 +1,8 @@
-/** A restart policy as chained methods. */
+/**
+ * Builds an actor's restart policy with chained methods, for `system.spawning().supervision(…)`.
+ *
+ * @module
+ */
 
 import { resolveSupervision, type SupervisionOptions } from "../../actor/supervision.ts";
 

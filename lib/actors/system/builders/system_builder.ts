@@ -1,4 +1,9 @@
-/** The options of a system as chained methods. */
+/**
+ * The builder that `ActorSystem.builder()` returns: the options of `actorSystem` as chained
+ * methods.
+ *
+ * @module
+ */
 
 import type { InitOptions } from "../options/init_options.ts";
 

@@ -1,5 +1,8 @@
 /**
- * The rules of a list of holds, and its form as a text. All functions here are pure.
+ * Changes, merges and serialises a list of holds. All functions here are pure.
+ *
+ * An operator sets a hold to keep steps, jobs, timers and schedules from starting: those of one
+ * workflow or queue, or all of them. Nodes store the list and pass it to each other as text.
  *
  * The text is JSON, such as `{"version":1,"holds":[{"queue":"emails","since":1767225600000}]}`.
  *
@@ -27,12 +30,12 @@ export interface HoldChange extends HoldOptions {
   readonly at: number;
 }
 
-/** Whether a hold concerns all work. */
+/** Whether a hold applies to all work, not just to one workflow or queue. */
 export function isTotal({ workflow, queue }: HoldOptions): boolean {
   return workflow === undefined && queue === undefined;
 }
 
-/** Whether a hold concerns some work. Work that has no workflow or queue is an entity's timer. */
+/** Whether `hold` applies to `work`. Work without a workflow or queue is an entity's timer. */
 export function covers(hold: HoldOptions, work: HoldOptions): boolean {
   return isTotal(hold) || isSame(hold, work);
 }
@@ -64,7 +67,10 @@ export function changed(list: HoldList, change: HoldChange): HoldList {
   );
 }
 
-/** Adds the holds of a list that was made without knowing the stored one, unless it is older. */
+/**
+ * Adds the holds of `known`, a list that a node made without having read the storage, to the stored
+ * list. Returns the stored list unchanged if its version is at least as high.
+ */
 export function merged(stored: HoldList, known: HoldList): HoldList {
   if (stored.version >= known.version) return stored;
   const add = (list: HoldList, { since, ...work }: Hold) =>
@@ -78,7 +84,7 @@ export function newer(one: HoldList, other: HoldList): HoldList {
   return textOf(one) >= textOf(other) ? one : other;
 }
 
-/** Surrogates are escaped, so that the text can be cut anywhere. */
+/** Serialises a list as JSON. Surrogates are escaped, so that the text can be split anywhere. */
 export function textOf(list: HoldList): string {
   const escape = (unit: string) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`;
   return JSON.stringify(list).replace(/[\ud800-\udfff]/g, escape);
@@ -108,7 +114,7 @@ export function storedListIn(text: string | undefined): HoldList {
   });
 }
 
-/** Names what a hold concerns, for people. */
+/** Describes the held work for messages, such as `queue "emails"` or `all work`. */
 export function subjectOf({ workflow, queue }: HoldOptions): string {
   const parts = [];
   if (workflow !== undefined) parts.push(`workflow "${workflow}"`);
@@ -127,7 +133,7 @@ function lifted(holds: readonly Hold[], change: HoldChange): readonly Hold[] {
   return holds.filter((hold) => hold.since > change.at || !isMeant(hold));
 }
 
-/** Splits options with both a workflow and a queue. */
+/** Splits options that name both a workflow and a queue into one hold for each. */
 function partsOf({ workflow, queue }: HoldOptions): HoldOptions[] {
   const parts: HoldOptions[] = [];
   if (workflow !== undefined) parts.push({ workflow });

@@ -1,8 +1,12 @@
 /**
- * Spreads a node's list of holds with the names of the cluster, as the metadata of an actor.
+ * Publishes a node's list of holds to the cluster. An operator sets a hold to keep steps, jobs,
+ * timers and schedules from starting.
+ *
+ * The list is the metadata of a named actor, the notice, so it spreads with the cluster's names.
  *
  * Names reach new members before they begin to work, and also visitors and worker threads. So
- * these need no storage and send no question. A node that has never known a hold has no such actor.
+ * these learn of holds without a storage or a request. A node that has never known a hold has no
+ * such actor.
  *
  * @module
  */
@@ -16,10 +20,10 @@ import { runtimeActor } from "../services/runtime_actor_marks.ts";
 import type { ServiceHost } from "../services/service_host.ts";
 import { listIn, newer, NO_HOLDS, textOf } from "./hold_list.ts";
 
-/** The path of the actor. */
+/** The path of the actor whose metadata is the node's list of holds. */
 export const NOTICE_PATH = "system/holds";
 
-/** Replaces the list that this node shows to others. */
+/** Publishes a new list of holds for this node, by replacing its notice actor. */
 export function publish({ node, draining }: ServiceHost, list: HoldList): void {
   if (draining.aborted) return; // its names are withdrawn
   node.cellAt(NOTICE_PATH)?.kill();
@@ -34,7 +38,10 @@ export function publish({ node, draining }: ServiceHost, list: HoldList): void {
   });
 }
 
-/** The latest list that any member shows, without the mark of a restore into that member's storage. */
+/**
+ * The newest list of holds that any member has published. Its field `restore` is left out, since an
+ * unfinished restore concerns only that member's storage.
+ */
 export function published({ cluster }: ServiceHost): HoldList {
   return cluster.names.instances(NOTICE_PATH)
     .flatMap(({ metadata }) => listOfNotice(metadata) ?? [])
@@ -42,7 +49,10 @@ export function published({ cluster }: ServiceHost): HoldList {
     .reduce(newer, NO_HOLDS);
 }
 
-/** The members that show the mark of an unfinished restore. It may have finished a moment ago. */
+/**
+ * The members whose published list says that a restore into their storage has not finished. The
+ * restore may have finished a moment ago.
+ */
 export function restoringNodes({ cluster }: ServiceHost): NodeId[] {
   return cluster.names.instances(NOTICE_PATH)
     .filter(({ metadata }) => listOfNotice(metadata)?.restore !== undefined)
@@ -60,7 +70,10 @@ class HoldNotice {
     this.#text = textOf(list);
   }
 
-  /** The text in pieces. Their names are numbers, so every copy has them in order. */
+  /**
+   * The list's text, split into pieces that fit into metadata values. Their keys are numbers, so
+   * every copy of the object has them in order.
+   */
   metadata(): Metadata {
     const pieces: Metadata = {};
     for (let start = 0; start < this.#text.length; start += MAX_TEXT) {

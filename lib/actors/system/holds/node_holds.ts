@@ -1,5 +1,6 @@
 /**
- * What one system knows about holds. Whatever starts work asks here first, which reads only memory.
+ * The holds that one system knows. An operator sets a hold to keep steps, jobs, timers and
+ * schedules from starting. Code that starts such work checks here first, which reads only memory.
  *
  * ```text
  * system.hold ─► each member ─► its storage ─► the members and replicas that poll it
@@ -45,7 +46,10 @@ export interface HoldAnswer {
   readonly isProcessHeld: boolean;
   /** The steps and timers that run on the node, and the jobs that its buckets have handed out. */
   readonly running: number;
-  /** Rises with each change of the holds, and while any node of the storage finishes its work. */
+  /**
+   * The version of the list. It rises with each change of the holds. While all work is held, it
+   * also keeps rising as long as any node with the same storage has work running.
+   */
   readonly version: number;
 }
 
@@ -57,7 +61,7 @@ export class NodeHolds {
   readonly #counters = new Set<() => number>();
   #list: HoldList = NO_HOLDS;
   #stored: StoredHolds | undefined = undefined;
-  /** Whether the storage has yet to tell its holds. All work waits for that. */
+  /** Whether the stored holds have not been read yet. Until then, all work counts as held. */
   #isUnknown = false;
 
   constructor(host: ServiceHost) {
@@ -85,12 +89,18 @@ export class NodeHolds {
     return { holds, isStored, isProcessHeld: this.#host.isHeld, running, version };
   }
 
-  /** Whether this system must not start some work. Without a name, that is an entity's timer. */
+  /**
+   * Whether this system must not start `work`. Work without a workflow or queue is an entity's
+   * timer.
+   */
   holds(work: HoldOptions): boolean {
     return this.#host.isHeld || this.holdsEverywhere(work);
   }
 
-  /** Like {@link holds}, but about the work of other processes, which `PULSING_HOLD` leaves alone. */
+  /**
+   * Like {@link holds}, but ignores this process's `PULSING_HOLD`. Use it for work that other
+   * processes run.
+   */
   holdsEverywhere(work: HoldOptions): boolean {
     const { holds } = this.#list;
     return this.#isUnknown || (holds.length > 0 && holds.some((hold) => covers(hold, work)));
@@ -101,18 +111,24 @@ export class NodeHolds {
     addUntil(this.#listeners, listener, signal);
   }
 
-  /** Counts work that has begun and whose outcome is not stored yet, until the signal aborts. */
+  /**
+   * Registers a function that counts running work, until the signal aborts. Work is running from
+   * its start until its outcome is stored.
+   */
   addRunning(count: () => number, signal: AbortSignal): void {
     addUntil(this.#counters, count, signal);
   }
 
-  /** Waits briefly for the first reading, so that the first work after a start is not put aside. */
+  /**
+   * Waits briefly until the stored holds have been read for the first time. Otherwise the first
+   * work after the node's start would be treated as held.
+   */
   untilRead(): Promise<unknown> | undefined {
     const reading = this.#isUnknown ? this.#stored?.firstTry : undefined;
     return reading && endsWithin(this.#host.clock, reading, READ_MS);
   }
 
-  /** Begins to keep the holds in a storage, if this is a member that has got one. */
+  /** Begins to read and store the holds in the node's storage, if it is a member that has one. */
   followStorage(): void {
     const host = this.#host;
     if (this.#stored !== undefined || !this.#isMember || host.draining.aborted) return;
@@ -143,7 +159,10 @@ export class NodeHolds {
     return this.#list;
   }
 
-  /** A storage that has never had a hold defers to the cluster, as on a node with a storage of its own. */
+  /**
+   * Returns the stored list, or the newest list of the cluster if the storage has never had a hold.
+   * That happens on a node that does not share its storage with the others.
+   */
   #withNotices(stored: HoldList): HoldList {
     return stored.version > 0 ? stored : newer(this.#list, published(this.#host));
   }
@@ -159,7 +178,7 @@ export class NodeHolds {
     const isRestoringMemory = this.#list.restore !== undefined;
     if (this.#stored !== undefined || isRestoringMemory) return;
     const list = published(this.#host);
-    // A member keeps the list when those who told it have left.
+    // A member keeps its list even after the members that published it have left.
     this.#adopt(this.#isMember ? newer(this.#list, list) : list);
   }
 

@@ -1,4 +1,9 @@
-/** The network of a member or a visitor: its port, its links and its part in the cluster. */
+/**
+ * The networking of a system that takes part in a cluster: its port, its links to other nodes, and
+ * its view of the members. It serves both members and visitors, which call actors without joining.
+ *
+ * @module
+ */
 
 import { isLoopbackHost, parseHostPort, SYSTEM_ACTOR_PATH } from "../../../base/address.ts";
 import { isNodeUrl } from "../../wire/node_url.ts";
@@ -151,7 +156,10 @@ export class ClusterNetwork implements Network {
     }, joinTimeoutMs);
   }
 
-  /** Nodes with and without a port cannot dial each other, so they are listed apart. */
+  /**
+   * Opens the directory in which the cluster's nodes list themselves. Nodes that link through the
+   * storage get a separate one, since they and the nodes with a port cannot dial each other.
+   */
   #directoryIn(discovery: Discovery): Promise<NodeDirectory> {
     const { cluster } = this.#options;
     return meetingPointOf(discovery, this.#isThroughStorage ? `storage:${cluster}` : cluster);

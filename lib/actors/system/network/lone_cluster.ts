@@ -1,4 +1,9 @@
-/** The cluster view of a system without an address: only the node itself and its own names. */
+/**
+ * Stands in for the cluster in a system without an address. Its only member is the node itself, and
+ * its only names are the node's own, so no gossip code has to be loaded.
+ *
+ * @module
+ */
 
 import type { CellNode } from "../../actor/cell/cell_node.ts";
 import type { Metadata } from "../../actor/metadata.ts";

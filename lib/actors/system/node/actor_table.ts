@@ -1,4 +1,9 @@
-/** The actors of one node by id and by name, and how the last ones ended. */
+/**
+ * The table in which a node looks up its own actors by id and by name. It also remembers how recent
+ * actors ended, for watchers that come too late.
+ *
+ * @module
+ */
 
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { Terminated } from "../../actor/termination_notice.ts";

@@ -1,4 +1,9 @@
-/** The HTTP requests that a node answers on its port. */
+/**
+ * The HTTP endpoints on a node's port: `/health`, `/ready` and `/metrics`. Other paths go to the
+ * user's handler of the option `http`, if there is one.
+ *
+ * @module
+ */
 
 import type { NodeId } from "../../../base/address.ts";
 import type { HttpApplication } from "../../../base/contracts/http_handler.ts";

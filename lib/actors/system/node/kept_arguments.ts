@@ -1,4 +1,9 @@
-/** Keeps the arguments of an actor in a worker or on another node, for its restarts. */
+/**
+ * Keeps a snapshot of the constructor arguments of an actor that runs in a worker thread or on
+ * another node. Each restart gets a fresh copy, unaffected by later changes to the originals.
+ *
+ * @module
+ */
 
 import { isStream } from "../../actor/reply_stream.ts";
 import { ByteWriter } from "../../wire/byte_writer.ts";

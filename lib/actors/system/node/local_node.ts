@@ -1,4 +1,9 @@
-/** `LocalNode`: spawns the actors of one node, and gives them what they need of it. */
+/**
+ * The local half of an actor system: spawns and stops the actors of one thread, and holds what they
+ * share, such as the dispatcher, the clock and the dead letters.
+ *
+ * @module
+ */
 
 import { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type {

@@ -1,4 +1,9 @@
-/** Connects the links of a node with its actors and its view of the cluster. */
+/**
+ * The adapter through which a node's links (its connections to other nodes) use the rest of the
+ * node. They look up actors in it, and report connections and gossip to the cluster.
+ *
+ * @module
+ */
 
 import type { ActorId } from "../../../base/address.ts";
 import { ipv4Beside } from "../../../base/platform/network_interfaces.ts";

@@ -1,6 +1,6 @@
 /**
- * What references to actors of other nodes use of this node: its links, watches, clock and
- * interceptors.
+ * The adapter through which references to actors of other nodes use this node: its links, watches,
+ * clock and interceptors.
  *
  * @module
  */

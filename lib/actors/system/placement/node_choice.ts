@@ -1,4 +1,9 @@
-/** Decides which members a placement allows, and says why there is none. */
+/**
+ * Decides which members of the cluster match the option `placement` of a spawn or a pool, and makes
+ * the errors for when none can take the actor.
+ *
+ * @module
+ */
 
 import type { PlacementOption, PlacementRule } from "../../actor/spawn_options.ts";
 import type { NodeId } from "../../../base/address.ts";
@@ -11,7 +16,7 @@ const SHOWN = 8;
 /** A placement that chooses among the members. */
 export type NodeQuery = "remote" | PlacementRule;
 
-/** Whether a placement puts the actor into a thread. */
+/** Whether a placement puts the actor into a worker thread. */
 export function isInWorker(placement: PlacementOption): boolean {
   return typeof placement === "string" ? placement === "worker" : placement.worker === true;
 }
@@ -67,7 +72,10 @@ export function nodeNotFound(nodeId: NodeId): PulsingRuntimeError {
   );
 }
 
-/** The error of the only node that was asked for a class, or one error that lists all of them. */
+/**
+ * The error for a class that none of the asked nodes knows. If only one node was asked, this is
+ * that node's own error.
+ */
 export function unknownClass(
   className: string,
   errors: ReadonlyMap<NodeId, PulsingError>,

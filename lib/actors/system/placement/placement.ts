@@ -1,6 +1,6 @@
 /**
- * The option `placement` of a new actor: in a worker, on a given node, or on the least loaded one
- * of those that match.
+ * Implements the option `placement` of `spawn`: starts an actor in a worker thread, on a given
+ * node, or on the least loaded of the nodes that match.
  *
  * @module
  */
@@ -56,7 +56,7 @@ export class Placement {
   readonly parts: PlacementParts;
   readonly #recentSpawns = new Map<NodeId, RecentSpawns>();
 
-  /** @param system The system that {@link placementOf} finds this for. */
+  /** @param system The actor system for which {@link placementOf} returns this object. */
   constructor(parts: PlacementParts, system: object) {
     this.parts = parts;
     placements.set(system, this);
@@ -133,7 +133,10 @@ export class Placement {
     return await startHere(this.parts, cls, options, "this node");
   }
 
-  /** The least loaded node that was not tried yet. Those that have the name come last. */
+  /**
+   * The least loaded node that was not tried yet. Nodes that already have an actor of the name are
+   * chosen last.
+   */
   #next(
     query: NodeQuery,
     path: ActorPath | undefined,
@@ -236,12 +239,12 @@ function waitOf({ signal, timeoutMs }: PlacedOptions): CallOptions {
   return { ...(signal !== undefined && { signal }), ...(timeoutMs !== undefined && { timeoutMs }) };
 }
 
-/** Whether a node has run nothing because it does not know the class; the error names that node. */
+/** Whether a spawn failed, before any code ran, because this very node does not know the class. */
 function isUnknownClass(error: unknown, nodeId: NodeId): error is PulsingError {
   return isPulsingError(error, "class-not-registered") && error.nodeId === nodeId;
 }
 
-/** Whether a node has run nothing because it has an actor of the name. */
+/** Whether a spawn failed, before any code ran, because the node has an actor of that name. */
 function isNameTaken(error: unknown, nodeId: NodeId, path?: ActorPath): error is PulsingError {
   return isPulsingError(error, "actor-exists") && error.nodeId === nodeId && error.actor === path;
 }

@@ -1,4 +1,12 @@
-/** Ties a member of a pool to that pool, on the member's node. */
+/**
+ * Makes sure that an actor of a pool (`Class.pool`) does not outlive the pool, which may be in
+ * another process.
+ *
+ * This runs on the node of that actor, the member. It watches the member's anchor, an actor in the
+ * pool's process, and stops the member when the anchor ends.
+ *
+ * @module
+ */
 
 import { ActorRef } from "../../actor/actor_ref.ts";
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
@@ -14,7 +22,7 @@ import type { LocalNode } from "../node/local_node.ts";
 export interface PoolPlace {
   /** A short id, which all members of the pool share. */
   readonly id: string;
-  /** The index of the member. Its replacement has the same. */
+  /** The index of the member. An actor that replaces it gets the same index. */
   readonly index: number;
 }
 
@@ -32,7 +40,7 @@ const MAX_ID_LENGTH = 32;
 
 const places = new WeakMap<ActorCell, PoolPlace>();
 
-/** Whether what another node has sent is a membership. */
+/** Whether a value from another node is a valid {@link PoolMembership}. */
 export function isPoolMembership(value: unknown): value is PoolMembership {
   if (!isObject(value)) return false;
   const { id, index, anchor } = value;

@@ -1,4 +1,9 @@
-/** Counts the calls that this node has sent to each actor and that have not ended. */
+/**
+ * Counts the unfinished calls that this node has sent to each actor of a name. Load-balancing
+ * policies use the counts to choose among those actors.
+ *
+ * @module
+ */
 
 import { ReplyStream, whenStreamEnds } from "../../actor/reply_stream.ts";
 import type { ActorId } from "../../../base/address.ts";

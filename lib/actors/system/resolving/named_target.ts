@@ -1,4 +1,9 @@
-/** The target of references that follow a name: they lead to an actor that has the name now. */
+/**
+ * Delivers the messages of a reference that was resolved by name. Such a reference leads to
+ * whichever actor has the name now, so it keeps working when that actor is replaced.
+ *
+ * @module
+ */
 
 import type { ActorTarget } from "../../actor/actor_ref.ts";
 import { type CallOptions, checkCallOptions } from "../../actor/calls/call_options.ts";

@@ -1,4 +1,9 @@
-/** Finds actors by name or id, on this node and on others. */
+/**
+ * Finds actors by name or id, on this node and on others, and makes references to them. This is the
+ * code behind `system.resolve`, `system.refer` and `system.resolving()`.
+ *
+ * @module
+ */
 
 import { ActorRef, type ActorTarget } from "../../actor/actor_ref.ts";
 import type { CallOptions } from "../../actor/calls/call_options.ts";
@@ -49,7 +54,9 @@ export class Resolver implements Resolving {
   /** The names that this node knows before gossip brings them. */
   readonly spawned: SpawnedNames;
   #inFlight: InFlightCalls | undefined = undefined;
-  /** Lets the actors of a name take turns while the registry lacks some of them. */
+  /**
+   * The round-robin counter for names with newly spawned actors that gossip has not brought yet.
+   */
   #earlyResolves = 0;
 
   /** @param isInOtherThread Whether another thread of this process has an actor with an id. */
@@ -287,7 +294,8 @@ export class Resolver implements Resolving {
   async #find(path: ActorPath, request: ResolveRequest): Promise<RemoteActor> {
     const { nodeId = this.#node.nodeId } = request;
     if (path === SYSTEM_ACTOR_PATH) {
-      if (request.nodeId === this.#node.nodeId) return this.systemActorOf(nodeId); // also a visitor's
+      // A visitor is not among the members, but it has a system actor too.
+      if (request.nodeId === this.#node.nodeId) return this.systemActorOf(nodeId);
       const [actor] = this.candidates(path, { nodeId });
       if (actor !== undefined) return actor;
     }
@@ -296,7 +304,10 @@ export class Resolver implements Resolving {
     return this.#findEarly(path, request) ?? await this.#cluster.names.resolve(path, request);
   }
 
-  /** Finds an actor of a name of which this node knows more actors than the registry. */
+  /**
+   * Chooses an actor of a name, if this node has spawned or found one that is not in the registry
+   * yet. Returns `undefined` otherwise.
+   */
   #findEarly(path: ActorPath, request: ResolveRequest): RemoteActor | undefined {
     if (this.spawned.at(path).length === 0) return undefined;
     request.signal?.throwIfAborted();

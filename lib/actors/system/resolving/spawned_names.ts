@@ -1,5 +1,6 @@
 /**
- * The named actors that `spawn` has started or found on other nodes, until gossip has their names.
+ * Remembers the named actors that `spawn` has started or found on other nodes, until gossip brings
+ * their names. So this node can resolve such a name as soon as `spawn` has returned.
  *
  * Each one is watched meanwhile, since gossip never reports an actor that ends before it has spread.
  *
@@ -56,7 +57,10 @@ export class SpawnedNames {
     return [...this.#byPath.values()].flat().find(({ actorId }) => actorId === id);
   }
 
-  /** Adds the actors of a name to its registered ones. Each replaces a former one of its node. */
+  /**
+   * Returns the registered actors of a name together with the remembered ones. A remembered actor
+   * replaces a registered one on the same node.
+   */
   addTo(path: ActorPath, registered: readonly RemoteActor[]): readonly RemoteActor[] {
     const spawned = this.#byPath.get(path);
     if (spawned === undefined) return registered;

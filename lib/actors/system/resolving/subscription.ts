@@ -1,4 +1,9 @@
-/** Subscriptions to a name: events when actors get the name and lose it. */
+/**
+ * Implements `system.subscribe`: an event whenever an actor in the cluster gets a given name or
+ * loses it.
+ *
+ * @module
+ */
 
 import type { ActorRef } from "../../actor/actor_ref.ts";
 import type { ActorId, ActorPath, NodeId } from "../../../base/address.ts";

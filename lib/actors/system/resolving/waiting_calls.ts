@@ -1,4 +1,9 @@
-/** Calls that wait until an actor has their name. */
+/**
+ * Keeps the calls to a name that no actor has at the moment. Each waits until an actor gets the
+ * name, or until its deadline passes.
+ *
+ * @module
+ */
 
 import type { Sender } from "../../actor/current_call.ts";
 import type { ActorPath } from "../../../base/address.ts";

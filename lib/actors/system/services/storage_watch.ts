@@ -1,10 +1,15 @@
-/** The failures of the storages of one system, as a service. */
+/**
+ * Collects the failed reads and writes of a system's storages, for the node's reports and metrics.
+ * Entities, queues and the stored holds record their failures here.
+ *
+ * @module
+ */
 
 import { StorageFailures } from "../../../base/platform/storage_failures.ts";
 import { shortText } from "../node_log.ts";
 import type { ServiceHost } from "./service_host.ts";
 
-/** Adds the failures to the figures of a node, from when it first uses a storage. */
+/** Adds the storage failures to the node's figures. It is made when a storage is first used. */
 export class StorageWatch extends StorageFailures {
   constructor(host: ServiceHost) {
     super(host.clock);

@@ -1,4 +1,9 @@
-/** The calls of each actor of a node, and the list of actors in a report. */
+/**
+ * Counts the calls of each actor of a node, and makes the sorted list of actors in the node's
+ * report. Tools such as `pulsing top` and the dashboard show that list.
+ *
+ * @module
+ */
 
 import { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { Activity } from "../../actor/cell/loop_watch.ts";

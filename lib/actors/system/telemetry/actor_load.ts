@@ -1,4 +1,10 @@
-/** The default order of actors in reports, which nodes and viewers have to agree on. */
+/**
+ * Ranks actors by load, and decides which are failing or overloaded. This is the default order of
+ * actors in a node's report. The command line and the dashboard use it too, since they must agree
+ * with the nodes.
+ *
+ * @module
+ */
 
 import type { ActorReport } from "../node_report.ts";
 
@@ -14,7 +20,7 @@ const FAILING_SHARE = 0.25;
 /** The load added to a failing or overloaded actor. It exceeds the calls of any actor. */
 const ATTENTION_BONUS = 1e9;
 
-/** The figures of an actor. Older nodes report only some of them. */
+/** The figures of an actor. Nodes before 0.2.0 report only some of them. */
 type Figures = Partial<Pick<ActorReport, "callsPerSecond" | "errorsPerSecond" | "busy">>;
 
 /** Whether so many of an actor's calls fail that it needs attention. */

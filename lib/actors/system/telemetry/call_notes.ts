@@ -1,5 +1,9 @@
 /**
- * Notes about a call that one observer passes to the next, in a header that the receiver removes.
+ * A reserved header in which the sender's telemetry passes notes about a call to the receiver's:
+ * when the call reached the node, and its place in a tree of calls that a tool is following. The
+ * receiver removes the header.
+ *
+ * @module
  */
 
 import { withUser } from "../../actor/calls/call_user.ts";

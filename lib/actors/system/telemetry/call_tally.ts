@@ -1,4 +1,9 @@
-/** Counts the calls of one actor or one node, and turns the counts into rates. */
+/**
+ * Counts the calls of one actor or one node, and turns the counts into the rates and mean times in
+ * the node's report.
+ *
+ * @module
+ */
 
 import type { CallFigures } from "../node_report.ts";
 import { type HandledCall, OTHER } from "./measurement.ts";

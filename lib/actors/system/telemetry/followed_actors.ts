@@ -1,5 +1,8 @@
 /**
- * Chooses the calls that viewers follow.
+ * Samples the calls of actors that a monitoring tool follows with `follow` in its report query.
+ *
+ * The node records each sampled call and the calls that it leads to. It stops following an actor
+ * when no query has named it for a while.
  *
  * @module
  */

@@ -1,4 +1,9 @@
-/** Chooses the queues, topics and classes of entities that fit into a report, and counts the rest. */
+/**
+ * Keeps a node's monitoring report within its size limit: chooses the queues, topics and entity
+ * classes that are listed, and counts the rest.
+ *
+ * @module
+ */
 
 import type {
   ModelFigures,

@@ -1,4 +1,10 @@
-/** What an observer finds out about finished work. Plain data, which workers send to their node. */
+/**
+ * The record that telemetry makes of each piece of finished work, such as a call or a workflow's
+ * step, and the labels that metrics and spans get from it. Measurements are plain data, so that
+ * worker threads can send them to their node.
+ *
+ * @module
+ */
 
 import type {
   MessagingWork,

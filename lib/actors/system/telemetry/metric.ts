@@ -1,4 +1,9 @@
-/** Metrics and their series, described once for Prometheus and OpenTelemetry. */
+/**
+ * The data model of a node's metrics: the description of a metric, and one series of values for
+ * each set of labels. The Prometheus endpoint and OpenTelemetry both use it.
+ *
+ * @module
+ */
 
 /**
  * The most series of one metric. Further series are merged into one with the label

@@ -1,4 +1,9 @@
-/** Works out what running code waits for, from the asks that have no answer yet. */
+/**
+ * Works out which actors a running call or job is waiting for, from the node's unanswered asks.
+ * `pulsing calls` shows the result in its column WAITS FOR.
+ *
+ * @module
+ */
 
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { LocalAsk } from "../../actor/calls/local_ask.ts";

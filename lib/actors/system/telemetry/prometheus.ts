@@ -1,4 +1,4 @@
-/** The text format of Prometheus, version 0.0.4. */
+/** Writes a node's metrics in the text format of Prometheus, version 0.0.4, for `GET /metrics`. */
 
 import type { Metric, Reading, Series } from "./metric.ts";
 

@@ -1,4 +1,9 @@
-/** Checks a report query, which may come from any node. */
+/**
+ * Validates the query with which a monitoring tool asks a node for its report
+ * (`SystemActor.report`). The query may come from any node.
+ *
+ * @module
+ */
 
 import type { ReportQuery } from "../node_report.ts";
 import {

@@ -1,5 +1,6 @@
 /**
- * Lists and cancels what is running on a node.
+ * Lists the calls, streams, jobs and steps that are running on a node, and cancels one on request.
+ * This is the node's side of `pulsing calls`.
  *
  * All of it is read from what the node holds anyway, so calls pay nothing until somebody asks.
  *

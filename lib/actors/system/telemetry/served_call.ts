@@ -1,4 +1,9 @@
-/** Observes one message from its arrival at a mailbox to its end. */
+/**
+ * Measures and traces one message to an actor, from its arrival at the mailbox to its end: how long
+ * it waited, how long it ran, and whether it failed.
+ *
+ * @module
+ */
 
 import type { Callee } from "../../actor/call_observer.ts";
 import type { ObservedCall, Producer } from "../../actor/calls/envelope.ts";

@@ -1,4 +1,10 @@
-/** The metrics that are read from the state of a node when somebody asks. */
+/**
+ * Defines the gauges and counters that are read from a node's current state at each scrape or
+ * export, such as mailbox lengths and queue lag. Those in `work_metrics.ts` are recorded as work
+ * ends instead.
+ *
+ * @module
+ */
 
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { Member } from "../../cluster/membership/member.ts";

@@ -1,5 +1,6 @@
 /**
- * Turns the calls of one thread into measurements and spans.
+ * Turns the calls of one thread into measurements for metrics and reports, and into spans for
+ * tracing. It implements the hooks of `CallObserver`.
  *
  * Actors of the runtime get neither: their calls are long polls and batches of many senders. Queues
  * and topics describe their work with {@link ThreadObserver.begin} instead.

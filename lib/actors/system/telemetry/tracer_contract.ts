@@ -1,4 +1,9 @@
-/** What the observer needs of a tracer. `open_telemetry.ts` implements it. */
+/**
+ * The interface through which a node's telemetry makes spans. `open_telemetry.ts` implements it, so
+ * that no other file imports the OpenTelemetry API.
+ *
+ * @module
+ */
 
 import type { TracePoint } from "../../actor/calls/trace_chain.ts";
 

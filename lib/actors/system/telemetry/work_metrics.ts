@@ -1,4 +1,10 @@
-/** The metrics that are recorded when work ends. */
+/**
+ * The histograms and counters that a node updates whenever work ends: a call, an operation on a
+ * queue or topic, a workflow's step or run, or a request to a model. They are exported to
+ * Prometheus and OpenTelemetry.
+ *
+ * @module
+ */
 
 import type { ModelRequest, RunChange, TokenUsage } from "../../actor/call_observer.ts";
 import {

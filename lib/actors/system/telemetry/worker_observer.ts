@@ -1,5 +1,6 @@
 /**
- * The observer of a worker, which sends its measurements to the node in batches.
+ * Measures the calls in a worker thread, and sends the measurements in batches to the node's main
+ * thread, which keeps the metrics.
  *
  * The node has all figures, so a scrape never waits for a worker that computes.
  *

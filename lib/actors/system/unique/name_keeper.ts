@@ -1,4 +1,11 @@
-/** What a member answers to those who spawn an actor with `unique`. */
+/**
+ * A member's side of `spawn` with `unique`, which allows one actor of a name in the whole cluster.
+ *
+ * The spawning node locks the name on every member, and asks each whether it has such an actor.
+ * This file answers both requests; `unique_spawns.ts` sends them.
+ *
+ * @module
+ */
 
 import type { ActorRef } from "../../actor/actor_ref.ts";
 import { type NodeId, pathOfName } from "../../../base/address.ts";
@@ -60,7 +67,7 @@ export class NameKeeper {
   }
 }
 
-/** A node that is asked for a name. */
+/** A member that a unique spawn asks whether it has an actor of the name. */
 export type AskedNode = Extract<NameState, { kind: "free" }>["members"][number];
 
 /** The members that are alive or suspect. */

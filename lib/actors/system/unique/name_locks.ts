@@ -1,4 +1,9 @@
-/** Locks for names, which are granted in the order of the requests. */
+/**
+ * In-memory locks for actor names, granted in the order of the requests. They make concurrent calls
+ * of `spawn` with `unique` take turns.
+ *
+ * @module
+ */
 
 import { untilAborted } from "../services/waiting.ts";
 

@@ -1,4 +1,10 @@
-/** The worker's side of its node: it answers the node's requests and sends its own. */
+/**
+ * Connects the actor system in a worker thread to the node's main thread. It spawns and stops
+ * actors on the node's request, and asks the node for what only that can do, such as reserving a
+ * name.
+ *
+ * @module
+ */
 
 import { ActorRef, type ActorTarget } from "../../actor/actor_ref.ts";
 import { ActorCell } from "../../actor/cell/actor_cell.ts";
@@ -170,7 +176,8 @@ export class ParentNode implements OtherThreads {
 
   end(name: string, mode: EndMode): Promise<void> {
     const ask = () => this.#ask("endActor", [name, mode]);
-    return mode === "kill" ? outsideCalls(ask) : ask(); // no deadline may take a kill back
+    // A kill must not inherit the deadline of the current call, which could cancel it.
+    return mode === "kill" ? outsideCalls(ask) : ask();
   }
 
   refuseInWorker(what: string): void {
@@ -323,7 +330,7 @@ export class ParentNode implements OtherThreads {
     try {
       await (this.#imports.get(module) ?? this.#import(module));
     } catch (error) {
-      // If `await using` has failed as well, the first error tells the mistake.
+      // If the disposal of an `await using` in the module failed too, report the original error.
       const { suppressed = error } = propertiesOf(error);
       throw cannotImport(className, module, asError(suppressed));
     }

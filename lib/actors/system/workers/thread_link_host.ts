@@ -1,4 +1,9 @@
-/** The parts of a {@link LinkHost} that are the same at both ends of a link between two threads. */
+/**
+ * What a link between a node's main thread and a worker needs from the system at its end: the parts
+ * of a {@link LinkHost} that are the same on both sides. Links to Python use them too.
+ *
+ * @module
+ */
 
 import { RateLimitedWarnings } from "../../../base/platform/rate_limited_warnings.ts";
 import type { LinkHost } from "../../link/link_host.ts";

@@ -1,4 +1,9 @@
-/** Answers what a worker asks of its node. */
+/**
+ * Runs in a node's main thread and answers the requests of one worker thread, such as to reserve a
+ * name, to locate an actor or to write a log entry. `parent_node.ts` sends them.
+ *
+ * @module
+ */
 
 import type { Metadata } from "../../actor/metadata.ts";
 import type { ActorId } from "../../../base/address.ts";

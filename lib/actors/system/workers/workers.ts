@@ -1,5 +1,6 @@
 /**
- * The node's side of its workers: it places actors in them and finds those that they have spawned.
+ * The main thread's side of a node's worker threads. It starts the actors that have
+ * `placement: "worker"` in them, and finds the actors that code in a worker has spawned.
  *
  * @module
  */
@@ -265,7 +266,10 @@ function orderOf(
   );
 }
 
-/** Returns a function that gives the order with its arguments as they are now, for each start. */
+/**
+ * Takes a snapshot of a spawn order's arguments. The returned function makes the order for each
+ * start of the actor, with a fresh copy of them.
+ */
 function keepOrder(order: SpawnOrder, node: LocalNode): () => SpawnOrder {
   const { args = [], ...options } = order.options;
   const copy = keepArguments(args, node);
