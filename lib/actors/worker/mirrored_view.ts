@@ -1,4 +1,9 @@
-/** A worker's copy of its node's view of the cluster. */
+/**
+ * A worker thread's read-only copy of the cluster's members and actor names. Workers do not gossip,
+ * so the node's main thread keeps this copy up to date.
+ *
+ * @module
+ */
 
 import type { ActorId, ActorPath, NodeId } from "../../base/address.ts";
 import { ChangedNames } from "../cluster/gossip/changed_names.ts";

@@ -1,4 +1,9 @@
-/** One worker, as the thread of its node sees it. */
+/**
+ * The main thread's handle for one of the node's worker threads: the link to it, the actors that
+ * run in it, and whether it still answers. `WorkerPool` keeps one for each worker.
+ *
+ * @module
+ */
 
 import type { CallOptions } from "../actor/calls/call_options.ts";
 import { FLUSH } from "../actor/classes/methods.ts";
@@ -156,7 +161,8 @@ export class PoolWorker implements WorkerLoad, LaunchedThread {
   /** Stops an actor in the worker after the messages that were sent to it. */
   async drain(actorId: ActorId): Promise<void> {
     this.onSend();
-    // The request could overtake large messages. The flush fails if the actor has ended.
+    // Flush first, since the drain request could overtake large messages to the actor. The flush
+    // fails if the actor has ended already, which does not matter here.
     await this.link.ask({ target: actorId, method: FLUSH, payload: [] }).catch(() => {});
     await this.ask("drain", [actorId]);
   }

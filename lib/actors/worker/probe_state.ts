@@ -1,4 +1,9 @@
-/** Decides when a worker is probed, and when it counts as silent. */
+/**
+ * Decides when a node probes one of its worker threads, and when the worker counts as silent
+ * because it has left a probe unanswered for too long. `WorkerMonitor` acts on the decision.
+ *
+ * @module
+ */
 
 /** What is known of the probes of one worker. */
 export interface ProbeState {

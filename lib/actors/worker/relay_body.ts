@@ -93,7 +93,7 @@ export class RelayBody implements ActorBody, RelayedActor {
   }
 
   async drain(): Promise<void> {
-    // After other errors the instance has ended, which is reported as always.
+    // Ignore the error if the instance has ended meanwhile: its end is reported in the usual way.
     await this.#worker?.drain(this.#actorId).catch((error) => {
       if (!this.#isOver) throw error;
     });

@@ -1,4 +1,9 @@
-/** Why an actor gets no worker. */
+/**
+ * The errors of a spawn with `placement: "worker"` for which no worker thread can be started or
+ * used.
+ *
+ * @module
+ */
 
 import { asError, PulsingRuntimeError } from "../../base/errors.ts";
 

@@ -1,4 +1,9 @@
-/** Ends the threads of a worker pool, and takes note when they have ended. */
+/**
+ * Ends a node's worker threads: at shutdown, when the link to one is down, or when one is stuck in
+ * the code of a killed actor. Also tracks which threads still run, and logs unexpected ends.
+ *
+ * @module
+ */
 
 import type { ActorId } from "../../base/address.ts";
 import type { Logger } from "../../base/platform/logger.ts";

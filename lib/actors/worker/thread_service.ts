@@ -1,4 +1,9 @@
-/** Answers requests that one thread sends to another thread itself, not to an actor in it. */
+/**
+ * Answers the control requests between a node's main thread and its workers, such as to spawn an
+ * actor. They travel over the same link as calls, but address the thread and not an actor in it.
+ *
+ * @module
+ */
 
 import { runAcrossTurns } from "../actor/current_call.ts";
 import type { Envelope } from "../actor/calls/envelope.ts";

@@ -1,4 +1,9 @@
-/** Watches of actors in other threads of the node. */
+/**
+ * Lets code watch an actor that runs in another thread of the same node, so that it is notified
+ * when that actor ends or its thread is lost.
+ *
+ * @module
+ */
 
 import type { Terminated, Watcher } from "../actor/termination_notice.ts";
 import type { ActorId } from "../../base/address.ts";

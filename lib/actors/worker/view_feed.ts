@@ -1,4 +1,9 @@
-/** Sends the node's view of the cluster to its workers. */
+/**
+ * Sends the cluster's members and actor names from a node's main thread to its worker threads, so
+ * that code in a worker can resolve names. Each worker keeps them in a `MirroredView`.
+ *
+ * @module
+ */
 
 import type { ActorPath, NodeId } from "../../base/address.ts";
 import type { Clock } from "../../base/platform/clock.ts";

@@ -1,4 +1,9 @@
-/** Decides which worker gets the next actor. */
+/**
+ * Decides which worker thread gets the next actor with `placement: "worker"`, or whether a new
+ * thread is started for it. `WorkerPool` carries out the decision.
+ *
+ * @module
+ */
 
 /** What the choice depends on, for one worker. */
 export interface WorkerLoad {

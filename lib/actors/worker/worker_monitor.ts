@@ -1,4 +1,9 @@
-/** Watches over the workers of a pool while anything waits for them. */
+/**
+ * Detects worker threads that do not respond, by probing them while anything waits for them. It
+ * logs a warning for such a worker, and has the pool abandon one that runs only killed actors.
+ *
+ * @module
+ */
 
 import type { ActorId } from "../../base/address.ts";
 import type { Limits } from "../../base/limits.ts";

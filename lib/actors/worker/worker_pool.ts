@@ -1,5 +1,6 @@
 /**
- * The workers of one node: started on demand and shared by its actors.
+ * The worker threads of one node, which run the actors with `placement: "worker"`. They are started
+ * on demand, and several actors can share one.
  *
  * {@link WorkerMonitor} notices workers that do not answer, {@link ThreadEnds} ends them.
  *
@@ -38,7 +39,7 @@ export interface WorkerPoolHost {
   readonly logger: Logger;
   /** What the ids of all workers of the node begin with. */
   readonly nodePrefix: string;
-  /** The most workers. */
+  /** The maximum number of workers. */
   readonly max: number;
   /** Loads the code that starts threads. */
   launcher(): Promise<WorkerLauncher>;

@@ -1,5 +1,5 @@
 /**
- * The requests that a node and its workers send to each other.
+ * The control requests that a node's main thread and its worker threads send to each other.
  *
  * Each side answers them with a {@link ThreadService}.
  *
