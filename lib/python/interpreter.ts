@@ -1,4 +1,4 @@
-/** Chooses the Python interpreter for a file. */
+/** Chooses the interpreter that runs the file of a Python actor. */
 
 import { type Environment, settingOf } from "../base/platform/environment.ts";
 

@@ -1,5 +1,6 @@
 /**
- * An actor of a Python class. Its cell is on the node, and each of its objects has a process.
+ * Spawns an actor of a Python class. The actor's cell stays on the node, and its object lives in a
+ * Python process. Each restart gets a new process.
  *
  * ```text
  * caller ──► cell on the node ──► [BatchBody] ──► PythonBody ══ link ══► the object in Python

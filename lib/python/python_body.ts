@@ -1,4 +1,9 @@
-/** The body of an actor whose object is in a Python process. */
+/**
+ * Forwards the calls of a Python actor from its node to the object in the Python process. This is
+ * the actor's body: the adapter through which the runtime calls the user's object.
+ *
+ * @module
+ */
 
 import { type ActorHooks, isCallMessage } from "../actors/actor/actor_interfaces.ts";
 import type { Envelope } from "../actors/actor/calls/envelope.ts";

@@ -1,7 +1,8 @@
 /**
- * The link to a Python process, and what Python can ask of its node.
+ * The link between a node and a Python process, and the requests with which Python code resolves
+ * and calls actors.
  *
- * Python is no node. It sends all its calls to one target here, which passes them on.
+ * A Python process is not a node. It sends all its calls to one target here, which forwards them.
  *
  * @module
  */

@@ -1,4 +1,9 @@
-/** Reads the line with which Python begins, before the link does. */
+/**
+ * Reads the one line of text that a Python process sends to its node at the start, before the
+ * socket is handed over to the binary protocol of the link.
+ *
+ * @module
+ */
 
 import type { Duplex } from "node:stream";
 
