@@ -1,4 +1,9 @@
-/** Chooses among the actions of a command that takes a collection and one of its members. */
+/**
+ * Chooses the action of `pulsing entity` or `pulsing workflow` from its flags and positional
+ * arguments. Both commands take a collection (a class or a workflow) and one of its members.
+ *
+ * @module
+ */
 
 import type { Invocation } from "./command.ts";
 import { CommandError } from "./exit_codes.ts";
@@ -11,7 +16,7 @@ export interface Action<Found> {
   readonly flags: readonly string[];
   /** Completes "when you …", if the name of the action does not. */
   readonly verb?: string;
-  /** Whether it only reads, and so works with `--storage`. */
+  /** Whether the action only reads, and so works with `--storage`. */
   readonly isReading?: true;
 }
 

@@ -1,5 +1,6 @@
 /**
- * The keys of `pulsing router` and `pulsing model`. They never stand on a command line.
+ * Reads the API keys of `pulsing router` and `pulsing model`, and checks the key of a request. Keys
+ * come from a file or a variable, never from the command line.
  *
  * @module
  */

@@ -1,4 +1,9 @@
-/** The arguments of a command, checked against its flags. */
+/**
+ * Parses the command line of a `pulsing` command into flags and words (positional arguments), and
+ * checks it against the flags that the command declares.
+ *
+ * @module
+ */
 
 import { parseArgs } from "node:util";
 import { CommandError } from "./exit_codes.ts";

@@ -1,4 +1,9 @@
-/** The contract of a command. */
+/**
+ * The interface that each `pulsing` command in `commands/` implements, and what a command gets when
+ * it runs: its arguments, its output, and access to a cluster or a storage.
+ *
+ * @module
+ */
 
 import type { StorageOptions } from "../base/contracts/storage_options.ts";
 import type { StoredNames } from "../operations/storage_readers/storage_reader.ts";
@@ -10,13 +15,16 @@ import type { Visitor } from "../actors/system/visitor.ts";
 
 /** What a command does with the storage of `--storage`. */
 export type StorageUse =
-  /** The system serves these classes and queues, and cannot change them. */
+  /** The command's own system opens these stored classes and queues, read-only. */
   | {
     readonly kind: "read";
     readonly classes?: (stored: StoredNames) => readonly string[];
     readonly queues?: (stored: StoredNames) => readonly string[];
   }
-  /** It is the system's `storage`, and no class or queue is open. `"create"` allows an empty one. */
+  /**
+   * The storage becomes the `storage` of the command's own system, which opens no class or queue.
+   * `"create"` also accepts an empty storage.
+   */
   | { readonly kind: "write" | "create" };
 
 /** A visitor of a cluster, or with `--storage` a lone system in the command's process. */
@@ -25,7 +33,10 @@ export interface CommandVisitor extends Visitor {
   readonly stored?: { readonly storage: StorageOptions; readonly names: StoredNames };
 }
 
-/** Corrects rows that count the command's own system as a host. */
+/**
+ * With `--storage`, sets each row's hosts to 0 and its backend to that of the storage. The rows
+ * would otherwise count the command's own system as a host.
+ */
 export function withoutHosts<Row extends { readonly backend: string; readonly hosts: number }>(
   rows: readonly Row[],
   { stored }: CommandVisitor,

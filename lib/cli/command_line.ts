@@ -1,4 +1,9 @@
-/** Finds the command that the arguments name, runs it, and turns its end into an exit code. */
+/**
+ * The dispatcher of the `pulsing` program: finds the command that the arguments name, runs it, and
+ * turns its result or error into an exit code.
+ *
+ * @module
+ */
 
 import "../../mod.ts"; // installs the transports, queues and topics
 import { isPulsingError } from "../base/errors.ts";
@@ -40,7 +45,8 @@ export async function runCommandLine(
   given: readonly string[],
   terminal: Terminal,
 ): Promise<number> {
-  // Every command knows the value of `--storage`, so that no error shows it as a word.
+  // `--storage` is parsed for every command. Otherwise its value, which may contain a password,
+  // could be taken for a positional argument and appear in an error.
   const known = { ...COMMON_FLAGS, ...STORAGE_FLAG };
   const tokens = tokensOf(given, known);
   const has = (flag: string) => tokens.some(({ name }) => name === flag);

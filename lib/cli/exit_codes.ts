@@ -1,4 +1,4 @@
-/** How a command ends. */
+/** The exit codes of the `pulsing` program, and which error leads to which code. */
 
 import { type ErrorKind, isPulsingError } from "../base/errors.ts";
 
@@ -57,7 +57,7 @@ export function outcomeOf(error: unknown): Outcome {
   return isRefused ? "refused" : OUTCOMES.get(error.kind) ?? "failed";
 }
 
-/** The error of each address, if `error` says that none led to the cluster. */
+/** For a failure to join the cluster, the error of each address that was tried; else none. */
 export function dialFailures(error: unknown): readonly unknown[] {
   const cause = isPulsingError(error, "join-failed") ? error.cause : undefined;
   return cause instanceof AggregateError ? cause.errors : [];

@@ -1,4 +1,9 @@
-/** What helps to understand a call that an actor has answered with an error. */
+/**
+ * Gathers the details that `pulsing call` prints when the actor answers with an error: the node,
+ * the actor that threw, the stack, or the methods that the actor does have.
+ *
+ * @module
+ */
 
 import type { ActorRef } from "../actors/actor/actor_ref.ts";
 import type { CallOptions } from "../actors/actor/calls/call_options.ts";

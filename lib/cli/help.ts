@@ -1,4 +1,4 @@
-/** The text of `--help`. */
+/** Formats the text of `pulsing --help`, and the help of each command from its declaration. */
 
 import type { Flags } from "./arguments.ts";
 import type { Command } from "./command.ts";

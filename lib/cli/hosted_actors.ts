@@ -1,4 +1,9 @@
-/** Which actors `run` spawns of the classes that its modules export. */
+/**
+ * Decides which actors `pulsing run` spawns from the classes that the user's modules export, and
+ * spawns them.
+ *
+ * @module
+ */
 
 import { type ActorClass, DECLARATION } from "../actors/actor/classes/proxy.ts";
 import { definitionNamed, definitionOf } from "../actors/actor/classes/remote_class.ts";

@@ -1,4 +1,9 @@
-/** Starts the Python actors of `run`, and reports on their first start. */
+/**
+ * Starts the Python actors of `pulsing run`. It prints notes while they load, and Python's
+ * traceback if their first start fails.
+ *
+ * @module
+ */
 
 import { isPulsingError } from "../base/errors.ts";
 import { type ClassFacts, spawnPython } from "../python/python_actor.ts";

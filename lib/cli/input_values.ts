@@ -1,4 +1,9 @@
-/** The values that commands read from the standard input. */
+/**
+ * Reads the JSON values that `pulsing` commands send, such as the arguments of a call or the
+ * records for a queue. They come from the command line, or for `-` from the standard input.
+ *
+ * @module
+ */
 
 import { asError } from "../base/errors.ts";
 import { untilAborted } from "../actors/system/services/waiting.ts";

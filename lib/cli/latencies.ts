@@ -1,5 +1,5 @@
 /**
- * Percentiles of any number of durations, in constant memory.
+ * Computes the latency percentiles of `pulsing bench`, for any number of calls in constant memory.
  *
  * @module
  */

@@ -1,4 +1,9 @@
-/** Prints for people on a terminal, and JSON everywhere else. */
+/**
+ * Prints the results, notes and errors of a `pulsing` command: as text on a terminal, and as JSON
+ * in a pipe or a file, unless `--json` or `--text` chooses.
+ *
+ * @module
+ */
 
 import { isPulsingError, PulsingActorError } from "../base/errors.ts";
 import { errorOf, plainValue } from "../operations/queries/plain_value.ts";

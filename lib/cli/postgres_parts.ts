@@ -1,4 +1,8 @@
-/** Everything that the library keeps in PostgreSQL. */
+/**
+ * Lists all tables that the library keeps in PostgreSQL, for the script that `pulsing sql` prints.
+ *
+ * @module
+ */
 
 import { RUN_TABLES } from "../services/entity/storage/postgres/run_tables.ts";
 import { ENTITY_TABLES } from "../services/entity/storage/postgres/tables.ts";

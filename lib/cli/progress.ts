@@ -1,5 +1,6 @@
 /**
- * Shows how far long work has come, on the standard error.
+ * Shows the progress of a long `pulsing` command, such as a backup or an export, on the standard
+ * error.
  *
  * @module
  */

@@ -1,4 +1,9 @@
-/** What the arguments of `run` say about Python classes. */
+/**
+ * Parses the arguments of `pulsing run` that concern Python classes: `file.py:Class`, and the flags
+ * for batching, replicas, GPUs and sequential calls.
+ *
+ * @module
+ */
 
 import type { BatchOptions } from "../actors/actor/classes/remote_class.ts";
 import type { PythonOptions } from "../actors/system/python_declaration.ts";

@@ -1,4 +1,8 @@
-/** The whole window of a terminal, redrawn in place. */
+/**
+ * The full-screen mode of `pulsing top`: redraws the terminal's window in place, and reads keys.
+ *
+ * @module
+ */
 
 import { endsWithin } from "../base/platform/clock.ts";
 import type { Output } from "./output.ts";

@@ -1,4 +1,9 @@
-/** Reads `--storage`. No error shows its value, which may contain a password. */
+/**
+ * The flag `--storage`, with which a `pulsing` command opens a database directly instead of asking
+ * a running node. No error shows its value, which may contain a password.
+ *
+ * @module
+ */
 
 import type { StorageOptions } from "../base/contracts/storage_options.ts";
 import { asError } from "../base/errors.ts";
@@ -53,7 +58,10 @@ export function notInStorage(what: string, name: string, stored: readonly string
   );
 }
 
-/** Names the stored queues that a list lacks; `undefined` if it is complete. */
+/**
+ * A note about the queues that cannot be listed, because the storage has only a hash of their
+ * names; `undefined` if there are none.
+ */
 export function hashedQueuesNote({ stored }: CommandVisitor): string | undefined {
   const hashed = stored?.names.hashedQueues ?? [];
   if (hashed.length === 0) return undefined;

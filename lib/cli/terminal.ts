@@ -1,4 +1,9 @@
-/** What a command needs of the process that runs it. */
+/**
+ * The interface through which `pulsing` commands use their process: standard streams, signals,
+ * environment and clock. `machine/process_terminal.ts` implements it for the real process.
+ *
+ * @module
+ */
 
 import type { Clock } from "../base/platform/clock.ts";
 import type { Environment } from "../base/platform/environment.ts";

@@ -1,4 +1,8 @@
-/** `pulsing actors` */
+/**
+ * `pulsing actors`: lists the actors of all nodes of a running cluster, with their latest errors.
+ *
+ * @module
+ */
 
 import { isReachable } from "../../actors/cluster/membership/member.ts";
 import { asError } from "../../base/errors.ts";

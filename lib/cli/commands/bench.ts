@@ -1,4 +1,9 @@
-/** `pulsing bench` */
+/**
+ * `pulsing bench`: calls a method of an actor in a running cluster repeatedly, and prints the rate
+ * and the latency.
+ *
+ * @module
+ */
 
 import { SYSTEM_ACTOR_PATH } from "../../base/address.ts";
 import { count, counted, duration } from "../../operations/queries/number_formats.ts";

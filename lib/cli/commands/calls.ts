@@ -1,4 +1,9 @@
-/** `pulsing calls` */
+/**
+ * `pulsing calls`: lists the calls, streams, jobs and steps that are running in a cluster, or
+ * cancels some of them.
+ *
+ * @module
+ */
 
 import { actorName } from "../../operations/queries/actor_rows.ts";
 import { cancelRunning, runnerName, runningGap } from "../../operations/queries/causes.ts";

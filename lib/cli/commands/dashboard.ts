@@ -1,4 +1,4 @@
-/** `pulsing dashboard` */
+/** `pulsing dashboard`: connects to a running cluster and serves its live web page on 127.0.0.1. */
 
 import { loadOutsideCalls } from "../../base/platform/async_scope.ts";
 import { sleep } from "../../base/platform/clock.ts";

@@ -1,5 +1,6 @@
 /**
- * `pulsing entity`
+ * `pulsing entity`: lists, shows, deletes, exports and imports entities, the actors whose state is
+ * stored by key. With `--storage`, the actions that only read work without a running node.
  *
  * @module
  */
@@ -127,7 +128,7 @@ export const entity: Command = {
   },
 };
 
-/** The stored classes that the command reads. */
+/** The entity classes that the command has to open with `--storage`. */
 function wanted(classes: readonly string[], name: string | undefined): readonly string[] {
   if (name === undefined) return classes.filter((one) => !one.startsWith(WORKFLOW_PREFIX));
   if (classes.includes(name)) return [name];

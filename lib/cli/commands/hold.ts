@@ -1,4 +1,9 @@
-/** `pulsing hold` and `pulsing resume` */
+/**
+ * `pulsing hold` and `pulsing resume`: set and lift holds, with which an operator keeps steps,
+ * jobs, timers and schedules from starting.
+ *
+ * @module
+ */
 
 import type { HoldOptions } from "../../base/contracts/holds.ts";
 import { HOST_PREFIX, WORKFLOW_PREFIX } from "../../services/entity/key.ts";
@@ -97,7 +102,10 @@ function show(output: Output, answers: HoldAnswer[], { stored }: CommandVisitor)
   });
 }
 
-/** A mistyped name would hold nothing. It is no error, since the next deploy may bring it. */
+/**
+ * Returns the named workflow and queue if they are unknown, since a mistyped name would hold
+ * nothing. An unknown name is no error, because the next deploy may add it.
+ */
 async function unknownAmong(
   { workflow, queue }: HoldOptions,
   { system, stored }: CommandVisitor,

@@ -1,4 +1,9 @@
-/** `pulsing log` */
+/**
+ * `pulsing log`: prints the recent warnings and errors of all nodes of a cluster, and with
+ * `--follow` keeps polling for new ones.
+ *
+ * @module
+ */
 
 import { counted } from "../../operations/queries/number_formats.ts";
 import { gapIn, type Located, type Snapshot } from "../../operations/queries/snapshot.ts";

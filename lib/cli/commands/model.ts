@@ -1,5 +1,6 @@
 /**
- * `pulsing model`
+ * `pulsing model`: starts a node beside a model server such as vLLM, and offers that server's
+ * models to the cluster, where `pulsing router` finds them.
  *
  * @module
  */

@@ -1,4 +1,9 @@
-/** `pulsing queue` */
+/**
+ * `pulsing queue`: lists the queues of a cluster and shows their lag. Its flags read or put
+ * records, and list, retry or remove jobs.
+ *
+ * @module
+ */
 
 import type { QueueDeadLetters } from "../../base/contracts/jobs.ts";
 import type { QueueRecord, QueueStats } from "../../base/contracts/queues.ts";
@@ -97,7 +102,7 @@ export const queue: Command = {
   },
 };
 
-/** The stored queues that the command reads. */
+/** The queues that the command has to open with `--storage`. */
 function wanted(names: StoredNames, name: string | undefined): readonly string[] {
   if (name === undefined) return names.queues;
   if (hasQueue(names, name)) return [name];

@@ -1,4 +1,4 @@
-/** `pulsing sql` */
+/** `pulsing sql`: prints the SQL that creates or upgrades the package's tables in PostgreSQL. */
 
 import { loadOutsideCalls } from "../../base/platform/async_scope.ts";
 import type { Command } from "../command.ts";

@@ -1,4 +1,9 @@
-/** `pulsing status` */
+/**
+ * `pulsing status`: lists the members of a cluster, their health, and what needs attention. Its
+ * exit code says whether the cluster is healthy.
+ *
+ * @module
+ */
 
 import { labelsText } from "../../actors/link/handshake/labels.ts";
 import { runningGap } from "../../operations/queries/causes.ts";

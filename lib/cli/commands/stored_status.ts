@@ -1,4 +1,9 @@
-/** `pulsing status --storage`: what a storage holds, and what of it needs attention. */
+/**
+ * `pulsing status --storage`: reads a storage without any running node, counts its entities,
+ * workflow runs and jobs, and lists what needs attention.
+ *
+ * @module
+ */
 
 import { WORKFLOW_PREFIX } from "../../services/entity/key.ts";
 import { entityClasses } from "../../operations/queries/entity_queries.ts";

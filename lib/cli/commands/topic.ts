@@ -1,4 +1,8 @@
-/** `pulsing topic` */
+/**
+ * `pulsing topic`: lists the topics of a cluster, prints the messages of one, or publishes to it.
+ *
+ * @module
+ */
 
 import { counted } from "../../operations/queries/number_formats.ts";
 import { allNames, omittedIn } from "../../operations/queries/queue_queries.ts";

@@ -1,7 +1,8 @@
 /**
- * `pulsing workflow NAME --retry | --cancel | --delete` without an id.
+ * `pulsing workflow NAME --retry | --cancel | --delete` without a run id: changes all runs that
+ * match the filters, after the user has confirmed.
  *
- * The runs are listed once, before the question. So the command changes no run that it has not
+ * The runs are listed once, before the confirmation. So the command changes no run that it has not
  * counted, and never meets a run twice.
  *
  * @module

@@ -1,5 +1,5 @@
 /**
- * Files that a command reads or writes as streams.
+ * Reads and writes the files of the command line's backups and entity exports, as streams.
  *
  * @module
  */
@@ -10,7 +10,10 @@ import { asError } from "../../base/errors.ts";
 import { CommandError } from "../exit_codes.ts";
 
 const CHUNK_BYTES = 262_144;
-/** A file is synced in steps of this size. One large sync would hold up the commits of an app on its disk. */
+/**
+ * A file is synced in steps of this size. One large sync would delay the database commits of an app
+ * on the same disk.
+ */
 const SYNC_BYTES = 2 * 1_048_576;
 
 /** An open file. */
@@ -37,7 +40,8 @@ export async function openInput(path: string): Promise<InputFile> {
 
 /** Writes a file that only its owner may read. An earlier one stays until the new one is complete. */
 export async function writeWhole(path: string, chunks: AsyncIterable<Uint8Array>): Promise<void> {
-  // Not the pid: in a container it repeats, and a killed command leaves its file behind.
+  // A random suffix, not the pid: pids repeat in containers, and a killed command leaves its
+  // partial file behind.
   const partial = `${path}.${randomUUID().slice(0, 8)}.partial`;
   const file = await open(partial, "wx", 0o600);
   try {

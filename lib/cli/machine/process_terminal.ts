@@ -1,4 +1,9 @@
-/** The terminal of this process. */
+/**
+ * Runs the `pulsing` program in the real process: implements its `Terminal` with the standard
+ * streams and the signals, and exits with the command's code.
+ *
+ * @module
+ */
 
 import { existsSync, realpathSync } from "node:fs";
 import { readFile } from "node:fs/promises";

@@ -1,4 +1,4 @@
-/** Loads the modules that the user has named on the command line. */
+/** Checks and imports the user's modules that are named on the command line of `pulsing run`. */
 
 import { existsSync } from "node:fs";
 import { pathToFileURL } from "node:url";

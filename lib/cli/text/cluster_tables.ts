@@ -1,4 +1,4 @@
-/** The tables that several commands print. */
+/** The columns and tables of nodes, actors and queues that several `pulsing` commands print. */
 
 import { actorName, type ActorRow, labelOf } from "../../operations/queries/actor_rows.ts";
 import { delayTone } from "../../operations/queries/causes.ts";

@@ -1,4 +1,9 @@
-/** The parent and the children of a run as text, and the commands that lead on from it. */
+/**
+ * Formats the parent and the child runs of a workflow's run for `pulsing workflow`. Also suggests
+ * the commands that inspect those runs, or that send an event for which the run waits.
+ *
+ * @module
+ */
 
 import { shownKey } from "../../operations/queries/entity_queries.ts";
 import { tokensText, topSpenders } from "../../operations/queries/run_tokens.ts";

@@ -1,4 +1,9 @@
-/** One run as text: its state, its tokens, and its steps with what they have said. */
+/**
+ * Formats one run of a workflow for `pulsing workflow NAME ID`: its state, the model tokens that it
+ * has used, and its steps with their output.
+ *
+ * @module
+ */
 
 import { bytes, count, counted } from "../../operations/queries/number_formats.ts";
 import { preview, shortened, wholeText } from "../../operations/queries/plain_value.ts";

@@ -1,4 +1,9 @@
-/** Colours and widths of text on a terminal. */
+/**
+ * Styled text for the output of the `pulsing` program: colours, widths in terminal columns, and
+ * cutting and wrapping of lines.
+ *
+ * @module
+ */
 
 import { escapeControls } from "../../base/platform/text_escaping.ts";
 

@@ -1,4 +1,4 @@
-/** One frame of `top`. */
+/** Lays out one frame of `pulsing top`: totals, nodes, recent problems, queues and actors. */
 
 import type { ActorSort } from "../../operations/queries/actor_rows.ts";
 import { count } from "../../operations/queries/number_formats.ts";

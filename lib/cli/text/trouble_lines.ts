@@ -1,4 +1,9 @@
-/** Deaths, blocks, errors and log entries as text. */
+/**
+ * Formats a cluster's problems for `pulsing status`, `top`, `actors` and `log`: nodes that died,
+ * blocked event loops, errors of actors, and log entries.
+ *
+ * @module
+ */
 
 import { actorName, type ActorRow, labelOf } from "../../operations/queries/actor_rows.ts";
 import { blockCause, delayTone, recentBlocks } from "../../operations/queries/causes.ts";

@@ -1,4 +1,9 @@
-/** Workflows and lists of runs as text. */
+/**
+ * The tables that `pulsing workflow` prints: the workflows, a list of runs, and the number of runs
+ * in each state.
+ *
+ * @module
+ */
 
 import { shownKey } from "../../operations/queries/entity_queries.ts";
 import { age } from "../../operations/queries/number_formats.ts";
