@@ -1,5 +1,6 @@
 /**
- * The state of a run's agent: all that `durable`, `readAnswer` and `chat` share.
+ * The in-memory state that `durable`, `readAnswer` and `chat` share while an AI agent runs in one
+ * workflow run.
  *
  * The user's code calls these functions one by one, and passes them only `run`. So they look the
  * state up here, and pass each helper only the part that it needs.

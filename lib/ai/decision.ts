@@ -1,4 +1,9 @@
-/** The decision about a tool call that needs an approval, as an error and as chunks. */
+/**
+ * The decision about an AI agent's tool call that needs an approval, in its two forms: the error
+ * that the model gets for a denial, and the chunks that report the decision to the client.
+ *
+ * @module
+ */
 
 import type { UIMessageChunk } from "ai";
 import { isPulsingError, PulsingBusinessError } from "../base/errors.ts";

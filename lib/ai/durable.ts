@@ -1,4 +1,9 @@
-/** `durable`: the settings that turn the calls of the AI SDK into steps of a run. */
+/**
+ * `durable`: the settings that turn each call of a model or a tool by the AI SDK into a step of a
+ * workflow run, so that an agent's loop continues after a crash.
+ *
+ * @module
+ */
 
 import type * as ai from "ai";
 import {
@@ -126,7 +131,7 @@ export interface DurableSettings<Tools extends ToolSet> {
   readonly maxRetries: 0;
   /** Keeps `streamText` from printing a cancel, or a failure that the step has logged. */
   readonly onError: () => void;
-  /** The option `telemetry` of `durable`, as the SDK has to get it. Absent without that option. */
+  /** The option `telemetry` of `durable`, wrapped for the SDK. Absent without that option. */
   readonly experimental_telemetry?: Pick<TelemetryOptions<ToolSet>, "integrations">;
 }
 

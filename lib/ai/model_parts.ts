@@ -1,4 +1,9 @@
-/** The SDK's types for a model and its answer, and the form in which a step stores an answer. */
+/**
+ * The AI SDK's types for a model and the parts of its answer, and the compact form in which a
+ * workflow step of `durable` stores that answer for replays.
+ *
+ * @module
+ */
 
 import type { wrapLanguageModel } from "ai";
 import { isSameData } from "./plain_data.ts";

@@ -1,4 +1,9 @@
-/** The form in which the inputs and outputs of tools are stored. */
+/**
+ * Converts the inputs and outputs of an AI agent's tools into plain data that a workflow step can
+ * store. It also compares such data, and restores a stored input in a replay.
+ *
+ * @module
+ */
 
 import { propertiesOf } from "../base/properties.ts";
 

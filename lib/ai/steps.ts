@@ -1,4 +1,10 @@
-/** The steps that one call of `durable` takes in its run. */
+/**
+ * Runs the workflow steps of one call of `durable`, which makes the AI SDK's calls of models and
+ * tools durable. It refuses new steps after a cancel, and decides whether their chunks are emitted
+ * to the run's output.
+ *
+ * @module
+ */
 
 import type { UIMessageChunk } from "ai";
 import type { InternalStepOptions } from "../services/workflow/run_control.ts";

@@ -1,5 +1,6 @@
 /**
- * Merges two sources into the chunks of an answer: the SDK's stream, and the run's output.
+ * Collects the chunks from which `readAnswer` builds the saved answer of an AI agent. It merges two
+ * sources: the AI SDK's stream, and the output that the steps of the workflow run have emitted.
  *
  * The output has the order that the client saw, and the chunks that the SDK does not know:
  * approvals, and whatever steps emit. But the output has passed none of the SDK's transforms. So

@@ -1,5 +1,9 @@
 /**
- * Builds a message from chunks as a client does, and removes or ends the parts that models refuse.
+ * Builds the message that an AI agent's workflow saves as its answer, from the AI SDK's chunks, as
+ * a client would. It also removes or completes the unfinished parts that a model would refuse when
+ * it later gets the message as history.
+ *
+ * @module
  */
 
 import {

@@ -1,4 +1,9 @@
-/** `readAnswer`: the end of a `streamText` in a workflow. */
+/**
+ * `readAnswer`: reads the result of the AI SDK's `streamText` to its end inside a workflow, and
+ * builds the answer's message from it.
+ *
+ * @module
+ */
 
 import * as ai from "ai";
 import { isPulsingError } from "../../base/errors.ts";

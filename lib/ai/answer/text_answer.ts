@@ -1,4 +1,9 @@
-/** An answer that the workflow gives as a text, without a stream of the SDK. */
+/**
+ * Emits and saves the answer of a chat whose answering function has returned a plain string,
+ * instead of a stream of the AI SDK.
+ *
+ * @module
+ */
 
 import type { UIMessage, UIMessageChunk } from "ai";
 import {
@@ -36,7 +41,8 @@ export async function answerWithText(
   const items = steps.length > 0 ? await control.takeOutput(steps) : [];
   const emitted = await chunksIn(items);
   const isEmitted = lastTextOf(emitted) === text;
-  // The output of a `streamText` has not passed its transforms, which may redact it.
+  // What a `streamText` has emitted is left out: its transforms, which may redact text, were not
+  // applied to the run's output.
   const { calls } = agentOf(run).streams;
   const kept = isEmitted ? emitted : await chunksIn(items.filter(({ step }) => !calls.has(step)));
   const added = isEmitted ? [] : roundWith(text.toWellFormed());

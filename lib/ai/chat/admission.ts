@@ -1,4 +1,9 @@
-/** Decides whether a question is stored, repeats an earlier request, or is refused. */
+/**
+ * Decides what a chat does with an incoming question: store it, treat it as a repetition of an
+ * earlier request, or refuse it. The chat's `Conversation` entity asks this before it stores one.
+ *
+ * @module
+ */
 
 import type { Transcript } from "../history/transcript.ts";
 import type { PlacedTurn } from "../history/turn.ts";
@@ -12,11 +17,11 @@ export const MAX_OPEN_ANSWERS = 16;
 /** A question that is stored. */
 export interface Accepted {
   readonly answerId: string;
-  /** Whether the call that has stored the question has also taken its answer out of the queue. */
+  /** Whether the call that stored the question has also started its answer, so it is not queued. */
   readonly isStarted?: boolean;
 }
 
-/** The answer to a question, or why the question was refused. */
+/** The id of a question's answer, or why the question was refused. */
 export type Asked = Accepted | { readonly refusal: Refusal };
 
 export type Refusal = "full" | "id-of-answer" | "passed" | "outdated";
@@ -30,14 +35,17 @@ export interface Arrival {
   readonly turn: PlacedTurn | undefined;
 }
 
-/** Returns the outcome of a question, unless it has to be stored: as a new turn, or for its own. */
+/**
+ * Returns the existing answer of a repeated request, or a refusal. Returns `undefined` if the
+ * question has to be stored, as a new turn or in place of the turn with its id.
+ */
 export async function insteadOfStoring(
   { question: { message, isRegenerated, request }, answerId, turn }: Arrival,
   { open, turnCount }: QueueState & { readonly turnCount: number },
   transcript: Transcript,
 ): Promise<Asked | undefined> {
   if (turn === undefined) {
-    if (request?.seen.includes(message.id)) return { refusal: "outdated" }; // it was removed
+    if (request?.seen.includes(message.id)) return { refusal: "outdated" }; // removed meanwhile
     return open.length >= MAX_OPEN_ANSWERS ? { refusal: "full" } : undefined;
   }
   if (turn.answer.id === message.id) return { refusal: "id-of-answer" };
@@ -46,7 +54,8 @@ export async function insteadOfStoring(
     const hasSeenAll = await transcript.endsAllIn(turn.position, new Set(request.seen));
     return hasSeenAll ? undefined : { refusal: "outdated" };
   }
-  // The SDK's own transport has no ids for requests, so an unchanged edit counts as a repetition.
+  // The AI SDK's own transport sends no request id, so an edit that changes nothing counts as a
+  // repeated request.
   if (isRegenerated) return undefined;
   const stored = await transcript.withFiles(turn.question);
   if (!isSameData(stored.parts, message.parts)) return undefined;

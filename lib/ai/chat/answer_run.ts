@@ -1,4 +1,9 @@
-/** The questions that a chat asks about the status of an answer's run. */
+/**
+ * Interprets the status of the workflow run that produces one answer of a chat: whether it waits
+ * for the user, which approvals it asks for, and how it has failed.
+ *
+ * @module
+ */
 
 import type { UIMessage } from "ai";
 import { approvalEvent } from "../../client/chat/answer_stream.ts";
@@ -17,12 +22,15 @@ import { RULE_STEP_SUFFIX } from "../tools/approvals.ts";
 import { outputEvent } from "../tools/client_tools.ts";
 import type { ChatApproval, ChatInput } from "./chat_types.ts";
 
-/** The error of a failed run is there at once, unless a retry has reopened the run meanwhile. */
+/** Bounds the read of a failed run's error, which waits only if a retry has reopened the run. */
 const ERROR_TIMEOUT_MS = 5_000;
 
 export type AnswerRun = WorkflowRun<[ChatInput], UIMessage>;
 
-/** Whether a run is paused and cancelled. It ends and saves its text only when its code fits. */
+/**
+ * Whether a run was cancelled but is paused, since the deployed code no longer fits its journal. It
+ * ends and saves its text only after a deploy of code that fits.
+ */
 export function isPausedAndCancelled({ paused, cancelledAt }: RunProgress): boolean {
   return paused !== undefined && cancelledAt !== undefined;
 }
@@ -33,7 +41,7 @@ export function waitsForUser({ state, waitingFor, steps }: RunProgress): boolean
   return state === "waiting" && waitingFor.some(isEventOfUser);
 }
 
-/** Returns a text that differs between any two waits of a run. */
+/** Identifies the wait that a run is in, by a text that differs between any two of its waits. */
 export function waitMark({ state, outputLength, waitingFor }: RunProgress): string | undefined {
   return state === "waiting" ? [outputLength, ...waitingFor].join(" ") : undefined;
 }
@@ -67,7 +75,7 @@ export function openApprovals({ waitingFor, steps }: RunStatus): ChatApproval[] 
 export async function errorOf(run: AnswerRun, status: RunStatus): Promise<unknown> {
   const error = await run.$with({ timeoutMs: ERROR_TIMEOUT_MS }).result().catch((error) => error);
   const isPassing = isPulsingError(error, "timeout") || isWorthRepeating(error, "chat.route");
-  const startOf = (text = "") => text.slice(0, 100).toWellFormed(); // the status has a cut message
+  const startOf = (text = "") => text.slice(0, 100).toWellFormed(); // `status.error` is truncated
   if (isPassing && startOf(asError(error).message) !== startOf(status.error)) throw error;
   return error;
 }
@@ -75,7 +83,10 @@ export async function errorOf(run: AnswerRun, status: RunStatus): Promise<unknow
 /** The error of an answer, and the step that it has come from, if any. */
 export type FailureCause = Pick<RunStatus, "failedStep"> & { readonly error: unknown };
 
-/** Decides what the user reads of a failure, and what later answers get of its turn. */
+/**
+ * Decides which text the user gets for a failed answer, and what of its question is left out of the
+ * history of later answers.
+ */
 export function failureOf({ error, failedStep }: FailureCause, answer: UIMessage): Failure {
   const failure = failureText(error);
   const isRefused = isPulsingError(error, "business");
@@ -88,7 +99,7 @@ export function failureOf({ error, failedStep }: FailureCause, answer: UIMessage
   return { failure, withheld: isLasting ? "files" : "nothing" };
 }
 
-/** Whether an error from outside of any step may pass. The SDK's timeouts are thrown there. */
+/** Whether an error that no step has thrown is temporary. The SDK's timeouts are such errors. */
 function isOutage(error: unknown): boolean {
   const { name, retryable, isRetryable } = propertiesOf(error);
   return Boolean(retryable || isRetryable) || name === "TimeoutError" || name === "AbortError";

@@ -1,4 +1,9 @@
-/** Checks the messages that an app appends. One that the SDK cannot read would fail each answer. */
+/**
+ * Checks the messages that an app adds to a chat with `append`. A stored message that the AI SDK
+ * cannot read would make every later answer fail.
+ *
+ * @module
+ */
 
 import { isToolUIPart, safeValidateUIMessages, type UIMessage } from "ai";
 import { check, checkArgument, list, object, oneOf } from "../../base/options.ts";

@@ -1,11 +1,21 @@
-/** Keeps the calls of a node behind a `send` that is still checking or storing its question. */
+/**
+ * Orders the calls that one node makes to a chat. A `send` checks its question asynchronously
+ * before it stores it. Later calls, such as `stop`, wait for that, so they cannot overtake a `send`
+ * that the program has not awaited.
+ *
+ * @module
+ */
 
-/** Each node has one. It has an entry only for a chat with such a `send`. */
+/**
+ * The order of the calls of one node. It has an entry only for a chat with a `send` in progress.
+ */
 export class CallOrder {
-  /** The end of the latest held work of each chat. These promises never reject. */
+  /** For each chat, the end of the latest work given to {@link hold}. These never reject. */
   readonly #ends = new Map<string, Promise<unknown>>();
 
-  /** Begins work once the chat's held work has ended, and at once if it has none. */
+  /**
+   * Begins work after all work given to {@link hold} for this chat, or at once if there is none.
+   */
   follow<T>(chat: string, work: () => Promise<T>): Promise<T> {
     return this.#ends.get(chat)?.then(work) ?? work();
   }

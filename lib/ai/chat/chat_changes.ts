@@ -1,6 +1,8 @@
 /**
- * Follows the stored states of a conversation and of its current answer's run. Neither has to be
- * awake, and no storage is read while both stay the same.
+ * Produces the events of a chat's change feed, from which a browser page learns that it has to
+ * reload messages. It follows the stored states of the chat's `Conversation` entity and of the
+ * workflow run of the current answer. Neither has to be in memory, and no storage is read while
+ * both stay the same.
  *
  * @module
  */
@@ -18,7 +20,7 @@ import { currentAnswers } from "./answer_queue.ts";
 import type { ConversationState } from "./conversation.ts";
 import type { UserChat } from "./user_chat.ts";
 
-/** Who is told of the changes, and until when. */
+/** The callbacks that get a chat's changes, until `signal` aborts. */
 export interface ChangeListener {
   readonly signal: AbortSignal;
   /** Gets the current state first. It may get the same state again. */
@@ -31,7 +33,7 @@ export function followChat(chat: UserChat, { signal, onChange, onError }: Change
   const { services, parts: { runs } } = chat;
   let version = 0;
   let answer: ChatChange["answer"];
-  /** The answer whose run is followed, and what ends that. */
+  /** The answer whose run is followed, and the controller that stops following it. */
   let followed: { readonly id: string; readonly ending: AbortController } | undefined;
 
   async function followConversation(): Promise<void> {
@@ -40,7 +42,7 @@ export function followChat(chat: UserChat, { signal, onChange, onError }: Change
       version = versionOf(state.edits ?? []);
       const [id] = currentAnswers(state);
       if (id !== followed?.id) turnTo(id);
-      if (answer?.id === id) onChange({ version, answer }); // else the run's first state tells
+      if (answer?.id === id) onChange({ version, answer }); // else `followRun` reports it
     }
   }
 

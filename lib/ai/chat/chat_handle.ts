@@ -1,5 +1,8 @@
 /**
- * The handle that `at` returns. It checks a program's arguments, and calls the chat as routes do.
+ * The handle that `at(user, chatId)` of a chat returns, with which server code sends, reads and
+ * changes messages. It checks the arguments, and then uses the same `UserChat` as the HTTP routes.
+ *
+ * @module
  */
 
 import type { UIMessage } from "ai";
@@ -69,8 +72,9 @@ export class Handle implements ChatHandle {
   send(text: string, options?: ChatSendOptions): Promise<UIMessage> {
     const asked = this.#ask(text, options);
     const answer = asked.then((sent) => this.#resultOf(sent));
-    // A program awaits this late if it decides approvals, and a stop must not end its process
-    // meanwhile. A question that was not stored has no other trace, so its error stays unhandled.
+    // A program that decides approvals awaits `answer` late. If the answer is stopped meanwhile,
+    // its rejection must not count as unhandled and end the process. But if the question was never
+    // stored, the rejection is the only sign of that, so it stays unhandled.
     asked.then(() => answer.catch(() => {}), () => {});
     return answer;
   }

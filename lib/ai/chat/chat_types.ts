@@ -1,4 +1,9 @@
-/** The types of the arguments and the result of `chat`. */
+/**
+ * The public types of `chat`, which declares a durable chat agent for the AI SDK's `useChat`: its
+ * options, the function that answers a message, and the handles that it returns.
+ *
+ * @module
+ */
 
 import type * as ai from "ai";
 import type { EntityAtOptions } from "../../services/entity/entity_types.ts";

@@ -1,10 +1,12 @@
 /**
- * Decides when a client gets the `tool-input-available` of a tool call.
+ * Decides when the client of a chat's answer stream gets the chunk `tool-input-available` of a tool
+ * call.
  *
- * `useChat` calls `onToolCall` for each such chunk, also in a resumed stream. So a call that
- * already has its result is sent as an input that is still streaming, and the result completes it.
- * So is the call of a client's tool, which is announced at the end of a stream, while the run waits
- * for it. The open calls of the server's tools pass unchanged.
+ * The AI SDK's `useChat` calls `onToolCall` for each such chunk, also in a resumed stream. So a
+ * call that already has its result is sent as an input that is still streaming, and the result
+ * completes it. The call of a tool that the client runs is first sent in that form too. Its
+ * `tool-input-available` follows at the end of the stream, once the answer's workflow run waits for
+ * the result. Unfinished calls of the server's tools are sent unchanged.
  *
  * @module
  */
@@ -28,7 +30,7 @@ export class ClientCalls {
     return this.#approvals.size > 0 || this.#inputs.values().some((call) => call["isForPage"]);
   }
 
-  /** Converts chunks for the client. A call is not announced if its result is among the chunks. */
+  /** Converts chunks for the client. A call whose result is among them triggers no `onToolCall`. */
   pass(chunks: readonly Chunk[]): Chunk[] {
     for (const chunk of chunks) this.#note(chunk);
     return chunks.flatMap((chunk) => {

@@ -1,4 +1,11 @@
-/** Streams one answer to a client: up to the answer's end, or until its run waits for the user. */
+/**
+ * Streams one answer of a chat to an HTTP client, as the AI SDK's chunks. It reads the output of
+ * the answer's workflow run, up to the answer's end or until the run waits for the user: for an
+ * approval, or for the result of a tool that the client runs. The client's reply opens a new
+ * stream.
+ *
+ * @module
+ */
 
 import { withdrawAnswered } from "../../client/chat/answer_stream.ts";
 import { hasEnded, runEvents } from "../../client/chat/run_events.ts";
@@ -41,7 +48,10 @@ interface Continued {
 
 /** The answer that a stream reads. */
 interface Streamed extends Accepted {
-  /** Whether the client is a page of `openChat`, which gets cursors and reconnects by itself. */
+  /**
+   * Whether the client is a page of `openChat`. It reconnects by itself, so its chunks get the
+   * extra fields `index` and `waitMark`.
+   */
   readonly isForPage?: boolean;
 }
 
@@ -117,7 +127,8 @@ export class ClientStream {
   /**
    * Yields the output that is stored as one batch, and then each new event as it arrives.
    *
-   * @param messageMetadata That of the stored answer. The output lacks what `update` has added.
+   * @param messageMetadata The stored answer's metadata. The run's output lacks the fields that
+   * `update` has added to it.
    */
   async *#follow(messageMetadata: unknown): AsyncGenerator<Chunk[]> {
     const reading = { signal: this.#reading.signal, mayWait: () => this.#calls.mayWait };
@@ -157,7 +168,10 @@ export class ClientStream {
     return chunks.flat();
   }
 
-  /** Converts an event. Skips a value that is no chunk, and holds a `finish` back until the end. */
+  /**
+   * Converts an event of the run's output. It skips a value that is not a chunk, and keeps a
+   * `finish` for the end of the stream.
+   */
   async #chunksOf(event: OutputEvent): Promise<Chunk[]> {
     if (event.kind !== "item") return this.#shown.read(event);
     if (!await isChunk(event.value)) return [];
@@ -183,7 +197,7 @@ export class ClientStream {
     return [{ type: "reset-step" }, ...stored.slice(from), ...replies];
   }
 
-  /** Returns the end of the stream if an open run will emit nothing more for this client. */
+  /** Returns the stream's last chunks if the run is open but has nothing more for this client. */
   #lastChunks(progress: RunProgress): Chunk[] | undefined {
     if (isPausedAndCancelled(progress)) return this.#stopped();
     const awaited = this.#calls.handOver(progress, this.#shown);
@@ -199,7 +213,8 @@ export class ClientStream {
       return [...closing, { type: "error", errorText }];
     }
     if (state !== "done") return this.#stopped();
-    if (this.#isForPage) return [...closing, this.#finish]; // it posts only its own replies
+    // Unlike plain `useChat`, a page posts only its own replies, so any finish reason is safe.
+    if (this.#isForPage) return [...closing, this.#finish];
     const endsWithCall = [...lastStep, ...closing].some(({ type, providerExecuted }) =>
       type.startsWith("tool-output-") && !providerExecuted
     );

@@ -1,10 +1,11 @@
 /**
- * The entity of one chat, which has its messages and starts their runs, one at a time.
+ * The entity (a durable actor) of one chat. It stores the chat's messages, and starts a workflow
+ * run for each answer, one at a time.
  *
  * A method that changes the chat only stores the desired state, together with a timer. `advance`
- * then starts, cancels and deletes runs and updates the user's list until they agree with that
- * state. `advance` can be repeated at any point, so a crash loses nothing. `submit` does the first
- * part of that at once.
+ * then starts, cancels and deletes runs and updates the user's list of chats until they agree with
+ * that state. `advance` can be repeated at any point, so a crash loses nothing. To save time,
+ * `submit` stores a question and starts its run in one call.
  *
  * The fields are stored and other nodes call the methods, so all their names are fixed.
  *
@@ -43,7 +44,10 @@ import type { Question } from "./posted_message.ts";
 const DELETED_AT_ONCE = 64;
 /** When the timer calls `advance` after a change. The caller of the change usually comes first. */
 const AFTER_CHANGE_MS = 1_000;
-/** How many stops are kept for requests that have yet to arrive, and how long in an empty chat. */
+/**
+ * A stop can overtake its question. This many such stops are remembered, and a chat without
+ * messages keeps them for this long.
+ */
 const EARLY_STOPS = { count: 4, keepMs: 300_000 };
 /** The pauses before a run that cannot be deleted yet is tried again. */
 const DELETION_PAUSE_MS = { first: 20, longest: 10_000 };
@@ -155,7 +159,7 @@ export class Conversation {
   async submit(question: Question, answerId: string): Promise<Asked> {
     const { open, turnCount } = this.state;
     const mayStart = open.length === 0 && !question.isRegenerated;
-    // These reads share a round trip. Only an edit or a repeated request finds a turn.
+    // These reads share a round trip. `turn` exists only for an edit or a repeated request.
     const [turn, history, isIdUsed] = await Promise.all([
       this.#transcript.find(question.message.id),
       mayStart ? this.#history.read(turnCount, question.message, this.#parts.bounds) : undefined,
@@ -164,7 +168,7 @@ export class Conversation {
     if (isIdUsed && turn?.answer.id !== answerId) return { refusal: "outdated" };
     const asked = await this.#add({ question, answerId, turn });
     if (!isQueued(this.state, answerId)) return asked;
-    await context().save(); // unlike a failure of what follows, this one is the caller's
+    await context().save(); // outside of the `try`: the caller must learn if this fails
     try {
       await this.#listing.begin(this.#list, context().key[1] ?? "");
       if (turn !== undefined || history === undefined) await this.#queue.advance(undefined);
@@ -179,7 +183,7 @@ export class Conversation {
     const added = messages.filter((_, index) => !areStored[index]);
     if (added.length === 0) return;
     for (const message of added) await this.#transcript.append(message);
-    this.state.lastAnswerId = undefined; // a client would add it again if it resumed it
+    this.state.lastAnswerId = undefined; // resuming that answer would show it a second time
     this.#listing.touch(now());
     await this.#onChange();
   }
@@ -210,7 +214,7 @@ export class Conversation {
     return true;
   }
 
-  /** Completes the cut that was made for an answer. That answer's run calls this. */
+  /** Stores the summary of the messages cut from an answer's history. The answer's run calls it. */
   saveSummary(answerId: string, summary: string | undefined): void {
     this.#history.confirm(answerId, summary);
   }
@@ -227,7 +231,10 @@ export class Conversation {
     await this.#stop(this.current());
   }
 
-  /** Stops some answers, also those whose questions have yet to arrive. Returns whether any has. */
+  /**
+   * Stops some answers, also those whose questions have yet to arrive. Returns whether at least one
+   * of the questions has arrived.
+   */
   async stopAnswers(ids: string[]): Promise<boolean> {
     const { state } = this;
     const areStored = await Promise.all(ids.map((id) => this.positions.has(id)));
@@ -283,7 +290,7 @@ export class Conversation {
     return { answerId };
   }
 
-  /** Whether a message or a run has an id. */
+  /** Whether an id is taken: by a message, or by a removed answer whose run is not deleted yet. */
   async #isUsed(id: string): Promise<boolean> {
     return (await Promise.all([this.positions.has(id), this.removedRuns.has(id)])).includes(true);
   }
@@ -308,7 +315,7 @@ export class Conversation {
     this.#queue.stop(ids);
   }
 
-  /** Deletes some runs of removed answers, but none that is still cleaning up. Returns how many. */
+  /** Deletes a batch of removed answers' runs, but none that is still ending. Returns how many. */
   async #deleteRuns(): Promise<number> {
     if (!this.state.hasRemovedRuns) return 0;
     const entries = this.removedRuns.entries({ limit: DELETED_AT_ONCE });

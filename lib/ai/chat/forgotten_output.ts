@@ -1,8 +1,11 @@
 /**
- * Removes from an answer's stored output what a retry from an earlier step has forgotten.
+ * Filters the stored output of a chat's answer before it is streamed to a client. When the answer's
+ * workflow run is retried from an earlier step, the output still has the chunks of the discarded
+ * steps, and this file removes them.
  *
- * A client can take back only what follows its last `start-step`, so it must never get the rest.
- * Output that it can take back stays: a continuing client has counted the rounds in it.
+ * The AI SDK's client can undo only the chunks after its last `start-step`, which begins a round
+ * (one call of the model). So it must never get discarded chunks from before that. Those that it
+ * can undo stay, since a client that continues an answer has counted the rounds in them.
  *
  * @module
  */
@@ -20,9 +23,14 @@ export function withoutForgotten(events: readonly OutputEvent[]): OutputEvent[] 
   return [...kept.toReversed(), ...events.slice(end)];
 }
 
-/** Returns the end of the last series of retries that reaches behind a `start-step`, or 0. */
+/**
+ * Returns the index after the last series of `retry` events that discards output from before the
+ * latest `start-step`, or 0 if there is none.
+ */
 function endOfForgetting(events: readonly OutputEvent[]): number {
-  /** The number of rounds after the first item of each step's latest attempt. */
+  /**
+   * For each step, how many rounds had begun once its latest attempt had emitted its first item.
+   */
   const rounds = new Map<string, number>();
   let roundCount = 0;
   let end = 0;

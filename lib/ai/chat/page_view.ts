@@ -1,4 +1,9 @@
-/** What a page of `openChat` loads to catch up: changed messages, and the state of the answer. */
+/**
+ * Builds the response of a chat's route `GET /:id/messages`, with which a browser page of
+ * `openChat` catches up: the messages that have changed, and the state of the current answer.
+ *
+ * @module
+ */
 
 import type { UIMessage } from "ai";
 import type { AnswerState, ChatView } from "../../client/chat/page_protocol.ts";

@@ -1,4 +1,10 @@
-/** Checks what a client posts, and keeps only the fields that a client may set. */
+/**
+ * Parses and checks what a client posts to a chat: a new question, or its replies (approvals and
+ * the outputs of tools) to an answer that waits for them. It keeps only the fields that a client
+ * may set.
+ *
+ * @module
+ */
 
 import type { FileUIPart, TextUIPart, UIMessage } from "ai";
 import { approvalEvent } from "../../client/chat/answer_stream.ts";
@@ -26,7 +32,7 @@ export const CHAT_ID: Check<string> = check(
   `${MESSAGE_ID.expected}, other than "." and ".."`, // no URL can name those
   (id) => MESSAGE_ID.accepts(id) && id !== "." && id !== "..",
 );
-/** The id of an answer, which a page of `openChat` chooses. It has the form of those of the server. */
+/** The id that a page of `openChat` chooses for an answer. The server's ids have the same form. */
 const ANSWER_ID = check<string>("32 hexadecimal digits", (id) => {
   return isText(id) && /^[0-9a-f]{32}$/.test(id);
 });
@@ -41,7 +47,7 @@ export const MAX_LINK_CHARACTERS = 8_192;
 const MAX_PARTS = 1_000;
 /** The most objects, items and fields in a question, and in the other fields of its request. */
 const MAX_VALUES = 25_000;
-/** The same for the replies of a request. A tool of the client may return a table. */
+/** The same limit for a request's replies. It is higher, as a client's tool may return a table. */
 export const MAX_REPLY_VALUES = 100_000;
 /** How deeply a message may nest. The codec allows far more, so other values can contain it. */
 const MAX_DEPTH = 64;
@@ -68,7 +74,7 @@ export const DATA_URL: Check<string> = check(
 export interface Question extends Pick<ChatInput, "body"> {
   readonly message: UIMessage;
   readonly isRegenerated: boolean;
-  /** Present if a page of `openChat` asks. */
+  /** Present if the question comes from a page of `openChat`. */
   readonly request?: PageRequest | undefined;
 }
 
@@ -81,7 +87,7 @@ export interface PostedMessage {
 
 type PostedQuestion = Omit<Question, "message"> & { readonly message: PostedMessage };
 
-/** Decides about the files that are not `data:` URLs, which the server or a provider downloads. */
+/** Decides whether a file may be given as a link, which the server or a provider will download. */
 interface LinkRule {
   isAllowedUrl(url: URL): Promise<boolean>;
 }
@@ -218,7 +224,7 @@ async function readPart(
   return { ...file, filename: field('"filename"', part["filename"], text).toWellFormed() };
 }
 
-/** Returns a link in its normal form, so that a provider reads the same URL as the app's rule. */
+/** Checks a file's URL. A link is normalized, so the provider gets the URL that the app allowed. */
 async function readUrl(url: string, links: LinkRule): Promise<string> {
   if (DATA_URL.accepts(url)) return url;
   const link = url.length <= MAX_LINK_CHARACTERS && URL.parse(url);

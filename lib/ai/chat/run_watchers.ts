@@ -1,5 +1,7 @@
 /**
- * Tells a conversation when the run that it waits for has ended, waits for the user, or is paused.
+ * A chat answers its questions one at a time, each in a workflow run. A watcher follows the current
+ * run, and calls `advance` of the chat's `Conversation` entity when that run has ended, waits for
+ * the user, or is paused after a cancel. The conversation can then go on to the next answer.
  *
  * A watcher belongs to its node, so it goes on while its conversation sleeps. If the node is lost,
  * the conversation's timer starts another one. That timer also renews the watcher, so a watcher
@@ -31,7 +33,7 @@ interface Watcher extends Watched {
   expiry?: Timer;
 }
 
-/** Each node has one. It has at most one watcher for each chat, which ends with its run. */
+/** The watchers of one node. It has at most one for each chat, which ends with its run. */
 export class RunWatchers {
   readonly #services: ServiceHost;
   readonly #watchers = new Map<string, Watcher>();

@@ -1,4 +1,9 @@
-/** Calls a chat's `summarize` so that neither its output nor its failure reaches the answer. */
+/**
+ * Calls the app's `summarize` when old messages are cut from a chat's history. It runs in the
+ * workflow run of the next answer, but neither its output nor its failure reaches that answer.
+ *
+ * @module
+ */
 
 import { check, checkArgument, isText } from "../../base/options.ts";
 import { controlOf } from "../../services/workflow/run_control.ts";
@@ -37,7 +42,7 @@ export async function nextSummary(
     if (isNew) control.warn("summarize has failed, so the earlier summary stays", { error });
   }
   run.signal.throwIfAborted();
-  agentOf(run).failedAnswers.clear(); // the answer would continue a failed `readAnswer`
+  agentOf(run).failedAnswers.clear(); // or the answer would continue a failed summary's chunks
   return summary;
 }
 

@@ -1,4 +1,10 @@
-/** Downloads the files of one request to a model, within the rules of its chat. */
+/**
+ * Downloads the files that a chat's messages link to, for a model whose provider cannot fetch them
+ * itself. It checks each URL and each redirect with the chat's `allowFileUrl`, and limits the time
+ * and the bytes. `model_files.ts` uses it within the workflow step that calls the model.
+ *
+ * @module
+ */
 
 import { untilAborted } from "../../actors/system/services/waiting.ts";
 import { abortAfter, type Clock } from "../../base/platform/clock.ts";
@@ -13,16 +19,16 @@ const REDIRECTS: readonly number[] = [301, 302, 303, 307, 308];
 
 type Chunk = Uint8Array<ArrayBuffer>;
 
-/** What a chat allows. */
+/** The limits that a chat sets on downloads, and the clock for their timeouts. */
 export interface DownloadRules {
   readonly clock: Clock;
   /** The most bytes of one file. */
   readonly maxBytes: number;
-  /** Is asked before each request, also after a redirect. */
+  /** Whether a URL may be fetched. It is called before each HTTP request, also after a redirect. */
   isAllowed(url: URL): Promise<boolean>;
 }
 
-/** The downloads for one request. */
+/** The downloads for one request to a model. They share a limit on their total size. */
 export class Downloads {
   readonly #rules: DownloadRules;
   readonly #signal: AbortSignal | undefined;
@@ -34,7 +40,12 @@ export class Downloads {
     this.#bytesLeft = TOTAL_FACTOR * rules.maxBytes;
   }
 
-  /** @throws An error with `isRetryable: false`, as the SDK has them, if no retry would help. */
+  /**
+   * Downloads one file.
+   *
+   * @throws If no retry would help, an error with `isRetryable: false`, as the AI SDK's errors
+   * have.
+   */
   async get(url: URL): Promise<Uint8Array> {
     const late = () => failure(url, `it takes more than ${TIMEOUT_MS} ms`, { isRetryable: true });
     using limit = abortAfter(this.#rules.clock, TIMEOUT_MS, [this.#signal], late);
@@ -81,7 +92,7 @@ export class Downloads {
   }
 }
 
-/** Names a URL without its query, which may hold a signature. */
+/** Makes the error of a download. It omits the URL's query, which may contain a signature. */
 function failure({ origin, pathname }: URL, why: string, { isRetryable = false } = {}): Error {
   const error = new Error(`Cannot download "${origin}${pathname}": ${why}`);
   return Object.assign(error, { isRetryable });

@@ -1,15 +1,21 @@
 /**
- * Tells from which turn on a chat has changed since some version, so that a page loads only those.
+ * The short log of changes that a chat stores with its messages. Each change gets a version, and
+ * records the position of the turn (a question with its answer) that it has touched. A browser page
+ * sends the version that it has, and loads only the turns from the first changed one on.
  *
  * @module
  */
 
-/** With more edits, the oldest two are merged. A page that is further behind then loads more. */
+/**
+ * The most edits in the log. Above it, the oldest two are merged, so a page that is further behind
+ * loads more turns than have changed.
+ */
 const MAX_EDITS = 8;
 
 /**
- * The turns that were stored or removed, as a stored format. Both fields rise from each edit to the
- * next, since an edit stands for all earlier ones at or after its position.
+ * The log of the turns that were stored or removed, oldest first. It is a stored format. Both
+ * fields rise from each edit to the next, since an edit replaces all earlier ones at or after its
+ * position.
  */
 export type Edits = readonly { readonly version: number; readonly position: number }[];
 
@@ -17,7 +23,12 @@ export function versionOf(edits: Edits): number {
   return edits.at(-1)?.version ?? 0;
 }
 
-/** @param now The wall time. With it, versions go on rising after a chat was deleted. */
+/**
+ * Returns the log with a new edit of the turn at `position`.
+ *
+ * @param now The wall time. Versions are based on it, so they go on rising after a chat was
+ * deleted.
+ */
 export function withEdit(edits: Edits, position: number, now: number): Edits {
   const version = Math.max(versionOf(edits) + 1, Math.floor(now));
   const all = [...edits.filter((edit) => edit.position < position), { version, position }];

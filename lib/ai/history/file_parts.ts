@@ -1,4 +1,11 @@
-/** The files of a message. A chat stores their URLs once, apart from the message and from runs. */
+/**
+ * Takes the URLs of attached files out of a chat's messages, and puts them back.
+ *
+ * A `data:` URL contains the whole file. So a chat stores each URL once, apart from its message and
+ * from the workflow runs that answer. The stored message has only the URL's length in its place.
+ *
+ * @module
+ */
 
 import type { FileUIPart, TextUIPart, UIMessage } from "ai";
 
@@ -6,8 +13,8 @@ import type { FileUIPart, TextUIPart, UIMessage } from "ai";
 export const STAND_IN_DATA = "W0EgZmlsZSB0aGF0IGlzIG5vIGxvbmdlciBhdHRhY2hlZF0=";
 
 /**
- * The URL that code gets where the real one is out of reach: in `checkReplay`, and after a removal.
- * The file stays a file, so that a replay takes the same steps.
+ * The placeholder for a file's URL when the real one cannot be read: in `checkReplay`, and after
+ * the file's message was removed. The part stays a file, so that a replay takes the same steps.
  */
 export const STAND_IN_URL: string = `data:text/plain;base64,${STAND_IN_DATA}`;
 
@@ -34,12 +41,12 @@ export function withUrlLengths(message: UIMessage): UIMessage {
   return withUrls(message, urlsOf(message).map(({ length }) => `${length}`));
 }
 
-/** Adds up the lengths in a result of {@link withUrlLengths}. */
+/** Adds up the sizes of the files in messages that {@link withUrlLengths} has converted. */
 export function fileBytesOf(messages: readonly UIMessage[]): number {
   return messages.flatMap(urlsOf).reduce((sum, length) => sum + Number(length), 0);
 }
 
-/** Replaces each file of a message by a note. */
+/** Replaces each file of a message by a text which says that it is no longer attached. */
 export function withoutFiles(message: UIMessage): UIMessage {
   const parts = message.parts.map((part) => part.type === "file" ? noteFor(part) : part);
   return { ...message, parts };

@@ -1,8 +1,10 @@
 /**
- * Chooses the messages that an answer gets.
+ * Chooses the history for an answer of a chat: the earlier messages that the model gets with a new
+ * question. It keeps or drops whole turns (a question with its answer), and shortens huge messages.
  *
  * Providers cache the start of a request, and some bind their reasoning to it. So a history only
- * grows until it exceeds a bound, and is then cut to half of that bound.
+ * grows until it exceeds a bound, and then its oldest turns are cut off, down to half of that
+ * bound.
  *
  * @module
  */
@@ -14,13 +16,14 @@ import { countValues, sizeOf } from "./json.ts";
 import { shortened } from "./shortened_message.ts";
 import { messagesOf, type PlacedTurn } from "./turn.ts";
 
-/** The part of the bound on characters that a shortened message may take, so that its turn fits. */
+/** The share of the history's characters that a shortened message may take, so its turn fits. */
 const MESSAGE_SHARE = 0.4;
 /** A message of up to this many characters is shortened only if its turn would not fit at all. */
 const HUGE_CHARACTERS = 80_000;
 /**
- * A shortened turn is read whole for each answer. Its `load` is 1 from one of these sizes on, and a
- * history is also cut if the sum exceeds `MAX_LOAD`.
+ * A turn that gets shortened must still be read whole for each answer. Its `load` measures that
+ * cost, from 0 up to 1 at either of these sizes. A history is also cut if the sum of its loads
+ * exceeds `MAX_LOAD`.
  */
 const FULL_LOAD = { characters: 8_000_000, values: 25_000 };
 const MAX_LOAD = 4;
@@ -29,19 +32,19 @@ const MEASURES = ["messages", "characters", "fileBytes", "load"] as const;
 
 type Size = Readonly<Record<typeof MEASURES[number], number>>;
 
-/** The largest history. Its files leave room for those of the new question. */
+/** The upper bounds of a history. The files of the new question count toward `fileBytes` too. */
 export interface HistoryBounds extends Omit<Size, "load"> {
-  /** The most characters of the cut messages that are returned for a summary. 0 returns none. */
+  /** How many characters of the cut messages are returned for `summarize`. With 0, none are. */
   readonly cutCharacters: number;
 }
 
-/** The history of one answer. Its files have the lengths of their URLs, as in a stored turn. */
+/** The history of one answer. As in a stored turn, each file has its URL's length as its URL. */
 export interface History {
   /** The earlier messages, and then the question. */
   readonly messages: UIMessage[];
   /**
-   * Present if turns were cut: the answer's id of the newest one, the position after it, and their
-   * newest messages.
+   * Present if turns were cut. `lastId` is the id of the answer in the newest cut turn, and `start`
+   * the position after that turn. `messages` are the newest cut messages, for the summary.
    */
   readonly cut?: {
     readonly lastId: string;
@@ -99,7 +102,10 @@ export async function historyOf(
   };
 }
 
-/** How many of the newest turns stay: all, or those within half of the bounds that are exceeded. */
+/**
+ * Returns how many of the newest turns stay. All do if no bound is exceeded. Otherwise those stay
+ * that fit into half of each exceeded bound, and at least the newest if it fits at all.
+ */
 function keptCount(turns: readonly MeasuredTurn[], room: Size): number {
   const excess = turns.find(({ total }) => exceeds(total, room));
   if (excess === undefined) return turns.length;
@@ -131,7 +137,8 @@ async function* measured(
       fileBytes: total.fileBytes + fileBytesOf(short),
       load: total.load + (short === whole ? 0 : loadOf(whole, characters)),
     };
-    // A refused question still counts, since the bounds also limit what is read for each answer.
+    // A question that the app has refused is left out, but its size still counts, since the bounds
+    // also limit how much is read for each answer.
     const given = (messages: UIMessage[]) => turn.withheld === "question" ? [] : messages;
     yield {
       answerId: turn.answer.id,
@@ -149,11 +156,11 @@ function loadOf(messages: readonly UIMessage[], characters: number): number {
 }
 
 /**
- * Yields the messages of each turn without the files that would fail each later answer.
+ * Yields the messages of each turn, without the files that might make every later answer fail.
  *
- * Those are the files of a turn whose answer has failed for good. If that turn has none, they are
- * the files before it that no model has answered yet, as after a stop, an import or a text of
- * the app.
+ * When an answer has failed permanently, the files of its turn are suspected. If that turn has no
+ * files, the suspects are those of the turns just before it that no model has answered: turns that
+ * were stopped, imported, or answered with a text of the app.
  */
 async function* usable(
   turns: AsyncIterable<PlacedTurn> | Iterable<PlacedTurn>,

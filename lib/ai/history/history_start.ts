@@ -1,8 +1,11 @@
 /**
- * Keeps where the history of a chat starts, with the summary of what came before.
+ * Remembers where the history of a chat starts: the oldest turn (a question with its answer) that
+ * the model still gets. When the history grows too long, a cut moves that start forward, and a
+ * summary can replace the turns before it. This state is part of the chat's `Conversation` entity.
  *
- * A cut that needs a summary is only pending until its run reports. If the user stops that answer
- * first, the next one cuts and summarizes the same messages.
+ * The workflow run of the next answer writes the summary, and the cut stays pending until that run
+ * has saved it. If the user stops the answer first, the following one cuts and summarizes the same
+ * messages.
  *
  * @module
  */
@@ -16,17 +19,21 @@ import type { PlacedTurn, Turn } from "./turn.ts";
 /** A cut of the history. Its fields are stored. */
 export interface Cut {
   /**
-   * The answer's id of the last turn that is cut. Unlike a position, it is void after an edit of
-   * that turn or an earlier one, also if version 0.4.0 makes the edit.
+   * The id of the answer in the last turn that is cut. An edit of that turn or of an earlier one
+   * removes this id, which invalidates the cut even if a node of 0.4.0 makes the edit. A position
+   * alone would not reveal such an edit.
    */
   readonly lastId: string;
-  /** The position after that turn. With it, the history can be read while the id is checked. */
+  /** The position of the first kept turn, so the history can be read while `lastId` is checked. */
   readonly start: number;
   /** The id and the position of the answer for which the cut was made. */
   readonly answerId: string;
   readonly position: number;
   readonly summary: string | undefined;
-  /** Whether a removal has dropped the summary. The next one then covers these turns again. */
+  /**
+   * Whether the summary was dropped because a turn that it covered was removed. The next summary
+   * then covers the turns before this cut again.
+   */
   readonly hasLostSummary?: true;
 }
 
@@ -39,11 +46,11 @@ export interface CutState {
 /** The history for the question at a position. */
 export interface ReadHistory extends History {
   readonly position: number;
-  /** Whether the stored cut was found to be void. */
+  /** Whether the stored cut is invalid, since its `lastId` is no longer in the chat. */
   readonly isCutVoid: boolean;
 }
 
-/** What an answer gets of its chat. */
+/** The messages and the summary with which the run of an answer is started. */
 export interface PlannedHistory {
   /** The history and the question, as they are stored. */
   readonly messages: UIMessage[];
@@ -54,7 +61,7 @@ export interface PlannedHistory {
 
 type Fields = Pick<TranscriptFields, "positions"> & { readonly state: CutState };
 
-/** Reads the history from its start, and moves that start. */
+/** Reads a chat's history from its latest cut on, and stores new cuts. */
 export class HistoryStart {
   readonly #fields: Fields;
   readonly #transcript: Transcript;
@@ -74,7 +81,7 @@ export class HistoryStart {
     return await this.#read(position, await this.#measured(question), bounds);
   }
 
-  /** Returns what an answer gets of a history that was just read, and makes a cut if one is due. */
+  /** Turns a history that was just read into an answer's input, and records its cut, if any. */
   plan(answerId: string, { messages, cut, position, isCutVoid }: ReadHistory): PlannedHistory {
     const { state } = this.#fields;
     if (isCutVoid) state.cut = undefined;
@@ -85,7 +92,7 @@ export class HistoryStart {
     return { messages, summary, cutMessages };
   }
 
-  /** Completes the pending cut of an answer. After a removal there is none. */
+  /** Makes an answer's pending cut final. It does nothing if a removal has dropped that cut. */
   confirm(answerId: string, summary: string | undefined): void {
     const { state } = this.#fields;
     if (state.pendingCut?.answerId !== answerId) return;
@@ -97,7 +104,10 @@ export class HistoryStart {
     this.#fields.state.pendingCut = undefined;
   }
 
-  /** Drops the summary if it covers a turn that was emptied. The history starts where it did. */
+  /**
+   * Handles the removal of a turn that is not the last, which `empty` now replaces. It drops the
+   * summary if that covers the turn, and leaves the start of the history where it is.
+   */
   async onEmptied(removed: Turn, empty: PlacedTurn): Promise<void> {
     const { state } = this.#fields;
     this.dropPending();
@@ -109,7 +119,10 @@ export class HistoryStart {
     state.cut = { ...state.cut, summary: undefined, hasLostSummary: true };
   }
 
-  /** Undoes a cut that is void, or that has no summary and is no longer needed. */
+  /**
+   * Handles the removal of all turns from a position on. It undoes the cut if its last turn is
+   * gone, or if it has no summary and the chat is now shorter than when the cut was made.
+   */
   async onRemovedFrom(position: number): Promise<void> {
     const { state } = this.#fields;
     this.dropPending();
@@ -130,7 +143,7 @@ export class HistoryStart {
     return { ...needsAll ? await from(0) : recent, position, isCutVoid: !isCutValid };
   }
 
-  /** Returns the position of the history's first turn, and forgets a cut that is void. */
+  /** Returns the position of the history's first turn, and forgets a cut that is invalid. */
   async #position(): Promise<number> {
     const { state, positions } = this.#fields;
     if (state.cut && await positions.has(state.cut.lastId)) return state.cut.start;
@@ -145,7 +158,7 @@ export class HistoryStart {
     }
   }
 
-  /** Adds the lengths of a message's URLs, which version 0.4.0 has not stored. */
+  /** Fills in the lengths of the files' URLs in a message that 0.4.0 has stored without them. */
   async #measured(message: UIMessage): Promise<UIMessage> {
     if (!urlsOf(message).includes("")) return message;
     return withUrlLengths(await this.#transcript.withFiles(message));

@@ -1,9 +1,14 @@
-/** Writes and measures the values of a chat as JSON. */
+/**
+ * Writes the messages and other values of a chat as JSON, and measures them for the chat's size
+ * limits. Unlike `JSON.stringify`, it copes with the bigints and errors in the outputs of tools.
+ *
+ * @module
+ */
 
 import { type Check, check } from "../../base/options.ts";
 import { clientJsonOf } from "../../base/own_fields.ts";
 
-/** An entity can store a cycle, but a chat with one could neither be read nor answered. */
+/** Refuses cycles. Storage accepts them, but the chat could then be neither read nor answered. */
 export const JSON_DATA: Check = check("data that JSON can hold, without a cycle", (value) => {
   try {
     toJson(value);

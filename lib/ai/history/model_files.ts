@@ -1,9 +1,11 @@
 /**
- * Gives a model the files of a history that are not inline.
+ * A model middleware for the answers of a chat. It handles the attached files that are links, and
+ * not inline `data:` URLs.
  *
- * The SDK downloads a URL that a model does not support in workflow code, so in each replay, and it
- * knows nothing of `allowFileUrl`. So the model claims to support the history's URLs, and its step
- * downloads those that the provider cannot fetch.
+ * If a model does not support a URL, the AI SDK downloads it. That would happen in workflow code,
+ * so again in each replay, and without the chat's `allowFileUrl`. So the middleware claims that the
+ * model supports all URLs of the history. Within the model's step, it then downloads those that the
+ * provider cannot fetch.
  *
  * @module
  */
@@ -39,7 +41,11 @@ export function modelFiles(
   const newLinks = linksOf(history.slice(-1));
   let hasFailed = false;
 
-  /** The files of earlier questions fail one attempt at most, and not each later answer. */
+  /**
+   * Downloads a file. A failure for a file of the new question fails the model's step. The files of
+   * earlier questions cause at most one retry together. Otherwise one that fails is replaced by a
+   * note, so that it cannot fail every later answer.
+   */
   async function downloaded(file: FilePart, url: URL, downloads: Downloads): Promise<UserPart> {
     try {
       return { ...file, data: { type: "data", data: await downloads.get(url) } };
@@ -92,7 +98,10 @@ function withParts(message: Message, replaced: ReadonlyMap<unknown, UserPart>): 
   return { ...message, content } as Message; // each role that may have a file may have a text
 }
 
-/** Matches exactly the texts of a set. Compiling a thousand long URLs would take seconds. */
+/**
+ * A pattern that matches only the texts of a set. A real one of 1 000 long URLs takes seconds to
+ * compile.
+ */
 class AnyOf extends RegExp {
   readonly #texts: ReadonlySet<string>;
 

@@ -1,8 +1,10 @@
 /**
- * Stores the result of a tool's `toModelOutput` in the message, beside the tool's output.
+ * Converts the stored messages of a chat into messages for a model, and keeps for that purpose the
+ * result of each tool's `toModelOutput` in the message, beside the tool's real output.
  *
- * The history is converted before the next answer has named its tools. Without this, the model
- * would then get the outputs that were meant only for the client.
+ * The history is converted before the code of the next answer has declared its tools, so
+ * `toModelOutput` cannot be called then. Without the stored result, the model would get the outputs
+ * that were meant only for the client.
  *
  * @module
  */
@@ -37,7 +39,8 @@ export async function withModelOutputs(
       const modelOutput = await tool.toModelOutput({ toolCallId, input, output });
       return { ...part, modelOutput: withFileUrls(modelOutput, toStored) };
     } catch {
-      // The same error has failed the answer, whose text must still be saved.
+      // `toModelOutput` has thrown in the SDK too and failed the answer, whose text must still be
+      // saved.
       return { ...part, modelOutput: { type: "error-text", value: "The result is unreadable" } };
     }
   });
@@ -71,7 +74,8 @@ export async function toModelMessages(messages: ai.UIMessage[]): Promise<ai.Mode
 }
 
 /**
- * Words a denial as the model first read it. Other words would void its reasoning and its cache.
+ * Gives a denied tool call the same error text that the model got at the time. Another text would
+ * invalidate the model's stored reasoning and the provider's prompt cache.
  */
 function deniedResult(call: ai.ToolUIPart | ai.DynamicToolUIPart): object {
   const { id: approvalId = "", reason } = call.approval ?? {};

@@ -1,4 +1,10 @@
-/** Shortens a message that would take most of a history. */
+/**
+ * Shortens a message of a chat that would fill most of the history that a model gets. Large tool
+ * results are replaced first, then tool inputs, and as a last resort only the files and the start
+ * of the text remain. The stored message does not change.
+ *
+ * @module
+ */
 
 import { isToolUIPart, type UIMessage } from "ai";
 import { sizeOf } from "./json.ts";
@@ -11,7 +17,7 @@ const STAND_INS = [
   { input: {} },
 ];
 
-/** Shortens a message. No model reads its metadata, so that gets only the room which is left. */
+/** Shortens a message. Its metadata, which no model reads, is kept only if it still fits. */
 export function shortened(message: UIMessage, maxCharacters: number): UIMessage {
   const { metadata, ...bare } = message;
   const short = withShortParts(bare, maxCharacters);

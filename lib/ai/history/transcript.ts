@@ -1,4 +1,9 @@
-/** The stored messages of a chat. A read loads only the turns that it needs. */
+/**
+ * The stored messages of one chat, in the fields of its `Conversation` entity. They are kept as
+ * turns, each a question with its answer, and a read loads only the turns that it needs.
+ *
+ * @module
+ */
 
 import type { UIMessage } from "ai";
 import type { StoredMap } from "../../services/entity/stored_collections.ts";
@@ -24,7 +29,10 @@ const PAGE = { turns: 50, characters: 8_000_000, values: 100_000 };
 /** The fields of the entity that has a transcript. */
 export interface TranscriptFields {
   readonly state: { turnCount: number; edits?: Edits };
-  /** The turns by their positions, the newest first. A list could not drop its end for an edit. */
+  /**
+   * The turns by their positions, the newest first. It is a map because an edit removes the newest
+   * turns, which a stored list cannot do.
+   */
   readonly turns: StoredMap<Turn>;
   /** The position of the turn of each message, by the message's id. */
   readonly positions: StoredMap<number>;
@@ -69,9 +77,7 @@ export class Transcript {
     return turn && { ...turn, position };
   }
 
-  /**
-   * Yields the turns with messages from `end - 1` down to `start`, and reads them only on demand.
-   */
+  /** Yields the turns from `end - 1` down to `start`, except emptied ones. It reads on demand. */
   async *between(start: number, end: number): AsyncGenerator<PlacedTurn> {
     for (let next = end; next > start; next -= PAGE.turns) {
       const range = { after: newestFirst(next), limit: Math.min(PAGE.turns, next - start) };
@@ -81,7 +87,7 @@ export class Transcript {
     }
   }
 
-  /** Returns where a chat ends without the turns from a position on. It ends with no empty turn. */
+  /** Returns the turn count after a removal from `position` on. Empty turns at the end go too. */
   async endBefore(position: number): Promise<number> {
     for await (const turn of this.between(0, position)) return turn.position + 1;
     return 0;
@@ -97,7 +103,7 @@ export class Transcript {
     return undefined;
   }
 
-  /** Whether each turn from a position on ends with one of some messages. */
+  /** Whether the last message of each turn from a position on has one of these ids. */
   async endsAllIn(position: number, ids: ReadonlySet<string>): Promise<boolean> {
     for await (const turn of this.between(position, this.#fields.state.turnCount)) {
       if (!ids.has(messagesOf(turn).at(-1)?.id ?? "")) return false;
@@ -151,7 +157,10 @@ export class Transcript {
     this.#store({ position, question, answer, ...added && { addedMetadata: { question: added } } });
   }
 
-  /** Adds a message of the app. That of an assistant answers a question which was appended last. */
+  /**
+   * Adds a message that the app appends. An assistant's message completes the last turn if that has
+   * no answer. Any other message begins a new turn.
+   */
   async append(message: UIMessage): Promise<void> {
     const { state, positions } = this.#fields;
     const side = message.role === "user" ? "question" : "answer";
@@ -166,7 +175,7 @@ export class Transcript {
     const turn = await this.find(answer.id);
     if (turn === undefined) return;
     const saved = this.#storeFiles(withMetadata(answer, turn.addedMetadata?.answer));
-    // A retry that has got no further leaves the failure in place.
+    // An empty answer, from a retry that has produced nothing, keeps the turn's earlier failure.
     const { failure: _failure, withheld: _withheld, isFromApp: _origin, ...mended } = turn;
     this.#store({ ...answer.parts.length > 0 ? mended : turn, ...origin, answer: saved });
   }
@@ -186,7 +195,7 @@ export class Transcript {
     return true;
   }
 
-  /** Removes the messages of a turn that is not the last, and returns what takes its place. */
+  /** Replaces a turn that is not the last by an empty one, and returns that empty turn. */
   empty(turn: PlacedTurn): PlacedTurn {
     const empty = this.#emptyTurn(turn.position);
     this.#unregister(turn);
@@ -226,7 +235,7 @@ export class Transcript {
     state.edits = withEdit(state.edits ?? [], position, this.#sources.now());
   }
 
-  /** Stores the position and the files of a new message, and returns it as its turn has it. */
+  /** Stores a new message's position and files, and returns the form that its turn stores. */
   #register(message: StoredMessage, position: number): StoredMessage {
     this.#fields.positions.set(message.id, position);
     return this.#storeFiles(message);

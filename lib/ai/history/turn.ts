@@ -1,4 +1,9 @@
-/** A turn: the unit in which a chat stores its messages. Its fields are a stored format. */
+/**
+ * A turn is a user's question together with its answer. It is the unit in which a chat stores,
+ * removes and cuts its messages. The types here are a stored format.
+ *
+ * @module
+ */
 
 import type { UIMessage } from "ai";
 import { isObject } from "../../base/options.ts";
@@ -17,13 +22,16 @@ export interface StoredMessage extends UIMessage {
 export interface Failure {
   /** The text that the user may see. */
   readonly failure: string;
-  /** What later answers do not get. Version 0.4.0 lacks this field, and has withheld the files. */
+  /**
+   * What is left out of the history of later answers: the whole question, the turn's files, or
+   * nothing. A failure that 0.4.0 has stored lacks this field, and its files are left out.
+   */
   readonly withheld: "question" | "files" | "nothing";
 }
 
 /** Who has written an answer. */
 export interface Origin {
-  /** Whether it is a text of the app, which does not show that a model can read the files. */
+  /** Whether the app's code wrote the text. It is then no proof that a model can read the files. */
   readonly isFromApp?: boolean;
 }
 
@@ -33,7 +41,10 @@ export interface Turn extends Partial<Failure>, Origin {
   readonly answer: StoredMessage;
   /** Whether the app has added the messages, so that they have no run. */
   readonly isAppended?: true;
-  /** The metadata from `update`. It outlasts a save, and a client's copy of the question. */
+  /**
+   * The metadata that the app has added with `update`. It is merged in again when the answer is
+   * saved, and when a client posts its own copy of the question for a regeneration.
+   */
   readonly addedMetadata?: { readonly question?: object; readonly answer?: object };
 }
 
@@ -42,7 +53,7 @@ export interface PlacedTurn extends Turn {
   readonly position: number;
 }
 
-/** Returns the messages that a turn really has. */
+/** Returns the messages of a turn, without fillers. */
 export function messagesOf({ question, answer }: Turn): UIMessage[] {
   return [question, answer].filter(({ isAbsent }) => !isAbsent);
 }

@@ -1,6 +1,7 @@
 /**
- * Holds the deltas of an answer until the next tick of a timer that all runs of a node share, so
- * that many tokens share one commit.
+ * Batches the deltas (pieces of text) that a model streams within its workflow step. They are
+ * buffered until the next tick of a timer that all runs of a node share, so that many tokens share
+ * one commit to storage.
  *
  * Parts keep their order. A part that is not a delta is passed on at once, behind the held deltas.
  * So is the first text after such a part.

@@ -1,4 +1,9 @@
-/** Decides whether and when a call of a model is repeated, and restores its stored error. */
+/**
+ * Handles the errors of a model's call that `durable` runs as a workflow step. It decides whether
+ * and when the step is retried, and rebuilds the AI SDK's error from its stored copy.
+ *
+ * @module
+ */
 
 import { APICallError, TypeValidationError } from "ai";
 import { isObject } from "../../base/options.ts";

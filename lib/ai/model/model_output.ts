@@ -1,4 +1,9 @@
-/** Turns the answer of a model into the chunks of a UI message, and emits them within its step. */
+/**
+ * Turns the answer of a model into the chunks of an AI SDK UI message, and emits them to the output
+ * of the workflow run while the model's step is running. Clients stream the answer from there.
+ *
+ * @module
+ */
 
 import {
   simulateStreamingMiddleware,

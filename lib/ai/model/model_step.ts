@@ -1,5 +1,6 @@
 /**
- * A model whose calls are steps.
+ * Wraps a model of the AI SDK, for `durable`, so that each of its calls is a step of a workflow
+ * run.
  *
  * The step reads the whole answer and emits it while it arrives. The SDK gets the answer only when
  * the step is stored, so it gets the same in each replay, and runs no tool inside the step.
@@ -53,9 +54,9 @@ import { type RunStreams, trackStream } from "./streamed_calls.ts";
 
 /** The rules that a chat has for the calls of its models. */
 export interface ModelRules {
-  /** A longer `Retry-After` is ignored. */
+  /** The longest `Retry-After` that is obeyed. For a longer one, the step's backoff applies. */
   readonly maxRetryAfterMs: number;
-  /** Runs within the model's step. */
+  /** Middleware that wraps the real model, inside the model's step. */
   readonly middleware: readonly LanguageModelMiddleware[];
 }
 
@@ -131,7 +132,9 @@ async function stream(model: Model, params: ModelRequest, plan: StepPlan): Promi
   return { stream, request: answer.request, response: answer.response };
 }
 
-/** Returns the answer of the model's next step, or pauses the run if today's code cannot use it. */
+/**
+ * Returns the answer of the model's next step, or pauses the run if the current code cannot use it.
+ */
 async function responseTo(request: ModelRequest, plan: StepPlan, ask: Ask): Promise<ModelResponse> {
   const { steps, verdicts } = plan;
   const control = controlOf(steps.run);
@@ -141,7 +144,7 @@ async function responseTo(request: ModelRequest, plan: StepPlan, ask: Ask): Prom
       "has a result that is not an answer of a model",
       'give durable another "name"',
     );
-    return await responseTo(request, plan, ask); // a forced retry passes over that step
+    return await responseTo(request, plan, ask); // a forced retry skips that step
   }
   const { calls, ...answer } = stored;
   if (request.responseFormat?.type === "json") blameIfRejected(control, contentOf(answer));
@@ -199,7 +202,7 @@ function recordingReader(
   signal: AbortSignal,
 ): MergePlan["read"] {
   const reader = stream.getReader();
-  const cancel = () => reader.cancel(signal.reason).catch(() => {}); // the abort may have failed it
+  const cancel = () => reader.cancel(signal.reason).catch(() => {}); // it may have failed already
   if (signal.aborted) void cancel();
   else signal.addEventListener("abort", cancel);
   return async () => {

@@ -1,5 +1,6 @@
 /**
- * Repeats a request that a provider has refused because of its own earlier answers.
+ * A middleware for the models of `durable`. It repeats a request that a model's provider has
+ * refused because of provider-specific data in its own earlier answers.
  *
  * Anthropic binds each thinking block to all that came before it, Gemini signs its calls, and
  * OpenAI refers to items that it keeps only for a while. A cut of the history, a deploy or time
@@ -32,7 +33,7 @@ interface Sending<Result> {
 /** The parts that always get the mark. A saved round of an answer has at least one of them. */
 const MARKED_TYPES: readonly string[] = ["text", "text-start", "tool-call", "file"];
 
-/** Applies the rule of this file to each call of a model. */
+/** Repeats a refused call of a model once in its plain form, as the module's comment describes. */
 export const PLAIN_AFTER_REFUSAL: LanguageModelMiddleware = {
   wrapGenerate: ({ model, params }) =>
     send(params.prompt, {
@@ -144,7 +145,7 @@ function marking(model: Model): TransformStream<ModelPart, ModelPart> {
   });
 }
 
-/** The mark is stored in journals and messages, so its spelling is fixed. */
+/** Adds the mark to a part. It is stored in journals and messages, so its spelling is fixed. */
 function marked<Part extends { type: string; providerMetadata?: ProviderMetadata }>(
   part: Part,
   { provider }: Model,

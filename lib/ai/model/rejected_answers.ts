@@ -1,5 +1,6 @@
 /**
- * Traces an error of the SDK's `output` back to the answer that has caused it.
+ * Traces an error of the AI SDK's structured `output` back to the workflow step whose model gave
+ * the answer that does not fit the schema.
  *
  * The SDK parses an answer after the model's step has stored it as a success. A retry has to repeat
  * that step, or it would parse the same answer again.
@@ -11,7 +12,10 @@ import { propertiesOf } from "../../base/properties.ts";
 import type { RunControl } from "../../services/workflow/run_control.ts";
 import type { Generated, ModelPart } from "../model_parts.ts";
 
-/** Blames the model's step that has just settled, if the SDK rejects its structured answer. */
+/**
+ * Marks the model's step that has just settled as the cause, in case the SDK goes on to reject its
+ * structured answer.
+ */
 export function blameIfRejected(
   control: RunControl,
   content: readonly (ModelPart | Generated["content"][number])[],

@@ -1,5 +1,6 @@
 /**
- * Records which step is behind each model call of a `streamText`, for `readAnswer`.
+ * Records which workflow step is behind each model call of the AI SDK's `streamText`. `readAnswer`
+ * needs that to match the SDK's stream with the output of the run.
  *
  * After a cancel, the SDK gets the text that the stopped call has emitted. So that text also passes
  * the SDK's transforms before it is saved.

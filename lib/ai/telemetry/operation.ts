@@ -1,6 +1,7 @@
 /**
- * Connects each call of a model or a tool to its operation: one call of `generateText`,
- * `streamText` or the like.
+ * Connects each call of a model or a tool that `durable` runs as a workflow step to its operation:
+ * one call of the AI SDK's `generateText`, `streamText` or the like. The step needs the operation's
+ * timeouts and telemetry.
  *
  * The SDK reveals its operations and their `timeout` only to telemetry integrations. So `durable`
  * always adds an integration, which forwards the events to those of the user.
@@ -41,9 +42,9 @@ export interface RunTelemetry {
 const BYPASSED = 'give "telemetry" to durable, not to the SDK: its "integrations" and ' +
   '"isEnabled: false" make replays repeat events or miss timeouts';
 
-/** Has a value while the SDK calls a model. */
+/** The current model call. It is set only while the SDK calls a model. */
 const modelCall = new AsyncScope<ModelCall>();
-/** Has a value while the SDK executes a tool. */
+/** The current tool call. It is set only while the SDK executes a tool. */
 const toolCall = new AsyncScope<{ report: Report; event: { readonly toolCallId: string } }>();
 
 /** Returns the model call that the SDK is making. Warns if an option of the SDK hides that call. */

@@ -1,5 +1,7 @@
 /**
- * Wraps the integrations of `registerTelemetry`, but only for the code of a workflow.
+ * Wraps the telemetry integrations that an app has registered with the AI SDK's
+ * `registerTelemetry`, so that the replay of a workflow does not report its calls to them again.
+ * Only workflow code sees the wrapper.
  *
  * A setting of `durable` cannot do that: the user's `telemetry` would replace it, or be replaced by
  * it. So the SDK's global list gets a getter. All other code, including that of steps, still reads

@@ -1,5 +1,6 @@
 /**
- * Keeps a replay from reporting its calls to the SDK's telemetry again.
+ * Keeps the replay of a workflow from reporting its model and tool calls to the AI SDK's telemetry
+ * a second time.
  *
  * The SDK sends a start event before anyone knows whether the call's step is stored. So each start
  * event is held until a step really runs in its span, or the span ends with a result that is new.

@@ -1,5 +1,5 @@
 /**
- * Makes the SDK's `timeout` work in a run.
+ * Makes the AI SDK's option `timeout` work when `durable` runs the model's calls as workflow steps.
  *
  * The SDK gets an answer only when it is complete, so the step has to watch the pauses in its
  * stream. And no timer of the SDK fires in a replay, so the journal has to say where one has ended

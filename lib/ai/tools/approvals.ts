@@ -1,5 +1,5 @@
 /**
- * Lets a tool call wait in its run for the user's decision.
+ * Lets an AI agent's tool call wait in its workflow run until the user approves or denies it.
  *
  * A call of a tool that has an approval rule passes up to three entries of the journal before
  * it runs:
@@ -34,7 +34,7 @@ import { isSameData, plainData, plainInput, restoreInput } from "../plain_data.t
 import { type EmitChunk, type Steps, withSignal } from "../steps.ts";
 import type { StoredCall } from "./verdicts.ts";
 
-/** Follows the name of a tool in the name of the step that evaluates its rule. */
+/** The step that evaluates a tool's approval rule has the tool's name with this suffix. */
 export const RULE_STEP_SUFFIX = ":approval";
 
 /** The `runtimeContext` of the SDK's call, as `toolApproval` gets it. */
@@ -64,7 +64,7 @@ export interface ToolCall {
 export interface Decided {
   readonly input: unknown;
   readonly decision?: Decision;
-  /** The `toolCallId` under which the relay has emitted the call. */
+  /** For a sub-agent's call, the `toolCallId` under which the outer agent has emitted it. */
   readonly relayedId?: string | undefined;
 }
 

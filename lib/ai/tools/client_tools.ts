@@ -1,4 +1,10 @@
-/** The tools without `execute`, which the client of a chat runs while the run waits. */
+/**
+ * The tools of a chat that have no `execute`, and that its client runs, usually in a browser. On
+ * the server, each gets an `execute` that makes the workflow run wait for the client's result as an
+ * event.
+ *
+ * @module
+ */
 
 import { asSchema, type Tool, type ToolExecutionOptions } from "ai";
 import { PulsingBusinessError } from "../../base/errors.ts";
@@ -9,7 +15,7 @@ type Tools = Readonly<Record<string, Tool>>;
 
 /** The client of a chat's answer, such as `useChat` in a browser. */
 export interface ChatClient {
-  /** The tools of each call of `durable` that emits. It is absent before the first such call. */
+  /** The tools of all calls of `durable` that emit chunks. Absent before the first such call. */
   declaredTools?: Tools;
 }
 

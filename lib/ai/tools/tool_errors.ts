@@ -1,4 +1,9 @@
-/** How the error of a tool is stored, and which text of it the model and the client get. */
+/**
+ * How a workflow step stores the error of an AI agent's tool, and which text of that error the
+ * model and the client get.
+ *
+ * @module
+ */
 
 import { isPulsingError } from "../../base/errors.ts";
 import { propertiesOf } from "../../base/properties.ts";

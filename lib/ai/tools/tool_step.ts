@@ -1,4 +1,10 @@
-/** A tool whose calls are steps, or workflow code. */
+/**
+ * Wraps a tool of the AI SDK, for `durable`, so that each of its calls is a step of a workflow run.
+ * A tool that is listed in `inWorkflow` runs as workflow code instead. A call first waits for its
+ * approval, if it needs one, and its result or error is emitted to the run's output.
+ *
+ * @module
+ */
 
 import type { ProviderMetadata, Tool, ToolExecutionOptions, UIMessageChunk } from "ai";
 import { PulsingRuntimeError } from "../../base/errors.ts";
@@ -51,7 +57,9 @@ type Execute = (options: DurableToolOptions) => unknown;
 
 /** How the result of one call appears in the run's output. */
 interface CallView {
-  /** The steps that emit the result: the tool's own, or those of the relay. */
+  /**
+   * The steps that emit the result: the tool's own, or the outer agent's for a sub-agent's call.
+   */
   readonly steps: Steps;
   /** The fields of each chunk with a result. */
   readonly fields: { toolCallId: string; providerMetadata?: ProviderMetadata; output?: null };
@@ -146,7 +154,8 @@ async function emitError(
   const { steps, before, fields: { output: _, ...fields } } = view;
   const errorText = errorTextForClient(error, { exposeErrors });
   const chunk = { type: "tool-output-error", ...fields, errorText } as const;
-  // `retry()` forgets a timeout. It also forgets drafts, so the step with that error is one.
+  // `retry()` of the run discards a timeout, and also the steps that are marked as drafts. So the
+  // step that emits a timeout's error is marked as one, and is discarded with it.
   const options = controlOf(steps.run).isAbortReason(error) ? { [SAVES]: "draft" as const } : {};
   await steps.emitInStep(`${name}:error`, [...before, chunk], options);
   exposedErrors.set(name, toolCallId, { exposeErrors });

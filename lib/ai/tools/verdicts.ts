@@ -1,5 +1,6 @@
 /**
- * Keeps a deploy from changing what happens to the calls of tools that a model has already made.
+ * Keeps a deploy from changing what happens to the tool calls that a model has already made in a
+ * workflow run of an AI agent.
  *
  * Steps are matched by their name and count. If a new schema or a new approval rule made a replay
  * skip or add one, later calls would get the results of others. So the step of the model stores a
