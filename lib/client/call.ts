@@ -1,4 +1,9 @@
-/** One call of a client, from the wait for a connection to the end of its stream. */
+/**
+ * One call that the client library makes through a gateway, from the wait for a connection to the
+ * reply or the end of its stream.
+ *
+ * @module
+ */
 
 import { AbortableSource, ReplyStream } from "../actors/actor/reply_stream.ts";
 import { PulsingRuntimeError, PulsingTimeoutError } from "../base/errors.ts";

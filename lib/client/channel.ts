@@ -1,4 +1,9 @@
-/** The two ways to carry bytes to a gateway and back. */
+/**
+ * The two transports with which the client library exchanges bytes with a gateway: a WebSocket, or
+ * plain `fetch` with one long response and a `POST` for each batch that it sends.
+ *
+ * @module
+ */
 
 import { propertiesOf } from "../base/properties.ts";
 import {

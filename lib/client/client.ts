@@ -1,4 +1,9 @@
-/** A client of a cluster, for programs that are not nodes. */
+/**
+ * `connect` and its `Client`: how a program that is not a node, such as a web page, reaches a
+ * cluster through a gateway.
+ *
+ * @module
+ */
 
 import type { ReplyStream } from "../actors/actor/reply_stream.ts";
 import { PulsingRuntimeError } from "../base/errors.ts";

@@ -1,4 +1,9 @@
-/** Sends the calls of a client in order, and replaces its connection when that is lost. */
+/**
+ * Sends the calls of one client (the result of `connect`) to its gateway in order, and replaces the
+ * connection when that is lost.
+ *
+ * @module
+ */
 
 import type { Clock, Timer } from "../base/platform/clock.ts";
 import { warnOnConsole } from "../base/platform/console_warning.ts";

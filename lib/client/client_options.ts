@@ -1,4 +1,4 @@
-/** The options of a client and of its calls. */
+/** The options of `connect`, which makes a client of a gateway, and of that client's calls. */
 
 import {
   abortSignal,

@@ -1,4 +1,9 @@
-/** The proxy through which a client calls an actor. */
+/**
+ * The typed proxy through which the client library calls an actor or an entity. Each call of a
+ * method becomes a call through the gateway.
+ *
+ * @module
+ */
 
 import type { MethodName, ProxyMethod } from "../actors/actor/classes/proxy.ts";
 import { type ReplyStream, streamMethods } from "../actors/actor/reply_stream.ts";

@@ -1,4 +1,9 @@
-/** The handle through which a client reaches a run of a workflow. */
+/**
+ * The handle through which the client library starts, reads and controls a workflow run over a
+ * gateway, and the listing of a workflow's runs.
+ *
+ * @module
+ */
 
 import type { ReplyStream } from "../actors/actor/reply_stream.ts";
 import { propertiesOf } from "../base/properties.ts";
@@ -73,7 +78,8 @@ export function clientRun(host: CallHost, name: string, options: ClientCallOptio
     start: asking("start"),
     send: asking("send"),
     status: asking("status"),
-    // Operations of their own, so that no gateway ignores `force` or `from`.
+    // `force` and `from` use separate operations, so a gateway that does not know them fails the
+    // call instead of ignoring the option.
     cancel: (given) => asking(given?.force === true ? "forceCancel" : "cancel")(),
     retry: (given) =>
       given?.from === undefined

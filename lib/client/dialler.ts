@@ -1,4 +1,9 @@
-/** Finds a gateway that answers. */
+/**
+ * Opens the connections of the client library: it tries the addresses given to `connect` until a
+ * gateway answers.
+ *
+ * @module
+ */
 
 import { asError, isPulsingError } from "../base/errors.ts";
 import { Backoff } from "../base/platform/backoff.ts";

@@ -1,4 +1,9 @@
-/** The errors of a client. They have the classes and kinds that a node would throw. */
+/**
+ * Makes the errors that the client library throws, from a gateway's report of a failure or from a
+ * problem of its own. They have the classes and kinds that a node would throw.
+ *
+ * @module
+ */
 
 import {
   type ErrorKind,

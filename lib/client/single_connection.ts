@@ -1,4 +1,8 @@
-/** One connection of a client to one gateway: its handshake, its heartbeat and its frames. */
+/**
+ * One connection of the client library to one gateway: its handshake, its heartbeat and its frames.
+ *
+ * @module
+ */
 
 import { type Clock, endsWithin, type Timer } from "../base/platform/clock.ts";
 import type { Channel, OpenChannel } from "./channel.ts";

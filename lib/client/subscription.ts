@@ -1,4 +1,9 @@
-/** A stream that outlasts connections and gateways: a state, a topic or a run's output. */
+/**
+ * A stream of the client library that subscribes again when its connection or its gateway is lost.
+ * It is used for the changes of a state, for a topic, and for the output of a workflow run.
+ *
+ * @module
+ */
 
 import { ReplyStream } from "../actors/actor/reply_stream.ts";
 import { isPulsingError } from "../base/errors.ts";

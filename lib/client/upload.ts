@@ -1,4 +1,9 @@
-/** A stream in the arguments of a call. Nothing is read from it until the actor asks for items. */
+/**
+ * An upload of the client library: a stream in the arguments of a call, which is sent through the
+ * gateway to the actor. Nothing is read from it until the actor asks for items.
+ *
+ * @module
+ */
 
 import { iteratorOf, IteratorSource, type StreamSource } from "../actors/actor/reply_stream.ts";
 import { tooLarge } from "./error_conversion.ts";

@@ -1,4 +1,9 @@
-/** The ids that a page gives to the answers that it asks for. */
+/**
+ * Makes the id of a chat's answer in the browser. `openChat` and `chatTransport` choose that id
+ * before they ask, so that a repeated request cannot start a second answer.
+ *
+ * @module
+ */
 
 import type { Random } from "../../base/platform/random.ts";
 

@@ -1,9 +1,10 @@
 /**
- * Streams the answer of a run, up to its end or until the run waits for an approval.
+ * Streams the output of a workflow run to the AI SDK's `useChat` as one answer, up to the run's end
+ * or until it waits for the user to approve a tool call.
  *
- * `useChat` sends the user's decision only after the stream has ended. A request in the output does
- * not prove that the run waits: the decision may have been sent before, or the request's step may
- * run again. So the stream also reads the run's progress.
+ * `useChat` sends the user's decision only after the stream has ended. A request for an approval in
+ * the output does not prove that the run waits: the decision may have been sent before, or the
+ * request's step may run again. So the stream also reads the run's progress.
  *
  * {@link answerChunks} is the stream of `chatTransport`, in the browser. The routes of `chat` have
  * their own in `lib/ai/chat/client_stream.ts`, and share the other functions of this file.
@@ -36,7 +37,7 @@ export interface AnswerSource {
 
 /** A decision that the client has sent to the run. */
 export interface SentDecision extends Approval {
-  /** Whether a queued or paused run already held a decision. This one is then not shown. */
+  /** Whether a queued or paused run had another decision already. This one is then not shown. */
   readonly isLate: boolean;
 }
 
@@ -53,7 +54,10 @@ export function holdsDecision(status: RunProgress, approvalId: string): boolean 
   return status.steps.some(({ name, state }) => name === event && state === "done");
 }
 
-/** Withdraws the requests whose decisions the run holds, so that the client does not ask again. */
+/**
+ * Hides the requests for approvals that the run has a decision for but cannot emit yet, so that the
+ * client does not ask the user again.
+ */
 export function withdrawAnswered(progress: RunProgress, shown: ShownChunks): Chunk[] {
   const answered = shown.openApprovals.filter((id) => holdsDecision(progress, id));
   return answered.length > 0 ? shown.withdraw(answered) : [];

@@ -1,9 +1,11 @@
 /**
- * Keeps the SDK's chat object in step with the server.
+ * The browser side of `openChat`: keeps the AI SDK's chat object on one web page in step with the
+ * chat on the server.
  *
- * Each event of the feed, and the end of each stream, makes the page catch up: it loads the changed
- * messages and the state of the answer, shows them, and reads that answer if it is open. It never
- * does so during a stream, since the SDK then writes the messages.
+ * The page listens to the server's feed, a stream of events that say that the chat has changed.
+ * Each such event, and the end of each answer's stream, makes the page catch up: it loads the
+ * changed messages and the state of the answer, shows them, and reads that answer if it is open. It
+ * never does so during a stream, since the SDK then writes the messages.
  *
  * @module
  */
@@ -25,10 +27,10 @@ import type { PageAnswer } from "./page_answer.ts";
 import type { AnswerState, ChatChange, ChatView, MessagePage } from "./page_protocol.ts";
 import { PageTransport } from "./page_transport.ts";
 
-/** The pause after a refusal or a failed stream. Its cause may pass, as when the user signs in again. */
+/** The pause after a refusal or a failed stream. The cause may be temporary, such as a sign-out. */
 const AFTER_REFUSAL_MS = 10_000;
 
-/** The world of a page. */
+/** What a page needs of its environment. */
 export interface PageWorld {
   readonly clock: Timers;
   readonly random: Random;
@@ -51,7 +53,7 @@ export class ChatPage<Chat extends SdkChat> {
   readonly #server: ChatServer;
   readonly #known: KnownMessages;
   readonly #transport: PageTransport;
-  /** The methods of the SDK that {@link chat} replaces. */
+  /** The SDK's original methods, which {@link chat} overrides. */
   readonly #sdk: Omit<SdkChat, "messages" | "status" | "error">;
   #state: ChatPageState = {
     isLoaded: false,
@@ -63,7 +65,10 @@ export class ChatPage<Chat extends SdkChat> {
   /** Aborts when the page is disconnected. Absent before the first `connect`. */
   #connection: AbortController | undefined;
   #feed: AbortController | undefined;
-  /** Whether an answer has been open ever since `connect`. The tab that asked may then be gone. */
+  /**
+   * Whether an answer has been open ever since `connect`. The tab that asked may then be gone, as
+   * after a reload, so this page runs the answer's tools.
+   */
   #hasLoadedInAnswer = false;
   #isBehind = false;
   #isCatchingUp = false;
@@ -158,7 +163,7 @@ export class ChatPage<Chat extends SdkChat> {
     return () => connection.abort();
   }
 
-  /** Holds a feed exactly while the page is connected and visible. */
+  /** Keeps the feed open exactly while the page is connected and visible. */
   #onVisibility(): void {
     this.#feed?.abort();
     this.#transport.endUnwanted();
@@ -180,7 +185,10 @@ export class ChatPage<Chat extends SdkChat> {
     }
   }
 
-  /** The SDK calls its hooks before it has left a stream, or has begun the next. */
+  /**
+   * Catches up after a timer, since the SDK calls its hooks before it has finished one stream or
+   * begun the next.
+   */
   #catchUpSoon(): void {
     this.#world.clock.setTimer(() => this.#catchUp(), 0);
   }
@@ -226,7 +234,7 @@ export class ChatPage<Chat extends SdkChat> {
     return open;
   }
 
-  /** Reads the open answer unless the page shows all of it, or else shows the chat's error. */
+  /** Streams the open answer if the page lacks some of it. Otherwise sets or clears the error. */
   #follow(open: PageAnswer | undefined, state: AnswerState | undefined): void {
     const isShown = state?.waitMark !== undefined && state.waitMark === open?.waitMark;
     const { refusal } = this.#transport;
@@ -241,14 +249,17 @@ export class ChatPage<Chat extends SdkChat> {
     if (oldestId === undefined || !hasEarlier) return;
     const path = `${this.#path}/messages?before=${encodeURIComponent(oldestId)}`;
     const page = await this.#server.call<MessagePage<ChatMessage>>({ path });
-    if (this.#known.oldestId !== oldestId) return; // another call was first, or they were replaced
+    if (this.#known.oldestId !== oldestId) return; // loaded or replaced meanwhile
     if (this.#known.version !== version) return await this.#loadEarlier();
     this.#known.prepend(page);
     this.chat.messages = [...page.messages, ...this.chat.messages];
     this.#tell({ hasEarlier: page.hasEarlier });
   }
 
-  /** Stops the page at once, and then the answers that it knows. A later one is not affected. */
+  /**
+   * Ends the page's streams at once, and then stops on the server the answers that the page knows.
+   * An answer that is asked for later is not affected.
+   */
   async #stop(): Promise<void> {
     const query = this.#transport.answers.map(({ id }) => `answer=${encodeURIComponent(id)}`);
     const request = { path: `${this.#path}/stream?${query.join("&")}`, method: "DELETE" };
@@ -269,7 +280,7 @@ export class ChatPage<Chat extends SdkChat> {
     this.#catchUpSoon();
   }
 
-  /** Repeats work that is refused, and shows the error meanwhile. */
+  /** Repeats work for as long as the server refuses it, and shows the error meanwhile. */
   async #despiteRefusals(work: () => Promise<void>, signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       try {
@@ -288,7 +299,10 @@ export class ChatPage<Chat extends SdkChat> {
     return sleep(this.#world.clock, AFTER_REFUSAL_MS, signal).catch(() => {});
   }
 
-  /** The SDK sets its `error` only for a request of its own, so this makes one that fails. */
+  /**
+   * Shows an error. The SDK sets its `error` only when a request of its own fails, so this resumes
+   * a stream that fails with that error.
+   */
   #showError(cause: unknown): void {
     const error = cause instanceof Error
       ? cause
@@ -319,7 +333,10 @@ export class ChatPage<Chat extends SdkChat> {
     return this.#transport.answers.findLast((answer) => answer.has(id));
   }
 
-  /** A page that was never connected reads its own answers too. */
+  /**
+   * Whether the page should stream an answer: never after a disconnect, and in a hidden tab only
+   * its own. That also applies before the first `connect`.
+   */
   #wants({ isOwn }: PageAnswer): boolean {
     return !this.#connection?.signal.aborted && (isOwn || !this.#world.tab?.hidden);
   }

@@ -1,4 +1,9 @@
-/** The requests of a page to the routes of its chat. They notice a lost or silent connection. */
+/**
+ * The HTTP client with which a browser page of `openChat` calls the routes of its chat. It notices
+ * a connection that is lost or silent, and repeats requests with backoff.
+ *
+ * @module
+ */
 
 import { backoffMs } from "../../base/platform/backoff.ts";
 import { sleep, type Timers } from "../../base/platform/clock.ts";
@@ -26,13 +31,13 @@ export interface ServerRequest {
 interface Surroundings {
   readonly clock: Timers;
   readonly random: Random;
-  /** Is told whether the server has answered an attempt. */
+  /** Is called with whether the server has answered an attempt. */
   onAttempt(isReached: boolean): void;
 }
 
 type Options = Pick<OpenChatOptions, "api" | "headers" | "body" | "fetch">;
 
-/** A refused request throws an error with its `status`. */
+/** Sends a page's requests. If the server refuses one, it throws an error with the `status`. */
 export class ChatServer {
   readonly #options: Options;
   readonly #around: Surroundings;
@@ -152,7 +157,7 @@ function resolved<T>(given: T | (() => T | PromiseLike<T>)): T | PromiseLike<T> 
   return given instanceof Function ? given() : given;
 }
 
-/** Whether a status comes from a proxy without a server, or from a server that cannot work now. */
+/** Whether a status is temporary: a proxy cannot reach the server, or that cannot work now. */
 function isPassing(status: number): boolean {
   return status === 408 || status > 501;
 }
@@ -161,7 +166,10 @@ function isOfType({ ok, status, headers }: Response, type: string): boolean {
   return status === 204 || (ok && `${headers.get("content-type")}`.startsWith(type));
 }
 
-/** A page of HTML comes from a proxy, a sign-in or a wrong `api`, and makes no message. */
+/**
+ * Makes the error of a refused request, with the response's text as its message. HTML is not used
+ * as a message, since it comes from a proxy, a sign-in page or a wrong `api`.
+ */
 function refusalOf({ ok, status }: Response, url: string, text: string | undefined): Error {
   const isMessage = !ok && text && !text.trimStart().startsWith("<");
   const message = isMessage

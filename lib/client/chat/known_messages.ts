@@ -1,4 +1,11 @@
-/** A page's copy of the newest stored messages, and of what it has posted since it loaded them. */
+/**
+ * What a browser page of `openChat` knows of its chat: a copy of the newest messages that the
+ * server has stored, and the ids that the page has posted since it loaded them. The page shows this
+ * copy. It also sends the ids with each question, so the server can refuse an edit that would
+ * remove unseen messages.
+ *
+ * @module
+ */
 
 import type { ChatMessage } from "./chat_transport.ts";
 import type { MessagePage } from "./page_protocol.ts";
@@ -10,7 +17,7 @@ export class KnownMessages {
   /** A new question that the server has refused or not confirmed. The page keeps showing it. */
   unsent: ChatMessage | undefined;
   #stored: readonly ChatMessage[];
-  /** The ids of the answers that the page has asked for since, and of their confirmed questions. */
+  /** The ids of the answers asked for since the last load, and of their confirmed questions. */
   #postedIds: string[] = [];
 
   constructor(messages: readonly ChatMessage[]) {
@@ -21,7 +28,10 @@ export class KnownMessages {
     return this.#stored[0]?.id;
   }
 
-  /** Returns the ids that the page has seen from a question on, and notes that it is asked. */
+  /**
+   * Records that a question is being posted, and returns the `seen` of its request: the ids that
+   * the page knows from that question on.
+   */
   ask(question: ChatMessage, answerId: string): string[] {
     const ids = [...this.#stored.map(({ id }) => id), ...this.#postedIds];
     const index = ids.indexOf(question.id);
@@ -38,7 +48,10 @@ export class KnownMessages {
     if (index >= 0) this.#postedIds = this.#postedIds.toSpliced(index, 0, questionId);
   }
 
-  /** Takes the changes since {@link version}. Returns false if they lie before the copy's start. */
+  /**
+   * Applies the changes since {@link version}. Returns false if they begin before the copy does, so
+   * that the messages have to be loaded anew.
+   */
   update({ version, messages, keptId, hasEarlier }: MessagePage<ChatMessage>): boolean {
     const keptCount = this.#stored.findIndex(({ id }) => id === keptId) + 1;
     if (keptId !== undefined && keptCount === 0) {
@@ -58,7 +71,10 @@ export class KnownMessages {
     this.hasEarlier = hasEarlier;
   }
 
-  /** Returns the messages to show. An open answer has no stored parts, so it keeps the shown ones. */
+  /**
+   * Returns the messages to show. The server has stored no parts of an open answer yet, so that
+   * answer keeps the parts that the page has streamed.
+   */
   toShow(shown: readonly ChatMessage[], openId: string | undefined): ChatMessage[] {
     const open = shown.findLast(({ id }) => id === openId);
     const messages = this.#stored.map((message) => message.id === open?.id ? open : message);

@@ -1,4 +1,9 @@
-/** What `openChat` does for the older versions of the AI SDK that some frameworks bring. */
+/**
+ * A workaround with which `openChat` supports an older version of the AI SDK, which the SDK's
+ * package for Svelte depends on.
+ *
+ * @module
+ */
 
 import { propertiesOf } from "../../base/properties.ts";
 import type { ChatMessage } from "./chat_transport.ts";

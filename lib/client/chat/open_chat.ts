@@ -1,4 +1,9 @@
-/** `openChat`: connects the AI SDK's chat object of any framework to the routes of `chat`. */
+/**
+ * `openChat`: connects the AI SDK's chat object in a browser, of any UI framework, to the HTTP
+ * routes of a `chat` on the server.
+ *
+ * @module
+ */
 
 import { systemTimers } from "../../base/platform/clock.ts";
 import { systemRandom } from "../../base/platform/random.ts";
@@ -8,10 +13,10 @@ import type { ChatConnection, OpenChatInit, OpenChatOptions, SdkChat } from "./o
 /**
  * Makes the AI SDK's chat object for a chat that `chat` of `@pulsing/core/ai` serves.
  *
- * It is used as ever, and stays right. A stream that breaks or is silent for 12 s is continued, and a
- * request that may have been lost is repeated and counts once. `stop()` stops the answer on the
- * server. An edit or a regeneration that would remove messages which the page has not seen fails
- * with the status 409. `docs/chat.md` has pages for React, Vue and Svelte.
+ * Use the object as usual: it stays in step with the server. A stream that breaks or is silent for
+ * 12 s is continued, and a request that may have been lost is repeated and counts once. `stop()`
+ * stops the answer on the server. An edit or a regeneration that would remove messages which the
+ * page has not seen fails with the status 409. `docs/chat.md` has pages for React, Vue and Svelte.
  *
  * Nothing is loaded before `connect()` is called, so this can run while a server renders the page.
  *

@@ -1,4 +1,10 @@
-/** One answer as a page knows it: reads it over as many connections as it takes, and replies to it. */
+/**
+ * One answer of a chat, as a browser page of `openChat` sees it. It streams the answer's chunks,
+ * and reconnects where it left off when the connection breaks. It also delivers the user's replies
+ * to the answer: decisions about approvals, and the outputs of the page's tools.
+ *
+ * @module
+ */
 
 import type { ChatServer } from "./chat_server.ts";
 import type { Chunk } from "./shown_chunks.ts";
@@ -20,16 +26,21 @@ export class PageAnswer {
   /** Whether this page has asked for the answer, or has replied to it. */
   isOwn = false;
   mayRunTools = false;
-  /** The mark of the wait up to which the page shows the answer. */
+  /**
+   * The `waitMark` at which the last stream ended. While the server reports the same one, the
+   * answer still waits for the user, and the page has all of it.
+   */
   waitMark: unknown;
-  /** The fields that ask for the answer. They are posted until the server has confirmed them. */
+  /**
+   * The request's fields with the question. They are posted until the server has confirmed them.
+   */
   question: object | undefined;
   /** The decisions and outputs that the server has not confirmed, as parts of a message. */
   readonly #replies = new Set<object>();
   /** The round in which each call of a tool or approval was last seen, by its id. */
   readonly #rounds = new Map<unknown, number>();
   readonly #announced = new Set<string>();
-  /** The index of the last transient chunk that the page has got. */
+  /** The index, in the run's output, of the last transient chunk that the page has received. */
   #transientIndex = -1;
   #attempt: AbortController | undefined;
 
@@ -46,12 +57,15 @@ export class PageAnswer {
     return this.question === undefined && !this.hasReplies;
   }
 
-  /** Whether the answer has a call of a tool or an approval with an id. */
+  /** Whether the answer has a tool call or an approval with this id. */
   has(id: unknown): boolean {
     return this.#rounds.has(id);
   }
 
-  /** Whether `onToolCall` gets a call now. A continued stream announces open calls again. */
+  /**
+   * Whether to give a tool call to `onToolCall`: only once, although a continued stream sends
+   * unfinished calls again, and only if this page may run the answer's tools.
+   */
   announce(toolCallId: string): boolean {
     const name = `${this.#rounds.get(toolCallId)} ${toolCallId}`;
     if (!this.mayRunTools || this.#announced.has(name)) return false;
@@ -75,7 +89,8 @@ export class PageAnswer {
   async *read(server: ChatServer, reading: Reading): AsyncGenerator<Chunk> {
     const { fields, headers, signal } = reading;
     let { roundCount } = reading;
-    // At `start`, the SDK empties a resumed message. So that chunk waits for the stored ones.
+    // The SDK empties a resumed message at `start`. So `start` is delayed until the next chunk is
+    // there to fill the message again.
     let start: Chunk | undefined;
     const pause = server.pauses(signal);
     this.waitMark = undefined;
@@ -115,14 +130,17 @@ export class PageAnswer {
     }
   }
 
-  /** The server answers this with `reset-step`, and the chunks from the last round on. */
+  /**
+   * Makes the request that continues the answer and carries the replies. The server responds with
+   * `reset-step`, and then the chunks from the page's last round on.
+   */
   #continuation(roundCount: number, replies: readonly object[]): object {
     const starts = Array.from({ length: roundCount }, () => ({ type: "step-start" }));
     const message = { id: this.id, role: "assistant", parts: [...starts, ...replies] };
     return { messages: [message], pulsingRequest: {} };
   }
 
-  /** Notes what a chunk tells, and returns it unless the page has it already. */
+  /** Records the chunk's round and `waitMark`. Drops a transient chunk that was already shown. */
   #take(chunk: Chunk, roundCount: number): Chunk[] {
     this.#rounds.set(chunk.approvalId ?? chunk["toolCallId"], roundCount);
     if (chunk.type === "finish") this.waitMark = chunk["waitMark"];

@@ -1,8 +1,9 @@
 /**
- * What `openChat` and the routes of `chat` send each other, beyond the AI SDK's messages and chunks.
+ * What a browser page of `openChat` and the server's routes of `chat` send each other, beyond the
+ * AI SDK's messages and chunks.
  *
- * The feed only tells a page that something has changed. The page then loads a {@link ChatView},
- * which is never older than anything that the page has done before.
+ * The feed, `GET /:id/changes`, only notifies a page that something has changed. The page then
+ * loads a {@link ChatView}, which is never older than anything that the page has done before.
  *
  * An answer's stream has two more fields. A transient chunk has its `index` in the run's output. The
  * `finish` of a stream that ends because its run waits for the user has that wait's `waitMark`.
@@ -14,7 +15,10 @@
 export interface PageRequest {
   /** The id that the answer gets. A request with the same one is a repetition. */
   readonly answerId: string;
-  /** The stored messages that the page knows from the question on. Only those may be removed. */
+  /**
+   * The ids of the messages that the page knows from the question on. An edit or a regeneration may
+   * remove only those.
+   */
   readonly seen: readonly string[];
 }
 
@@ -28,7 +32,7 @@ export interface ChatChange {
     /** The state of its run. */
     readonly state: string;
     readonly isPaused: boolean;
-    /** The length of the run's journal, unless it is running. It tells two waits apart. */
+    /** The length of the run's journal, unless it is running. It differs between any two waits. */
     readonly recordCount?: number | undefined;
   } | undefined;
 }
@@ -37,7 +41,10 @@ export interface ChatChange {
 export interface MessagePage<Message> {
   readonly version: number;
   readonly messages: readonly Message[];
-  /** The message before these, if neither it nor an earlier one has changed since the version. */
+  /**
+   * The id of the message before these, if neither it nor an earlier one has changed since the
+   * page's version. The page keeps its copy up to that message.
+   */
   readonly keptId?: string | undefined;
   /** Whether any message comes before these. */
   readonly hasEarlier: boolean;
@@ -53,7 +60,7 @@ export interface AnswerState {
   readonly id: string;
   readonly isOpen: boolean;
   readonly isPaused?: boolean;
-  /** Names what the run waits for. A stream that has ended with the same mark has shown it all. */
+  /** Identifies the run's current wait. A stream that ended with this mark has sent all so far. */
   readonly waitMark?: string | undefined;
   /** The text of its error. */
   readonly failure?: string | undefined;

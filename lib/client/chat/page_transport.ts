@@ -1,4 +1,10 @@
-/** The transport of a page: turns the SDK's requests into streams of answers, and ends them. */
+/**
+ * The `ChatTransport` that `openChat` gives to the AI SDK's chat object in a browser. It turns the
+ * SDK's requests to send or to resume into streams of answers, delivers them to the server in
+ * order, and ends the streams that the page no longer needs.
+ *
+ * @module
+ */
 
 import type { Random } from "../../base/platform/random.ts";
 import { newAnswerId } from "./answer_id.ts";
@@ -34,9 +40,9 @@ export class PageTransport implements ChatTransport {
   /** The answers that may be open, oldest first. The page empties this once none is. */
   answers: PageAnswer[] = [];
   readonly #page: Page;
-  /** The open streams: what ends each, and its answer. */
+  /** The open streams: the controller that ends each one, and its answer. */
   readonly #streams = new Map<AbortController, PageAnswer>();
-  /** Resolves when the last stream has reached the server, or has ended. The next one waits for it. */
+  /** Resolves when the last stream's request is delivered or has ended. The next waits for it. */
   #delivery: Promise<void> | undefined;
 
   constructor(page: Page) {

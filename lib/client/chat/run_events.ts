@@ -1,9 +1,10 @@
 /**
- * The one reader of a run's output and progress, for `chat` on a node and `chatTransport` in a
- * browser.
+ * Reads the output of a workflow run together with its progress (its state, and what it waits for),
+ * as one sequence of events. `chat` on a node and `chatTransport` in a browser both stream answers
+ * with it.
  *
- * The run tells both in one stream. Hosts and gateways before version 0.5.0 lack that stream, so
- * beside them the reader makes the same events from `output` and polls of `status`.
+ * A run normally sends both in one stream. Hosts and gateways before version 0.5.0 lack that
+ * stream, so with them the reader makes the same events from `output` and polls of `status`.
  *
  * @module
  */
@@ -19,16 +20,22 @@ import type {
 import { Backoff } from "../../base/platform/backoff.ts";
 import { type Clock, sleep } from "../../base/platform/clock.ts";
 
-/** The pauses between polls: growing while the run may wait for its user, and else `quiet`. */
+/**
+ * The pauses between polls. They grow from `first` to `longest` while the run may be about to wait
+ * for its user, and are `quiet` otherwise.
+ */
 const POLL_MS = { first: 20, longest: 1_000, quiet: 5_000 };
 
-/** How an older host, an older gateway, and a gateway that hides `status` refuse the stream. */
+/**
+ * The errors with which the combined stream is refused: by a host before 0.5.0, by a gateway before
+ * 0.5.0, and by a gateway that hides `status`.
+ */
 const REFUSALS: readonly ErrorKind[] = ["method-not-found", "invalid-message", "forbidden"];
 
 /** How many of a run's newest steps are searched for its waits. */
 export const SEARCHED_STEPS = 256;
 
-/** The calls of one run. Each ends when `signal` aborts. */
+/** The calls with which one run is read. Each ends when `signal` aborts. */
 export interface RunSource {
   readonly clock: Clock;
   readonly signal: AbortSignal;
@@ -113,7 +120,7 @@ async function within<T>(
   return await Promise.race([promise ?? pause, pause]).finally(() => over.abort());
 }
 
-/** A poll may fail for a while. The output's stream reports a lasting loss of the run. */
+/** Ignores a poll's temporary failure. If the run stays unreachable, the output's stream fails. */
 function ignorePassing(error: unknown): undefined {
   if (!isWorthRepeating(error, "chat.poll")) throw error;
 }

@@ -1,5 +1,6 @@
 /**
- * Turns the output of a run into the chunks of one message of the AI SDK.
+ * Turns the output of a workflow run into the chunks of one chat message of the AI SDK. The answer
+ * streams of both `chat` and `chatTransport` use it.
  *
  * When a step of the workflow is retried, the client has to drop the chunks of its earlier attempt.
  * The SDK's `reset-step` drops only the parts after the last `start-step` of a message, its tail.

@@ -1,5 +1,6 @@
 /**
- * The two ends of a stream with flow control, for results and for uploads.
+ * The two ends of a stream with flow control between the client library and a gateway, for streamed
+ * results and for uploads.
  *
  * A browser buffers all that arrives on a WebSocket, so the socket cannot slow a producer down.
  * Instead, the sender takes an item from its source only while it has credit from the receiver.

@@ -48,7 +48,7 @@ export function encodeAnswer(value: unknown): Uint8Array {
   return write(value, answerEncoder);
 }
 
-/** Like {@link encodeAnswer}, for `exposeErrors`. Its errors are as another node gets them. */
+/** Like {@link encodeAnswer}, for `exposeErrors`: errors keep all that another node would get. */
 export function encodeExposedAnswer(value: unknown): Uint8Array {
   return write(value, new Encoder(CODEC_LIMITS, hooksOf(undefined, FULL_ERRORS)));
 }
