@@ -1,4 +1,9 @@
-/** The routes of a gateway. */
+/**
+ * `gateway` and its routes: the HTTP app through which browsers and other programs that are not
+ * nodes reach the actors and services of a cluster.
+ *
+ * @module
+ */
 
 import { pathOf } from "../../transports/port/request_target.ts";
 import { type Context, type Hono, HttpApp, type RouteHandler } from "../http/http_app.ts";

@@ -1,4 +1,4 @@
-/** The bounds of a gateway. */
+/** The limits with which the HTTP gateway protects a node from its clients, and their defaults. */
 
 import { BODY_LIMITS, type BodyLimits } from "../http/request_body.ts";
 

@@ -1,4 +1,4 @@
-/** The options of a gateway. */
+/** The options of `gateway`, the HTTP app that exposes a cluster to clients, with their checks. */
 
 import { APP_OPTIONS, type AppOptions, readLimits } from "../http/http_app.ts";
 import {

@@ -1,4 +1,9 @@
-/** Validates values with any library that implements Standard Schema, such as Zod or Valibot. */
+/**
+ * Validates what clients send to the gateway, with any library that implements Standard Schema,
+ * such as Zod or Valibot.
+ *
+ * @module
+ */
 
 import { badRequest } from "../http/http_error.ts";
 import { propertiesOf } from "../base/properties.ts";

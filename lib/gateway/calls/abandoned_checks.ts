@@ -1,8 +1,10 @@
 /**
- * Bounds the schemas and `allow` callbacks that still run for calls that were cancelled.
+ * Bounds how many of a gateway's checks (schemas and `allow` callbacks) still run for calls that
+ * their client has cancelled.
  *
- * A cancelled call frees its place at once, but these callbacks cannot be stopped. Without a bound,
- * a client that cancels each call could have any number of them query a database.
+ * A cancelled call frees its place in the client's quota at once, but these callbacks cannot be
+ * stopped. Without a bound, a client that cancels each call could have any number of them query a
+ * database.
  *
  * @module
  */

@@ -1,4 +1,9 @@
-/** What the calls of one gateway on one system share. */
+/**
+ * The state that all client calls through one gateway share on one actor system, such as the
+ * quotas, the resumable streams, and the work that a shutdown waits for.
+ *
+ * @module
+ */
 
 import { isPulsingError } from "../../base/errors.ts";
 import type { HttpApp, Identity } from "../../http/http_app.ts";

@@ -1,5 +1,6 @@
 /**
- * One call through a gateway, the same for a plain request and for a frame of a connection.
+ * One call of a client through the gateway. It is the same for a plain HTTP request and for a call
+ * on a connection of the client library.
  *
  * The steps are: quotas, arguments, schema, `allow`, the actor, and then the result or its stream.
  *

@@ -1,5 +1,6 @@
 /**
- * A stream that outlives the connection of its client.
+ * A streamed result in the gateway that outlives the connection of its client. It keeps the recent
+ * items, so that a client that reconnects can continue where it left off.
  *
  * ```text
  *  dropped │ sent, at most resumeBytes │ produced ahead, at most resumeBytes │ not produced yet

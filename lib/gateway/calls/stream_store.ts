@@ -1,4 +1,9 @@
-/** The resumable streams of a gateway, by their random ids. */
+/**
+ * Keeps the resumable streams of a gateway by their random ids, so that a client that has lost its
+ * connection can find its stream again.
+ *
+ * @module
+ */
 
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 import { randomId } from "../../base/platform/random.ts";

@@ -1,4 +1,9 @@
-/** Keeps the calls of a connection in order. */
+/**
+ * Keeps the calls on one client's connection to the gateway in order. Their checks run
+ * concurrently, so each call waits here until the earlier ones have been sent on or have failed.
+ *
+ * @module
+ */
 
 /** A waiting line. Unlike a chain of promises, it keeps nothing for those who have left it early. */
 export class CallOrder {

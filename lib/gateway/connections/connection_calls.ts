@@ -1,4 +1,4 @@
-/** The calls, streams and uploads on one connection of a client. */
+/** The gateway's side of the calls, streams and uploads on one connection of the client library. */
 
 import { joinTraceContext } from "../../actors/actor/calls/trace_chain.ts";
 import { ReplyStream, toWebStream } from "../../actors/actor/reply_stream.ts";

@@ -1,4 +1,9 @@
-/** The body of a response as the sending half of a socket. */
+/**
+ * Lets the gateway write to the body of one long HTTP response as if it were a socket. It serves a
+ * client that connects with `fetch` instead of a WebSocket.
+ *
+ * @module
+ */
 
 import type { AcceptedSocket } from "../../base/contracts/http_handler.ts";
 

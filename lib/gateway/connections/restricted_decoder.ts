@@ -1,5 +1,6 @@
 /**
- * Decodes what clients send. They may send fewer kinds of values than nodes, which are trusted.
+ * Decodes the values that the client library sends to a gateway. Clients may send fewer kinds of
+ * values than nodes, which are trusted.
  *
  * A regular expression, an error or a descriptor of a few hundred bytes can take minutes to build,
  * and iterators, matches and messages hide their content from `checkShape`.

@@ -1,4 +1,9 @@
-/** The JSON that plain HTTP clients get. */
+/**
+ * Writes results and errors as JSON for the gateway's plain HTTP clients, such as `curl`, which do
+ * not use the client library.
+ *
+ * @module
+ */
 
 import { checkPlain } from "../../client/protocol/values.ts";
 import { isCollectionIterator } from "../../base/platform/is_collection_iterator.ts";

@@ -1,4 +1,9 @@
-/** A call as one HTTP request with JSON. */
+/**
+ * Answers a call that reaches the gateway as one plain HTTP request with JSON, as from `curl` or
+ * `fetch`, without the client library.
+ *
+ * @module
+ */
 
 import { traceContextOf } from "../../actors/actor/calls/trace_chain.ts";
 import { type HonoRequest, wantsWebSocket } from "../../http/http_app.ts";

@@ -1,4 +1,9 @@
-/** Answers with a stream, as server-sent events or as JSON lines. */
+/**
+ * Sends the streamed result of a plain HTTP call of the gateway, as server-sent events or as JSON
+ * lines.
+ *
+ * @module
+ */
 
 import type { Context } from "../../http/http_app.ts";
 import { type HttpError, toHttpError } from "../../http/http_error.ts";

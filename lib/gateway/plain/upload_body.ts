@@ -1,4 +1,9 @@
-/** The body of a request as a stream for an actor. It is read only as fast as the actor reads. */
+/**
+ * Turns the body of a plain HTTP request to the gateway into a stream that the called actor gets as
+ * an argument. The body is read only as fast as the actor reads.
+ *
+ * @module
+ */
 
 import { toWebStream } from "../../actors/actor/reply_stream.ts";
 import { openBody } from "../../http/body_stream.ts";
