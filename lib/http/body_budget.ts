@@ -1,5 +1,6 @@
 /**
- * Bounds the memory of all request bodies that are being read.
+ * Bounds the memory of all request bodies that an HTTP app is reading at the same time. The OpenAI
+ * API uses it for its limit `maxPendingBodyBytes`.
  *
  * @module
  */

@@ -1,4 +1,9 @@
-/** The bytes of a request body: decompressed and bounded, even if a middleware has read it. */
+/**
+ * Reads the body of a request to one of this package's HTTP apps as a stream of bytes. The bytes
+ * are decompressed and bounded, even if a middleware has read the body before.
+ *
+ * @module
+ */
 
 import { pipeline, type Transform } from "node:stream";
 import { createGunzip, createInflate } from "node:zlib";

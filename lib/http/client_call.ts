@@ -1,4 +1,9 @@
-/** Calls actors on behalf of a client. */
+/**
+ * Calls actors on behalf of an HTTP client, for the gateway, the OpenAI API and the dashboard. The
+ * calls carry the client's user and trace, and can be cancelled together.
+ *
+ * @module
+ */
 
 import type { ActorRef } from "../actors/actor/actor_ref.ts";
 import { parseTraceparent, TraceChain } from "../actors/actor/calls/trace_chain.ts";

@@ -1,5 +1,6 @@
 /**
- * What all HTTP apps of this package share: routes, the system, the user, CORS and error answers.
+ * What the HTTP apps of this package, such as the gateway and the OpenAI API, have in common:
+ * routing, finding the actor system, identifying the user, CORS and error responses.
  *
  * @module
  */

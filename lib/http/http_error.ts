@@ -1,5 +1,5 @@
 /**
- * What a client is told about a failure.
+ * The error that this package's HTTP apps send to a client, and the status that each failure gets.
  *
  * Many clients repeat 408, 429 and 5xx on their own. So 408, 429 and 503 are only used when no actor
  * has handled the call, and 500 and 504 carry `x-should-retry: false`. The kind of an error cannot

@@ -1,4 +1,9 @@
-/** What a slow or streamed response needs of servers and proxies. */
+/**
+ * Keeps servers and proxies from buffering or ending a slow or streamed HTTP response. The gateway,
+ * the OpenAI API and the dashboard use it.
+ *
+ * @module
+ */
 
 import { propertiesOf } from "../base/properties.ts";
 

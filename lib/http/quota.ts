@@ -1,4 +1,9 @@
-/** A bound on what each client has open. */
+/**
+ * Limits how much each client of the gateway or the OpenAI API has open at once, such as calls or
+ * connections. Each open thing takes one place in a quota.
+ *
+ * @module
+ */
 
 import { type HttpError, overLimit } from "./http_error.ts";
 

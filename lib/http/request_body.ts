@@ -1,4 +1,9 @@
-/** Reads the body of a request within limits for its size and its time. */
+/**
+ * Reads the whole body of a request to one of this package's HTTP apps, as bytes or as JSON, within
+ * limits for its size and its time.
+ *
+ * @module
+ */
 
 import { HonoRequest } from "hono/request";
 import { asError } from "../base/errors.ts";

@@ -1,4 +1,9 @@
-/** Refuses values that are small on the wire and costly for any code that walks them. */
+/**
+ * Refuses a value from an HTTP client that is small on the wire but costly for any code that walks
+ * it, such as a deeply nested one. The gateway and the dashboard check what they get with it.
+ *
+ * @module
+ */
 
 import { badRequest } from "./http_error.ts";
 
