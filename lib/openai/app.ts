@@ -1,4 +1,9 @@
-/** The routes of the OpenAI API. */
+/**
+ * `openai` and its routes: the HTTP app that serves the OpenAI API. It is also called the router,
+ * since it passes each request on to one of the actors or model servers that have the model.
+ *
+ * @module
+ */
 
 import { BodyBudget } from "../http/body_budget.ts";
 import {

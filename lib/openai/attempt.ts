@@ -1,4 +1,10 @@
-/** One call to one instance of a model. */
+/**
+ * One attempt of the OpenAI router to get a request answered: one call to one instance (an actor)
+ * of the model. It occupies a slot at that instance until it ends, and records how well the
+ * instance did.
+ *
+ * @module
+ */
 
 import { ReplyStream } from "../actors/actor/reply_stream.ts";
 import type { ClientCall } from "../http/client_call.ts";

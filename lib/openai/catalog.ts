@@ -1,4 +1,9 @@
-/** The models of an app on one node, and who may use them. */
+/**
+ * The models that the OpenAI router on one node serves, configured or discovered, and which users
+ * may use them.
+ *
+ * @module
+ */
 
 import { decide, HttpError } from "../http/http_error.ts";
 import { Quota } from "../http/quota.ts";

@@ -1,5 +1,6 @@
 /**
- * Answers a request with the `chat` of a model, as a stream or as a whole.
+ * Answers a request to the OpenAI API by calling the method `chat` of a model's actor. The answer
+ * is streamed or sent as a whole, in the format of the route that was called.
  *
  * @module
  */

@@ -1,4 +1,8 @@
-/** The server-sent events of a streamed chat completion. */
+/**
+ * Formats the server-sent events of a streamed answer to the OpenAI API's `/v1/chat/completions`.
+ *
+ * @module
+ */
 
 import type { HttpError } from "../http/http_error.ts";
 import { errorBody } from "./api_error.ts";

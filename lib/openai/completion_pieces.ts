@@ -1,4 +1,9 @@
-/** Turns what a model yields into the pieces that OpenAI clients expect. */
+/**
+ * Turns what the method `chat` of a model's actor yields into the pieces of an answer that clients
+ * of the OpenAI API expect.
+ *
+ * @module
+ */
 
 import { deltaOf } from "./delta_checks.ts";
 import { EXTRAS, type Extras, JoinedExtras } from "./extras.ts";

@@ -1,4 +1,8 @@
-/** Turns a model's vectors into the answer of `/v1/embeddings`. */
+/**
+ * Turns the vectors that a model's actor returns into the OpenAI API's answer to `/v1/embeddings`.
+ *
+ * @module
+ */
 
 import { asRows } from "../base/platform/matrix_rows.ts";
 import { invalidAnswer, invalidField } from "./api_error.ts";

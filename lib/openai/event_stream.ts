@@ -1,5 +1,6 @@
 /**
- * The body of a response with server-sent events.
+ * The body of a streamed response of the OpenAI API. It writes server-sent events at the pace of
+ * the client.
  *
  * @module
  */

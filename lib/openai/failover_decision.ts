@@ -1,4 +1,9 @@
-/** Decides what follows when an instance fails. */
+/**
+ * Decides what the OpenAI router does when an instance of a model fails a request: whether another
+ * instance may get the request, and whether the instance itself is at fault.
+ *
+ * @module
+ */
 
 import { isPulsingError, PulsingBusinessError } from "../base/errors.ts";
 import { HttpError } from "../http/http_error.ts";

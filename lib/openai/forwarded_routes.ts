@@ -1,5 +1,6 @@
 /**
- * The routes that go to a model server as they are, and what an offer yields for them.
+ * The routes whose requests the OpenAI router forwards unchanged to a model server. It also has the
+ * types in which such a request and its answer travel between the router and the server's actor.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Passes a request to a model server, and its answer back, without translating either.
+ * The OpenAI router's handling of a forwarded route: it passes the request to a model server, and
+ * the answer back, without translating either.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * What an actor must do to be served as a model.
+ * What an actor must implement to be served as a model behind the OpenAI API.
  *
  * Fields have the names of the OpenAI API, so a model can pass them on to an inference engine.
  *

@@ -1,4 +1,4 @@
-/** The options of the OpenAI app, with their checks and defaults. */
+/** The options of `openai`, the HTTP app that serves the OpenAI API, with checks and defaults. */
 
 import { type ActorPath, pathOfName } from "../base/address.ts";
 import { APP_OPTIONS, type AppOptions, readLimits } from "../http/http_app.ts";

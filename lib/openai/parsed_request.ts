@@ -1,5 +1,6 @@
 /**
- * What each route asks of a model, and how it presents the answer.
+ * Turns a request to the OpenAI API (a chat completion, a response or embeddings) into one common
+ * form for the router: what to ask of the model, and how to present its answer.
  *
  * @module
  */

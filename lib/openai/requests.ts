@@ -1,4 +1,8 @@
-/** Checks the bodies of requests, so that a malformed one never reaches a model. */
+/**
+ * Checks the bodies of requests to the OpenAI API, so that a malformed one never reaches a model.
+ *
+ * @module
+ */
 
 import { invalidField } from "./api_error.ts";
 import type { ChatMessage, ChatRequest, EmbedOptions } from "./model.ts";

@@ -1,5 +1,6 @@
 /**
- * A model as a router sees it: its settings, and the names of its instances.
+ * A model as the OpenAI router sees it: how its requests are routed, and the actor names under
+ * which its instances run.
  *
  * @module
  */

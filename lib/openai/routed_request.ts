@@ -1,5 +1,6 @@
 /**
- * The life of one request in the router, from the choice of an instance to the end of the answer.
+ * The life of one request in the OpenAI router, from the choice of an instance of its model,
+ * through any failover to another one, to the end of the answer.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * A request for a model as its user sees it: how it ends, and what it has used.
+ * Tracks one request to the OpenAI API for its user's account: it counts the tokens used, and
+ * reports them once, however the request ends.
  *
  * @module
  */

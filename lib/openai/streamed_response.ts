@@ -1,5 +1,6 @@
 /**
- * Sends an answer as server-sent events, at the pace of the client.
+ * Makes the HTTP response for a streamed answer of the OpenAI API: server-sent events, at the pace
+ * of the client.
  *
  * @module
  */

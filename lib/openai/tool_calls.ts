@@ -1,5 +1,6 @@
 /**
- * Puts the tool calls of a model into the form that clients can parse.
+ * Puts the pieces of tool calls that a model streams into the form and the order that clients of
+ * the OpenAI API can parse.
  *
  * @module
  */

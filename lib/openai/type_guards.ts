@@ -1,4 +1,4 @@
-/** Checks for the values that clients and models send. */
+/** Type guards for the unchecked values that the OpenAI router gets from clients and models. */
 
 /** A JSON object. */
 export type Fields = Readonly<Record<string, unknown>>;

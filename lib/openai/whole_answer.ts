@@ -1,4 +1,9 @@
-/** Joins the pieces of an answer for a client that does not read a stream. */
+/**
+ * Joins the pieces of a model's answer into one chat completion of the OpenAI API, for a client
+ * that has not asked for a stream.
+ *
+ * @module
+ */
 
 import { invalidAnswer } from "./api_error.ts";
 import type { WholeFormat } from "./chat.ts";

@@ -1,5 +1,6 @@
 /**
- * Translates the `input` of a request for a response into chat messages.
+ * Translates the `input` of a request to OpenAI's Responses API (`/v1/responses`) into the chat
+ * messages that a model gets.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * The recent output items of each user, for clients that send them back as `item_reference`.
+ * Keeps each user's recent output items of OpenAI's Responses API (`/v1/responses`), for clients
+ * that refer to them in a later request with an `item_reference`.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * The items of a response's output, and the events that build each of them.
+ * The output items of an answer in OpenAI's Responses API (`/v1/responses`), such as texts and
+ * function calls, and the streamed events that build each of them.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Presents the pieces of a chat as a response, or as the events of one.
+ * Presents a model's chat answer in the format of OpenAI's Responses API (`/v1/responses`): as one
+ * response object, or as its streamed events.
  *
  * @module
  */

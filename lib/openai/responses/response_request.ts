@@ -1,5 +1,6 @@
 /**
- * Translates a request for a response into a request for a chat completion.
+ * Translates a request to OpenAI's Responses API (`/v1/responses`) into a request for a chat
+ * completion, which is what the router's models understand.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Translates the tools of a request for a response into those of a chat.
+ * Translates the tools of a request to OpenAI's Responses API (`/v1/responses`) into those of a
+ * chat completion.
  *
  * A chat knows only functions. So a function in a namespace gets a joined name, and hosted tools
  * such as web search, which no model server runs, are left out.

@@ -1,4 +1,9 @@
-/** Compares the instances that could answer a request. */
+/**
+ * The load balancing of the OpenAI router: finds the instances of a model that may get a request
+ * now, and picks the least filled one.
+ *
+ * @module
+ */
 
 /** An instance counts as slower from this ratio on. Smaller differences are often noise. */
 const SLOWER_RATIO = 1.5;

@@ -1,5 +1,6 @@
 /**
- * Remembers which server has each conversation in its prompt cache.
+ * Remembers which model server has each conversation in its prompt cache, so that the OpenAI router
+ * can send the conversation's next request there too.
  *
  * A conversation is known only by a checksum. If two have the same one, the cost is a cache miss.
  *

@@ -1,4 +1,9 @@
-/** One model on one server, with what a router has measured of it. */
+/**
+ * An instance in the OpenAI router: the actor that answers for one model on one server, with what
+ * the router has measured of it.
+ *
+ * @module
+ */
 
 import type { ActorRef } from "../../actors/actor/actor_ref.ts";
 import type { ModelServerFigures } from "../../actors/system/node_report.ts";

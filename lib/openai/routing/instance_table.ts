@@ -1,4 +1,9 @@
-/** The instances of all models of a router, kept equal to the names of the cluster. */
+/**
+ * The OpenAI router's table of instances, the actors that answer for its models. It is kept in step
+ * with the named actors of the cluster.
+ *
+ * @module
+ */
 
 import type { ActorRef } from "../../actors/actor/actor_ref.ts";
 import type { ActorPath } from "../../base/address.ts";

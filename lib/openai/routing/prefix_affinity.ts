@@ -1,4 +1,9 @@
-/** The option `prefixAffinity`: a chat prefers the instance that has seen most of its beginning. */
+/**
+ * The OpenAI router's option `prefixAffinity`: a chat request prefers the instance of its model
+ * that has seen most of the prompt's beginning, and may still have it cached.
+ *
+ * @module
+ */
 
 import { CacheAwarePolicy } from "../../actors/cluster/policies/cache_aware.ts";
 import { type ChatMessage, messageText } from "../model.ts";

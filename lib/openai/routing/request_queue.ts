@@ -1,4 +1,9 @@
-/** The requests that wait for a slot, in an order in which their users take turns. */
+/**
+ * The OpenAI router's queue of the requests that wait until a model's server has a free slot (room
+ * for one more request). Their users are served in turn.
+ *
+ * @module
+ */
 
 import type { Clock } from "../../base/platform/clock.ts";
 import { queueFull, queueTimedOut } from "../api_error.ts";

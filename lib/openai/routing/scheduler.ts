@@ -1,5 +1,6 @@
 /**
- * Gives each request a slot at an instance, at once or after a wait in the queue.
+ * The scheduler of the OpenAI router. It gives each request a slot (room for one request) at an
+ * instance of its model, at once or after a wait in the queue.
  *
  * A request is bound to an instance only when a slot is free there, so a fast server gets more
  * requests than a slow one. All models share one queue, because they can share servers.

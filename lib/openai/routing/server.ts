@@ -1,4 +1,9 @@
-/** The load and the health of one server, as one router has seen them. */
+/**
+ * The load and the health of one model server, as one OpenAI router has seen them. A server that
+ * keeps failing is set aside for a while.
+ *
+ * @module
+ */
 
 import type { NodeId } from "../../base/address.ts";
 import { backoffMs } from "../../base/platform/backoff.ts";

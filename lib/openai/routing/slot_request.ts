@@ -1,4 +1,9 @@
-/** What a request asks of the scheduler, and what it gets. */
+/**
+ * The types between a request and the OpenAI router's scheduler: what the request asks for, and the
+ * slot (room for one request at a model's server) that it gets.
+ *
+ * @module
+ */
 
 import type { ActorId } from "../../base/address.ts";
 import type { ChatMessage } from "../model.ts";

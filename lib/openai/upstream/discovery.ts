@@ -1,5 +1,6 @@
 /**
- * The models that nodes offer with `serveUpstream`, as a router sees them.
+ * Lets the OpenAI router discover the models of external servers, such as vLLM, that nodes offer to
+ * the cluster with `serveUpstream`.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * What the router has to know of an answer that it forwards: whether it is complete, and its counts.
+ * Reads what the OpenAI router has to know of a model server's answer that it forwards unchanged:
+ * whether the answer is complete, and its token counts.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * One model of one server, offered to the routers as an actor.
+ * An offer: the actor that `serveUpstream` starts for one model of an external model server. The
+ * cluster's OpenAI routers call it, and it passes their requests on to that server.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * How the offer of a model appears among the names of a cluster.
+ * The name and the metadata of an offer: the actor through which `serveUpstream` makes one model of
+ * an external server available. OpenAI routers discover models by reading them.
  *
  * Each offer is an actor with a name of its own, so one node can front several servers of the same
  * model. A name cannot hold every id, so the id is in the actor's metadata, beside the facts

@@ -1,8 +1,9 @@
 /**
- * How a model server that is down appears among the names of a cluster.
+ * How `serveUpstream` reports to the cluster's OpenAI routers that its model server is down.
  *
- * Its offers are withdrawn, so its node keeps one actor whose metadata says what is wrong. The name
- * is not that of an offer, so no router sends it a request. Routers of version 0.2 ignore it.
+ * The server's offers (one actor for each model) are then withdrawn, so its node keeps one actor
+ * whose metadata says what is wrong. The name is not that of an offer, so no router sends it a
+ * request. Routers of version 0.2 ignore it.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Offers the models of a vLLM, llama.cpp or Ollama server to the routers of a cluster.
+ * `serveUpstream`: offers the models of a vLLM, llama.cpp or Ollama server to the routers of a
+ * cluster, the nodes that serve the OpenAI API.
  *
  * @module
  */

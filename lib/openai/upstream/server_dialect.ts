@@ -1,5 +1,6 @@
 /**
- * The bodies that vLLM, llama.cpp and Ollama all understand, and what their answers mean.
+ * Writes the request bodies that `serveUpstream` sends to a model server, in a form that vLLM,
+ * llama.cpp and Ollama all understand, and reads their answers.
  *
  * @module
  */

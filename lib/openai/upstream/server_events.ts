@@ -1,5 +1,6 @@
 /**
- * Reads server-sent events. This is the only file that knows the package `eventsource-parser`.
+ * Reads the server-sent events that a model server streams to `serveUpstream`, and writes them
+ * again. This is the only file that knows the package `eventsource-parser`.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * The failures of a model server, as they travel to a router and from there to the client.
+ * The errors for the failures of an external model server, as they travel from the node that runs
+ * `serveUpstream` to an OpenAI router, and from there to the client.
  *
  * @module
  */

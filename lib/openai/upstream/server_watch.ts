@@ -1,5 +1,6 @@
 /**
- * Keeps the offers of a node equal to the models that its server lists.
+ * The loop behind `serveUpstream`. It polls a model server, and keeps one offer (an actor that
+ * OpenAI routers call) running for each model that the server lists.
  *
  * @module
  */
