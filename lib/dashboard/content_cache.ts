@@ -1,5 +1,7 @@
 /**
- * The content of each place that somebody looks at. Viewers of one place share its survey and HTML.
+ * Caches the rendered HTML of the dashboard for each place (a view with its URL parameters) that
+ * somebody has open. All viewers of one place share that HTML, and the survey that asks the nodes
+ * for its data.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * The live page as a Hono app.
+ * The dashboard, a live web page about a cluster, as a Hono app.
  *
  * It has one path, so it works wherever it is mounted. `GET` answers with an empty shell. Its script
  * asks for the content each second, with `?known=<version>`, and gets HTML or 204. `POST` calls an

@@ -1,4 +1,4 @@
-/** The options of the live page. */
+/** The options of the dashboard, the live web page about a cluster. */
 
 import type { ActorSystem } from "../actors/system/actor_system.ts";
 

@@ -1,5 +1,6 @@
 /**
- * A call that a viewer makes by hand. The answer has one JSON line for each value, or for the error.
+ * Handles the call of an actor that a viewer makes by hand in the dashboard. The response has one
+ * JSON line for each value, or for the error.
  *
  * @module
  */

@@ -1,4 +1,9 @@
-/** The live page on a port of its own, for the browsers of this machine. */
+/**
+ * `serveDashboard`: serves the dashboard, the live web page about a cluster, on a port of its own,
+ * for the browsers of this machine only.
+ *
+ * @module
+ */
 
 import { listenOnSharedPort } from "../../transports/port/listener.ts";
 import { parseHostPort } from "../base/address.ts";

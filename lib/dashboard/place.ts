@@ -1,4 +1,9 @@
-/** What a viewer looks at. It is all in the URL, so links, bookmarks and the back button work. */
+/**
+ * A place is what a viewer of the dashboard looks at: a view, and what is selected in it. It is all
+ * in the URL, so links, bookmarks and the back button work.
+ *
+ * @module
+ */
 
 import { WORKFLOW_PREFIX } from "../services/entity/key.ts";
 import { ACTOR_SORTS, type ActorSort } from "../operations/queries/actor_rows.ts";

@@ -1,4 +1,9 @@
-/** The contract of a view: one screen of the page. */
+/**
+ * The interface of a view, which is one screen of the dashboard. A view says which data it needs
+ * from the nodes, and renders that data as HTML.
+ *
+ * @module
+ */
 
 import type { Snapshot } from "../operations/queries/snapshot.ts";
 import type { Survey, SurveyOptions } from "../operations/queries/survey.ts";

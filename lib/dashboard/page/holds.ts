@@ -1,4 +1,9 @@
-/** The banner that every view has during a hold, and the buttons that hold and resume work. */
+/**
+ * The dashboard's display of holds, with which an operator keeps steps, jobs, timers and schedules
+ * from starting: the banner on every view, and the buttons that hold and resume work.
+ *
+ * @module
+ */
 
 import type { HoldOptions } from "../../base/contracts/holds.ts";
 import {
@@ -17,7 +22,10 @@ import { button, type Column, toned } from "./parts.ts";
 const RESTORE_BANNER = markup`<p class="alert bad hold">
   <span><b>${UNFINISHED_RESTORE.title}: ${UNFINISHED_RESTORE.subject}.</b> ${UNFINISHED_RESTORE.text}</span></p>`;
 
-/** While all work is held, only that hold has a button, which lifts the others too. */
+/**
+ * Renders a banner for each hold. While all work is held, only that hold has a button to resume,
+ * which lifts the others too.
+ */
 export function holdBanner({ snapshot, system, canSteer }: Scene): Part {
   const now = hostOf(system).clock.wallTime();
   const holds = holdsIn(snapshot);
@@ -33,7 +41,7 @@ export function holdBanner({ snapshot, system, canSteer }: Scene): Part {
   return [hasUnfinishedRestore(snapshot) ? RESTORE_BANNER : stored, ofProcesses];
 }
 
-/** A button that holds some work, or a mark if it is held. */
+/** A button that holds some work, or the label "held" if a hold covers that work already. */
 export function holdControl({ snapshot, canSteer }: Scene, work: HoldOptions): Part {
   if (holdsIn(snapshot).some((hold) => covers(hold, work))) return toned("pill warn", "held");
   const question = `Hold ${subjectOf(work)}? Nothing of it starts until you resume it.`;

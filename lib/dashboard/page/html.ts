@@ -1,4 +1,9 @@
-/** HTML in which users' text stays text. */
+/**
+ * The template tag with which the dashboard builds its HTML. It escapes every inserted value, so
+ * text from users or nodes cannot become markup.
+ *
+ * @module
+ */
 
 import { escapeInLines } from "../../base/platform/text_escaping.ts";
 

@@ -1,4 +1,4 @@
-/** The building blocks of all views. */
+/** The HTML building blocks of the dashboard's views, such as tables, cards, buttons and links. */
 
 import { count } from "../../operations/queries/number_formats.ts";
 import { linkTo, type Place } from "../place.ts";

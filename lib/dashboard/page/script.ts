@@ -1,5 +1,6 @@
 /**
- * The script of the page. It is a string, because the package has no build step and no assets.
+ * The script that the dashboard runs in the browser. It is a string, because the package has no
+ * build step and no assets.
  *
  * The server renders all views. The script only fetches them, and changes the nodes that differ, so
  * that focus, selection and scroll positions stay.

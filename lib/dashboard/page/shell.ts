@@ -1,5 +1,6 @@
 /**
- * The document that a browser loads first. It says nothing about the cluster, and loads nothing.
+ * The empty HTML document that a browser loads first for the dashboard, and that its script then
+ * fills. It contains nothing about the cluster, and loads no other files.
  *
  * @module
  */

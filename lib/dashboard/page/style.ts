@@ -1,5 +1,5 @@
 /**
- * The layout of the page. Its colours and fonts are those of `LOOK`.
+ * The style sheet of the dashboard. Its colours and fonts are those of `LOOK` in `page_theme.ts`.
  *
  * @module
  */

@@ -1,4 +1,9 @@
-/** What surrounds every view: the tabs, the health of the members, holds, and the age of the figures. */
+/**
+ * The frame around every view of the dashboard: the tabs, the health of the cluster's members, the
+ * banners of an operator's holds, and the age of the figures.
+ *
+ * @module
+ */
 
 import { count } from "../../operations/queries/number_formats.ts";
 import { gapIn, STATE_TONES, stateCounts } from "../../operations/queries/snapshot.ts";

@@ -1,4 +1,9 @@
-/** One actor: its instances, a form to call it, and its calls followed over the nodes. */
+/**
+ * The dashboard's view of one actor: its instances, a form to call it, and its calls followed over
+ * the nodes.
+ *
+ * @module
+ */
 
 import { SYSTEM_NAMESPACE } from "../../base/address.ts";
 import { actorName, type ActorRow, formOf, labelOf } from "../../operations/queries/actor_rows.ts";

@@ -1,4 +1,9 @@
-/** The list of actors. The nodes search and sort, so its cost hardly depends on their number. */
+/**
+ * The dashboard's list of actors. The nodes do the searching and sorting, so its cost hardly
+ * depends on the number of actors.
+ *
+ * @module
+ */
 
 import {
   actorName,

@@ -1,4 +1,4 @@
-/** The views, by their names in the URL. */
+/** The views (screens) of the dashboard, by their names in the URL. */
 
 import type { Place } from "../place.ts";
 import type { View } from "../view.ts";

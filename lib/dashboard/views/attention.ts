@@ -1,4 +1,9 @@
-/** The top of the first screen: what is wrong, with a link to where it can be seen. */
+/**
+ * The top of the dashboard's overview: what is wrong in the cluster, with a link to the view that
+ * shows each problem.
+ *
+ * @module
+ */
 
 import { count } from "../../operations/queries/number_formats.ts";
 import { type Trouble, troublesIn, uncheckedIn } from "../../operations/queries/troubles.ts";

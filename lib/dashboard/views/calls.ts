@@ -1,4 +1,9 @@
-/** The calls, streams, jobs and steps that are running, the oldest first. */
+/**
+ * The dashboard's view of what is running in the cluster: calls, streams, queue jobs and workflow
+ * steps, the oldest first.
+ *
+ * @module
+ */
 
 import { actorName } from "../../operations/queries/actor_rows.ts";
 import { runnerName, runningGap } from "../../operations/queries/causes.ts";

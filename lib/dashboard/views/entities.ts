@@ -1,4 +1,8 @@
-/** Entities by class, and what is stored for one. */
+/**
+ * The dashboard's view of entities (durable actors): a list by class, and what is stored for one.
+ *
+ * @module
+ */
 
 import type { InspectedEntity } from "../../services/entity/protocol.ts";
 import { asError } from "../../base/errors.ts";

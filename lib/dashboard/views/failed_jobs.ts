@@ -1,4 +1,9 @@
-/** The failed jobs of one group, the newest first, each with its record and its stack. */
+/**
+ * The dashboard's list of the failed jobs of one consumer group of a queue, the newest first, each
+ * with its record and its stack.
+ *
+ * @module
+ */
 
 import type { DeadJob, DeadJobPlace, JobFailure } from "../../base/contracts/jobs.ts";
 import { asError } from "../../base/errors.ts";

@@ -1,4 +1,9 @@
-/** The members on a circle, with the links between them. */
+/**
+ * Draws the dashboard's map of the cluster: its members on a circle, with the network links between
+ * them.
+ *
+ * @module
+ */
 
 import { count } from "../../operations/queries/number_formats.ts";
 import { type NodeRow, STATE_TONES } from "../../operations/queries/snapshot.ts";

@@ -1,4 +1,9 @@
-/** What has happened on all nodes: deaths, blocked loops, warnings and dead letters. */
+/**
+ * The dashboard's log of what has happened on all nodes: deaths, blocked event loops, warnings and
+ * dead letters.
+ *
+ * @module
+ */
 
 import { actorName } from "../../operations/queries/actor_rows.ts";
 import {

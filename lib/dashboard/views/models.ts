@@ -1,4 +1,9 @@
-/** The models of each router, with its queue and the state, load and speed of each server. */
+/**
+ * The dashboard's view of the routers that serve the OpenAI API: the models of each, with its queue
+ * of requests and the state, load and speed of each model server.
+ *
+ * @module
+ */
 
 import { count, duration, percent, shortId } from "../../operations/queries/number_formats.ts";
 import type { Located, NodeRow } from "../../operations/queries/snapshot.ts";

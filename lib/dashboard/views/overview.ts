@@ -1,4 +1,9 @@
-/** The first screen: what needs attention, totals, members, the busiest actors and the last warnings. */
+/**
+ * The dashboard's first screen: what needs attention, totals, the cluster's members, the busiest
+ * actors and the last warnings.
+ *
+ * @module
+ */
 
 import { labelsText } from "../../actors/link/handshake/labels.ts";
 import { delayTone } from "../../operations/queries/causes.ts";

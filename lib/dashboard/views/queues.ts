@@ -1,4 +1,9 @@
-/** Queues with the lag and the failed jobs of each group, and topics. */
+/**
+ * The dashboard's view of queues, with the lag and the failed jobs of each consumer group, and of
+ * topics.
+ *
+ * @module
+ */
 
 import { count } from "../../operations/queries/number_formats.ts";
 import { allNames, omittedIn } from "../../operations/queries/queue_queries.ts";

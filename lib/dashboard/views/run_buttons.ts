@@ -1,4 +1,9 @@
-/** The buttons of a run, and those that answer its waits. */
+/**
+ * The dashboard's buttons for one workflow run. They retry or cancel the run, or send it an event
+ * or an approval that it waits for.
+ *
+ * @module
+ */
 
 import { requestOf } from "../../operations/queries/run_passages.ts";
 import type { InspectedStep, Outline } from "../../operations/queries/run_values.ts";
@@ -23,7 +28,10 @@ export function retryButtons({ place }: Scene, { state, paused, forcedRetry }: O
   ];
 }
 
-/** The retry is forced only if its question has named finished steps that would run again. */
+/**
+ * The button that retries a run from a step. It forces the retry only if its confirmation has named
+ * the finished steps that would run again.
+ */
 export function retryFromButton({ place }: Scene, step: InspectedStep): Part {
   const { step: from, retryFrom } = step;
   if (retryFrom === undefined) return false;

@@ -1,4 +1,9 @@
-/** The parent of a run and the runs below its children, each as a link. */
+/**
+ * Shows in the dashboard how a workflow run is related to others: its parent, and the runs below
+ * its children, each as a link.
+ *
+ * @module
+ */
 
 import { shownKey } from "../../operations/queries/entity_queries.ts";
 import { tokensText } from "../../operations/queries/run_tokens.ts";

@@ -1,4 +1,9 @@
-/** The runs of one workflow: their numbers by state, and one page of them, the newest first. */
+/**
+ * The dashboard's list of the runs of one workflow: their numbers by state, and one page of them,
+ * the newest first.
+ *
+ * @module
+ */
 
 import { parseKey, shownKey } from "../../operations/queries/entity_queries.ts";
 import { count, counted, sum } from "../../operations/queries/number_formats.ts";

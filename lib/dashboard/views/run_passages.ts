@@ -1,4 +1,9 @@
-/** The texts and values of a run or a step: folded in the timeline, or whole on pages of their own. */
+/**
+ * Shows the texts and values of a workflow run or of a step in the dashboard: collapsed in the
+ * run's timeline, or whole on pages of their own.
+ *
+ * @module
+ */
 
 import { bytes, count } from "../../operations/queries/number_formats.ts";
 import { shortened, wholeText } from "../../operations/queries/plain_value.ts";

@@ -1,4 +1,9 @@
-/** The steps of a run as a conversation, beside one axis of time with a bar for each attempt. */
+/**
+ * The dashboard's timeline of a workflow run: its steps as a conversation, beside one axis of time
+ * with a bar for each attempt.
+ *
+ * @module
+ */
 
 import {
   failuresOf,

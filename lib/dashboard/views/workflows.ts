@@ -1,4 +1,4 @@
-/** Workflows, their runs by state, and the timeline of one run. */
+/** The dashboard's view of workflows: their runs by state, and the timeline of one run. */
 
 import {
   nextRunText,
