@@ -1,5 +1,9 @@
 /**
- * The reasons for which a run pauses. A `label` names a run, as in `run "7" of workflow "refund"`.
+ * The reasons for which a workflow run pauses, with their messages. Each is a way in which the
+ * workflow's code does not fit the run's journal (the stored record of its steps), usually after a
+ * deploy.
+ *
+ * A `label` names a run, as in `run "7" of workflow "refund"`.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * The part of workflows that is loaded when one is first used.
+ * The entry to the implementation of workflows, which `workflow.ts` loads when a workflow is first
+ * used. Each run of a workflow is an entity, with these parts:
  *
  * ```text
  * handle ═ entity calls ═► RunKeeper ─► LoadedRun ─► Execution ─► the workflow ─► Step

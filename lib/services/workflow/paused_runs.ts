@@ -1,5 +1,6 @@
 /**
- * Counts and logs the runs that pause on one node, for the operator.
+ * Counts and logs the workflow runs that pause on one node, for the operator. A run pauses when its
+ * code does not fit its stored journal, and its replay is then tried again from time to time.
  *
  * A run is counted in the memory of the node that has tried it last, also while it sleeps or after
  * its key has moved. That node is not notified of a try on another node, so its entry expires soon

@@ -1,5 +1,6 @@
 /**
- * `rateLimit`, which declares how fast the steps of a cluster may call a provider.
+ * `rateLimit`, which declares how fast the workflow steps of a whole cluster may call a provider,
+ * such as a model's API.
  *
  * Every program loads this file, so it has only the checks and the entity class that stores a limit.
  * `rates/rate_messages.ts` explains how steps and their limit work together.

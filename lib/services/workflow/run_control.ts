@@ -1,8 +1,9 @@
 /**
- * The operations on a run that `durable` and `chat` need beyond the public `WorkflowContext`.
+ * The internal interface between workflows and `lib/ai`: the operations on a run and the step
+ * options that `durable` and `chat` need beyond the public `WorkflowContext`.
  *
- * The AI SDK catches the errors of tools and hands them to the model, so a throw cannot stop its
- * loop.
+ * For example, they need their own ways to pause or fail a run. The AI SDK catches the errors of
+ * tools and hands them to the model, so a throw cannot stop its loop.
  *
  * @module
  */
@@ -79,7 +80,10 @@ export interface InternalStepOptions extends StepOptions {
 /** The key under which a workflow's function has its {@link ArgumentRules}. */
 export const ARGUMENT_RULES: unique symbol = Symbol.for("pulsing.argumentRules");
 
-/** Lets a workflow store less than the arguments that its function gets. */
+/**
+ * Lets a workflow store only a part of the arguments that its function gets. A chat uses this for
+ * files, which are stored elsewhere.
+ */
 export interface ArgumentRules<Args extends unknown[] = unknown[]> {
   /**
    * Adds what is stored elsewhere, before each execution but those of `checkReplay`. It has to
@@ -89,7 +93,7 @@ export interface ArgumentRules<Args extends unknown[] = unknown[]> {
     stored: Args,
     run: { readonly id: EntityKey; readonly services: ServiceHost; readonly signal: AbortSignal },
   ): Promise<{ readonly args: Args; readonly addedBytes: number }>;
-  /** Returns what a run keeps of its arguments once nothing can replay it. */
+  /** Returns the part of the arguments that stays stored once the run can no longer be replayed. */
   keptAtEnd(stored: Args): Args;
 }
 

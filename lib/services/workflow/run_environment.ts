@@ -1,5 +1,6 @@
 /**
- * The environment that all parts of one run share.
+ * The environment that all parts of one workflow run share: its node's services, its entity, the
+ * workflow's definition, and the encoder of its values.
  *
  * @module
  */

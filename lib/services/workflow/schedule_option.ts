@@ -1,5 +1,6 @@
 /**
- * Checks the option `schedule`, so that a typing error fails the declaration of its workflow.
+ * Checks a workflow's option `schedule`, so that a typing error in its cron expression or time zone
+ * already fails the declaration of the workflow.
  *
  * The library that reads cron expressions is loaded on demand, and a declaration cannot wait for
  * that. So the syntax is checked here too, and a test compares the two.
@@ -23,9 +24,9 @@ interface Field {
   readonly name: string;
   readonly least: number;
   readonly most: number;
-  /** The names of the values, from the least on. */
+  /** The names that may stand for the values, such as `JAN`. The first one means `least`. */
   readonly words?: readonly string[];
-  /** Matches the field's own marks in an item, such as the `#2` for the second Monday. */
+  /** Matches the special syntax that only this field allows, such as `#2` for the second Monday. */
   readonly marks?: RegExp;
 }
 

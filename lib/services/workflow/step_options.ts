@@ -1,5 +1,6 @@
 /**
- * Checks the options of steps, sleeps and waits, and decides what follows a failed attempt.
+ * Checks the options that a workflow passes to its steps, sleeps, waits and child runs, and decides
+ * whether and when a failed step is tried again.
  *
  * @module
  */
@@ -51,10 +52,13 @@ export const SHORT_PAUSE_MS = 60_000;
 
 const TIME = range("a Date, or milliseconds from 0 on", (ms) => ms >= 0 && ms <= 8.64e15);
 
-/** The most names in the list of one wait. Each record of the wait has them all in its id. */
+/**
+ * The most event names that one `waitFor` may list. They form the wait's id, which each of its
+ * journal records repeats.
+ */
 const MAX_WAIT_NAMES = 100;
 
-/** The most characters in a key. Each record of its step has the key. */
+/** The most characters in the option `key`. Each journal record of the step repeats the key. */
 const MAX_KEY_LENGTH = 1_024;
 const KEY = check<string>(
   `a well-formed text of up to ${MAX_KEY_LENGTH} characters`,
@@ -118,7 +122,7 @@ export interface StepFailure {
 /** The checked options of a sleep or a wait. */
 export interface CheckedWaitOptions {
   readonly dueAt: number;
-  /** The events of a wait that was given a list. */
+  /** The event names, if `waitFor` was given a list of them. */
   readonly names?: readonly string[];
   readonly signal: AbortSignal | undefined;
 }
@@ -188,7 +192,8 @@ export function checkSleepOptions(
   if ((afterMs === undefined) === (at === undefined)) {
     throw new TypeError(`Cannot begin ${what}: expected either { afterMs } or { at }`);
   }
-  if (typeof at === "string") checkOption(what, "at", at, TIME); // quotes the text, not NaN
+  // The error quotes the text, not NaN.
+  if (typeof at === "string") checkOption(what, "at", at, TIME);
   const time = afterMs === undefined ? Number(at) : now + Math.max(0, afterMs);
   return { dueAt: checkOption(what, "at", time, TIME), signal };
 }

@@ -1,5 +1,6 @@
 /**
- * Carries out the starts and events that other programs have left in the storage of a workflow.
+ * Carries out the requests to start a run or to send it an event that programs without a node have
+ * left in the storage of a workflow.
  *
  * @module
  */

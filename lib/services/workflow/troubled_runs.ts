@@ -1,6 +1,6 @@
 /**
- * Counts the runs that have paused or failed on one node, so that the node's report reads no
- * storage.
+ * Counts the workflow runs that have paused or failed on one node, so that the node's status report
+ * can include them without reading the storage.
  *
  * The node is not notified when a run changes on another node, so each entry expires.
  *

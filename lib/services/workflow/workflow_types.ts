@@ -1,5 +1,7 @@
 /**
- * The types of the arguments and the result of `workflow`.
+ * The public types of workflows: the options of `workflow`, the `run` and `step` objects that a
+ * workflow's code gets, and the handles and statuses through which callers control and observe
+ * runs.
  *
  * @module
  */
@@ -543,7 +545,10 @@ export type RunProgress = Pick<
   "state" | "outputLength" | "waitingFor" | "steps" | "untaken" | "paused" | "cancelledAt"
 >;
 
-/** @internal An event of `follow`. A progress has the `index` of the output before it, or -1. */
+/**
+ * @internal An event of a run's stream `follow`. The `index` of a progress is that of the last
+ * output event before it, or -1.
+ */
 export type FollowedEvent =
   | OutputEvent
   | { readonly kind: "progress"; readonly index: number; readonly progress: RunProgress };

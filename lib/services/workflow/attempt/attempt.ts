@@ -1,10 +1,10 @@
 /**
- * One call of a step's function. An attempt belongs to its node, and outlives the entity instance
- * that began it.
+ * An attempt: one call of the function of a workflow's step. It belongs to its node, so it goes on
+ * when its run moves away, and outlives the instance of the run's entity that began it.
  *
- * An attempt buffers its emitted items and its outcome until a receipt says that they are stored.
- * It passes them to the entity instance that began it, or to a {@link Reporter} once that instance
- * has ended.
+ * An attempt buffers its emitted items and its outcome until the run confirms with a _receipt_ that
+ * they are stored. It passes them to the entity instance that began it, or to a {@link Reporter}
+ * once that instance has ended.
  *
  * @module
  */
@@ -122,7 +122,8 @@ export class Attempt {
     if (receipt.kind === "over") return this.#close(receipt.reason);
     this.#items.onStored(receipt);
     if (this.#beganAt !== undefined || this.#outcome !== undefined) return;
-    // After a slow write, the window of the rate limit would not cover this start.
+    // The rate limit's permit may have expired during a slow write. Starting now could exceed the
+    // limit, so the attempt is given up.
     if (this.#plan.permit?.isValid === false) this.interrupt(givenUp(this.env.label));
     else void this.#call();
   }
@@ -213,7 +214,7 @@ export class Attempt {
     return tokens;
   }
 
-  /** Tells the rate limit if a model has refused the request, and has asked for a pause. */
+  /** Pauses the step's rate limit if the error is a model's 429 with a `Retry-After`. */
   #holdLimit(error: unknown): void {
     const { permit, code: { options: { callee } } } = this.#plan;
     if (permit === undefined || callee?.kind !== "model") return;

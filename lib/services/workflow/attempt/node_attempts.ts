@@ -1,5 +1,6 @@
 /**
- * The attempts of one node, which its shutdown waits for.
+ * Tracks the attempts (calls of the functions of workflow steps) that run on one node, so that the
+ * node's shutdown can wait for them.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * The ticks at which the steps of a node emit the output that they have buffered.
+ * A shared timer at whose ticks the workflow steps of a node emit the output that they have
+ * buffered, such as the chunks of a model's answer.
  *
  * All steps share one timer. So they emit in the same turn of the event loop, and their runs share
  * a commit.

@@ -1,5 +1,6 @@
 /**
- * Connects an attempt with its run after the entity instance that began the attempt has ended.
+ * Connects a running attempt of a workflow step with its run, after the instance of the run's
+ * entity that began the attempt has ended.
  *
  * A reporter calls the run like any caller, so it finds the run after a move or an outage. Reports
  * carry the items and the outcome. Between reports, an open stream proves to the run that the

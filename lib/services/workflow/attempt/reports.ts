@@ -1,6 +1,8 @@
 /**
- * The messages between an attempt and its run, once the attempt has outlived the entity instance
- * that began it.
+ * The messages between a running attempt of a workflow step and its run: the attempt sends
+ * _reports_ with its output and outcome, and the run answers with _receipts_ for what it has
+ * stored. Reports are needed once the attempt has outlived the entity instance that began it, as
+ * after a move.
  *
  * These shapes travel between nodes, so their fields are fixed. A report may arrive twice or late.
  *

@@ -1,5 +1,6 @@
 /**
- * The output of one attempt that is not durable yet.
+ * Buffers the items that an attempt of a workflow step has emitted, until its run has stored them.
+ * When the buffer is full, `emit` waits.
  *
  * @module
  */
@@ -10,7 +11,7 @@ import type { Progress } from "./reports.ts";
 const MAX_ITEMS = 1_024;
 /** With this many bytes, `emit` waits until some are stored. */
 const MAX_BYTES = 1_048_576;
-/** A report ends with the item that brings it to this many bytes. */
+/** The size at which a report to the run is full. Its last item may exceed it. */
 const BATCH_BYTES = 262_144;
 
 /** Buffers the items of an attempt until a receipt says that they are stored. */

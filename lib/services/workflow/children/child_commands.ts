@@ -1,5 +1,6 @@
 /**
- * The messages between a parent run and its child, and the rule for how a child handles a command.
+ * The messages between a workflow run and a child run that it has started, and the rule for how the
+ * child handles a command of its parent.
  *
  * A command says what the parent wants, not what has changed, so it may be repeated. Before a
  * command starts or restarts a run, that run asks the parent whether the command is still valid. So
@@ -59,7 +60,7 @@ export interface ChildEnd extends ChildId {
 
 /** A child's stored link to its parent: the id of the command that the child follows. */
 export interface ParentLink extends ChildId {
-  /** Whether the parent has received the child's end for this round. */
+  /** Whether the parent has received the child's outcome. A new round of the child resets it. */
   readonly isReported: boolean;
 }
 

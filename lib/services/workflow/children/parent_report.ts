@@ -1,5 +1,6 @@
 /**
- * Reports the outcome of a child run to its parent.
+ * Reports the outcome of a child workflow run to the parent run that has started it. The report
+ * goes through the child's outbox, which repeats it until it is delivered.
  *
  * @module
  */
@@ -32,7 +33,7 @@ export class ParentReport {
     this.link = stored.link;
   }
 
-  /** Switches to a new link, for which the run's end has yet to be reported. */
+  /** Replaces the link to the parent, as after a retry. The run's end is then reported anew. */
   follow(link: ParentLink): void {
     this.link = link;
     this.#outbox.drop(TOPIC);

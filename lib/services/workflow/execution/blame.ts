@@ -1,5 +1,6 @@
 /**
- * Finds the entry that has made a workflow throw, so that a retry knows where to continue.
+ * Finds the step or other entry of the journal that has made a workflow throw, so that a retry of
+ * the failed run knows where to continue.
  *
  * @module
  */
@@ -19,11 +20,16 @@ export class Blame {
   readonly #abortReasons = new WeakSet<object>();
   /** Maps each error that the workflow has received to the id of the entry that ended with it. */
   readonly #origins = new WeakMap<object, string>();
-  /** The steps whose results may make the workflow throw, with how well an error fits each. */
+  /**
+   * The steps whose results may make the workflow throw. Each has a function that scores how likely
+   * its result has caused a given error.
+   */
   readonly #results = new Map<string, (error: unknown) => number>();
   /** The step or child that failed last, if the workflow has asked for no entry since. */
   #lastFailure: string | undefined = undefined;
-  /** The journal index of the first abort that the workflow has made since its last result. */
+  /**
+   * The journal index at which a signal first aborted an entry since the workflow's last result.
+   */
   #abortIndex: number | undefined = undefined;
 
   onAsked(planned: Plan): void {

@@ -1,5 +1,6 @@
 /**
- * How a cancel without `force` reaches a workflow.
+ * Delivers a cancel without `force` to the running code of a workflow. An _entry_ is a step, sleep,
+ * wait or child run that the workflow has asked for.
  *
  * 1. The pending entries are rejected, except for steps with `cancellable: false`. Once the cancel
  *    has rejected an entry, entries that are opened later are left alone, so the workflow can run

@@ -1,5 +1,6 @@
 /**
- * Handles a workflow's calls of `run.continueWith`.
+ * Handles a workflow's calls of `run.continueWith`, which ends the current _round_ of the run, and
+ * starts the workflow's function again with new arguments and a fresh journal.
  *
  * The call returns a thenable, and the round ends when that is returned or awaited. So a `finally`
  * around `return run.continueWith()` runs as usual, with its steps. An exception would also reach

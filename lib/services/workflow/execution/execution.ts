@@ -1,5 +1,6 @@
 /**
- * One call of a workflow's function, from the top. It replays what is recorded, then goes on.
+ * An execution: one call of a workflow's function, from the top. It replays the steps that the
+ * run's journal has recorded, and then goes on with new ones.
  *
  * ```text
  * the workflow ─ run.step, … ─► EntryOpener ─► PendingEntries ─► Turns ─ settles ─► the workflow
@@ -128,21 +129,27 @@ export class Execution {
     };
   }
 
-  /** Continues a step after its attempt. A step that is opened later finds that end recorded. */
+  /**
+   * Continues a step whose attempt has ended. If the workflow has not asked for the step yet, it
+   * finds the outcome in the journal when it does.
+   */
   onAttemptEnd(id: string): void {
     const step = this.#entries.byId.get(id)?.step;
     if (step !== undefined) this.#entries.steps.onAttemptEnd(step);
     this.wake();
   }
 
-  /** Advances a step again, because its rate limit has answered or called it. */
+  /** Advances a step again, because its rate limit has answered it, or its turn has come. */
   wakeStep(id: string): void {
     const step = this.#entries.byId.get(id)?.step;
     if (step !== undefined) this.#entries.steps.wake(step);
     this.wake();
   }
 
-  /** Queues a child that has ended. A child that is opened later finds that end recorded. */
+  /**
+   * Queues the result of a child run that has ended. If the workflow has not asked for the child
+   * yet, it finds the result in the journal when it does.
+   */
   onChildEnd(id: string): void {
     this.#entries.onChildEnd(id);
     this.wake();
@@ -209,7 +216,8 @@ export class Execution {
     const mismatch = this.#gate.checkVersion();
     if (mismatch !== undefined) return this.#pause(mismatch);
     const reading = readArgs && this.#readArgs(readArgs);
-    // No turn may run before the function is called. A failed read counts as its error, below.
+    // No turn may run before the function is called, so the arguments are awaited first. If the
+    // read has failed, the `try` below treats that as an error of the workflow.
     if (reading !== undefined) await Promise.allSettled([reading]);
     if (this.#isStopped) return;
     this.#turns.start();
@@ -255,7 +263,10 @@ export class Execution {
     return await read(this.#storedArgs(), stopped.signal);
   }
 
-  /** Returns whether the execution may change the run, and pauses the run if the gate refuses. */
+  /**
+   * Checks that the replay fits the journal, and pauses the run if not. Returns whether this
+   * execution may go on to change the run.
+   */
   #passGate(outcome: Outcome | undefined): boolean {
     if (this.#isStopped) this.#onLateCode?.();
     const mismatch = this.#isStopped ? undefined : this.#gate.pass(outcome);

@@ -1,5 +1,7 @@
 /**
- * The `RunControl` of an execution: the features that only `durable` uses.
+ * Implements `RunControl` for one execution (one call of a workflow's function). These are the
+ * internal operations on a run that only `lib/ai` uses, such as pausing the run or reading its
+ * output.
  *
  * @module
  */

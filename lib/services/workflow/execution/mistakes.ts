@@ -1,5 +1,6 @@
 /**
- * Warns of mistakes in the code of a workflow that do not stop its run.
+ * Watches the running code of a workflow for mistakes that do not stop its run, such as a step that
+ * is never awaited, and logs warnings.
  *
  * @module
  */
@@ -65,7 +66,8 @@ export class Mistakes {
     const unused = this.#pending.values().find((pending) =>
       !pending.promise.isUsed && isOpen(pending)
     );
-    // A step that has not begun points to an unawaited function, unless it may have lost a race.
+    // A step that has not begun suggests that the workflow did not await the function that asked
+    // for it. But after a race, the step may just belong to the losing branch.
     const step = unused ?? (this.#winners.size === 0 ? notBegun.find(isOpen) : undefined);
     if (step !== undefined) this.#home.env.entity.warn(WARNINGS.notAwaited, { step: step.id });
   }

@@ -1,9 +1,10 @@
 /**
- * Moves the steps of one execution from attempt to attempt, until the journal has their ends.
+ * Moves the steps of a running workflow from attempt to attempt, until the run's journal has their
+ * ends. Each execution (one call of the workflow's function) has its own set of open steps.
  *
- * A step is _fresh_ until a turn advances it. It is then _active_, or _postponed_ if the run lets
- * no step begin yet. After an attempt, a step has ended, pauses in `OpenWaits`, or is fresh again.
- * A step in the line of a rate limit pauses there too.
+ * A step is _fresh_ until a turn of the execution's loop advances it. It is then _active_, or
+ * _postponed_ if the run lets no step begin yet. After an attempt, a step has ended, pauses in
+ * `OpenWaits`, or is fresh again. A step that is queued at a rate limit pauses there too.
  *
  * @module
  */
@@ -24,9 +25,12 @@ export class OpenSteps {
   #fresh: Step[] = [];
   /** The steps that would have begun, and wait for `ExecutionHome.mayBegin`. */
   #postponed: Step[] = [];
-  /** The steps that have an attempt, ask a rate limit, or wait for their round as suspects. */
+  /**
+   * The steps that have a running attempt, wait for the answer of a rate limit, or wait in
+   * `Suspects` because their process has died before.
+   */
   readonly #active = new Set<Step>();
-  /** The steps that pause in the line of a rate limit. */
+  /** The steps that pause because they are queued at a rate limit. */
   #limited: Set<Step> | undefined = undefined;
   #hasEndedSuspect = false;
 
@@ -86,10 +90,10 @@ export class OpenSteps {
     if (this.#active.delete(step)) this.#onRest(step);
   }
 
-  /** Makes a step fresh because its rate limit has answered or called it. */
+  /** Makes a step fresh because its rate limit has answered it, or its turn has come. */
   wake(step: Step): void {
     const isPaused = this.#limited?.delete(step);
-    if (isPaused) this.#waits.delete(this.#entry(step.id) as Entry); // it has recorded its place
+    if (isPaused) this.#waits.delete(this.#entry(step.id) as Entry); // a queued step has an entry
     if (isPaused || this.#active.delete(step)) this.#fresh.push(step);
   }
 
@@ -108,14 +112,17 @@ export class OpenSteps {
     return hasEnded;
   }
 
-  /** Withdraws the steps from the suspects and from rate limits. Running attempts go on. */
+  /** Withdraws the steps that wait in `Suspects` or ask a rate limit. Running attempts go on. */
   release(): void {
     for (const step of [...this.#active, ...this.#fresh, ...this.#postponed]) step.release();
   }
 
-  /** Queues a step without an attempt: for its result, its backoff or its next attempt. */
+  /**
+   * Queues a step that has no running attempt: to be settled if it has ended, to wait if it has a
+   * due time, and otherwise for its next attempt.
+   */
   #onRest(step: Step): void {
-    const entry = this.#entry(step.id) as Entry; // a step rests only after a record
+    const entry = this.#entry(step.id) as Entry; // the journal has recorded the step by now
     if (entry.end !== undefined) {
       this.#onEnd(step.id, entry.end.index);
       if (entry.deaths > 0) this.#hasEndedSuspect = true;

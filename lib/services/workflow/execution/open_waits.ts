@@ -1,5 +1,6 @@
 /**
- * Decides which sleep, wait, timeout or pause between attempts ends next.
+ * Tracks what a running workflow waits for: sleeps, waits for events, timeouts, and pauses between
+ * the attempts of a step. It decides which of these ends next.
  *
  * @module
  */
@@ -7,7 +8,10 @@
 import { type Entry, eventsOf, type History, type PendingEvent } from "../journal/history.ts";
 import { PriorityQueue } from "./priority_queue.ts";
 
-/** An entry that is due. `event` is the name of the event that ends it, unless its time has come. */
+/**
+ * An entry that can end now. `event` names the event that ends it, and is `undefined` if the entry
+ * ends because its time has come.
+ */
 export interface DueEntry {
   readonly entry: Entry;
   readonly event: string | undefined;

@@ -1,5 +1,6 @@
 /**
- * The steps, sleeps, waits and children that a workflow has asked for, until their promises settle.
+ * Tracks the _entries_ of a running workflow: the steps, sleeps, waits and child runs that it has
+ * asked for, until their promises settle.
  *
  * ```text
  * EntryOpener ─► add ─┬─► OpenSteps ─┬─► ready ─► Turns settles the promise
@@ -31,7 +32,7 @@ export interface PendingEntry extends PromiseWithResolvers<unknown> {
   /** The number of the turn in which the workflow asked for the entry. */
   readonly turn: number;
   step?: Step;
-  /** Whether the entry is a wait with a list, whose result has the name of its event. */
+  /** Whether the entry is a `waitFor` with a list of names. Its result is `{ name, value }`. */
   hasList?: true;
   signal?: AbortSignal;
   onAbort?: () => void;
@@ -147,7 +148,10 @@ export class PendingEntries {
     return pending;
   }
 
-  /** Stops listening to the entries' signals, and withdraws the steps that wait as suspects. */
+  /**
+   * Stops listening to the entries' signals, and withdraws the steps that wait in `Suspects` or ask
+   * a rate limit.
+   */
   release(): void {
     this.steps.release();
     for (const pending of this.#byId.values()) removeAbortListener(pending);

@@ -1,5 +1,7 @@
 /**
- * Matches the entries that a workflow asks for with its journal, and applies `replay_rules.ts`.
+ * Matches the entries (steps, sleeps, waits and children) that a workflow's code asks for with
+ * those in the run's journal. It gives each entry its id, and applies `replay_rules.ts` to recorded
+ * entries that the code no longer asks for.
  *
  * @module
  */
@@ -25,7 +27,7 @@ export class Replay {
   readonly #home: ExecutionHome;
   /** How often the workflow has asked for each name. */
   readonly #counts = new Map<string, number>();
-  /** The ids with a key that the workflow has asked for. */
+  /** The ids of the steps and children with a `key` that the workflow has asked for. */
   readonly #keyed = new Set<string>();
   #isOver = false;
 
@@ -46,7 +48,7 @@ export class Replay {
     return id;
   }
 
-  /** Notes that the workflow has asked for the entry whose id `nextId` has returned for a name. */
+  /** Notes that the workflow has asked for an entry. `id` is what `nextId` returned for `name`. */
   count(name: string, id: string): void {
     if (keyOf(id) === undefined) this.#counts.set(name, this.#countOf(name) + 1);
     else this.#keyed.add(id);

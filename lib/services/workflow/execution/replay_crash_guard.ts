@@ -1,9 +1,10 @@
 /**
- * Finds out whether the replay of a run kills its process.
+ * Finds out whether replaying the code of a workflow run kills its process.
  *
  * Code that kills its process cannot record the crash. So each replay is counted as a death in
  * advance, and no step begins until the process has outlived the replay. A replay that has died
- * before runs apart from other suspects, so that another crash is not blamed on them.
+ * before runs apart from other steps and replays that have (see `suspects.ts`), so that another
+ * crash is not blamed on them.
  *
  * @module
  */

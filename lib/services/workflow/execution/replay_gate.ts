@@ -1,6 +1,7 @@
 /**
- * Decides whether a replay fits its journal, and prevents the replay from changing the run until
- * that is decided.
+ * Decides whether the replayed code of a workflow fits the run's journal, and prevents the replay
+ * from changing the run until that is decided. If the code does not fit, as after a bad deploy, the
+ * run pauses.
  *
  * The gate decides once: when the workflow throws, returns, or first needs something that is not
  * recorded. A later pause could come after a `catch` has refunded an order, which the old code
@@ -28,7 +29,10 @@ import type { Outcome } from "./run_end.ts";
 export class ReplayGate {
   readonly #home: ExecutionHome;
   readonly #replay: Replay;
-  /** Whether the run is paused, and a forced retry lets it skip the entries that do not fit. */
+  /**
+   * Whether the run is paused, and a forced retry lets this replay skip the recorded entries that
+   * do not fit the code.
+   */
   readonly #isForced: boolean;
   /** Whether the run has failed, and this execution continues it after a forced retry. */
   readonly #followsForcedRetry: boolean;

@@ -1,5 +1,6 @@
 /**
- * The pure rules for a replay whose code does not ask for all that the journal has recorded.
+ * The pure rules for replaying a workflow whose code does not ask for all the entries (steps,
+ * sleeps, waits and children) that the run's journal has recorded.
  *
  * {@link firstMissed} says whether that pauses the run. If not, {@link decideUnasked} says what
  * becomes of each such entry. Usually a change of the code has dropped it, and it is skipped. After
@@ -12,7 +13,7 @@
 import { isPulsingError } from "../../../base/errors.ts";
 import { type Entry, hasEffects, type History } from "../journal/history.ts";
 
-/** The progress of a workflow, at a turn in which no pending entry has a recorded end. */
+/** What a workflow has asked for, at a moment when the journal has no result left to give it. */
 export interface ReplayProgress {
   /** Whether the workflow has any step, sleep, wait or child pending. */
   readonly hasPending: boolean;
@@ -99,6 +100,7 @@ export function decideUnasked(
   if (moment === "failure") return retry === undefined ? "skip" : "keep";
   if (retry === undefined || cancel !== undefined) return "keep";
   if (retry !== "forced") return "refuse";
-  // The retry has forgotten the clean-ups of a failed step. New code may still ask for the others.
+  // A forced retry has already forgotten the clean-ups of the failed step. The other steps keep
+  // their results, since new code may still ask for them. A draft has to be saved again.
   return entry.saves === "draft" ? "forget" : "skip";
 }

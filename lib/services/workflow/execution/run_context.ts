@@ -1,5 +1,6 @@
 /**
- * Builds `run`, the first argument of a workflow's function.
+ * Builds `run`, the first argument of a workflow's function, through which the workflow asks for
+ * steps, sleeps, events and child runs.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Records how a run has ended.
+ * Records the end of a workflow run in its journal: its result, its error, or that it was
+ * cancelled.
  *
  * @module
  */
@@ -17,7 +18,10 @@ import { WARNINGS } from "../warnings.ts";
 /** How long `pulsing status` reports a failed run as needing attention: a day, as its text says. */
 const FAILURE_SHOWN_MS = 86_400_000;
 
-/** The result or the error of a workflow. `fields` accompany an error that is sent to a reader. */
+/**
+ * The result or the error of a workflow. `fields` has the error's own fields, which the codec would
+ * drop on the way to a caller of `result`.
+ */
 export type Outcome =
   | { readonly value: unknown }
   | { readonly error: unknown; readonly fields?: ErrorFields | undefined };

@@ -1,6 +1,7 @@
 /**
- * Decides when the attempts of one step begin, from the call of `run.step` until the step has
- * ended.
+ * Decides when the attempts of one workflow step begin, from the call of `run.step` until the step
+ * has ended. An attempt may have to wait for a backoff, for a rate limit, or for its turn after a
+ * crash.
  *
  * @module
  */
@@ -28,7 +29,7 @@ export class Step {
   readonly id: string;
   readonly code: StepCode;
   readonly #home: ExecutionHome;
-  /** Absent without a rate limit. */
+  /** Gets the permits for the step's attempts from its rate limit; `undefined` if it has none. */
   readonly #turn: StepTurn | undefined;
   /**
    * Withdraws the step from `Suspects`. It is set only while the step waits for its round there.
@@ -43,7 +44,10 @@ export class Step {
     this.#turn = rateLimit === undefined ? undefined : new StepTurn(home, { step: id, rateLimit });
   }
 
-  /** Whether the step has a rate limit, and has neither ended, nor an attempt, nor a place. */
+  /**
+   * Whether the step has yet to ask its rate limit: it has one, has not ended, has no running
+   * attempt, and is not queued at the limit.
+   */
   get needsLine(): boolean {
     if (this.#turn === undefined || this.#home.attempts.has(this.id)) return false;
     const { end, limited } = this.#home.journal.history.entries.get(this.id) ?? {};
@@ -70,7 +74,7 @@ export class Step {
     return "active";
   }
 
-  /** Gives up the step's place among the waiting suspects, and what it has of a rate limit. */
+  /** Withdraws the step from `Suspects` and from its rate limit, and returns an unused permit. */
   release(): void {
     this.#turn?.release();
     this.#leaveSuspects?.();

@@ -1,5 +1,6 @@
 /**
- * Finds the step or the replay that kills its process, without failing or serializing the others.
+ * Finds the workflow step or replay that kills its process, without failing the other steps of the
+ * node or running them one by one.
  *
  * Each step or replay that was running when its process died is a suspect. After one death, steps
  * run again together and at once, since a crash is rarely their fault. After another death, the

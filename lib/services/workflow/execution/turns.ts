@@ -1,5 +1,6 @@
 /**
- * The loop that drives an execution: it settles the workflow's promises, and begins new work.
+ * The loop that drives an execution (one call of a workflow's function). It settles the promises of
+ * the workflow's _entries_, which are its steps, sleeps, waits and children, and begins new work.
  *
  * An execution advances in turns, and the workflow's microtasks run out between them. A turn
  * settles one promise: that of the pending entry whose end was recorded first. Only if no entry is
@@ -41,7 +42,10 @@ export interface TurnTarget {
   /** Whether the execution has recorded a child that the journal did not have. */
   hasNewChild(): boolean;
   isStopped(): boolean;
-  /** Returns whether the execution may change the run, and pauses the run if the gate refuses. */
+  /**
+   * Checks that the replay fits the journal, and pauses the run if not. Returns whether the
+   * execution may go on to change the run.
+   */
   passGate(): boolean;
   end(ending: Ending): void;
   /** Ends the run with an error that the workflow cannot catch. */
@@ -54,7 +58,7 @@ export class Turns {
   readonly #target: TurnTarget;
   /** The reads of the output that the workflow has asked for. Each needs a whole turn. */
   readonly #reads: (() => Promise<void>)[] = [];
-  /** The guard of this replay, until the process has survived the replay. */
+  /** The crash guard of this replay, until the process has survived the replay. */
   #guard: ReplayCrashGuard | undefined;
   #isIdle = false;
   #turnsInARow = 0;
@@ -112,8 +116,8 @@ export class Turns {
     if (needsNew && !target.passGate()) return;
     if (entries.firstReady === undefined) this.#doNewWork();
     if (target.isStopped()) return;
-    // The end of a suspect is stored before the workflow gets it. If the code after that step kills
-    // the process, the next replay is to be blamed, not the step.
+    // If a step once died with its process, its end is stored before the workflow gets the result.
+    // If the code after that step kills the process, the replay is then blamed, not the step.
     if (entries.steps.pollEndedSuspect()) {
       void this.#home.write().then(this.#queueTurn);
       return;
@@ -194,7 +198,10 @@ export class Turns {
     });
   }
 
-  /** Writes the run once no turn has anything to do. A replay first waits for its guard. */
+  /**
+   * Writes the run once no turn has anything to do. A replay first waits until its crash guard
+   * confirms that the process has survived.
+   */
   #onIdle(): void {
     if (this.#guard !== undefined) return this.#guard.awaitSurvival(() => this.#onSurvived());
     this.#isIdle = true;

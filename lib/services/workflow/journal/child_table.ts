@@ -1,5 +1,6 @@
 /**
- * The desired and the reported state of each child of a run, according to the run's journal.
+ * Tracks the child runs of a workflow run, according to the parent's journal: the state that the
+ * parent wants each child to have, and the state that the child has reported.
  *
  * A child stays here when a forced retry forgets its entry or `continueWith` drops it, since the
  * child still has to be cancelled.

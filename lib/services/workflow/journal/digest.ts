@@ -1,18 +1,21 @@
 /**
- * The facts about a journal that a `status` without steps shows, so that it need not read the
- * journal. How a run has failed is not among them, since the last record says that.
+ * The _digest_ of a workflow run's journal: a short summary, such as the number of steps and the
+ * awaited events. A `status` without steps is answered from it, and so need not read the journal.
+ * How a run has failed is not part of it, since the journal's last record says that.
  *
  * @module
  */
 
 import type { History } from "./history.ts";
 
-/** A run with more open waits and names of untaken events has no digest. */
+/** A run gets no digest if it has more open waits and names of unconsumed events than this. */
 const MAX_NAMES = 64;
-/** Nor has a run whose names have more characters in all. */
+/** A run gets no digest if the event names in it would have more characters than this in all. */
 const MAX_CHARACTERS = 2_048;
 
-/** The names of these fields are stored, and so are fixed. Empty lists are left out. */
+/**
+ * A summary of a journal. Its field names are stored, and so are fixed. Empty lists are left out.
+ */
 export interface Digest {
   /**
    * The length of the journal for which the digest holds. A working run and a host of 0.4.0 add

@@ -1,5 +1,6 @@
 /**
- * Preserves the parts of an error that the codec drops: its class name and its own small fields.
+ * Preserves the parts of an error that the codec drops when a workflow run stores or sends it: its
+ * class name and its own small fields.
  *
  * The errors of SDKs have their details in such fields, such as `status` in an `APIError`.
  *

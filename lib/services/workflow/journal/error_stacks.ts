@@ -1,5 +1,6 @@
 /**
- * Preserves the stack traces of an error and its causes, which the codec drops.
+ * Preserves the stack traces of an error and its causes, which the codec drops when a workflow run
+ * stores the error in its journal.
  *
  * @module
  */

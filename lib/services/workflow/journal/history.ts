@@ -1,5 +1,7 @@
 /**
- * Folds the records of a journal into the state of a run, for a replay, a live run and `status`.
+ * Computes the state of a workflow run from its journal, the stored list of all that has happened
+ * to the run. `History` applies the records one by one, and keeps the run's steps, waits, events
+ * and end. Replays, live runs and `status` all use it.
  *
  * @module
  */
@@ -49,9 +51,9 @@ export interface Entry {
   dueAt: number | undefined;
   /** The length of the timeout of a wait or a child, for its error. */
   timeoutMs: number;
-  /** The events of a wait that was given a list. */
+  /** The event names, if the entry is a `waitFor` with a list of them. */
   names: readonly string[] | undefined;
-  /** The name of the event that such a wait has consumed. */
+  /** The name of the event that a `waitFor` with a list has consumed. */
   taken: string | undefined;
   hasOutput: boolean;
   isSkipped: boolean;
@@ -71,7 +73,7 @@ export interface Entry {
   end: { readonly kind: EndKind; readonly at: number; readonly index: number } | undefined;
 }
 
-/** The wait of a step for a rate limit, since a wall time. */
+/** A step's wait in the queue of a rate limit. `since` is the wall time at which it began. */
 interface LimitedWait {
   readonly rateLimit: string;
   readonly place: number;
@@ -389,7 +391,10 @@ export class History {
     if (event.id !== undefined) this.eventIds.add(event.id);
   }
 
-  /** No execution has dropped the value yet, since a retry loads the journal anew. */
+  /**
+   * Puts the event that a forgotten wait had consumed back into the inbox. The wait still has the
+   * event's value: executions drop values from memory, but a retry loads the journal anew.
+   */
   #returnEventOf(wait: Entry): void {
     const { value = new Uint8Array(), valueIndex: index = 0, startedAt: at } = wait;
     this.#receive({ kind: "event", name: takenBy(wait), value, id: undefined, at, index });

@@ -1,13 +1,15 @@
 /**
- * The stored records of a run's journal and output. Both lists only grow, and every prefix of them
- * is a valid run. Only a chat's run replaces items: at its end, it shrinks its arguments and packs
- * its output. And a new round drops the records of the round before; see `rounds.ts`.
+ * The stored records of a workflow run: its journal, from which it is replayed, and the output that
+ * its steps emit. Both lists only grow, and every prefix of them is a valid run. Only a chat's run
+ * replaces items: at its end, it shrinks its arguments and packs its output. And `continueWith`
+ * begins a new _round_, which drops the journal records of the round before; see `rounds.ts`.
  *
  * These shapes are a stored format, so the spelling of all kinds and fields is fixed.
  *
  * Version 0.2.0 ignores fields and records of steps that it does not know, and mistakes any unknown
  * record of a run for a retry. A run that 0.2.0 would misread is stored with entity version 2,
- * which 0.2.0 refuses to load. `journal_format.ts` does the same for format 3 and version 0.4.0.
+ * which 0.2.0 refuses to load. `journal_format.ts` does the same for format 3, which 0.5.0 has
+ * introduced and 0.4.0 would misread.
  *
  * @module
  */
@@ -98,9 +100,9 @@ export type RunRecord =
 export interface StoredRound {
   /** The number of the round, from 2. */
   readonly number: number;
-  /** The length of their output. */
+  /** The length of the output that the earlier rounds have emitted. */
   readonly outputLength: number;
-  /** The tokens that their steps and children have used. */
+  /** The model tokens that the steps and children of the earlier rounds have used. */
   readonly tokens?: Tokens;
 }
 
@@ -147,22 +149,27 @@ export type StepRecord =
      */
     readonly input?: Uint8Array;
   }
-  /** In format 3: the step has a place in the line of a rate limit, and asks again at `dueAt`. */
+  /** In format 3: the step is queued at a rate limit, and asks the limit again at `dueAt`. */
   | {
     readonly kind: "limited";
     readonly rateLimit: string;
     readonly place: number;
     readonly dueAt: number;
-    /** Whether the run keeps its slot meanwhile, because the step has missed a turn. */
+    /**
+     * Whether the run keeps its `concurrency` slot meanwhile, because the step came too late for
+     * its last turn at the limit.
+     */
     readonly keepsSlot?: true;
   }
-  /** In format 3: it is the step's turn under its rate limit. */
+  /** In format 3: the rate limit has notified the queued step that its turn has come. */
   | { readonly kind: "called" }
   /** A suspect waits for its turn. */
   | { readonly kind: "held" }
   /** Another suspect has joined the running attempt, which began alone. */
   | { readonly kind: "joined" }
-  /** The running attempt has output, which a later attempt has to declare void. */
+  /**
+   * The running attempt has emitted output. A later attempt has to mark that output as obsolete.
+   */
   | { readonly kind: "emitted" }
   | { readonly kind: "backoff"; readonly error: StoredError; readonly dueAt: number }
   /** The attempt has died. With `isShared` it died beside other suspects, and does not count. */

@@ -1,5 +1,6 @@
 /**
- * Finds the events that a run still needs, when some of its open waits have theirs in the inbox.
+ * Finds the names of the events that a workflow run still waits for. A wait does not count if its
+ * event has already arrived in the run's inbox, and only has yet to be consumed.
  *
  * @module
  */

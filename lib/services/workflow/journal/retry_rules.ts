@@ -1,8 +1,9 @@
 /**
- * The pure rules for which steps a retry gives fresh attempts, and which ones stand in its way.
+ * The pure rules for retrying a failed workflow run: which steps get fresh attempts, and which ones
+ * stand in the way of the retry.
  *
  * A step that began after a failure may be its clean-up, such as a refund. The one exception is a
- * step with another key than the failed one, since that step belongs to another item.
+ * step with another `key` than the failed one, since that step works on another item of a batch.
  *
  * @module
  */
@@ -34,7 +35,10 @@ export function cleanUpsOf({ entries, end }: History): Entry[] {
   return [...later.filter((one) => !isOfOtherItem(one))];
 }
 
-/** The failed steps and children that have a key, and that no possible clean-up has followed. */
+/**
+ * The failed steps and children that have a `key`, except those after which a step began that may
+ * be their clean-up: one with the same key, or with none.
+ */
 export function failedItems(entries: readonly Entry[]): Entry[] {
   const lastBegun = new Map(
     entries.filter(mayUndo).map((one) => [keyOf(one.step), one.begunIndex]),
@@ -46,12 +50,18 @@ export function failedItems(entries: readonly Entry[]): Entry[] {
   });
 }
 
-/** The ids of those forgotten entries whose finished work would be done again. */
+/**
+ * Of the entries that a retry forgets, returns the ids of those whose finished work would be done
+ * again.
+ */
 export function repeatedOf(forgotten: readonly Entry[]): string[] {
   return forgotten.filter(hasFinishedWork).map(({ step }) => step);
 }
 
-/** A draft is no work. A child that is not done may still have finished steps of its own. */
+/**
+ * Whether running an entry again would repeat finished work. Saving a draft does not count. A child
+ * counts even if it is not done, since it may have finished steps of its own.
+ */
 function hasFinishedWork(entry: Entry): boolean {
   if (!hasBegun(entry) || entry.saves === "draft") return false;
   return entry.kind === "child" || entry.end?.kind === "done";
@@ -72,7 +82,10 @@ export function repeatedAfter(from: Entry, history: History): string[] {
   return repeatedOf(forgottenFrom(from, history).filter((one) => one !== from));
 }
 
-/** The step that has asked for an approval, if the entry waits for one. `durable` names that event. */
+/**
+ * If the entry waits for the approval of a tool call, returns the step that has asked for it.
+ * `durable` puts that step's id into the name of the event.
+ */
 export function askerOf({ kind, step }: Entry, { start, entries }: History): Entry | undefined {
   if (kind !== "wait" || !step.startsWith(`approval:${start?.uid}`)) return undefined;
   return entries.get(step.slice(step.indexOf("/") + 1, step.lastIndexOf("#")));

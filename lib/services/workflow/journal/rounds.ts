@@ -1,5 +1,6 @@
 /**
- * The records with which `continueWith` begins a new round of a run. All functions here are pure.
+ * Builds the journal records with which `continueWith` begins a new _round_ of a workflow run: the
+ * workflow starts again with new arguments and a fresh journal. All functions here are pure.
  *
  * One write appends these records and deletes all earlier ones, so a crash leaves either round
  * whole. The indexes of the journal and of the output go on counting.
@@ -11,7 +12,10 @@ import type { History } from "./history.ts";
 import type { JournalRecord } from "./journal_records.ts";
 import { sumOfTokens } from "./tokens.ts";
 
-/** How many ids of events a new round remembers, besides those of the untaken events. */
+/**
+ * How many event ids a new round remembers in order to drop duplicates, besides the ids of events
+ * that no wait has consumed yet.
+ */
 const KEPT_EVENT_IDS = 1_024;
 /** With this many ids of the greatest length, a record still fits into every storage. */
 const IDS_PER_RECORD = 128;
@@ -59,7 +63,7 @@ export function countIn(step: string): number {
   return Number(step.slice(Math.max(step.lastIndexOf("#"), step.lastIndexOf(".")) + 1));
 }
 
-/** The ids that stay, the oldest first. */
+/** The event ids that a new round remembers, the oldest first. */
 function keptIds(ids: ReadonlySet<string>, untaken: ReadonlySet<string | undefined>): string[] {
   const firstKept = ids.size - KEPT_EVENT_IDS;
   return [...ids].filter((id, index) => index >= firstKept || untaken.has(id));

@@ -1,4 +1,9 @@
-/** The tokens that model calls have used. The fields are stored, and travel between nodes. */
+/**
+ * Counts the tokens that the model calls of a workflow run have used. The counts are stored in the
+ * run's journal and travel between nodes, so their fields are fixed.
+ *
+ * @module
+ */
 
 import { isCount } from "../../../base/options.ts";
 import { propertiesOf } from "../../../base/properties.ts";

@@ -1,5 +1,6 @@
 /**
- * Encodes the arguments, results, events, items and errors of a run.
+ * Encodes and decodes the values that a workflow run stores: its arguments, results, events,
+ * emitted items and errors.
  *
  * Each value is encoded by itself. So a value that cannot be stored fails where it arises, and a
  * replay gets the same copy as the first run.

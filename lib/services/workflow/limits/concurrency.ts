@@ -1,5 +1,6 @@
 /**
- * Calls the functions in the option `concurrency`, and checks what they return.
+ * Calls the user's functions `key` and `perKey` in a workflow's option `concurrency`, and checks
+ * what they return.
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /**
- * Decides which concurrency key gets the next slot: the key that holds the fewest slots. Keys with
- * equally many are served round-robin.
+ * Shares the slots of a workflow's `concurrency` fairly. A slot lets one run work, and each run has
+ * a concurrency key, such as its tenant. The next slot goes to the key that has the fewest. Keys
+ * with equally many are served round-robin.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * The entity that hands out the slots of one workflow.
+ * The limiter: the entity that enforces the option `concurrency` of one workflow. It queues the
+ * runs that want to work, and grants each a _slot_ when the limits allow it.
  *
  * The limiter is an entity of the runs' class, under a reserved key. So it shares the runs'
  * storage, hosts and backups, and it still empties its queue when a deploy has removed the limits.

@@ -1,5 +1,7 @@
 /**
- * Asks the limiter for a slot when a run has work, and gives the slot back when it has none.
+ * A run's side of the workflow option `concurrency`. The run may begin steps only while it has a
+ * _slot_. It asks the workflow's limiter for one when it has work, and gives it back when it has
+ * none.
  *
  * @module
  */

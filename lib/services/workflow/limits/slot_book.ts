@@ -1,7 +1,10 @@
 /**
- * Tracks which runs hold the slots of a workflow, and picks the runs that get the next slots. The
- * queue is stored. While it is short, the book also remembers the tickets that it has queued, and
- * reads nothing for a key of which it knows all.
+ * The bookkeeping of the limiter, the entity that enforces a workflow's `concurrency`. It tracks
+ * which runs have a _slot_ (the permission to work), and picks the queued _tickets_ (requests for a
+ * slot) that are granted next.
+ *
+ * The queue is stored. While it is short, the book also keeps the tickets that it has queued in
+ * memory. It reads no storage for a concurrency key whose tickets are all in memory.
  *
  * @module
  */
@@ -24,7 +27,7 @@ export class SlotBook {
   readonly held: Map<string, RunTicket>;
   readonly shares: FairShares;
   readonly #store: TicketStore;
-  /** The queued tickets that it remembers, by key and name. */
+  /** The queued tickets that are also in memory, by concurrency key and ticket name. */
   readonly #known = new Map<string, Map<string, PlacedTicket>>();
 
   static async load(store: TicketStore, limitOf: (key: string) => number): Promise<SlotBook> {
@@ -94,7 +97,10 @@ export class SlotBook {
     if (known?.size === 0) this.#known.delete(ticket.key);
   }
 
-  /** The first tickets of a key, which the shares no longer count as queued. */
+  /**
+   * Returns the first `count` queued tickets of a key. The caller has already subtracted them from
+   * the key's count in `shares`.
+   */
   async #first(key: string, count: number): Promise<PlacedTicket[]> {
     const known = this.#known.get(key);
     const isComplete = known?.size === this.shares.queuedOf(key) + count;

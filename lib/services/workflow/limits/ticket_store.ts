@@ -1,5 +1,7 @@
 /**
- * The stored form of the limiter: one stored map, whose keys sort as the queue does.
+ * The stored form of the limiter, the entity that enforces a workflow's `concurrency`. A _ticket_
+ * is a run's request for a _slot_, the permission to work. Everything is in one stored map, whose
+ * keys sort as the queue does.
  *
  * ```text
  * share/<key>                                        the counts of a key
@@ -19,7 +21,7 @@ import { nameOfTicket, type RunTicket } from "./tickets.ts";
 /** Numbers are padded to this many digits, so that they sort as texts. */
 const DIGITS = 16;
 
-/** A queued ticket, and the key under which it is stored. Places sort as the queue does. */
+/** A queued ticket with its _place_, its key in the stored map. Places sort in queue order. */
 export type PlacedTicket = readonly [place: string, ticket: RunTicket];
 
 /** Reads and writes the limiter's stored map. Changes belong to the entity's current call. */

@@ -1,5 +1,6 @@
 /**
- * The messages between a run and the limiter of its workflow.
+ * The messages between a workflow run and the limiter, the entity that enforces the workflow's
+ * `concurrency`. A _slot_ is the permission to work, and a _ticket_ is a request for one.
  *
  * A run creates a new ticket each time that it needs a slot. It works only after it has stored the
  * grant of that ticket, and gives the ticket back only after it has stored that it has stopped. The

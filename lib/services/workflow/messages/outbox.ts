@@ -1,6 +1,6 @@
 /**
- * Sends the messages of a run to other entities at least once. A message leaves only after the
- * change that caused it is stored.
+ * Sends the messages of a workflow run to other entities, such as its parent and its children, at
+ * least once. A message leaves only after the change that caused it is stored.
  *
  * The messages are not stored. Their senders derive them from the stored state, so a new instance
  * of the entity creates them again, and the run's stored timer starts that instance. A receiver

@@ -1,5 +1,6 @@
 /**
- * Calls the entity of another run, alone or in a batch.
+ * Makes the internal calls between the entities of workflows, such as a child run's report to its
+ * parent, alone or in a batch.
  *
  * An entity handles one call at a time, and each call waits for the write of the previous call. So
  * a node batches the calls that its runs make to one receiver: a thousand children report in a few

@@ -1,6 +1,7 @@
 /**
- * Bounds the memory of the loaded runs that only wait: for a time, an event, a child, a slot or
- * other code. Such a run is in memory only to avoid a replay.
+ * Bounds the memory of the workflow runs that a node has loaded and that only wait: for a time, an
+ * event, a child, a slot under `concurrency`, or a deploy of code that fits their journal. Such a
+ * run is in memory only to avoid a replay, so it can be unloaded when `idleRunBytes` is exceeded.
  *
  * @module
  */
@@ -14,7 +15,10 @@ import type { RunEnvironment } from "../run_environment.ts";
 import { WARNINGS } from "../warnings.ts";
 import { TIMER } from "./run_fields.ts";
 
-/** The estimated memory of a loaded run and of each of its records, without their values. */
+/**
+ * The estimated memory of a loaded run, and below that of each record of its journal. Arguments,
+ * results and events are counted separately.
+ */
 const RUN_BYTES = 16_384;
 const RECORD_BYTES = 256;
 /**

@@ -1,9 +1,10 @@
 /**
- * The details of a run for the command line and the live page, which first read the run's outline,
- * and then some of its values.
+ * Describes a workflow run in detail for the command line and the live page. They first read the
+ * run's _outline_, which has all steps but no arguments or results, and then the values that they
+ * want to show.
  *
- * Both requests are arguments of `status`, so that a host of 0.3.0 still answers, with the fields
- * that it supports.
+ * Both requests are sent as arguments of the run's method `status`, so that a host of 0.3.0 still
+ * answers, with the fields that it supports.
  *
  * @module
  */
@@ -22,7 +23,10 @@ const NO_FRAMES =
 /** The stored sizes in bytes of the input and the result of a step or a run. */
 export type Sizes = Readonly<Record<"input" | "value", number>>;
 
-/** The finished steps that a retry would run again. `text` completes "would run …". */
+/**
+ * The finished steps that a retry would run again: their number, and a description for the user
+ * that completes the sentence "would run …".
+ */
 export interface Repetition {
   readonly count: number;
   readonly text: string;
@@ -31,7 +35,10 @@ export interface Repetition {
 /** A step without its values. */
 export interface OutlinedStep extends StepStatus {
   readonly model?: string | undefined;
-  /** The tokens that the step or child has used. A child has them once it has reported its end. */
+  /**
+   * The model tokens that the step or child has used. Those of a child are known once it has
+   * reported its end.
+   */
   readonly tokens?: Tokens | undefined;
   readonly sizes?: Sizes | undefined;
 }
@@ -41,7 +48,10 @@ export interface Outline extends RunStatus {
   readonly steps: readonly OutlinedStep[];
   /** For a failed run: the finished steps that a forced retry would run again. */
   readonly forcedRetry?: Repetition | undefined;
-  /** The tokens of the rounds before the one that has these steps. */
+  /**
+   * The model tokens that the run had used before its last `continueWith`. `steps` has only the
+   * steps since then.
+   */
   readonly earlierTokens?: Tokens | undefined;
   readonly sizes?: Sizes | undefined;
 }
@@ -49,7 +59,7 @@ export interface Outline extends RunStatus {
 /** Chooses the values to read. */
 export interface DetailQuery {
   readonly args: boolean;
-  /** Whether the steps get their `retryFrom`. */
+  /** Whether to compute {@link StepDetails.retryFrom} for each of the chosen steps. */
   readonly retries?: boolean;
   readonly steps: readonly { step: string; input: boolean; value: boolean }[];
 }
@@ -60,7 +70,10 @@ export interface StepDetails {
   /** The input of a tool, or the arguments of a child. */
   readonly input?: unknown;
   readonly value?: unknown;
-  /** What else a retry from this step would run again. Absent if the run allows no such retry. */
+  /**
+   * The other finished steps that would run again if the run were retried from this step. Absent if
+   * the run allows no such retry.
+   */
   readonly retryFrom?: Repetition;
   readonly stack?: string | undefined;
 }

@@ -1,9 +1,10 @@
 /**
- * Bounds the runs that a node loads and replays at once.
+ * Bounds how many runs of a workflow a node loads and replays at once. A call that has to load a
+ * run first waits for a _permit_, as with a semaphore.
  *
  * A call that resumes a run ends before the replay does. So without permits, timers and callers
- * would load runs faster than the storage and the limiter can process them, and the loaded runs
- * would pile up in memory.
+ * would load runs faster than the storage and the limiter of `concurrency` can process them, and
+ * the loaded runs would pile up in memory.
  *
  * @module
  */
@@ -25,7 +26,10 @@ export const PERMITS = { "usual": 128, "child-end": 512 } as const;
  */
 const PERMIT_MS = 5_000;
 
-/** Why a run is loaded. Each reason has its own permits and its own queue. */
+/**
+ * Why a run is loaded: to record that children have ended, or for any other call. Each reason has
+ * its own permits and its own queue.
+ */
 export type LoadReason = keyof typeof PERMITS;
 
 /** Gives a permit back. A second call is harmless. */

@@ -1,10 +1,11 @@
 /**
- * The running attempts of one run, wherever they are. Only these attempts can add output and
- * outcomes to the run.
+ * Tracks the running attempts of one workflow run, on whichever node they are. An attempt is one
+ * call of a step's function. Only the attempts that are tracked here can add output and outcomes to
+ * the run.
  *
  * An attempt counts as lost only after its node has been silent for some time. How long depends on
  * the node: a member of the cluster is expected to report, while any other process proves that it
- * is alive by renewing the run's lease.
+ * is alive by renewing the run's lease, the stored time until which it claims to work on the run.
  *
  * @module
  */
@@ -37,7 +38,10 @@ interface OpenAttempt {
   readonly nodeId: string;
   /** The attempt's number on its node; `undefined` from version 0.2.0, which never reports. */
   readonly token: number | undefined;
-  /** The attempt itself, while it passes its items and outcome directly to this instance. */
+  /**
+   * The attempt itself, if this instance of the run's entity began it and still gets its items and
+   * outcome directly. `undefined` for an attempt that has to send reports.
+   */
   local: Attempt | undefined;
   /** How many of the attempt's items are in the output; `undefined` until they are counted. */
   itemCount: number | undefined;
@@ -74,7 +78,10 @@ export class OpenAttempts {
     return this.#open.size;
   }
 
-  /** Whether an attempt that this instance began has yet to get its last receipt. */
+  /**
+   * Whether an attempt that this instance began still waits for its last receipt, which confirms
+   * that its end is stored.
+   */
   get hasLocal(): boolean {
     return this.#locals.size > 0;
   }

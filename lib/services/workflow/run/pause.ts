@@ -1,8 +1,11 @@
 /**
- * The pause of a run whose code does not fit its journal.
+ * Keeps track of a paused workflow run. A run pauses when its code does not fit its journal (the
+ * stored record of its steps), usually after a deploy. The replay is then tried again at growing
+ * intervals.
  *
- * A pause is stored in the summary and not in the journal, so it leaves no trace in later replays.
- * It lasts through all tries, until a replay fits the journal or the run is ended from outside.
+ * A pause is stored in the run's summary and not in the journal, so it leaves no trace in later
+ * replays. It lasts through all tries, until a replay fits the journal or the run is ended from
+ * outside.
  *
  * @module
  */
@@ -35,7 +38,8 @@ export class Pause {
     const { services } = this.#env;
     const now = services.clock.wallTime();
     const at = this.stored?.at ?? now;
-    // A forced retry that this try could not apply carries over to the next try.
+    // A forced retry that has not ended the pause still applies to the next try. It is dropped if
+    // the run has paused because this host's `version` is too low.
     const isForced = this.stored?.isForced === true && mismatch.kind !== "version";
     this.stored = { at, error: mismatch.message, ...(isForced && { isForced }) };
     const nextTryAt = now + delayAfter(isForced ? 0 : now - at);
@@ -43,7 +47,10 @@ export class Pause {
     return nextTryAt;
   }
 
-  /** Lets the next try skip the entries that do not fit. */
+  /**
+   * Applies a forced retry: the next replay may skip the recorded steps and waits that do not fit
+   * the code.
+   */
   force(): void {
     this.stored &&= { ...this.stored, isForced: true };
   }

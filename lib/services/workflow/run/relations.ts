@@ -1,5 +1,6 @@
 /**
- * The relations of a loaded run with other entities: its children, its parent and its slot.
+ * Sends the messages of a loaded workflow run to the other entities that it deals with: its child
+ * runs, its parent run, and the limiter that grants it a slot under `concurrency`.
  *
  * A run with any of these relations is stored with entity version 2, which 0.2.0 refuses.
  *

@@ -1,6 +1,9 @@
 /**
- * The changes that calls make to a loaded run. These functions work in memory, and return how the
- * run goes on. `RunKeeper` loads the run before, and continues and stores it afterwards.
+ * The changes that calls make to a workflow run whose journal is in memory: adding an event,
+ * cancelling it, linking it anew to its parent, and granting it a slot under `concurrency`.
+ *
+ * These functions work in memory, and return how the run goes on. `RunKeeper` loads the run before,
+ * and continues and stores it afterwards.
  *
  * @module
  */
@@ -29,7 +32,7 @@ export interface Change<Answer = void> {
    * unchanged.
    */
   readonly next: "beginWithAttempts" | "resume" | "tryAgain" | "tryByForce" | "onTimer" | undefined;
-  /** The answer to the call. If it is a promise, the run continues once it has resolved. */
+  /** The value that the caller gets. If it is a promise, `next` is called once it has resolved. */
   readonly answer: Answer | Promise<Answer>;
 }
 
@@ -52,7 +55,8 @@ export function addEvent(
     const advice = history.end.state === "failed" ? ", call retry() first" : "";
     throw wrongState("send to", label, `it has ended as "${history.end.state}"${advice}`);
   }
-  // Events of other names must not lock out the event that the run waits for.
+  // A full inbox still accepts the one event that the run waits for. Otherwise events of other
+  // names could block the run for ever.
   const isAwaited = () => !history.inbox.has(name) && history.waitingFor.includes(name);
   if (history.inboxSize >= MAX_EVENTS && !isAwaited()) throw tooManyEvents(label);
   checkArgument("name", name, nonEmptyText);

@@ -1,5 +1,6 @@
 /**
- * The condition under which a bulk command changes a run that it has listed some time before.
+ * Guards bulk commands that retry, cancel or delete many workflow runs. Such a command lists the
+ * runs first and changes them later, so each run checks that it still is as it was listed.
  *
  * @module
  */
@@ -16,7 +17,7 @@ export interface ConditionalChange {
 
 /** The conditions that a run must still meet, as it did when it was listed. */
 export interface RunCondition {
-  /** The listed start time, which distinguishes the run from a later run with the same id. */
+  /** The run's start time when it was listed. A later run with the same id has another one. */
   readonly startedAt: number;
   /** The listed end, if any. A run that was retried since has another end, or none. */
   readonly endedAt: number | undefined;

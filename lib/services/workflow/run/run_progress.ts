@@ -1,6 +1,8 @@
 /**
- * The stream `follow` of a run: its output, with its progress at the right places between the
- * events. A reader learns that the run waits, is paused or has ended without asking again.
+ * Implements `follow`, the internal stream through which chats read a workflow run. It yields the
+ * events of the run's output, and at the right places between them the run's _progress_, a short
+ * form of its status. So a reader learns that the run waits, is paused or has ended without
+ * polling.
  *
  * @module
  */
@@ -9,7 +11,7 @@ import type { FollowedEvent, OutputEvent, RunProgress, RunStatus } from "../work
 import { isOpen, pauseOf, type RunFields } from "./run_fields.ts";
 import type { RunReader } from "./run_reader.ts";
 
-/** How many of the newest steps a progress has. */
+/** How many steps a progress lists at most. It lists the newest ones. */
 const NEWEST_STEPS = 256;
 
 type Step = IteratorResult<OutputEvent>;
@@ -26,14 +28,17 @@ export async function* followRun(
   from: number,
 ): AsyncGenerator<FollowedEvent> {
   let output = reader.output(from);
-  /** A read stays open across a change, so that it takes new events from their write. */
+  /**
+   * The pending read of the output. It is kept when the progress changes, so that it gets new
+   * events directly from the write that stores them.
+   */
   let next: Promise<Step> | undefined;
   let count = from;
 
   function take(step: Step): OutputEvent[] {
     next = undefined;
     if (step.done) {
-      output = reader.output(count); // the run had ended, and a retry has reopened it
+      output = reader.output(count); // the output ended with the run, but a retry has reopened it
       return [];
     }
     count++;
@@ -49,13 +54,14 @@ export async function* followRun(
       yield { kind: "progress", index: progress.outputLength - 1, progress };
       if (!isOpen(progress)) return;
 
-      // `Promise.race` would keep every event in memory until the change.
+      // Forward output until the progress changes. `Promise.race` is avoided, because the promise
+      // of the change would keep every event in memory until it settles.
       let isOutdated = false;
       let onChange = () => {};
       reader.env.entity.followUntil(fields.journal, Infinity, hasChanged).next().then(() => {
         isOutdated = true;
         onChange();
-      }, () => {}); // the read of the output fails as well
+      }, () => {}); // the read of the output fails too, and throws the error
       while (!isOutdated) {
         const { promise, resolve, reject } = Promise.withResolvers<Step | undefined>();
         onChange = () => resolve(undefined);
@@ -71,17 +77,24 @@ export async function* followRun(
   }
 }
 
-/** Returns a text that changes with the progress. It stays the same while the run works. */
+/**
+ * Returns a fingerprint of the run's progress, by which `followRun` detects a change. It stays the
+ * same while the run's state is `"running"`.
+ */
 function markOf({ state: summary, journal, emitted }: RunFields): string {
   const { state } = summary;
   if (state === "running") return state;
   return `${state} ${pauseOf(summary)?.at} ${journal.length} ${emitted.length}`;
 }
 
-/** Reads the journal only if the run has begun, and now waits for something. */
+/**
+ * Returns the run's current progress. Only a run that has begun, and now waits or is queued, gets
+ * its steps and waits listed, since that requires reading the journal.
+ */
 async function progressOf(reader: RunReader, fields: RunFields): Promise<RunProgress> {
   const { state } = fields.state;
   const isHeldUp = state === "waiting" || (state === "queued" && fields.journal.length > 1);
-  if (isHeldUp) return await reader.status(NEWEST_STEPS) as RunStatus; // it has no query
+  // Without a query, `status` returns a `RunStatus`.
+  if (isHeldUp) return await reader.status(NEWEST_STEPS) as RunStatus;
   return { state, outputLength: fields.emitted.length, waitingFor: [], steps: [] };
 }

@@ -1,6 +1,6 @@
 /**
- * Answers `status`, `output` and `result` from what is stored. Reading never loads or replays a
- * run.
+ * Answers the calls `status`, `output` and `result` of a workflow run from what is stored. Reading
+ * never loads the run for execution, and never replays the workflow's code.
  *
  * @module
  */
@@ -38,15 +38,18 @@ import { withValues } from "./status_values.ts";
  */
 const MAX_READS = 4;
 
-/** The part of a round that `status` has read so far. */
+/**
+ * The journal records that `status` has read so far, which are cached for its next call. They
+ * belong to one round: the part of the run since its start or its last `continueWith`.
+ */
 interface ReadRound {
-  /** The history, without values. */
+  /** The state that results from these records, without arguments, results and event values. */
   readonly history: History;
-  /** The size of the value in each of its records. */
+  /** The size in bytes of the value that each record had, in the order of the records. */
   readonly sizes: number[];
 }
 
-/** What a status says about a run as a whole. */
+/** The facts from which a status is made, apart from its list of steps. */
 interface StoredFacts {
   readonly summary: RunSummary;
   readonly outputLength: number;
@@ -61,7 +64,10 @@ export class RunReader {
   readonly streams: Set<Envelope> = new Set();
   readonly #fields: RunFields;
   #stored: ReadRound | undefined = undefined;
-  /** The digests of a run that works here, from that of the stored journal to the newest. */
+  /**
+   * The digests (short summaries of the journal) that are kept in memory, because a working run
+   * does not store them. The first is for the stored journal, the others for writes in progress.
+   */
   readonly #digests: Digest[] = [];
 
   constructor(env: RunEnvironment, fields: RunFields) {
@@ -141,12 +147,12 @@ export class RunReader {
     }
   }
 
-  /** Keeps the digest of a write that does not store it. */
+  /** Remembers the journal's digest for `status`, when a write of a working run leaves it out. */
   addDigest(digest: Digest): void {
     if (this.#digests.at(-1)?.length !== digest.length) this.#digests.push(digest);
   }
 
-  /** Drops the digests that are out of date once a journal of this length is stored. */
+  /** Forgets the digests of shorter journals, once a journal of this length is stored. */
   dropDigestsBelow(length: number): void {
     while ((this.#digests[0]?.length ?? length) < length) this.#digests.shift();
   }
@@ -168,7 +174,10 @@ export class RunReader {
     }
   }
 
-  /** The digest of the stored journal; `undefined` if only the journal itself can tell. */
+  /**
+   * The digest that matches the stored journal; `undefined` if there is none, so that the caller
+   * has to read the journal.
+   */
   #storedDigest(): Digest | undefined {
     const { state, journal: { length } } = this.#fields;
     return [state.digest, ...this.#digests].find((digest) => digest?.length === length);

@@ -1,5 +1,6 @@
 /**
- * Adds the arguments of a run and the values of its steps to a status.
+ * Reads the arguments of a workflow run and the results of its steps from the stored journal, for a
+ * `status` that is asked to include these values.
  *
  * @module
  */

@@ -1,9 +1,11 @@
 /**
- * Decides what a write of a run stores besides its journal. All functions here are pure.
+ * Decides what each write of a workflow run stores besides the new records of its journal.
+ * `LoadedRun` carries the decisions out. All functions here are pure.
  *
  * A write is planned in two stages. {@link planLease} and {@link activityOf} say what happens to
- * the run's lease and slot. {@link planWrite} takes the lease and the slot that result, and gives
- * the public state, the time of the stored timer, and whether the run is unloaded.
+ * the run's lease (its claim that a process is working on it) and to its slot under `concurrency`.
+ * {@link planWrite} takes the lease and the slot that result, and gives the public state, the time
+ * of the stored timer that wakes the run, and whether the run is unloaded.
  *
  * @module
  */
@@ -38,7 +40,10 @@ export interface WriteFacts {
   readonly now: number;
   /** When the stored lease ends; `undefined` if there is none. */
   readonly leaseUntil: number | undefined;
-  /** Whether the run is paused. It stays paused during a try, until the replay fits. */
+  /**
+   * Whether the run is paused because its code does not fit its journal. It stays paused while the
+   * replay is tried again, until a replay fits.
+   */
   readonly isPaused: boolean;
   /** Whether the run waits for a slot. */
   readonly isQueued: boolean;
@@ -84,7 +89,7 @@ export function planLease(
 export function activityOf(run: RunFacts): Activity {
   if (run.end !== undefined) return "idle";
   if (run.code.kind === "paused" && !run.hasAttempts) return "idle";
-  if (run.code.kind !== "running") return "working"; // its needs are known after the replay
+  if (run.code.kind !== "running") return "working"; // only the replay shows if it needs a slot
   if (run.code.execution.isBlocked) return "blocked";
   return isWorking(run) || run.code.execution.keepsSlot ? "working" : "idle";
 }

@@ -1,6 +1,6 @@
 /**
- * Decides which run a schedule starts, and when it starts the next. All times are milliseconds since
- * 1970. `loadCron` must have finished.
+ * Decides for which time a workflow's cron `schedule` starts a run now, if for any, and when the
+ * next run is due. All times are milliseconds since 1970. `loadCron` must have finished.
  *
  * @module
  */
@@ -8,7 +8,10 @@
 import { nextCronTime } from "../../entity/workflow_support.ts";
 import type { WorkflowSchedule } from "../workflow_types.ts";
 
-/** A planned time that is less late than this has not been missed: a deploy may be delaying it. */
+/**
+ * A run that is overdue by less than this still starts if a deploy has changed the schedule,
+ * provided that the new schedule has the same time.
+ */
 const ON_TIME_MS = 60_000;
 
 /** A schedule as it is stored. The names of its fields are fixed. */
@@ -58,10 +61,13 @@ function firstOpenTime(
   return timeAfter(declared, now);
 }
 
-/** The latest time up to `now`. It bisects, since a long downtime may have missed millions. */
+/**
+ * The latest scheduled time up to `now`. It uses a binary search, since a long downtime may have
+ * missed millions of times.
+ */
 function latestTime(schedule: Required<WorkflowSchedule>, firstAt: number, now: number): number {
   let latest = firstAt;
-  let bound = now; // no time lies between this one and now
+  let bound = now; // no scheduled time lies between `bound` and `now`
   while (timeAfter(schedule, latest) <= now) {
     const middle = Math.floor((latest + bound) / 2);
     const found = timeAfter(schedule, middle);
