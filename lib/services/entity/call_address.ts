@@ -1,8 +1,9 @@
 /**
- * How a call names its key on the wire. No other file knows this form.
+ * How a call to an entity names the entity's key on the wire. No other file knows this form.
  *
- * A call to an entity travels as an ask to the host of its class, with the address `<ticket> <key>`.
- * That is the header `:key`, or the last argument of a method whose name begins with `@`.
+ * The call travels as an ask to the _host_, the actor that runs the entities of the class on a
+ * node. Its address is `<ticket> <key>`, where the ticket is a random token of the sender. The
+ * address is the header `:key`, or the last argument of a method whose name begins with `@`.
  *
  * Once a host has refused a call, it refuses all later calls with the same address, so that none
  * overtakes the refused one. The sender resends them in order, with a new ticket.

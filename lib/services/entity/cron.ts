@@ -1,5 +1,6 @@
 /**
- * The times of a cron expression. The library is loaded when the first cron timer is set or runs.
+ * Computes the times of a cron expression, for the timers of entities and the schedules of
+ * workflows. The library is loaded when the first cron timer is set or runs.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * A fast 32-bit hash of texts. Nodes compare its results, so it is part of the protocol.
+ * A fast 32-bit hash of texts, which decides, among other things, which node owns the key of an
+ * entity. Nodes compare its results, so it is part of the protocol.
  *
  * @module
  */

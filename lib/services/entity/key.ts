@@ -1,4 +1,9 @@
-/** What identifies an entity: the name of its class, and its key. */
+/**
+ * What identifies an entity: the name of its class, and its key. This file checks and encodes both,
+ * and lists the names and keys that the package reserves for itself.
+ *
+ * @module
+ */
 
 /** This prefix and the name of a class form the path of the class's host actor on each node. */
 export const HOST_PREFIX = "system/entities/";
@@ -9,13 +14,16 @@ export const WORKFLOW_PREFIX = "workflow-";
 /** The key of the record in that class which has the slots and the queue of `concurrency`. */
 export const SLOTS_KEY = "$pulsing:slots";
 
-/** The key of the record in that class which has the next time of `schedule`. */
+/** The reserved key, in a workflow's entity class, that stores the next time of `schedule`. */
 export const SCHEDULE_KEY = "$pulsing:schedule";
 
-/** The keys of that class which are no runs. */
+/** The keys in a workflow's entity class that do not belong to runs. */
 export const RESERVED_KEYS: readonly unknown[] = [SLOTS_KEY, SCHEDULE_KEY];
 
-/** The name under which a storage has the holds. It is no class of the app, and has no host. */
+/**
+ * The class name under which a storage keeps the operator's holds. It is no class of the app, and
+ * no node hosts it.
+ */
 export const HOLDS_CLASS = "pulsing-holds";
 
 /**

@@ -1,5 +1,7 @@
 /**
- * The entities of each system: a router for every class that it calls, a host for those it runs.
+ * Keeps the entity classes of each actor system: a _router_, which sends calls, for every class
+ * that the system calls, and a _host_, which runs the entities, for every class that it has
+ * declared.
  *
  * ```text
  * EntityTarget ─► Router ─► Lane ═ call_address ═► EntityHost ─► KeySlot ─► EntityCell ─► method
@@ -7,10 +9,11 @@
  *                   └────────── KnownHosts ──────────┘   Handover, Alarms  RecordWriter ─► storage
  * ```
  *
- * A call can wait in three places. In the lane it waits for its key to have an owner. In the slot
- * it waits for an instance with the stored state. In the mailbox of the cell it waits for earlier
- * calls. When a cell ends, the calls in its mailbox return to the slot. When a key moves, the calls
- * in its slot return to the lanes of their senders.
+ * A call can wait in three places. In the _lane_, the sender's queue for one key, it waits for the
+ * key to have an owner. In the _slot_, the owner's queue for that key, it waits for an instance
+ * with the stored state. In the mailbox of the _cell_, the actor around that instance, it waits for
+ * earlier calls. When a cell ends, the calls in its mailbox return to the slot. When a key moves,
+ * the calls in its slot return to the lanes of their senders.
  *
  * @module
  */
@@ -59,7 +62,10 @@ export function host(services: ServiceHost, definition: EntityDefinition): void 
   );
 }
 
-/** The records of a class in the memory of a node. A later declaration of the class takes them over. */
+/**
+ * Returns a node's in-memory storage for a class, so that a backup can be restored into it. If the
+ * class is not declared yet, its later declaration takes the records over.
+ */
 export function memoryOf(services: ServiceHost, name: string): MemoryStorage {
   const { lifecycles, unhosted } = services.service(NodeEntities);
   const hosted = lifecycles.get(name)?.memory;

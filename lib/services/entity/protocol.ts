@@ -1,5 +1,6 @@
 /**
- * The messages that nodes exchange with the host of a class. All of them are ordinary calls.
+ * The messages that nodes exchange with a _host_, the actor that runs the entities of one class on
+ * a node. All of them are ordinary calls.
  *
  * `call_address.ts` has the form of a call that is for an entity.
  *
@@ -27,7 +28,7 @@ export const WATCH_MS = 5_000;
  * call, and as the last argument of `watch`. A host before version 0.5.0 ignores it.
  */
 export const QUIET = "quiet";
-/** The longest time for which `watch` lets a quiet reader wait. */
+/** The longest time for which `watch` waits for a change, for a reader marked {@link QUIET}. */
 export const QUIET_WATCH_MS = 60_000;
 
 /** The answer to `watch`. */
@@ -66,7 +67,7 @@ export interface Shipment {
 export interface HostCounters {
   readonly name: string;
   readonly awake: number;
-  /** The encoded size of their states and cached items. */
+  /** The encoded size of the states and cached items of the awake entities. */
   readonly awakeBytes: number;
   readonly wakes: number;
   readonly writes: number;
@@ -101,7 +102,7 @@ export interface InspectedEntity {
     readonly timeZone?: string;
     readonly failures: number;
   }[];
-  /** Absent if it has none. */
+  /** The entity's stored lists and maps; absent if it has none. */
   readonly collections?: readonly Omit<CollectionHead, "id">[];
 }
 

@@ -1,5 +1,6 @@
 /**
- * Texts in the order of their UTF-8 bytes, which is the order of all storages.
+ * Compares and lists the keys of entities and of their stored maps in the order of their UTF-8
+ * bytes, which is the order of all storages.
  *
  * @module
  */

@@ -164,7 +164,8 @@ export function earliest(timers: Timers): StoredTimer | undefined {
 
 /** The time for which the next run of a timer was planned. */
 export function plannedTime({ dueAt, plannedAt = dueAt }: StoredTimer): number {
-  // If `onStart` has changed the period of a due timer, `plannedAt` belongs to the run after it.
+  // If `onStart` has changed the period of a timer that is already due, `plannedAt` is the time of
+  // the run after the due one.
   return Math.min(dueAt, plannedAt);
 }
 

@@ -1,8 +1,9 @@
 /**
- * The stream of `$changes`.
+ * The caller's side of an entity's `$changes`: the stream that yields the entity's state when it
+ * has changed.
  *
- * Each read asks the owner of the key for a revision that the reader has not seen. So nothing is
- * buffered for a slow reader, and a new owner needs to know nothing of the readers.
+ * Each read asks the node that owns the key for a revision that the reader has not seen. So nothing
+ * is buffered for a slow reader, and a new owner needs to know nothing of the readers.
  *
  * @module
  */

@@ -1,8 +1,9 @@
 /**
- * The calls of one node to one key. They keep their order while the key moves.
+ * A _lane_ sends the calls of one node to one entity, and keeps them in order while the entity's
+ * key moves to another node.
  *
- * Calls go straight to the owner without waiting for each other. When one is refused, or the owner
- * changes, later calls are held until all calls in flight have returned. Only a refused call is
+ * Calls go straight to the key's owner without waiting for each other. When one is refused, or the
+ * owner changes, later calls wait until all calls in flight have returned. Only a refused call is
  * sent again, so none runs twice.
  *
  * @module

@@ -1,5 +1,6 @@
 /**
- * Cursors: work that a host does for another node, one step for each call.
+ * Cursors: long work that a node does for a caller on another node, such as listing or exporting
+ * entities. The work advances by one step for each call.
  *
  * Unlike a stream, a cursor does not delay a shutdown, and it expires when its caller stops
  * calling.

@@ -1,5 +1,6 @@
 /**
- * The contract of `keys`, `export` and `import`, with their options and results.
+ * The public contract of the methods `keys`, `export` and `import` of an entity class, which list,
+ * copy out and restore its stored entities, with their options and results.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * The bytes of an export: the line `pulsing entities 1`, and then the frames of `frames.ts`.
+ * Writes and reads the bytes that `export` makes of the entities of a class: the line
+ * `pulsing entities 1`, and then the checksummed frames of `frames.ts`, each with one part.
  *
  * The parts are `head (entity items* done?)* end`. An entity without `done` is ignored: its copy
  * was interrupted, and starts again later.

@@ -1,5 +1,6 @@
 /**
- * What `export_work.ts` needs from the host of a class.
+ * The interface through which `export_work.ts` lists, exports and imports entities on their _host_,
+ * the part of a node that runs the entities of one class.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Reads the entities of an export without a system and without a storage.
+ * Reads the entities in the bytes of an `export`, without a system and without a storage.
+ * `checkReplay` uses this to replay exported workflow runs.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * The caller's side of `export`.
+ * The caller's side of an entity class's `export`. It fetches the stored entities from the nodes
+ * that host them, and turns them into a stream of bytes. Backups read entities through it too.
  *
  * @module
  */

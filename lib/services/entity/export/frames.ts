@@ -1,5 +1,6 @@
 /**
- * The bytes of exports and backups: a line that names the format and its version, and then frames.
+ * The framing that exports of entities and backups share. A file is a line that names the format
+ * and its version, and then frames, each with one encoded _part_ of the content:
  *
  * ```text
  * 4 bytes   the length of the part, big-endian like all numbers here
@@ -27,7 +28,7 @@ export interface FrameFormat {
   foreign(what: "later version" | "other format"): Error;
 }
 
-/** Makes the bytes of one file. */
+/** Encodes the parts of one export or backup as frames. */
 export class FrameWriter<Part> {
   readonly #codec: RecordCodec;
   readonly #name: string;
@@ -39,7 +40,7 @@ export class FrameWriter<Part> {
     this.#name = name;
   }
 
-  /** The bytes of the next parts. */
+  /** Returns the frames of the next parts. The first call also returns the file's first line. */
   write(parts: readonly Part[]): Uint8Array {
     const start = this.#frames === 0 ? [new TextEncoder().encode(firstLineOf(this.#name))] : [];
     const all = start.concat(parts.map((part) => this.#frame(part)));
@@ -58,7 +59,7 @@ export class FrameWriter<Part> {
   }
 }
 
-/** Reads the parts of one file. */
+/** Decodes the frames of one export or backup, and verifies their checksums. */
 export class FrameReader<Part extends { readonly kind: string }> {
   /** How many bytes have been read. */
   position = 0;
@@ -79,7 +80,11 @@ export class FrameReader<Part extends { readonly kind: string }> {
     this.#format = format;
   }
 
-  /** @throws The errors of the format. */
+  /**
+   * Reads the next part.
+   *
+   * @throws The errors that the {@link FrameFormat} makes, if the input is damaged or foreign.
+   */
   async read(): Promise<Part> {
     if (this.position === 0) await this.#expectFirstLine();
     const head = viewOf(await this.#takeAll(HEAD_BYTES));
@@ -97,7 +102,10 @@ export class FrameReader<Part extends { readonly kind: string }> {
     return this.#format.damaged(how, this.position);
   }
 
-  /** A line that is only cut off fails at the first frame. */
+  /**
+   * Checks the format and version. A first line that is only cut off is accepted here, and the read
+   * of the first frame then fails.
+   */
   async #expectFirstLine(): Promise<void> {
     const { name } = this.#format;
     const expected = firstLineOf(name);

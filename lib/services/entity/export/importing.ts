@@ -1,5 +1,6 @@
 /**
- * The caller's side of `import`.
+ * The caller's side of an entity class's `import`. It reads the bytes of an export, and sends each
+ * entity to the node that owns its key.
  *
  * Small entities travel whole, many in one call. A large one goes to its owner piece by piece.
  *

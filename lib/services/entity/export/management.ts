@@ -1,5 +1,6 @@
 /**
- * `keys`, `export` and `import`: checks their options at once, and loads the rest on first use.
+ * Creates the methods `keys`, `export` and `import` of an entity class. They check their options at
+ * once, and load their implementation, `operations.ts`, on first use.
  *
  * @module
  */

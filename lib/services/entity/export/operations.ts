@@ -1,5 +1,6 @@
 /**
- * The caller's side of `keys`, `export` and `import`. It is loaded when one of them is first used.
+ * Implements the methods `keys`, `export` and `import` of an entity class on the caller's node.
+ * `management.ts` loads this file when one of them is first used.
  *
  * @module
  */

@@ -1,5 +1,7 @@
 /**
- * Staging: an import stores the items of a large entity before the record that refers to them.
+ * Staging: when a large entity is imported, the items of its stored lists and maps are written in
+ * batches, before the record that refers to them. This file tracks those items, so that an import
+ * that fails can discard them.
  *
  * @module
  */

@@ -1,7 +1,9 @@
 /**
- * What callers and hosts send each other for `keys`, `export` and `import`.
+ * The messages for `keys`, `export` and `import` of an entity class, between the caller and the
+ * nodes that host the class.
  *
- * The parts of entities are also what an export holds, so their form must stay.
+ * An entity travels in _parts_: its record, and batches of its items. An export stores the same
+ * parts, so their form must stay.
  *
  * @module
  */
@@ -30,7 +32,7 @@ export type EntityPart =
   | ItemsPart
   | { readonly kind: "done" };
 
-/** What one frame holds. */
+/** The content of one frame of an export. */
 export type Part =
   | { readonly kind: "head"; readonly name: string }
   | EntityPart

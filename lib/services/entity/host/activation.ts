@@ -1,4 +1,9 @@
-/** Wakes an entity: loads its record, and starts an instance with it. */
+/**
+ * Wakes an entity on the node that owns its key: loads its stored record, and starts an instance of
+ * its class with that state.
+ *
+ * @module
+ */
 
 import type { SpawnCellOptions } from "../../../actors/actor/spawn_options.ts";
 import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
@@ -85,7 +90,10 @@ export async function load(
   }
 }
 
-/** Whether a record has a later version than its class, so that its instance must see a delete. */
+/**
+ * Whether a sleeping entity has to be woken for a `$delete`, so that its instance can refuse it.
+ * That is so if its record has a version above the class's `version`, up to `latestVersion`.
+ */
 export async function wakesToDelete(home: EntityHome, key: string): Promise<boolean> {
   try {
     const { version, latestVersion } = home.definition;

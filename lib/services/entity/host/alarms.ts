@@ -1,13 +1,17 @@
 /**
- * Wakes entities for their timers.
+ * Wakes entities when their stored timers are due. An _alarm_ is the in-memory timer that does this
+ * for one key, and it _rings_ while that entity wakes and runs its timer.
  *
- * The storage is the only list of timers. Each host scans it for timers that are due soon, and sets
- * an alarm for those of its own keys. So timers need no handover, and distant ones take no memory.
+ * The storage is the only list of timers. Each node that hosts the class scans it for timers that
+ * are due soon, and sets an alarm for those of its own keys. So timers need no handover, and
+ * distant ones take no memory.
  *
- * Due timers wait there too while `MAX_ALARMS` are ringing. A timer makes room early only if the code
- * of its class holds it up. If the storage or the node is slow, more wakes would only take memory.
+ * Due timers also wait in the storage while `MAX_ALARMS` are ringing. A timer stops counting toward
+ * that limit early only if the code of its class is slow. If the storage or the node is slow, more
+ * wakes would only take memory.
  *
- * Under a hold no alarm is set and none rings, so the timers wait in the storage.
+ * While an operator's hold covers the class, no alarm is set and none rings, so the timers wait in
+ * the storage.
  *
  * @module
  */
@@ -61,7 +65,8 @@ export class Alarms {
     const { storage, services: { node } } = this.#host;
     this.#isScanning = true;
     this.#isBehind = false;
-    // A scan under a hold finds nothing, but still shows whether the storage answers.
+    // Under an operator's hold, the scan asks for no timers, and only tests that the storage
+    // answers.
     const until = this.#host.isHeld ? 0 : node.clock.wallTime() + HORIZON_MS;
     try {
       for await (const { key, dueAt } of storage.due(until)) {

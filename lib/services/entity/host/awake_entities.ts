@@ -1,12 +1,13 @@
 /**
- * Decides which entities go to sleep.
+ * Decides which entities of a node go to sleep, that is, leave memory until their next call.
  *
  * An entity sleeps when it has been idle for `idleMs`. When too many are awake, the least recently
  * used ones sleep earlier. An entity with a running call or an open stream never sleeps, so the
  * limits can be exceeded for a while.
  *
- * The caches of items get the bytes that the states leave. When those run out, the caches that were
- * written to longest ago are dropped, so no entity sleeps for the sake of a cache.
+ * The entities' caches of list and map items get the bytes that the states leave. When those run
+ * out, the caches that were written to longest ago are dropped, so no entity sleeps for the sake of
+ * a cache.
  *
  * @module
  */
@@ -23,7 +24,7 @@ export interface AwakeEntity {
   readonly isIdle: boolean;
   /** How many times `idleMs` it stays awake, unless its room is needed. At least 1. */
   readonly idleFactor: number;
-  /** The size of its cache of items. */
+  /** The bytes in the entity's cache of list and map items. */
   readonly cacheBytes: number;
   dropCache(): void;
   sleep(): void;

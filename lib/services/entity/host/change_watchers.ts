@@ -1,4 +1,12 @@
-/** The readers of `$changes` that wait on the owner of a key. They do not keep the entity awake. */
+/**
+ * The owner's side of an entity's `$changes` stream. Readers long-poll the node that owns the key,
+ * which answers when the stored state has a new revision. They do not keep the entity awake.
+ *
+ * The node also polls the storage for them, to see the writes of other nodes. It skips that for
+ * _quiet_ readers, as long as it takes itself to be the only writer.
+ *
+ * @module
+ */
 
 import { LocalAsk } from "../../../actors/actor/calls/local_ask.ts";
 import { READ_ATTRIBUTE } from "../../../actors/actor/classes/methods.ts";
@@ -9,14 +17,23 @@ import { QUIET_WATCH_MS, WATCH_MS, type Watched } from "../protocol.ts";
 import { InitialStateCall, load } from "./activation.ts";
 import type { EntityHost } from "./entity_host.ts";
 
-/** How long a former owner is expected to go on writing. Quiet readers poll during this time. */
+/**
+ * How long a former owner of a key may go on writing. For this long after the owners have changed,
+ * the storage is polled for quiet readers too.
+ */
 const AFTER_MOVE_MS = 15_000;
 
 /** One call of `watch`. */
 export interface Watch {
-  /** -1 for a new reader, which always gets a state that was read after its call. */
+  /**
+   * The revision that the reader has seen. A new reader passes -1, and always gets a state that was
+   * read after its call.
+   */
   readonly seen: number;
-  /** Whether the reader relies on this host to see each write, unless it knows of replicas. */
+  /**
+   * Whether the reader needs no polling of the storage, because it relies on this host to see each
+   * write. The host polls anyway if it knows that other nodes may write.
+   */
   readonly isQuiet: boolean;
   readonly signal: AbortSignal;
 }
@@ -29,9 +46,13 @@ interface WatchedKey {
   readonly readers: Set<Reader>;
   /** The last state that was read or stored here. */
   latest: Watched | undefined;
-  /** Until this time, `latest` is used without reading the storage. `-Infinity` if it is void. */
+  /**
+   * Until this time, `latest` is used without reading the storage; `-Infinity` once invalidated.
+   */
   freshUntil: number;
-  /** How often `latest` was declared void. */
+  /**
+   * How often `latest` was invalidated. A read that an invalidation overtakes does not renew it.
+   */
   resets: number;
   /** The read of the storage that is in progress. */
   reading: Promise<Watched> | undefined;
@@ -56,7 +77,10 @@ export class ChangeWatchers {
     this.#host = host;
   }
 
-  /** Resolves when the revision of a key differs from `seen`, or when the wait has lasted long. */
+  /**
+   * Resolves when the revision of a key differs from `seen`, or else after `WATCH_MS` (for a quiet
+   * reader, `QUIET_WATCH_MS`).
+   */
   async watch(key: string, watch: Watch): Promise<Watched> {
     const { services: { node }, definition: { name }, handover } = this.#host;
     // Each reader counts as a running call of the host. Half the limit is left for other calls.
@@ -85,7 +109,7 @@ export class ChangeWatchers {
     if (this.#keys.get(key)?.latest?.revision !== revision) this.readAgain(key);
   }
 
-  /** Declares the last state of a key void: its record was deleted, or may have changed unseen. */
+  /** Invalidates a key's cached state, since its record was deleted or may have changed unseen. */
   readAgain(key: string): void {
     const entry = this.#keys.get(key);
     if (entry === undefined) return;

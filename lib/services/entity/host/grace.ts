@@ -1,5 +1,6 @@
 /**
- * The grace period in which streams and read-only calls go on after their key has moved.
+ * The grace period in which the streams and read-only calls of an entity go on at its former node,
+ * after its key has moved to another.
  *
  * The old instance can no longer store. It watches the new owner as a reader of `$changes` does, so
  * that its code still sees the stored state.

@@ -1,5 +1,7 @@
 /**
- * Keeps a new owner from waking a key while the former owner still works on it.
+ * Hands entities over between nodes when the cluster changes. It keeps the new owner of a key from
+ * waking the entity while the former owner still works on it. A _host_ is the part of a node that
+ * runs the entities of one class.
  *
  * After each change of the owners, a host polls all other hosts until they see the same owners and
  * have released the keys that are no longer theirs. This only avoids failed calls: it is the

@@ -1,5 +1,6 @@
 /**
- * The life of a host: it opens the storage, takes keys, hands them over, and closes.
+ * Starts and stops a _host_, the part of a node that runs the entities of one class. A host opens
+ * the storage, takes its share of the keys, hands them over, and closes.
  *
  * A node announces its host only when the storage is open, so a node that cannot reach it gets no keys.
  * A host that alone loses its storage ends, and the node begins again by opening it.

@@ -1,4 +1,9 @@
-/** Reads pages of stored lists and maps for tools. The entity is neither woken nor waited for. */
+/**
+ * Reads pages of an entity's stored lists and maps for tools such as the live page. They come
+ * straight from the storage, so the entity is neither woken nor waited for.
+ *
+ * @module
+ */
 
 import { checkArgument, integer, text } from "../../../base/options.ts";
 import { PAGE_BYTES } from "../instance/collections/collection_field.ts";

@@ -1,5 +1,6 @@
 /**
- * Delivers the deadlock probes of `instance/entity_waits.ts` to an instance, bypassing its mailbox.
+ * Delivers deadlock probes to an entity's instance, bypassing its mailbox. Entities send these
+ * probes to find out whether they wait for each other's calls; see `instance/entity_waits.ts`.
  *
  * @module
  */

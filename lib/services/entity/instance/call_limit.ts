@@ -1,5 +1,6 @@
 /**
- * The option `maxCallMs`.
+ * Enforces the option `maxCallMs` of an entity class: a call or hook that takes longer fails with a
+ * timeout.
  *
  * @module
  */

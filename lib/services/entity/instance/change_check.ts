@@ -1,5 +1,5 @@
 /**
- * Finds out whether a state has changed, without encoding it.
+ * Finds out whether a call has changed the state of an entity, without encoding the state.
  *
  * A snapshot lists every object of the state with its direct contents. The check after each call
  * compares these by identity, so it costs nothing for the length of texts, and allocates nothing for

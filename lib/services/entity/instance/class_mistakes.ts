@@ -1,5 +1,6 @@
 /**
- * Warns of classes whose data would not come back after a sleep as their author expects.
+ * Warns of entity classes whose data would not come back as their author expects when an entity has
+ * left memory and is loaded again.
  *
  * These are warnings and not errors, since each case can be intended.
  *

@@ -1,8 +1,10 @@
 /**
- * Calls an entity that waits for the caller, such as the caller itself.
+ * Handles a call from one entity to another that is waiting for the caller, or to itself. Such a
+ * call may deadlock.
  *
- * That is a cycle only if the caller awaits the answer. The call takes its place in the mailbox as one
- * that nobody waits for. If it is awaited, an empty second call finds out whether the cycle is real.
+ * It is a cycle only if the caller awaits the answer. The call takes its place in the mailbox as
+ * one that nobody waits for. If it is awaited, an empty second call finds out whether the cycle is
+ * real.
  *
  * @module
  */

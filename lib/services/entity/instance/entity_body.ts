@@ -1,4 +1,9 @@
-/** The user's object behind an entity: its methods, timers and hooks, each run as a turn. */
+/**
+ * Connects the actor runtime with the user's object behind an entity. It runs the object's methods,
+ * timers and hooks, each as a _turn_: one transaction on the entity's state.
+ *
+ * @module
+ */
 
 import type { ActorHooks } from "../../../actors/actor/actor_interfaces.ts";
 import type { Envelope } from "../../../actors/actor/calls/envelope.ts";

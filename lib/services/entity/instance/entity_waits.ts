@@ -1,5 +1,5 @@
 /**
- * Finds entities that wait for each other in calls that began independently.
+ * Detects deadlocks between entities that wait for each other in calls that began independently.
  *
  * No call chain shows such a cycle, so this is edge chasing. An entity that has awaited another one
  * for a while sends a probe after its call. Each receiver passes it on to those that it waits for,

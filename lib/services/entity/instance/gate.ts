@@ -1,4 +1,9 @@
-/** Holds back the messages of an entity until the changes before them are stored. */
+/**
+ * The output gate of an entity. It delays the messages that the entity sends until its earlier
+ * changes are stored, so that no receiver acts on a state that may yet be lost.
+ *
+ * @module
+ */
 
 import type { ActorOperations } from "../../../actors/actor/actor_ref.ts";
 import { tellPromise } from "../../../actors/actor/calls/tell_promise.ts";

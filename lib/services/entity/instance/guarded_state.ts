@@ -1,5 +1,6 @@
 /**
- * The frozen state that streams and read-only methods see, and the error for a change of it.
+ * The frozen state that the streams and read-only methods of an entity see, and the error for an
+ * attempt to change it.
  *
  * It has no proxies or accessors, so it can be cloned, compared and printed like any other value.
  *

@@ -1,5 +1,5 @@
 /**
- * Stores what callbacks change in the state outside of any call, or warns that it cannot.
+ * Stores what callbacks change in an entity's state outside of any call, or warns that it cannot.
  *
  * Comparing the state costs too much to do it all the time. So it is compared after such code has
  * used `this.state`, and when the instance stops. A callback may also change the state through a

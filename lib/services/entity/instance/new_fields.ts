@@ -1,5 +1,6 @@
 /**
- * Gives old states the top-level fields that their class has got since.
+ * Adds top-level fields to the stored state of an entity, when its class has gained them since the
+ * state was stored.
  *
  * A record lists the fields of all classes that have stored it. A listed field that is missing was
  * deleted by the entity. Nodes before 0.2.0 write no such list.

@@ -1,5 +1,6 @@
 /**
- * The second queue of an entity: its read-only calls, which pass the running call and those behind it.
+ * The second queue of an entity, beside its mailbox. It has the read-only calls, which wait neither
+ * for the running call nor for the calls queued behind that.
  *
  * @module
  */
@@ -41,7 +42,7 @@ export class ReadOnlyCalls implements Runnable {
     return this.#methods.includes(isProbe ? payload[0] : method);
   }
 
-  /** Whether a call has begun, and waits for something. */
+  /** Whether a read-only call has begun and not ended yet. */
   isRunning(envelope: Envelope): boolean {
     return this.#running.has(envelope);
   }

@@ -1,5 +1,6 @@
 /**
- * The access of one instance to its record. This is where the single writer is enforced.
+ * Reads and writes the stored record of one awake entity. This is where it is enforced that only
+ * one instance in the cluster writes to a key.
  *
  * The revision of the record is the fence. Each write names the revision that the instance has loaded
  * or last written:

@@ -1,5 +1,7 @@
 /**
- * Work that an instance does beside its calls, as a workflow does with its steps.
+ * Supports work that an entity does in the background, beside its calls, as a workflow run does
+ * with its steps. Such work keeps the entity awake, and can store changes without going through the
+ * mailbox.
  *
  * @module
  */
@@ -29,7 +31,7 @@ export interface SideWork {
    * @returns Resolves when it is no longer busy, and never rejects; `undefined` if it is not busy.
    */
   finish(): Promise<void> | undefined;
-  /** Is called when the holds have changed, and none concerns the class. */
+  /** Is called when the operator's holds have changed, and none of them covers this class. */
   onHoldLifted?(): void;
   /**
    * Runs in the turn of `$delete`, and refuses it by throwing.

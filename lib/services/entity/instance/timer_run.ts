@@ -1,5 +1,6 @@
 /**
- * One run of a stored timer. The timer ends in the same write that stores what its run has changed.
+ * Runs a stored timer of an entity once. The timer is removed or rescheduled in the same write that
+ * stores what its method has changed. If the method fails, the timer is tried again later.
  *
  * @module
  */
@@ -20,7 +21,7 @@ import type { EntityCell } from "./entity_cell.ts";
 import type { TurnEnd } from "./transactions.ts";
 import type { WorkingState } from "./working_state.ts";
 
-/** Asks an entity to run its earliest timer, if that is due and no hold has come since. */
+/** Asks an entity to run its earliest timer, if that is due and no operator's hold is in force. */
 export class TimerCall extends LocalAsk {
   /** When the owners last changed. A timer that was due before may have killed its process. */
   readonly ownedSince: number;

@@ -1,5 +1,6 @@
 /**
- * Makes the writes of a key wait while an export or an import works on it.
+ * A lock for each key, which makes the writes of an entity wait while an export or an import works
+ * on it. It has nothing to do with the operator's holds.
  *
  * This only avoids a conflict within one node. The check of the revision is what keeps data safe.
  *

@@ -1,5 +1,6 @@
 /**
- * Lets nodes ask each other which storage a class uses.
+ * Lets nodes ask each other which storage an entity class uses, so that a node with the wrong
+ * storage does not serve the class. The answer is a _claim_; see `storage_claim.ts`.
  *
  * A node remembers this for each class that it has hosted or called, also after the hosts are gone.
  * New hosts ask for it at the actor `system/entity-storages`.
@@ -16,7 +17,7 @@ import { runtimeActor } from "../../../actors/system/services/runtime_actor_mark
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
 import { claimIn, claimText, type StorageClaim } from "./storage_claim.ts";
 
-/** The path of the actor. */
+/** The path of the actor that answers these questions on a node. */
 export const CLAIMS_PATH = "system/entity-storages";
 
 /** How long a member may take to answer. A new host waits for it. */

@@ -1,5 +1,9 @@
 /**
- * Keeps a node with a second, empty or copied storage from serving a class.
+ * Keeps a node with a second, empty or copied storage from serving an entity class.
+ *
+ * Each node that hosts the class announces a _claim_, which identifies its storage. This file
+ * remembers the highest-ranking claim that a node has heard, and selects the hosts that have that
+ * storage. Only those get keys.
  *
  * @module
  */

@@ -1,5 +1,7 @@
 /**
- * Decides which storage holds the states of a class when its hosts have different storages.
+ * Decides which storage has the states of an entity class, when the nodes that host the class have
+ * different storages. Each of them announces a _claim_, which identifies its storage and says since
+ * when it is in use.
  *
  * All nodes rank claims in the same order, so nodes that have heard the same claims agree.
  *

@@ -1,5 +1,6 @@
 /**
- * Selects the newest runs among some that come in any order, as in a scan.
+ * Selects the newest workflow runs that match a query, for listings of runs. The runs may come in
+ * any order, as in a scan of the storage.
  *
  * @module
  */

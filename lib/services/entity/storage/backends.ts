@@ -1,5 +1,6 @@
 /**
- * The backends of entities that need a database. They are loaded when they are first used.
+ * Resolves the option `backend` of an entity class to the function that opens its storage. The
+ * backends for SQLite, NATS and PostgreSQL are loaded when they are first used.
  *
  * @module
  */

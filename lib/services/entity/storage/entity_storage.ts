@@ -152,7 +152,10 @@ export interface EntityStorage {
   readonly place?: StoragePlace | undefined;
   /** The size of the largest item. Without it, a workflow stores no value above 1 000 000 bytes. */
   readonly maxItemBytes?: number;
-  /** Whether nodes outside of this node's cluster use it now. A queued request of a chat then polls. */
+  /**
+   * Whether nodes outside of this node's cluster use the storage now. A queued request of a chat
+   * then polls for changes.
+   */
   readonly hasReplicas?: boolean;
   /** Reads a record. It must show every `store` that has finished before, on any node. */
   load(key: string): StoredEntity | undefined | Promise<StoredEntity | undefined>;

@@ -1,9 +1,10 @@
 /**
- * The stored holds: one record under the class name `HOLDS_CLASS`, which has a text in UTF-8.
+ * Stores the operator's holds, which keep steps, jobs, timers and schedules from starting. They are
+ * one text in UTF-8, in one record of the entity storage under the class name `HOLDS_CLASS`.
  *
- * An app that was never held gets no file and no stream for it. On PostgreSQL the record has a due
- * time, so that the heartbeat's question about timers shows that it exists, and an app without
- * holds sends no statement for them.
+ * An app that was never held gets no SQLite file and no NATS stream for the record. On PostgreSQL
+ * the record has a due time while a hold is in force. The heartbeat's regular query for due timers
+ * then reveals it, so an app without holds sends no extra statement for them.
  *
  * @module
  */
@@ -25,7 +26,7 @@ const nats = new LateModule(() => import("./nats/stream_watch.ts"));
 
 type Backend = "sqlite" | "nats" | "postgres";
 
-/** The record in a storage that is not in memory. */
+/** Returns the record of the holds in a storage, whose backend must not be `"memory"`. */
 export function holdRecordIn(host: ServiceHost, storage: StorageOptions): HoldRecord {
   const { storagePath, backendOptions = {} } = storage;
   const { nodeId, clock, random, logger } = host.inRoom("entity");
@@ -35,7 +36,7 @@ export function holdRecordIn(host: ServiceHost, storage: StorageOptions): HoldRe
   return new EntityHoldRecord(storage.backend as Backend, opening); // the caller has excluded memory
 }
 
-/** Loads the text from an open storage of `HOLDS_CLASS`. */
+/** Loads the text of the holds from an open storage of `HOLDS_CLASS`. */
 export async function holdTextIn(storage: EntityStorage): Promise<string | undefined> {
   return textOf((await storage.load(KEY))?.bytes);
 }

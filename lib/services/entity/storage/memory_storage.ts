@@ -1,4 +1,8 @@
-/** The backend `"memory"`. Each node has the records of its own keys, which move with them. */
+/**
+ * The entity backend `"memory"`. Each node has the records of its own keys, which move with them.
+ *
+ * @module
+ */
 
 import { SortedSet } from "../../hosting/sorted_set.ts";
 import type { MovedItem, MovedRecord } from "../protocol.ts";

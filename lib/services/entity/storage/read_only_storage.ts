@@ -1,4 +1,9 @@
-/** The records of a class for a reader, who may run beside the nodes that use them. */
+/**
+ * Opens the storage of an entity class for reading only, for backups and for tools that read a
+ * storage without a node. Nodes may be using the storage at the same time.
+ *
+ * @module
+ */
 
 import type { StorageOptions } from "../../../base/contracts/storage_options.ts";
 import { PulsingRuntimeError } from "../../../base/errors.ts";

@@ -1,5 +1,6 @@
 /**
- * Checks that a storage has the optional methods that a feature needs.
+ * Checks that the storage of an entity class has the optional methods that a feature needs, such as
+ * stored lists or listing keys. A custom backend may lack them.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * The changes of items that are not stored yet.
+ * Collects the changes to an entity's stored lists and maps that are not written yet. A later
+ * change of an item replaces an earlier one.
  *
  * @module
  */

@@ -1,5 +1,7 @@
 /**
- * What a stored list and a stored map share: a name, a head in the record, and the way to the items.
+ * The code that an entity's `storedList` and `storedMap` fields share: the field's name, its _head_
+ * (the entry in the entity's record that identifies the collection), and reading and changing its
+ * items.
  *
  * Calls, hooks and their callbacks see their changes on top of what is committed. Streams and
  * read-only calls see what is stored, and cannot change it.
@@ -42,7 +44,10 @@ export interface CollectionView {
   readonly pending: PendingItems;
 }
 
-/** Takes what a read needs from the view, and returns the read. */
+/**
+ * Plans a read of items: it copies what it needs from the collection's current view, and returns
+ * the function that reads the storage.
+ */
 export type ReadPlan<R> = (view: CollectionView) => ItemRead<R>;
 
 /** One collection of one instance. */
@@ -132,7 +137,10 @@ export class CollectionField {
     return this.#read(plan, () => envelope !== undefined && this.#isRunningCall(envelope));
   }
 
-  /** Like {@link read}, for a plan that takes more items from a query of an earlier read. */
+  /**
+   * Like {@link read}, for a plan that takes more items from the query of an earlier read. The
+   * running call does not cover it, so it checks for itself that the instance was not replaced.
+   */
   continueRead<R>(plan: ReadPlan<R>): Promise<R> {
     return this.#read(plan, () => false);
   }
@@ -225,7 +233,9 @@ export class CollectionField {
     return await this.#cell.storedItems.read(read, isCovered);
   }
 
-  /** Whether a message is the running turn, or a read-only call that has not ended. */
+  /**
+   * Whether a message is the call or hook that runs now, or a read-only call that has not ended.
+   */
   #isRunningCall(envelope: Envelope): boolean {
     const { body, reads } = this.#cell;
     return body?.transactions.running === envelope || reads?.isRunning(envelope) === true;

@@ -1,5 +1,6 @@
 /**
- * The stored lists and maps of one instance, and the readers that follow them.
+ * The `storedList` and `storedMap` fields of one awake entity, their cache of items, and the
+ * readers that follow them.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * The items that an instance has written last, so that it need not read them back.
+ * Caches the items that an awake entity has last written to its stored lists and maps, so that it
+ * need not read them back.
  *
  * The cache takes a change only once its write is durable, so it never has to undo one. Like the
  * stored state, it belongs to the revision that the instance has last written, and ends with the
@@ -24,16 +25,16 @@ const ITEM_OVERHEAD_BYTES = 224;
 
 /** The cache of one instance. */
 export class ItemCache {
-  /** The oldest first, so the last change of an item is the one that holds. */
+  /** The cached changes, the oldest first. The last change of an item is its current value. */
   #log: PutOrDelete[] = [];
   #bytes = 0;
 
-  /** An estimate of the memory that it takes. */
+  /** An estimate of the cache's memory. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Takes the changes of a write that is durable. */
+  /** Adds the changes of a write, once that write is durable. */
   add(changes: ChangeSet): void {
     for (const change of changes.toArray()) {
       if (change.kind === "trim" || change.kind === "drop") continue;
@@ -42,7 +43,7 @@ export class ItemCache {
     }
   }
 
-  /** Returns what the storage would answer; `undefined` unless all of that is here. */
+  /** Returns what the storage would answer; `undefined` unless the cache has the whole answer. */
   answer(query: ItemQuery): StoredItem[] | undefined {
     switch (query.kind) {
       case "list": {
@@ -81,7 +82,8 @@ export class ItemCache {
     this.#log.push(change);
     this.#bytes += sizeOf(change);
     while (this.#bytes > MAX_BYTES) {
-      this.#bytes -= sizeOf(this.#log.shift() as PutOrDelete); // the bytes belong to some change
+      // The log is not empty, since it has bytes.
+      this.#bytes -= sizeOf(this.#log.shift() as PutOrDelete);
     }
   }
 

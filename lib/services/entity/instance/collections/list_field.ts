@@ -1,5 +1,6 @@
 /**
- * The list behind `storedList`. Its head knows which indexes exist, so no read has to search.
+ * Implements an entity's `storedList` field. The list's _head_, its entry in the entity's record,
+ * says which indexes exist, so no read has to search.
  *
  * @module
  */

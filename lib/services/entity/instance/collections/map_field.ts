@@ -1,5 +1,6 @@
 /**
- * The map behind `storedMap`.
+ * Implements an entity's `storedMap` field: a map whose entries are stored one by one beside the
+ * entity's record, and read on demand.
  *
  * @module
  */

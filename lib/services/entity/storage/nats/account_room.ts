@@ -1,5 +1,6 @@
 /**
- * Keeps writes below the storage limit of an account, on servers that cannot refuse them safely.
+ * Keeps the writes of the NATS backend of entities below the storage limit of the NATS account, on
+ * servers that cannot refuse them safely.
  *
  * NATS 2.9 first replaces a subject's message, and then removes the new one if the account is over
  * its limit. That loses both. Other programs share the account, so this can only keep a margin.

@@ -1,5 +1,6 @@
 /**
- * The backlog: committed changes of items that may not be in the stream of items yet.
+ * The _backlog_ in the NATS backend of entities: committed changes to an entity's stored lists and
+ * maps that may not be in the separate stream of items yet.
  *
  * The backlog is stored in the message of the record, so a small commit is a single write:
  *

@@ -1,5 +1,6 @@
 /**
- * The names and settings of the streams of one class.
+ * The names and settings of the two NATS streams that store an entity class: one for the records,
+ * and one for the items of stored lists and maps.
  *
  * ```text
  * KV_<prefix>_entities_<class>      $KV.<prefix>_entities_<class>.<key>

@@ -1,5 +1,6 @@
 /**
- * Which keys of a bucket have a record, and which have timers.
+ * An in-memory index for the NATS backend of entities: which keys in a class's key-value bucket
+ * have a record, and which have timers.
  *
  * NATS cannot change two keys at once, so a stored index could miss a timer after a crash. Instead,
  * the due time is a header of the record, and each node follows the headers of the bucket.

@@ -1,5 +1,6 @@
 /**
- * A stream that all nodes of a class write to. Only the last message of each subject is valid.
+ * Reads and writes one of the NATS streams that store an entity class. All nodes of the class write
+ * to it, and only the last message of each subject is valid.
  *
  * Replicas on NATS 2.9.10 can drift. After a restart, a replica has forgotten how many messages it
  * refused. It stores some messages again, and from then on its sequence numbers differ from those

@@ -1,5 +1,6 @@
 /**
- * The items of stored collections, one subject each, in a stream of their own.
+ * Stores the items of entities' lists and maps in NATS, one subject each, in a stream apart from
+ * the entities' records.
  *
  * Only changes that a record has committed are applied here, so any node may apply them again. But
  * a replaced writer, however late, must never put an old item over a newer one. So a writer

@@ -1,5 +1,6 @@
 /**
- * The records of a class. The revision of a record is its sequence number in the bucket's stream.
+ * Reads and writes the records of an entity class in its NATS key-value bucket. The revision of a
+ * record is its sequence number in the bucket's stream.
  *
  * @module
  */

@@ -1,7 +1,8 @@
 /**
- * Staging notes: one message for each key, which lists the collections that imports have filled.
+ * Notes in NATS which lists and maps of an entity an import has _staged_: filled with items before
+ * the record that refers to them is stored. Each key has one such message.
  *
- * Without it, finding them would mean listing all subjects of the key, which is slow.
+ * Without it, finding these collections would mean listing all subjects of the key, which is slow.
  *
  * @module
  */

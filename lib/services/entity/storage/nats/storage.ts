@@ -1,5 +1,6 @@
 /**
- * The backend `"nats"`.
+ * The entity backend `"nats"`. It keeps the records of a class in one JetStream stream, and the
+ * items of their stored lists and maps in another.
  *
  * NATS has no transactions across subjects, so the conditional write of the record is the commit.
  * The record carries the latest changes of its items as a backlog. When the backlog has grown, a

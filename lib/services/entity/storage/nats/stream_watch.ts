@@ -1,4 +1,9 @@
-/** Tells whether a class has a stream, without creating one. */
+/**
+ * Checks whether an entity class has a stream in NATS, without creating one. `hold_record.ts` uses
+ * this to look for the operator's holds in an app that may never have had any.
+ *
+ * @module
+ */
 
 import { NatsClient } from "../../../../databases/nats/client.ts";
 import { problemOf } from "../../../../databases/nats/failure.ts";
@@ -6,7 +11,7 @@ import { natsOptions } from "../../../../databases/nats/options.ts";
 import type { EntityOpening } from "../entity_storage.ts";
 import { planStream } from "./bucket.ts";
 
-/** Keeps one connection for repeated questions, until it is closed. */
+/** Keeps one connection open for repeated calls of `exists`, until `close` is called. */
 export class StreamWatch {
   readonly #opening: EntityOpening;
   #client: Promise<NatsClient> | undefined = undefined;
@@ -37,6 +42,6 @@ export class StreamWatch {
   async close(): Promise<void> {
     const client = this.#client;
     this.#client = undefined;
-    await client?.then((connected) => connected.close(), () => {}); // `exists` has thrown it
+    await client?.then((connected) => connected.close(), () => {}); // `exists` has thrown the error
   }
 }

@@ -1,5 +1,6 @@
 /**
- * Lists the subjects of a stream that have a message.
+ * Lists the subjects of a NATS stream that have a message, so that the NATS backend of entities can
+ * find keys and items.
  *
  * The server cuts a long list into sorted pages by position. When subjects are deleted between two
  * requests the others move up, and the client's own paging would skip some.

@@ -1,5 +1,6 @@
 /**
- * Commits a batch of writes, and determines the outcome of each after a failure.
+ * Commits the writes of several entities to PostgreSQL in one transaction, and determines the
+ * outcome of each after a failure.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * How the items of stored lists and maps are found, and how those that were removed are freed.
+ * How the PostgreSQL backend of entities finds the items of stored lists and maps, and how it frees
+ * those that were removed.
  *
  * @module
  */

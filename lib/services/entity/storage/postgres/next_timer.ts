@@ -1,5 +1,6 @@
 /**
- * Knows when the first timer of a class is due, so that a class without due timers needs no query.
+ * Tracks when the first timer of an entity class is due in PostgreSQL, so that a class without due
+ * timers needs no query of its own. The node's heartbeat fetches that time.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Reads the items of stored lists and maps in pages. The first pages of many reads share a request.
+ * Reads the items of entities' stored lists and maps from PostgreSQL in pages. The first pages of
+ * many reads share a request.
  *
  * Each read has an equal share of the bytes of the answer. One that needs more goes on with requests
  * of its own, so the others never wait for its items.
@@ -22,11 +23,11 @@ const PAGE_ITEMS = 512;
 const PAGE_BYTES = 1_048_576;
 /** The most bytes of items in an answer that reads share. */
 const SHARED_BYTES = 4 * 1_048_576;
-/** The smallest share. It limits how many reads share a request. */
+/** The fewest bytes that a read gets of a shared answer. This limits how many reads share one. */
 const MIN_SHARE_BYTES = 16_384;
 /** What a row costs beside its key and its item. */
 const ROW_BYTES = 32;
-/** Shared requests in flight. */
+/** The most shared requests that are in flight at once. */
 const CONCURRENCY = 2;
 
 /** What is left to read of a collection of the entity `key`. */
@@ -34,7 +35,7 @@ export interface PageRead extends ItemRange {
   readonly key: string;
 }
 
-/** Some items, and the revision that their record had in the same snapshot, or 0. */
+/** Some items, and the revision of their entity's record in the same snapshot; 0 without one. */
 export interface Page {
   readonly revision: number;
   readonly items: readonly StoredItem[];
@@ -45,9 +46,9 @@ interface Answer extends Page {
   readonly rest: PageRead | undefined;
 }
 
-/** A read without items has one row, with only `place` and `revision`. */
+/** A row of the answer. A read without items has one row, with only `place` and `revision`. */
 interface ItemRow {
-  /** The index of its read. */
+  /** The index of the row's read among the reads that share the request. */
   readonly place: number;
   readonly revision: number | null;
   readonly key: Uint8Array | null;
@@ -89,7 +90,10 @@ export class PageReader {
     }
   }
 
-  /** If the failure may be that of one key, as with a damaged item, no read gets an answer. */
+  /**
+   * Reads the first pages of several reads in one request. If one key may have caused a failure, as
+   * with a damaged item, all answers are `undefined`, and each read is repeated alone.
+   */
   async #readTogether(reads: readonly PageRead[], since: number): Promise<(Answer | undefined)[]> {
     const share = Math.floor(SHARED_BYTES / reads.length);
     try {
@@ -109,7 +113,10 @@ export class PageReader {
   }
 }
 
-/** Reads the first items of each range. The server knows their lengths without reading them. */
+/**
+ * Builds the query for the first items of each range, up to `share` bytes. PostgreSQL knows the
+ * sizes of items without reading them.
+ */
 function statementOf(target: Target, reads: readonly PageRead[], share: number): Statement {
   const { schema } = target;
   const size = `length(key) + length(bytes) + ${ROW_BYTES}`;

@@ -1,5 +1,6 @@
 /**
- * The index of the runs of one workflow in PostgreSQL.
+ * The index by which the runs of one workflow are listed and counted in PostgreSQL.
+ * `../run_index.ts` describes how it is kept up to date.
  *
  * One node at a time changes it, under the lock of the workflow's row in `run_fills`. That node never
  * waits for a writer of records, so the two cannot deadlock.

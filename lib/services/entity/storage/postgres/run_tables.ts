@@ -1,5 +1,6 @@
 /**
- * The tables of the index of runs, which all workflows share.
+ * The PostgreSQL tables of the index by which workflow runs are listed and counted. All workflows
+ * share them.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * The backend `"postgres"`: one row for each key, and one for each item.
+ * The entity backend `"postgres"`: one row for the record of each key, and one for each item of a
+ * stored list or map.
  *
  * The reads of many keys share a query, and their writes a commit.
  *
@@ -113,7 +114,10 @@ class PostgresStorage implements IndexingStorage {
   readonly runIndex: PostgresRunIndex;
   readonly #opening: EntityOpening;
   readonly #client: PostgresClient;
-  /** The runs have several indexes, and which one is best depends on their number. */
+  /**
+   * A separate client for the index of runs, whose statements are planned each time. The table of
+   * runs has several indexes, and which one is best depends on the number of runs.
+   */
   readonly #indexClient: PostgresClient;
   readonly #shared: SharedSchema;
   readonly #target: Target;

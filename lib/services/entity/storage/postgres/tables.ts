@@ -1,5 +1,5 @@
 /**
- * The tables of entities, which all classes share.
+ * The PostgreSQL tables in which entities are stored. All classes share them.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * The statements with which the writes of many keys share one transaction.
+ * Builds the SQL statements with which the PostgreSQL backend writes many entities in one
+ * transaction.
  *
  * Each statement takes its rows as arrays. The class is an array too: as a constant, it would let
  * the planner scan a whole class that its statistics do not know yet.

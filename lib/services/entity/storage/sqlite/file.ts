@@ -1,5 +1,6 @@
 /**
- * The SQLite file of one class. All processes of a machine open the same one.
+ * Finds, opens and upgrades the SQLite file that stores one entity class. All processes of a
+ * machine open the same one.
  *
  * A file has version 1 until its first item is stored or its first key is deleted. Nodes before
  * 0.2.0 refuse version 2, and they must: they would reuse the revisions of a deleted key.
@@ -29,7 +30,7 @@ import type { EntityOpening, InternalOpening, StoragePlace } from "../entity_sto
 /** An open file. */
 export type Database = DatabaseSync;
 
-/** What decides where a file is. */
+/** The options that determine the path of a class's file. */
 type Place = Pick<EntityOpening, "name" | "storagePath">;
 
 /** "PulE" in ASCII. */
@@ -127,7 +128,7 @@ export function isForeign(path: string): boolean {
     database = openToRead(path);
     return database.prepare("PRAGMA application_id").get()?.["application_id"] !== APPLICATION_ID;
   } catch {
-    return false; // whoever opens it gets the error
+    return false; // the error is reported when the file is opened
   } finally {
     database?.close();
   }

@@ -1,5 +1,6 @@
 /**
- * The items of stored lists and maps, in a file of version 2.
+ * Reads and writes the items of entities' stored lists and maps in the SQLite file of their class.
+ * The file must have version 2; see `file.ts`.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * The index of runs in the file of a workflow.
+ * The index by which the runs of a workflow are listed and counted, in the workflow's SQLite file.
+ * `../run_index.ts` describes how it is kept up to date.
  *
  * Its tables do not raise the version of the file, so nodes of 0.2.0 go on using it.
  *

@@ -1,5 +1,5 @@
 /**
- * How one node uses the file of a class: when it reads, commits and tidies up.
+ * How one node uses the SQLite file of an entity class: when it reads, commits and tidies up.
  *
  * The writes of one turn of the event loop share a transaction, and so one wait for the disk. So do
  * those that arrive during that wait. A commit can be read before it is durable, so reads wait for
@@ -50,7 +50,10 @@ interface Write {
 export class Session {
   readonly #opening: EntityOpening;
   readonly #file: Connection;
-  /** Simulated nodes have no real file, and a reader does not tidy it up. */
+  /**
+   * `undefined` on a simulated node, which has no real file, and for read-only access. The session
+   * then does not tidy the file up either.
+   */
   readonly #counter: WriteCounter | undefined;
   readonly #strays: StrayCopies | undefined;
   readonly #warnings: RateLimitedWarnings;

@@ -1,5 +1,6 @@
 /**
- * The backend `"sqlite"`: one row for each key, and one for each item.
+ * The entity backend `"sqlite"`: a file for each class, with one row for the record of each key,
+ * and one for each item of a stored list or map.
  *
  * @module
  */

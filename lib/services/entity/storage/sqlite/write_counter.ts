@@ -1,5 +1,6 @@
 /**
- * Counts the transactions of all processes in a small file beside the database.
+ * Counts the transactions of all processes on the SQLite database of an entity class, in a small
+ * file beside it.
  *
  * Nodes of version 0.1 read this file, and trust their cached revisions while it does not change.
  * This version only writes it, for their sake. It is not needed once they no longer share the
