@@ -1,7 +1,8 @@
 /**
- * Detects that this node cannot reach a storage although other nodes can.
+ * Detects that this node cannot reach a storage although other nodes can. The node then gives up
+ * its entities or queue buckets, so that the others take them over.
  *
- * If no node can, each keeps its keys and buckets: moving them would help nobody.
+ * If no node can reach the storage, each keeps what it has: moving it would help nobody.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Rendezvous hashing: nodes that know the same members agree on the owner of each key.
+ * Rendezvous hashing: nodes that know the same members agree on the owner of each key. Queues and
+ * topics use it to place their buckets and brokers.
  *
  * When a node joins or leaves, only the keys that it gets or had change their owner.
  *

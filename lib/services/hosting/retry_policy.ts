@@ -1,5 +1,6 @@
 /**
- * How jobs and steps are retried: the options, their defaults, and the delay after a failure.
+ * How the jobs of queues and the steps of workflows are retried: the options, their defaults, and
+ * the delay after a failure.
  *
  * @module
  */

@@ -1,8 +1,8 @@
 /**
- * Work that a call has started but that does not belong to the call.
+ * Runs background work that an actor's call has started, but that does not belong to the call.
  *
- * Queues and topics use it for work that serves many callers, for example to send a batch. It must
- * not end with the deadline or the abort of the one call that happened to start it.
+ * Queues, topics and entities use it for work that serves many callers, for example to send a
+ * batch. It must not end with the deadline or the abort of the one call that happened to start it.
  *
  * @module
  */
