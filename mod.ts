@@ -41,57 +41,8 @@
  * @module
  */
 
-import { loadOutsideCalls } from "./lib/base/platform/async_scope.ts";
-import { setWorkerLauncher } from "./lib/actors/system/workers/default_launcher.ts";
-import { setNamedTransports } from "./lib/actors/system/options/named_transports.ts";
-import { setDashboardLoader } from "./lib/actors/system/dashboard_variable.ts";
-import { setPythonLoader } from "./lib/actors/system/placement/placed_class.ts";
-import { setDiscoveryLoader } from "./lib/actors/system/options/discovery_options.ts";
-import { LateModule } from "./lib/base/platform/late_module.ts";
-import { setBackupLoader } from "./lib/actors/system/services/lazy_backups.ts";
-import {
-  setHoldRecordLoader,
-  setServiceLoaders,
-} from "./lib/actors/system/services/lazy_services.ts";
-import { setStorageTransportLoader } from "./lib/actors/system/options/storage_links.ts";
-import { tcp } from "./transports/tcp.ts";
-import { websocket } from "./transports/websocket.ts";
-
-setNamedTransports({ tcp, websocket });
-setEntityRefs(attachEntity);
-setServiceLoaders(
-  async () =>
-    (await loadOutsideCalls(() => import("./lib/services/queue/system_queues.ts"))).queuesOf,
-  async () =>
-    (await loadOutsideCalls(() => import("./lib/services/topic/system_topics.ts"))).topicsOf,
-);
-const holdRecord = new LateModule(
-  () => import("./lib/services/entity/storage/hold_record.ts"),
-  "in simulations too",
-);
-setHoldRecordLoader(async (host, storage) => (await holdRecord.load()).holdRecordIn(host, storage));
-const backups = new LateModule(
-  () => import("./lib/operations/backup/system_backups.ts"),
-  "in simulations too",
-);
-setBackupLoader(() => backups.load());
-setDiscoveryLoader(async (discovery, cluster) => {
-  const code = await loadOutsideCalls(() => import("./lib/actors/bootstrap/discovery.ts"));
-  return code.databaseMeetingPoint(discovery, cluster);
-});
-setStorageTransportLoader(async () =>
-  (await loadOutsideCalls(() => import("./transports/postgres.ts"))).postgresTransport
-);
-setWorkerLauncher(async () =>
-  (await loadOutsideCalls(() => import("./transports/threads/worker_launch.ts"))).workerLauncher()
-);
-setDashboardLoader(async (port) => {
-  const code = await loadOutsideCalls(() => import("./lib/dashboard/own_port.ts"));
-  return (system) => code.serveInBackground(system, port);
-});
-setPythonLoader(async () =>
-  (await loadOutsideCalls(() => import("./lib/python/python_actor.ts"))).spawnPython
-);
+import "./transports/wiring.ts";
+import "./lib/wiring.ts";
 
 // The first six functions to know.
 export { remote } from "./lib/actors/system/remote.ts";
@@ -531,5 +482,3 @@ export type {
   Trust,
   TrustFault,
 } from "./lib/base/contracts/tls_credentials.ts";
-import { attachEntity } from "./lib/services/entity/entity.ts";
-import { setEntityRefs } from "./lib/actors/system/node/ref_table.ts";

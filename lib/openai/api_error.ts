@@ -1,6 +1,7 @@
 /** Errors in the form of the OpenAI API. */
 
 import { HttpError } from "../http/http_error.ts";
+import { needsRelease } from "../base/releases.ts";
 import type { OpenaiLimits } from "./options.ts";
 import type { RoutedModel } from "./routed_model.ts";
 import { type Fields, isFields, isText } from "./type_guards.ts";
@@ -128,8 +129,7 @@ export function tooSlow(
 
 /** 501: only nodes of version 0.2 offer the model, and they forward nothing but chats. */
 export function nodesTooOld(model: string): HttpError {
-  const message = `Cannot serve this route for model "${model}": the nodes beside its servers ` +
-    "are too old; upgrade them";
+  const { message } = needsRelease("0.3.0", `serve this route for model "${model}"`);
   return new HttpError(501, "unsupported", message);
 }
 

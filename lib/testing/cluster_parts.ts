@@ -1,7 +1,6 @@
 /** `ClusterParts`: builds, starts and ends what a `TestCluster` consists of. */
 
 import { loadCryptography } from "../actors/link/handshake/passphrase_proofs.ts";
-import { loadServices } from "../actors/system/services/lazy_services.ts";
 import { outsideScopes } from "../base/platform/async_scope.ts";
 import type { Environment } from "../base/platform/environment.ts";
 import { preloadLateModules } from "../base/platform/late_module.ts";
@@ -95,11 +94,7 @@ export class ClusterParts {
     try {
       if (checkArgument("size", size, countFrom(0)) > 0) checkSeeds(options);
       // Loading code takes real time. During the run that would make equal seeds differ.
-      await Promise.all([
-        preloadLateModules(),
-        loadServices(),
-        options.passphrase && loadCryptography(),
-      ]);
+      await Promise.all([preloadLateModules(), options.passphrase && loadCryptography()]);
       await time.run(Promise.all(Array.from({ length: size }, () => nodes.add().start())), {});
       await nodes.untilJoined();
       if (options.onStart === undefined) return;

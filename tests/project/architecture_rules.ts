@@ -10,539 +10,10 @@
 import { builtinModules } from "node:module";
 import { posix } from "node:path";
 import { lineAt, type SourceFile } from "../tools/source_file.ts";
+import { FOLDERS, INNER_ROOMS, REACHING_DATABASES, ROOMS } from "./rooms.ts";
 
 /** Finds what breaks one rule in a file; nothing found is an empty list. */
 export type Rule = (file: SourceFile) => string[];
-
-/**
- * The rooms, bottom up, and what each may import besides itself; a `.ts` entry is one file.
- *
- * Every room may import `lib/base/contracts`.
- *
- * A room includes its inner rooms; what those may import of each other is in {@link INNER_ROOMS}.
- */
-const ROOMS: Readonly<Record<string, readonly string[]>> = {
-  "lib/base": [],
-  "lib/base/platform": ["lib/base"],
-  "lib/base/contracts": ["lib/base", "lib/base/platform/clock.ts"],
-  "lib/actors/actor": ["lib/base", "lib/base/platform"],
-  "lib/actors/wire": ["lib/base", "lib/base/platform"],
-  "lib/databases/nats": ["lib/base", "lib/base/platform"],
-  "lib/databases/postgres": ["lib/base", "lib/base/platform"],
-  "lib/databases/sqlite": ["lib/base", "lib/base/platform"],
-  "lib/actors/link": ["lib/base", "lib/base/platform", "lib/actors/actor", "lib/actors/wire"],
-  "lib/actors/cluster": [
-    "lib/base",
-    "lib/base/platform",
-    "lib/actors/actor",
-    "lib/actors/wire",
-    "lib/actors/link",
-  ],
-  "lib/actors/worker": [
-    "lib/base",
-    "lib/base/platform",
-    "lib/actors/actor",
-    "lib/actors/wire",
-    "lib/actors/link",
-    "lib/actors/cluster",
-  ],
-  "lib/actors/system": [
-    ...[
-      "lib/base",
-      "lib/base/platform",
-      "lib/actors/actor",
-      "lib/actors/wire",
-      "lib/actors/link",
-      "lib/actors/cluster",
-      "lib/actors/worker",
-    ],
-    "lib/actors/pool",
-    ...["lib/databases/nats/options.ts", "lib/databases/postgres/options.ts"], // to check the option `storage`
-  ],
-  "lib/actors/pool": [
-    "lib/base",
-    "lib/base/platform",
-    "lib/actors/actor",
-    "lib/actors/system",
-    "lib/actors/cluster/membership/member.ts",
-  ],
-  "lib/system": ["lib/actors/actor", "lib/actors/wire"], // an entry point
-  "lib/services/hosting": [
-    "lib/base",
-    "lib/base/platform",
-    "lib/actors/actor",
-    "lib/actors/wire",
-    "lib/actors/cluster",
-    "lib/actors/system",
-  ],
-  "lib/services/queue": [
-    ...["lib/base", "lib/base/platform", "lib/actors/system", "lib/services/hosting"],
-    ...["lib/databases/nats", "lib/databases/postgres", "lib/databases/sqlite"],
-  ],
-  "lib/services/topic": [
-    "lib/base",
-    "lib/base/platform",
-    "lib/actors/system",
-    "lib/services/hosting",
-    "lib/actors/actor/call_observer.ts",
-  ],
-  "lib/services/entity": [
-    ...[
-      "lib/base",
-      "lib/base/platform",
-      "lib/actors/actor",
-      "lib/actors/wire",
-      "lib/actors/system",
-      "lib/services/hosting",
-    ],
-    ...["lib/databases/nats", "lib/databases/postgres", "lib/databases/sqlite"],
-  ],
-  "lib/services/workflow": [
-    ...[
-      "lib/base",
-      "lib/base/platform",
-      "lib/actors/actor",
-      "lib/actors/wire",
-      "lib/actors/system",
-      "lib/services/hosting",
-    ],
-    // Of entities: the public declarations, the reader of exports, and one file for all else.
-    ...[
-      "lib/services/entity/entity.ts",
-      "lib/services/entity/entity_types.ts",
-      "lib/services/entity/stored_collections.ts",
-    ],
-    ...[
-      "lib/services/entity/key.ts",
-      "lib/services/entity/export/entity_management.ts",
-      "lib/services/entity/export/exported_entities.ts",
-      "lib/services/entity/workflow_support.ts",
-    ],
-  ],
-  "lib/python": [
-    ...[
-      "lib/base",
-      "lib/base/platform",
-      "lib/actors/actor",
-      "lib/actors/link",
-      "lib/actors/worker",
-      "lib/actors/system",
-    ],
-    ...["transports/sockets/socket_connection.ts", "mod.ts"], // the child node is a program
-  ],
-  "lib/actors/bootstrap": [
-    "lib/base",
-    "lib/base/platform",
-    "lib/actors/system",
-    "lib/databases/postgres",
-  ],
-  "lib/client": [
-    "lib/base",
-    "lib/base/platform",
-    "lib/actors/wire",
-    "lib/actors/actor/reply_stream.ts",
-    "lib/actors/actor/classes/proxy.ts",
-    "lib/services/workflow/workflow_types.ts",
-  ],
-  "lib/ai": [
-    "lib/base",
-    "lib/base/platform",
-    "lib/services/workflow/workflow_types.ts",
-    "lib/services/workflow/run_control.ts",
-    "lib/services/workflow/step_options.ts",
-    "lib/services/workflow/journal/error_fields.ts",
-    "lib/client/chat/answer_stream.ts",
-    "lib/client/chat/page_protocol.ts",
-    "lib/client/chat/run_events.ts",
-    "lib/services/workflow/run/run_fields.ts",
-    "lib/client/chat/shown_chunks.ts",
-    "lib/services/hosting/run_outside_call.ts",
-    ...["lib/actors/system", "lib/http/http_error.ts", "lib/http/request_body.ts"],
-    ...[
-      "lib/services/entity/entity.ts",
-      "lib/services/entity/entity_types.ts",
-      "lib/services/entity/stored_collections.ts",
-    ],
-    "lib/services/entity/key.ts",
-    "lib/services/workflow/workflow.ts",
-  ],
-  "lib/gateway": [
-    ...[
-      "lib/base",
-      "lib/base/platform",
-      "lib/actors/actor",
-      "lib/actors/system",
-      "lib/http",
-      "lib/client",
-    ],
-    ...["lib/actors/wire/codec_hooks.ts", "lib/actors/wire/decoder.ts"],
-    ...["lib/services/entity/entity.ts", "lib/services/entity/key.ts"],
-    ...["lib/services/workflow/workflow.ts", "lib/services/workflow/workflow_types.ts"],
-    ...["lib/services/queue/bucket_name.ts", "transports/port/request_target.ts"],
-  ],
-  "lib/http": [
-    "lib/base",
-    "lib/base/platform",
-    "lib/actors/actor",
-    "lib/actors/system",
-    "transports/port/request_target.ts",
-  ],
-  "lib/openai": [
-    "lib/base",
-    "lib/base/platform",
-    "lib/actors/actor",
-    "lib/actors/system",
-    "lib/http",
-    "lib/actors/cluster/policies/cache_aware.ts",
-  ],
-  "lib/operations/storage_readers": [
-    ...[
-      "lib/base",
-      "lib/base/platform",
-      "lib/actors/system",
-      "lib/databases/nats",
-      "lib/databases/postgres",
-      "lib/databases/sqlite",
-    ],
-    ...["lib/services/queue", "lib/services/entity", "lib/services/workflow/workflow.ts"],
-  ],
-  "lib/operations/backup": [
-    ...[
-      "lib/base",
-      "lib/base/platform",
-      "lib/actors/system",
-      "lib/services/hosting",
-      "lib/databases/nats",
-      "lib/databases/postgres",
-      "lib/databases/sqlite",
-    ],
-    ...[
-      "lib/services/queue",
-      "lib/services/entity",
-      "lib/operations/storage_readers",
-      "lib/actors/actor/classes/proxy.ts",
-    ],
-  ],
-  "lib/operations/queries": [
-    ...["lib/base", "lib/base/platform", "lib/actors/actor", "lib/actors/system"],
-    ...[
-      "lib/actors/cluster/membership/member.ts",
-      "lib/actors/link/handshake/labels.ts",
-      "lib/services/entity",
-      "lib/services/workflow",
-      "lib/gateway/plain/json.ts",
-    ],
-  ],
-  "lib/dashboard": [
-    ...[
-      "lib/base",
-      "lib/base/platform",
-      "lib/actors/actor",
-      "lib/actors/system",
-      "lib/http",
-      "lib/operations/queries",
-    ],
-    ...[
-      "lib/gateway/plain/json.ts",
-      "lib/services/entity/protocol.ts",
-      "lib/services/entity/key.ts",
-    ],
-    ...["lib/services/workflow/workflow.ts", "lib/services/workflow/workflow_types.ts"],
-    "lib/actors/link/handshake/labels.ts",
-    "transports/port/listener.ts",
-  ],
-  "lib/cli": [
-    "lib/python/python_actor.ts",
-    ...[
-      "lib/databases/postgres",
-      "lib/services/entity/storage/postgres/tables.ts",
-      "lib/services/queue/postgres/tables.ts",
-    ],
-    "lib/services/entity/storage/postgres/run_tables.ts",
-    "lib/actors/link/handshake/labels.ts",
-    "lib/actors/wire/node_url.ts",
-    ...[
-      "lib/services/entity/entity.ts",
-      "lib/services/entity/key.ts",
-      "lib/services/entity/export/entity_management.ts",
-    ],
-    ...[
-      "lib/base",
-      "lib/base/platform",
-      "lib/actors/actor",
-      "lib/actors/system",
-      "lib/operations/queries",
-      "lib/operations/storage_readers",
-    ],
-    ...[
-      "lib/actors/cluster/membership/member.ts",
-      "lib/dashboard/own_port.ts",
-      "lib/openai/mod.ts",
-      "lib/services/workflow/workflow.ts",
-      "lib/services/workflow/workflow_types.ts",
-      "mod.ts",
-    ],
-  ],
-  "lib/testing": [
-    ...[
-      "lib/base",
-      "lib/base/platform",
-      "lib/actors/actor",
-      "lib/actors/wire",
-      "lib/actors/link",
-      "lib/actors/cluster",
-      "lib/actors/worker",
-    ],
-    ...["lib/actors/system", "transports/memory.ts", "transports/tcp.ts", "mod.ts"],
-    "lib/services/entity/storage/entity_storage.ts",
-    "lib/services/entity/key.ts",
-    "lib/services/entity/storage/storage_methods.ts",
-    ...[
-      "lib/services/entity/export/entity_management.ts",
-      "lib/services/entity/export/management.ts",
-    ],
-    ...[
-      "lib/services/workflow/workflow.ts",
-      "lib/services/workflow/workflow_types.ts",
-      "lib/services/workflow/dry_replay.ts",
-    ],
-    "lib/http/page_theme.ts",
-  ],
-  "transports": [
-    ...[
-      "lib/base",
-      "lib/base/platform",
-      "lib/actors/wire/frame.ts",
-      "lib/actors/wire/big_endian.ts",
-      "lib/actors/wire/node_url.ts",
-    ],
-    "lib/actors/system/workers/worker_system.ts", // the entry of a thread puts it together, as mod.ts does
-    ...["lib/services/queue/workers/keeper_renewals.ts", "mod.ts"], // the same for the keeper thread
-    ...[
-      "lib/databases/postgres/packet_table.ts",
-      "lib/databases/postgres/options.ts",
-      "lib/databases/postgres/pool.ts",
-    ],
-  ],
-};
-
-/**
- * The rooms inside of rooms, and which of their siblings each may import.
- *
- * What lies directly in a room is the vocabulary of its inner rooms and what puts them together: both
- * may import each other.
- */
-const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
-  "lib/actors/actor/calls": [], // messages and their options
-  "lib/actors/actor/classes": ["lib/actors/actor/calls"], // proxies and methods
-  "lib/actors/actor/cell": ["lib/actors/actor/calls", "lib/actors/actor/classes"], // what runs the messages
-  "lib/actors/link/frames": [],
-  "lib/actors/link/bulk": ["lib/actors/link/frames"], // large messages
-  "lib/actors/link/streams": ["lib/actors/link/frames", "lib/actors/link/bulk"],
-  "lib/actors/link/calls": [
-    "lib/actors/link/frames",
-    "lib/actors/link/bulk",
-    "lib/actors/link/streams",
-  ],
-  "lib/actors/link/handshake": ["lib/actors/link/streams"],
-  "lib/actors/link/dialling": ["lib/actors/link/handshake"],
-  "lib/actors/cluster/membership": [], // who is alive
-  "lib/actors/cluster/gossip": ["lib/actors/cluster/membership"], // how updates spread
-  "lib/actors/cluster/views": ["lib/actors/cluster/membership", "lib/actors/cluster/gossip"], // what a node believes
-  "lib/actors/cluster/joining": [],
-  "lib/actors/cluster/visiting": [
-    "lib/actors/cluster/membership",
-    "lib/actors/cluster/views",
-    "lib/actors/cluster/joining",
-  ],
-  "lib/actors/cluster/policies": [], // which of several actors gets a call
-  "lib/actors/system/options": [],
-  "lib/actors/system/builders": ["lib/actors/system/options"],
-  "lib/actors/system/node": ["lib/actors/system/options"], // the actors of one node
-  // references that follow names
-  "lib/actors/system/resolving": ["lib/actors/system/builders", "lib/actors/system/node"],
-  // on which node an actor starts
-  "lib/actors/system/placement": [
-    ...["lib/actors/system/node", "lib/actors/system/resolving"],
-    ...["lib/actors/system/services", "lib/actors/system/workers"],
-  ],
-  // one actor of a name in the whole cluster
-  "lib/actors/system/unique": [
-    ...["lib/actors/system/node", "lib/actors/system/placement"],
-    ...["lib/actors/system/resolving", "lib/actors/system/services"],
-  ],
-  // links and gossip, loaded on demand
-  "lib/actors/system/network": ["lib/actors/system/options", "lib/actors/system/node"],
-  "lib/actors/system/workers": [
-    "lib/actors/system/options",
-    "lib/actors/system/node",
-    "lib/actors/system/network",
-    "lib/actors/system/services",
-    "lib/actors/system/telemetry",
-  ],
-  // the `ServiceHost`
-  "lib/actors/system/services": [
-    "lib/actors/system/options/system_options.ts",
-    "lib/actors/system/node",
-  ],
-  "lib/actors/system/holds": ["lib/actors/system/services"], // what must not start, loaded on demand
-  "lib/actors/system/telemetry": [
-    "lib/actors/system/holds",
-    "lib/actors/system/node",
-    "lib/actors/system/services",
-    "lib/actors/system/placement/pool_membership.ts",
-  ],
-  "lib/openai/responses": [], // the Responses API
-  "lib/services/queue/sqlite": [],
-  "lib/services/queue/nats": [],
-  "lib/services/queue/postgres": [],
-  "lib/services/queue/groups": [],
-  "lib/services/queue/state": [], // the tables of a bucket
-  "lib/services/queue/upkeep": [], // retention
-  "lib/services/queue/jobs": ["lib/services/queue/state"], // leases
-  // the owner's side of a bucket
-  "lib/services/queue/bucket": [
-    "lib/services/queue/groups",
-    "lib/services/queue/state",
-    "lib/services/queue/upkeep",
-    "lib/services/queue/jobs",
-  ],
-  // writers and readers
-  "lib/services/queue/clients": [
-    "lib/services/queue/groups",
-    "lib/services/queue/upkeep",
-    "lib/services/queue/bucket",
-  ],
-  "lib/services/queue/workers": ["lib/services/queue/bucket", "lib/services/queue/clients"],
-  // the contract, the format of records, and the backends
-  "lib/services/entity/storage": [
-    "lib/services/entity/storage/sqlite",
-    "lib/services/entity/storage/nats",
-    "lib/services/entity/storage/postgres",
-  ],
-  "lib/services/entity/storage/sqlite": ["lib/services/entity/storage"],
-  "lib/services/entity/storage/nats": ["lib/services/entity/storage"],
-  "lib/services/entity/storage/postgres": ["lib/services/entity/storage"],
-  "lib/services/entity/ownership": ["lib/services/entity/storage"], // who owns a key, and which storage a class uses
-  "lib/services/entity/calls": ["lib/services/entity/storage", "lib/services/entity/ownership"], // the sender's side
-  // `keys`, `export` and `import`
-  "lib/services/entity/export": [
-    "lib/services/entity/storage",
-    "lib/services/entity/ownership",
-  ],
-  // `list` and `counts` of a workflow's runs
-  "lib/services/entity/runs": [
-    "lib/services/entity/storage",
-    "lib/services/entity/ownership",
-    "lib/services/entity/export",
-  ],
-  // one awake entity: its state, transactions and timers
-  "lib/services/entity/instance": [
-    "lib/services/entity/storage",
-    "lib/services/entity/ownership",
-    "lib/services/entity/export/staging.ts",
-    "lib/services/entity/instance/collections",
-  ],
-  "lib/services/entity/instance/collections": [
-    "lib/services/entity/storage",
-    "lib/services/entity/instance",
-  ],
-  // the owner's side: key slots, waking, alarms and handovers
-  "lib/services/entity/host": [
-    "lib/services/entity/storage",
-    "lib/services/entity/ownership",
-    "lib/services/entity/export",
-    "lib/services/entity/runs",
-    "lib/services/entity/instance",
-    "lib/services/entity/instance/collections",
-  ],
-  "lib/services/workflow/journal": [], // the records of a run
-  "lib/services/workflow/messages": [], // messages between runs
-  "lib/services/workflow/rates": [
-    "lib/services/workflow/journal",
-    "lib/services/workflow/messages",
-  ], // rate limits of steps
-  // a running step on its node
-  "lib/services/workflow/attempt": ["lib/services/workflow/journal", "lib/services/workflow/rates"],
-  "lib/services/workflow/children": [
-    "lib/services/workflow/journal",
-    "lib/services/workflow/attempt",
-    "lib/services/workflow/messages",
-  ],
-  "lib/services/workflow/limits": [
-    "lib/services/workflow/journal",
-    "lib/services/workflow/attempt",
-    "lib/services/workflow/messages",
-  ],
-  "lib/services/workflow/schedule": [
-    "lib/services/workflow/journal",
-    "lib/services/workflow/messages",
-  ], // planned runs
-  // one call of the workflow
-  "lib/services/workflow/execution": [
-    "lib/services/workflow/journal",
-    "lib/services/workflow/attempt",
-    "lib/services/workflow/children",
-    "lib/services/workflow/rates",
-  ],
-  // one run on its owner
-  "lib/services/workflow/run": [
-    ...[
-      "lib/services/workflow/journal",
-      "lib/services/workflow/attempt",
-      "lib/services/workflow/messages",
-    ],
-    ...[
-      "lib/services/workflow/children",
-      "lib/services/workflow/limits",
-      "lib/services/workflow/execution",
-    ],
-    "lib/services/workflow/rates",
-  ],
-  "lib/services/topic/broker": [],
-  "lib/services/topic/session": ["lib/services/topic/broker"], // a node's connection to the broker
-  "lib/actors/bootstrap/election": [], // who is the first node
-  "lib/actors/bootstrap/ray": ["lib/actors/bootstrap/election"],
-  "lib/actors/bootstrap/torchrun": ["lib/actors/bootstrap/election"],
-  "lib/openai/routing": [], // server slots and the queue
-  "lib/openai/upstream": [], // model servers, and how routers find them
-  "lib/cli/machine": [], // process and files
-  "lib/cli/text": [], // tables and colours
-  "lib/cli/commands": ["lib/cli/machine", "lib/cli/text"],
-  "lib/dashboard/page": [], // shell, script and building blocks
-  "lib/dashboard/views": ["lib/dashboard/page"], // one file for each screen
-  "lib/client/protocol": [], // frames and credit, shared with the gateway
-  "lib/ai/telemetry": [], // the SDK's events, and the timeouts that only they reveal
-  "lib/ai/tools": ["lib/ai/telemetry"], // the steps of tools, and approvals
-  "lib/ai/model": ["lib/ai/telemetry", "lib/ai/tools"], // the step of a model
-  "lib/ai/answer": ["lib/ai/tools", "lib/ai/model"], // the message that `readAnswer` returns
-  "lib/ai/history": ["lib/ai/model", "lib/ai/answer"], // stored messages, and what a model gets
-  // conversations, and the routes of `useChat`
-  "lib/ai/chat": ["lib/ai/tools", "lib/ai/model", "lib/ai/answer", "lib/ai/history"],
-  "lib/client/chat": [], // the transport for the AI SDK
-  "lib/gateway/calls": [], // checks, limits and resuming
-  "lib/gateway/plain": ["lib/gateway/calls"], // JSON requests
-  "lib/gateway/connections": ["lib/gateway/calls"], // the connections of the client
-  "lib/testing/trace": [],
-  "lib/testing/history": ["lib/testing/trace"],
-  "lib/testing/disk": ["lib/testing/time", "lib/testing/trace"],
-  // the globals and calls of a simulated node
-  "lib/testing/machine": ["lib/testing/time", "lib/testing/trace", "lib/testing/disk"],
-  "lib/testing/report": ["lib/testing/trace", "lib/testing/history"],
-  // chaos and shrinking
-  "lib/testing/series": [
-    ...["lib/testing/time", "lib/testing/network", "lib/testing/trace", "lib/testing/history"],
-    ...["lib/testing/machine", "lib/testing/report"],
-  ],
-  "lib/testing/time": [],
-  "lib/testing/network": ["lib/testing/time"],
-  "lib/testing/processes": ["lib/testing/time"],
-  "transports/sockets": [], // TCP and TLS
-  "transports/threads": [],
-  "transports/postgres": [], // connections made of rows
-  "transports/websockets": ["transports/sockets"],
-  "transports/port": ["transports/sockets", "transports/websockets"], // one port for everything
-};
 
 /** The npm packages of the published code, and the folders that hide each. */
 const PACKAGES: Readonly<Record<string, string | readonly string[]>> = {
@@ -570,11 +41,15 @@ const PACKAGES: Readonly<Record<string, string | readonly string[]>> = {
 };
 
 /**
- * Who may read the world: rank 0's sources, the runtime's checksum, memory and key derivation,
+ * Who may read the world: the platform, the runtime's checksum, memory and key derivation,
  * the sockets, the files of queues and entities, and both ends of a process.
  */
 const WORLD_READERS =
   /^(?:lib\/base\/platform\/|transports\/|lib\/(?:(?:actors|base|databases|operations|services)\/)?(?:cli\/(?:arguments|machine\/\w+)|http\/body_stream|link\/handshake\/crypto_primitives|testing\/(?:processes\/(?:child|parent)_process|machine\/(?:globals|outside_world|global_patching|timers)|series\/(?:rejections|test_process)|time\/real_time)|bootstrap\/ray\/(?:http2_connection|read_text)|python\/(?:python_process|child_node|socket_line)|nats\/transport|postgres\/driver|backup\/sqlite_snapshot|(?:queue\/)?sqlite\/files|sqlite\/(?:file_locks|log_sync|(?:guarded_)?connection)|entity\/storage\/sqlite\/(?:file|write_counter))\.ts$)/;
+
+/** What `lib/wiring.ts` provides. */
+const HIGHER_MODULES =
+  /^lib\/(?:services\/(?:queue|topic)\/system_\w+|(?:python|dashboard|actors\/pool|operations\/backup)\/\w+)\.ts$/;
 
 /**
  * What a room loads only when it is used: whoever simulates starts no process, who has no
@@ -582,11 +57,12 @@ const WORLD_READERS =
  * queue in memory no database. Most programs use neither queues nor topics.
  */
 const LOADED_LATE: Readonly<Record<string, RegExp>> = {
-  "mod.ts": /^lib\/(?:services\/(?:queue|topic)\/system_\w+|(?:python|dashboard)\/\w+)\.ts$/,
+  "mod.ts": HIGHER_MODULES,
+  "lib/wiring.ts": HIGHER_MODULES,
   "lib/services/entity":
     /^lib\/(?:(?:databases|services\/entity\/storage)\/(?:sqlite|nats|postgres)\/\w+|services\/entity\/(?:node_entities|workflow_support))\.ts$/,
   "lib/services/workflow":
-    /^lib\/services\/workflow\/(?!(?:workflow|workflow_types|schedule_option)\.ts$)/,
+    /^lib\/services\/workflow\/(?!(?:workflow|run_class|run_handle|workflow_types|schedule_option)\.ts$)/,
   "lib/actors/link": /^lib\/actors\/link\/handshake\/passphrase\.ts$/,
   "lib/openai":
     /^lib\/(?:openai\/upstream\/(?:server_(?:watch|events|dialect)|forwarded_dialect|model_server|offer)|base\/platform\/direct_request)\.ts$/,
@@ -599,6 +75,12 @@ const LOADED_LATE: Readonly<Record<string, RegExp>> = {
   "lib/testing":
     /^(?:lib\/testing\/processes\/(?:child|parent)_process|lib\/actors\/link\/handshake\/passphrase|transports\/tcp)\.ts$/,
 };
+
+/** The folders of `lib/` that hold several rooms. Each of the others is one room. */
+const GROUP = /^(?:actors|base|databases|operations|services)$/;
+
+/** The published files that lie in no room, because they put the rooms together. */
+const ABOVE_ROOMS = ["mod.ts", "lib/wiring.ts"];
 
 const STATIC_IMPORT =
   /(?<![.\w$])(?:import|export)\b(?!\s*type\b)\s*(?:[\w*{][^;"'`()]*?\bfrom\s*)?(?=["'`])/g;
@@ -652,6 +134,21 @@ const BARRELS = [
   "lib/testing/mod.ts",
 ];
 
+/** No folder of `lib/` imports from a later one. So `lib/actors/` imports only `lib/base/`. */
+export const folders: Rule = (file) => {
+  const own = folderOf(file.path);
+  if (own === undefined) return [];
+  if (!FOLDERS.includes(own)) return [`${file.path}: the folder "${own}" is not in the table`];
+  const allowed = FOLDERS.slice(0, FOLDERS.indexOf(own) + 1);
+  if (REACHING_DATABASES.includes(file.path)) allowed.push("databases");
+  // What lies outside of the folders is for entry points alone; the table of rooms says for which.
+  const isRefused = (folder: string | undefined) =>
+    folder === undefined ? GROUP.test(own) : !allowed.includes(folder);
+  return localImports(file)
+    .filter((target) => isRefused(folderOf(target)))
+    .map((target) => `${file.path}: may not import ${target}, which lies above it`);
+};
+
 /** Imports go down only, as in the tables of rooms. */
 export const rooms: Rule = (file) => {
   const room = roomOf(file.path);
@@ -670,6 +167,7 @@ function isAllowed(target: string, room: string, inner: string): boolean {
   const folder = posix.dirname(target);
   const allows = (names: readonly string[] = [], name = "") =>
     [name, target].some((one) => names.includes(one));
+  if (folderOf(target) === "base" && !room.startsWith("lib/base")) return true;
   if (roomOf(target) === "lib/base/contracts") return room !== "lib/base";
   if (roomOf(target) !== room) return allows(ROOMS[room], roomOf(target));
   return folder === inner || folder === room || inner === room ||
@@ -694,19 +192,19 @@ export const underscores: Rule = (file) =>
 
 /** Files and folders are `snake_case` and say what they hold. */
 export const names: Rule = ({ path }) => {
-  const folders = path.split("/");
-  const name = folders.pop() ?? "";
+  const parents = path.split("/");
+  const name = parents.pop() ?? "";
   const stem = name.replace(/^_|(?:_test)?\.ts$/g, "");
   const wrong = !FILE_NAME.test(name) || BANNED_FILES.includes(name) ||
-    folders.some((folder) => !FOLDER_NAME.test(folder)) ||
-    [stem, ...folders].some((part) => VAGUE_NAMES.includes(part)) ||
+    parents.some((folder) => !FOLDER_NAME.test(folder)) ||
+    [stem, ...parents].some((part) => VAGUE_NAMES.includes(part)) ||
     (name === "mod.ts" && !BARRELS.includes(path));
   return wrong ? [`${path}: is not a name of this house`] : [];
 };
 
 /** Time, timers, randomness, the console and the runtime come in through parameters. */
 export const world: Rule = (file) => {
-  if (roomOf(file.path) === undefined && file.path !== "mod.ts") return [];
+  if (!isPublished(file.path)) return [];
   if (WORLD_READERS.test(file.path)) return [];
   return [
     ...WORLD.flatMap((pattern) => findAll(file, pattern)).map((found) => `${found} is the world`),
@@ -719,7 +217,7 @@ export const world: Rule = (file) => {
  * the source.
  */
 export const dataOnly: Rule = (file) => {
-  if (roomOf(file.path) === undefined && file.path !== "mod.ts") return [];
+  if (!isPublished(file.path)) return [];
   const imports = [...file.code.matchAll(/(?<![.\w$#])import\s*\(\s*/g)]
     .filter(() => !NAMED_ELSEWHERE.includes(file.path))
     .filter((match) => isOpen(file.literals.get(match.index + match[0].length)?.value))
@@ -739,12 +237,11 @@ export const lateImports: Rule = (file) => {
 
 /** What is imported late is imported outside of all calls: a runtime mixes them up otherwise. */
 export const apart: Rule = (file) => {
-  const room = roomOf(file.path);
-  if ((room === undefined && file.path !== "mod.ts") || room === "lib/testing") return [];
+  if (!isPublished(file.path) || roomOf(file.path) === "lib/testing") return [];
   if (NAMED_ELSEWHERE.includes(file.path)) return [];
   return findAll(
     file,
-    /(?<![.\w$#]|\btypeof |\b(?:loadOutsideCalls|LateModule)\(\s*\(\) =>\s+)import\s*\(/g,
+    /(?<![.\w$#]|\btypeof |\b(?:loadOutsideCalls|LateModule|provide)\(\s*\(\) =>\s+)import\s*\(/g,
   )
     .map((found) => `${found} is not in loadOutsideCalls`);
 };
@@ -778,9 +275,20 @@ function isOpen(name: string | undefined): boolean {
 
 /** The outer room of a file. */
 function roomOf(path: string): string | undefined {
-  return /^(?:transports|lib\/(?:(?:actors|base|databases|operations|services)\/)?\w+)(?=\/)/.exec(
-    path,
-  )?.[0];
+  if (path.startsWith("transports/")) return "transports";
+  const folder = folderOf(path);
+  if (folder === undefined) return undefined;
+  return (GROUP.test(folder) ? /^lib\/\w+\/\w+(?=\/)/.exec(path)?.[0] : undefined) ??
+    `lib/${folder}`;
+}
+
+/** The folder of `lib/` in which a file lies. */
+function folderOf(path: string): string | undefined {
+  return /^lib\/(\w+)\//.exec(path)?.[1];
+}
+
+function isPublished(path: string): boolean {
+  return roomOf(path) !== undefined || ABOVE_ROOMS.includes(path);
 }
 
 export function localImports(file: SourceFile): string[] {

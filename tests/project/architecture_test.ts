@@ -5,12 +5,14 @@
  */
 
 import assert from "node:assert/strict";
+import { readdirSync, readFileSync } from "node:fs";
 import {
   apart,
   circles,
   circlesAcrossRooms,
   dataOnly,
   filePaths,
+  folders,
   language,
   lateImports,
   localImports,
@@ -22,6 +24,7 @@ import {
   underscores,
   world,
 } from "./architecture_rules.ts";
+import { FOLDERS } from "./rooms.ts";
 import { sourceTest as test } from "../harness.ts";
 import { sourceFile, sourceFiles } from "../tools/source_file.ts";
 
@@ -36,6 +39,35 @@ interface Case {
 }
 
 const cases: Readonly<Record<string, Case>> = {
+  "the actor runtime imports only the base": {
+    rule: folders,
+    path: "lib/actors/system/remote.ts",
+    bad: [
+      'import { a } from "../../databases/sqlite/files.ts";',
+      'import type { A } from "../../services/entity/entity.ts";',
+      'await import("../../dashboard/own_port.ts");',
+      'import "../../wiring.ts";',
+      'import "../../../transports/tcp.ts";',
+    ],
+    good: ['import { a } from "../../base/errors.ts"; import { b } from "../link/link.ts";'],
+  },
+  "a file that may reach the databases reaches nothing else": {
+    rule: folders,
+    path: "lib/actors/bootstrap/discovery.ts",
+    bad: ['import { a } from "../../services/entity/entity.ts";'],
+    good: ['import { a } from "../../databases/postgres/pool.ts";'],
+  },
+  "no folder imports from a later one": {
+    rule: folders,
+    path: "lib/services/queue/backends.ts",
+    bad: [
+      'import { a } from "../../operations/backup/snapshot.ts";',
+      'import { a } from "../../gateway/mod.ts";',
+    ],
+    good: [
+      'import { a } from "../../databases/nats/client.ts"; import { b } from "../../actors/wire/codec.ts";',
+    ],
+  },
   "imports go down only": {
     rule: rooms,
     path: "lib/actors/wire/codec.ts",
@@ -49,7 +81,7 @@ const cases: Readonly<Record<string, Case>> = {
     ],
     good: ['import { a } from "../../base/errors.ts";', 'import { a } from "./frame.ts";'],
   },
-  "transports see rank 0 and the frame": {
+  "transports see the base and the frame": {
     rule: rooms,
     path: "transports/tcp.ts",
     bad: [
@@ -194,6 +226,7 @@ const cases: Readonly<Record<string, Case>> = {
     bad: ['await import("./sqlite_storage.ts");', 'load(() => import("./sqlite_storage.ts"));'],
     good: [
       'await loadOutsideCalls(() => import("./sqlite_storage.ts"));',
+      'code.provide(() => import("./sqlite_storage.ts"));',
       'type A = typeof import("./sqlite_storage.ts");',
     ],
   },
@@ -274,6 +307,19 @@ test("architecture rule bites: names of files and folders", () => {
     "mod.ts lib/testing/mod.ts lib/actors/actor/cell/actor_cell.ts transports/_tcp_bun.ts " +
     "tests/base/address_test.ts examples/01_counter.ts";
   for (const path of right.split(" ")) assert.deepEqual(names(sourceFile(path, "")), [], path);
+});
+
+test("architecture: the folders of lib/ import downwards, and actors/ only from base/", () => {
+  holds(folders, PUBLISHED);
+  assert.deepEqual(FOLDERS.slice(0, 2), ["base", "actors"]);
+});
+
+test("architecture: lib/README.md lists all that lib/ has, with the folders in their order", () => {
+  const lib = new URL("../../lib/", import.meta.url);
+  const entries = readdirSync(lib).filter((name) => !name.startsWith("."));
+  assert.deepEqual(entries.sort(), [...FOLDERS, "README.md", "wiring.ts"].sort());
+  const rows = readFileSync(new URL("README.md", lib), "utf8").matchAll(/^\| `(\w+)\//gm);
+  assert.deepEqual([...new Set(Array.from(rows, ([, folder]) => folder))], FOLDERS);
 });
 
 test("architecture: imports of the published code follow the table of rooms", () => {

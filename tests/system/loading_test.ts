@@ -22,7 +22,7 @@ const USED: Readonly<Record<string, string>> = {
  * of collections come with all entities, because a constructor makes them and cannot wait.
  */
 const PARTS: readonly (readonly [modules: RegExp, loadedBy?: string])[] = [
-  [/^lib\/services\/workflow\/(?!(?:workflow|schedule_option|rate_limit|rates\/rate_messages)\.ts)/],
+  [/^lib\/services\/workflow\/(?!(?:workflow|run_class|run_handle|schedule_option|rate_limit|rates\/rate_messages)\.ts)/],
   [/^lib\/(?:\w+\/)*(?:postgres|sqlite|nats)\//],
   [/^lib\/(?:python\/|actors\/(?:actor\/cell\/batch_body|system\/python_class))/],
   [/^lib\/actors\/system\/options\/default_storage\.ts/],

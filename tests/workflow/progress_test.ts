@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
-import { followRun } from "../../lib/services/workflow/workflow.ts";
+import { followRun } from "../../lib/services/workflow/run_handle.ts";
 import type { FollowedEvent } from "../../lib/services/workflow/workflow_types.ts";
 import { test } from "../harness.ts";
 

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import { startNew } from "../../lib/services/workflow/workflow.ts";
+import { startNew } from "../../lib/services/workflow/run_handle.ts";
 import { test } from "../harness.ts";
 import { CountedStorage } from "./counted_storage.ts";
 import { never, ONCE, pause, Rig } from "./rig.ts";

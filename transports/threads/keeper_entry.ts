@@ -101,7 +101,7 @@ class Keeper {
     const { standIn } = await loadOutsideCalls(() =>
       import("../../lib/services/queue/workers/keeper_renewals.ts")
     );
-    await loadOutsideCalls(() => import("../../mod.ts")); // it sets the transports
+    await loadOutsideCalls(() => import("../wiring.ts"));
     await standIn(access, () => this.#last, signal);
   }
 }

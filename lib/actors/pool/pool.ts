@@ -22,8 +22,9 @@ import { placementOf } from "../system/placement/placement.ts";
 import type { MapOptions } from "../system/pool_types.ts";
 import { type HostedSystem, hostOf } from "../system/services/service_host.ts";
 import { within } from "../system/services/waiting.ts";
+import type { AnyPoolOptions } from "../system/remote.ts";
 import { mapItems } from "./pool_map.ts";
-import { type AnyPoolOptions, poolSettings } from "./pool_settings.ts";
+import { poolSettings } from "./pool_settings.ts";
 import { PoolTarget } from "./pool_target.ts";
 import { RunningPool } from "./running_pool.ts";
 

@@ -12,7 +12,7 @@ import {
   type PlacedOptions,
 } from "../system/placement/placed_class.ts";
 import type { PlacementParts } from "../system/placement/placement.ts";
-import type { PoolOptions } from "../system/pool_types.ts";
+import type { AnyPoolOptions } from "../system/remote.ts";
 
 const DEFAULT_WAIT_MS = 30_000;
 const ID_DIGITS = 8;
@@ -27,9 +27,6 @@ const OWN_OPTIONS = {
   timeoutMs: duration,
   signal: abortSignal,
 };
-
-/** The options of a pool of any class. */
-export type AnyPoolOptions = PoolOptions<readonly unknown[]> & Pick<PlacedOptions, "env">;
 
 /** What a pool is made from. */
 export interface PoolSettings {

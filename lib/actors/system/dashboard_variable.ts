@@ -1,16 +1,17 @@
-/** `PULSING_DASHBOARD`. The live page is built on the system, so `mod.ts` says how to load it. */
+/** The variable `PULSING_DASHBOARD`, with which `init` serves the live page on a port of its own. */
 
 import { type Environment, settingOf, systemEnvironment } from "../../base/platform/environment.ts";
+import { HigherModule } from "../../base/platform/late_module.ts";
 import type { ActorSystem } from "./actor_system.ts";
+
+interface DashboardCode {
+  serveInBackground(system: ActorSystem, port: number): Promise<void>;
+}
 
 type Serve = (system: ActorSystem) => Promise<void>;
 
-let load: ((port: number) => Promise<Serve>) | undefined;
-
-/** Sets how the page is loaded; called once by `mod.ts`. */
-export function setDashboardLoader(loader: typeof load): void {
-  load = loader;
-}
+/** The module `lib/dashboard/own_port.ts`. */
+export const dashboardCode: HigherModule<DashboardCode> = new HigherModule("serve the live page");
 
 /** Loads the page if the variable is set. Throws a `TypeError` if its value is not a port. */
 export function loadDashboard(
@@ -18,6 +19,11 @@ export function loadDashboard(
 ): Promise<Serve> | undefined {
   const port = settingOf(environment, "PULSING_DASHBOARD");
   if (port === "") return undefined;
-  if (/^\d+$/.test(port) && Number(port) <= 65_535) return load?.(Number(port));
+  if (/^\d+$/.test(port) && Number(port) <= 65_535) return loadFor(Number(port));
   throw new TypeError(`Cannot use PULSING_DASHBOARD with "${port}": expected a port, such as 7790`);
+}
+
+async function loadFor(port: number): Promise<Serve> {
+  const { serveInBackground } = await dashboardCode.load();
+  return (system) => serveInBackground(system, port);
 }

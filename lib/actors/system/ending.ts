@@ -22,6 +22,7 @@ import { type ActorId, isId, pathOfName } from "../../base/address.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../base/errors.ts";
 import { causeOfFailedCall } from "../../base/failed_calls.ts";
 import { microtasksDone } from "../../base/platform/microtask.ts";
+import { needsRelease } from "../../base/releases.ts";
 import type { NodeCluster } from "./network.ts";
 import type { LocalNode } from "./node/local_node.ts";
 import type { Resolver } from "./resolving/resolver.ts";
@@ -162,7 +163,7 @@ export class Ending {
     try {
       await runAcrossTurns(senderFor(from, waiter), () => this.#request(target, mode, options));
     } catch (error) {
-      if (isPulsingError(error, "method-not-found")) throw tooOld(target, error);
+      if (isPulsingError(error, "method-not-found")) throw cannotEndRemotely(target, error);
       // A node stops its system actor last, and the actors of a dead node count as ended.
       const hasEnded = causeOfFailedCall(error) === "gone" ||
         isPulsingError(error, "call-interrupted") ||
@@ -222,11 +223,11 @@ function belongsToRuntime({ label, nodeId }: ActorCell): PulsingRuntimeError {
   });
 }
 
-function tooOld({ path, actorId, nodeId }: ActorTarget, cause: Error): PulsingRuntimeError {
+function cannotEndRemotely(
+  { path, actorId, nodeId }: ActorTarget,
+  cause: Error,
+): PulsingRuntimeError {
   const actor = path ?? actorId;
-  return new PulsingRuntimeError(
-    `Cannot end actor "${actor}": node ${nodeId} runs version 0.4.0 or older, upgrade it, or ` +
-      "call system.stop there",
-    { kind: "unsupported", actor, nodeId, cause },
-  );
+  const facts = { actor, nodeIds: [nodeId], cause, alternative: "call system.stop there" };
+  return needsRelease("0.5.0", `end actor "${actor}"`, facts);
 }

@@ -17,7 +17,6 @@ import {
 import { defaultTransport } from "./options/named_transports.ts";
 import type { InitOptions } from "./options/init_options.ts";
 import { isSameOptions } from "./options/init_option_checks.ts";
-import { loadServices } from "./services/lazy_services.ts";
 import { hostOf } from "./services/service_host.ts";
 import { withVariables } from "./options/environment_options.ts";
 
@@ -281,7 +280,7 @@ async function startFilled(
   const serveDashboard = loading && await loading;
   const isSecond = hasCopy("separate");
   // After the next save, an import would give this system the modules of another copy.
-  if (isBunHot()) await Promise.all([preloadLateModules(), loadServices()]);
+  if (isBunHot()) await preloadLateModules();
   if (hasCopy("earlier")) await endEarlierCopies();
   const system = await ActorSystem.start(filled, defaultTransport, onShutdown, signal);
   if (isSecond) {

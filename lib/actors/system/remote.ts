@@ -25,13 +25,12 @@ import {
   isText,
   nonEmptyText,
 } from "../../base/options.ts";
-import { LateModule } from "../../base/platform/late_module.ts";
+import { HigherModule } from "../../base/platform/late_module.ts";
 import type { ActorSystem } from "./actor_system.ts";
 import { getSystem } from "./global.ts";
-import { declarePython, type PlacedClass } from "./placement/placed_class.ts";
+import { declarePython, type PlacedClass, type PlacedOptions } from "./placement/placed_class.ts";
 import { placementOf } from "./placement/placement.ts";
-import type { AnyPoolOptions } from "../pool/pool_settings.ts";
-import type { Pool, PoolArguments } from "./pool_types.ts";
+import type { Pool, PoolArguments, PoolOptions } from "./pool_types.ts";
 import type { PythonClass, PythonSpawnOptions } from "./python_class.ts";
 import type { PythonOptions } from "./python_declaration.ts";
 import type { ResolveOptions } from "./resolving/resolve_arguments.ts";
@@ -245,9 +244,17 @@ const STATICS = {
   },
 };
 
+/** The options of a pool of any class. */
+export type AnyPoolOptions = PoolOptions<readonly unknown[]> & Pick<PlacedOptions, "env">;
+
 type GivenPoolOptions = AnyPoolOptions & Pick<RemoteResolveOptions, "system">;
 
-const poolCode = new LateModule(() => import("../pool/pool.ts"), "in simulations too");
+interface PoolCode {
+  openPool(system: ActorSystem, cls: PlacedClass, options: AnyPoolOptions): Promise<unknown>;
+}
+
+/** The module `lib/actors/pool/pool.ts`. */
+export const poolCode: HigherModule<PoolCode> = new HigherModule("start a pool");
 
 async function startPool(
   cls: PlacedClass,

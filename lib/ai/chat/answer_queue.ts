@@ -12,7 +12,7 @@ import { servicesOf } from "../../services/entity/entity.ts";
 import type { StoredMap } from "../../services/entity/stored_collections.ts";
 import { type ErrorKind, isPulsingError } from "../../base/errors.ts";
 import { context } from "../../actors/system/global.ts";
-import { startNew } from "../../services/workflow/workflow.ts";
+import { startNew } from "../../services/workflow/run_handle.ts";
 import type { RunState } from "../../services/workflow/workflow_types.ts";
 import type { HistoryStart, ReadHistory } from "../history/history_start.ts";
 import type { Transcript } from "../history/transcript.ts";
@@ -26,7 +26,7 @@ import {
 } from "./answer_run.ts";
 import type { ChatInput } from "./chat_types.ts";
 import type { ChatParts } from "./conversation.ts";
-import { olderHosts } from "./node_calls.ts";
+import { chatHostsBefore } from "./node_calls.ts";
 import { type RunInput, withFileNotes, withNewestFiles } from "./run_input.ts";
 import { RunWatchers, WATCH_AGAIN_MS } from "./run_watchers.ts";
 
@@ -205,7 +205,7 @@ export class AnswerQueue {
 
   async #inputOf(answerId: string, { history, body }: Material): Promise<RunInput> {
     const { messages, summary, cutMessages } = this.#history.plan(answerId, history);
-    const older = await olderHosts(servicesOf(undefined), this.#parts.runs.name);
+    const older = await chatHostsBefore("0.5.0", servicesOf(undefined), this.#parts.runs.name);
     return {
       uiMessages: older.length > 0
         ? await withNewestFiles(messages, this.#transcript)

@@ -20,7 +20,7 @@ import type { Origin } from "../history/turn.ts";
 import type { ChatClient } from "../tools/client_tools.ts";
 import type { ChatAnswer, ChatOptions } from "./chat_types.ts";
 import type { ChatParts } from "./conversation.ts";
-import { ignoreOlderHost, retryInterrupted } from "./node_calls.ts";
+import { ignoreMissingMethod, retryInterrupted } from "./node_calls.ts";
 import { type RunInput, withStandIns } from "./run_input.ts";
 import { nextSummary } from "./summary.ts";
 
@@ -102,7 +102,7 @@ async function renewSummary(
   return await run.step("summary:save", async ({ signal }) => {
     const conversation = parts.conversations.at([user, chatId]);
     const save = () => conversation.saveSummary(answerId, summary);
-    await retryInterrupted(servicesOf(undefined), save, signal).catch(ignoreOlderHost);
+    await retryInterrupted(servicesOf(undefined), save, signal).catch(ignoreMissingMethod);
     return summary;
   });
 }

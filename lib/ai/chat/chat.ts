@@ -124,6 +124,7 @@ export function chat(
   const conversations = entity(onDisk(OwnConversation), {
     ...storage,
     name: `chat-${name}`,
+    // Other nodes recognize 0.5.0 by "fileUrls"; see `lib/base/releases.ts`.
     readOnly: ["messages", "page", "find", "current", "question", "fileUrls"],
   });
   const bounds: HistoryBounds = {

@@ -5,7 +5,7 @@ import type { EntityProxy } from "../../services/entity/entity_types.ts";
 import type { Transcript } from "../history/transcript.ts";
 import { messagesOf } from "../history/turn.ts";
 import type { ChatList, ChatRow } from "./chat_list.ts";
-import { ignoreOlderHost } from "./node_calls.ts";
+import { ignoreMissingMethod } from "./node_calls.ts";
 
 /** The most characters of a title that is made from a message. */
 const TITLE_CHARACTERS = 60;
@@ -75,7 +75,7 @@ export class Listing {
     if (updatedAt === undefined && !state.isTitleUnlisted) return;
     const title = state.title ?? await this.#firstText();
     if (state.turnCount === 0) await list.remove(id);
-    else if (updatedAt === undefined) await list.rename(id, title).catch(ignoreOlderHost);
+    else if (updatedAt === undefined) await list.rename(id, title).catch(ignoreMissingMethod);
     else if (listed?.updatedAt !== updatedAt || listed.title !== title) {
       await list.put({ id, updatedAt, title });
     }

@@ -1,15 +1,17 @@
 /** How the routes of a chat call its entities from their node. */
 
 import { type RunSource, SEARCHED_STEPS } from "../../client/chat/run_events.ts";
-import { hostsWithout } from "../../services/entity/entity.ts";
+import { hostsBefore } from "../../services/entity/entity.ts";
 import type { EntityAtOptions } from "../../services/entity/entity_types.ts";
 import { isPulsingError } from "../../base/errors.ts";
 import { isWorthRepeating } from "../../base/failed_calls.ts";
 import type { ActorSystem } from "../../actors/system/actor_system.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
-import { followRun } from "../../services/workflow/workflow.ts";
+import { asOneWait } from "../../actors/system/services/waiting.ts";
+import { followRun } from "../../services/workflow/run_handle.ts";
 import { Backoff, backoffMs } from "../../base/platform/backoff.ts";
-import { machineOf, sleep } from "../../base/platform/clock.ts";
+import { sleep } from "../../base/platform/clock.ts";
+import type { NodeId } from "../../base/address.ts";
 import type { AnswerRun } from "./answer_run.ts";
 
 /** The pauses before these repeats take 5 s together. Bun closes a silent connection after 10 s. */
@@ -34,7 +36,7 @@ export function retryInterrupted<T>(
   call: () => Promise<T>,
   signal?: AbortSignal,
 ): Promise<T> {
-  return asOneWait(services, async () => {
+  return asChatCall(services, async () => {
     for (let count = 0;; count++) {
       try {
         return await call();
@@ -53,7 +55,7 @@ export function pollWhile(
   isPending: () => Promise<boolean>,
   signal?: AbortSignal,
 ): Promise<void> {
-  return asOneWait(services, async () => {
+  return asChatCall(services, async () => {
     const backoff = new Backoff(POLL_MS.first, POLL_MS.longest);
     while (await isPending()) await sleep(services.clock, backoff.next(), signal);
   });
@@ -76,17 +78,21 @@ export function runSource(
   };
 }
 
-/** Returns the ids of the nodes that host the chat of this name with version 0.4.0. */
-export function olderHosts(services: ServiceHost, name: string): Promise<string[]> {
-  return hostsWithout(services, { className: `chat-${name}`, readOnlyMethod: "fileUrls" });
+/** Returns the ids of the nodes that host the chat of this name, and run an earlier release. */
+export function chatHostsBefore(
+  release: "0.5.0",
+  services: ServiceHost,
+  name: string,
+): Promise<NodeId[]> {
+  return hostsBefore(services, `chat-${name}`, release);
 }
 
 /** Rethrows an error, unless it says that a host of version 0.4.0 lacks the called method. */
-export function ignoreOlderHost(error: unknown): undefined {
+export function ignoreMissingMethod(error: unknown): undefined {
   if (!isPulsingError(error, "method-not-found")) throw error;
 }
 
 /** Lets the simulator move its clock while a test awaits work that has pauses. */
-export function asOneWait<T>({ clock }: ServiceHost, work: () => Promise<T>): Promise<T> {
-  return machineOf(clock)?.perform(() => "a call of a chat", work) ?? work();
+export function asChatCall<T>({ clock }: ServiceHost, work: () => Promise<T>): Promise<T> {
+  return asOneWait(clock, () => "a call of a chat", work);
 }

@@ -1,4 +1,9 @@
-/** The responses of a chat's routes. */
+/**
+ * Builds the HTTP responses of a chat's routes: JSON, errors as plain text, and the server-sent
+ * events of an answer with their keep-alives.
+ *
+ * @module
+ */
 
 import { UI_MESSAGE_STREAM_HEADERS } from "ai";
 import type { Chunk } from "../../client/chat/shown_chunks.ts";
@@ -7,7 +12,7 @@ import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 import type { Timer } from "../../base/platform/clock.ts";
 import { toJson } from "../history/json.ts";
 import type { ClientStream } from "./client_stream.ts";
-import { asOneWait } from "./node_calls.ts";
+import { asChatCall } from "./node_calls.ts";
 
 /** A silent stream gets a comment this often. `Bun.serve` closes it after 10 silent seconds. */
 export const KEEP_ALIVE_MS = 5_000;
@@ -64,7 +69,7 @@ export function events(stream: ClientStream, services: ServiceHost): Response {
         }, KEEP_ALIVE_MS);
       };
       commentLater();
-      const next = asOneWait(services, () => batches.next());
+      const next = asChatCall(services, () => batches.next());
       const { done, value: chunks } = await next.finally(() => keepAlive?.cancel());
       write(done ? END : chunks.map(eventOf).join("") || ":\n\n");
       if (done) controller.close();

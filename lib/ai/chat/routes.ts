@@ -145,7 +145,7 @@ async function rename(chat: UserChat, visit: Visit): Promise<Response> {
 }
 
 async function view(chat: UserChat, query: URLSearchParams): Promise<Response> {
-  await chat.requireUpgraded("load");
+  await chat.requireRelease("0.5.0", "load");
   const before = beforeOf(query);
   if (before !== undefined) return json(await chat.page({ before }));
   const given = query.get("since");

@@ -14,7 +14,7 @@ import { hasFiles, noteFor, STAND_IN_URL, withoutFiles, withUrls } from "../hist
 import type { Transcript } from "../history/transcript.ts";
 import type { ChatInput, ChatOptions } from "./chat_types.ts";
 import type { ChatParts } from "./conversation.ts";
-import { ignoreOlderHost, retryInterrupted, systemOf } from "./node_calls.ts";
+import { ignoreMissingMethod, retryInterrupted, systemOf } from "./node_calls.ts";
 
 /** The argument as it is stored. */
 export interface RunInput extends ChatInput {
@@ -76,7 +76,7 @@ export function inputRules(partsOf: () => ChatParts): ArgumentRules<[RunInput]> 
       if (lacking.length === 0) return { args: [input], addedBytes: 0 };
       const conversation = partsOf().conversations.at([user, chatId], systemOf(services));
       const read = () => conversation.fileUrls(lacking.map(({ id }) => id));
-      const urls = await retryInterrupted(services, read, signal).catch(ignoreOlderHost) ?? [];
+      const urls = await retryInterrupted(services, read, signal).catch(ignoreMissingMethod) ?? [];
       const uiMessages = input.uiMessages.map((message) => {
         const found = urls[lacking.indexOf(message)];
         return found ? withUrls(withStandIns(message), found) : message;
@@ -87,6 +87,7 @@ export function inputRules(partsOf: () => ChatParts): ArgumentRules<[RunInput]> 
     keptAtEnd([{ uiMessages, body }]) {
       return [{ uiMessages: uiMessages.slice(-1).map(withFileNotes), body }];
     },
+    packsOutput: true,
   };
 }
 

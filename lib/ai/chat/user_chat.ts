@@ -11,15 +11,16 @@ import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 import { untilAborted } from "../../actors/system/services/waiting.ts";
 import { abortAfter } from "../../base/platform/clock.ts";
 import { randomId } from "../../base/platform/random.ts";
+import { needsRelease } from "../../base/releases.ts";
 import { type Accepted, type Asked, MAX_OPEN_ANSWERS } from "./admission.ts";
 import { isQueued, type SeenRun } from "./answer_queue.ts";
 import { type AnswerRun, isPausedAndCancelled } from "./answer_run.ts";
 import { CallOrder } from "./call_order.ts";
 import type { ChatParts, Conversation, FoundAnswer, PageQuery } from "./conversation.ts";
 import {
-  asOneWait,
-  ignoreOlderHost,
-  olderHosts,
+  asChatCall,
+  chatHostsBefore,
+  ignoreMissingMethod,
   pollWhile,
   retryInterrupted,
   systemOf,
@@ -87,7 +88,7 @@ export class UserChat {
 
   /** Returns a stored message of the user. */
   question(id: string): Promise<UIMessage | undefined> {
-    return this.#call((conversation) => conversation.question(id)).catch(ignoreOlderHost);
+    return this.#call((conversation) => conversation.question(id)).catch(ignoreMissingMethod);
   }
 
   /** Returns the ids of the open answers, or else of the last one. */
@@ -96,25 +97,19 @@ export class UserChat {
   }
 
   /**
-   * Admits a feature that version 0.4.0 does not know.
+   * Throws unless all hosts of the chat run a release, or a later one.
    *
    * @param verb Completes "Cannot … the chat".
-   * @throws {PulsingRuntimeError} Kind `"unsupported"`: such a node hosts the chat.
+   * @throws {PulsingRuntimeError} Kind `"unsupported"`: it names the nodes to upgrade.
    */
-  async requireUpgraded(verb: string): Promise<void> {
-    const older = await olderHosts(this.services, this.#access.parts.runs.name);
-    if (older.length > 0) {
-      throw new PulsingRuntimeError(
-        `Cannot ${verb} the chat: all its hosts need version 0.5.0 of this package, ` +
-          `upgrade node ${older.join(", ")}`,
-        { kind: "unsupported" },
-      );
-    }
+  async requireRelease(release: "0.5.0", verb: string): Promise<void> {
+    const nodeIds = await chatHostsBefore(release, this.services, this.#access.parts.runs.name);
+    if (nodeIds.length > 0) throw needsRelease(release, `${verb} the chat`, { nodeIds });
   }
 
-  /** Makes a change that needs upgraded hosts, and brings the user's list up to date. */
+  /** Makes a change that needs 0.5.0 on all hosts, and brings the user's list up to date. */
   async change<T>(verb: string, call: Call<T>): Promise<T> {
-    await this.requireUpgraded(verb);
+    await this.requireRelease("0.5.0", verb);
     const result = await this.#call(call);
     await this.#advanceNow();
     return result;
@@ -137,7 +132,7 @@ export class UserChat {
 
   /** Stops some answers, also those whose questions are still on the way. */
   async stopAnswers(ids: string[]): Promise<void> {
-    await this.requireUpgraded("stop");
+    await this.requireRelease("0.5.0", "stop");
     if (await this.#call((conversation) => conversation.stopAnswers(ids))) await this.#settle();
   }
 
@@ -153,7 +148,7 @@ export class UserChat {
    * @throws {HttpError} 409: a page of `openChat` has not seen all that its request would remove.
    */
   async ask(question: Question): Promise<Accepted> {
-    if (question.request !== undefined) await this.requireUpgraded("write to");
+    if (question.request !== undefined) await this.requireRelease("0.5.0", "write to");
     return await this.#begin(await this.#call(this.#storing(question)));
   }
 
@@ -179,7 +174,7 @@ export class UserChat {
   ): Promise<FoundAnswer | undefined> {
     let found = await this.find(answerId, signal);
     if (!found?.isQueued) return found;
-    const following = asOneWait(this.services, () => this.#whileQueued(answerId, signal));
+    const following = asChatCall(this.services, () => this.#whileQueued(answerId, signal));
     await following.catch(() => {}); // `find` reports an error that lasts
     await pollWhile(this.services, async () => {
       found = await this.find(answerId, signal);
@@ -209,7 +204,7 @@ export class UserChat {
   #storing(question: Question): Call<Asked> {
     const answerId = question.request?.answerId ?? randomId(this.services.random);
     return async (conversation) =>
-      await conversation.submit(question, answerId).catch(ignoreOlderHost) ??
+      await conversation.submit(question, answerId).catch(ignoreMissingMethod) ??
         await conversation.ask(question, answerId);
   }
 

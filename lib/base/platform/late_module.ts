@@ -1,6 +1,7 @@
-/** A module that is loaded when it is first used. */
+/** Modules of this package that are loaded when they are first used, so that programs start sooner. */
 
 import { loadOutsideCalls } from "./async_scope.ts";
+import { PulsingRuntimeError } from "../errors.ts";
 
 const preloaded = new Set<LateModule<unknown>>();
 
@@ -24,9 +25,45 @@ export class LateModule<M> {
   async load(): Promise<M> {
     if (this.loaded === undefined) {
       this.#loading ??= loadOutsideCalls(this.#load);
-      this.loaded = await this.#loading;
+      try {
+        this.loaded = await this.#loading;
+      } finally {
+        this.#loading = undefined; // after a failure, such as too many open files, try again
+      }
     }
     return this.loaded;
+  }
+}
+
+/**
+ * A late module that its user may not import, because it lies in a higher room.
+ *
+ * The user declares it with the type that it needs. `lib/wiring.ts` or `transports/wiring.ts`
+ * provides it.
+ */
+export class HigherModule<M> {
+  readonly #action: string;
+  #module: LateModule<M> | undefined = undefined;
+
+  /** @param action What the module is needed for. It completes "Cannot …". */
+  constructor(action: string) {
+    this.#action = action;
+  }
+
+  /** Says how to load the module. The parameters are those of a {@link LateModule}. */
+  provide(load: () => Promise<M>, use?: "in simulations too"): void {
+    this.#module = new LateModule(load, use);
+  }
+
+  /**
+   * Imports the module unless it is loaded.
+   *
+   * @throws {PulsingRuntimeError} Kind `"unsupported"`: the program has not imported `mod.ts`.
+   */
+  load(): Promise<M> {
+    if (this.#module !== undefined) return this.#module.load();
+    const message = `Cannot ${this.#action}: import "@pulsing/core" first`;
+    return Promise.reject(new PulsingRuntimeError(message, { kind: "unsupported" }));
   }
 }
 

@@ -3,7 +3,7 @@
 import type { BackupSummary } from "../../base/contracts/backups.ts";
 import { bytes, counted } from "../../operations/queries/number_formats.ts";
 import { holdUntilIdle } from "../../actors/system/holds/holding.ts";
-import { loadBackups } from "../../actors/system/services/lazy_backups.ts";
+import { backupCode } from "../../actors/system/services/lazy_backups.ts";
 import { hostOf } from "../../actors/system/services/service_host.ts";
 import { untilAborted } from "../../actors/system/services/waiting.ts";
 import type { Command, Invocation } from "../command.ts";
@@ -102,7 +102,7 @@ async function* chunksOf(
     output.note(STAYS_HELD);
   }
   await using visitor = await visit({ kind: "read" });
-  const { backupBytes } = await loadBackups();
+  const { backupBytes } = await backupCode.load();
   yield* backupBytes(hostOf(visitor.system), { signal, onProgress }, visitor.stored?.storage);
 }
 

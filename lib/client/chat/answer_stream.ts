@@ -47,7 +47,7 @@ export function approvalEvent(id: string): string {
 }
 
 /** Whether a run has received a decision that it cannot emit yet: it is paused or lacks a slot. */
-export function holdsDecision(status: RunProgress, approvalId: string): boolean {
+export function hasDecision(status: RunProgress, approvalId: string): boolean {
   if (status.state !== "queued" && status.paused === undefined) return false;
   const event = approvalEvent(approvalId);
   if (status.untaken?.includes(event)) return true;
@@ -59,7 +59,7 @@ export function holdsDecision(status: RunProgress, approvalId: string): boolean 
  * client does not ask the user again.
  */
 export function withdrawAnswered(progress: RunProgress, shown: ShownChunks): Chunk[] {
-  const answered = shown.openApprovals.filter((id) => holdsDecision(progress, id));
+  const answered = shown.openApprovals.filter((id) => hasDecision(progress, id));
   return answered.length > 0 ? shown.withdraw(answered) : [];
 }
 

@@ -12,7 +12,7 @@ import { newAnswerId } from "./answer_id.ts";
 import {
   answerChunks,
   approvalEvent,
-  holdsDecision,
+  hasDecision,
   retryLostCall,
   type SentDecision,
 } from "./answer_stream.ts";
@@ -211,7 +211,7 @@ class Answers {
         if (state !== "done" && state !== "failed" && state !== "cancelled") throw error;
       });
     }
-    const sent = decided.map((one) => ({ ...one, isLate: holdsDecision(before, one.id) }));
+    const sent = decided.map((one) => ({ ...one, isLate: hasDecision(before, one.id) }));
     return this.#stream(answer, sent, request.abortSignal);
   }
 

@@ -23,7 +23,7 @@ import {
   required,
 } from "../../base/options.ts";
 import { propertiesOf } from "../../base/properties.ts";
-import { followRun } from "../../services/workflow/workflow.ts";
+import { followRun } from "../../services/workflow/run_handle.ts";
 import type {
   FollowedEvent,
   RunProgress,

@@ -3,7 +3,8 @@
 import type { BackupBytes, BackupOptions, BackupSummary } from "../../base/contracts/backups.ts";
 import type { StorageOptions } from "../../base/contracts/storage_options.ts";
 import { chunksOf } from "../../services/entity/export/export_format.ts";
-import { isPulsingError, PulsingRuntimeError } from "../../base/errors.ts";
+import { isPulsingError } from "../../base/errors.ts";
+import { needsRelease } from "../../base/releases.ts";
 import { possibleOwners } from "../../services/hosting/key_owners.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 import { backUp } from "./backing_up.ts";
@@ -64,10 +65,7 @@ async function nodeFor(host: ServiceHost, action: string): Promise<Node | undefi
   // The node that has failed may be the one with the storage, and another would back up too little.
   if (chosen !== undefined && failure === undefined) return chosen;
   if (failure !== undefined && !isPulsingError(failure, "class-not-registered")) throw failure;
-  throw new PulsingRuntimeError(
-    `Cannot ${action}: no node of version 0.5.0 or later has it, upgrade them or use --storage`,
-    { kind: "unsupported" },
-  );
+  throw needsRelease("0.5.0", action, { alternative: "use --storage" });
 }
 
 async function* inSlices(host: ServiceHost, source: BackupBytes): AsyncGenerator<Uint8Array, void> {

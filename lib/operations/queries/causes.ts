@@ -1,7 +1,8 @@
 /** What the command and the page say about running calls, blocks and delays. */
 
 import type { CallOptions } from "../../actors/actor/calls/call_options.ts";
-import { isPulsingError, PulsingRuntimeError } from "../../base/errors.ts";
+import { isPulsingError } from "../../base/errors.ts";
+import { needsRelease } from "../../base/releases.ts";
 import type { ActorSystem } from "../../actors/system/actor_system.ts";
 import { isLongBlock, isStarved } from "../../actors/system/node_log.ts";
 import type { BlockReport } from "../../actors/system/diagnostic_reports.ts";
@@ -69,11 +70,10 @@ export async function cancelRunning(
   id: string,
   options: CallOptions,
 ): Promise<boolean> {
-  const core = await coreOf(system, findNode(system, id.replace(/-\d+$/, "")), options);
+  const nodeId = findNode(system, id.replace(/-\d+$/, ""));
+  const core = await coreOf(system, nodeId, options);
   return await core.cancel(id).catch((error) => {
     if (!isPulsingError(error, "method-not-found")) throw error;
-    throw new PulsingRuntimeError(`Cannot cancel "${id}": its node is too old, upgrade it`, {
-      kind: "unsupported",
-    });
+    throw needsRelease("0.2.0", `cancel "${id}"`, { nodeIds: [nodeId] });
   });
 }

@@ -13,7 +13,7 @@ import type {
   Sizes,
   StepDetails,
 } from "../../services/workflow/run/inspection.ts";
-import { RAW_STATUS } from "../../services/workflow/workflow.ts";
+import { RAW_STATUS } from "../../services/workflow/run_handle.ts";
 import type { WorkflowRun } from "../../services/workflow/workflow_types.ts";
 import { approvalStepOf, modelAnswerIn } from "./agent_steps.ts";
 

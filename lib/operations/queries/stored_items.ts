@@ -3,11 +3,11 @@
 import type { CallOptions } from "../../actors/actor/calls/call_options.ts";
 import type { InspectedEntity, ItemPage, ItemRequest } from "../../services/entity/protocol.ts";
 import { asError, isPulsingError } from "../../base/errors.ts";
+import { needsRelease } from "../../base/releases.ts";
 import type { ActorSystem } from "../../actors/system/actor_system.ts";
 import { HOSTS } from "./entity_queries.ts";
 
 export const PAGE_ITEMS = 20;
-const OLD_HOST = "Cannot read the items: the node of this key runs a version before 0.4.0";
 
 /** A list or a map with a page of its items, or with the reason why there is none. */
 export interface ShownCollection extends ItemPage {
@@ -32,7 +32,9 @@ export async function collectionsOf(
       return { ...head, ...await host["items"](key, { name: head.name, after, limit }) };
     } catch (thrown) {
       options.signal?.throwIfAborted();
-      const error = isPulsingError(thrown, "method-not-found") ? OLD_HOST : asError(thrown).message;
+      const { message: error } = isPulsingError(thrown, "method-not-found")
+        ? needsRelease("0.4.0", "read the items", { nodeIds: [nodeId] })
+        : asError(thrown);
       const size = head.kind === "list" ? head.length - head.first : undefined;
       return { ...head, size, items: [], error };
     }

@@ -35,6 +35,8 @@ import { getSystem } from "../../actors/system/global.ts";
 import { hostOf, onEachNode, type ServiceHost } from "../../actors/system/services/service_host.ts";
 import type { RefRecord } from "../../actors/wire/codec_hooks.ts";
 import { LateModule } from "../../base/platform/late_module.ts";
+import type { Release } from "../../base/releases.ts";
+import type { NodeId } from "../../base/address.ts";
 import type {
   Entities,
   Entity,
@@ -199,14 +201,14 @@ export function servicesOf(given: ActorSystem | undefined, fallback?: ActorSyste
   return hostOf(given ?? ofCaller() ?? fallback ?? getSystem());
 }
 
-/** Returns the ids of the nodes that own keys of a class, and lack one of its read-only methods. */
-export async function hostsWithout(
+/** Returns the ids of the nodes that own keys of a class, and run a release before the given one. */
+export async function hostsBefore(
   services: ServiceHost,
-  { className, readOnlyMethod }: { readonly className: string; readonly readOnlyMethod: string },
-): Promise<string[]> {
+  className: string,
+  release: Release,
+): Promise<NodeId[]> {
   const { owners } = (code.loaded ?? await code.load()).routerOf(services, className);
-  const lacking = owners.current.filter(({ readOnly }) => !readOnly.includes(readOnlyMethod));
-  return lacking.map(({ nodeId }) => nodeId);
+  return owners.before(release);
 }
 
 /** Whether this node's storage of a class knows of nodes outside of the cluster that use it. */

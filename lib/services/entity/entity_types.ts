@@ -7,6 +7,7 @@ import type { AnyProxy, MethodName, ProxyMethod } from "../../actors/actor/class
 import type { StreamCall } from "../../actors/actor/classes/stream_call.ts";
 import type { EntityKey } from "../../actors/actor/entity_context.ts";
 import type { StoredRequest } from "../../base/contracts/stored_requests.ts";
+import type { Release } from "../../base/releases.ts";
 import type { ActorSystem } from "../../actors/system/actor_system.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 import type { EntityManagement } from "./export/entity_management.ts";
@@ -253,11 +254,16 @@ export interface EntityDefinition
   readonly methods: MethodTable;
 }
 
+/** The nodes that own the runs of a workflow. */
+export interface WorkflowHosts {
+  /** Whether all of them run a release of this package, or a later one. */
+  allHave(release: Release): boolean;
+}
+
 /** The host of a workflow with a `schedule`, at one moment. */
 export interface ScheduleHost {
   readonly services: ServiceHost;
-  /** The highest format of journals that all hosts of the workflow can read. */
-  readonly commonJournalFormat: number;
+  readonly hosts: WorkflowHosts;
   /** Whether this host owns the key of the schedule. */
   readonly ownsSchedule: boolean;
 }

@@ -15,6 +15,7 @@ import type { EntityKey } from "../../actors/actor/entity_context.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 import type { LogFields } from "../../base/platform/logger.ts";
 import { replaced } from "./errors.ts";
+import type { WorkflowHosts } from "./entity_types.ts";
 import { RunSearch } from "./runs/run_search.ts";
 import type { ListField } from "./instance/collections/list_field.ts";
 import type { EntityCell } from "./instance/entity_cell.ts";
@@ -26,7 +27,7 @@ import type { StoredList } from "./stored_collections.ts";
 
 export type { RunSearch, SideEnvelope, SideWork };
 export type { IndexedRun, RunQuery } from "./storage/run_index.ts";
-export type { ScheduleHost } from "./entity_types.ts";
+export type { ScheduleHost, WorkflowHosts } from "./entity_types.ts";
 export { loadCron, nextCronTime } from "./cron.ts";
 export { searchPauses } from "./ownership/known_hosts.ts";
 
@@ -55,12 +56,10 @@ export interface EntityInstance {
   readonly isHeld: boolean;
   /** Whether this node is leaving, and no other one can take the key. */
   readonly isLastHost: boolean;
-  /** Whether a host of the class reads only records of the class's own version. */
-  readonly hasOlderHosts: boolean;
+  /** The nodes that own keys of the class. */
+  readonly hosts: WorkflowHosts;
   /** Whether its record has a later version than its class. */
   readonly hasRaisedVersion: boolean;
-  /** The highest format of journals that all hosts of the class can read. */
-  readonly commonJournalFormat: number;
   /** Makes the context for code of this instance. Its messages wait for earlier writes. */
   envelope(user: string | undefined): Envelope;
   /** Makes the context for work that may outlive this instance. Its messages wait for nothing. */
@@ -180,18 +179,13 @@ class CellInstance implements EntityInstance {
     return home.isLeaving && home.owners.isOwn(key);
   }
 
-  get hasOlderHosts(): boolean {
-    const { owners, definition } = this.#cell.home;
-    return owners.current.some(({ latestVersion }) => latestVersion <= definition.version);
+  get hosts(): WorkflowHosts {
+    return this.#cell.home.owners;
   }
 
   get hasRaisedVersion(): boolean {
     const { body, home } = this.#cell;
     return body !== undefined && body.state.version > home.definition.version;
-  }
-
-  get commonJournalFormat(): number {
-    return this.#cell.home.owners.commonJournalFormat;
   }
 
   envelope(user: string | undefined): Envelope {

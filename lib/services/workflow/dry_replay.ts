@@ -108,7 +108,7 @@ function environmentOf(
   const envelope = () => new Envelope(undefined, undefined);
   return {
     services: { clock: systemClock, service: beyondGate },
-    entity: { key, envelope, hasOlderHosts: false, commonJournalFormat: Infinity, warn: () => {} },
+    entity: { key, envelope, hosts: { allHave: () => true }, warn: () => {} },
     definition: { ...definition, version: definition.version ?? 1 },
     workflow: definition.name,
     label: labelOfRun(key, definition.name),

@@ -145,13 +145,6 @@ export function keyIsUsed(name: string, key: string): Error {
   );
 }
 
-export function needsUpgrade(verb: string, label: string, option = "force"): Error {
-  return new PulsingRuntimeError(
-    `Cannot ${verb} ${label} with "${option}": upgrade all its hosts to version 0.3.0 of this package`,
-    { kind: "unsupported" },
-  );
-}
-
 export function lateEmit(step: string): Error {
   return new TypeError(`Cannot emit after step "${step}" has ended: await the code that emits`);
 }
@@ -192,14 +185,6 @@ export function tooLongEventText(label: string): Error {
     `Cannot send to ${label}: the name or the id has more than ${MAX_EVENT_TEXT} characters, ` +
       "put the data into the value",
     { kind: "limit-exceeded" },
-  );
-}
-
-/** The error for a feature that an older host lacks. `verb` completes "Cannot … workflow". */
-export function hostsTooOld(verb: string, workflow: string): Error {
-  return new PulsingRuntimeError(
-    `Cannot ${verb} workflow "${workflow}": upgrade all its hosts to version 0.3.0 of this package`,
-    { kind: "unsupported" },
   );
 }
 

@@ -16,7 +16,7 @@ import {
 import { checkOption, oneOf } from "../../base/options.ts";
 import { propertiesOf } from "../../base/properties.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
-import { machineOf } from "../../base/platform/clock.ts";
+import { asOneWait } from "../../actors/system/services/waiting.ts";
 import { MAX_DELAY_MS } from "./run/pause.ts";
 import { pauseOf, type RunSummary } from "./run/run_fields.ts";
 import { NO_RUNS, RUN_STATES } from "./workflow.ts";
@@ -157,8 +157,7 @@ async function perform<R>(
   method: string,
   begin: () => Promise<R>,
 ): Promise<R> {
-  const machine = machineOf(services.clock);
-  return await (machine?.perform(() => `${method}() of workflow "${name}"`, begin) ?? begin());
+  return await asOneWait(services.clock, () => `${method}() of workflow "${name}"`, begin);
 }
 
 async function* inBatches<T>(items: AsyncIterable<T>): AsyncGenerator<T[]> {

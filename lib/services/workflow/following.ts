@@ -16,11 +16,12 @@ import { isWorthRepeating } from "../../base/failed_calls.ts";
 import { propertiesOf } from "../../base/properties.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 import { sleep } from "../../base/platform/clock.ts";
+import { needsRelease } from "../../base/releases.ts";
 import { NodeAttempts } from "./attempt/node_attempts.ts";
-import { finalErrors, needsUpgrade, outputChanged } from "./errors.ts";
+import { finalErrors, outputChanged } from "./errors.ts";
 import { withFields } from "./journal/error_fields.ts";
 import type { Outcome } from "./execution/run_end.ts";
-import { lacksNewHosts } from "./journal/journal_format.ts";
+import { needsFormat3 } from "./journal/journal_format.ts";
 import { RETRY_FROM } from "./run/run_retries.ts";
 import type { FollowedEvent, OutputEvent, RetryOptions, RunStatus } from "./workflow_types.ts";
 
@@ -146,7 +147,8 @@ export async function force(proxy: RunProxy, verb: "cancel" | "retry"): Promise<
   try {
     await (verb === "cancel" ? proxy.forceCancel() : proxy.forceRetry());
   } catch (error) {
-    throw isPulsingError(error, "method-not-found") ? needsUpgrade(verb, "the run") : error;
+    if (!isPulsingError(error, "method-not-found")) throw error;
+    throw needsRelease("0.3.0", `${verb} the run with "force"`);
   }
 }
 
@@ -158,7 +160,7 @@ export async function retryFrom(
   try {
     await proxy.retryFrom(options);
   } catch (error) {
-    throw isPulsingError(error, "method-not-found") ? lacksNewHosts(workflow, RETRY_FROM) : error;
+    throw isPulsingError(error, "method-not-found") ? needsFormat3(workflow, RETRY_FROM) : error;
   }
 }
 
@@ -172,7 +174,7 @@ export async function statusWithValues(
 ): Promise<RunStatus> {
   const status: RunStatus = await proxy.status(lastSteps, "values");
   if (status.args !== undefined || status.state === "not-started") return status;
-  throw needsUpgrade("read", "the status", "values");
+  throw needsRelease("0.3.0", 'read the status with "values"');
 }
 
 /** Repeats a failed call until it succeeds, its error is not worth repeating, or time is up. */

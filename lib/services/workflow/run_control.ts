@@ -95,6 +95,8 @@ export interface ArgumentRules<Args extends unknown[] = unknown[]> {
   ): Promise<{ readonly args: Args; readonly addedBytes: number }>;
   /** Returns the part of the arguments that stays stored once the run can no longer be replayed. */
   keptAtEnd(stored: Args): Args;
+  /** Whether the run's output is then compressed into one item. */
+  readonly packsOutput?: boolean;
 }
 
 /** A timeout that has fired in an earlier execution. */

@@ -32,7 +32,7 @@ import { isLabels, type Labels } from "./labels.ts";
 export interface NodeTraits {
   /** Absent if the node has none. */
   readonly labels?: Labels;
-  /** How many worker threads the node may have. Absent on nodes of 0.4.0 and before. */
+  /** How many worker threads the node may have. Absent before 0.5.0; see `base/releases.ts`. */
   readonly cores?: number;
 }
 

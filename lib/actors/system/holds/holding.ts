@@ -14,6 +14,7 @@ import {
   required,
 } from "../../../base/options.ts";
 import { sleep } from "../../../base/platform/clock.ts";
+import { needsRelease } from "../../../base/releases.ts";
 import type { ServiceHost } from "../services/service_host.ts";
 import { type HoldChange, isTotal, subjectOf } from "./hold_list.ts";
 import { restoringNodes } from "./hold_notice.ts";
@@ -36,12 +37,10 @@ const CHANGE = {
 /** Holds work on all nodes, and returns the answers of the members. */
 export async function hold(host: ServiceHost, options: HoldOptions): Promise<HoldAnswer[]> {
   checkOptions("hold", options, OPTIONS);
-  const old = host.cluster.reachable().find((member) => host.isOlder(member));
-  if (old !== undefined) {
-    throw new PulsingRuntimeError(
-      `Cannot hold ${subjectOf(options)}: node ${old.nodeId} is older than 0.5.0, upgrade it`,
-      { kind: "unsupported", nodeId: old.nodeId },
-    );
+  const lacking = host.cluster.reachable().filter((member) => !host.hasRelease(member, "0.5.0"));
+  if (lacking.length > 0) {
+    const nodeIds = lacking.map(({ nodeId }) => nodeId);
+    throw needsRelease("0.5.0", `hold ${subjectOf(options)}`, { nodeIds });
   }
   const answers = await tellMembers(host, "hold", options);
   const mayHaveReplicas = answers.some(({ isStored }) => isStored);
@@ -124,7 +123,7 @@ async function tellMembers(
 ): Promise<HoldAnswer[]> {
   const at = Math.max(Math.floor(host.clock.wallTime()), notBefore);
   const change = { kind, workflow, queue, at };
-  const members = host.cluster.reachable().filter((member) => !host.isOlder(member));
+  const members = host.cluster.reachable().filter((member) => host.hasRelease(member, "0.5.0"));
   if (members.length === 0) {
     throw new PulsingRuntimeError(
       `Cannot ${kind} ${subjectOf(change)}: no node of version 0.5.0 or later answers`,

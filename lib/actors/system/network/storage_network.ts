@@ -5,8 +5,8 @@ import type { MakeNetwork, NetworkAccess, NetworkParts } from "../network.ts";
 import { createAuthentication } from "../node/authentication.ts";
 import {
   databaseOf,
-  loadStorageTransport,
   type StorageTransport,
+  storageTransportCode,
 } from "../options/storage_links.ts";
 import type { SystemOptions } from "../options/system_options.ts";
 import { ClusterNetwork } from "./cluster_network.ts";
@@ -22,7 +22,7 @@ const HOST_DIGITS = 12;
 export async function storageNetwork(given: SystemOptions): Promise<MakeNetwork> {
   const { passphrase, storage, isVisitor } = given;
   const discovery = databaseOf(storage);
-  const makeTransport = await loadStorageTransport();
+  const { postgresTransport } = await storageTransportCode.load();
   const authentication = passphrase === undefined
     ? undefined
     : await createAuthentication(passphrase, given, {});
@@ -30,7 +30,7 @@ export async function storageNetwork(given: SystemOptions): Promise<MakeNetwork>
     const { nodeId, clock, logger } = parts.node;
     const host = `storage-${nodeId.slice(0, HOST_DIGITS)}`;
     const node = { nodeId, clock, logger: inRoom(logger, "link") };
-    const transport = makeTransport(discovery.backendOptions ?? {}, node, host);
+    const transport = postgresTransport(discovery.backendOptions ?? {}, node, host);
     const options = { ...given, addr: isVisitor ? undefined : `${host}:1`, seeds: [], discovery };
     return new StorageNetwork({ ...parts, options }, { transport, authentication });
   };

@@ -25,7 +25,7 @@ export const ENTITY_ID = "00000000000000000000000000000000";
 
 let attachEntity: ((record: RefRecord, system: unknown) => unknown) | undefined;
 
-/** Sets how references to entities are made; called once by `mod.ts`. */
+/** Sets how references to entities are made; called once by `lib/wiring.ts`. */
 export function setEntityRefs(attach: typeof attachEntity): void {
   attachEntity = attach;
 }

@@ -1,7 +1,7 @@
 /** The option `discovery`, and the way to the code behind it. */
 
-import { PulsingRuntimeError } from "../../../base/errors.ts";
 import { type Check, check, isObject, isText, secret } from "../../../base/options.ts";
+import { HigherModule } from "../../../base/platform/late_module.ts";
 import type { MeetingPoint, Newcomer } from "../meeting_point.ts";
 
 /**
@@ -22,8 +22,9 @@ export interface NodeDirectory extends MeetingPoint {
   addresses(reader: Pick<Newcomer, "nodeId" | "clock" | "logger" | "signal">): Promise<string[]>;
 }
 
-/** Makes the meeting point of a cluster. It is built on the system, so `mod.ts` passes it in. */
-type DiscoveryLoader = (discovery: Discovery, cluster: string) => Promise<NodeDirectory>;
+interface DiscoveryCode {
+  databaseMeetingPoint(discovery: Discovery, cluster: string): NodeDirectory;
+}
 
 /** The check of the option. */
 export const DISCOVERY: Check<Discovery> = secret(check(
@@ -31,22 +32,15 @@ export const DISCOVERY: Check<Discovery> = secret(check(
   (one) => isText(one) ? isPostgresUrl(one) : isObject(one) && one["backend"] === "postgres",
 ));
 
-let loader: DiscoveryLoader | undefined;
-
-/** Sets how to load discovery; called once by `mod.ts`. */
-export function setDiscoveryLoader(load: DiscoveryLoader): void {
-  loader = load;
-}
+/** The module `lib/actors/bootstrap/discovery.ts`. */
+export const discoveryCode: HigherModule<DiscoveryCode> = new HigherModule('use "discovery"');
 
 /** Loads the meeting point for a value of the option. */
 export async function meetingPointOf(
   discovery: Discovery,
   cluster: string,
 ): Promise<NodeDirectory> {
-  if (loader !== undefined) return await loader(discovery, cluster);
-  throw new PulsingRuntimeError('Cannot use "discovery": import "@pulsing/core" first', {
-    kind: "unsupported",
-  });
+  return (await discoveryCode.load()).databaseMeetingPoint(discovery, cluster);
 }
 
 /** Whether a text begins as the URL of a PostgreSQL database does. */

@@ -1,8 +1,7 @@
 /**
  * The transports that can be chosen by name, and the default one.
  *
- * `mod.ts` sets them. This file does not import them, so that simulated clusters need not load
- * them.
+ * `transports/wiring.ts` sets them, since `lib/` may not import the transports.
  *
  * @module
  */
@@ -25,7 +24,7 @@ export type NamedTransports = Readonly<Record<TransportName, () => Transport>>;
 
 let named: NamedTransports | undefined;
 
-/** Sets the transports for the names; called once by `mod.ts`. */
+/** Sets the transports for the names; called once by `transports/wiring.ts`. */
 export function setNamedTransports(transports: NamedTransports): void {
   named = transports;
 }

@@ -2,7 +2,7 @@
 
 import type { StorageOptions } from "../../../base/contracts/storage_options.ts";
 import type { Transport } from "../../../base/contracts/transport.ts";
-import { PulsingRuntimeError } from "../../../base/errors.ts";
+import { HigherModule } from "../../../base/platform/late_module.ts";
 import type { NodeBasics } from "../../actor/cell/cell_node.ts";
 import type { GossipOptions } from "../../cluster/settings.ts";
 import type { Discovery } from "./discovery_options.ts";
@@ -20,26 +20,15 @@ export interface StorageTransport extends Transport, AsyncDisposable {
 }
 
 /** Makes the transport of a node, which gets its packets under the name `host`. */
-export type MakeStorageTransport = (
+type MakeStorageTransport = (
   backendOptions: Readonly<Record<string, unknown>>,
   node: Pick<NodeBasics, "nodeId" | "clock" | "logger">,
   host: string,
 ) => StorageTransport;
 
-let loader: (() => Promise<MakeStorageTransport>) | undefined;
-
-/** Sets how to load the transport; called once by `mod.ts`. */
-export function setStorageTransportLoader(load: () => Promise<MakeStorageTransport>): void {
-  loader = load;
-}
-
-/** Loads the transport. */
-export async function loadStorageTransport(): Promise<MakeStorageTransport> {
-  if (loader !== undefined) return await loader();
-  throw new PulsingRuntimeError('Cannot link through the storage: import "@pulsing/core" first', {
-    kind: "unsupported",
-  });
-}
+/** The module `transports/postgres.ts`. */
+export const storageTransportCode: HigherModule<{ postgresTransport: MakeStorageTransport }> =
+  new HigherModule("link through the storage");
 
 /** Whether the options make a member or a visitor of a cluster whose links go through the storage. */
 export function hasStorageLinks(

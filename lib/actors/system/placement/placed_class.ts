@@ -8,6 +8,7 @@ import {
   type RemoteClassDefinition,
 } from "../../actor/classes/remote_class.ts";
 import { cellOptionsOf } from "../../actor/spawn_options.ts";
+import { HigherModule } from "../../../base/platform/late_module.ts";
 import type { LocalNode } from "../node/local_node.ts";
 import type { PythonDeclaration } from "../python_declaration.ts";
 import type { AnyClassSpawnOptions, Spawning } from "../spawning.ts";
@@ -40,12 +41,11 @@ type SpawnPython = (
 const PYTHON = "python:";
 
 const pythonClasses = new Map<string, PythonDeclaration>();
-let loadPython: () => Promise<SpawnPython>;
 
-/** Sets how the code for Python actors is loaded; called once by `mod.ts`. */
-export function setPythonLoader(load: typeof loadPython): void {
-  loadPython = load;
-}
+/** The module `lib/python/python_actor.ts`. */
+export const pythonCode: HigherModule<{ spawnPython: SpawnPython }> = new HigherModule(
+  "spawn a Python class",
+);
 
 /** Lets other nodes spawn a Python class here. Of several with one name they get the last. */
 export function declarePython(declaration: PythonDeclaration): void {
@@ -106,7 +106,7 @@ export async function startHere(
   if (isPython(cls)) {
     if (asker === "another node") checkPython(cls, options);
     if (isInWorker(placement)) throw pythonInWorker();
-    const spawnPython = await loadPython();
+    const { spawnPython } = await pythonCode.load();
     return await spawnPython(node.system as never, cls, rest); // see `SpawnPython`
   }
   if (isInWorker(placement)) {

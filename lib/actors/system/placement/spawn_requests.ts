@@ -5,7 +5,7 @@ import { Refusal } from "../../actor/calls/refusal.ts";
 import type { ClassSpawnOptions } from "../../actor/spawn_options.ts";
 import type { NodeId } from "../../../base/address.ts";
 import { asError, PulsingRuntimeError } from "../../../base/errors.ts";
-import { BACKUP_CLASS, loadBackups } from "../services/lazy_backups.ts";
+import { BACKUP_CLASS, backupCode } from "../services/lazy_backups.ts";
 import { loadServices } from "../services/lazy_services.ts";
 import { isDeclaredRuntimeActor } from "../services/runtime_actor_marks.ts";
 import {
@@ -64,7 +64,7 @@ export async function spawnRequested(
  * Loads queues and topics or backups, whose classes are registered only then, and looks for the class again.
  */
 async function lateClass(name: string, nodeId: NodeId): Promise<PlacedClass> {
-  const loading = name === BACKUP_CLASS ? loadBackups() : loadServices();
+  const loading = name === BACKUP_CLASS ? backupCode.load() : loadServices();
   const failure = await loading.then(() => undefined, asError);
   const cls = classNamed(name);
   if (cls === undefined) throw notRegistered(name, nodeId, classNames(), failure);

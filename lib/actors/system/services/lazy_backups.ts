@@ -1,14 +1,13 @@
 /**
  * `system.backup` and `system.restore`: checks their options at once, and loads the rest on first use.
  *
- * `mod.ts` says how to load it: backups are built on the system, so this folder must not import them.
+ * Backups are built on the system, so this folder must not import them; see `lib/wiring.ts`.
  *
  * @module
  */
 
 import type { BackupBytes, BackupOptions, BackupSummary } from "../../../base/contracts/backups.ts";
 import type { StorageOptions } from "../../../base/contracts/storage_options.ts";
-import { PulsingRuntimeError } from "../../../base/errors.ts";
 import {
   abortSignal,
   byteSource,
@@ -18,6 +17,7 @@ import {
   type OptionTable,
 } from "../../../base/options.ts";
 import { streamOf } from "../../../base/platform/byte_stream.ts";
+import { HigherModule } from "../../../base/platform/late_module.ts";
 import type { ServiceHost } from "./service_host.ts";
 
 /** The class of the actor that serves visitors. It is registered when the code is loaded. */
@@ -40,27 +40,15 @@ export interface BackupCode {
   ): Promise<BackupSummary>;
 }
 
-let loader: (() => Promise<BackupCode>) | undefined;
-
-/** Sets how to load the code; called once by `mod.ts`. */
-export function setBackupLoader(load: () => Promise<BackupCode>): void {
-  loader = load;
-}
-
-/** Loads the code. */
-export async function loadBackups(): Promise<BackupCode> {
-  if (loader !== undefined) return await loader();
-  throw new PulsingRuntimeError('Cannot back up or restore: import "@pulsing/core" first', {
-    kind: "unsupported",
-  });
-}
+/** The code of backups. */
+export const backupCode: HigherModule<BackupCode> = new HigherModule("back up or restore");
 
 /** See `ActorSystem.backup`. */
 export function backup(host: ServiceHost, options: BackupOptions): ReadableStream<Uint8Array> {
   checkOptions("backup", options, OPTIONS);
   return streamOf(async function* (cancelled) {
     const signal = AbortSignal.any([cancelled, options.signal ?? cancelled]);
-    yield* (await loadBackups()).backupBytes(host, { ...options, signal });
+    yield* (await backupCode.load()).backupBytes(host, { ...options, signal });
   });
 }
 
@@ -72,5 +60,5 @@ export async function restore(
 ): Promise<BackupSummary> {
   checkOptions("restore", options, OPTIONS);
   const source = checkArgument("bytes", bytes, byteSource);
-  return await (await loadBackups()).restoreBytes(host, source, options);
+  return await (await backupCode.load()).restoreBytes(host, source, options);
 }

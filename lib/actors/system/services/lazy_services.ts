@@ -1,40 +1,35 @@
 /**
- * Queues and topics of a system, loaded when they are first used.
+ * `system.queue`, `system.topic` and the stored holds, whose code is loaded at their first use.
  *
- * Most programs use neither, and loading them would take a fifth of the time of a start. `mod.ts`
- * says how to load them: they are built on the system, so this folder must not import them.
+ * Most programs use none of them, and loading them would take a fifth of the time of a start. They
+ * are built on the system, so this folder must not import them, and `lib/wiring.ts` provides them.
  *
  * @module
  */
 
-import { PulsingRuntimeError } from "../../../base/errors.ts";
 import type { HoldRecord } from "../../../base/contracts/holds.ts";
 import type { StorageOptions } from "../../../base/contracts/storage_options.ts";
 import type { Queues } from "../../../base/contracts/queues.ts";
 import type { Topics } from "../../../base/contracts/topics.ts";
 import { machineOf } from "../../../base/platform/clock.ts";
+import { HigherModule } from "../../../base/platform/late_module.ts";
 import type { ServiceHost } from "./service_host.ts";
 
-/** A service that is loaded once, for all systems. */
-interface LazyService<S> {
-  readonly load: () => Promise<(host: ServiceHost) => S>;
-  /** Gives a system its instance of the service; absent until the service is loaded. */
-  make?: (host: ServiceHost) => S;
-}
+/** The module `lib/services/queue/system_queues.ts`. */
+export const queueCode: HigherModule<{ queuesOf(host: ServiceHost): Queues }> = new HigherModule(
+  "open a queue",
+);
 
-interface LazyServices {
-  readonly queue: LazyService<Queues>;
-  readonly topic: LazyService<Topics>;
-}
+/** The module `lib/services/topic/system_topics.ts`. */
+export const topicCode: HigherModule<{ topicsOf(host: ServiceHost): Topics }> = new HigherModule(
+  "open a topic",
+);
 
-type HoldRecordLoader = (host: ServiceHost, storage: StorageOptions) => Promise<HoldRecord>;
+/** The module `lib/services/entity/storage/hold_record.ts`: holds are stored like an entity. */
+export const holdRecordCode: HigherModule<HoldRecordCode> = new HigherModule("read the holds");
 
-let services: LazyServices | undefined;
-let holdRecordLoader: HoldRecordLoader | undefined;
-
-/** Sets how to reach the stored holds, which are a record of entities; called once by `mod.ts`. */
-export function setHoldRecordLoader(load: HoldRecordLoader): void {
-  holdRecordLoader = load;
+interface HoldRecordCode {
+  holdRecordIn(host: ServiceHost, storage: StorageOptions): HoldRecord;
 }
 
 /** The record of the holds in a storage. It opens nothing before its first use. */
@@ -42,32 +37,20 @@ export async function loadHoldRecord(
   host: ServiceHost,
   storage: StorageOptions,
 ): Promise<HoldRecord> {
-  if (holdRecordLoader !== undefined) return await holdRecordLoader(host, storage);
-  throw new PulsingRuntimeError('Cannot read the holds: import "@pulsing/core" first', {
-    kind: "unsupported",
-  });
+  return (await holdRecordCode.load()).holdRecordIn(host, storage);
 }
 
-/** Sets how to load the services; called once by `mod.ts`. */
-export function setServiceLoaders(
-  loadQueues: LazyService<Queues>["load"],
-  loadTopics: LazyService<Topics>["load"],
-): void {
-  services = { queue: { load: loadQueues }, topic: { load: loadTopics } };
-}
-
-/**
- * Loads all services, which also registers their actor classes for other nodes to spawn here.
- *
- * A simulation does this before it begins, because loading takes real time.
- */
+/** Loads queues and topics, which registers their actor classes for other nodes to spawn here. */
 export async function loadServices(): Promise<void> {
-  if (services !== undefined) await Promise.all([loaded(services.queue), loaded(services.topic)]);
+  await Promise.all([queueCode.load(), topicCode.load()]);
 }
 
 /** The queues of a system; the first call loads them. */
 export function lazyQueues(host: () => ServiceHost): Queues {
-  const queues = async () => await serviceOf(host(), "queue", services?.queue);
+  const queues = async () => {
+    const own = host();
+    return adopted(own, "queue", (await queueCode.load()).queuesOf(own));
+  };
   return {
     write: async (name, options) => await (await queues()).write(name, options),
     read: async (name, options) => await (await queues()).read(name, options),
@@ -82,29 +65,17 @@ export function lazyQueues(host: () => ServiceHost): Queues {
 
 /** The topics of a system; the first `write` or `read` loads them. */
 export function lazyTopics(host: () => ServiceHost): Topics {
-  const topics = async () => await serviceOf(host(), "topic", services?.topic);
+  const topics = async () => {
+    const own = host();
+    return adopted(own, "topic", (await topicCode.load()).topicsOf(own));
+  };
   return {
     write: async (name, options) => await (await topics()).write(name, options),
     read: async (name, options) => await (await topics()).read(name, options),
   };
 }
 
-async function serviceOf<S extends object>(
-  host: ServiceHost,
-  kind: "queue" | "topic",
-  service: LazyService<S> | undefined,
-): Promise<S> {
-  if (service !== undefined) {
-    const made = (await loaded(service))(host);
-    return machineOf(host.clock)?.adoptService(kind, made) ?? made;
-  }
-  throw new PulsingRuntimeError(
-    'Cannot open a queue or topic of a system: import "@pulsing/core" first',
-    { kind: "unsupported" },
-  );
-}
-
-async function loaded<S>(service: LazyService<S>): Promise<(host: ServiceHost) => S> {
-  service.make ??= await service.load();
-  return service.make;
+/** In a simulation, returns the wrapper that records the service's calls. */
+function adopted<S extends object>(host: ServiceHost, kind: "queue" | "topic", service: S): S {
+  return machineOf(host.clock)?.adoptService(kind, service) ?? service;
 }

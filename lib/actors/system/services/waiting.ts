@@ -1,6 +1,6 @@
-/** Waits with a timeout and an abort signal, as users of queues and topics set them. */
+/** How services wait for their users: with a timeout, an abort signal, or in a simulation. */
 
-import type { Clock } from "../../../base/platform/clock.ts";
+import { type Clock, machineOf } from "../../../base/platform/clock.ts";
 import { PulsingTimeoutError } from "../../../base/errors.ts";
 import { abortSignal, duration, type OptionTable } from "../../../base/options.ts";
 
@@ -57,4 +57,15 @@ export async function untilAborted<R>(work: Promise<R>, signal: AbortSignal): Pr
   } finally {
     signal.removeEventListener("abort", onAbort);
   }
+}
+
+/**
+ * Begins work that a user awaits. A simulation sees it as one wait, and moves its clock through the
+ * pauses in it. On a real machine this only calls `begin`.
+ *
+ * @param what Names the work in the simulation's reports.
+ */
+export function asOneWait<R>(clock: Clock, what: () => string, begin: () => R): R {
+  const machine = machineOf(clock);
+  return machine === undefined ? begin() : machine.perform(what, begin);
 }

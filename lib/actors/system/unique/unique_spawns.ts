@@ -25,6 +25,7 @@ import { isPulsingError, PulsingRuntimeError } from "../../../base/errors.ts";
 import { effectOfFailedCall } from "../../../base/failed_calls.ts";
 import { Backoff } from "../../../base/platform/backoff.ts";
 import { sleep } from "../../../base/platform/clock.ts";
+import { needsRelease } from "../../../base/releases.ts";
 import type { NodeCluster } from "../network.ts";
 import type { LocalNode } from "../node/local_node.ts";
 import type { PlacedClass, PlacedOptions } from "../placement/placed_class.ts";
@@ -211,7 +212,9 @@ export class UniqueSpawns {
     try {
       return await this.#resolver.systemActorAt(node).ask(method, [path], { signal });
     } catch (error) {
-      throw isPulsingError(error, "method-not-found") ? tooOld(path, node, error) : error;
+      if (!isPulsingError(error, "method-not-found")) throw error;
+      const facts = { actor: path, nodeIds: [node.nodeId], cause: error };
+      throw needsRelease("0.5.0", `spawn unique actor "${path}"`, facts);
     }
   }
 }
@@ -229,14 +232,6 @@ function foundIn(states: readonly NameState[], caller: NodeId): Found {
 
 function byNodeId(one: { nodeId: NodeId }, other: { nodeId: NodeId }): number {
   return one.nodeId < other.nodeId ? -1 : 1;
-}
-
-function tooOld(path: ActorPath, { nodeId }: AskedNode, cause: Error): PulsingRuntimeError {
-  return new PulsingRuntimeError(
-    `Cannot spawn unique actor "${path}": node ${nodeId} runs version 0.4.0 or older, upgrade ` +
-      "all nodes first",
-    { kind: "unsupported", actor: path, nodeId, cause },
-  );
 }
 
 function shutDown(path: ActorPath): PulsingRuntimeError {

@@ -1,32 +1,20 @@
 /**
- * The launcher of worker threads, as `mod.ts` provides it: `lib/` may not import the transports.
+ * The launcher, which starts worker threads and the thread that keeps the leases of jobs.
  *
- * Its code is loaded when the first worker is needed.
+ * It lies in `transports/`, which `lib/` may not import, and is loaded for the first thread.
  *
  * @module
  */
 
-import { PulsingRuntimeError } from "../../../base/errors.ts";
 import type { WorkerLauncher } from "../../../base/contracts/worker_thread.ts";
+import { HigherModule } from "../../../base/platform/late_module.ts";
 
-let load: (() => Promise<WorkerLauncher>) | undefined;
+/** The module `transports/threads/worker_launch.ts`. */
+export const launcherCode: HigherModule<{ workerLauncher(): WorkerLauncher }> = new HigherModule(
+  "start worker",
+);
 
-/** Sets how the launcher is loaded; called once by `mod.ts`. */
-export function setWorkerLauncher(loadLauncher: () => Promise<WorkerLauncher>): void {
-  load = loadLauncher;
-}
-
-/**
- * Loads the launcher.
- *
- * @throws {PulsingRuntimeError} kind `"unsupported"`: there is none.
- */
+/** Loads the launcher. */
 export async function workerLauncher(): Promise<WorkerLauncher> {
-  if (load !== undefined) return await load();
-  throw new PulsingRuntimeError(
-    "Cannot start worker: no thread launcher is set, import the package's main module",
-    {
-      kind: "unsupported",
-    },
-  );
+  return (await launcherCode.load()).workerLauncher();
 }

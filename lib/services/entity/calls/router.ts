@@ -66,7 +66,7 @@ export class Router implements CallRouter, LaneRouter {
       this.#codec ??= new RecordCodec(refs);
       return openChanges(this.owners, this.#codec, { key, payload, options, onRefused });
     }
-    if (method === DELETE) this.owners.requireUpgraded("deletes");
+    if (method === DELETE) this.owners.requireRelease("0.2.0", "deletes");
     if (method === PROBE && Array.isArray(payload) && typeof payload[0] === "object") {
       // A probe bypasses the lane, which may be holding calls behind the one that is stuck.
       const owner = this.owners.of(key)?.target;

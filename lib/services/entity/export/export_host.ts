@@ -31,8 +31,8 @@ export interface ExportHost {
     /** Waits until the former owner has released a key; `false` if the key is not this node's. */
     untilFree(key: string): Promise<boolean>;
   };
-  /** Holds back the writes of a key until the result is disposed. */
-  readonly holds: { hold(key: string): Promise<Disposable> };
+  /** Makes the writes of a key wait until the result is disposed. */
+  readonly locks: { lock(key: string): Promise<Disposable> };
   /** Called after an import has stored a key. */
   onImported(key: string, content: RecordContent, revision: number): void;
   warn(message: string, fields: LogFields): void;

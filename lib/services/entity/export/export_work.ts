@@ -94,7 +94,7 @@ export async function* exportEntities(
 
 async function* copy(host: ExportHost, key: string): AsyncGenerator<EntityPart> {
   const { storage, codec, definition: { name }, services: { nodeId } } = host;
-  const hold = await holdOwn(host, key);
+  const lock = await lockOwn(host, key);
   try {
     const stored = await storage.load(key);
     checkOwn(host, key); // in memory, the record may have left
@@ -112,7 +112,7 @@ async function* copy(host: ExportHost, key: string): AsyncGenerator<EntityPart> 
     if (lacking !== undefined) throw itemsMissing(lacking, labelOf(name, key));
     yield { kind: "done" };
   } finally {
-    hold[Symbol.dispose]();
+    lock[Symbol.dispose]();
   }
 }
 
@@ -162,9 +162,9 @@ export async function* importEntity(
   const heads = given.collections?.map((head) => ({ ...head, id: randomId(random) }));
   const content = { ...given, ...heads && { collections: heads } };
   const feature = newFeatureOf(content);
-  if (feature !== undefined) host.owners.requireUpgraded(feature);
+  if (feature !== undefined) host.owners.requireRelease("0.2.0", feature);
   if (heads) assertMethods(storage, ["commit", "readItems", "stageItems"], "stored collections");
-  const hold = await holdOwn(host, key);
+  const lock = await lockOwn(host, key);
   const staging = new Staging(storage, key, clock);
   try {
     const old = await storage.load(key);
@@ -197,7 +197,7 @@ export async function* importEntity(
   } catch (error) {
     throw storageFailed("import", labelOf(name, key), error);
   } finally {
-    hold[Symbol.dispose]();
+    lock[Symbol.dispose]();
     await staging.discard();
   }
 }
@@ -257,7 +257,7 @@ export async function sweepStaged(host: ExportHost): Promise<void> {
  */
 async function dropUnnamed(host: ExportHost, key: string, ids: Set<string>): Promise<void> {
   const { storage, codec, definition: { name } } = host;
-  const hold = await holdOwn(host, key);
+  const lock = await lockOwn(host, key);
   try {
     const stored = await storage.load(key);
     if (stored === undefined) await storage.stageItems?.(key, dropsOf(ids));
@@ -273,7 +273,7 @@ async function dropUnnamed(host: ExportHost, key: string, ids: Set<string>): Pro
     checkOwn(host, key); // if the key has moved, its new owner may be staging by now
     await storage.endStaging?.(key);
   } finally {
-    hold[Symbol.dispose]();
+    lock[Symbol.dispose]();
   }
 }
 
@@ -308,12 +308,12 @@ function headsIn({ codec }: ExportHost, record: Uint8Array): readonly Collection
 }
 
 /**
- * Holds back the writes of a key until the result is disposed. Throws if this node is not the
+ * Makes the writes of a key wait until the result is disposed. Throws if this node is not the
  * owner.
  */
-async function holdOwn(host: ExportHost, key: string): Promise<Disposable> {
+async function lockOwn(host: ExportHost, key: string): Promise<Disposable> {
   if (!isKeyText(key)) throw malformedKey();
-  if (await host.handover.untilFree(key)) return await host.holds.hold(key);
+  if (await host.handover.untilFree(key)) return await host.locks.lock(key);
   throw notHere(host.definition.name, host.services.nodeId);
 }
 

@@ -20,7 +20,7 @@ import { labelOf, malformedKey, notHere, stillAt } from "../errors.ts";
 import type { EntityHome } from "../instance/entity_cell.ts";
 import { ListField } from "../instance/collections/list_field.ts";
 import { MapField } from "../instance/collections/map_field.ts";
-import { WriteHolds } from "../instance/write_holds.ts";
+import { WriteLocks } from "../instance/write_locks.ts";
 import { MemoryStorage } from "../storage/memory_storage.ts";
 import type { KnownHost, KnownHosts } from "../ownership/known_hosts.ts";
 import { RecordCodec, type RecordContent } from "../storage/record_codec.ts";
@@ -63,7 +63,7 @@ export class EntityHost implements EntityHome, ExportHost {
   readonly router: CallRouter;
   readonly owners: KnownHosts;
   readonly slots: Map<string, KeySlot> = new Map();
-  readonly holds: WriteHolds = new WriteHolds();
+  readonly locks: WriteLocks = new WriteLocks();
   readonly keysToFence: Map<string, string | undefined> = new Map();
   readonly awake: AwakeEntities;
   readonly handover: Handover;

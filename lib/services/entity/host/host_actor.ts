@@ -14,7 +14,7 @@ import { runtimeActor } from "../../../actors/system/services/runtime_actor_mark
 import { LateModule } from "../../../base/platform/late_module.ts";
 import { takeAddress } from "../call_address.ts";
 import { malformedKey } from "../errors.ts";
-import { isKeyText, keyText, RESERVED_KEYS, SCHEDULE_KEY, WORKFLOW_PREFIX } from "../key.ts";
+import { isKeyText, keyText, RESERVED_KEYS, SCHEDULE_KEY } from "../key.ts";
 import { readOnlyText } from "../ownership/known_hosts.ts";
 import {
   type HandoverStatus,
@@ -121,7 +121,7 @@ class HostActor {
 
   async stats(): Promise<HostStats> {
     const { definition, storage, mover } = this.#host;
-    const isWorkflow = definition.name.startsWith(WORKFLOW_PREFIX);
+    const { isWorkflow } = definition;
     const numbers = isWorkflow ? await this.#runNumbers() : { stored: await storage.count() };
     return { ...this.counters, ...numbers, backend: this.#backend, isShared: mover === undefined };
   }

@@ -16,6 +16,7 @@ import type { Limits } from "../../../base/limits.ts";
 import { runInBackground } from "../../hosting/run_outside_call.ts";
 import { sleep } from "../../../base/platform/clock.ts";
 import { randomId } from "../../../base/platform/random.ts";
+import { hasRelease } from "../../../base/releases.ts";
 import { MemoryStorage } from "../storage/memory_storage.ts";
 import type { KnownHost } from "../ownership/known_hosts.ts";
 import type { MovedItem, MovedRecord, Shipment } from "../protocol.ts";
@@ -156,7 +157,7 @@ export class RecordMover {
 
   async #send(owner: KnownHost, { records }: { records: MovedRecord[] }): Promise<boolean> {
     let shipment: Shipment | undefined;
-    for (const items of owner.format < FORMAT ? [] : this.#itemBatches(records)) {
+    for (const items of hasRelease(owner, "0.2.0") ? this.#itemBatches(records) : []) {
       const { id = randomId(this.#host.services.random), count = 0 } = shipment ?? {};
       if (!await this.#ask(owner, "adoptItems", [id, items])) return false;
       shipment = { id, count: count + items.length };
@@ -199,10 +200,11 @@ export class RecordMover {
   /**
    * Returns a record in the form that its owner can take; `undefined` if there is no such record.
    */
-  #recordFor({ format, nodeId }: KnownHost, key: string): MovedRecord | undefined {
+  #recordFor(owner: KnownHost, key: string): MovedRecord | undefined {
     const { codec } = this.#host;
     const record = this.#storage.load(key);
-    if (record === undefined || format >= FORMAT || !this.#storage.hasItems(key)) return record;
+    if (record === undefined || hasRelease(owner, "0.2.0")) return record;
+    if (!this.#storage.hasItems(key)) return record;
     const items = [...this.#storage.allItems(key)];
     try {
       const packed: Packed = { ...codec.fromRecord(record.bytes, key), items };
@@ -212,7 +214,7 @@ export class RecordMover {
       this.withheld.add(key);
       this.#host.warn("stored collections cannot move to a host before 0.2.0: upgrade it", {
         key,
-        host: nodeId,
+        host: owner.nodeId,
       });
       return undefined;
     }

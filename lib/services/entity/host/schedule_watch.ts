@@ -49,10 +49,9 @@ export class ScheduleWatch {
   async #compare(): Promise<void> {
     const host = this.#host;
     const { definition, owners, services } = host;
-    const { commonJournalFormat } = owners;
     const ownsSchedule = owners.isOwn(keyText(SCHEDULE_KEY));
     try {
-      await definition.keepSchedule?.({ services, commonJournalFormat, ownsSchedule });
+      await definition.keepSchedule?.({ services, hosts: owners, ownsSchedule });
       this.#retries.reset();
       this.#dueAt = services.clock.now() + PERIOD_MS;
     } catch (error) {

@@ -27,7 +27,7 @@ import type { SideWork } from "./side_work.ts";
 import { InstanceContext } from "./instance_context.ts";
 import { noteFields } from "./new_fields.ts";
 import { type StateStore, WorkingState } from "./working_state.ts";
-import type { WriteHolds } from "./write_holds.ts";
+import type { WriteLocks } from "./write_locks.ts";
 import { LocalAsk } from "../../../actors/actor/calls/local_ask.ts";
 import type { TerminationReason } from "../../../actors/actor/termination_notice.ts";
 
@@ -39,7 +39,7 @@ export interface EntityHome {
   readonly storage: EntityStorage;
   readonly codec: RecordCodec;
   readonly owners: KnownHosts;
-  readonly holds: WriteHolds;
+  readonly locks: WriteLocks;
   /** For each key, the method whose next call interrupts the other writer. Emptied each second. */
   readonly keysToFence: Map<string, string | undefined>;
   /** Whether the node shuts down, or has disposed of the class. */
@@ -115,7 +115,7 @@ export class EntityCell extends ActorCell {
     this.writer = new RecordWriter({
       ...access,
       revision,
-      holds: home.holds,
+      locks: home.locks,
       onFailure: (error) => this.#fail(error),
       collections: this.collections,
     });
@@ -131,7 +131,7 @@ export class EntityCell extends ActorCell {
       codec,
       version,
       writer: this.writer,
-      requireUpgraded: (feature) => owners.requireUpgraded(feature),
+      admit: (feature) => owners.requireRelease("0.2.0", feature),
       onStored: (content, revision, changes) => {
         if (loaded === undefined) forgetInitialState(this);
         this.collections.remember(changes);

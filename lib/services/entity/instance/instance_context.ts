@@ -148,7 +148,7 @@ export class InstanceContext implements EntityScope {
       );
     }
     assertMethods(storage, ["delete"], "deletes");
-    owners.requireUpgraded("deletes");
+    owners.requireRelease("0.2.0", "deletes");
     state.isDeleting = true;
   }
 

@@ -26,12 +26,12 @@ import type {
 import { assertMethods } from "../storage/storage_methods.ts";
 import type { ChangeSet } from "./collections/change_set.ts";
 import type { ItemCache } from "./collections/item_cache.ts";
-import type { WriteHolds } from "./write_holds.ts";
+import type { WriteLocks } from "./write_locks.ts";
 
 /** What a writer needs. */
 export interface RecordAccess {
   readonly storage: EntityStorage;
-  readonly holds: WriteHolds;
+  readonly locks: WriteLocks;
   readonly clock: Clock;
   readonly staleReadMs: number;
   readonly key: string;
@@ -237,11 +237,11 @@ export class RecordWriter {
   }
 
   async #change(verb: string, change: () => NewRevision | Promise<NewRevision>): Promise<number> {
-    const { holds, key, label, clock, staleReadMs, collections } = this.#access;
+    const { locks, key, label, clock, staleReadMs, collections } = this.#access;
     const began = clock.now();
     let revision: NewRevision;
     try {
-      revision = await holds.write(key, change);
+      revision = await locks.write(key, change);
     } catch (error) {
       // A failover fails the write that it interrupts, and may have lost earlier ones too.
       const isRewound = collections.areFollowed && await this.#storedRevision() < this.#revision;

@@ -28,7 +28,7 @@ export interface StateStore {
   /** The version of the class. */
   readonly version: number;
   /** Throws while the class has a host that could not read a record with this feature. */
-  requireUpgraded(feature: string): void;
+  admit(feature: string): void;
   onStored(content: RecordContent, revision: number, changes: ChangeSet | undefined): void;
   /** Begins to delete the record, and to end the instance. */
   delete(): void;
@@ -145,7 +145,7 @@ export class WorkingState {
     };
     const isChanged = changes !== undefined || !isSameContent(content, last);
     const feature = newFeatureOf(last) === undefined ? newFeatureOf(content) : undefined;
-    if (feature !== undefined) this.#store.requireUpgraded(feature);
+    if (feature !== undefined) this.#store.admit(feature);
     if (isChanged) {
       writer.write({
         record: codec.toRecord(content),

@@ -5,11 +5,12 @@ import { MAX_TEXT, type Metadata } from "../../../actors/actor/metadata.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../../base/errors.ts";
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
 import { Backoff } from "../../../base/platform/backoff.ts";
+import { hasRelease, type HostSigns, needsRelease, type Release } from "../../../base/releases.ts";
+import type { NodeId } from "../../../base/address.ts";
 import { hashOf } from "../hash.ts";
 import { HOST_PREFIX, WORKFLOW_PREFIX } from "../key.ts";
 import { type Claimant, claimsIn, KnownStorage } from "./known_storage.ts";
 import { eligible, type Host, ownerAmong } from "./placement.ts";
-import { FORMAT } from "../storage/record_codec.ts";
 
 /** The first pause of a call that looks for an owner. */
 const FIRST_PAUSE_MS = 5;
@@ -21,16 +22,8 @@ const NO_HOST_MS = 5_000;
 const NO_OWNER_MS = 60_000;
 
 /** A host, with the target through which it is called. */
-export interface KnownHost extends Host, Claimant {
+export interface KnownHost extends Host, Claimant, HostSigns {
   readonly target: ActorTarget;
-  /** The highest format of records that it can read. */
-  readonly format: number;
-  /** The highest version of a record that it can read. */
-  readonly latestVersion: number;
-  /** The highest format of journals that it can read, if it hosts a workflow. */
-  readonly journalFormat: number;
-  /** The read-only methods of the host's class, or as many as fit into the host's metadata. */
-  readonly readOnly: readonly string[];
 }
 
 /** Knows the owner of each key. */
@@ -65,11 +58,6 @@ export class KnownHosts {
   get others(): readonly KnownHost[] {
     this.#refresh();
     return this.#others;
-  }
-
-  /** The highest format of journals that all hosts can read. */
-  get commonJournalFormat(): number {
-    return Math.min(...this.current.map((host) => host.journalFormat));
   }
 
   /** The owner of a key; `undefined` if no node hosts the class. */
@@ -122,20 +110,26 @@ export class KnownHosts {
     );
   }
 
+  /** Whether all hosts that own keys run a release, or a later one. */
+  allHave(release: Release): boolean {
+    return this.current.every((host) => hasRelease(host, release));
+  }
+
+  /** The nodes that own keys, and run a release before the given one. */
+  before(release: Release): NodeId[] {
+    return this.current.filter((host) => !hasRelease(host, release)).map(({ nodeId }) => nodeId);
+  }
+
   /**
-   * Throws if a node that is too old for a feature owns keys of the class.
+   * Throws unless all hosts that own keys run a release, or a later one.
    *
-   * @param feature Such as "cron timers".
-   * @throws {PulsingRuntimeError} Kind `"unsupported"`.
+   * @param feature Completes "Cannot use …", such as "cron timers".
+   * @throws {PulsingRuntimeError} Kind `"unsupported"`. It names the nodes to upgrade.
    */
-  requireUpgraded(feature: string): void {
-    const old = this.current.filter(({ format }) => format < FORMAT).map(({ nodeId }) => nodeId);
-    if (old.length === 0) return;
-    throw new PulsingRuntimeError(
-      `Cannot use ${feature} in "${this.name}": all its hosts need version 0.2.0 of this package, ` +
-        `upgrade node ${old.join(", ")}`,
-      { kind: "unsupported", actor: this.path },
-    );
+  requireRelease(release: Release, feature: string): void {
+    const nodeIds = this.before(release);
+    if (nodeIds.length === 0) return;
+    throw needsRelease(release, `use ${feature} in "${this.name}"`, { actor: this.path, nodeIds });
   }
 
   /** Adds the host of this node. */

@@ -9,7 +9,6 @@ import { runInBackground } from "../../hosting/run_outside_call.ts";
 import { endsWithin } from "../../../base/platform/clock.ts";
 import type { ExportHost } from "../export/export_host.ts";
 import { labelOf, notHere } from "../errors.ts";
-import { WORKFLOW_PREFIX } from "../key.ts";
 import { NewestRuns, runOf } from "./newest_runs.ts";
 import {
   INDEX_PAGE,
@@ -51,8 +50,7 @@ export class RunIndexer {
   /** Returns `undefined` unless the host has the runs of a workflow, in a storage with an index. */
   static of(host: IndexHost): RunIndexer | undefined {
     const { runIndex }: IndexingStorage = host.storage;
-    const isWorkflow = host.definition.name.startsWith(WORKFLOW_PREFIX);
-    return isWorkflow && runIndex ? new RunIndexer(host, runIndex) : undefined;
+    return host.definition.isWorkflow && runIndex ? new RunIndexer(host, runIndex) : undefined;
   }
 
   constructor(host: IndexHost, index: RunIndex) {

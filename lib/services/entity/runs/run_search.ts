@@ -6,6 +6,7 @@
 
 import type { EntityKey } from "../../../actors/actor/entity_context.ts";
 import { isPulsingError } from "../../../base/errors.ts";
+import { hasRelease } from "../../../base/releases.ts";
 import { NewestRuns, runOf } from "./newest_runs.ts";
 import type { KnownHost, KnownHosts } from "../ownership/known_hosts.ts";
 import type { InspectedEntity } from "../protocol.ts";
@@ -132,10 +133,10 @@ export class RunSearch {
     }
   }
 
-  /** Hosts of version 0.2.0 name no later version of a run, and know no index. */
+  /** The host to ask for the index of runs, if possible this node. It came with 0.3.0. */
   #indexHost(hosts: readonly KnownHost[]): KnownHost | undefined {
     const { nodeId } = this.#calls.owners.services;
-    const upgraded = hosts.filter(({ version, latestVersion }) => latestVersion > version);
-    return upgraded.find((host) => host.nodeId === nodeId) ?? upgraded[0];
+    const indexing = hosts.filter((host) => hasRelease(host, "0.3.0"));
+    return indexing.find((host) => host.nodeId === nodeId) ?? indexing[0];
   }
 }

@@ -1,6 +1,6 @@
 /** What writers and readers of a queue have in common. */
 
-import { isPulsingError, PulsingActorError, PulsingRuntimeError } from "../../../base/errors.ts";
+import { isPulsingError, PulsingActorError } from "../../../base/errors.ts";
 import type { QueueRetention, QueueWaitOptions } from "../../../base/contracts/queue_options.ts";
 import type { QueueStats } from "../../../base/contracts/queues.ts";
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
@@ -22,6 +22,7 @@ import {
 } from "../definition.ts";
 import { checkOptions } from "../../../base/options.ts";
 import { withPlainOptions } from "../../../base/contracts/storage_options.ts";
+import { needsRelease } from "../../../base/releases.ts";
 import { OwnOptions } from "../own_options.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
 import { queueStatsOf } from "./queue_stats.ts";
@@ -170,7 +171,7 @@ export class QueueHandle implements KnownQueue {
       if (!await knowsOptions(storage?.backend ?? "memory", backendOptions)) return;
       if (fallback.hasSystemStorage && hasServer(fallback.backend)) {
         // A node of 0.4.0 would look for the server in the queue's own options alone.
-        if (existing.backend === undefined && hasOldMember(this.#host)) return;
+        if (existing.backend === undefined && !allHave(this.#host, "0.5.0")) return;
         await this.#completeOptions(fallback);
       }
     }
@@ -211,17 +212,16 @@ export class QueueHandle implements KnownQueue {
     } catch (error) {
       if (!isPulsingError(error, "method-not-found")) throw error;
       if (own !== undefined || !isEnoughToOpen(this.#definition)) return own;
-      throw new PulsingRuntimeError(
-        `Cannot create queue "${this.queue}" from a visitor: a member is too old to tell its ` +
-          'storage, upgrade all nodes, open the queue on a member first, or set "backend"',
-        { kind: "unsupported" },
-      );
+      throw needsRelease("0.5.0", `create queue "${this.queue}" from a visitor`, {
+        alternative: 'open the queue on a member first, or set "backend"',
+      });
     }
   }
 }
 
-function hasOldMember(host: ServiceHost): boolean {
-  return host.cluster.reachable().some((member) => host.isOlder(member));
+/** Whether all members run a release, or a later one. */
+function allHave(host: ServiceHost, release: "0.5.0"): boolean {
+  return host.cluster.reachable().every((member) => host.hasRelease(member, release));
 }
 
 /** Turns a bucket's error about options back into the `TypeError` or `RangeError` that it threw. */

@@ -8,10 +8,11 @@
  */
 
 import { currentEnvelope } from "../../../actors/actor/current_call.ts";
+import { needsRelease } from "../../../base/releases.ts";
 import { Attempt } from "../attempt/attempt.ts";
-import { hostsTooOld, insideStep, MAX_STEPS, quietRejection, tooManySteps } from "../errors.ts";
+import { insideStep, MAX_STEPS, quietRejection, tooManySteps } from "../errors.ts";
 import { type Entry, nameOf } from "../journal/history.ts";
-import { requireNewHosts } from "../journal/journal_format.ts";
+import { admitFormat3 } from "../journal/journal_format.ts";
 import { keyOf } from "../journal/step_keys.ts";
 import type { Mismatch } from "../mismatches.ts";
 import type { ExecutionHome } from "../run_home.ts";
@@ -102,7 +103,7 @@ export class EntryOpener {
    */
   admits(feature: string): boolean {
     try {
-      requireNewHosts(this.#home, feature);
+      admitFormat3(this.#home, feature);
       return true;
     } catch (error) {
       this.#target.failUnlessMissed(error);
@@ -149,7 +150,9 @@ export class EntryOpener {
     const { settledCount, byId } = this.#target.entries;
     const total = settledCount + byId.size;
     if (total >= MAX_STEPS) return tooManySteps(label);
-    if (kind === "child" && entity.hasOlderHosts) return hostsTooOld("use children in", workflow);
+    if (kind === "child" && !entity.hosts.allHave("0.3.0")) {
+      return needsRelease("0.3.0", `use children in workflow "${workflow}"`);
+    }
     if (total === MAX_STEPS / 2) entity.warn(WARNINGS.manySteps);
     return undefined;
   }

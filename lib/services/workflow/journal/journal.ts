@@ -32,7 +32,7 @@ export class Journal {
    * were added since the run was loaded, and no execution has received their results.
    */
   firstUnseen: number = Infinity;
-  /** Whether `requireNewHosts` has admitted a feature since the run was loaded. */
+  /** Whether `admitFormat3` has admitted a feature since the run was loaded. */
   hasNewFormat = false;
   readonly #clock: Clock;
 

@@ -46,9 +46,14 @@ export class RunSlot {
     this.stored = stored;
   }
 
+  /** Whether the run has its slot. */
+  get isGranted(): boolean {
+    return this.stored.phase === "held"; // the word is stored, and so is fixed
+  }
+
   /** Whether steps may begin. The clean-up after a cancel needs no slot. */
   get mayWork(): boolean {
-    return this.stored.phase === "held" || this.#home.journal.history.cancel !== undefined;
+    return this.isGranted || this.#home.journal.history.cancel !== undefined;
   }
 
   /** Whether the run waits for its first slot, so that none of its code has run. */

@@ -74,7 +74,7 @@ export class SlotBook {
     const granted = (await Promise.all(reads)).flat();
     for (const [place, ticket] of granted) {
       this.#dequeue(ticket, place);
-      this.#store.hold(ticket);
+      this.#store.markGranted(ticket);
       this.held.set(nameOfTicket(ticket), ticket);
     }
     for (const share of this.shares.takeChanged()) this.#store.setShare(share);

@@ -50,7 +50,7 @@ export class TicketStore {
     else this.#map.set(name, share);
   }
 
-  hold(ticket: RunTicket): void {
+  markGranted(ticket: RunTicket): void {
     this.#map.set(`held/${nameOfTicket(ticket)}`, ticket);
   }
 

@@ -62,7 +62,7 @@ export class Lease {
     return foreignLease(this.#services, this.stored) !== "none";
   }
 
-  /** How many replays in a row have died with their process. Read this before `hold` resets it. */
+  /** How many replays in a row have died with their process. Read this before `take` resets it. */
   get deadReplays(): number {
     const { nodeId, clock } = this.#services;
     const { stored } = this;
@@ -71,7 +71,7 @@ export class Lease {
   }
 
   /** Acquires the lease unless this instance holds it, and renews it from now on. */
-  hold(): void {
+  take(): void {
     if (this.#timer !== undefined) return;
     this.#services.service(NodeLeases).count++;
     this.#schedule(this.#extend(0));

@@ -392,7 +392,7 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
   get #isIdle(): boolean {
     if (this.#instance.kind !== "active" || this.attempts.size > 0 || this.isBusy) return false;
     if (this.hasMatched && this.relations?.children.isReviving) return false;
-    return this.relations?.slot?.stored.phase !== "held";
+    return !this.relations?.slot?.isGranted;
   }
 
   /** Resolves when the event loop has had a turn; `undefined` if it needs none yet. */
@@ -452,7 +452,7 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
     }
     const guard = new ReplayCrashGuard(this.env.services, deaths);
     this.#code = nextCodeState(this.#code, { kind: "plan-replay", guard });
-    this.#lease.hold();
+    this.#lease.take();
     this.#lease.setReplays(deaths);
     this.attempts.expire();
     guard.awaitTurn(() => {
@@ -475,7 +475,7 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
     this.#lease.abandon();
   }
 
-  /** Lets the next suspect of this node begin, if the replay of this run has held it back. */
+  /** Lets the next suspect of this node begin, if it has waited for the replay of this run. */
   #releaseSurvivor(): void {
     if ("survivor" in this.#code) this.#code.survivor?.end();
   }
@@ -498,10 +498,10 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
     const { attempts } = this;
     const { entity, services: { clock } } = this.env;
     const interrupt = () => attempts.interruptLocal(givenUp(this.env.label));
-    const isOldMove = entity.hasOlderHosts && !entity.isHostLeaving;
+    const isOldMove = !entity.hosts.allHave("0.3.0") && !entity.isHostLeaving;
     const timer = isOldMove ? clock.setTimer(interrupt, OLD_MOVE_MS) : undefined;
     // The attempts could not report to a node of version 0.2.0.
-    while (attempts.hasLocal && entity.hasOlderHosts) {
+    while (attempts.hasLocal && !entity.hosts.allHave("0.3.0")) {
       await new Promise<void>((resolve) => {
         this.#recheck = resolve;
       });
@@ -544,7 +544,7 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
     if (journal.hasNewFormat) this.env.entity.raiseVersion(RUN_VERSION_SINCE_0_5);
     const facts = this.#facts;
     const leaseAction = planLease(facts, this.#lease);
-    if (leaseAction === "hold") this.#lease.hold();
+    if (leaseAction === "take") this.#lease.take();
     if (leaseAction === "release") this.#lease.release();
     if (state.lease !== this.#lease.stored) state.lease = this.#lease.stored;
     if (journal.history.children !== undefined) this.relations ??= new Relations(this, state);

@@ -16,6 +16,7 @@ import { isPulsingError } from "../../../base/errors.ts";
 import { checkArgument, list, oneOf } from "../../../base/options.ts";
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
 import { randomId } from "../../../base/platform/random.ts";
+import { needsRelease } from "../../../base/releases.ts";
 import { NodeAttempts } from "../attempt/node_attempts.ts";
 import type { AttemptId, Receipt, Report } from "../attempt/reports.ts";
 import {
@@ -27,16 +28,7 @@ import {
   decideCommand,
   type ParentLink,
 } from "../children/child_commands.ts";
-import {
-  cancelled,
-  deleted,
-  ended,
-  hasUnsent,
-  hostsTooOld,
-  idIsTaken,
-  needsUpgrade,
-  wrongState,
-} from "../errors.ts";
+import { cancelled, deleted, ended, hasUnsent, idIsTaken, wrongState } from "../errors.ts";
 import { isCancel } from "../journal/child_table.ts";
 import { Journal } from "../journal/journal.ts";
 import type { JournalRecord } from "../journal/journal_records.ts";
@@ -405,8 +397,8 @@ export class RunKeeper implements SideWork {
   /** Loads an ended run anew, and replays it. `link` is given if its parent requests the retry. */
   #reopen(mode: ForceMode, link: ParentLink | undefined): Promise<void> {
     const { label, entity } = this.env;
-    if (mode === "forced" && entity.hasOlderHosts) {
-      return Promise.reject(needsUpgrade("retry", label));
+    if (mode === "forced" && !entity.hosts.allHave("0.3.0")) {
+      return Promise.reject(needsRelease("0.3.0", `retry ${label} with "force"`));
     }
     this.#run?.unload(); // its history has dropped the values that the replay needs
     return this.#change("retry", (run) => {
@@ -436,7 +428,9 @@ export class RunKeeper implements SideWork {
   #firstSlot(readArgs: () => unknown): StoredRunSlot | undefined {
     const { entity, label, definition: { concurrency } } = this.env;
     if (concurrency === undefined) return undefined;
-    if (entity.hasOlderHosts) throw hostsTooOld("limit the runs of", this.env.workflow);
+    if (!entity.hosts.allHave("0.3.0")) {
+      throw needsRelease("0.3.0", `limit the runs of workflow "${this.env.workflow}"`);
+    }
     const args = readArgs() as unknown[]; // `start` or the parent has checked it
     const key = keyOfRun(concurrency, { id: entity.key, args, label });
     const since = this.env.services.clock.wallTime();
@@ -527,7 +521,9 @@ export class RunKeeper implements SideWork {
     const { values, label } = this.env;
     let slot: StoredRunSlot | undefined;
     try {
-      if (this.env.entity.hasOlderHosts) throw hostsTooOld("start a child of", this.env.workflow);
+      if (!this.env.entity.hosts.allHave("0.3.0")) {
+        throw needsRelease("0.3.0", `start a child of workflow "${this.env.workflow}"`);
+      }
       values.checkSize(command.args, `the arguments of ${label}`);
       if (!isCancel(command.wish)) slot = this.#firstSlot(() => values.decode(command.args));
     } catch (error) {
@@ -546,7 +542,7 @@ export class RunKeeper implements SideWork {
    * still treat the child as cancelled.
    */
   async #canTakeCancelBack(): Promise<boolean> {
-    if (this.env.entity.commonJournalFormat < 2) return false;
+    if (!this.env.entity.hosts.allHave("0.4.0")) return false;
     return (await this.#load("continue")).journal.history.canTakeCancelBack;
   }
 

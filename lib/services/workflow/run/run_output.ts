@@ -12,14 +12,12 @@ import { gunzip, gzip } from "../../../base/platform/gzip.ts";
 import type { StoredOutput } from "../journal/journal_records.ts";
 import type { RunEnvironment } from "../run_environment.ts";
 import type { RunFields } from "./run_fields.ts";
-import { hasArgumentRules } from "./stored_arguments.ts";
+import { packsOutput } from "./stored_arguments.ts";
 
 /** A larger output is not packed, so that a run neither holds nor compresses much. */
 const MAX_PACKED_BYTES = 512 * 1_024;
 /** What an event takes besides its value, roughly. */
 const EVENT_BYTES = 64;
-/** The format of journals from which on hosts can read a packed output. */
-const PACKING_FORMAT = 3;
 
 /** Adds to the output of one run, reads it, and packs it. */
 export class RunOutput {
@@ -35,7 +33,7 @@ export class RunOutput {
   constructor(env: RunEnvironment, { emitted }: RunFields) {
     this.#env = env;
     this.#list = emitted;
-    this.#known = hasArgumentRules(env) ? new Map() : undefined;
+    this.#known = packsOutput(env) ? new Map() : undefined;
   }
 
   /** How many events have been added. */
@@ -66,7 +64,7 @@ export class RunOutput {
     const known = this.#known;
     this.#known = undefined;
     if (length === 0 || known?.size !== length) return;
-    if (entity.commonJournalFormat < PACKING_FORMAT) return;
+    if (!entity.hosts.allHave("0.5.0")) return; // 0.4.0 cannot read a packed output
     const events = Array.from({ length }, (_, index) => known.get(index));
     const value = gzip(entity.codec.encode(events));
     if (value.length + EVENT_BYTES > (entity.maxItemBytes ?? Infinity)) return;

@@ -6,7 +6,7 @@
 
 import { mayBeUndone, runAgain, wrongState } from "../errors.ts";
 import type { Entry, History } from "../journal/history.ts";
-import { requireNewHosts, RUN_VERSION_SINCE_0_3 } from "../journal/journal_format.ts";
+import { admitFormat3, RUN_VERSION_SINCE_0_3 } from "../journal/journal_format.ts";
 import {
   askerOf,
   cleanUpsOf,
@@ -20,7 +20,7 @@ import { TroubledRuns } from "../troubled_runs.ts";
 import type { LoadedRun } from "./loaded_run.ts";
 import { type Change, type ForceMode, RESUME } from "./run_changes.ts";
 import type { RunSummary } from "./run_fields.ts";
-import { hasArgumentRules } from "./stored_arguments.ts";
+import { shrinksArguments } from "./stored_arguments.ts";
 
 /** How errors name a retry from a step. */
 export const RETRY_FROM = 'the option "from" of retry';
@@ -35,7 +35,7 @@ export function retryRun(run: LoadedRun, mode: ForceMode): Change {
   const { entries, end, lastDrafts } = journal.history;
   const failed = entries.get(end?.culprit ?? "");
   const cleanUps = cleanUpsOf(journal.history);
-  const canForget = mode === "forced" || !entity.hasOlderHosts;
+  const canForget = mode === "forced" || entity.hosts.allHave("0.3.0");
   const later = cleanUps.find(({ saves }) => !canForget || saves === undefined);
   if (mode === "usual" && failed !== undefined && later !== undefined) {
     throw mayBeUndone(label, { failed, later: later.step, repeated: repeatedOf(cleanUps) });
@@ -46,7 +46,7 @@ export function retryRun(run: LoadedRun, mode: ForceMode): Change {
   // Version 0.2.0 would treat forgotten steps as done.
   if (mode === "forced" || forgotten.size > 0) entity.raiseVersion(RUN_VERSION_SINCE_0_3);
   for (const step of forgotten) journal.add({ kind: "forgotten", step });
-  const abortIndex = entity.commonJournalFormat >= 2 ? end?.abortIndex : undefined;
+  const abortIndex = entity.hosts.allHave("0.4.0") ? end?.abortIndex : undefined;
   journal.add({
     kind: "retry",
     ...(mode === "forced" && { isForced: true }),
@@ -66,7 +66,7 @@ export function obstacleToRetryFrom(
   if (parent !== undefined) {
     return `it is a child whose parent has its outcome, retry the parent from "${link?.step}"`;
   }
-  if (state === "done" && hasArgumentRules(env)) {
+  if (state === "done" && shrinksArguments(env)) {
     return "it is a finished answer of a chat and has dropped its history, regenerate the answer";
   }
   return undefined;
@@ -93,7 +93,7 @@ export function retryRunFrom(run: LoadedRun, step: string, mode: ForceMode): Cha
     const why = `going on from "${step}" would run ${runAgain(repeated)}; ${advice}`;
     throw wrongState("retry", label, why);
   }
-  requireNewHosts(run, RETRY_FROM);
+  admitFormat3(run, RETRY_FROM);
   const culprit = culpritBeside(from, history);
   const abortIndex = from.end?.index ?? history.length;
   const drafts = history.lastDrafts.flatMap((draft) => history.entries.get(draft) ?? []);

@@ -40,9 +40,14 @@ export function shrinkArguments(env: RunEnvironment, { start }: History, fields:
   }
 }
 
-/** Whether the workflow is a chat's. */
-export function hasArgumentRules(env: RunEnvironment): boolean {
+/** Whether a run that has ended for good keeps only a part of its arguments. */
+export function shrinksArguments(env: RunEnvironment): boolean {
   return rulesOf(env) !== undefined;
+}
+
+/** Whether the output of a run that has ended for good is packed; see `run_output.ts`. */
+export function packsOutput(env: RunEnvironment): boolean {
+  return rulesOf(env)?.packsOutput === true;
 }
 
 function rulesOf({ definition }: RunEnvironment): ArgumentRules | undefined {

@@ -76,8 +76,8 @@ export function isWorking({ code, hasAttempts }: RunFacts): boolean {
 export function planLease(
   run: RunFacts,
   lease: { readonly isForeign: boolean },
-): "hold" | "keep" | "release" {
-  if (isWorking(run)) return "hold";
+): "take" | "keep" | "release" {
+  if (isWorking(run)) return "take";
   if (run.code.execution !== undefined || run.end !== undefined) return "release";
   return run.hasAttempts || lease.isForeign ? "keep" : "release";
 }

@@ -16,7 +16,7 @@ import {
   type ScheduleHost,
   type SideWork,
 } from "../../entity/workflow_support.ts";
-import { requireNewHosts } from "../journal/journal_format.ts";
+import { admitFormat3 } from "../journal/journal_format.ts";
 import { callRun } from "../messages/run_calls.ts";
 import type { WorkflowDefinition } from "../workflow_types.ts";
 import { planSchedule, type StoredSchedule } from "./planned_times.ts";
@@ -52,7 +52,7 @@ export class Scheduler implements SideWork {
     const entity = this.#entity;
     const { name: workflow, schedule: declared } = this.#definition;
     if (declared === undefined) return entity.delete();
-    requireNewHosts({ env: { workflow, entity } }, FEATURE);
+    admitFormat3({ env: { workflow, entity } }, FEATURE);
     await loadCron();
     const now = entity.services.clock.wallTime();
     const { plannedAt, schedule } = planSchedule(declared, this.#fields.state.schedule, now);
@@ -70,10 +70,10 @@ export class Scheduler implements SideWork {
 /**
  * Lets the scheduler follow the declaration, if this host owns it.
  *
- * @throws Kind `"unsupported"` beside an older host, whichever host owns the scheduler.
+ * @throws Kind `"unsupported"` beside a host before 0.5.0, whichever host owns the scheduler.
  */
 export async function keepSchedule(workflow: string, host: ScheduleHost): Promise<void> {
-  requireNewHosts({ env: { workflow, entity: host } }, FEATURE);
+  admitFormat3({ env: { workflow, entity: host } }, FEATURE);
   if (!host.ownsSchedule) return;
   const to = { workflow, id: SCHEDULE_KEY };
   await callRun(host.services, { to, method: TIMER, argument: undefined });

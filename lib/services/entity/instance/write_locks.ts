@@ -1,25 +1,25 @@
 /**
  * A lock for each key, which makes the writes of an entity wait while an export or an import works
- * on it. It has nothing to do with the operator's holds.
+ * on it.
  *
  * This only avoids a conflict within one node. The check of the revision is what keeps data safe.
  *
  * @module
  */
 
-/** The holds of one host. */
-export class WriteHolds {
-  /** For each key that is written or held: resolves when the last in line has ended. */
+/** The locks of one host. */
+export class WriteLocks {
+  /** For each key that is written or locked: resolves when the last in line has ended. */
   readonly #last = new Map<string, Promise<void>>();
 
   /** Waits for the running write of a key, and keeps later ones waiting until it is disposed. */
-  async hold(key: string): Promise<Disposable> {
+  async lock(key: string): Promise<Disposable> {
     const { earlier, leave } = this.#enter(key);
     await earlier;
     return { [Symbol.dispose]: leave };
   }
 
-  /** Runs a write, at once if its key is not held. */
+  /** Runs a write, at once if its key is not locked. */
   async write<R>(key: string, write: () => R | Promise<R>): Promise<R> {
     const { earlier, leave } = this.#enter(key);
     try {

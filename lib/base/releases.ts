@@ -1,0 +1,85 @@
+/**
+ * Which release of this package another node runs, and the error for a feature that it lacks.
+ *
+ * Released nodes announce no release, so {@link SIGNS} infers it from what they do announce. Add no
+ * further sign: if a feature needs one, add an optional `release` to `NodeRecord`.
+ *
+ * Two cases need no sign. A node that lacks a method answers `"method-not-found"`, and the owner of
+ * a queue's bucket names its features; see `FEATURE_FIELDS` in `bucket_client.ts`.
+ *
+ * @module
+ */
+
+import type { NodeId } from "./address.ts";
+import { type PulsingErrorOptions, PulsingRuntimeError } from "./errors.ts";
+
+/** A release that has added a feature which all nodes must know. */
+export type Release = "0.2.0" | "0.3.0" | "0.4.0" | "0.5.0";
+
+/** What a member of the cluster announces in its record. */
+export interface MemberSigns {
+  /** How many worker threads it may have. */
+  readonly cores?: number | undefined;
+}
+
+/** What the host of an entity class announces in its metadata. */
+export interface HostSigns {
+  /** The highest format of records that it can read. */
+  readonly format: number;
+  /** The version of its class. */
+  readonly version: number;
+  /** The highest version of a record that it can read. */
+  readonly latestVersion: number;
+  /** The highest format of journals that it can read, if it hosts a workflow. */
+  readonly journalFormat: number;
+  /** The read-only methods of its class, or as many as fit into the metadata. */
+  readonly readOnly: readonly string[];
+}
+
+/** For each release, what only that release and later ones announce. Each line names who does. */
+const SIGNS: Readonly<Record<Release, (signs: Partial<MemberSigns & HostSigns>) => boolean>> = {
+  "0.2.0": ({ format = 1 }) => format >= 2, // the host of any class
+  "0.3.0": ({ version = 0, latestVersion = 0 }) => latestVersion > version, // of a workflow
+  "0.4.0": ({ journalFormat = 1 }) => journalFormat >= 2, // of a workflow
+  "0.5.0": ({ journalFormat = 1, readOnly = [], cores }) =>
+    journalFormat >= 3 || // of a workflow
+    readOnly.includes("fileUrls") || // of a chat
+    cores !== undefined, // a member
+};
+
+/**
+ * Whether a node runs this release or a later one. Ask only a peer that {@link SIGNS} names for the
+ * release: the host of a plain entity class, for example, has no sign after 0.2.0.
+ */
+export function hasRelease(member: MemberSigns, release: "0.5.0"): boolean;
+export function hasRelease(host: HostSigns, release: Release): boolean;
+export function hasRelease(signs: MemberSigns | HostSigns, release: Release): boolean {
+  return SIGNS[release](signs);
+}
+
+/** What is known of a refusal, besides its release. */
+export interface ReleaseFacts extends Pick<PulsingErrorOptions, "actor" | "cause"> {
+  /** The nodes that lack the release, if they are known. */
+  readonly nodeIds?: readonly NodeId[];
+  /** What else helps. It follows "or", as in `"use --storage"`. */
+  readonly alternative?: string;
+}
+
+/**
+ * Makes the error, of the kind `"unsupported"`, for a feature that some node is too old for.
+ *
+ * @param action Completes "Cannot …".
+ */
+export function needsRelease(
+  release: Release,
+  action: string,
+  { nodeIds = [], alternative, ...options }: ReleaseFacts = {},
+): PulsingRuntimeError {
+  const [nodeId] = nodeIds;
+  const nodes = nodeId === undefined ? "the older nodes" : `node ${nodeIds.join(", ")}`;
+  const remedy = `upgrade ${nodes}${alternative === undefined ? "" : `, or ${alternative}`}`;
+  return new PulsingRuntimeError(
+    `Cannot ${action}: that needs version ${release} of this package, ${remedy}`,
+    { ...options, kind: "unsupported", ...nodeId !== undefined && { nodeId } },
+  );
+}

@@ -1,0 +1,170 @@
+/**
+ * The entity class in which a workflow stores its runs, with one entity for each run.
+ *
+ * Its methods only pass calls on, to code that is loaded when the first run wakes.
+ *
+ * @module
+ */
+
+import { currentEnvelope } from "../../actors/actor/current_call.ts";
+import type { EntityKey } from "../../actors/actor/entity_context.ts";
+import type { StoredRequest } from "../../base/contracts/stored_requests.ts";
+import {
+  DEFAULT_BACKEND,
+  KEEP_SCHEDULE,
+  LATEST_VERSION,
+  ON_REQUEST,
+  SELF_CHECKING,
+} from "../entity/entity.ts";
+import type { ScheduleHost } from "../entity/entity_types.ts";
+import { SCHEDULE_KEY, SLOTS_KEY, WORKFLOW_PREFIX } from "../entity/key.ts";
+import { storedList, storedMap } from "../entity/stored_collections.ts";
+import { boolean } from "../../base/options.ts";
+import type { ActorSystem } from "../../actors/system/actor_system.ts";
+import { LateModule } from "../../base/platform/late_module.ts";
+import type { AttemptId, Report } from "./attempt/reports.ts";
+import type { ChildCommand, ChildEnd } from "./children/child_commands.ts";
+import type { Limiter } from "./limits/limiter.ts";
+import type { RunTicket, RunTicketChange } from "./limits/tickets.ts";
+import type { JournalRecord, PackedOutput, StoredOutput } from "./journal/journal_records.ts";
+import type { StepCall } from "./rates/rate_messages.ts";
+import type { ConditionalChange } from "./run/run_condition.ts";
+import type { RunSummary } from "./run/run_fields.ts";
+import type { RunKeeper } from "./run/run_keeper.ts";
+import type { Scheduler, SchedulerState } from "./schedule/scheduler.ts";
+import type { WorkflowDefinition, WorkflowRun } from "./workflow_types.ts";
+
+/** A run has entity version 1 until a release would misread it; see `journal/journal_format.ts`. */
+const LATEST_RUN_VERSION = 3;
+
+/** The code that runs workflows. Programs that use none do not load it. */
+export const workflowCode: LateModule<typeof import("./node_workflows.ts")> = new LateModule(
+  () => import("./node_workflows.ts"),
+  "in simulations too",
+);
+
+/**
+ * Makes the entity class of a workflow's runs, its limiter and its scheduler. Its fields are stored
+ * and other nodes call its methods, so all their names are fixed, such as `obey` and `confirmOrders`.
+ *
+ * @param runAt Returns the handle of a run, to which a stored request is then delivered.
+ */
+export function runClass(
+  definition: WorkflowDefinition,
+  runAt: (id: EntityKey, system: ActorSystem) => WorkflowRun,
+): new () => { status(...args: never[]): unknown } {
+  class Run {
+    state: RunSummary & SchedulerState = { state: "not-started" };
+    journal = storedList<JournalRecord>();
+    emitted = storedList<StoredOutput | PackedOutput>();
+    tickets = storedMap<unknown>();
+    #keeper!: RunKeeper;
+    #limiter!: Limiter;
+    #scheduler!: Scheduler;
+
+    onStart() {
+      const start = (
+        { Limiter, RunKeeper, Scheduler }: NonNullable<typeof workflowCode.loaded>,
+      ) => {
+        const key = currentEnvelope()?.cell?.entity?.key;
+        if (key === SLOTS_KEY) this.#limiter = new Limiter(this.tickets, definition);
+        else if (key === SCHEDULE_KEY) this.#scheduler = new Scheduler(this, definition);
+        else this.#keeper = new RunKeeper(this, definition);
+      };
+      // An asynchronous `onStart` costs an extra read of the storage.
+      return workflowCode.loaded === undefined
+        ? workflowCode.load().then(start)
+        : start(workflowCode.loaded);
+    }
+    onStop() {
+      this.#keeper?.stop();
+      this.#limiter?.stop();
+    }
+    start(args: unknown[], mark?: unknown) {
+      return this.#keeper.start(args, mark);
+    }
+    startPlanned(plannedAt: number) {
+      return this.#keeper.start([], undefined, plannedAt);
+    }
+    followSchedule() {
+      return this.#scheduler.follow();
+    }
+    send(name: string, value: unknown, id: string | undefined) {
+      return this.#keeper.send(name, value, id);
+    }
+    cancel() {
+      return this.#keeper.cancel("usual");
+    }
+    forceCancel() {
+      return this.#keeper.cancel("forced");
+    }
+    retry() {
+      return this.#keeper.retry("usual");
+    }
+    forceRetry() {
+      return this.#keeper.retry("forced");
+    }
+    retryFrom({ from, force }: { from: string; force: boolean }) {
+      return this.#keeper.retryFrom(from, force ? "forced" : "usual");
+    }
+    changeIf(change: ConditionalChange) {
+      return this.#keeper.changeIf(change);
+    }
+    report(report: Report) {
+      return this.#keeper.report(report);
+    }
+    // deno-lint-ignore require-yield -- the caller only waits for the end of the stream
+    async *watchAttempt(id: AttemptId) {
+      await this.#keeper.watchAttempt(id);
+    }
+    obey(command: ChildCommand) {
+      return this.#keeper.obey(command);
+    }
+    confirmOrders(commands: ChildCommand[]) {
+      return this.#keeper.confirmOrders(commands);
+    }
+    takeChildEnds(ends: ChildEnd[]) {
+      return this.#keeper.takeChildEnds(ends);
+    }
+    grant(ticket: RunTicket) {
+      return this.#keeper.grant(ticket);
+    }
+    callSteps(calls: StepCall[]) {
+      return this.#keeper.callSteps(calls);
+    }
+    changeTickets(changes: RunTicketChange[]) {
+      return this.#limiter.change(changes);
+    }
+    checkTickets() {
+      return this.#limiter.check();
+    }
+    wake() {
+      return this.#keeper.wake();
+    }
+    status(...args: Parameters<RunKeeper["reader"]["status"]>) {
+      return this.#keeper.reader.status(...args);
+    }
+    async *output(from: number) {
+      yield* this.#keeper.reader.output(from);
+    }
+    async *follow(from: number) {
+      const { reader, fields } = this.#keeper;
+      yield* (workflowCode.loaded ?? await workflowCode.load()).followRun(reader, fields, from);
+    }
+    async *result() {
+      yield await this.#keeper.reader.result();
+    }
+  }
+  const onRequest = async (request: StoredRequest, system: ActorSystem) =>
+    (await workflowCode.load()).deliverToRun(request, (id) => runAt(id, system));
+  const keepSchedule = async (host: ScheduleHost) =>
+    await (await workflowCode.load()).keepSchedule(definition.name, host);
+  return Object.defineProperties(Run, {
+    name: { value: WORKFLOW_PREFIX + definition.name },
+    [LATEST_VERSION]: { value: LATEST_RUN_VERSION },
+    [DEFAULT_BACKEND]: { value: "sqlite" },
+    [ON_REQUEST]: { value: onRequest },
+    [KEEP_SCHEDULE]: { value: definition.schedule && keepSchedule },
+    [SELF_CHECKING]: { value: new Set(["changeTickets", "grant"]) },
+  });
+}

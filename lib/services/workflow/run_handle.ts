@@ -1,0 +1,185 @@
+/**
+ * The handle of one run of a workflow, as `Refund.at(id)` returns it.
+ *
+ * It checks the user's arguments, calls the run's entity, and repeats the calls that a move or a
+ * crash has interrupted.
+ *
+ * @module
+ */
+
+import { type CallOptions, checkCallOptions } from "../../actors/actor/calls/call_options.ts";
+import { captureSender } from "../../actors/actor/current_call.ts";
+import { ReplyStream } from "../../actors/actor/reply_stream.ts";
+import { NEW_RUN } from "../entity/key.ts";
+import {
+  boolean,
+  checkArgument,
+  integer,
+  nonEmptyText,
+  object,
+  type OptionTable,
+  readOptionBag,
+  withDefault,
+} from "../../base/options.ts";
+import { asOneWait } from "../../actors/system/services/waiting.ts";
+import type { FailedCall, RunAccess, RunProxy } from "./following.ts";
+import { workflowCode } from "./run_class.ts";
+import type {
+  FollowedEvent,
+  ForceOptions,
+  OutputEvent,
+  RetryOptions,
+  WorkflowRun,
+} from "./workflow_types.ts";
+
+/** The key under which a handle has the `status` of its entity, for `run/inspection.ts`. */
+export const RAW_STATUS: unique symbol = Symbol.for("pulsing.rawStatus");
+
+const START_NEW: unique symbol = Symbol.for("pulsing.startNew");
+
+/**
+ * Like `run.start`, and two round trips faster, for an id that the caller has just made up. The key
+ * is not loaded, and the first attempts are stored with the start.
+ *
+ * If the run exists after all, the answer is still `false`. But the workflow may then have run up to
+ * its first step with these arguments, as it does when two replicas start one run at once.
+ */
+export function startNew(run: WorkflowRun, ...args: unknown[]): Promise<boolean> {
+  return Reflect.get(run, START_NEW)(args);
+}
+
+const FOLLOW: unique symbol = Symbol.for("pulsing.followRun");
+
+/** A run's handle, with the members that users do not see. */
+interface Handle extends WorkflowRun {
+  readonly [RAW_STATUS]: unknown;
+  readonly [START_NEW]: unknown;
+  [FOLLOW](from: number): ReplyStream<FollowedEvent>;
+}
+
+/**
+ * Reads a run's output and its progress in one stream; see `run/run_progress.ts`. The stream fails
+ * with the kind `"method-not-found"` when the run is on a host before version 0.5.0.
+ */
+export function followRun(
+  run: Pick<WorkflowRun, "output">,
+  from: number,
+): ReplyStream<FollowedEvent> {
+  return (run as Handle)[FOLLOW](from); // `handleOf` makes every handle
+}
+
+/** Makes the handle of a run. It calls nothing until one of its methods is used. */
+export function handleOf(access: RunAccess): Handle {
+  const { proxy } = access;
+  // The simulator must see this as one wait, including the pauses between two tries.
+  const perform = async <R>(
+    method: string,
+    begin: () => Promise<R>,
+    services = access.services(),
+  ) => {
+    return await asOneWait(services.clock, () => `${method}() of ${proxy.$ref}`, begin);
+  };
+  const callRepeatedly = async <R>(
+    method: FailedCall["method"],
+    call: (run: RunProxy) => Promise<R>,
+  ) => {
+    const services = access.services();
+    const sender = captureSender(services.node, access.options);
+    try {
+      return await call(proxy);
+    } catch (failure) {
+      const first = { method, services, sender, failure };
+      const repeat = async () => await (await workflowCode.load()).repeat(access, call, first);
+      return await perform(method, repeat, services);
+    }
+  };
+  const change = async (run: RunProxy, verb: "cancel" | "retry", isForced: boolean | undefined) => {
+    if (isForced) await (workflowCode.loaded ?? await workflowCode.load()).force(run, verb);
+    else await run[verb]();
+  };
+  const rawStatus = (...args: unknown[]) => callRepeatedly("status", (run) => run.status(...args));
+  const streamOf = (method: "output" | "follow", from: number) => {
+    const cancelled = new AbortController();
+    const events = (async function* () {
+      yield* (await workflowCode.load()).followOutput(access, { method, from }, cancelled.signal);
+      return undefined;
+    })();
+    return new ReplyStream({
+      pull: () => perform("output", () => events.next()),
+      cancel() {
+        cancelled.abort(); // also ends the stream of the entity
+        events.return(undefined).catch(() => {});
+        return Promise.resolve();
+      },
+    });
+  };
+  return {
+    [RAW_STATUS]: rawStatus,
+    [START_NEW]: (args: unknown[]) => proxy.start(args, NEW_RUN),
+    [FOLLOW]: (from) => streamOf("follow", from),
+    start: (...args) => proxy.start(args),
+    async send(name, value, options) {
+      const { id } = readOptionBag("send", options, { id: nonEmptyText });
+      await proxy.send(checkArgument("name", name, nonEmptyText), value, id);
+    },
+    output<T>(options?: { readonly from?: number }) {
+      const { from } = readOptionBag("output", options, { from: withDefault(integer(0), 0) });
+      // `output` has no progress, and the type of its items is not checked.
+      return streamOf("output", from) as ReplyStream<OutputEvent<T>>;
+    },
+    async result(options?: unknown) {
+      if (typeof options === "object") { // not `start().then(run.result)`
+        throw new TypeError("Cannot pass options to result: use $with({ timeoutMs }).result()");
+      }
+      return await perform(
+        "result",
+        async () => await (await workflowCode.load()).awaitResult(access),
+      );
+    },
+    async status(options) {
+      const table = { lastSteps: integer(0), values: boolean };
+      const { lastSteps, values } = readOptionBag("status", options, table);
+      return await callRepeatedly("status", async (run) => {
+        if (!values) return await run.status(lastSteps);
+        return await (workflowCode.loaded ?? await workflowCode.load()).statusWithValues(
+          run,
+          lastSteps,
+        );
+      });
+    },
+    async cancel(options) {
+      const { force } = readIfPlain("cancel", options, { force: boolean });
+      await callRepeatedly("cancel", (run) => change(run, "cancel", force));
+    },
+    async retry(options) {
+      const { force, from } = readIfPlain("retry", options, { force: boolean, from: nonEmptyText });
+      if (from === undefined) await change(proxy, "retry", force);
+      else {await (workflowCode.loaded ?? await workflowCode.load()).retryFrom(access, {
+          from,
+          force: !!force,
+        });}
+    },
+    async $delete() {
+      await callRepeatedly("$delete", (run) => run.$delete());
+    },
+    $with(given: CallOptions) {
+      checkCallOptions(given);
+      const options = { ...access.options, ...given };
+      return handleOf({ ...access, proxy: proxy.$with(given), options });
+    },
+  };
+}
+
+/**
+ * Reads the options of `cancel` or `retry`. Ignores any argument but a plain object, such as the
+ * event in `button.onclick = run.cancel`.
+ */
+function readIfPlain(
+  verb: string,
+  options: RetryOptions | undefined,
+  table: OptionTable<ForceOptions> | OptionTable<RetryOptions>,
+): RetryOptions {
+  if (typeof options !== "object" || options?.constructor !== Object) return {};
+  readOptionBag(verb, options, table);
+  return options;
+}

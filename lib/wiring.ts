@@ -1,0 +1,30 @@
+/**
+ * Gives the system the parts that are built on it, and that it therefore may not import.
+ *
+ * Importing this module does that, and `mod.ts` imports it. Each part is loaded at its first use;
+ * see `HigherModule`. `transports/wiring.ts` does the same for the ways to other nodes and threads.
+ *
+ * @module
+ */
+
+import { dashboardCode } from "./actors/system/dashboard_variable.ts";
+import { setEntityRefs } from "./actors/system/node/ref_table.ts";
+import { pythonCode } from "./actors/system/placement/placed_class.ts";
+import { poolCode } from "./actors/system/remote.ts";
+import { backupCode } from "./actors/system/services/lazy_backups.ts";
+import { holdRecordCode, queueCode, topicCode } from "./actors/system/services/lazy_services.ts";
+import { attachEntity } from "./services/entity/entity.ts";
+
+// A reference to an entity is made while a message is decoded, which cannot wait for an import.
+setEntityRefs(attachEntity);
+
+poolCode.provide(() => import("./actors/pool/pool.ts"), "in simulations too");
+queueCode.provide(() => import("./services/queue/system_queues.ts"), "in simulations too");
+topicCode.provide(() => import("./services/topic/system_topics.ts"), "in simulations too");
+holdRecordCode.provide(
+  () => import("./services/entity/storage/hold_record.ts"),
+  "in simulations too",
+);
+backupCode.provide(() => import("./operations/backup/system_backups.ts"), "in simulations too");
+dashboardCode.provide(() => import("./dashboard/own_port.ts"));
+pythonCode.provide(() => import("./python/python_actor.ts"));

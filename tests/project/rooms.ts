@@ -1,0 +1,507 @@
+/**
+ * Who may import whom: the folders of `lib/`, their rooms, and the rooms inside of those.
+ * `architecture_rules.ts` checks the sources against these tables.
+ *
+ * @module
+ */
+
+/**
+ * The folders of `lib/` from the bottom up, as `lib/README.md` lists them. None imports from a later
+ * one, not even a type.
+ */
+export const FOLDERS: readonly string[] = [
+  "base",
+  "actors",
+  "system",
+  "databases",
+  "services",
+  "http",
+  "client",
+  "gateway",
+  "openai",
+  "ai",
+  "operations",
+  "dashboard",
+  "python",
+  "testing",
+  "cli",
+];
+
+/** The only files that import from a later folder. Both load `lib/databases/` on demand. */
+export const REACHING_DATABASES: readonly string[] = [
+  "lib/actors/bootstrap/discovery.ts", // nodes find each other in PostgreSQL
+  "lib/actors/system/options/default_storage.ts", // checks the option `storage`
+];
+
+/**
+ * The rooms, bottom up, and what each may import besides itself; a `.ts` entry is one file.
+ *
+ * Every room outside of `lib/base` may import all of it.
+ *
+ * A room includes its inner rooms; what those may import of each other is in {@link INNER_ROOMS}.
+ */
+export const ROOMS: Readonly<Record<string, readonly string[]>> = {
+  "lib/base": [],
+  "lib/base/platform": ["lib/base"],
+  "lib/base/contracts": ["lib/base", "lib/base/platform/clock.ts"],
+  "lib/actors/actor": [],
+  "lib/actors/wire": [],
+  "lib/databases/nats": [],
+  "lib/databases/postgres": [],
+  "lib/databases/sqlite": [],
+  "lib/actors/link": ["lib/actors/actor", "lib/actors/wire"],
+  "lib/actors/cluster": ["lib/actors/actor", "lib/actors/wire", "lib/actors/link"],
+  "lib/actors/worker": [
+    "lib/actors/actor",
+    "lib/actors/wire",
+    "lib/actors/link",
+    "lib/actors/cluster",
+  ],
+  "lib/actors/system": [
+    "lib/actors/actor",
+    "lib/actors/wire",
+    "lib/actors/link",
+    "lib/actors/cluster",
+    "lib/actors/worker",
+    "lib/databases/nats/options.ts",
+    "lib/databases/postgres/options.ts", // to check the option `storage`
+  ],
+  "lib/actors/pool": [
+    "lib/actors/actor",
+    "lib/actors/system",
+    "lib/actors/cluster/membership/member.ts",
+  ],
+  "lib/system": ["lib/actors/actor", "lib/actors/wire"], // an entry point
+  "lib/services/hosting": [
+    "lib/actors/actor",
+    "lib/actors/wire",
+    "lib/actors/cluster",
+    "lib/actors/system",
+  ],
+  "lib/services/queue": [
+    "lib/actors/system",
+    "lib/services/hosting",
+    "lib/databases/nats",
+    "lib/databases/postgres",
+    "lib/databases/sqlite",
+  ],
+  "lib/services/topic": [
+    "lib/actors/system",
+    "lib/services/hosting",
+    "lib/actors/actor/call_observer.ts",
+  ],
+  "lib/services/entity": [
+    "lib/actors/actor",
+    "lib/actors/wire",
+    "lib/actors/system",
+    "lib/services/hosting",
+    "lib/databases/nats",
+    "lib/databases/postgres",
+    "lib/databases/sqlite",
+  ],
+  "lib/services/workflow": [
+    "lib/actors/actor",
+    "lib/actors/wire",
+    "lib/actors/system",
+    "lib/services/hosting",
+    // Of entities: the public declarations, the reader of exports, and one file for all else.
+
+    "lib/services/entity/entity.ts",
+    "lib/services/entity/entity_types.ts",
+    "lib/services/entity/stored_collections.ts",
+
+    "lib/services/entity/key.ts",
+    "lib/services/entity/export/entity_management.ts",
+    "lib/services/entity/export/exported_entities.ts",
+    "lib/services/entity/workflow_support.ts",
+  ],
+  "lib/python": [
+    "lib/actors/actor",
+    "lib/actors/link",
+    "lib/actors/worker",
+    "lib/actors/system",
+    "transports/sockets/socket_connection.ts",
+    "mod.ts", // the child node is a program
+  ],
+  "lib/actors/bootstrap": ["lib/actors/system", "lib/databases/postgres"],
+  "lib/client": [
+    "lib/actors/wire",
+    "lib/actors/actor/reply_stream.ts",
+    "lib/actors/actor/classes/proxy.ts",
+    "lib/services/workflow/workflow_types.ts",
+  ],
+  "lib/ai": [
+    "lib/services/workflow/workflow_types.ts",
+    "lib/services/workflow/run_control.ts",
+    "lib/services/workflow/step_options.ts",
+    "lib/services/workflow/journal/error_fields.ts",
+    "lib/client/chat/answer_stream.ts",
+    "lib/client/chat/page_protocol.ts",
+    "lib/client/chat/run_events.ts",
+    "lib/services/workflow/run/run_fields.ts",
+    "lib/client/chat/shown_chunks.ts",
+    "lib/services/hosting/run_outside_call.ts",
+    "lib/actors/system",
+    "lib/http/http_error.ts",
+    "lib/http/request_body.ts",
+
+    "lib/services/entity/entity.ts",
+    "lib/services/entity/entity_types.ts",
+    "lib/services/entity/stored_collections.ts",
+    "lib/services/entity/key.ts",
+    "lib/services/workflow/workflow.ts",
+    "lib/services/workflow/run_handle.ts",
+  ],
+  "lib/gateway": [
+    "lib/actors/actor",
+    "lib/actors/system",
+    "lib/http",
+    "lib/client",
+    "lib/actors/wire/codec_hooks.ts",
+    "lib/actors/wire/decoder.ts",
+    "lib/services/entity/entity.ts",
+    "lib/services/entity/key.ts",
+    "lib/services/workflow/workflow.ts",
+    "lib/services/workflow/run_handle.ts",
+    "lib/services/workflow/workflow_types.ts",
+    "lib/services/queue/bucket_name.ts",
+    "transports/port/request_target.ts",
+  ],
+  "lib/http": ["lib/actors/actor", "lib/actors/system", "transports/port/request_target.ts"],
+  "lib/openai": [
+    "lib/actors/actor",
+    "lib/actors/system",
+    "lib/http",
+    "lib/actors/cluster/policies/cache_aware.ts",
+  ],
+  "lib/operations/storage_readers": [
+    "lib/actors/system",
+    "lib/databases/nats",
+    "lib/databases/postgres",
+    "lib/databases/sqlite",
+    "lib/services/queue",
+    "lib/services/entity",
+    "lib/services/workflow/workflow.ts",
+  ],
+  "lib/operations/backup": [
+    "lib/actors/system",
+    "lib/services/hosting",
+    "lib/databases/nats",
+    "lib/databases/postgres",
+    "lib/databases/sqlite",
+
+    "lib/services/queue",
+    "lib/services/entity",
+    "lib/operations/storage_readers",
+    "lib/actors/actor/classes/proxy.ts",
+  ],
+  "lib/operations/queries": [
+    "lib/actors/actor",
+    "lib/actors/system",
+
+    "lib/actors/cluster/membership/member.ts",
+    "lib/actors/link/handshake/labels.ts",
+    "lib/services/entity",
+    "lib/services/workflow",
+    "lib/gateway/plain/json.ts",
+  ],
+  "lib/dashboard": [
+    "lib/actors/actor",
+    "lib/actors/system",
+    "lib/http",
+    "lib/operations/queries",
+
+    "lib/gateway/plain/json.ts",
+    "lib/services/entity/protocol.ts",
+    "lib/services/entity/key.ts",
+    "lib/services/workflow/workflow.ts",
+    "lib/services/workflow/workflow_types.ts",
+    "lib/actors/link/handshake/labels.ts",
+    "transports/port/listener.ts",
+  ],
+  "lib/cli": [
+    "lib/python/python_actor.ts",
+
+    "lib/databases/postgres",
+    "lib/services/entity/storage/postgres/tables.ts",
+    "lib/services/queue/postgres/tables.ts",
+    "lib/services/entity/storage/postgres/run_tables.ts",
+    "lib/actors/link/handshake/labels.ts",
+    "lib/actors/wire/node_url.ts",
+
+    "lib/services/entity/entity.ts",
+    "lib/services/entity/key.ts",
+    "lib/services/entity/export/entity_management.ts",
+
+    "lib/actors/actor",
+    "lib/actors/system",
+    "lib/operations/queries",
+    "lib/operations/storage_readers",
+
+    "lib/actors/cluster/membership/member.ts",
+    "lib/dashboard/own_port.ts",
+    "lib/openai/mod.ts",
+    "lib/services/workflow/workflow.ts",
+    "lib/services/workflow/workflow_types.ts",
+    "mod.ts",
+  ],
+  "lib/testing": [
+    "lib/actors/actor",
+    "lib/actors/wire",
+    "lib/actors/link",
+    "lib/actors/cluster",
+    "lib/actors/worker",
+    "lib/actors/system",
+    "transports/memory.ts",
+    "transports/tcp.ts",
+    "mod.ts",
+    "lib/services/entity/storage/entity_storage.ts",
+    "lib/services/entity/key.ts",
+    "lib/services/entity/storage/storage_methods.ts",
+
+    "lib/services/entity/export/entity_management.ts",
+    "lib/services/entity/export/management.ts",
+
+    "lib/services/workflow/workflow.ts",
+    "lib/services/workflow/workflow_types.ts",
+    "lib/services/workflow/dry_replay.ts",
+    "lib/http/page_theme.ts",
+  ],
+  "transports": [
+    "lib/actors/wire/frame.ts",
+    "lib/actors/wire/big_endian.ts",
+    "lib/actors/wire/node_url.ts",
+    "lib/actors/system/workers/worker_system.ts", // the entry of a thread puts it together
+    "lib/services/queue/workers/keeper_renewals.ts", // the same for the keeper thread
+
+    "lib/databases/postgres/packet_table.ts",
+    "lib/databases/postgres/options.ts",
+    "lib/databases/postgres/pool.ts",
+    // what `wiring.ts` connects
+    "lib/actors/system/options/discovery_options.ts",
+    "lib/actors/system/options/named_transports.ts",
+    "lib/actors/system/options/storage_links.ts",
+    "lib/actors/system/workers/default_launcher.ts",
+    "lib/actors/bootstrap/discovery.ts",
+  ],
+};
+
+/**
+ * The rooms inside of rooms, and which of their siblings each may import.
+ *
+ * What lies directly in a room is the vocabulary of its inner rooms and what puts them together: both
+ * may import each other.
+ */
+export const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
+  "lib/actors/actor/calls": [], // messages and their options
+  "lib/actors/actor/classes": ["lib/actors/actor/calls"], // proxies and methods
+  "lib/actors/actor/cell": ["lib/actors/actor/calls", "lib/actors/actor/classes"], // what runs the messages
+  "lib/actors/link/frames": [],
+  "lib/actors/link/bulk": ["lib/actors/link/frames"], // large messages
+  "lib/actors/link/streams": ["lib/actors/link/frames", "lib/actors/link/bulk"],
+  "lib/actors/link/calls": [
+    "lib/actors/link/frames",
+    "lib/actors/link/bulk",
+    "lib/actors/link/streams",
+  ],
+  "lib/actors/link/handshake": ["lib/actors/link/streams"],
+  "lib/actors/link/dialling": ["lib/actors/link/handshake"],
+  "lib/actors/cluster/membership": [], // who is alive
+  "lib/actors/cluster/gossip": ["lib/actors/cluster/membership"], // how updates spread
+  "lib/actors/cluster/views": ["lib/actors/cluster/membership", "lib/actors/cluster/gossip"], // what a node believes
+  "lib/actors/cluster/joining": [],
+  "lib/actors/cluster/visiting": [
+    "lib/actors/cluster/membership",
+    "lib/actors/cluster/views",
+    "lib/actors/cluster/joining",
+  ],
+  "lib/actors/cluster/policies": [], // which of several actors gets a call
+  "lib/actors/system/options": [],
+  "lib/actors/system/builders": ["lib/actors/system/options"],
+  "lib/actors/system/node": ["lib/actors/system/options"], // the actors of one node
+  // references that follow names
+  "lib/actors/system/resolving": ["lib/actors/system/builders", "lib/actors/system/node"],
+  // on which node an actor starts
+  "lib/actors/system/placement": [
+    "lib/actors/system/node",
+    "lib/actors/system/resolving",
+    "lib/actors/system/services",
+    "lib/actors/system/workers",
+  ],
+  // one actor of a name in the whole cluster
+  "lib/actors/system/unique": [
+    "lib/actors/system/node",
+    "lib/actors/system/placement",
+    "lib/actors/system/resolving",
+    "lib/actors/system/services",
+  ],
+  // links and gossip, loaded on demand
+  "lib/actors/system/network": ["lib/actors/system/options", "lib/actors/system/node"],
+  "lib/actors/system/workers": [
+    "lib/actors/system/options",
+    "lib/actors/system/node",
+    "lib/actors/system/network",
+    "lib/actors/system/services",
+    "lib/actors/system/telemetry",
+  ],
+  // the `ServiceHost`
+  "lib/actors/system/services": [
+    "lib/actors/system/options/system_options.ts",
+    "lib/actors/system/node",
+  ],
+  "lib/actors/system/holds": ["lib/actors/system/services"], // what must not start, loaded on demand
+  "lib/actors/system/telemetry": [
+    "lib/actors/system/holds",
+    "lib/actors/system/node",
+    "lib/actors/system/services",
+    "lib/actors/system/placement/pool_membership.ts",
+  ],
+  "lib/openai/responses": [], // the Responses API
+  "lib/services/queue/sqlite": [],
+  "lib/services/queue/nats": [],
+  "lib/services/queue/postgres": [],
+  "lib/services/queue/groups": [],
+  "lib/services/queue/state": [], // the tables of a bucket
+  "lib/services/queue/upkeep": [], // retention
+  "lib/services/queue/jobs": ["lib/services/queue/state"], // leases
+  // the owner's side of a bucket
+  "lib/services/queue/bucket": [
+    "lib/services/queue/groups",
+    "lib/services/queue/state",
+    "lib/services/queue/upkeep",
+    "lib/services/queue/jobs",
+  ],
+  // writers and readers
+  "lib/services/queue/clients": [
+    "lib/services/queue/groups",
+    "lib/services/queue/upkeep",
+    "lib/services/queue/bucket",
+  ],
+  "lib/services/queue/workers": ["lib/services/queue/bucket", "lib/services/queue/clients"],
+  // the contract, the format of records, and the backends
+  "lib/services/entity/storage": [
+    "lib/services/entity/storage/sqlite",
+    "lib/services/entity/storage/nats",
+    "lib/services/entity/storage/postgres",
+  ],
+  "lib/services/entity/storage/sqlite": ["lib/services/entity/storage"],
+  "lib/services/entity/storage/nats": ["lib/services/entity/storage"],
+  "lib/services/entity/storage/postgres": ["lib/services/entity/storage"],
+  "lib/services/entity/ownership": ["lib/services/entity/storage"], // who owns a key, and which storage a class uses
+  "lib/services/entity/calls": ["lib/services/entity/storage", "lib/services/entity/ownership"], // the sender's side
+  // `keys`, `export` and `import`
+  "lib/services/entity/export": ["lib/services/entity/storage", "lib/services/entity/ownership"],
+  // `list` and `counts` of a workflow's runs
+  "lib/services/entity/runs": [
+    "lib/services/entity/storage",
+    "lib/services/entity/ownership",
+    "lib/services/entity/export",
+  ],
+  // one awake entity: its state, transactions and timers
+  "lib/services/entity/instance": [
+    "lib/services/entity/storage",
+    "lib/services/entity/ownership",
+    "lib/services/entity/export/staging.ts",
+    "lib/services/entity/instance/collections",
+  ],
+  "lib/services/entity/instance/collections": [
+    "lib/services/entity/storage",
+    "lib/services/entity/instance",
+  ],
+  // the owner's side: key slots, waking, alarms and handovers
+  "lib/services/entity/host": [
+    "lib/services/entity/storage",
+    "lib/services/entity/ownership",
+    "lib/services/entity/export",
+    "lib/services/entity/runs",
+    "lib/services/entity/instance",
+    "lib/services/entity/instance/collections",
+  ],
+  "lib/services/workflow/journal": [], // the records of a run
+  "lib/services/workflow/messages": [], // messages between runs
+  "lib/services/workflow/rates": [
+    "lib/services/workflow/journal",
+    "lib/services/workflow/messages",
+  ], // rate limits of steps
+  // a running step on its node
+  "lib/services/workflow/attempt": ["lib/services/workflow/journal", "lib/services/workflow/rates"],
+  "lib/services/workflow/children": [
+    "lib/services/workflow/journal",
+    "lib/services/workflow/attempt",
+    "lib/services/workflow/messages",
+  ],
+  "lib/services/workflow/limits": [
+    "lib/services/workflow/journal",
+    "lib/services/workflow/attempt",
+    "lib/services/workflow/messages",
+  ],
+  "lib/services/workflow/schedule": [
+    "lib/services/workflow/journal",
+    "lib/services/workflow/messages",
+  ], // planned runs
+  // one call of the workflow
+  "lib/services/workflow/execution": [
+    "lib/services/workflow/journal",
+    "lib/services/workflow/attempt",
+    "lib/services/workflow/children",
+    "lib/services/workflow/rates",
+  ],
+  // one run on its owner
+  "lib/services/workflow/run": [
+    "lib/services/workflow/journal",
+    "lib/services/workflow/attempt",
+    "lib/services/workflow/messages",
+
+    "lib/services/workflow/children",
+    "lib/services/workflow/limits",
+    "lib/services/workflow/execution",
+    "lib/services/workflow/rates",
+  ],
+  "lib/services/topic/broker": [],
+  "lib/services/topic/session": ["lib/services/topic/broker"], // a node's connection to the broker
+  "lib/actors/bootstrap/election": [], // who is the first node
+  "lib/actors/bootstrap/ray": ["lib/actors/bootstrap/election"],
+  "lib/actors/bootstrap/torchrun": ["lib/actors/bootstrap/election"],
+  "lib/openai/routing": [], // server slots and the queue
+  "lib/openai/upstream": [], // model servers, and how routers find them
+  "lib/cli/machine": [], // process and files
+  "lib/cli/text": [], // tables and colours
+  "lib/cli/commands": ["lib/cli/machine", "lib/cli/text"],
+  "lib/dashboard/page": [], // shell, script and building blocks
+  "lib/dashboard/views": ["lib/dashboard/page"], // one file for each screen
+  "lib/client/protocol": [], // frames and credit, shared with the gateway
+  "lib/ai/telemetry": [], // the SDK's events, and the timeouts that only they reveal
+  "lib/ai/tools": ["lib/ai/telemetry"], // the steps of tools, and approvals
+  "lib/ai/model": ["lib/ai/telemetry", "lib/ai/tools"], // the step of a model
+  "lib/ai/answer": ["lib/ai/tools", "lib/ai/model"], // the message that `readAnswer` returns
+  "lib/ai/history": ["lib/ai/model", "lib/ai/answer"], // stored messages, and what a model gets
+  // conversations, and the routes of `useChat`
+  "lib/ai/chat": ["lib/ai/tools", "lib/ai/model", "lib/ai/answer", "lib/ai/history"],
+  "lib/client/chat": [], // the transport for the AI SDK
+  "lib/gateway/calls": [], // checks, limits and resuming
+  "lib/gateway/plain": ["lib/gateway/calls"], // JSON requests
+  "lib/gateway/connections": ["lib/gateway/calls"], // the connections of the client
+  "lib/testing/trace": [],
+  "lib/testing/history": ["lib/testing/trace"],
+  "lib/testing/disk": ["lib/testing/time", "lib/testing/trace"],
+  // the globals and calls of a simulated node
+  "lib/testing/machine": ["lib/testing/time", "lib/testing/trace", "lib/testing/disk"],
+  "lib/testing/report": ["lib/testing/trace", "lib/testing/history"],
+  // chaos and shrinking
+  "lib/testing/series": [
+    "lib/testing/time",
+    "lib/testing/network",
+    "lib/testing/trace",
+    "lib/testing/history",
+    "lib/testing/machine",
+    "lib/testing/report",
+  ],
+  "lib/testing/time": [],
+  "lib/testing/network": ["lib/testing/time"],
+  "lib/testing/processes": ["lib/testing/time"],
+  "transports/sockets": [], // TCP and TLS
+  "transports/threads": [],
+  "transports/postgres": [], // connections made of rows
+  "transports/websockets": ["transports/sockets"],
+  "transports/port": ["transports/sockets", "transports/websockets"], // one port for everything
+};

@@ -1,0 +1,20 @@
+/**
+ * Gives the system its ways to other nodes and threads, which `lib/` may not import.
+ *
+ * Importing this module does that. `mod.ts` imports it, and so does the keeper thread, which needs
+ * nothing else of `mod.ts`. `lib/wiring.ts` does the same for what is built on the system.
+ *
+ * @module
+ */
+
+import { discoveryCode } from "../lib/actors/system/options/discovery_options.ts";
+import { setNamedTransports } from "../lib/actors/system/options/named_transports.ts";
+import { storageTransportCode } from "../lib/actors/system/options/storage_links.ts";
+import { launcherCode } from "../lib/actors/system/workers/default_launcher.ts";
+import { tcp } from "./tcp.ts";
+import { websocket } from "./websocket.ts";
+
+setNamedTransports({ tcp, websocket });
+storageTransportCode.provide(() => import("./postgres.ts"));
+discoveryCode.provide(() => import("../lib/actors/bootstrap/discovery.ts"));
+launcherCode.provide(() => import("./threads/worker_launch.ts"));
