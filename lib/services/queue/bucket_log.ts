@@ -17,7 +17,7 @@ import type {
   StoredBatch,
   VolatileStorage,
 } from "./storage.ts";
-import { Mutex } from "./mutex.ts";
+import { Mutex } from "../../base/platform/mutex.ts";
 import { BucketState } from "./state/bucket_state.ts";
 import { NO_UPKEEP, storageError } from "./storage_error.ts";
 import type { StorageReport } from "./storage_reports.ts";

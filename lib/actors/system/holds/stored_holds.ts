@@ -1,4 +1,10 @@
-/** Keeps a node informed of the holds in its storage, and changes them there. */
+/**
+ * Keeps a node's list of holds in step with its storage. A _hold_ is an operator's order that keeps
+ * steps, jobs, timers and schedules from starting. All holds are in one stored record, which this
+ * file polls and updates.
+ *
+ * @module
+ */
 
 import { outsideCalls } from "../../actor/current_call.ts";
 import type { HoldList, HoldRecord } from "../../../base/contracts/holds.ts";
@@ -9,16 +15,17 @@ import {
   systemClock,
   type Timer,
 } from "../../../base/platform/clock.ts";
+import { Mutex } from "../../../base/platform/mutex.ts";
 import { loadHoldRecord } from "../services/lazy_services.ts";
 import type { ServiceHost } from "../services/service_host.ts";
 import { StorageWatch } from "../services/storage_watch.ts";
 import { merged, storedListIn, textOf } from "./hold_list.ts";
 
-/** The time between two readings. A replica learns of a hold this way. */
+/** The time between two reads. Processes that share only the storage learn of holds this way. */
 const POLL_MS = 1_500;
 /** The pause after a failure while no reading has succeeded, since all work waits for one. */
 const RETRY_MS = 500;
-/** What `status` names while that lasts. */
+/** The subject under which `status` lists such failures. */
 const SUBJECT = "the holds";
 
 /** What {@link StoredHolds} works with. */
@@ -38,22 +45,18 @@ export class StoredHolds {
   readonly firstTry: Promise<void>;
   readonly #host: ServiceHost;
   readonly #record: Promise<HoldRecord>;
-  readonly #known: HoldList;
-  readonly #onList: (list: HoldList) => void;
-  readonly #isBusy: () => boolean;
-  /** The last use of the record. Uses take turns, so that no reading undoes a later change. */
-  #turn: Promise<unknown> = Promise.resolve();
+  readonly #options: StoredHoldsOptions;
+  /** Reads and changes run one at a time, so that a slow read cannot undo a later change. */
+  readonly #mutex = new Mutex();
   #timer: Timer | undefined = undefined;
   #isRead = false;
   #hasWarned = false;
   #isClosed = false;
 
-  constructor(host: ServiceHost, { storage, known, onList, isBusy }: StoredHoldsOptions) {
-    this.#isBusy = isBusy;
+  constructor(host: ServiceHost, options: StoredHoldsOptions) {
     this.#host = host;
-    this.#known = known;
-    this.#onList = onList;
-    this.#record = loadHoldRecord(host, storage);
+    this.#options = options;
+    this.#record = loadHoldRecord(host, options.storage);
     this.firstTry = this.#poll();
     host.onShutdown("hand-over", (timeoutMs) => endsWithin(host.clock, this.#close(), timeoutMs));
   }
@@ -74,19 +77,17 @@ export class StoredHolds {
       const list = storedListIn(await use(await this.#record));
       if (!this.#isRead) this.#host.service(StorageWatch).end(SUBJECT);
       this.#isRead = true;
-      this.#onList(list);
+      this.#options.onList(list);
     };
-    const done = outsideCalls(() => this.#turn.then(run));
-    this.#turn = done.catch(() => {}); // the caller gets the error
-    return done;
+    return Promise.resolve(outsideCalls(() => this.#mutex.run(run)));
   }
 
   async #poll(): Promise<void> {
-    const reading = this.#isRead || this.#known.holds.length === 0
+    const reading = this.#isRead || this.#options.known.holds.length === 0
       ? this.#use((record) => record.read())
-      : this.update((list) => merged(list, this.#known));
+      : this.update((list) => merged(list, this.#options.known));
     await reading.catch((error) => this.#onFailure(error));
-    if (!this.#isClosed && this.#isBusy()) await this.#showBusy();
+    if (!this.#isClosed && this.#options.isBusy()) await this.#showBusy();
     if (this.#isClosed) return;
     const clock = this.#host.clock === systemClock ? backgroundClock : this.#host.clock;
     const poll = () => {
@@ -95,13 +96,19 @@ export class StoredHolds {
     this.#timer = outsideCalls(() => clock.setTimer(poll, this.#isRead ? POLL_MS : RETRY_MS));
   }
 
-  /** Raises the version. That is how `holdUntilIdle` sees the work of processes that it cannot ask. */
+  /**
+   * Raises the version of the list to signal that this node still runs work. That is how
+   * `holdUntilIdle` detects work in processes that it cannot call.
+   */
   async #showBusy(): Promise<void> {
     const raised = (list: HoldList) => ({ ...list, version: list.version + 1 });
     await this.update(raised).catch((error) => this.#onFailure(error));
   }
 
-  /** An outage is logged by the storage. It needs a word here only if it keeps work from starting. */
+  /**
+   * The storage logs outages itself. This warns only while no read has succeeded, as no work starts
+   * until then.
+   */
   #onFailure(error: unknown): void {
     if (this.#isRead || this.#isClosed) return;
     this.#host.service(StorageWatch).addError(SUBJECT, error);

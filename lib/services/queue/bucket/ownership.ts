@@ -40,7 +40,7 @@ import {
   type QueueDefinition,
   withMissing,
 } from "../definition.ts";
-import { Mutex } from "../mutex.ts";
+import { Mutex } from "../../../base/platform/mutex.ts";
 import { OwnOptions } from "../own_options.ts";
 import { notOwner } from "../ownership_error.ts";
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";

@@ -8,7 +8,7 @@ import { committedOffsets, grantKeyOf } from "../group_offsets.ts";
 import { BucketGroups } from "../groups/bucket_groups.ts";
 import { GroupShares } from "../groups/group_shares.ts";
 import { BucketJobs } from "../jobs/bucket_jobs.ts";
-import { Mutex } from "../mutex.ts";
+import { Mutex } from "../../../base/platform/mutex.ts";
 import { BucketIdleness, idleKeyOf, usedKeyOf } from "../upkeep/bucket_idleness.ts";
 import type { Removal } from "../upkeep/queue_removal.ts";
 import { retentionIn, storeRetention } from "../upkeep/stored_retention.ts";

@@ -20,7 +20,7 @@ import {
 } from "./group_decision.ts";
 import { grantKeyOf } from "../group_offsets.ts";
 import { Notifier } from "../notifier.ts";
-import { Mutex } from "../mutex.ts";
+import { Mutex } from "../../../base/platform/mutex.ts";
 
 /** How long a reader may keep a bucket that it must give back, to commit what it has read. */
 const RECALL_MS = 5_000;

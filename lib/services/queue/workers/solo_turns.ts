@@ -10,7 +10,7 @@
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
 import { untilAborted } from "../../../actors/system/services/waiting.ts";
 import { abortAfter, type Clock } from "../../../base/platform/clock.ts";
-import { Mutex } from "../mutex.ts";
+import { Mutex } from "../../../base/platform/mutex.ts";
 import { Notifier } from "../notifier.ts";
 
 /**

@@ -1,5 +1,6 @@
 /**
- * A worker's side of a rate limit: it gets a permit before it takes jobs, and says how many began.
+ * A job worker's side of a queue's rate limit. Before the worker takes jobs, it gets a permit for a
+ * number of starts from the bucket that counts them. Afterwards it reports how many jobs began.
  *
  * So a job that waits for the limit has no lease, and loses nothing with the worker.
  *
@@ -9,10 +10,14 @@
 import type { RateLimit } from "../../../base/contracts/jobs.ts";
 import { untilAborted } from "../../../actors/system/services/waiting.ts";
 import { sleep } from "../../../base/platform/clock.ts";
+import { Mutex } from "../../../base/platform/mutex.ts";
 import type { PermitReply } from "../job_messages.ts";
 import type { Answer, HolderCalls } from "./holder_calls.ts";
 
-/** How long a permit lasts, unless leases are shorter. A worker that dies holds it for that long. */
+/**
+ * How long a permit lasts, unless leases are shorter. A worker that dies blocks its starts for that
+ * long.
+ */
 const VALID_MS = 5_000;
 
 /** Allows some starts for a short time. Disposing of it gives the rest back. */
@@ -20,20 +25,20 @@ export interface Permit extends Disposable {
   readonly count: number;
   /** For how long it lasts. */
   readonly validMs: number;
-  /** Counts a job that starts in this very turn; `false` if the permit has run out. */
+  /** Counts a job that starts in this turn of the event loop; `false` if the permit has expired. */
   use(): boolean;
 }
 
-/** Holds one permit at a time. */
+/** Gets the permits of one worker, one at a time. */
 export class StartPermits {
   readonly #channel: HolderCalls;
   readonly #limit: RateLimit;
   readonly #validMs: number;
+  readonly #requests = new Mutex();
   #serial = 0;
-  /** The starts of the last permit, until the bucket is told. */
+  /** How many starts the last permit was used for, until that is reported to the bucket. */
   #used: number | undefined = undefined;
   #book: string | undefined = undefined;
-  #last: Promise<Answer<PermitReply>> = Promise.resolve([undefined, 0]);
 
   constructor(channel: HolderCalls, limit: RateLimit) {
     this.#channel = channel;
@@ -43,7 +48,7 @@ export class StartPermits {
 
   /** Resolves when the bucket knows all that was used and given back. */
   report(): Promise<unknown> {
-    return this.#used === undefined ? this.#last : this.#ask(0);
+    return this.#used === undefined ? Promise.resolve(this.#requests.run(() => {})) : this.#ask(0);
   }
 
   /** Waits for a permit for at least one start; `undefined` if the signal aborts first. */
@@ -89,12 +94,12 @@ export class StartPermits {
   }
 
   /** Requests go one after the other, since each ends the permit of the one before. */
-  #ask(wanted: number): Promise<Answer<PermitReply>> {
+  async #ask(wanted: number): Promise<Answer<PermitReply>> {
     const used = this.#used ?? 0;
     this.#used = undefined;
     const { id: holder, group } = this.#channel.holder;
     const terms = { ...this.#limit, group, holder, validMs: this.#validMs };
-    this.#last = this.#last.then(async (): Promise<Answer<PermitReply>> => {
+    return await this.#requests.run(async (): Promise<Answer<PermitReply>> => {
       const request = { ...terms, serial: this.#serial, wanted, used, book: this.#book };
       this.#serial++;
       const [reply, sentAt] = await this.#channel.call(
@@ -104,6 +109,5 @@ export class StartPermits {
       this.#book = reply?.book;
       return [reply, sentAt];
     });
-    return this.#last;
   }
 }

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Mutex } from "../../../lib/services/queue/mutex.ts";
+import { Mutex } from "../../../lib/base/platform/mutex.ts";
 import { test } from "../../harness.ts";
 
 test("mutex: a synchronous task runs at once, without a promise", () => {

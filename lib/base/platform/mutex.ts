@@ -1,4 +1,4 @@
-/** Runs tasks one at a time, in the order in which they were given. */
+/** A mutex for async code: it runs tasks one at a time, in the order in which they were given. */
 
 /** Runs one task at a time; synchronously, without a promise, if no other task is running. */
 export class Mutex {
@@ -12,12 +12,12 @@ export class Mutex {
 
   /** Runs a task after all earlier ones have ended, whether they succeeded or failed. */
   run<R>(task: () => R | Promise<R>): R | Promise<R> {
-    if (this.#last !== undefined) return this.#hold(this.#last.then(task));
+    if (this.#last !== undefined) return this.#track(this.#last.then(task));
     const result = task();
-    return result instanceof Promise ? this.#hold(result) : result;
+    return result instanceof Promise ? this.#track(result) : result;
   }
 
-  #hold<R>(result: Promise<R>): Promise<R> {
+  #track<R>(result: Promise<R>): Promise<R> {
     this.#waiting++;
     const ended = () => {
       this.#waiting--;
