@@ -2,11 +2,12 @@
  * The transport of `addr: "storage"`: connections through a table in PostgreSQL.
  *
  * ```text
- * PacketConnection ─► PostgresTransport ─► Exchanges ─► Mailbox ─► the table "packets"
+ * PacketConnection ─► PostgresTransport ─► Exchanges ─► PacketTable ─► PostgreSQL
  * ```
  *
- * Each transport is one host of a small network, and has a mailbox under that name. Its ports exist
- * only in its memory. A host that is gone answers nothing, like a machine that is switched off.
+ * Each transport is one host of a small network, and takes the packets that are addressed to its
+ * name. Its ports exist only in its memory. A host that is gone answers nothing, like a machine
+ * that is switched off.
  *
  * @module
  */
@@ -23,9 +24,9 @@ import { isPulsingError, PulsingRuntimeError } from "../lib/base/errors.ts";
 import {
   MAX_BYTES,
   MAX_PACKETS,
-  type OpenMailbox,
+  type OpenTable,
   type Packet,
-  PostgresMailbox,
+  PostgresPacketTable,
 } from "../lib/databases/postgres/packet_table.ts";
 import { postgresOptions } from "../lib/databases/postgres/options.ts";
 import type { PostgresNode } from "../lib/databases/postgres/pool.ts";
@@ -44,7 +45,7 @@ export function postgresTransport(
   host: string,
 ): PostgresTransport {
   const options = postgresOptions(backendOptions);
-  const open: OpenMailbox = (...own) => new PostgresMailbox(options, node, ...own);
+  const open: OpenTable = (...own) => new PostgresPacketTable(options, node, ...own);
   return new PostgresTransport(node, host, open);
 }
 
@@ -67,7 +68,7 @@ export class PostgresTransport implements Transport, AsyncDisposable {
   /** For the next exchange. It starts low after a failure, whose cause may be a slow line. */
   #mostBytes = MAX_BYTES;
 
-  constructor(node: Pick<PostgresNode, "clock" | "logger">, host: string, open: OpenMailbox) {
+  constructor(node: Pick<PostgresNode, "clock" | "logger">, host: string, open: OpenTable) {
     const { clock, logger } = node;
     this.#host = host;
     this.#real = clock;
@@ -94,7 +95,7 @@ export class PostgresTransport implements Transport, AsyncDisposable {
 
   /** Resolves when the table exists. The first exchange makes it too. */
   prepare(): Promise<void> {
-    return this.#exchanges.mailbox.prepare();
+    return this.#exchanges.table.prepare();
   }
 
   /** Does not wait for the database. */

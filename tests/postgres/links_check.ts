@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { scriptOfAllParts } from "../../lib/cli/postgres_parts.ts";
-import { PostgresMailbox } from "../../lib/databases/postgres/packet_table.ts";
+import { PostgresPacketTable } from "../../lib/databases/postgres/packet_table.ts";
 import { postgresOptions } from "../../lib/databases/postgres/options.ts";
 import { sleep, systemClock } from "../../lib/base/platform/clock.ts";
 import type { LogEntry } from "../../lib/base/platform/logger.ts";
@@ -149,12 +149,12 @@ test("links: a packet is found, however long its upload takes", async () => {
   await using server = await PostgresProcess.start();
   await using endpoint = await Endpoint.to(server);
   await using keep = new AsyncDisposableStack();
-  const mailboxAt = (url: string, host: string) => {
+  const tableAt = (url: string, host: string) => {
     const node = { nodeId: host, clock: systemClock, logger: pul.silentLogger };
     const options = postgresOptions({ url, requestTimeoutMs: PATIENT.timeoutMs });
-    return keep.adopt(new PostgresMailbox(options, node, host, () => {}), (one) => one.close());
+    return keep.adopt(new PostgresPacketTable(options, node, host, () => {}), (one) => one.close());
   };
-  const [laptop, cloud] = [mailboxAt(endpoint.url, "laptop"), mailboxAt(server.url, "cloud")];
+  const [laptop, cloud] = [tableAt(endpoint.url, "laptop"), tableAt(server.url, "cloud")];
   await cloud.prepare();
   endpoint.bytesPerMs = 200;
   const bytes = new Uint8Array(500_000);

@@ -1,21 +1,30 @@
-/** The loop that carries the packets of one host to and from its mailbox, one exchange at a time. */
+/**
+ * The loop with which the PostgreSQL transport sends and receives. Each _exchange_ is one request
+ * to the database, which inserts this host's outgoing packets and takes its incoming ones. Only one
+ * exchange runs at a time.
+ *
+ * @module
+ */
 
 import { asError } from "../../lib/base/errors.ts";
-import type { Mailbox, OpenMailbox, Packet } from "../../lib/databases/postgres/packet_table.ts";
+import type { OpenTable, Packet, PacketTable } from "../../lib/databases/postgres/packet_table.ts";
 import { Backoff } from "../../lib/base/platform/backoff.ts";
 import { type Clock, endsWithin, sleep } from "../../lib/base/platform/clock.ts";
 import { StoppableClock } from "../../lib/base/platform/stoppable_clock.ts";
 import { PollPace } from "./poll_pace.ts";
 
-/** The pause between exchanges while notifications arrive. Only lost ones make them necessary. */
+/**
+ * The pause between exchanges while the host listens for notifications. These polls only make up
+ * for lost ones.
+ */
 const LISTENING_MS = 1_000;
-/** An exchange that takes longer stops the clock. */
+/** An exchange that takes longer stops {@link Exchanges.clock}. */
 const STALL_MS = 200;
 /** The longest time for which the clock stands after an outage, while other nodes reconnect. */
 const GRACE_MS = 10_000;
 /** After this long without an exchange, other nodes may have ended their links to this one. */
 const BEHIND_MS = 3_000;
-/** How long the last packets may take. */
+/** How long `close` waits for the last packets to be sent. */
 const GOODBYE_MS = 500;
 
 /** The packets of one exchange. */
@@ -36,9 +45,12 @@ export interface PacketRouter {
 
 /** Exchanges packets from {@link Exchanges.start} to {@link Exchanges.close}. */
 export class Exchanges {
-  /** Stands still while the database does not answer. */
+  /**
+   * The transport's clock. It stands still while the database does not answer, so that an outage
+   * makes no node suspect.
+   */
   readonly clock: StoppableClock;
-  readonly mailbox: Mailbox;
+  readonly table: PacketTable;
   readonly #real: Clock;
   readonly #router: PacketRouter;
   readonly #pace = new PollPace();
@@ -54,9 +66,9 @@ export class Exchanges {
   #failedAt: number | undefined = undefined;
   #graceUntil = -Infinity;
 
-  constructor(clock: Clock, open: OpenMailbox, host: string, router: PacketRouter) {
+  constructor(clock: Clock, open: OpenTable, host: string, router: PacketRouter) {
     this.clock = new StoppableClock(clock);
-    this.mailbox = open(host, () => this.wake());
+    this.table = open(host, () => this.wake());
     this.#real = clock;
     this.#router = router;
   }
@@ -85,7 +97,7 @@ export class Exchanges {
     this.#closed.abort();
     this.#endPause();
     if (this.#running !== undefined) await endsWithin(this.#real, this.#running, GOODBYE_MS);
-    await this.mailbox.close();
+    await this.table.close();
     await this.#running;
     this.#caughtUpAt = Infinity;
     this.#caughtUp?.resolve();
@@ -108,12 +120,12 @@ export class Exchanges {
     } while (!signal.aborted || this.#isDue);
   }
 
-  /** Returns how long to wait for the next one, if nothing wakes the loop. */
+  /** Makes one exchange. Returns how long to wait for the next one, if nothing wakes the loop. */
   async #exchange(began: number): Promise<number> {
     this.#isDue = false;
     const { packets: sent, notified } = this.#router.takeOutgoing();
     const stall = this.#real.setTimer(() => this.clock.stop(), STALL_MS);
-    const delivery = await this.mailbox.exchange(sent, notified).finally(() => stall.cancel());
+    const delivery = await this.table.exchange(sent, notified).finally(() => stall.cancel());
     const now = this.#real.now();
     this.#noteAnswer(now);
     this.#router.onIncoming(delivery.packets);
@@ -121,7 +133,7 @@ export class Exchanges {
     this.#noteCaughtUp(began, now);
     if (sent.some(isData) || delivery.packets.some(isData)) this.#pace.noteTraffic(now);
     const pauseMs = delivery.isListening ? LISTENING_MS : this.#pace.pauseMs(now);
-    // Only an answer starts the clock again, so one is due at the end of the grace.
+    // Only an exchange restarts the clock, so one is due when the grace period ends.
     return now < this.#graceUntil ? Math.min(pauseMs, Math.ceil(this.#graceUntil - now)) : pauseMs;
   }
 
@@ -134,7 +146,10 @@ export class Exchanges {
     if (now >= this.#graceUntil) this.clock.resume();
   }
 
-  /** An exchange during which the node was suspended has not seen what happened meanwhile. */
+  /**
+   * Resolves `catchUp`, unless the node may have been suspended during this exchange. Then it has
+   * missed packets, and needs another one.
+   */
   #noteCaughtUp(began: number, now: number): void {
     const wasBehind = this.#caughtUpAt < began - BEHIND_MS;
     this.#caughtUpAt = began;

@@ -1,5 +1,6 @@
 /**
- * One end of a connection that is made of packets, which may be lost, repeated or reordered.
+ * One end of a connection of the PostgreSQL transport. Like TCP, it makes a reliable stream of
+ * bytes from packets, here rows of a table, which may be lost, repeated or reordered.
  *
  * The packets `open`, `data` and `end` are _segments_. Their `seq` counts from 0, and the sender keeps
  * them until they are acknowledged. The `ack` of every packet is the number of segments that the
@@ -28,7 +29,10 @@ export const WINDOW_BYTES: number = 2 * 2 ** 20;
 const LEAST_SEGMENT_BYTES = 4_096;
 /** The default of the unsent bytes at which a writer should wait. */
 const HIGH_WATER_BYTES = 2 ** 20;
-/** How late an acknowledgement may be. Most ride on the next exchange of both sides. */
+/**
+ * How long a segment waits for its acknowledgement before a `probe`. Most acknowledgements ride on
+ * the next exchange of both sides.
+ */
 const PROBE_MS = 3_000;
 /** How long the owner of a closed end waits for the peer, once everything is in the table. */
 const CLOSE_MS = 1_000;
@@ -42,7 +46,9 @@ export interface PacketHost {
   readonly clock: Clock;
   /** The connection has packets to send. Those that are not urgent wait for the next exchange. */
   onPackets(connection: PacketConnection, isUrgent: boolean): void;
-  /** The connection has ended. Unless its peer has told it so, the peer needs a reset. */
+  /**
+   * The connection has ended. Unless `isPeerGone`, the transport has to send the peer a `reset`.
+   */
   onEnded(connection: PacketConnection, isPeerGone: boolean): void;
 }
 
@@ -167,7 +173,7 @@ export class PacketConnection implements Connection {
   /** Called after a failed exchange, which may have lost packets in both directions. */
   recover(): void {
     this.#sendAgain(this.#acked);
-    // Without the `open`, the peer would answer with a reset.
+    // While dialling, send no `again`: a peer that lacks the `open` would answer with a reset.
     if (this.onAccepted === undefined) this.#notice("again");
   }
 
@@ -250,7 +256,9 @@ export class PacketConnection implements Connection {
     if (this.#arrived.length > 0) this.#host.clock.defer(() => this.#deliver());
   }
 
-  /** An end that is closed drops what arrives, so that the peer can close too. */
+  /**
+   * Hands arrived segments to the handler. A closed end drops them, so that the peer can close too.
+   */
   #deliver(): void {
     while (this.#state !== "open" || (this.#handler !== undefined && !this.#isPaused)) {
       const segment = this.#arrived.shift();
@@ -267,7 +275,10 @@ export class PacketConnection implements Connection {
     }
   }
 
-  /** A peer that has closed in order may be gone before a paused owner has taken its last bytes. */
+  /**
+   * Ends the connection, unless an `end` has arrived: a paused handler must still get the bytes
+   * before it.
+   */
   #onReset(): void {
     if (this.#arrived.at(-1)?.kind !== "end") this.#finish(true);
   }

@@ -1,4 +1,4 @@
-/** How long a mailbox that gets no notifications waits before it looks for packets again. */
+/** How often the PostgreSQL transport polls for packets while it gets no notifications. */
 
 const SHORTEST_MS = 1;
 const LONGEST_MS = 100;

@@ -1,4 +1,9 @@
-/** The bytes that were written to a connection, and are in no packet yet. */
+/**
+ * The send buffer of a connection of the PostgreSQL transport: the bytes that were written, and are
+ * in no packet yet.
+ *
+ * @module
+ */
 
 interface Write {
   bytes: Uint8Array;

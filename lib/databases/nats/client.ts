@@ -1,4 +1,9 @@
-/** A connection to NATS servers with JetStream that survives their restarts and elections. */
+/**
+ * The connection to NATS servers with JetStream that the storages of entities and queues use. It
+ * survives restarts and elections of the servers.
+ *
+ * @module
+ */
 
 import {
   jetstream,

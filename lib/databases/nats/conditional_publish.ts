@@ -1,5 +1,5 @@
 /**
- * Compare-and-set on a subject, even on servers whose own check has a race.
+ * Compare-and-set on a subject of a NATS stream, even on servers whose own check has a race.
  *
  * A replicated stream on NATS 2.9.10 checks the expected sequence number when it receives a message,
  * but not when it stores it. Two messages that expect the same number can both be stored and

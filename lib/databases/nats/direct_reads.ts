@@ -1,5 +1,6 @@
 /**
- * Reads that any replica of a stream may answer, even one that is behind the leader.
+ * Direct reads of a NATS JetStream stream. Any replica may answer them, even one that is behind the
+ * leader.
  *
  * The leader answers in Base64, which can exceed `max_payload`. A client accepts that, but a leaf
  * node closes its link. A direct read returns the bytes as they are, so it is the only safe read

@@ -10,7 +10,7 @@ import type { ConnectionWatcher } from "./connection_assembly.ts";
 export interface LoggingNode {
   readonly nodeId: NodeId;
   readonly logger: Logger;
-  /** Is told of outages. */
+  /** Records outages for the node's status. */
   readonly failures?: StorageFailures | undefined;
   /** Called whenever the connection is lost, or cannot be made. */
   readonly onUnreachable?: (() => void) | undefined;

@@ -1,5 +1,6 @@
 /**
- * A stream on a NATS server: its settings, and the safe ways to remove messages from it.
+ * A JetStream stream in which entities or queues are stored on a NATS server: its settings, and the
+ * safe ways to remove messages from it.
  *
  * @module
  */

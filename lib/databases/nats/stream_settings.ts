@@ -1,5 +1,6 @@
 /**
- * What queues and entities need of a stream, and the checks for streams that others have made.
+ * The settings that queues and entities need in a NATS stream, and the checks for streams that
+ * others have made.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Keeps a stream below its `max_bytes`, although its writers are on different nodes.
+ * Keeps a NATS stream below its `max_bytes`, although its writers are on different nodes.
  *
  * NATS 2.9 and early 2.10 underestimate a message when they check for room. They store one that does
  * not quite fit, and then drop the oldest message of the stream. So a stream must never get that

@@ -1,4 +1,9 @@
-/** Lets requests that come at about the same time share one round trip, and one commit. */
+/**
+ * Batches the requests that a storage makes to PostgreSQL at about the same time, so that they
+ * share one round trip and one commit.
+ *
+ * @module
+ */
 
 import type { Clock } from "../../base/platform/clock.ts";
 import { runWithValues } from "../../base/platform/async_scope.ts";

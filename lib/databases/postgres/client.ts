@@ -1,6 +1,6 @@
 /**
- * The client through which a storage reads and writes. It survives restarts and failovers of the
- * server.
+ * The PostgreSQL client through which the storages of entities and queues read and write. It
+ * survives restarts and failovers of the server.
  *
  * Every request is one transaction that brings its own settings. So it works through PgBouncer in
  * transaction mode, and the defaults of the server cannot weaken it.
@@ -35,7 +35,7 @@ const UNPREPARED_MS = 600_000;
 const BEGIN: Statement = ["BEGIN ISOLATION LEVEL READ COMMITTED"];
 const COMMIT: Statement = ["COMMIT"];
 
-/** Tells the client which server and which of its processes has answered. */
+/** The columns by which the client sees which server, and which of its processes, has answered. */
 const ORIGIN = `${SERVER_ID} AS server, pg_backend_pid() AS process`;
 
 /**
@@ -183,7 +183,8 @@ export class PostgresClient {
    *   It must not use the client, and must pass on the errors of `send`.
    */
   transaction<T>(work: (send: Send, isRepeat: boolean) => Promise<T>): Promise<T> {
-    // It may find nothing to change, so its success does not show that the server takes writes.
+    // This counts as a read: it may change nothing, so its success does not prove that the server
+    // accepts writes.
     return this.#retrying("read", undefined, async (connection, attempts) => {
       try {
         await connection.send([BEGIN, this.#beforeWrite]);

@@ -1,4 +1,9 @@
-/** One connection. It sends several statements in one round trip, and never waits without bound. */
+/**
+ * One connection to PostgreSQL, as `pool.ts` hands it out. It sends several statements in one round
+ * trip, and never waits without bound.
+ *
+ * @module
+ */
 
 import { abortAfter, type Clock, endsWithin, type Timer } from "../../base/platform/clock.ts";
 import { cancelStatement, type Driver, loadDriver, logIn, type Wire } from "./driver.ts";
@@ -262,7 +267,7 @@ export class Connection {
     }
   }
 
-  /** Trusts nothing that was known about the session. */
+  /** Forgets the prepared statements and all else that was known about the session. */
   #startOver(): void {
     this.#prepared.forget();
     this.#session = "unknown";

@@ -1,4 +1,9 @@
-/** Puts everything that a node asks its database each second into one request. */
+/**
+ * Combines all that a node polls from PostgreSQL each second, such as the list of nodes and new
+ * requests of the SQL functions, into one round trip.
+ *
+ * @module
+ */
 
 import type { Clock, Timer } from "../../base/platform/clock.ts";
 import type { PostgresClient } from "./client.ts";

@@ -1,5 +1,5 @@
 /**
- * How the names and keys that users choose are stored in the database.
+ * How the names and keys that users choose are stored in PostgreSQL.
  *
  * They are stored as `bytea`. A `text` cannot hold NUL or a lone surrogate, and its order and its
  * characters depend on how the database was made.

@@ -1,6 +1,6 @@
 /**
- * The nodes that use a schema. Discovery finds its addresses here, and every node sees from it whether
- * another cluster shares its storage.
+ * The PostgreSQL table that lists the nodes that use a schema. Discovery finds its addresses here,
+ * and every node sees from it whether another cluster shares its storage.
  *
  * @module
  */

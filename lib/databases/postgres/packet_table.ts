@@ -1,5 +1,6 @@
 /**
- * The table through which nodes without a port send each other packets.
+ * The PostgreSQL table through which nodes without a port (`addr: "storage"`) send each other
+ * packets. In one _exchange_, a node inserts its outgoing packets and takes its incoming ones.
  *
  * It is unlogged, so a commit waits for neither the disk nor a standby. It may lose, repeat and
  * reorder packets, as a network does; `transports/postgres/` makes connections of them.
@@ -15,7 +16,10 @@ import type { PostgresNode } from "./pool.ts";
 import type { Statement } from "./statement.ts";
 import { ensureTables, type Tables } from "./tables.ts";
 
-/** The table has few rows, however many have passed through it. */
+/**
+ * Vacuums after a fixed number of dead rows, since the table stays small while many rows come and
+ * go.
+ */
 const VACUUMED_OFTEN = [
   "autovacuum_vacuum_scale_factor = 0",
   "autovacuum_vacuum_threshold = 1000",
@@ -45,7 +49,10 @@ export const MAX_PACKETS = 512;
 export const MAX_BYTES: number = 2 * 2 ** 20;
 /** How long after its `sent_at` a packet may become visible, and still be found. */
 const LATE_MS = 2_000;
-/** How long a node that only sends leaves the packets that come without a notification. */
+/**
+ * How long a node that keeps sending may skip the query for incoming packets, if no notification
+ * has come.
+ */
 const UNCHECKED_MS = 500;
 /** How often a node deletes the packets that nobody has taken. */
 const SWEEP_MS = 30_000;
@@ -54,7 +61,7 @@ const COLUMNS = ["peer", "link", "kind", "seq", "ack", "bytes"] as const;
 
 /** `transports/postgres/packet_connection.ts` explains the kinds, `seq` and `ack`. */
 export interface Packet {
-  /** The host that gets a packet that is sent, or that has sent one that is taken. */
+  /** The recipient of an outgoing packet, or the sender of an incoming one. */
   readonly peer: string;
   /** The number by which the recipient knows the connection. */
   readonly link: number;
@@ -69,12 +76,12 @@ export interface Delivery {
   readonly packets: readonly Packet[];
   /** Whether more packets may wait. */
   readonly hasMore: boolean;
-  /** Whether the mailbox gets notifications. Otherwise it has to be polled. */
+  /** Whether the host gets notifications of new packets. Otherwise it has to poll the table. */
   readonly isListening: boolean;
 }
 
-/** Where one host sends and takes its packets. Its errors are `PulsingRuntimeError`s. */
-export interface Mailbox {
+/** The table as one host uses it to send and take packets. It throws `PulsingRuntimeError`s. */
+export interface PacketTable {
   /** Makes the table if it is missing. An exchange does that too. */
   prepare(): Promise<void>;
   /**
@@ -86,17 +93,19 @@ export interface Mailbox {
   close(): Promise<void>;
 }
 
-/** Opens the mailbox of a host. `onNotified` is called when packets may have come. */
-export type OpenMailbox = (host: string, onNotified: () => void) => Mailbox;
+/** Opens the table for a host. `onNotified` is called when packets may have come. */
+export type OpenTable = (host: string, onNotified: () => void) => PacketTable;
 
-/** A mailbox with a connection of its own, so that its packets never wait behind the node's writes. */
-export class PostgresMailbox implements Mailbox {
+/** Uses a database connection of its own, so that packets never wait behind the node's writes. */
+export class PostgresPacketTable implements PacketTable {
   readonly #client: PostgresClient;
   readonly #node: PostgresNode;
   readonly #host: string;
   readonly #onNotified: () => void;
   readonly #sql: { readonly send: string; readonly take: string };
-  /** Whether a notification would have told of any packet that was sent since `#emptiedAt`. */
+  /**
+   * Whether no packet has come since `#emptiedAt`: the host was listening, and got no notification.
+   */
   #isKnownEmpty = false;
   /** When the last exchange began that has left no packet behind. */
   #emptiedAt: number;
@@ -157,7 +166,10 @@ export class PostgresMailbox implements Mailbox {
     return { packets: taken, hasMore, isListening };
   }
 
-  /** A reset stays longer: it tells a node that was suspended that a link is gone before it uses it. */
+  /**
+   * Deletes old packets that nobody has taken. A `reset` stays for a day, so that a node that was
+   * suspended learns that a link is gone before it uses it.
+   */
   #sweep(now: number): Statement[] {
     if (now < this.#sweepAt) return [];
     this.#sweepAt = now + SWEEP_MS;
@@ -183,7 +195,10 @@ function sendSql(table: string): string {
   ) SELECT count(pg_notify(host, '')) FROM unnest($8::text[]) host`;
 }
 
-/** The age bounds the scan: while a dump holds an old snapshot, the index keeps every deleted row. */
+/**
+ * Takes a host's oldest packets. The limit on their age bounds the scan: while a dump keeps an old
+ * snapshot open, the index keeps every deleted row.
+ */
 function takeSql(table: string): string {
   return `WITH taken AS (
     DELETE FROM ${table} WHERE ctid = ANY (ARRAY(SELECT ctid FROM (

@@ -1,4 +1,9 @@
-/** The connections of one node to one database, shared by all its entities and queues. */
+/**
+ * The pool of a node's connections to one PostgreSQL database, shared by all its entities and
+ * queues.
+ *
+ * @module
+ */
 
 import type { NodeId } from "../../base/address.ts";
 import type { StorageFailures } from "../../base/platform/storage_failures.ts";
@@ -16,7 +21,7 @@ export interface PostgresNode {
   readonly logger: Logger;
   /** Ends retries: after this signal has aborted, a client tries each request only once. */
   readonly signal?: AbortSignal | undefined;
-  /** Is told of outages. */
+  /** Records outages for the node's status. */
   readonly failures?: StorageFailures | undefined;
   /** Whether another node is a member of its cluster. */
   isMember?(nodeId: NodeId): boolean;
@@ -54,7 +59,10 @@ export class Pool {
   #crowded = { limit: 0, until: -Infinity };
   #users = 0;
   #serverIndex = 0;
-  /** What has to succeed to end the outage that was logged. A read-only server answers reads. */
+  /**
+   * The kind of request that must succeed to end the logged outage. A read-only server still
+   * answers reads.
+   */
   #outage: Access | undefined = undefined;
   #failures: StorageFailures | undefined = undefined;
 

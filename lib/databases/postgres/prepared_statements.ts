@@ -1,5 +1,5 @@
 /**
- * The statements that the server keeps parsed and planned for one connection.
+ * Tracks the prepared statements that PostgreSQL keeps parsed and planned for one connection.
  *
  * A pooler may run each transaction in another session, which has other statements. So statements
  * are prepared only once the connection is known to have a session of its own, or to lead to a
@@ -13,7 +13,7 @@
 import { sha256Of } from "../../base/platform/sha256.ts";
 import type { Wire } from "./driver.ts";
 
-/** How many statements a connection keeps between two requests. Those used last stay. */
+/** How many statements a connection keeps between two requests. The most recently used stay. */
 export const MAX_PREPARED = 100;
 
 /**
@@ -31,9 +31,9 @@ interface Prepared {
 
 /** Writes the messages that prepare and free statements. */
 export class PreparedStatements {
-  /** By their text, the one that was used last at the end. */
+  /** The statements by their text, the most recently used last. */
   readonly #statements = new Map<string, Prepared>();
-  /** Those that the running request has parsed. */
+  /** The statements that the running request has parsed. */
   #unconfirmed: Prepared[] = [];
 
   /** Begins a request. It frees statements first, since the server skips all after an error. */

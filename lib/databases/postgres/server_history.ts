@@ -1,5 +1,6 @@
 /**
- * Detects that the database has gone back in time, as after a failover to a standby that lagged.
+ * Detects that a PostgreSQL database has lost commits, as after a failover to a standby that
+ * lagged.
  *
  * A server loses its newest commits first. So when another server process answers, it is enough to
  * look for the last write that this node has confirmed.

@@ -1,4 +1,9 @@
-/** Statements, and the form in which their values and rows travel. */
+/**
+ * The types of SQL statements and their results, and how values and rows are encoded for
+ * PostgreSQL.
+ *
+ * @module
+ */
 
 import { fromHex } from "../../base/platform/hex.ts";
 import { toNodeBuffer } from "../../base/platform/node_buffer.ts";

@@ -1,4 +1,9 @@
-/** Makes the tables of a part of the library, and records their version. */
+/**
+ * Creates and migrates the PostgreSQL tables of one part of the library, such as entities or
+ * queues, and records their version.
+ *
+ * @module
+ */
 
 import type { PostgresClient, Send } from "./client.ts";
 import { codeOf, Problem } from "./failure.ts";

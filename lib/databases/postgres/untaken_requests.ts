@@ -1,4 +1,9 @@
-/** Warns of requests from SQL that no node takes, as when the name of their workflow is misspelt. */
+/**
+ * Warns of requests that were made through the SQL functions in PostgreSQL and that no node takes,
+ * as when the name of their workflow is misspelt.
+ *
+ * @module
+ */
 
 import type { Poll } from "./heartbeat.ts";
 import type { PostgresNode } from "./pool.ts";

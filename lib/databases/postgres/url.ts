@@ -1,5 +1,6 @@
 /**
- * Parses connection URLs as libpq does. `URL` cannot, because they may have several hosts or none.
+ * Parses PostgreSQL's connection URLs as libpq does. `URL` cannot, because they may have several
+ * hosts or none.
  *
  * No error shows any part of a URL, since a password that is not encoded can end up in every part.
  *

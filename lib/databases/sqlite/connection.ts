@@ -1,5 +1,6 @@
 /**
- * A connection that keeps its prepared statements, and erases what is deleted through it.
+ * A SQLite connection, as the storages of entities and queues use it. It caches its prepared
+ * statements, and erases from the file what is deleted through it.
  *
  * @module
  */

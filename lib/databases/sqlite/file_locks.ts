@@ -1,5 +1,6 @@
 /**
- * Reads the file locks of this process from `/proc` on Linux. Deno needs `--allow-all` for that.
+ * Lets `guarded_connection.ts` check that this process still has its locks on a SQLite file. It
+ * reads them from `/proc` on Linux. Deno needs `--allow-all` for that.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * A connection that notices when its files are unlocked, replaced or deleted under it.
+ * A SQLite connection that notices when its files are unlocked, replaced or deleted under it.
  *
  * SQLite notices none of this. A process loses its POSIX locks on a file when it closes any
  * descriptor of that file, as a copy of the folder does. The next process that closes the database

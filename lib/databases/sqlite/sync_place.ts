@@ -1,5 +1,6 @@
 /**
- * Decides whether the next sync runs on the event loop or on another thread.
+ * Decides whether the next sync of a SQLite file's write-ahead log (`log_sync.ts`) runs on the
+ * event loop or on another thread.
  *
  * The way to a thread adds a third to a quick sync, at thrice the CPU time. On a busy machine, any
  * sync may seem slow, and one on a thread mostly does. So a few slow syncs change nothing. Syncs leave
