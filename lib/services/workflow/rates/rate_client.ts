@@ -1,5 +1,6 @@
 /**
- * Sends the requests and reports of one node to a rate limit, one batch at a time.
+ * A node's side of a rate limit for workflow steps. It sends the node's requests for permits, and
+ * its reports of what was used, to the limit's entity (`rate_keeper.ts`), one batch at a time.
  *
  * A batch has all reports so far. So the limit knows the tokens and the 429 of an attempt before it
  * answers the node's next request, also after a failed call.
@@ -26,9 +27,9 @@ import { RatePermit } from "./rate_permit.ts";
 
 const MAX_BATCH_ASKS = 256;
 /** The longest pause that a provider can impose on all users of a limit. */
-const MAX_HOLD_MS = 60_000;
-const FIRST_PAUSE_MS = 10;
-const LAST_PAUSE_MS = 2_000;
+const MAX_PAUSE_MS = 60_000;
+const FIRST_RETRY_MS = 10;
+const LAST_RETRY_MS = 2_000;
 /** After this many failed calls in a row, reports wait for the next request. */
 const MAX_REPORT_FAILURES = 16;
 
@@ -64,7 +65,7 @@ export class RateClient {
   readonly #reported: Record<"used" | "unused", number[]> = { used: [], unused: [] };
   #tokens = 0;
   /** The end of a pause that the limit does not know yet, on the node's clock. */
-  #heldUntil: number | undefined = undefined;
+  #pausedUntil: number | undefined = undefined;
   /** The permits whose attempts are running. */
   readonly #running = new Set<RatePermit>();
   #sending: Promise<void> | undefined = undefined;
@@ -87,7 +88,7 @@ export class RateClient {
     return this.#asks.has(keyOf(waiter));
   }
 
-  /** Notes an attempt that has started, until its permit has ended. */
+  /** Tracks a started attempt until its permit ends, so that `untilReported` waits for it. */
   track(permit: RatePermit): void {
     this.#running.add(permit);
     void permit.ended.then(() => this.#running.delete(permit));
@@ -103,10 +104,10 @@ export class RateClient {
     this.#sendSoon();
   }
 
-  /** Holds back all users of the limit, because the provider has asked for a pause. */
+  /** Pauses all users of the limit, because the provider has asked for that, as with a 429. */
   hold(ms: number): void {
-    const until = this.#services.clock.now() + Math.min(ms, MAX_HOLD_MS);
-    this.#heldUntil = Math.max(this.#heldUntil ?? 0, until);
+    const until = this.#services.clock.now() + Math.min(ms, MAX_PAUSE_MS);
+    this.#pausedUntil = Math.max(this.#pausedUntil ?? 0, until);
     this.#sendSoon();
   }
 
@@ -118,7 +119,7 @@ export class RateClient {
 
   get #hasReports(): boolean {
     const { used, unused } = this.#reported;
-    return used.length + unused.length + this.#tokens > 0 || this.#heldUntil !== undefined;
+    return used.length + unused.length + this.#tokens > 0 || this.#pausedUntil !== undefined;
   }
 
   /** Returns whether the request was still open. A replay may have asked anew for its step. */
@@ -133,20 +134,20 @@ export class RateClient {
 
   async #sendAll(): Promise<void> {
     const { clock, draining } = this.#services;
-    const pauses = new Backoff(FIRST_PAUSE_MS, LAST_PAUSE_MS);
+    const retries = new Backoff(FIRST_RETRY_MS, LAST_RETRY_MS);
     let failures = 0;
     await undefined; // the requests and reports of this tick join the first batch
     while (this.#asks.size > 0 || (this.#hasReports && failures < MAX_REPORT_FAILURES)) {
       try {
         await this.#sendBatch();
         failures = 0;
-        pauses.reset();
+        retries.reset();
       } catch (error) {
         if (draining.aborted) break; // no step of this node begins any more
         failures++;
         const fields = { rateLimit: this.#name, error };
         this.#warnings.warn("unreached", "a rate limit cannot be reached", fields);
-        await sleep(clock, pauses.next(), draining).catch(() => {}); // the last try follows
+        await sleep(clock, retries.next(), draining).catch(() => {}); // the last try follows
       }
     }
     this.#sending = undefined;
@@ -159,19 +160,19 @@ export class RateClient {
   async #sendBatch(): Promise<void> {
     const { clock } = this.#services;
     const sentAt = clock.now();
-    const heldUntil = this.#heldUntil;
+    const pausedUntil = this.#pausedUntil;
     const asks = [...this.#asks.values().take(MAX_BATCH_ASKS)];
     const batch: RateBatch = {
       asks: asks.map(({ ask }) => ask),
       used: this.#reported.used.splice(0),
       unused: this.#reported.unused.splice(0),
       tokens: this.#tokens,
-      holdMs: (heldUntil ?? sentAt) - sentAt,
+      holdMs: (pausedUntil ?? sentAt) - sentAt,
     };
     const call = { method: "exchange", argument: batch };
     const answers = await callLimit<RateAnswer[]>(this.#services, this.#name, call);
     this.#tokens -= batch.tokens;
-    if (this.#heldUntil === heldUntil) this.#heldUntil = undefined;
+    if (this.#pausedUntil === pausedUntil) this.#pausedUntil = undefined;
     for (const [index, answer] of answers.entries()) {
       const open = asks[index] as OpenAsk; // each request has one answer
       const given = answer.kind === "wait"

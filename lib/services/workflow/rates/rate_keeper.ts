@@ -1,5 +1,7 @@
 /**
- * The entity of one rate limit: it gives permits, keeps the line of waiting steps, and calls them.
+ * The entity behind one rate limit for workflow steps. It grants permits to start an attempt while
+ * its sliding window has room, and queues the other steps in a line. When there is room again, it
+ * reserves it for the first steps and _calls_ them: it notifies their runs, so that they ask again.
  *
  * The window and the line are stored, and each call works on what is stored. A step that is
  * cancelled stays in the line until its turn, when its run declines the call.
@@ -33,12 +35,15 @@ const TIMER = "wake";
 /** The longest time between two checks of the line. A deploy may have raised the limit. */
 const CHECK_MS = 60_000;
 /** The most steps that have been called, and have not asked yet. */
-const MAX_TURNS = 256;
-/** Room is kept for a called step for one window, within these bounds. It may need a slot first. */
-const TURN_MS = { least: 2_000, most: 60_000 };
+const MAX_RESERVATIONS = 256;
+/**
+ * A reservation lasts one window, within these bounds. Its run may first have to wait for a slot of
+ * `concurrency`.
+ */
+const RESERVED_MS = { least: 2_000, most: 60_000 };
 
-/** A step that has been called. The window's room is kept for it until a wall time. */
-interface Turn {
+/** Room in the window that is reserved for a called step, until a wall time. */
+interface Reservation {
   readonly waiter: Waiter;
   readonly place: number;
   readonly until: number;
@@ -46,7 +51,8 @@ interface Turn {
 
 /** The `state` of a limit's entity. The names of its fields are stored, and so are fixed. */
 export interface RateState extends StoredWindow {
-  turns: Turn[];
+  /** The steps that have been called, and have not asked for their permit yet. */
+  turns: Reservation[];
   /** The length of the line. */
   waiting: number;
   lastPlace: number;
@@ -69,7 +75,7 @@ export class RateKeeper implements SideWork {
   readonly #reporting: Disposable;
   /** The figures after the last call. The list is empty while no step waits. */
   #figures: RateLimitFigures[] = [];
-  /** Whether this instance has repeated the calls that the last one may not have sent. */
+  /** Whether this instance has repeated the calls that the previous instance may not have sent. */
   #hasCalledAgain = false;
   #isStopped = false;
 
@@ -84,7 +90,7 @@ export class RateKeeper implements SideWork {
     this.#reporting = services.addFigures(() => ({ rateLimits: this.#figures }));
   }
 
-  /** The limit stays awake while steps wait, to report them. */
+  /** The entity stays in memory while steps wait, so that its node can report their number. */
   get isBusy(): boolean {
     return !this.#isStopped && (this.#figures.length > 0 || !this.#outbox.isEmpty);
   }
@@ -99,9 +105,9 @@ export class RateKeeper implements SideWork {
     return answers;
   }
 
-  /** Gives the room that is kept for a step to the next one. */
+  /** Cancels the reservation of a step, so that the next step gets the room. */
   dismiss(place: number): Promise<void> {
-    return this.#update(() => this.#endTurn(place));
+    return this.#update(() => this.#endReservation(place));
   }
 
   /** Handles the stored timer. */
@@ -125,7 +131,7 @@ export class RateKeeper implements SideWork {
     const now = this.#entity.services.clock.wallTime();
     const window = new RateWindow(this.#rule, state, now);
     try {
-      if (!this.#hasCalledAgain) state.turns.forEach((turn) => this.#call(turn));
+      if (!this.#hasCalledAgain) state.turns.forEach((reservation) => this.#call(reservation));
       state.turns = state.turns.filter(({ until }) => until > now);
       await change(window);
       await this.#callNext(window);
@@ -142,8 +148,8 @@ export class RateKeeper implements SideWork {
 
   async #answer(ask: RateAsk, window: RateWindow): Promise<RateAnswer> {
     const { state, line } = this.#fields;
-    const hasTurn = ask.place !== undefined && this.#endTurn(ask.place);
-    const ahead = hasTurn || ask.isCalled ? 0 : state.waiting + state.turns.length;
+    const isReserved = ask.place !== undefined && this.#endReservation(ask.place);
+    const ahead = isReserved || ask.isCalled ? 0 : state.waiting + state.turns.length;
     if (window.room > ahead) return window.grant();
     const place = ask.place ?? this.#newPlace(window.now);
     const isInLine = ask.place !== undefined && await line.has(keyOf(place));
@@ -152,7 +158,7 @@ export class RateKeeper implements SideWork {
       state.waiting++;
       state.lastWorkflow = ask.waiter.run.workflow;
     }
-    return { kind: "wait", place, isLate: ask.isCalled && !hasTurn };
+    return { kind: "wait", place, isLate: ask.isCalled && !isReserved };
   }
 
   /** Places grow with the time, so they stay in order even if a limit in memory is lost. */
@@ -162,10 +168,10 @@ export class RateKeeper implements SideWork {
     return state.lastPlace;
   }
 
-  /** Returns whether room was still kept for the step at a place. */
-  #endTurn(place: number): boolean {
+  /** Removes the reservation of the step at a place, and returns whether it had one. */
+  #endReservation(place: number): boolean {
     const { turns } = this.#fields.state;
-    const index = turns.findIndex((turn) => turn.place === place);
+    const index = turns.findIndex((reservation) => reservation.place === place);
     if (index >= 0) turns.splice(index, 1);
     return index >= 0;
   }
@@ -173,20 +179,20 @@ export class RateKeeper implements SideWork {
   /** Calls as many steps from the front of the line as the window has room for. */
   async #callNext({ room, now }: RateWindow): Promise<void> {
     const { state, line } = this.#fields;
-    const limit = Math.min(state.waiting, Math.min(room, MAX_TURNS) - state.turns.length);
+    const limit = Math.min(state.waiting, Math.min(room, MAX_RESERVATIONS) - state.turns.length);
     if (limit <= 0) return;
-    const until = now + Math.min(Math.max(this.#rule.perMs, TURN_MS.least), TURN_MS.most);
+    const until = now + Math.min(Math.max(this.#rule.perMs, RESERVED_MS.least), RESERVED_MS.most);
     for (const [key, waiter] of await Array.fromAsync(line.entries({ limit }))) {
-      const turn = { waiter, place: Number(key), until };
+      const reservation = { waiter, place: Number(key), until };
       line.delete(key);
       state.waiting--;
-      state.turns.push(turn);
-      this.#call(turn);
+      state.turns.push(reservation);
+      this.#call(reservation);
     }
   }
 
-  /** Tells a run that it is the turn of its step, and dismisses the step if the run declines. */
-  #call({ waiter: { run, step }, place }: Turn): void {
+  /** Notifies a run that its step may ask now. Cancels the reservation if the run declines. */
+  #call({ waiter: { run, step }, place }: Reservation): void {
     const { services } = this.#entity;
     const { name } = this.#rule;
     const argument: StepCall = { step, rateLimit: name, place };
@@ -204,8 +210,8 @@ export class RateKeeper implements SideWork {
 
   #nextWake({ now, nextChangeAt }: RateWindow): number {
     const { waiting, turns } = this.#fields.state;
-    const turnEnd = Math.min(...turns.map(({ until }) => until));
-    return waiting === 0 ? turnEnd : Math.min(turnEnd, nextChangeAt, now + CHECK_MS);
+    const expiry = Math.min(...turns.map(({ until }) => until));
+    return waiting === 0 ? expiry : Math.min(expiry, nextChangeAt, now + CHECK_MS);
   }
 
   #figuresAt(now: number): RateLimitFigures {

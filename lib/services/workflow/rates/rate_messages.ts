@@ -1,6 +1,6 @@
 /**
- * The messages between steps and their rate limit. They travel between nodes, so their fields are
- * fixed.
+ * The messages between workflow steps and their rate limit. They travel between nodes, so their
+ * fields are fixed.
  *
  * ```text
  * StepTurn ─ asks ─► RateClient ═ exchange ═► RateKeeper ─► RateWindow
@@ -9,9 +9,10 @@
  *    └────────── the run ◄══════ callSteps ═══════╝
  * ```
  *
- * A step asks when it could begin, so its run has a slot. It gets a permit, or a place in the line.
- * The run records the place, and may then give up its slot and leave memory. When the window has
- * room, the limit calls the first steps of the line, and they ask again.
+ * A step asks when it could begin, so its run already has any slot that `concurrency` requires. It
+ * gets a permit, or a place in the line. The run records the place, and may then give up its slot
+ * and leave memory. When the window has room, the limit calls the first steps of the line, and they
+ * ask again.
  *
  * Only a permit lets an attempt start, and only the stored window gives permits. So a lost, late or
  * repeated message can waste room or delay a step, but never exceeds the count.
@@ -48,7 +49,7 @@ export interface RateAsk {
   readonly isCalled: boolean;
 }
 
-/** All that one node has to tell a limit. The limit applies the reports before the requests. */
+/** The requests and reports of one node. The limit applies the reports first. */
 export interface RateBatch {
   readonly asks: readonly RateAsk[];
   /** The `countedAt` of permits whose request has reached the provider. Each is sent only once. */
@@ -80,7 +81,7 @@ export interface RatePlace {
 /** The answer to a {@link RateAsk}. */
 export type RateAnswer = RateGrant | RatePlace;
 
-/** Tells a run that it is the turn of one of its steps. */
+/** Notifies a run that the limit has reserved room for one of its steps. */
 export interface StepCall {
   readonly step: string;
   readonly rateLimit: string;

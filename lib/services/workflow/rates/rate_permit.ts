@@ -1,5 +1,6 @@
 /**
- * The permission for one attempt to start under a rate limit.
+ * The permission for one attempt of a workflow step to start under a rate limit. The permit reports
+ * back to the limit whether it was used.
  *
  * @module
  */
@@ -8,7 +9,7 @@ import { outsideCalls } from "../../../actors/actor/current_call.ts";
 import type { Clock, Timer } from "../../../base/platform/clock.ts";
 import { PERMIT_MS, type RateGrant } from "./rate_messages.ts";
 
-/** Takes what an attempt has to tell its limit. `RateClient` implements it. */
+/** Takes the reports of an attempt for its limit. `RateClient` implements it. */
 export interface PermitClient {
   track(permit: RatePermit): void;
   report(outcome: "used" | "unused", countedAt: number): void;

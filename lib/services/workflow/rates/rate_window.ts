@@ -1,5 +1,6 @@
 /**
- * Decides how many attempts may start under a rate limit. All times are wall times.
+ * The sliding window of a rate limit for workflow steps. It decides how many attempts may start
+ * against the limited provider, such as a model's API. All times are wall times.
  *
  * A provider counts a request when it arrives, and the limit cannot see that moment. So the window
  * counts each start at the latest time at which its request may arrive. For a new permit, that is
@@ -44,32 +45,32 @@ export class RateWindow {
   readonly now: number;
   readonly #rule: RateRule;
   readonly #usage = new Map<number, Usage>();
-  #heldUntil: number;
+  #pausedUntil: number;
   #starts = 0;
   #tokens = 0;
 
   constructor(rule: RateRule, stored: StoredWindow, now: number) {
     this.now = now;
     this.#rule = rule;
-    this.#heldUntil = stored.heldUntil;
+    this.#pausedUntil = stored.heldUntil;
     for (const usage of stored.usage) if (this.#endOf(usage) > now) this.#add(usage);
   }
 
   /** How many attempts may start now. */
   get room(): number {
     const { count, tokens } = this.#rule;
-    const isClosed = this.#heldUntil > this.now || this.#tokens > tokens;
+    const isClosed = this.#pausedUntil > this.now || this.#tokens > tokens;
     return isClosed ? 0 : Math.max(0, count - this.#starts);
   }
 
   /** The next time at which the room may grow without a report; `Infinity` if there is none. */
   get nextChangeAt(): number {
-    if (this.#heldUntil > this.now) return this.#heldUntil;
+    if (this.#pausedUntil > this.now) return this.#pausedUntil;
     return Math.min(...this.#usage.values().map((usage) => this.#endOf(usage)));
   }
 
   get stored(): StoredWindow {
-    return { usage: [...this.#usage.values()], heldUntil: this.#heldUntil };
+    return { usage: [...this.#usage.values()], heldUntil: this.#pausedUntil };
   }
 
   /** Counts one start. The caller has checked that there is room. */
@@ -88,7 +89,7 @@ export class RateWindow {
       if (countedAt > at && this.#removeStart(countedAt)) this.#add({ at, starts: 1, tokens: 0 });
     }
     if (tokens > 0) this.#add({ at, starts: 0, tokens });
-    if (holdMs > 0) this.#heldUntil = Math.max(this.#heldUntil, this.now + holdMs);
+    if (holdMs > 0) this.#pausedUntil = Math.max(this.#pausedUntil, this.now + holdMs);
   }
 
   #add({ at, starts, tokens }: Usage): void {

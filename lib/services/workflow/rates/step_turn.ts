@@ -1,6 +1,6 @@
 /**
- * The side of a run under a rate limit: a step asks for its permit, records its place in the line,
- * and is called when it is its turn.
+ * A workflow run's side of a rate limit. A step asks the limit for a permit. If it gets a place in
+ * the line instead, it records that in the run's journal, and asks again when the limit calls it.
  *
  * @module
  */
