@@ -1,4 +1,9 @@
-/** Writes the backup of a node's storage. */
+/**
+ * Makes a backup of a node's storage. It takes a snapshot, and streams its entity classes, queue
+ * buckets and SQL requests as bytes, with short pauses so that the app keeps running.
+ *
+ * @module
+ */
 
 import type { BackupSummary, LeftOut } from "../../base/contracts/backups.ts";
 import type { StorageOptions } from "../../base/contracts/storage_options.ts";
@@ -22,9 +27,12 @@ import { snapshotOf } from "./snapshots.ts";
 /** How long a backup waits for its reader. A snapshot keeps the database from freeing space. */
 const UNREAD_MS = 600_000;
 
-/** A call of the app takes several turns of the event loop, so it needs a rest, not only one turn. */
+/**
+ * How long a backup pauses for the app. One turn of the event loop is too short, since a call takes
+ * several.
+ */
 const REST_MS = 2;
-/** The time between two rests in a node of the app. */
+/** The time between two pauses, in a node that also runs the app. */
 const WORK_MS = 5;
 /** The same in a process that only reads the storage. */
 const LONE_WORK_MS = 200;
@@ -32,7 +40,7 @@ const LONE_WORK_MS = 200;
 const OWN_BACKEND = "it has its own backend";
 const UNNAMED = "its full name is not stored yet, open it once with this version";
 
-/** The next bytes of a backup, and what it has up to their end. */
+/** The next bytes of a backup, and the summary of all bytes so far. */
 export interface Piece {
   readonly bytes: Uint8Array;
   readonly summary: BackupSummary;
@@ -88,7 +96,7 @@ async function* partsOf(host: ServiceHost, storage: StorageOptions): AsyncGenera
       { kind: "wrong-state" },
     );
   }
-  // What is opened after the snapshot is not in it, and must not count as left out.
+  // Listed before the snapshot: a class or queue that opens later must not count as left out.
   const open = { classes: hostedClasses(host), queues: await openQueues(host) };
   {
     await using snapshot = await snapshotOf(host, storage);
@@ -124,7 +132,10 @@ async function* classParts(snapshot: Snapshot, name: string): AsyncGenerator<Par
   for await (const parts of snapshot.entities(name)) yield { kind: "entities", parts };
 }
 
-/** A backup of such a storage would look complete, and its copy could be resumed. */
+/**
+ * Whether a restore into the storage is unfinished. A backup of it would look complete, and its
+ * copy could be resumed.
+ */
 async function isHalfRestored(host: ServiceHost, storage: StorageOptions): Promise<boolean> {
   // A backup of memory has the data of all nodes.
   const isOtherRestoring = restoringNodes(host).some((nodeId) => nodeId !== host.nodeId);

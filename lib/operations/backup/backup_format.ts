@@ -36,7 +36,7 @@ export type BucketPart =
 /** A row of PostgreSQL's table `requests`, as JSON with the names of its columns. */
 export type RequestRow = string;
 
-/** What one frame holds. */
+/** The content of one frame. */
 export type Part =
   | Head
   | { readonly kind: "class"; readonly name: string }
@@ -45,7 +45,10 @@ export type Part =
   | { readonly kind: "requests"; readonly rows: readonly RequestRow[] }
   | { readonly kind: "end" };
 
-/** Its reader throws kind `"storage-corrupt"`, or `"not-decodable"` for another format. */
+/**
+ * The frames of a backup. Reading throws kind `"storage-corrupt"`, or `"not-decodable"` for another
+ * format.
+ */
 export const BACKUP_FORMAT: FrameFormat = {
   name: "pulsing backup ",
   damaged: (how, position) =>
@@ -70,7 +73,7 @@ export const NOTHING: BackupSummary = {
   bytes: 0,
 };
 
-/** Adds a part, which ends at a position of the file, to a summary. */
+/** Adds a part to a summary. `bytes` is the position in the file at which the part ends. */
 export function withPart(summary: BackupSummary, part: Part, bytes: number): BackupSummary {
   if (part.kind === "head") {
     const { createdAt, isOneMoment, leftOut } = part;

@@ -1,4 +1,9 @@
-/** Turns a bucket into the parts of a backup. */
+/**
+ * Turns one bucket (partition) of a queue into the parts of a backup: its head, its records in
+ * pages, and the state of its jobs. The snapshots of all backends use it.
+ *
+ * @module
+ */
 
 import { batchBytes } from "../../services/entity/export/transfer.ts";
 import { NodeBuckets } from "../../services/queue/bucket/node_buckets.ts";
@@ -15,7 +20,7 @@ import { partitionPoint } from "../../base/platform/partition_point.ts";
 import type { BucketPart } from "./backup_format.ts";
 import { PAGE_ROWS } from "./snapshot.ts";
 
-/** A log that is read without taking it from its owner. */
+/** A bucket's log of records, read while the node that owns the bucket keeps it. */
 export interface ReadLog {
   readonly start: number;
   readonly end: number;
@@ -53,7 +58,7 @@ export async function* bucketPages(
   }
 }
 
-/** Reads a bucket of this node as it is between two of its steps. */
+/** Reads a bucket that this node owns, as of one moment between two of its operations. */
 export async function* ownBucketPages(
   host: ServiceHost,
   name: BucketName,
@@ -78,7 +83,10 @@ export async function* ownBucketPages(
   yield* bucketPages(name, { start, end, commits, read }, (from) => rows.page(from, maxBytes));
 }
 
-/** Reads the state of jobs from its log, if there is one. The bucket's owner keeps as much in memory. */
+/**
+ * Rebuilds the state of jobs in memory from its log, if there is one. The node that owns the bucket
+ * needs as much memory for it.
+ */
 export async function replayed(log: ReadLog | undefined): Promise<MemoryTable> {
   const rows = new MemoryTable();
   if (log === undefined) return rows;

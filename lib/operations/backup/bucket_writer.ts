@@ -1,4 +1,9 @@
-/** Stores one bucket, so that each record keeps its offset and no node of the source keeps a claim. */
+/**
+ * Restores one bucket (partition) of a queue from a backup. Each record keeps its offset, but the
+ * workers and readers of the original cluster lose their leases and claims.
+ *
+ * @module
+ */
 
 import { MAX_BUCKETS } from "../../base/fixed_limits.ts";
 import { isCount, isText } from "../../base/options.ts";
@@ -14,7 +19,7 @@ import { storageError } from "../../services/queue/storage_error.ts";
 import { splitRecords } from "../../services/hosting/encoded_records.ts";
 import { type BucketHead, malformed } from "./backup_format.ts";
 
-/** Commits that describe the source's storage. The first is how SQLite notes its oldest offset. */
+/** Commits that describe the original storage. Under "$start", SQLite stores its oldest offset. */
 const NOT_COPIED = ["$start", GENERATION];
 /** The key of a row with a job's lease; see `group_rows.ts`. */
 const LEASE_KEY = /^j\/[^/]*\/l\//;
@@ -49,13 +54,16 @@ export class BucketWriter implements AsyncDisposable {
     this.#storage = opened.storage;
   }
 
-  /** Stores the commits. They come first, since a bucket is found and cleared by them. */
+  /**
+   * Stores the bucket's commits. They come first, since buckets are listed by their commits, and a
+   * failed restore clears only listed ones.
+   */
   async begin(): Promise<void> {
     const nameKey = nameKeyOf(this.#head.queue);
     if (nameKey !== undefined) await this.#storage.commit(nameKey, 1);
     for (const [name, value] of this.#head.commits) {
       if (NOT_COPIED.includes(name)) continue;
-      // An odd grant waits for the reader that had the bucket.
+      // An odd grant makes the group wait for its previous reader, which the copy does not have.
       const isGrant = name.startsWith(grantKeyOf(""));
       await this.#storage.commit(name, isGrant ? value - value % 2 : value);
     }
@@ -96,7 +104,10 @@ export class BucketWriter implements AsyncDisposable {
     await this.#opened[Symbol.asyncDispose]();
   }
 
-  /** Deletes all records, and lets the log go on at an offset. A log only grows by what is appended. */
+  /**
+   * Deletes all records, and makes the log continue at an offset. Only appends raise its end, so
+   * this appends filler batches and trims them.
+   */
   async #skipTo(offset: number): Promise<void> {
     const storage = this.#storage;
     while (storage.end < offset) {
@@ -120,7 +131,7 @@ export class BucketWriter implements AsyncDisposable {
   }
 }
 
-/** Lets a lease end at once. As after a crash, the attempt counts. */
+/** Makes a job's lease expire at once. As after a crash, the attempt counts. */
 function withoutLease([key, value]: TableRow): TableRow {
   if (!isText(key) || !isText(value)) throw malformed("job");
   if (!LEASE_KEY.test(key)) return [key, value];

@@ -1,4 +1,9 @@
-/** Stores the entities of one class in batches, while the next batch is read. */
+/**
+ * Restores the entities of one class from a backup. It writes them in batches, while the next batch
+ * is read.
+ *
+ * @module
+ */
 
 import type { EntityPart } from "../../services/entity/export/transfer.ts";
 import { sizeOf } from "../../services/entity/export/transfer.ts";

@@ -1,4 +1,9 @@
-/** Turns the records and items of a class into the parts of an export, in pages. */
+/**
+ * Reads the entities of one class for a backup. It turns their records and the items of their
+ * collections into pages of the same parts that an export of entities has.
+ *
+ * @module
+ */
 
 import { type EntityPart, sizeOf } from "../../services/entity/export/transfer.ts";
 import { itemsMissing, labelOf } from "../../services/entity/errors.ts";
@@ -156,7 +161,10 @@ function queryOf({ kind, id: collection, first, length }: CollectionHead): ItemQ
   return { kind, collection, prefix: "", after: undefined, limit: Infinity };
 }
 
-/** Yields the reads in order. With the first of each group, all of the group ask for their first page. */
+/**
+ * Yields the reads in order. They start in groups of `size`, which request their first pages
+ * together.
+ */
 function* begunInGroups(
   reads: readonly (() => AsyncIterable<Items>)[],
   size: number,

@@ -1,6 +1,6 @@
 /**
- * The snapshot of what the members of a cluster have in memory. Each entity and each bucket has its
- * own moment.
+ * The snapshot from which a backup reads the storage `"memory"`: what the nodes of a cluster have
+ * in memory. Each entity and each queue bucket is read as of its own moment.
  *
  * A system without the option `storage` keeps its workflows in SQLite. They are read in the same way.
  *

@@ -1,5 +1,6 @@
 /**
- * The snapshot of the streams on a NATS server. Each entity and each bucket has its own moment.
+ * The snapshot from which a backup reads the streams on a NATS server. Each entity and each queue
+ * bucket is read as of its own moment.
  *
  * @module
  */

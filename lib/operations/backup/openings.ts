@@ -1,4 +1,9 @@
-/** How a backup or a restore opens a class or a bucket. */
+/**
+ * The arguments with which a backup or a restore opens the storage of an entity class or a queue
+ * bucket directly, instead of calling the node that serves it.
+ *
+ * @module
+ */
 
 import type { StorageOptions } from "../../base/contracts/storage_options.ts";
 import type { EntityOpening } from "../../services/entity/storage/entity_storage.ts";
@@ -10,7 +15,7 @@ import type { BucketOpening } from "../../services/queue/storage.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 import { randomId } from "../../base/platform/random.ts";
 
-/** What a backend gets to open a class past its hosts. */
+/** The arguments with which a backend opens a class, bypassing the nodes that host it. */
 export function classOpening(
   host: ServiceHost,
   { storagePath, backendOptions = {} }: StorageOptions,
@@ -21,7 +26,10 @@ export function classOpening(
   return { name, storagePath, backendOptions, nodeId, isMember, clock, random, logger };
 }
 
-/** The same for a bucket. The opening has an id of its own, so it takes the bucket from no node. */
+/**
+ * The same for a bucket. It uses a random id instead of the node's, so it cannot take over a bucket
+ * that a node has open.
+ */
 export function bucketOpening(
   host: ServiceHost,
   { storagePath, backendOptions = {} }: StorageOptions,

@@ -1,5 +1,6 @@
 /**
- * The snapshot of a schema in PostgreSQL: one `REPEATABLE READ` transaction, which blocks no writer.
+ * The snapshot from which a backup reads a schema in PostgreSQL: one `REPEATABLE READ` transaction,
+ * which blocks no writer.
  *
  * It has a connection of its own, so that the app keeps all of its pool.
  *
@@ -43,10 +44,10 @@ import { PAGE_BYTES, PAGE_ROWS, type Snapshot } from "./snapshot.ts";
 const READS_AHEAD = 32;
 /** The columns of a request that a backup has. Its `serial` only orders the requests. */
 const REQUEST_COLUMNS = "id, kind, name, target, event, value, requested_at, due_at, error";
-/** The reader of a backup decides how long the transaction is idle. */
+/** The idle timeout is off, since the transaction waits for whoever reads the backup. */
 const SETTINGS = { ...INDEXES_ONLY, bytea_output: "hex", idle_in_transaction_session_timeout: "0" };
 
-/** The open transaction. Its reads take turns. */
+/** The open transaction. Its reads run one at a time. */
 type Transaction = Pick<PostgresClient, "read" | "options">;
 
 /** Takes the snapshot. It needs only the privilege to select. */
@@ -90,7 +91,7 @@ export async function takeSnapshot(
   };
 }
 
-/** Stores requests in their order, or with `"none"` deletes all. */
+/** Stores requests of the SQL functions in their order, or with `"none"` deletes all. */
 export async function storeRequests(
   host: ServiceHost,
   rows: readonly RequestRow[] | "none",
@@ -117,9 +118,8 @@ function begin(
 ): Transaction {
   const pool = Pool.join(options, node);
   stack.defer(() => pool.leave());
-  const settings = Object.entries(SETTINGS).map((
-    [name, value],
-  ): Statement => [`SET LOCAL ${name} = '${value}'`]);
+  const settings = Object.entries(SETTINGS)
+    .map(([name, value]): Statement => [`SET LOCAL ${name} = '${value}'`]);
   // The pool has no other user, so the connection can be kept.
   const opened = pool.use(async (connection) => {
     await connection.send([["BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"], ...settings]);

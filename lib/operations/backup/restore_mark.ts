@@ -1,4 +1,10 @@
-/** The mark of an unfinished restore. It is stored with the holds, and `resume` refuses while it is there. */
+/**
+ * Marks a storage as being restored, so that nobody starts work on half of a backup. The mark is
+ * the id of the restore. It is stored with the operator's holds, and `resume` refuses while it is
+ * there.
+ *
+ * @module
+ */
 
 import type { HoldList } from "../../base/contracts/holds.ts";
 import { PulsingRuntimeError } from "../../base/errors.ts";
@@ -8,7 +14,7 @@ import { NodeHolds } from "../../actors/system/holds/node_holds.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 import { randomId } from "../../base/platform/random.ts";
 
-/** How long a reading of the mark is trusted. A restore that replaces it waits for 5 s. */
+/** How long `check` trusts its last read. A restore that replaces the mark first waits for 5 s. */
 const TRUSTED_MS = 1_000;
 
 /** The mark of one restore. A later restore replaces it, which makes this one fail. */
@@ -53,7 +59,7 @@ export class RestoreMark {
     else await storeTotalHold(this.#host);
   }
 
-  /** Throws if a later restore has begun. It comes before each write and each deletion. */
+  /** Throws if a later restore has begun. Call it before each write and each deletion. */
   async check(): Promise<void> {
     const now = this.#host.clock.now();
     if (now - this.#readAt >= TRUSTED_MS) {

@@ -1,4 +1,9 @@
-/** The storage that a restore fills: it opens classes and buckets, and finds and removes data. */
+/**
+ * The storage into which a backup is restored. It checks whether the storage has data, opens entity
+ * classes and queue buckets for writing, and deletes what a failed restore has left.
+ *
+ * @module
+ */
 
 import type { StorageOptions } from "../../base/contracts/storage_options.ts";
 import { keyText, SCHEDULE_KEY } from "../../services/entity/key.ts";
@@ -30,13 +35,15 @@ const CLAIM_MS = 5_000;
 /** How many keys are deleted at once. */
 const DELETED_KEYS = 1_000;
 
-/** What a storage has. The snapshot is over, so that nothing waits for it. */
+/** The contents of a storage. The snapshot that listed them is closed, so it blocks nothing. */
 export interface Contents extends Pick<Snapshot, "classes" | "buckets" | "mayBeInUse"> {
-  /** Names some of its data; `undefined` if it has only what an app leaves by starting. */
+  /**
+   * An example of its data, for an error; `undefined` if it has only what starting an app creates.
+   */
   readonly data: string | undefined;
 }
 
-/** The option `storage` of a node. */
+/** Fills and clears the storage that a node's option `storage` names. */
 export class RestoreTarget {
   readonly #host: ServiceHost;
   readonly #storage: StorageOptions;
@@ -95,7 +102,7 @@ export class RestoreTarget {
     return bucket;
   }
 
-  /** Returns whether the backend has requests. */
+  /** Stores requests of the SQL functions; `false` if the backend is not PostgreSQL. */
   async fillRequests(rows: readonly RequestRow[]): Promise<boolean> {
     if (this.#storage.backend !== "postgres") return false;
     this.#filled.requests = true;
@@ -184,7 +191,7 @@ export class RestoreTarget {
     await bucket.storage.upkeep?.destroy();
   }
 
-  /** Removes the whole queue with its first bucket. */
+  /** Removes the whole queue when it is called for bucket 0, and ignores the other buckets. */
   async #removeFromMemory({ queue, bucketId }: BucketName): Promise<void> {
     if (bucketId > 0) return;
     const host = this.#host;

@@ -3,7 +3,7 @@
  *
  * ```text
  * check that the storage is empty, or has only an unfinished restore
- * hold all work, with a mark that `resume` refuses
+ * hold all work, and set a mark that makes `resume` refuse
  * clear the storage, and fill it          a failure clears what it filled, and takes the hold back
  * remove the mark                         only now can the storage be resumed
  * ```
@@ -64,7 +64,7 @@ export async function* restore(
   }
 }
 
-/** Runs `write` on an empty storage, which cannot be resumed until it has ended. */
+/** Runs `write` on an empty storage. Until `write` has ended, the mark makes `resume` refuse. */
 async function* marked(
   host: ServiceHost,
   write: (target: RestoreTarget, mark: RestoreMark) => AsyncGenerator<BackupSummary, BackupSummary>,
@@ -86,7 +86,7 @@ async function* marked(
     await mark.remove();
     summary = filled;
   } finally {
-    // What an earlier restore has left keeps its mark.
+    // The mark must stay while the storage may still have data of an earlier restore.
     if (summary === undefined && (isCleared || !mark.hasReplaced)) await undo(host, mark, target);
   }
   if (summary.leftOut.length > 0) {
@@ -109,7 +109,9 @@ async function targetOf(host: ServiceHost, mark: RestoreMark): Promise<RestoreTa
   return new RestoreTarget(host, storage, mark);
 }
 
-/** If the storage cannot be cleared, it keeps the mark. */
+/**
+ * Deletes what a failed restore has written, and removes its mark. If that fails, the mark stays.
+ */
 async function undo(host: ServiceHost, mark: RestoreMark, target: RestoreTarget): Promise<void> {
   try {
     if (!await mark.isSet()) return;
@@ -192,11 +194,8 @@ async function addRequests(
   if (await target.fillRequests(rows)) return summary;
   const known = summary.leftOut.filter(({ kind }) => kind === "requests").map(({ name }) => name);
   const names = new Set<string>(rows.map((row) => JSON.parse(row).name)).difference(new Set(known));
-  const more = [...names].map((name): LeftOut => ({
-    kind: "requests",
-    name,
-    reason: ONLY_POSTGRES,
-  }));
+  const more = [...names]
+    .map((name): LeftOut => ({ kind: "requests", name, reason: ONLY_POSTGRES }));
   return { ...summary, leftOut: [...summary.leftOut, ...more] };
 }
 

@@ -1,7 +1,8 @@
 /**
- * The contract of a snapshot, which reads a whole storage and changes nothing in it.
+ * The contract of a snapshot, through which a backup reads a whole storage without changing it.
+ * Each backend has its own implementation.
  *
- * A snapshot is not healed. On SQLite and PostgreSQL it is the state after a crash, from which
+ * A snapshot repairs nothing. On SQLite and PostgreSQL it is the state after a crash, from which
  * entities, runs and queues recover by themselves.
  *
  * @module
@@ -16,7 +17,9 @@ export const PAGE_BYTES = 131_072;
 /** The most rows in one page. Reading a page blocks the event loop, for a few milliseconds. */
 export const PAGE_ROWS = 256;
 
-/** Its methods are called one at a time, and at most once for each name. */
+/**
+ * A view of a whole storage. Its methods are called one at a time, and at most once for each name.
+ */
 export interface Snapshot extends AsyncDisposable {
   readonly isOneMoment: boolean;
   /** Whether other processes may have classes of this storage open. */
@@ -27,9 +30,12 @@ export interface Snapshot extends AsyncDisposable {
   readonly buckets: readonly BucketName[];
   /** The folders or streams of queues whose names are not stored; see `nameKeyOf`. */
   readonly unnamedQueues: readonly string[];
-  /** The `id` that the storage of a class has, if it is in this place. */
+  /** The `id` of a class's storage, by which a backup detects classes that are stored elsewhere. */
   storageId(name: string): string | undefined;
-  /** The size of a class or a bucket, if its log grows until it has been read. */
+  /**
+   * The size of a class or a bucket. Only SQLite has this: its write-ahead logs grow until they are
+   * read, so small files go first.
+   */
   bytesOf?(name: string | BucketName): number;
   /** The entities of a class in pages, which may end within an entity. */
   entities(name: string): AsyncIterable<readonly EntityPart[]>;

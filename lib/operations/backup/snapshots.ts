@@ -1,4 +1,9 @@
-/** Takes the snapshot of a node's storage. The code of each backend is loaded when it is used. */
+/**
+ * Takes the snapshot that a backup or a restore reads, with the code for the storage's backend.
+ * That code is loaded at its first use.
+ *
+ * @module
+ */
 
 import type { StorageOptions } from "../../base/contracts/storage_options.ts";
 import { RecordCodec } from "../../services/entity/storage/record_codec.ts";
@@ -22,7 +27,7 @@ export async function snapshotOf(host: ServiceHost, storage: StorageOptions): Pr
   return await (await onDisk[backend].load()).takeSnapshot(host, storage, codec);
 }
 
-/** Stores requests in PostgreSQL, or with `"none"` deletes all. */
+/** Stores requests of the SQL functions in PostgreSQL, or with `"none"` deletes all. */
 export async function storeRequests(
   host: ServiceHost,
   rows: readonly RequestRow[] | "none",

@@ -1,5 +1,5 @@
 /**
- * The snapshot of a folder with SQLite files.
+ * The snapshot from which a backup reads a folder with SQLite files.
  *
  * It takes the write lock of every file, begins a read transaction on each with a second connection,
  * and gives the locks back. So all files are read as of one moment, and writers wait for about a
@@ -8,7 +8,6 @@
  * @module
  */
 
-import { basename } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import type { StorageOptions } from "../../base/contracts/storage_options.ts";
 import { HOLDS_CLASS } from "../../services/entity/key.ts";
@@ -26,10 +25,11 @@ import { folderOf } from "../../services/queue/sqlite/storage.ts";
 import type { TableRow } from "../../services/queue/storage.ts";
 import { type Connection, statementsOf, tuplesOf } from "../../databases/sqlite/connection.ts";
 import { isBusy, sqliteFailure } from "../../databases/sqlite/errors.ts";
-import { entriesOf, lacksSharedMemory, openToRead, statOf } from "../../databases/sqlite/files.ts";
+import { lacksSharedMemory, openToRead, statOf } from "../../databases/sqlite/files.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 import { type Clock, machineOf, sleep } from "../../base/platform/clock.ts";
 import { TimeSlice } from "../../base/platform/time_slice.ts";
+import { boundsOf, type ListedFile, listFiles } from "../storage_readers/sqlite_reader.ts";
 import { bucketPages, lostBatch } from "./bucket_pages.ts";
 import { frozenPages } from "./entity_pages.ts";
 import { PAGE_BYTES, PAGE_ROWS, type Snapshot } from "./snapshot.ts";
@@ -38,18 +38,11 @@ import { PAGE_BYTES, PAGE_ROWS, type Snapshot } from "./snapshot.ts";
 const LOCKING_MS = 30;
 /** The pause after an attempt has failed, in which the writers catch up. */
 const RETRY_MS = 50;
-/** How long attempts are made. */
+/** How long the snapshot keeps trying to lock all files. */
 const BUSY_MS = 30_000;
 
-/** A file that may belong to a class or a bucket. */
-interface Listed {
-  readonly path: string;
-  /** Set for a bucket: the name of its folder, and its number. */
-  readonly bucket?: { readonly folder: string; readonly bucketId: number };
-}
-
 /** A file with an open read transaction. */
-interface Frozen extends Listed, Pick<Connection, "database" | "sql"> {
+interface Frozen extends ListedFile, Pick<Connection, "database" | "sql"> {
   /** Set on a full disk, where the file cannot be locked: the time of its last change. */
   readonly changedAt: number | undefined;
 }
@@ -65,43 +58,29 @@ export async function takeSnapshot(
     const message = "Cannot back up or restore the storage: its files are simulated";
     throw new PulsingRuntimeError(message, { kind: "unsupported" });
   }
+  const folder = folderOf(storage.storagePath);
   const deadline = clock.now() + BUSY_MS;
   for (;;) {
     using readers = new DisposableStack();
-    const files = await freeze(() => listFiles(storage), readers, clock);
+    const files = await freeze(storage, readers, clock)
+      .catch((error) => Promise.reject(explained(folder, error)));
     if (files !== undefined) return snapshotOf(files, readers, codec);
-    if (clock.now() >= deadline) throw explained(folderOf(storage.storagePath), "locked");
+    if (clock.now() >= deadline) throw explained(folder, "locked");
     await sleep(clock, RETRY_MS, ended);
   }
 }
 
-/** The files in a fixed order. */
-function listFiles({ storagePath }: StorageOptions): Listed[] {
-  const ofClasses = storagePath ?? "entity_storage";
-  const ofQueues = folderOf(storagePath);
-  try {
-    const classes = entriesOf(ofClasses).filter((name) => /^\+?[\w-]{1,64}\.sqlite$/.test(name));
-    const buckets = entriesOf(ofQueues).sort().flatMap((folder) =>
-      entriesOf(`${ofQueues}/${folder}`).sort().flatMap((name) => {
-        const bucketId = Number(/^bucket_(\d+)\.sqlite$/.exec(name)?.[1]);
-        const bucket = { folder: folder.replace(/^\+/, ""), bucketId };
-        return Number.isNaN(bucketId) ? [] : { path: `${ofQueues}/${folder}/${name}`, bucket };
-      })
-    );
-    return [...classes.sort().map((name) => ({ path: `${ofClasses}/${name}` })), ...buckets];
-  } catch (error) {
-    throw explained(ofQueues, error);
-  }
-}
-
-/** One attempt; `undefined` if a writer was in the way, or a file has come or gone. */
+/**
+ * Tries once to begin a read transaction on all files at one moment; `undefined` if a writer was in
+ * the way, or a file has come or gone.
+ */
 async function freeze(
-  list: () => Listed[],
+  storage: StorageOptions,
   readers: DisposableStack,
   clock: Clock,
 ): Promise<Frozen[] | undefined> {
-  const listed = list();
-  const isSame = () => JSON.stringify(list()) === JSON.stringify(listed);
+  const listed = listFiles(storage);
+  const isSame = () => JSON.stringify(listFiles(storage)) === JSON.stringify(listed);
   const slice = new TimeSlice(clock);
   const files: Frozen[] = [];
   const lockerOf = new Map<string, DatabaseSync>();
@@ -154,7 +133,7 @@ function snapshotOf(files: Frozen[], readers: DisposableStack, codec: RecordCode
       for (const file of group) {
         const { name = HOLDS_CLASS, id = "" } = classIn(file.database, file.path) ?? {};
         // A copy such as "Cart_old.sqlite" has the name and the id of its original inside.
-        const isCopy = basename(file.path).replace(/^\+/, "") !== `${name}.sqlite`;
+        const isCopy = file.className !== name;
         if (name !== HOLDS_CLASS && !isCopy) classes.set(name, { ...file, id });
       }
       continue;
@@ -187,7 +166,7 @@ function snapshotOf(files: Frozen[], readers: DisposableStack, codec: RecordCode
   };
 }
 
-/** Includes what is still in the log. */
+/** The size of a database, including what is still in its write-ahead log. */
 function bytesIn(file: Frozen | undefined): number {
   const query = "SELECT page_count * page_size AS bytes FROM pragma_page_count, pragma_page_size";
   return Number(file?.sql(query).get()?.["bytes"] ?? 0);
@@ -240,8 +219,7 @@ function entitiesIn(file: Frozen, name: string, codec: RecordCodec) {
 }
 
 function bucketIn(file: Frozen, name: BucketName) {
-  const batches = new SqliteBatches(file.database, 0);
-  const last = batches.find(Number.MAX_SAFE_INTEGER);
+  const { start, end } = boundsOf(new SqliteBatches(file.database, 0));
   const read = (first: number) => {
     const from = "FROM batches WHERE offset >= ? ORDER BY offset";
     const query = { columns: "offset, count, checksum, bytes", size: "bytes", from };
@@ -256,8 +234,6 @@ function bucketIn(file: Frozen, name: BucketName) {
     const from = "FROM state WHERE key >= ? ORDER BY key";
     return pageOf<TableRow>(file, { columns: "key, value", size: "value", from }, first);
   };
-  const { start } = batches;
-  const end = last === undefined ? start : last.offset + last.count;
   const commits = new SqliteGroups(file.database, 0).all();
   return bucketPages(name, { start, end, commits, read }, rowsFrom);
 }

@@ -1,4 +1,9 @@
-/** Actors of several nodes in one list. */
+/**
+ * Sorts, filters and labels the actors of several nodes as one list, for the command line and the
+ * live page.
+ *
+ * @module
+ */
 
 import { DEFAULT_NAMESPACE, type NodeId, SYSTEM_NAMESPACE } from "../../base/address.ts";
 import type { ActorReport, ActorStatus, ReportQuery } from "../../actors/system/node_report.ts";

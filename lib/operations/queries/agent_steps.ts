@@ -1,5 +1,7 @@
 /**
- * Reads the steps of `durable`. Their form is a stored format, so this needs no AI SDK.
+ * Decodes the workflow steps that an AI agent stores through `durable`, such as a model's answers
+ * and approvals, for the command line and the live page. Their form is a stored format, so this
+ * needs no AI SDK.
  *
  * @module
  */

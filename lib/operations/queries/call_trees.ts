@@ -1,4 +1,9 @@
-/** Joins the calls that several nodes have recorded into one tree for each call of an actor. */
+/**
+ * Joins the calls that several nodes have recorded into one tree for each call of an actor, for the
+ * live page.
+ *
+ * @module
+ */
 
 import type { FollowedCall } from "../../actors/system/node_report.ts";
 import type { Located } from "./snapshot.ts";

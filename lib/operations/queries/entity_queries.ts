@@ -1,4 +1,9 @@
-/** Asks the nodes that host entities about them. No entity is woken. */
+/**
+ * Finds entity classes, keys and stored state for the command line and the live page, by asking the
+ * nodes that host them. No entity is woken.
+ *
+ * @module
+ */
 
 import type { ActorRef, ActorTarget } from "../../actors/actor/actor_ref.ts";
 import type { CallOptions } from "../../actors/actor/calls/call_options.ts";

@@ -1,4 +1,9 @@
-/** The holds of a cluster, as the command line and the live page show them. */
+/**
+ * The operator's holds in a cluster, as the command line and the live page show them. A _hold_
+ * keeps steps, jobs, timers and schedules from starting until `pulsing resume`.
+ *
+ * @module
+ */
 
 import type { Hold } from "../../base/contracts/holds.ts";
 import { isTotal, subjectOf } from "../../actors/system/holds/hold_list.ts";
@@ -8,7 +13,7 @@ import type { Trouble } from "./troubles.ts";
 
 const HELD = { title: "Held", tone: "warn", lead: { kind: "log" } } as const;
 
-/** Is shown in place of the stored holds, which `resume` cannot lift meanwhile. */
+/** The entry that replaces the stored holds during a restore, when `resume` cannot lift them. */
 export const UNFINISHED_RESTORE: Trouble = {
   title: "Unfinished restore",
   tone: "bad",
@@ -38,7 +43,7 @@ export function heldProcessesIn({ nodes }: Snapshot): string[] {
   return nodes.filter(({ findings }) => findings?.isProcessHeld).map(({ addr }) => addr);
 }
 
-/** The holds as entries of what needs attention. */
+/** The holds as entries for the list of what needs attention. */
 export function heldWork(snapshot: Snapshot, now: number): Trouble[] {
   const text = "has PULSING_HOLD, and starts nothing until it is restarted without it";
   const ofProcesses = heldProcessesIn(snapshot).map((subject) => ({ ...HELD, subject, text }));
@@ -48,8 +53,7 @@ export function heldWork(snapshot: Snapshot, now: number): Trouble[] {
 
 /** @param now Milliseconds since 1970. */
 export function troubleOfHold(hold: Hold, now: number): Trouble {
-  const text = `The hold began ${
-    ago(hold.since, now)
-  }. Nothing of it starts until "pulsing resume".`;
+  const began = ago(hold.since, now);
+  const text = `The hold began ${began}. Nothing of it starts until "pulsing resume".`;
   return { ...HELD, subject: subjectOf(hold), text };
 }

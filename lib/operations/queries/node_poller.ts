@@ -1,4 +1,9 @@
-/** What one node has reported so far. */
+/**
+ * Polls one node for its diagnostic report, and merges each answer with the earlier ones. A
+ * `Survey`, which feeds the command line and the live page, has one poller for each node.
+ *
+ * @module
+ */
 
 import type { CallOptions } from "../../actors/actor/calls/call_options.ts";
 import type { ActorProxy } from "../../actors/actor/classes/proxy.ts";

@@ -1,5 +1,6 @@
 /**
- * Numbers for people. A figure that is not known is a dash, never a zero.
+ * Formats counts, sizes and times for the command line and the live page. A figure that is not
+ * known is a dash, never a zero.
  *
  * @module
  */

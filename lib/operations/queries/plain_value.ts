@@ -1,4 +1,9 @@
-/** Turns whatever an actor can return into data that JSON can hold. */
+/**
+ * Turns whatever an actor can return into JSON data or short text, for the command line and the
+ * live page.
+ *
+ * @module
+ */
 
 import { ActorRef } from "../../actors/actor/actor_ref.ts";
 import { refOfProxy } from "../../actors/actor/classes/proxy.ts";

@@ -1,4 +1,9 @@
-/** What a snapshot can say about queues and topics, although a report lists only so many. */
+/**
+ * A node's report lists only so many queues and topics. These functions let the command line and
+ * the live page ask for all names, and find out whether a list is incomplete.
+ *
+ * @module
+ */
 
 import type { ReportQuery } from "../../actors/system/node_report.ts";
 import { counted } from "./number_formats.ts";

@@ -1,5 +1,6 @@
 /**
- * What a run and its steps have to say, in the order in which the command and the live page show it.
+ * Selects the texts and values of a workflow run and its steps, such as arguments, results and a
+ * model's answers, in the order in which the command line and the live page show them.
  *
  * @module
  */

@@ -1,4 +1,8 @@
-/** The tokens of a run as text, for the command and the live page. */
+/**
+ * Formats the model tokens that a workflow run has used, for the command line and the live page.
+ *
+ * @module
+ */
 
 import type { Tokens } from "../../services/workflow/journal/tokens.ts";
 import type { OutlinedStep } from "../../services/workflow/run/inspection.ts";

@@ -1,4 +1,9 @@
-/** The state of a cluster, added up from the reports of its nodes. */
+/**
+ * The state of a cluster at one moment, added up from the reports of its nodes. A `Survey` makes
+ * these snapshots, and the command line and the live page display them.
+ *
+ * @module
+ */
 
 import {
   isReachable,

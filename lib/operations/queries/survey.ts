@@ -1,5 +1,6 @@
 /**
- * Asks all nodes the same question again and again, at a pace that the cluster does not notice.
+ * Polls all nodes for their reports, at a pace that the cluster does not notice, and combines the
+ * answers into snapshots for the command line and the live page.
  *
  * A survey has no timer of its own: when nobody looks, nothing is asked.
  *

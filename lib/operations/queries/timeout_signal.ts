@@ -1,4 +1,9 @@
-/** A deadline for a call and its whole stream. `timeoutMs` covers only the opening of a stream. */
+/**
+ * A deadline for a call and its whole stream, for the command line and the live page. The option
+ * `timeoutMs` covers only the opening of a stream.
+ *
+ * @module
+ */
 
 import { PulsingTimeoutError } from "../../base/errors.ts";
 import { abortAfter, type Clock, type TimeLimit } from "../../base/platform/clock.ts";

@@ -1,4 +1,9 @@
-/** What needs attention in a cluster, each with the actor and method, the queue or the node. */
+/**
+ * Finds what needs an operator's attention in a snapshot of a cluster, for the command line and the
+ * live page. Each finding names its subject, such as an actor's method, a queue or a node.
+ *
+ * @module
+ */
 
 import { isStarved } from "../../actors/system/node_log.ts";
 import type { ReportQuery } from "../../actors/system/node_report.ts";
@@ -34,7 +39,10 @@ export interface Trouble {
   /** The kind of problem, such as `"Hot actor"`. */
   readonly title: string;
   readonly tone: "bad" | "warn";
-  /** Who has it: `actor.method`, a queue, a workflow, a rate limit, a storage, or the address of a node. */
+  /**
+   * What is affected: `actor.method`, a queue, a workflow, a rate limit, a storage, or the address
+   * of a node.
+   */
   readonly subject: string;
   /** The figures that show it. */
   readonly text: string;

@@ -1,4 +1,9 @@
-/** Asks the nodes that host workflows about their runs. No code of a workflow runs for that. */
+/**
+ * Finds workflows and describes their runs for the command line and the live page, by asking the
+ * nodes that host them. No code of a workflow runs for that.
+ *
+ * @module
+ */
 
 import type { CallOptions } from "../../actors/actor/calls/call_options.ts";
 import { WORKFLOW_PREFIX } from "../../services/entity/key.ts";

@@ -1,4 +1,9 @@
-/** The `StorageReader` of NATS: classes and queues are found by the subjects of their streams. */
+/**
+ * Reads a NATS storage directly, without a running node; see `StorageReader`. Entity classes and
+ * queues are found by the subjects of their streams.
+ *
+ * @module
+ */
 
 import type { StorageOptions } from "../../base/contracts/storage_options.ts";
 import { PulsingRuntimeError } from "../../base/errors.ts";

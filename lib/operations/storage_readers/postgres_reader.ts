@@ -1,4 +1,9 @@
-/** The `StorageReader` of PostgreSQL. A role that may only select can use it. */
+/**
+ * Reads a PostgreSQL storage directly, without a running node; see `StorageReader`. A role that may
+ * only select can use it.
+ *
+ * @module
+ */
 
 import type { StorageOptions } from "../../base/contracts/storage_options.ts";
 import { ENTITY_TABLES } from "../../services/entity/storage/postgres/tables.ts";

@@ -1,5 +1,7 @@
 /**
- * A bucket's storage over a view. What its owner notes when it opens the bucket stays in memory.
+ * Presents a read-only view of a queue's bucket as a `BucketStorage`, so that the queue's usual
+ * code can read it for a command with `--storage`. What that code commits when it opens the bucket
+ * stays in memory.
  *
  * @module
  */
@@ -27,7 +29,8 @@ export async function openReadOnlyBucket(
   reader: StorageReader,
   opening: BucketOpening,
 ): Promise<BucketStorage> {
-  // The jobs come first: those of a later moment would name records that the view lacks.
+  // Read the state of jobs first. If it were newer than the view, it could name records that the
+  // view lacks.
   const table = reader.logsJobs ? await replayJobs(reader, opening) : new MemoryTable();
   const view = await reader.viewBucket(opening) ?? NO_BUCKET;
   table.load(view.rows ?? []);

@@ -1,4 +1,10 @@
-/** The `StorageReader` of SQLite: a class is a file, and a queue is a folder of files. */
+/**
+ * Reads a SQLite storage directly, without a running node; see `StorageReader`. An entity class is
+ * a file, and a queue is a folder with a file for each bucket. Backups list the files with this
+ * too.
+ *
+ * @module
+ */
 
 import type { StorageOptions } from "../../base/contracts/storage_options.ts";
 import { isForeign } from "../../services/entity/storage/sqlite/file.ts";
@@ -19,19 +25,26 @@ import type { BucketView, StoredNames } from "./storage_reader.ts";
 /** No opening has this epoch, so the statements that write would do nothing. */
 const NO_EPOCH = -1;
 
+/** A file whose name fits a class or a bucket. It may still belong to another program. */
+export interface ListedFile {
+  readonly path: string;
+  /** Set for a class: its name, as the name of the file has it. */
+  readonly className?: string;
+  /** Set for a bucket: the name of its folder, and its number. */
+  readonly bucket?: { readonly folder: string; readonly bucketId: number };
+}
+
 export const logsJobs = false;
 
-export function names({ storagePath }: StorageOptions): StoredNames {
-  const classFolder = storagePath ?? "entity_storage";
-  const queueFolder = folderOf(storagePath);
+export function names(storage: StorageOptions): StoredNames {
   try {
-    const classes = entriesOf(classFolder).flatMap((file) => {
-      const name = /^\+?([\w-]{1,64})\.sqlite$/.exec(file)?.[1];
-      return name === undefined || isForeign(`${classFolder}/${file}`) ? [] : [name];
-    });
-    return { classes, ...queuesIn(queueFolder) };
+    const files = listFiles(storage);
+    const classes = files.flatMap(({ className, path }) =>
+      className === undefined || isForeign(path) ? [] : [className]
+    );
+    return { classes, ...queuesIn(files) };
   } catch (cause) {
-    const { state, ...failure } = sqliteFailure(queueFolder, cause);
+    const { state, ...failure } = sqliteFailure(folderOf(storage.storagePath), cause);
     throw new PulsingRuntimeError(`Cannot list the storage: ${state}`, { ...failure, cause });
   }
 }
@@ -56,20 +69,50 @@ export async function viewBucket(opening: BucketOpening): Promise<BucketView | u
   }
 }
 
-function queuesIn(folder: string): Omit<StoredNames, "classes"> {
+/** Lists the files of classes and then those of buckets, in a fixed order. It opens none. */
+export function listFiles({ storagePath }: StorageOptions): ListedFile[] {
+  const ofClasses = storagePath ?? "entity_storage";
+  const ofQueues = folderOf(storagePath);
+  const classes = entriesOf(ofClasses).sort().flatMap((name) => {
+    const className = /^\+?([\w-]{1,64})\.sqlite$/.exec(name)?.[1];
+    return className === undefined ? [] : { path: `${ofClasses}/${name}`, className };
+  });
+  const buckets = entriesOf(ofQueues).sort().flatMap((folder) =>
+    entriesOf(`${ofQueues}/${folder}`).sort().flatMap((name) => {
+      const bucketId = Number(/^bucket_(\d+)\.sqlite$/.exec(name)?.[1]);
+      const bucket = { folder: folder.replace(/^\+/, ""), bucketId };
+      return Number.isNaN(bucketId) ? [] : { path: `${ofQueues}/${folder}/${name}`, bucket };
+    })
+  );
+  return [...classes, ...buckets];
+}
+
+/**
+ * The offset of a bucket's first record, and the offset behind its last one. `intactEnd` leaves out
+ * the last batch if that is damaged.
+ */
+export function boundsOf(batches: SqliteBatches): Record<"start" | "end" | "intactEnd", number> {
+  const last = batches.find(Number.MAX_SAFE_INTEGER);
+  const end = last === undefined ? batches.start : last.offset + last.count;
+  return { start: batches.start, end, intactEnd: last && !isIntact(last) ? last.offset : end };
+}
+
+function queuesIn(files: readonly ListedFile[]): Omit<StoredNames, "classes"> {
   const queues: string[] = [];
   const hashedQueues: string[] = [];
-  for (const entry of entriesOf(folder)) {
-    if (!entriesOf(`${folder}/${entry}`).includes("bucket_0.sqlite")) continue;
-    const safe = entry.replace(/^\+/, "");
-    const name = queueNameOf(safe, commitsIn(`${folder}/${entry}/bucket_0.sqlite`));
-    if (name === undefined) hashedQueues.push(safe);
+  for (const { path, bucket } of files) {
+    if (bucket?.bucketId !== 0) continue;
+    const name = queueNameOf(bucket.folder, commitsIn(path));
+    if (name === undefined) hashedQueues.push(bucket.folder);
     else queues.push(name);
   }
   return { queues, hashedQueues };
 }
 
-/** Opens the file only if the names are asked for. One that cannot be read has none. */
+/**
+ * Yields the names of a bucket's commits, and opens the file only when iterated. An unreadable file
+ * has none.
+ */
 function* commitsIn(path: string): Generator<string> {
   let database: Database | undefined;
   try {
@@ -82,7 +125,10 @@ function* commitsIn(path: string): Generator<string> {
   }
 }
 
-/** Its transaction ends at once. While one is open, the owner cannot empty its log. */
+/**
+ * Makes the view in one short transaction. While a transaction is open, the node that owns the file
+ * cannot empty its write-ahead log.
+ */
 function viewOf(
   database: Database,
   path: string,
@@ -97,13 +143,12 @@ function viewOf(
     return undefined;
   }
   const batches = new SqliteBatches(database, NO_EPOCH);
-  const last = batches.find(Number.MAX_SAFE_INTEGER);
-  const end = last === undefined ? batches.start : last.offset + (isIntact(last) ? last.count : 0);
+  const { start, intactEnd: end } = boundsOf(batches);
   const commits = new SqliteGroups(database, NO_EPOCH).all();
   const state = has("state") ? database.prepare("SELECT key, value FROM state").all() : [];
   database.exec("COMMIT");
   return {
-    start: batches.start,
+    start,
     end,
     commits,
     rows: state.map(({ key, value }) => [String(key), String(value)]),

@@ -1,4 +1,9 @@
-/** Reads a storage past the nodes that may be using it: it takes no claim, and writes nothing. */
+/**
+ * The contract for reading a storage directly, without asking the nodes that may be using it. A
+ * reader takes no claim and writes nothing. Commands with `--storage` and backups use it.
+ *
+ * @module
+ */
 
 import type { StorageOptions } from "../../base/contracts/storage_options.ts";
 import { HOLDS_CLASS } from "../../services/entity/key.ts";
@@ -11,17 +16,20 @@ import { loadOutsideCalls } from "../../base/platform/async_scope.ts";
 export interface BucketView extends Pick<BucketStorage, "end" | "read" | "close"> {
   readonly start: number;
   readonly commits: ReadonlyMap<string, number>;
-  /** The state of its jobs, unless the backend logs it. */
+  /** The state of its jobs, unless the backend keeps that in a second bucket. */
   readonly rows?: Iterable<readonly [key: string, value: string]>;
 }
 
-/** What a storage holds, each list in order. */
+/** The classes and queues in a storage, each list sorted. */
 export interface StoredNames {
   /** The entity classes, including those of workflows, chats and rate limits. */
   readonly classes: readonly string[];
   /** The queues, without the logs of their jobs. */
   readonly queues: readonly string[];
-  /** The `safeName` of each other queue. On SQLite and NATS, 0.4.0 stored only that hash. */
+  /**
+   * The `safeName` of each queue whose full name is unknown. On SQLite and NATS, 0.4.0 stored only
+   * that hash.
+   */
   readonly hashedQueues: readonly string[];
   /** Set by {@link storedNames} if work was ever held. The record of the holds is no class. */
   readonly hasHolds?: true;
