@@ -1,41 +1,46 @@
-/** Hands the free members of a pool to the calls that wait for one, in order. */
+/**
+ * The queue of an actor pool. Calls and items of `$map` wait here in order, and each gets the least
+ * busy member that has room for it.
+ *
+ * @module
+ */
 
 import type { ActorRef } from "../actor/actor_ref.ts";
 import { Line, type Place } from "../../base/platform/line.ts";
 
 /** A running actor of a pool. */
-export interface Member {
+export interface PoolMember {
   readonly index: number;
   readonly ref: ActorRef;
-  /** The calls and items that it has now. */
+  /** How many calls and items it is working on. */
   calls: number;
-  /** Called when it has no calls any more. Set once it takes no new ones. */
+  /** Set when the member is retired, and called when its last call has ended. */
   onIdle: (() => void) | undefined;
 }
 
 /** A call or an item that waits for a member. */
-export interface Turn {
-  /** Where it waits. {@link Turns.wait} sets it. */
-  place: Place<Turn> | undefined;
-  /** Takes the member, and later gives it back with {@link Turns.release}. It must not throw. */
-  begin(member: Member): void;
+export interface WaitingCall {
+  /** Where it waits. {@link CallQueue.wait} sets it. */
+  place: Place<WaitingCall> | undefined;
+  /** Takes the member, and later returns it with {@link CallQueue.release}. It must not throw. */
+  begin(member: PoolMember): void;
   /** Called in place of `begin` when the pool ends. */
   fail(error: Error): void;
 }
 
-/** The members that take calls, and the turns that wait for them. */
-export class Turns {
+/** The members that take calls, and the calls and items that wait for a member. */
+export class CallQueue {
   readonly #callsPerMember: number;
-  #members: readonly Member[] = [];
-  /** Where the search for a free member begins, so that idle members take turns. */
+  #members: readonly PoolMember[] = [];
+  /** Where the search for a free member begins, so that idle members are used in rotation. */
   #position = 0;
-  /** Turns that a lost member has given back. They come first. */
-  readonly #repeated = new Line<Turn>();
-  readonly #fresh = new Line<Turn>();
+  /** Calls that are repeated because their member was lost. They are served first. */
+  readonly #repeated = new Line<WaitingCall>();
+  readonly #fresh = new Line<WaitingCall>();
   #isDispatching = false;
   #running = 0;
   #onIdle: (() => void) | undefined = undefined;
-  /** The error of all turns, once the pool has ended. */
+  /** The error that all waiting and later calls get, once the pool has ended. */
   #end: Error | undefined = undefined;
 
   constructor(callsPerMember: number) {
@@ -47,43 +52,43 @@ export class Turns {
     return this.#members.length * this.#callsPerMember;
   }
 
-  /** How many turns wait. */
+  /** How many calls wait. */
   get waiting(): number {
     return this.#repeated.size + this.#fresh.size;
   }
 
-  add(member: Member): void {
+  add(member: PoolMember): void {
     this.#members = [...this.#members, member];
     this.#dispatch();
   }
 
   /** Gives a member no more calls. */
-  remove(member: Member): void {
+  remove(member: PoolMember): void {
     this.#members = this.#members.filter((other) => other !== member);
   }
 
-  /** Takes a free member, unless others wait for one. */
-  take(): Member | undefined {
+  /** Takes a free member, unless earlier calls are waiting for one. */
+  take(): PoolMember | undefined {
     return this.waiting === 0 && this.#end === undefined ? this.#takeFree() : undefined;
   }
 
-  /** Lets a turn wait. It may begin or fail before this returns. */
-  wait(turn: Turn, kind: "fresh" | "repeated"): void {
-    if (this.#end !== undefined) return turn.fail(this.#end);
+  /** Queues a call. It may begin or fail before this returns. */
+  wait(call: WaitingCall, kind: "fresh" | "repeated"): void {
+    if (this.#end !== undefined) return call.fail(this.#end);
     const line = kind === "fresh" ? this.#fresh : this.#repeated;
-    turn.place = line.add(turn);
+    call.place = line.add(call);
     this.#dispatch();
   }
 
-  /** Removes a turn, if it still waits. */
-  leave(turn: Turn): void {
-    this.#fresh.delete(turn.place);
-    this.#repeated.delete(turn.place);
+  /** Removes a call, if it still waits. */
+  leave(call: WaitingCall): void {
+    this.#fresh.delete(call.place);
+    this.#repeated.delete(call.place);
     this.#reportIdle();
   }
 
-  /** Gives back a member that a turn has taken. */
-  release(member: Member): void {
+  /** Gives back a member that a call has taken. */
+  release(member: PoolMember): void {
     member.calls--;
     this.#running--;
     if (member.calls === 0) member.onIdle?.();
@@ -91,7 +96,9 @@ export class Turns {
     this.#reportIdle();
   }
 
-  /** Resolves when no turn waits or runs, or when the pool ends. It has one caller. */
+  /**
+   * Resolves when no call waits or runs, or when the pool ends. Only one caller may wait at a time.
+   */
   whenIdle(): Promise<void> {
     return new Promise((resolve) => {
       this.#onIdle = resolve;
@@ -99,7 +106,7 @@ export class Turns {
     });
   }
 
-  /** Fails the turns that wait, and all later ones. */
+  /** Fails the calls that wait, and all later ones. */
   close(error: Error): void {
     this.#end ??= error;
     while (this.waiting > 0) this.#next().fail(error);
@@ -107,7 +114,7 @@ export class Turns {
   }
 
   #dispatch(): void {
-    if (this.#isDispatching) return; // a turn that is refused at once comes back from `begin`
+    if (this.#isDispatching) return; // `begin` re-enters here if its call is refused at once
     this.#isDispatching = true;
     while (this.waiting > 0) {
       const member = this.#takeFree();
@@ -117,15 +124,15 @@ export class Turns {
     this.#isDispatching = false;
   }
 
-  #next(): Turn {
-    return (this.#repeated.shift() ?? this.#fresh.shift()) as Turn; // the callers know that one waits
+  #next(): WaitingCall {
+    return (this.#repeated.shift() ?? this.#fresh.shift()) as WaitingCall; // never both empty
   }
 
   /** Takes the member with the fewest calls, if that one has room. */
-  #takeFree(): Member | undefined {
+  #takeFree(): PoolMember | undefined {
     const members = this.#members;
     const first = this.#position;
-    let best: Member | undefined;
+    let best: PoolMember | undefined;
     for (let step = 0; step < members.length && best?.calls !== 0; step++) {
       const position = (first + step) % members.length;
       const member = members[position];

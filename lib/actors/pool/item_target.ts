@@ -1,4 +1,10 @@
-/** The target through which one item of `$map` calls its member. */
+/**
+ * The target behind the proxy that the callback of a pool's `$map` gets for one item. It forwards
+ * calls to the item's member, and records enough to decide whether a failed item may be repeated on
+ * another member.
+ *
+ * @module
+ */
 
 import type { ActorTarget } from "../actor/actor_ref.ts";
 import type { CallOptions } from "../actor/calls/call_options.ts";
@@ -10,31 +16,29 @@ import { isPulsingError } from "../../base/errors.ts";
 import { effectOfFailedCall, isActorGone } from "../../base/failed_calls.ts";
 import { machineOf } from "../../base/platform/clock.ts";
 import { isMethodsAnswer, type RunningPool } from "./running_pool.ts";
-import type { Member } from "./call_queue.ts";
+import type { PoolMember } from "./call_queue.ts";
 
 /** How many causes of an error are searched for the loss of a member. A chain may be a circle. */
 const MAX_CAUSES = 8;
 
-/** Stands for a member, and notes whether any call of the item has reached it. */
-export class MemberLease implements ActorTarget {
+/** Forwards the calls of one item to its member, and counts those that the member refuses. */
+export class ItemTarget implements ActorTarget {
   readonly path = undefined;
   readonly actorId: ActorId;
   readonly nodeId: NodeId;
   readonly address: string | undefined;
   readonly className: string | undefined;
   readonly #pool: RunningPool;
-  readonly #member: Member;
-  readonly #target: ActorTarget;
+  readonly #member: PoolMember;
   #sent = 0;
   #refused = 0;
   /** Whether a call has failed without an answer of the member. */
   #isInDoubt = false;
 
-  constructor(pool: RunningPool, member: Member) {
+  constructor(pool: RunningPool, member: PoolMember) {
     const { target } = member.ref;
     this.#pool = pool;
     this.#member = member;
-    this.#target = target;
     this.actorId = target.actorId;
     this.nodeId = target.nodeId;
     this.address = target.address;
@@ -55,7 +59,7 @@ export class MemberLease implements ActorTarget {
   /** Gives the member back to the pool. */
   release(): void {
     if (this.#isInDoubt) this.#pool.releaseWhenFree(this.#member);
-    else this.#pool.turns.release(this.#member);
+    else this.#pool.queue.release(this.#member);
   }
 
   ask(method: string | undefined, payload: unknown, options?: CallOptions): Promise<unknown> {
@@ -67,7 +71,7 @@ export class MemberLease implements ActorTarget {
       }
       return refused(error, undefined);
     };
-    return this.#target.ask(method, payload, options, onRefused).catch((error) => {
+    return this.#member.ref.target.ask(method, payload, options, onRefused).catch((error) => {
       this.#isInDoubt ||= !isMethodsAnswer(error);
       throw error;
     });
@@ -75,19 +79,19 @@ export class MemberLease implements ActorTarget {
 
   tell(method: string | undefined, payload: unknown, options?: CallOptions): Promise<void> {
     this.#sent++;
-    return this.#target.tell(method, payload, options);
+    return this.#member.ref.target.tell(method, payload, options);
   }
 
   watch(watcher: Watcher): void {
-    this.#target.watch(watcher);
+    this.#member.ref.target.watch(watcher);
   }
 
   unwatch(watcher: Watcher): void {
-    this.#target.unwatch(watcher);
+    this.#member.ref.target.unwatch(watcher);
   }
 
   async terminate(mode: EndMode, options?: CallOptions): Promise<void> {
-    await this.#target.terminate?.(mode, options);
+    await this.#member.ref.target.terminate?.(mode, options);
   }
 }
 
@@ -97,7 +101,7 @@ export class MemberLease implements ActorTarget {
  * The member's method may pass on such an error of a call of its own. That error names another actor
  * or another node.
  */
-function isLossOf({ ref }: Member, thrown: unknown): boolean {
+function isLossOf({ ref }: PoolMember, thrown: unknown): boolean {
   let error = thrown;
   for (let depth = 0; depth < MAX_CAUSES && error instanceof Error; depth++) {
     if (isPulsingError(error) && effectOfFailedCall(error) !== undefined) {

@@ -1,4 +1,10 @@
-/** Starts a pool, and makes the proxy that users get. */
+/**
+ * Implements `Class.pool`, a group of actors of one class that share the calls. It starts the pool,
+ * and makes the proxy that users get: the methods of the class, plus `$map`, `$stop` and the other
+ * operations.
+ *
+ * @module
+ */
 
 import { ActorRef } from "../actor/actor_ref.ts";
 import { type CallOptions, checkCallOptions } from "../actor/calls/call_options.ts";
@@ -70,7 +76,9 @@ function poolProxy(pool: RunningPool, ref: ActorRef, options: CallOptions | unde
   return new Proxy(new ActorPool(pool, ref, options), { get });
 }
 
-/** The operations of a pool, as `PoolOperations` describes them. Without fields, it cannot be sent. */
+/**
+ * The operations of a pool; see `PoolOperations`. It has only private fields, so it cannot be sent.
+ */
 class ActorPool {
   readonly #pool: RunningPool;
   readonly #ref: ActorRef;

@@ -1,5 +1,6 @@
 /**
- * One loop over `$map`.
+ * Implements `$map` of an actor pool: it reads items, runs the user's `work` for each on a free
+ * member, and yields the results. An item whose member is lost is repeated on another one.
  *
  * ```text
  * items ──► read, when none waits ──► wait for a member ──► work ──► results ──► the loop
@@ -18,9 +19,9 @@ import { captureSender, resumeCall } from "../actor/current_call.ts";
 import { asError, PulsingRuntimeError } from "../../base/errors.ts";
 import { type AsyncValues, captureValues } from "../../base/platform/async_scope.ts";
 import { Line } from "../../base/platform/line.ts";
-import { MemberLease } from "./item_target.ts";
+import { ItemTarget } from "./item_target.ts";
 import type { RunningPool } from "./running_pool.ts";
-import type { Member, Turn } from "./call_queue.ts";
+import type { PoolMember, WaitingCall } from "./call_queue.ts";
 
 /**
  * How many items are read ahead of the loop, for each call that the members can have at once. In
@@ -69,14 +70,14 @@ class MapRun<I, R> {
   readonly #room = new Wakeup();
   readonly #pool: RunningPool;
   readonly #plan: MapPlan<I, R>;
-  /** The message and the async values of the loop, with which `work` runs. */
+  /** The async context of the loop, including its current message. `work` runs in it. */
   readonly #values: AsyncValues | undefined;
   readonly #signal: AbortSignal | undefined;
   readonly #cancel = callGroup();
   readonly #callOptions: CallOptions;
   readonly #iterator: Iterator<I> | AsyncIterator<I>;
-  readonly #waiting = new Line<Turn>();
-  /** The results that the loop has not taken, by their position in it. */
+  readonly #waiting = new Line<WaitingCall>();
+  /** The results that the loop has not taken yet, by their position in its output. */
   readonly #results = new Map<number, { readonly result: Awaited<R> }>();
   #source: "idle" | "reading" | "ended" = "idle";
   #sourceFailure: { readonly error: unknown } | undefined = undefined;
@@ -134,7 +135,7 @@ class MapRun<I, R> {
     this.#fail(loopEnded());
     if (this.#source === "ended") return;
     const closed = Promise.resolve(this.#iterator.return?.());
-    // As in any loop, the error that has ended it counts, and not that of its items' end.
+    // As in `for await`, the error that ended the loop wins over an error of `return()`.
     if (this.#source === "reading") closed.catch(() => {});
     else await (hasFailed ? closed.catch(() => {}) : closed);
   }
@@ -167,7 +168,7 @@ class MapRun<I, R> {
 
   #hasRoom(): boolean {
     const ahead = this.#plan.ordered ? AHEAD.ordered : AHEAD.unordered;
-    const most = ahead * Math.max(1, this.#pool.turns.capacity);
+    const most = ahead * Math.max(1, this.#pool.queue.capacity);
     return this.#waiting.size === 0 && this.#read - this.#taken < most;
   }
 
@@ -179,7 +180,7 @@ class MapRun<I, R> {
 
   #wait(task: Task<I>, kind: "fresh" | "repeated"): void {
     if (this.#failure !== undefined) return;
-    const turn: Turn = {
+    const call: WaitingCall = {
       place: undefined,
       begin: (member) => {
         this.#waiting.delete(ownPlace);
@@ -187,24 +188,24 @@ class MapRun<I, R> {
       },
       fail: (error) => this.#fail(error),
     };
-    const ownPlace = this.#waiting.add(turn);
-    this.#pool.turns.wait(turn, kind);
+    const ownPlace = this.#waiting.add(call);
+    this.#pool.queue.wait(call, kind);
   }
 
-  async #attempt(task: Task<I>, member: Member): Promise<void> {
+  async #attempt(task: Task<I>, member: PoolMember): Promise<void> {
     this.#room.wake();
-    const lease = new MemberLease(this.#pool, member);
-    const proxy = this.#pool.proxyOf(new ActorRef(lease), this.#callOptions);
+    const target = new ItemTarget(this.#pool, member);
+    const proxy = this.#pool.proxyOf(new ActorRef(target), this.#callOptions);
     try {
       const result = await resumeCall(this.#values, () => this.#plan.work(proxy, task.item));
       this.#finish(task, result);
     } catch (error) {
-      if (!lease.isRefused) task.attempts++;
-      if (!lease.isLost(error)) this.#fail(error);
+      if (!target.isRefused) task.attempts++;
+      if (!target.isLost(error)) this.#fail(error);
       else if (task.attempts < this.#plan.attempts) this.#wait(task, "repeated");
       else this.#fail(usedUp(task, member, error));
     }
-    lease.release();
+    target.release();
     this.progress.wake(); // last, so that the member's next call leaves before the loop's body runs
   }
 
@@ -216,8 +217,8 @@ class MapRun<I, R> {
 
   #fail(error: unknown): void {
     this.#failure ??= { error };
-    for (let turn = this.#waiting.shift(); turn !== undefined; turn = this.#waiting.shift()) {
-      this.#pool.turns.leave(turn);
+    for (let call = this.#waiting.shift(); call !== undefined; call = this.#waiting.shift()) {
+      this.#pool.queue.leave(call);
     }
     this.#cancel.abort(loopEnded());
     this.#room.wake();
@@ -245,7 +246,7 @@ function loopEnded(): PulsingRuntimeError {
   });
 }
 
-function usedUp({ position, attempts }: Task<unknown>, { ref }: Member, cause: unknown): Error {
+function usedUp({ position, attempts }: Task<unknown>, { ref }: PoolMember, cause: unknown): Error {
   const times = attempts === 1 ? "its only attempt" : `each of its ${attempts} attempts`;
   return new PulsingRuntimeError(
     `Cannot map the item at index ${position}: its member was lost in ${times} ` +

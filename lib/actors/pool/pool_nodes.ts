@@ -1,8 +1,8 @@
 /**
- * The nodes that can take the members of one pool.
+ * Tracks which nodes of the cluster can run the members of one actor pool.
  *
  * Each node that matches the placement is asked for its classes first. That also leaves out a dead
- * node, which stays in the list of members for some seconds.
+ * node, which the cluster still lists for some seconds.
  *
  * @module
  */
@@ -19,6 +19,7 @@ import {
 } from "../../base/errors.ts";
 import { Backoff } from "../../base/platform/backoff.ts";
 import type { Timer } from "../../base/platform/clock.ts";
+import { hasRelease, needsRelease } from "../../base/releases.ts";
 import {
   isInWorker,
   matchingMembers,
@@ -45,7 +46,7 @@ interface Candidate {
   readonly backoff: Backoff;
 }
 
-/** Follows the members of the cluster for one pool. */
+/** Follows the nodes of the cluster for one pool. */
 export class PoolNodes {
   readonly #parts: PlacementParts;
   readonly #className: string;
@@ -71,12 +72,12 @@ export class PoolNodes {
     this.#onChange = onChange;
   }
 
-  /** Whether a node has not answered its first question yet. */
+  /** Whether any node has yet to answer the first request for its classes. */
   get isAsking(): boolean {
     return [...this.#candidates.values()].some(({ state, error }) => state === "asked" && !error);
   }
 
-  /** Begins to follow the members, until the signal aborts. */
+  /** Begins to follow the nodes, until the signal aborts. */
   open(): void {
     const stopListening = this.#parts.cluster.onChange((paths) => {
       if (paths === undefined) this.#refresh();
@@ -88,7 +89,7 @@ export class PoolNodes {
     this.#refresh();
   }
 
-  /** The nodes that can take members now, with the number that a pool without a size gives them. */
+  /** The nodes that can take members now, each with how many it gets in a pool without a `size`. */
   shares(): ReadonlyMap<NodeId, number> {
     const fit = this.#matching().filter(({ nodeId, status }) =>
       status === "alive" && this.#candidates.get(nodeId)?.state === "fit"
@@ -163,9 +164,10 @@ export class PoolNodes {
     const wait = { timeoutMs: ASK_TIMEOUT_MS, signal: this.#signal };
     const { classes } = await outsideCalls(() => core.$with(wait).nodeInfo());
     if (!classes.includes(this.#className)) throw notRegistered(this.#className, nodeId, classes);
-    // Only newer nodes announce their threads. An older one would never end its members.
+    // A node of 0.4.0 would never end its members.
     const record = cluster.members().find((member) => member.nodeId === nodeId);
-    if (record?.cores === undefined) throw tooOld(this.#className, nodeId);
+    if (record !== undefined && hasRelease(record, "0.5.0")) return;
+    throw needsRelease("0.5.0", `start a pool of "${this.#className}"`, { nodeIds: [nodeId] });
   }
 
   #matching(): readonly MemberRecord[] {
@@ -186,14 +188,6 @@ export class PoolNodes {
     const isOwn = placement === "local" || placement === "worker";
     return { nodeId: isOwn ? this.#parts.node.nodeId : placement };
   }
-}
-
-function tooOld(className: string, nodeId: NodeId): PulsingRuntimeError {
-  return new PulsingRuntimeError(
-    `Cannot start a pool of "${className}" on node ${nodeId}: pools need version 0.5.0 on all ` +
-      "nodes, upgrade the older ones",
-    { kind: "unsupported", nodeId },
-  );
 }
 
 function silentNodes(className: string): PulsingRuntimeError {

@@ -1,17 +1,17 @@
-/** Decides on which nodes the members of a pool start. */
+/** Decides on which nodes the members of an actor pool start. `roster.ts` carries out the plan. */
 
 import type { NodeId } from "../../base/address.ts";
 
 /** One member of a pool, as the plan sees it. */
-export interface Seat {
+export interface PlannedMember {
   readonly index: number;
   /** Where it runs, or where it is starting; `undefined` if it is lost or has never run. */
   readonly nodeId: NodeId | undefined;
-  /** Whether it runs in place of a lost member. The others keep their state, and never move. */
+  /** Whether it replaces a lost member. Original members never move, so they keep their state. */
   readonly canMove: boolean;
 }
 
-/** A member to start. If its index has one that runs, the new one takes its place. */
+/** A member to start. If a member with its index is running, the new one replaces it. */
 export interface Start {
   readonly index: number;
   readonly nodeId: NodeId;
@@ -20,13 +20,14 @@ export interface Start {
 /**
  * Plans the starts that a pool needs now.
  *
- * Each empty seat goes to the node with the fewest members for its share. Replacements then move from
- * fuller nodes to emptier ones. In a pool that grows, new members fill the room that is left.
+ * Each missing member goes to the node with the fewest members for its share. Replacements then
+ * move from fuller nodes to emptier ones. In a pool that grows, new members fill the room that is
+ * left.
  *
  * @param shares The nodes that can take members. In a pool that grows: with how many each should have.
  */
 export function planStarts(
-  seats: readonly Seat[],
+  members: readonly PlannedMember[],
   shares: ReadonlyMap<NodeId, number>,
   sizing: "fixed" | "growing",
 ): Start[] {
@@ -40,15 +41,15 @@ export function planStarts(
     count(nodeId, 1);
   };
   if (shares.size === 0) return starts;
-  for (const { nodeId } of seats) if (nodeId !== undefined) count(nodeId, 1);
+  for (const { nodeId } of members) if (nodeId !== undefined) count(nodeId, 1);
 
   const nodes = [...shares.keys()];
   const emptiest = () => nodes.reduce((best, one) => fullness(one) < fullness(best) ? one : best);
-  for (const { index, nodeId } of seats) if (nodeId === undefined) start(index, emptiest());
+  for (const { index, nodeId } of members) if (nodeId === undefined) start(index, emptiest());
 
   const isBetter = (from: NodeId, to: NodeId) =>
     sizing === "fixed" ? fullness(from) > fullness(to) + 1 : fullness(from) > 1 && fullness(to) < 1;
-  for (const { index, nodeId, canMove } of seats.toReversed()) {
+  for (const { index, nodeId, canMove } of members.toReversed()) {
     if (nodeId === undefined || !canMove || !shares.has(nodeId)) continue;
     if (!isBetter(nodeId, emptiest())) continue;
     count(nodeId, -1);
@@ -58,7 +59,7 @@ export function planStarts(
 
   // A surplus that is still starting moves later, so the room is kept for it.
   const room = nodes.reduce((sum, one) => sum + shareOf(one) - (counts.get(one) ?? 0), 0);
-  const used = new Set(seats.map(({ index }) => index));
+  const used = new Set(members.map(({ index }) => index));
   for (let index = 0, added = 0; added < room; index++) {
     if (used.has(index)) continue;
     start(index, emptiest());

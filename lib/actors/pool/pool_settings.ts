@@ -1,4 +1,4 @@
-/** The checked options of a pool. */
+/** Checks the options of `Class.pool`, and turns them into the settings of an actor pool. */
 
 import { checkPlacement, type PlacementOption } from "../actor/spawn_options.ts";
 import { MAX_POOL_SIZE } from "../../base/fixed_limits.ts";

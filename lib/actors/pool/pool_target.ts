@@ -1,4 +1,9 @@
-/** Sends each call of a pool to a free member. */
+/**
+ * The target behind the methods of an actor pool. It sends each call to a free member, or queues it
+ * until there is one. A call that a lost member has refused is queued again.
+ *
+ * @module
+ */
 
 import type { ActorTarget } from "../actor/actor_ref.ts";
 import { type CallOptions, NO_CALL_OPTIONS, withCallOptions } from "../actor/calls/call_options.ts";
@@ -11,7 +16,7 @@ import { isActorGone } from "../../base/failed_calls.ts";
 import { machineOf } from "../../base/platform/clock.ts";
 import { rejectSoon } from "../../base/platform/microtask.ts";
 import { isMethodsAnswer, type RunningPool } from "./running_pool.ts";
-import type { Member, Turn } from "./call_queue.ts";
+import type { PoolMember, WaitingCall } from "./call_queue.ts";
 
 /** A call on its way to a member. */
 interface PoolCall {
@@ -42,13 +47,13 @@ export class PoolTarget extends GatedTarget implements ActorTarget {
   }
 
   askNow(method: string | undefined, payload: unknown, given?: CallOptions): Promise<unknown> {
-    const { parts: { node }, turns, refusal } = this.#pool;
+    const { parts: { node }, queue, refusal } = this.#pool;
     if (refusal !== undefined) return rejectSoon(refusal);
     const options = node.withTimeout === undefined ? given : node.withTimeout(this, given);
     const call = { method, payload, copy: undefined, sender: captureSender(node, options) };
-    const member = turns.take();
+    const member = queue.take();
     if (member !== undefined) return this.#send(call, member);
-    if (turns.waiting >= node.limits.maxPendingCalls) return rejectSoon(this.#tooMany());
+    if (queue.waiting >= node.limits.maxPendingCalls) return rejectSoon(this.#tooMany());
     return this.#wait(call, "fresh");
   }
 
@@ -66,32 +71,33 @@ export class PoolTarget extends GatedTarget implements ActorTarget {
 
   /** Lets a call wait for a member, within its deadline and signal. */
   #wait(given: PoolCall, kind: "fresh" | "repeated"): Promise<unknown> {
-    const { parts: { node: { clock } }, turns } = this.#pool;
+    const { parts: { node: { clock } }, queue } = this.#pool;
     const { method, payload, sender } = given;
     const call = { ...given, copy: given.copy ?? this.#copyOf(payload) };
     const options = sender.optionsLeft() ?? NO_CALL_OPTIONS;
     const wait = { clock, options, operation: method ?? "ask", target: this, from: sender.from };
     return withCallOptions(wait, () => {
       const { promise: reply, resolve, reject } = Promise.withResolvers();
-      const turn: Turn = {
+      const waiting: WaitingCall = {
         place: undefined,
         begin: (member) => resolve(sender.run(() => this.#send(call, member))),
         fail: reject,
       };
-      turns.wait(turn, kind);
-      return { reply, cancel: () => turns.leave(turn) }; // a call that was sent has the same limits
+      queue.wait(waiting, kind);
+      // Once the call is sent, its own deadline and signal cancel it.
+      return { reply, cancel: () => queue.leave(waiting) };
     });
   }
 
   /** Sends a call to a member that it has taken, and gives the member back after the answer. */
-  async #send(call: PoolCall, member: Member): Promise<unknown> {
-    const { parts: { resolver }, turns, roster } = this.#pool;
+  async #send(call: PoolCall, member: PoolMember): Promise<unknown> {
+    const { parts: { resolver }, queue, roster } = this.#pool;
     const { target } = member.ref;
-    let isHeld = true;
+    let isTaken = true;
     const release = () => {
-      if (!isHeld) return;
-      isHeld = false;
-      turns.release(member);
+      if (!isTaken) return;
+      isTaken = false;
+      queue.release(member);
     };
     const onRefused = (error: Error) => {
       if (!isActorGone(error)) return refused(error, undefined);
@@ -109,7 +115,7 @@ export class PoolTarget extends GatedTarget implements ActorTarget {
       else release();
       return answer;
     } catch (error) {
-      if (isHeld && !isMethodsAnswer(error)) this.#pool.releaseWhenFree(member);
+      if (isTaken && !isMethodsAnswer(error)) this.#pool.releaseWhenFree(member);
       else release();
       throw error;
     }

@@ -1,8 +1,8 @@
 /**
- * Keeps the members of a pool running: starts them, replaces lost ones, and ends them.
+ * Keeps the members of an actor pool running: starts them, replaces lost ones, and ends them.
  *
- * Each member has an _anchor_, an actor in the pool's process that the member's node watches. To end
- * the anchor ends the member, also one that is out of reach now or whose start was never answered.
+ * Each member has an _anchor_, an actor in the pool's process that the member's node watches.
+ * Ending the anchor ends the member, even if it is out of reach or its start was never answered.
  *
  * @module
  */
@@ -19,11 +19,14 @@ import { isInWorker } from "../system/placement/node_choice.ts";
 import type { Placement } from "../system/placement/placement.ts";
 import { runtimeActor } from "../system/services/runtime_actor_marks.ts";
 import { PoolNodes } from "./pool_nodes.ts";
-import { planStarts, type Seat, type Start } from "./pool_plan.ts";
+import { type PlannedMember, planStarts, type Start } from "./pool_plan.ts";
 import type { PoolSettings } from "./pool_settings.ts";
-import type { Member, Turns } from "./call_queue.ts";
+import type { CallQueue, PoolMember } from "./call_queue.ts";
 
-/** The pauses before the replacement of a member that has lived for less than the longest. */
+/**
+ * The backoff before a member is replaced. It applies if the member lived for less than
+ * `longestMs`.
+ */
 const PAUSE = { firstMs: 10, longestMs: 5_000 };
 
 /** After this time, a pool that starts logs why it has no node. */
@@ -38,44 +41,55 @@ interface Tenure {
   readonly startedAt: number;
 }
 
+/** The state of one index of a pool. A replacement has the index of the member that it replaces. */
+interface IndexState {
+  /** Whether it must have a member. In a pool without a size, that begins with its first one. */
+  readonly isRequired?: true;
+  /** Its member that takes calls. */
+  readonly member?: PoolMember | undefined;
+  /** The node on which its next member is starting. */
+  readonly startingOn?: NodeId | undefined;
+  /** Whether its first member is gone. */
+  readonly isReplaced?: true;
+  /** How many of its members in a row have ended early. */
+  readonly earlyEnds?: number;
+}
+
 /** The members of one pool. */
 export class Roster {
   readonly #placement: Placement;
   readonly #settings: PoolSettings;
-  readonly #turns: Turns;
+  readonly #queue: CallQueue;
   readonly #nodes: PoolNodes;
   readonly #closed = new AbortController();
-  /** The indexes that must have a member, each with how many in a row have ended early. */
-  readonly #earlyEnds = new Map<number, number>();
-  /** The indexes whose first member is gone. */
-  readonly #replaced = new Set<number>();
-  /** The members that take calls, by index. */
-  readonly #members = new Map<number, Member>();
-  /** Also has the members that only finish their calls. */
-  readonly #tenures = new Map<Member, Tenure>();
-  /** The nodes on which members are starting, by index. */
-  readonly #starting = new Map<number, NodeId>();
-  /** Set until all members have run. */
+  /** Changed only by `#change`. */
+  readonly #indexes = new Map<number, IndexState>();
+  /** All members that run, including retired ones that are finishing their calls. */
+  readonly #tenures = new Map<PoolMember, Tenure>();
+  /** Settles {@link Roster.open}. It is set until all members have started. */
   #opening: PromiseWithResolvers<void> | undefined = undefined;
   #hasWaitedEnough = false;
   #isAdjustmentDue = false;
 
-  constructor(placement: Placement, settings: PoolSettings, turns: Turns) {
+  constructor(placement: Placement, settings: PoolSettings, queue: CallQueue) {
     this.#placement = placement;
     this.#settings = settings;
-    this.#turns = turns;
+    this.#queue = queue;
     this.#nodes = new PoolNodes(
       placement.parts,
       settings,
       this.#closed.signal,
       () => this.#adjustSoon(),
     );
-    for (let index = 0; index < (settings.size ?? 0); index++) this.#earlyEnds.set(index, 0);
+    for (let index = 0; index < (settings.size ?? 0); index++) {
+      this.#change(index, { isRequired: true });
+    }
   }
 
   /** The members that take calls, in the order of their indexes. */
-  get members(): readonly Member[] {
-    return [...this.#members.values()].sort((one, other) => one.index - other.index);
+  get members(): readonly PoolMember[] {
+    const members = [...this.#indexes.values()].flatMap(({ member }) => member ?? []);
+    return members.sort((one, other) => one.index - other.index);
   }
 
   /**
@@ -89,7 +103,7 @@ export class Roster {
     this.#opening = opening;
     const timers: Timer[] = [
       clock.setTimer(() => {
-        if (this.#starting.size + this.#members.size > 0) return;
+        if (this.#planned().some(({ nodeId }) => nodeId !== undefined)) return;
         logger.warn("a pool waits for a node", { reason: this.#nodes.whyNone().message });
       }, SILENT_WAIT_MS),
       clock.setTimer(() => {
@@ -106,13 +120,13 @@ export class Roster {
   }
 
   /** Replaces a member that has ended or is out of reach. Does nothing if that has been done. */
-  lose(member: Member, error: Error | undefined): void {
+  lose(member: PoolMember, error: Error | undefined): void {
     const { index, ref: { nodeId } } = member;
-    if (this.#members.get(index) !== member) return;
+    const { member: current, earlyEnds = 0 } = this.#indexes.get(index) ?? {};
+    if (current !== member) return;
     const { node } = this.#placement.parts;
     const livedMs = node.clock.now() - (this.#tenures.get(member)?.startedAt ?? 0);
-    const earlyEnds = livedMs < PAUSE.longestMs ? (this.#earlyEnds.get(index) ?? 0) + 1 : 0;
-    this.#earlyEnds.set(index, earlyEnds);
+    this.#change(index, { earlyEnds: livedMs < PAUSE.longestMs ? earlyEnds + 1 : 0 });
     this.#retire(member);
     if (node.isDraining) return;
     const fields = { ...this.#fields(index, nodeId), ...(error && { reason: error.message }) };
@@ -124,7 +138,7 @@ export class Roster {
   async close(mode: "stop" | "kill", reason: unknown): Promise<void> {
     this.#closed.abort(reason);
     this.#opening?.reject(reason);
-    this.#members.clear();
+    for (const { index } of this.members) this.#change(index, { member: undefined });
     await Promise.all([...this.#tenures].map(async ([member, { watcher }]) => {
       member.ref.target.unwatch(watcher);
       await member.ref.target.terminate?.(mode).catch(() => {});
@@ -132,7 +146,9 @@ export class Roster {
     }));
   }
 
-  /** Adjusts once for many changes, and not on behalf of the caller that has noticed one. */
+  /**
+   * Schedules one `#adjust` for many changes, outside the context of the call that noticed them.
+   */
   #adjustSoon(): void {
     if (this.#isAdjustmentDue) return;
     this.#isAdjustmentDue = true;
@@ -146,29 +162,37 @@ export class Roster {
   #adjust(): void {
     const { node, cluster } = this.#placement.parts;
     if (this.#closed.signal.aborted || node.isDraining) return;
-    // The first members wait for all answers, or the fastest node would get them all.
-    if (this.#opening !== undefined && this.#members.size === 0 && this.#nodes.isAsking) return;
-    for (const member of this.#members.values()) {
+    // The first starts wait until all nodes have answered, or the fastest would get all members.
+    if (this.#opening !== undefined && this.members.length === 0 && this.#nodes.isAsking) return;
+    for (const member of this.members) {
       if (cluster.isDraining(member.ref.nodeId)) this.#retire(member);
     }
     const sizing = this.#settings.size === undefined ? "growing" : "fixed";
-    const starts = planStarts(this.#seats(), this.#nodes.shares(), sizing);
-    for (const { index, nodeId } of starts) this.#starting.set(index, nodeId);
+    const starts = planStarts(this.#planned(), this.#nodes.shares(), sizing);
+    for (const { index, nodeId } of starts) this.#change(index, { startingOn: nodeId });
     for (const start of starts) void this.#start(start);
     this.#settleOpening();
   }
 
-  #seats(): Seat[] {
-    return [...new Set([...this.#earlyEnds.keys(), ...this.#starting.keys()])].map((index) => ({
+  /** Updates the state of an index. One whose first start has failed is forgotten. */
+  #change(index: number, change: IndexState): void {
+    const state = { ...this.#indexes.get(index), ...change };
+    if (state.isRequired || state.startingOn !== undefined) this.#indexes.set(index, state);
+    else this.#indexes.delete(index);
+  }
+
+  #planned(): PlannedMember[] {
+    return [...this.#indexes].map(([index, { member, startingOn, isReplaced = false }]) => ({
       index,
-      nodeId: this.#starting.get(index) ?? this.#members.get(index)?.ref.nodeId,
-      canMove: this.#replaced.has(index) && !this.#starting.has(index),
+      nodeId: startingOn ?? member?.ref.nodeId,
+      canMove: isReplaced && startingOn === undefined,
     }));
   }
 
   #settleOpening(): void {
-    if (this.#opening === undefined || this.#starting.size > 0) return;
-    if (this.#members.size > 0 && this.#members.size === this.#earlyEnds.size) {
+    const states = [...this.#indexes.values()];
+    if (this.#opening === undefined || states.some((one) => one.startingOn !== undefined)) return;
+    if (states.length > 0 && states.every(({ member }) => member !== undefined)) {
       this.#opening.resolve();
       this.#opening = undefined;
     } else if (this.#hasWaitedEnough) this.#opening.reject(this.#nodes.whyNone());
@@ -178,7 +202,7 @@ export class Roster {
     const { node, spawning } = this.#placement.parts;
     const { id, cls, placement, spawnOptions, argsOf } = this.#settings;
     const { signal } = this.#closed;
-    const earlyEnds = this.#earlyEnds.get(index) ?? 0;
+    const earlyEnds = this.#indexes.get(index)?.earlyEnds ?? 0;
     const pauseMs = earlyEnds === 0 ? 0 : backoffMs(PAUSE.firstMs, PAUSE.longestMs, earlyEnds - 1);
     let anchor: ActorRef | undefined;
     let isRefused = false;
@@ -203,25 +227,24 @@ export class Roster {
       const isOfMember = !signal.aborted && !isRefused && !isNodeLost(error, nodeId);
       if (isOfMember) this.#startFailed({ index, nodeId }, error);
     }
-    this.#starting.delete(index);
+    this.#change(index, { startingOn: undefined });
     this.#adjustSoon();
   }
 
-  #enlist(member: Member, anchor: ActorRef): void {
+  #enlist(member: PoolMember, anchor: ActorRef): void {
     const { index, ref } = member;
     const watcher: Watcher = {
       watcherId: `pool ${this.#settings.id}`,
       terminated: ({ error }) => this.lose(member, error),
     };
     ref.target.watch(watcher);
-    const former = this.#members.get(index);
+    const former = this.#indexes.get(index)?.member;
     if (former !== undefined) this.#retire(former);
     const startedAt = this.#placement.parts.node.clock.now();
     this.#tenures.set(member, { anchor, watcher, startedAt });
-    this.#earlyEnds.set(index, this.#earlyEnds.get(index) ?? 0);
-    this.#members.set(index, member);
+    this.#change(index, { member, isRequired: true });
     this.#nodes.started(ref.nodeId);
-    this.#turns.add(member);
+    this.#queue.add(member);
   }
 
   #startFailed({ index, nodeId }: Start, error: unknown): void {
@@ -231,15 +254,14 @@ export class Roster {
   }
 
   /** Gives a member no more calls, and ends it after those that it has. */
-  #retire(member: Member): void {
-    this.#members.delete(member.index);
-    this.#replaced.add(member.index);
-    this.#turns.remove(member);
+  #retire(member: PoolMember): void {
+    this.#change(member.index, { member: undefined, isReplaced: true });
+    this.#queue.remove(member);
     member.onIdle = () => this.#dismiss(member);
     if (member.calls === 0) member.onIdle();
   }
 
-  #dismiss(member: Member): void {
+  #dismiss(member: PoolMember): void {
     const tenure = this.#tenures.get(member);
     if (tenure === undefined) return;
     this.#tenures.delete(member);

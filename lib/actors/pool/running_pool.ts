@@ -1,4 +1,9 @@
-/** A pool from its start to its end, apart from the proxies through which it is used. */
+/**
+ * One actor pool from its start to its end. It owns the `Roster`, which keeps the members running,
+ * and the `CallQueue`, which assigns calls to them. All proxies of the pool share it.
+ *
+ * @module
+ */
 
 import type { ActorRef } from "../actor/actor_ref.ts";
 import type { CallOptions } from "../actor/calls/call_options.ts";
@@ -8,21 +13,20 @@ import { outsideCalls } from "../actor/current_call.ts";
 import type { EndMode } from "../actor/stop_options.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../base/errors.ts";
 import { isActorGone } from "../../base/failed_calls.ts";
-import { machineOf } from "../../base/platform/clock.ts";
 import { isPython } from "../system/placement/placed_class.ts";
 import type { Placement, PlacementParts } from "../system/placement/placement.ts";
-import { untilAborted } from "../system/services/waiting.ts";
+import { asOneWait, untilAborted } from "../system/services/waiting.ts";
 import type { PoolSettings } from "./pool_settings.ts";
 import { Roster } from "./roster.ts";
-import { type Member, Turns } from "./call_queue.ts";
+import { CallQueue, type PoolMember } from "./call_queue.ts";
 
 /** The members of a pool and the calls that wait for them. */
 export class RunningPool {
   readonly parts: PlacementParts;
   readonly settings: PoolSettings;
-  /** What errors call the pool. */
+  /** The name of the pool in error messages. */
   readonly label: string;
-  readonly turns: Turns;
+  readonly queue: CallQueue;
   readonly roster: Roster;
   /** The error of new calls and items, from the moment that the pool is told to end. */
   refusal: Error | undefined = undefined;
@@ -37,8 +41,8 @@ export class RunningPool {
     this.parts = placement.parts;
     this.settings = settings;
     this.label = `pool ${settings.id} of ${settings.className}`;
-    this.turns = new Turns(settings.callsPerMember);
-    this.roster = new Roster(placement, settings, this.turns);
+    this.queue = new CallQueue(settings.callsPerMember);
+    this.roster = new Roster(placement, settings, this.queue);
     this.#systemEnded = systemEnded;
   }
 
@@ -64,7 +68,7 @@ export class RunningPool {
     });
     this.refusal ??= error;
     if (mode === "drain") {
-      this.#drained ??= this.turns.whenIdle();
+      this.#drained ??= this.queue.whenIdle();
       await this.#drained;
     }
     await this.#close(mode === "kill" ? "kill" : "stop", error);
@@ -73,16 +77,16 @@ export class RunningPool {
   /**
    * Gives back a member whose call has failed without its answer, as after a timeout.
    *
-   * The member may still compute, or be lost. So it stays taken until it has answered a question
-   * that passes its mailbox.
+   * The member may still compute, or be lost. So it stays taken until it has answered a probe,
+   * which waits in its mailbox like any call.
    */
-  releaseWhenFree(member: Member): void {
+  releaseWhenFree(member: PoolMember): void {
     const onRefused = (error: Error) => {
       if (isActorGone(error)) this.roster.lose(member, error);
       return Promise.resolve();
     };
     const ask = () => member.ref.target.ask(LIST_METHODS, [], { timeoutMs: Infinity }, onRefused);
-    const release = () => this.turns.release(member);
+    const release = () => this.queue.release(member);
     outsideCalls(ask).then(release, release);
   }
 
@@ -95,16 +99,13 @@ export class RunningPool {
 
   /** Begins something that the user waits for. In a simulation, time passes meanwhile. */
   perform<R>(operation: string, begin: () => R): R {
-    const machine = machineOf(this.parts.node.clock);
-    return machine === undefined
-      ? begin()
-      : machine.perform(() => `${this.label}.${operation}`, begin);
+    return asOneWait(this.parts.node.clock, () => `${this.label}.${operation}`, begin);
   }
 
   #close(mode: "stop" | "kill", error: Error): Promise<void> {
     this.#systemEnded.removeEventListener("abort", this.#onSystemEnded);
     this.refusal ??= error;
-    this.turns.close(error);
+    this.queue.close(error);
     return this.roster.close(mode, error);
   }
 }

@@ -4,10 +4,10 @@ import assert from "node:assert/strict";
 import { planStarts } from "../../../lib/actors/pool/pool_plan.ts";
 import { test } from "../../harness.ts";
 
-/** A seat is the name of its node, "-" if it is empty, and ends with "*" if it can move. */
+/** Each member is the name of its node, or "-" if it is missing. A "*" means that it can move. */
 const CASES = [
-  ["empty seats are spread evenly", "fixed", "- - - - -", { a: 1, b: 8 }, "0a 1b 2a 3b 4a"],
-  ["an empty seat goes to the emptiest node", "fixed", "a - a b", { a: 1, b: 1 }, "1b"],
+  ["missing members are spread out", "fixed", "- - - - -", { a: 1, b: 8 }, "0a 1b 2a 3b 4a"],
+  ["a missing member goes to the emptiest node", "fixed", "a - a b", { a: 1, b: 1 }, "1b"],
   ["the first members never move", "fixed", "a a", { a: 1, b: 1 }, ""],
   ["replacements move until the spread is even", "fixed", "a* a* a* a* a", { a: 1, b: 1 }, "3b 2b"],
   ["without a node nothing starts", "growing", "- a", {}, ""],
@@ -20,12 +20,12 @@ const CASES = [
 
 for (const [rule, sizing, given, shares, expected] of CASES) {
   test(`planStarts: ${rule}`, () => {
-    const seats = given.split(" ").filter(Boolean).map((seat, index) => ({
+    const members = given.split(" ").filter(Boolean).map((member, index) => ({
       index,
-      nodeId: seat === "-" ? undefined : seat[0],
-      canMove: seat.endsWith("*"),
+      nodeId: member === "-" ? undefined : member[0],
+      canMove: member.endsWith("*"),
     }));
-    const starts = planStarts(seats, new Map(Object.entries(shares)), sizing);
+    const starts = planStarts(members, new Map(Object.entries(shares)), sizing);
     assert.equal(starts.map(({ index, nodeId }) => index + nodeId).join(" "), expected);
   });
 }
