@@ -1,4 +1,4 @@
-/** Finds the backend of a queue by its name, and loads it. */
+/** Finds the storage backend of a queue, such as "sqlite" or "nats", by its name, and loads it. */
 
 import { withPlainOptions } from "../../base/contracts/storage_options.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
@@ -31,12 +31,15 @@ const builtIn: Readonly<Record<typeof BUILT_IN[number], () => Backend | Promise<
   postgres: async () => (await loadPostgres()).openPostgresBucket,
 };
 
-/** What opens all buckets of one system in place of their backends, as for a reader of a storage. */
+/**
+ * If `open` is set, it opens all buckets of one system in place of their backends. The read-only
+ * system that inspects a storage sets it.
+ */
 export class BackendStandIn {
   open: Backend | undefined = undefined;
 }
 
-/** Whether a system only shows its buckets as they are stored. No lease or record expires there. */
+/** Whether a system only inspects stored buckets. No lease or record expires in such a system. */
 export function onlyShowsBuckets(host: ServiceHost): boolean {
   return host.service(BackendStandIn).open !== undefined;
 }
@@ -96,7 +99,10 @@ export async function isSameAddress(
   return read(one.backendOptions ?? {}).address === read(other.backendOptions ?? {}).address;
 }
 
-/** What a new queue gets of the option `storage` of a system; `undefined` without the option. */
+/**
+ * The settings that a new queue takes from the system's option `storage`; `undefined` if that is
+ * not set.
+ */
 export async function queueStorageOf(host: ServiceHost): Promise<QueueDefinition | undefined> {
   if (host.storage === undefined) return undefined;
   return await withStorageFolder(
@@ -105,7 +111,7 @@ export async function queueStorageOf(host: ServiceHost): Promise<QueueDefinition
   );
 }
 
-/** Whether a built-in backend has an option of each name. */
+/** Whether every key of `options` is an option of the built-in backend. */
 export async function knowsOptions(backend: string, options: BackendOptions): Promise<boolean> {
   const names = ["maxBytes"];
   if (backend === "nats") {

@@ -1,5 +1,6 @@
 /**
- * The header of a batch, which identifies it.
+ * The header that identifies a batch of records which a writer sends to a bucket (partition) of a
+ * queue.
  *
  * If the answer to a `put` is lost, the writer does not know whether its batch was stored. It sends
  * the batch again, and the bucket searches its log for the header.

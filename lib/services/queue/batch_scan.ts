@@ -1,4 +1,9 @@
-/** Walks through the batches of a storage, and finds one that is stored already. */
+/**
+ * Walks through the stored batches of a queue's bucket (partition). It can also find a batch that
+ * is stored already, so that a batch which is sent twice is stored once.
+ *
+ * @module
+ */
 
 import { isSameBatch } from "./batch_header.ts";
 import type { BucketStorage, ReadLimits, StoredBatch } from "./storage.ts";

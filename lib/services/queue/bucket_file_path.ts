@@ -1,4 +1,9 @@
-/** The names of a bucket's files. */
+/**
+ * Turns the name of a queue into one that is safe for the files and NATS subjects of its buckets,
+ * and finds the original name again.
+ *
+ * @module
+ */
 
 import { md5Hex } from "../hosting/md5.ts";
 
@@ -8,7 +13,7 @@ const PLAIN = /^[a-z0-9_-]{1,64}$/;
 /** How many characters of any other name are kept, so that people recognize it. */
 const SHOWN_LENGTH = 32;
 
-/** Begins the metadata that has the name of a queue, as JSON. */
+/** The prefix of the metadata key that records a queue's name. The name follows as JSON. */
 const NAME_KEY = "$name ";
 
 /**
@@ -31,7 +36,10 @@ export function nameKeyOf(queue: string): string | undefined {
   return PLAIN.test(queue) ? undefined : NAME_KEY + JSON.stringify(queue);
 }
 
-/** Undoes {@link safeName}, given the commits of a bucket; `undefined` if they lack the name. */
+/**
+ * Recovers the name of a queue from its {@link safeName} and the keys of a bucket's commits;
+ * `undefined` if the name is hashed and no key records it.
+ */
 export function queueNameOf(safe: string, commits: Iterable<string>): string | undefined {
   if (PLAIN.test(safe)) return safe;
   const keys = [...commits].filter((key) => key.startsWith(NAME_KEY));

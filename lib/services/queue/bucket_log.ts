@@ -1,4 +1,11 @@
-/** The open log of a bucket: runs the calls of all its users on one storage, one at a time. */
+/**
+ * The open log of records of a queue's bucket (partition), on the node that owns it.
+ *
+ * It wraps the backend's storage, and runs the calls of writers, readers, jobs and retention on it
+ * one at a time.
+ *
+ * @module
+ */
 
 import type { NodeId } from "../../base/address.ts";
 import type { RequestHandler } from "../../base/contracts/stored_requests.ts";
@@ -246,7 +253,9 @@ export class BucketLog {
     this.noteCommit(group, offset);
   }
 
-  /** Notes that the storage has taken a write, which ends a trouble of the queue. */
+  /**
+   * Notes a successful write, so that the node no longer reports the queue's storage as failing.
+   */
   noteWrite(): void {
     this.#report?.written();
   }

@@ -1,5 +1,6 @@
 /**
- * Names a bucket: the key that decides on its owner, and the path of its actor.
+ * Names a bucket, which is one partition of a queue: the key that decides which node owns it, and
+ * the path of its actor.
  *
  * All nodes must agree on both.
  *

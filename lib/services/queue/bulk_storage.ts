@@ -1,9 +1,14 @@
-/** A storage that can append many batches in one round trip, as a restore needs. */
+/**
+ * An optional ability of a queue's storage: to append many batches in one round trip. Restoring a
+ * backup uses it, and the backend "postgres" has it.
+ *
+ * @module
+ */
 
 import type { BucketStorage, RecordBatch } from "./storage.ts";
 
-/** This is no part of the contract of custom backends. */
+/** An internal extension of {@link BucketStorage}: custom backends need not implement it. */
 export interface BulkStorage extends BucketStorage {
-  /** Appends one or more batches, all of them or none. It ignores a size limit of the bucket. */
+  /** Appends one or more batches, all of them or none. Ignores the bucket's size limit. */
   appendAll?(batches: readonly RecordBatch[]): Promise<void>;
 }

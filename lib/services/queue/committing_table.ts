@@ -1,4 +1,9 @@
-/** A state table that can store the commit of a group together with its own changes. */
+/**
+ * An optional ability of the table in which a queue's bucket keeps the state of its jobs: to store
+ * the committed offset of a consumer group in the same transaction as its own changes.
+ *
+ * @module
+ */
 
 import type { StateTable, TableChanges } from "./storage.ts";
 

@@ -1,5 +1,5 @@
 /**
- * Dead letters by time, the newest first.
+ * Sorts the dead letters of a queue, the jobs that have failed for good, by time: the newest first.
  *
  * They are stored by id, so a list in this order reads all of their rows. Each bucket picks the
  * newest of a page of rows, and the client picks the newest of those.

@@ -1,4 +1,9 @@
-/** The definition of a queue: the settings that all its writers and readers must agree on. */
+/**
+ * The definition of a queue: the settings that all its writers and readers must agree on, such as
+ * its number of buckets (partitions) and its backend.
+ *
+ * @module
+ */
 
 import { md5 } from "../hosting/md5.ts";
 import type { QueueRetention, QueueStorageOptions } from "../../base/contracts/queue_options.ts";

@@ -1,4 +1,9 @@
-/** How far the groups of a bucket have read, which decides what a full bucket may delete. */
+/**
+ * Reads from the commits of a queue's bucket (partition) how far each consumer group has got. That
+ * decides what a full bucket may delete.
+ *
+ * @module
+ */
 
 /**
  * What was committed to a bucket, by name: offsets of its groups, and its own metadata.

@@ -1,5 +1,6 @@
 /**
- * What writers and workers tell a bucket about jobs, and what it answers.
+ * The requests about jobs that writers and workers send to a queue's bucket (partition), and its
+ * answers. A holder is the worker or reader that has the lease of a job.
  *
  * Part of the protocol between nodes: do not rename the fields.
  *
@@ -131,7 +132,7 @@ export interface PermitReply {
   readonly book: string;
 }
 
-/** Removes a job that no group has begun. */
+/** Asks a bucket to remove a job that no consumer group has begun. */
 export interface RemoveRequest {
   readonly jobId: string;
   /** A random id, so that a repeated request gets the same answer. */

@@ -1,4 +1,4 @@
-/** Checks the options of workers and jobs, and fills in their defaults. */
+/** Checks the options of a queue's workers and jobs, and fills in their defaults. */
 
 import { MAX_JOB_ID_LENGTH } from "../../base/fixed_limits.ts";
 import type { LeaseOptions, QueueWorkOptions, RateLimit } from "../../base/contracts/jobs.ts";

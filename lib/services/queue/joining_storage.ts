@@ -1,4 +1,11 @@
-/** A storage that can append to another bucket in the same transaction. */
+/**
+ * An optional ability of a queue's storage: to append to a second bucket in the same transaction.
+ *
+ * The backend "postgres" logs the state of jobs to a second bucket. With this ability, a batch and
+ * the ids and due times of its jobs cost one commit.
+ *
+ * @module
+ */
 
 import type { BucketStorage, RecordBatch } from "./storage.ts";
 
@@ -10,7 +17,7 @@ export interface OtherBatch {
 
 /** A storage whose buckets are in one database, so that two appends can share a commit. */
 export interface JoiningStorage extends BucketStorage {
-  /** Whether {@link JoiningStorage.appendAfter} takes batches for that storage. */
+  /** Whether {@link JoiningStorage.appendAfter} accepts a first batch for the storage `other`. */
   canJoin(other: BucketStorage): boolean;
   /**
    * Appends `first` and then `batch`, with one commit. `batch` is never stored without `first`.
@@ -22,5 +29,6 @@ export interface JoiningStorage extends BucketStorage {
 
 /** Whether a storage can append to another one with the same commit. */
 export function canJoin(storage: BucketStorage, other: BucketStorage): storage is JoiningStorage {
-  return (storage as Partial<JoiningStorage>).canJoin?.(other) === true; // it may be any storage
+  // Most storages lack the method.
+  return (storage as Partial<JoiningStorage>).canJoin?.(other) === true;
 }

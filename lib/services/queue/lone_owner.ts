@@ -1,5 +1,6 @@
 /**
- * What a storage knows of owners without an address.
+ * Lets the storage of a queue's bucket report that the bucket's last owner was a node without an
+ * address, and that this node has ended.
  *
  * No other node can reach such an owner, so all workers and readers of its buckets end with it, and
  * the next owner need not wait for them. Only the lock of "sqlite" proves that end: a server cannot

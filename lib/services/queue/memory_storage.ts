@@ -1,6 +1,6 @@
 /**
- * The backend "memory": fast and bounded. Its records are lost when the node that owns the bucket
- * dies.
+ * The backend "memory" of queues: fast and bounded. The records of a bucket (partition) are lost
+ * when the node that owns it dies.
  *
  * @module
  */

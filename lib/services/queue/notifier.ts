@@ -1,4 +1,9 @@
-/** Lets many calls wait for the next change of something. */
+/**
+ * Lets many calls wait for the next change of something, like a condition variable. Queues use it
+ * to wait for new records or for free space, for example.
+ *
+ * @module
+ */
 
 import { PulsingRuntimeError } from "../../base/errors.ts";
 import { MAX_BUCKET_WAITERS } from "../../base/fixed_limits.ts";

@@ -1,4 +1,9 @@
-/** The error of a node that is asked for a bucket of another node. */
+/**
+ * The error "not-owner", with which a node refuses a call to a queue's bucket (partition) that
+ * belongs to another node. The caller then looks for the bucket again.
+ *
+ * @module
+ */
 
 import type { NodeId } from "../../base/address.ts";
 import { PulsingRuntimeError } from "../../base/errors.ts";

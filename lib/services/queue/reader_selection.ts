@@ -1,4 +1,9 @@
-/** The buckets that a reader without a group selects with its options. */
+/**
+ * Works out which buckets (partitions) a queue's reader selects with its options, if it has no
+ * consumer group.
+ *
+ * @module
+ */
 
 import type { QueueReadOptions } from "../../base/contracts/queue_options.ts";
 import { checkOption, integer } from "../../base/options.ts";

@@ -1,4 +1,8 @@
-/** Decides which bucket of a queue a record goes to. */
+/**
+ * Decides which bucket (partition) of a queue a record goes to, by the hash of one of its values.
+ *
+ * @module
+ */
 
 import { md5, remainderOf } from "../hosting/md5.ts";
 

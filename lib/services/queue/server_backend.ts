@@ -1,4 +1,9 @@
-/** What the backends "postgres" and "nats" share beyond the contract of all backends. */
+/**
+ * What the queue backends that use a server, "postgres" and "nats", share beyond the contract of
+ * all backends: reports of outages, and a probe of the server.
+ *
+ * @module
+ */
 
 import type { StorageFailures } from "../../base/platform/storage_failures.ts";
 import type { BucketOpening } from "./storage.ts";
@@ -7,7 +12,7 @@ import type { BucketOpening } from "./storage.ts";
 export interface ServerOpening extends BucketOpening {
   /** Set if this node has no `backendOptions` for the queue. Those of another one lack its functions. */
   readonly areOptionsBorrowed?: boolean;
-  /** Is told of outages of the server. */
+  /** Where the backend reports outages of the server. */
   readonly failures?: StorageFailures;
   /** Tells the node that the server does not answer. */
   readonly onUnreachable?: (() => void) | undefined;

@@ -1,5 +1,6 @@
 /**
- * The interface between a queue and a backend, which stores the records of its buckets.
+ * The interface between a queue and a backend, which stores the records of its buckets
+ * (partitions).
  *
  * A bucket is an append-only log. Its records have consecutive offsets, beginning with 0. The
  * writer encodes them once, and several of them travel and are stored together as a batch. A

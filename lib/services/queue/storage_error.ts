@@ -1,4 +1,9 @@
-/** Errors of storages, which say what is wrong and what to do about it. */
+/**
+ * Makes the errors of the storage backends of queues. They say what is wrong and what to do about
+ * it.
+ *
+ * @module
+ */
 
 import type { NodeId } from "../../base/address.ts";
 import { type ErrorKind, PulsingRuntimeError } from "../../base/errors.ts";

@@ -1,4 +1,9 @@
-/** Tells a node whether the storages of its queues work. */
+/**
+ * Reports the failures of a queue's storage to the node's `StorageWatch`, and logs a warning. The
+ * next successful write ends the reported outage.
+ *
+ * @module
+ */
 
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 import { StorageWatch } from "../../actors/system/services/storage_watch.ts";
@@ -6,7 +11,7 @@ import { RateLimitedWarnings } from "../../base/platform/rate_limited_warnings.t
 
 /** Gets the outcomes of the calls to the storage of one queue. */
 export interface StorageReport {
-  /** Takes any error, and ignores those that are no fault of the storage. */
+  /** Reports a failed call. Errors that are no fault of the storage are ignored. */
   failed(error: unknown): void;
   written(): void;
 }
@@ -14,7 +19,7 @@ export interface StorageReport {
 /** Warns once for each outage, since a full disk or a lost server fails all queues. */
 export class StorageReports {
   readonly #failures: StorageWatch;
-  /** A disk that is nearly full takes some writes, and each of them ends an outage. */
+  /** Rate-limited, since a nearly full disk accepts some writes, and so has many short outages. */
   readonly #warnings: RateLimitedWarnings;
 
   constructor(host: ServiceHost) {

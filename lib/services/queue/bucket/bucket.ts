@@ -1,5 +1,7 @@
 /**
- * The actor that serves a bucket, on the node that owns it.
+ * The actor that serves a bucket, on the node that owns it. A bucket is one partition of a queue:
+ * an append-only log of records. Writers, readers and job workers call this actor through their
+ * handle of the queue.
  *
  * Other nodes call its methods, also nodes of other versions: do not rename them, nor the fields of
  * what they take and return.
@@ -128,7 +130,10 @@ class Bucket {
     }
   }
 
-  /** The option `storage` of this node, for a visitor that is about to create the queue. */
+  /**
+   * Returns this node's option `storage` to a visitor (a non-member) that is about to create the
+   * queue.
+   */
   async systemStorage(): Promise<QueueDefinition | undefined> {
     return await queueStorageOf(this.#host);
   }
@@ -234,7 +239,7 @@ class Bucket {
     return this.#served.jobs.withGroup(request.group, (group) => group.limiter.permit(request));
   }
 
-  /** Removes a job that no group has begun; `false` if there is none. */
+  /** Removes a job that no consumer group has begun; `false` if there is no such job. */
   removeJob(request: jobs.RemoveRequest): Promise<boolean> {
     return this.#served.jobs.remove(request);
   }

@@ -1,4 +1,4 @@
-/** The numbers of an open bucket, for `stats()` and for metrics. */
+/** Collects the statistics of one open bucket (partition) of a queue, for `stats()` and metrics. */
 
 import type { NodeId } from "../../../base/address.ts";
 import type { QueueRetention } from "../../../base/contracts/queue_options.ts";

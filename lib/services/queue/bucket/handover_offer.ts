@@ -1,4 +1,9 @@
-/** Asks the new owner of a bucket to take it over, until it does. */
+/**
+ * When a bucket (partition) of a queue gets a new owner, the former owner asks that node to take
+ * the bucket over, until it does. See `ownership.ts` for the whole move.
+ *
+ * @module
+ */
 
 import type { NodeId } from "../../../base/address.ts";
 import { isPulsingError } from "../../../base/errors.ts";

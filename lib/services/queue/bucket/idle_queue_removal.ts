@@ -1,4 +1,9 @@
-/** Removes a queue when all its buckets have been idle for `queueIdleMs`. */
+/**
+ * Removes a queue when all its buckets (partitions) have been idle for `queueIdleMs`, a rule of its
+ * retention.
+ *
+ * @module
+ */
 
 import type { Logger } from "../../../base/platform/logger.ts";
 import type { BucketName } from "../bucket_name.ts";

@@ -1,8 +1,9 @@
 /**
- * Adds what another node had of a bucket in memory, as after a partition.
+ * Merges another node's copy of a queue's bucket into the log on this node. Two nodes can have the
+ * same bucket in memory, as after a network partition.
  *
- * Its offsets differ from those here, so its commits and leases are ignored: its records are new to
- * all groups. They keep their labels.
+ * The copy has other offsets, so its commits and leases are ignored: its records are new to all
+ * consumer groups. They keep their labels: job ids, due times and traces.
  *
  * @module
  */

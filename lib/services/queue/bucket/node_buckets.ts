@@ -1,4 +1,9 @@
-/** The buckets that one node has, and how it hands them over when it leaves the cluster. */
+/**
+ * The buckets (partitions) of all queues that one node has, and how the node hands them over when
+ * it leaves the cluster.
+ *
+ * @module
+ */
 
 import type { NodeId } from "../../../base/address.ts";
 import { endsWithin } from "../../../base/platform/clock.ts";
@@ -74,7 +79,7 @@ export class NodeBuckets {
     return [...new Set([...this.#buckets].flatMap(({ queue, open }) => open ? [queue] : []))];
   }
 
-  /** A bucket, if it is open here. */
+  /** Returns a bucket if it is open on this node. */
   find({ queue, bucketId }: BucketName): OwnedBucket | undefined {
     return [...this.#buckets].find((one) => one.queue === queue && one.bucketId === bucketId)?.open;
   }

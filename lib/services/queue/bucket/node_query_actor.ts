@@ -115,7 +115,7 @@ export async function startQueueNode(host: ServiceHost): Promise<void> {
   }
 }
 
-/** Finds the actor of a node, and starts it if it does not run yet. */
+/** Finds the actor that answers for the queues of a node, and starts it if it does not run yet. */
 export function queueNodeOn(
   host: ServiceHost,
   nodeId: NodeId,
@@ -177,7 +177,8 @@ export function keepAtOwners(
   onKept?: (bucketId: number) => void,
 ): void {
   const { id, queue, numBuckets: length, leaseMs: timeoutMs } = holder;
-  if (possibleOwners(host).length === 0) return; // a visitor has lost its cluster
+  // This node is a visitor, and knows no member of its cluster any more.
+  if (possibleOwners(host).length === 0) return;
   const owners = Array.from(
     { length },
     (_, bucketId) => host.service(NodeBuckets).ownerOf({ queue, bucketId }),

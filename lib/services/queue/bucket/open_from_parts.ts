@@ -1,4 +1,9 @@
-/** Opens a bucket with the parts that other nodes hand over, see `takeover.ts`. */
+/**
+ * Opens a queue's bucket (partition) on its new owner, from the records that former owners hand
+ * over part by part; see `takeover.ts`.
+ *
+ * @module
+ */
 
 import type { NodeId } from "../../../base/address.ts";
 import { type BucketLog, KnownBatches } from "../bucket_log.ts";

@@ -1,4 +1,9 @@
-/** Opens the log of a bucket with the backend of its queue. */
+/**
+ * Opens the log of records of a queue's bucket (partition) on the node that owns it, with the
+ * storage backend of the queue.
+ *
+ * @module
+ */
 
 import { randomId } from "../../../base/platform/random.ts";
 import { isGone } from "../../hosting/key_owners.ts";

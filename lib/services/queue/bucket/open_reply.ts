@@ -1,5 +1,6 @@
 /**
- * The answer of a bucket to a handle that opens it.
+ * The answer of a queue's bucket (partition) to a client that opens it: the queue's settings, the
+ * state of the bucket's log, and the features that the owning node supports.
  *
  * Part of the protocol between nodes: do not rename its fields.
  *

@@ -1,5 +1,6 @@
 /**
- * Decides whether this node may serve a bucket, takes it over, and hands it over.
+ * Decides whether this node may serve a bucket (partition) of a queue, takes the bucket over, and
+ * hands it over.
  *
  * Every bucket has one owner: the node that its key hashes to among the members of the cluster.
  * When members come or go, the owner of a bucket may change:

@@ -1,4 +1,9 @@
-/** Decides what a node does with a bucket when the members of the cluster change. */
+/**
+ * Decides what a node does with a bucket (partition) of a queue when the members of the cluster
+ * change. It is a pure function; `ownership.ts` acts on the result.
+ *
+ * @module
+ */
 
 import type { NodeId } from "../../../base/address.ts";
 

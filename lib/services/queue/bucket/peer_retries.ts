@@ -1,4 +1,9 @@
-/** How long a node waits for other nodes that it asks about a queue. */
+/**
+ * Retries the calls with which a node asks other nodes about a queue, for example before it takes
+ * over one of the queue's buckets, and decides when to give up on a node that does not answer.
+ *
+ * @module
+ */
 
 import type { NodeId } from "../../../base/address.ts";
 import { isPulsingError } from "../../../base/errors.ts";

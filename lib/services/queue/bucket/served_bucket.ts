@@ -1,4 +1,9 @@
-/** Everything that lives as long as one log of a bucket is open: its groups, jobs and retention. */
+/**
+ * The parts of a queue's bucket (partition) that live as long as its log is open on this node: its
+ * consumer groups, its jobs and its retention. The bucket's actor makes new ones for each opening.
+ *
+ * @module
+ */
 
 import type { QueueRetention } from "../../../base/contracts/queue_options.ts";
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";

@@ -1,4 +1,9 @@
-/** Stores a batch. If the bucket is full, the batch waits until there is space for it. */
+/**
+ * Handles a `put` at a queue's bucket (partition): stores the writer's batch of records. If the
+ * bucket is full, the batch waits until there is space for it.
+ *
+ * @module
+ */
 
 import { abortAfter, type Clock } from "../../../base/platform/clock.ts";
 import { isPulsingError } from "../../../base/errors.ts";

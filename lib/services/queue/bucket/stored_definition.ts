@@ -1,5 +1,6 @@
 /**
- * The definition of a queue as each bucket stores it, beside its records.
+ * The definition of a queue (its number of buckets, and the column that assigns records to them) as
+ * each bucket stores it, beside its records.
  *
  * It outlives all nodes that know the queue. It is stored with `BucketLog.commit`, which takes only
  * numbers, so the bucket column is stored as a hash.

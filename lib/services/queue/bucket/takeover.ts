@@ -1,5 +1,6 @@
 /**
- * Moves a bucket to its new owner, which fetches it from the former owner part by part.
+ * Moves a queue's bucket (partition) to its new owner, which fetches it from the former owner part
+ * by part.
  *
  * ```text
  * new owner                               former owner

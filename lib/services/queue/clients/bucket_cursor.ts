@@ -1,4 +1,9 @@
-/** The position of one reader in one bucket, with the records that it has prefetched. */
+/**
+ * The position of a queue's reader in one bucket (partition), with the records that it has
+ * prefetched from there.
+ *
+ * @module
+ */
 
 import { PulsingRuntimeError } from "../../../base/errors.ts";
 import { MAX_FETCHED_BYTES, MAX_FETCHED_RECORDS } from "../../../base/fixed_limits.ts";

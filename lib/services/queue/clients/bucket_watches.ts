@@ -1,4 +1,9 @@
-/** The requests with which a reader waits for records, one at each of its buckets. */
+/**
+ * The long polls with which a queue's reader waits for new records, one at each of its buckets
+ * (partitions).
+ *
+ * @module
+ */
 
 import { runInBackground } from "../../hosting/run_outside_call.ts";
 import type { Clock, Timer } from "../../../base/platform/clock.ts";

@@ -1,4 +1,9 @@
-/** Writes to one bucket: collects records to batches, and sends one batch after the other. */
+/**
+ * The part of a queue's writer that writes to one bucket (partition): collects records into
+ * batches, and sends one batch after the other.
+ *
+ * @module
+ */
 
 import type { Clock } from "../../../base/platform/clock.ts";
 import type { TimeSlice } from "../../../base/platform/time_slice.ts";

@@ -1,4 +1,4 @@
-/** The default timeout of queues. */
+/** The default timeout for the calls of a queue's writers, readers and workers. */
 
 /**
  * How long to look for a bucket, and to wait for its storage, unless users set a timeout.

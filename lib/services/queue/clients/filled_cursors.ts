@@ -1,4 +1,9 @@
-/** Finds the buckets of a reader that have fetched records, without looking at all of them. */
+/**
+ * Lets a queue's reader find those of its buckets (partitions) from which it has prefetched
+ * records, without looking at all of them. The reader has one cursor for each bucket.
+ *
+ * @module
+ */
 
 import { partitionPoint } from "../../../base/platform/partition_point.ts";
 import type { BucketCursor } from "./bucket_cursor.ts";

@@ -1,4 +1,11 @@
-/** The buckets that a reader gets from its group. They change when readers come and go. */
+/**
+ * The buckets (partitions) of a queue that a reader gets from its consumer group, and the reader's
+ * commits to them. The buckets change when readers come and go.
+ *
+ * A reader's share is the set of buckets that the group wants it to have.
+ *
+ * @module
+ */
 
 import { type PulsingError, PulsingRuntimeError } from "../../../base/errors.ts";
 import type { Timer } from "../../../base/platform/clock.ts";

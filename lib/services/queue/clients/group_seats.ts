@@ -1,5 +1,7 @@
 /**
- * The streams with which a reader belongs to its group.
+ * The streams with which a queue's reader belongs to its consumer group. The group divides the
+ * queue's buckets (partitions) among its readers: each gets a share, and a bucket grants itself to
+ * one reader at a time.
  *
  * One stream from bucket 0 tells the reader its share. It then has a seat at each bucket of that
  * share: a stream on which the bucket sends its grants. A bucket stays with a reader for as long as

@@ -1,4 +1,9 @@
-/** The part of a reader that takes records as jobs. */
+/**
+ * The interface of the part of a queue's reader that serves `take`, which leases single records as
+ * jobs. `workers/reader_jobs.ts` implements it.
+ *
+ * @module
+ */
 
 import type { TakenRecord } from "../../../base/contracts/jobs.ts";
 import type { QueueGetOptions } from "../../../base/contracts/queue_options.ts";

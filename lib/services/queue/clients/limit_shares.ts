@@ -1,4 +1,4 @@
-/** Divides the limit of one `get` among the buckets of a reader. */
+/** Divides the `limit` of one `get` among the buckets (partitions) that a queue's reader reads. */
 
 /**
  * Says how many records to take from each bucket, so that a full one does not keep others waiting.

@@ -1,4 +1,9 @@
-/** A batch on its way to a bucket, with the puts that wait for it. */
+/**
+ * A batch of records on its way from a queue's writer to a bucket (partition), with the calls of
+ * `put` that wait for it. A label is the job id, delay and trace of a put.
+ *
+ * @module
+ */
 
 import { HEADER_BYTES } from "../batch_header.ts";
 import type { BatchLabel, PutLabel } from "../job_messages.ts";

@@ -1,4 +1,4 @@
-/** Adds up the stats of a queue's buckets. */
+/** Adds up the statistics of a queue's buckets (partitions) to the result of `stats()`. */
 
 import type { BucketStats, GroupStats, QueueStats } from "../../../base/contracts/queues.ts";
 import type { StatsReply } from "../bucket/bucket_stats.ts";

@@ -1,5 +1,6 @@
 /**
- * Remembers some batches that a reader has fetched, to detect that the log has lost them.
+ * Remembers some batches that a queue's reader has fetched from one bucket (partition), to detect
+ * that the bucket's log has lost them. Each remembered batch is called a mark.
  *
  * After a failover or a restore, new records get the offsets of those that were lost. A reader that
  * went on at its offset would skip them.

@@ -1,4 +1,9 @@
-/** The buckets that a reader reads: chosen by its user, or assigned by its group. */
+/**
+ * The interface through which a queue's reader learns which buckets (partitions) to read. Its user
+ * chooses them (`selected_buckets.ts`), or its consumer group assigns them (`group_buckets.ts`).
+ *
+ * @module
+ */
 
 import type { QueueWaitOptions } from "../../../base/contracts/queue_options.ts";
 import type { BucketCursor } from "./bucket_cursor.ts";

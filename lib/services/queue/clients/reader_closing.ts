@@ -1,5 +1,6 @@
 /**
- * The end of a reader: when it is closed, and when its system shuts down.
+ * Ends a queue's reader when it is closed, or when its system shuts down. Its `for await` loops may
+ * finish before its buckets (partitions) go back to its consumer group.
  *
  * ```text
  * begins     no more records are given out; buckets without uncommitted records go to the group

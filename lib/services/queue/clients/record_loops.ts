@@ -1,5 +1,5 @@
 /**
- * The `for await` loops over the records of one reader.
+ * The `for await` loops over the records of a queue's reader.
  *
  * A reader that closes lets the bodies of its loops finish. So it has to know which loops are
  * running, and whether it was closed by the body of one: that one cannot be waited for.

@@ -1,4 +1,9 @@
-/** Removes a queue or one of its groups, at a user's request. */
+/**
+ * Removes a queue or one of its consumer groups at a user's request, by calling all buckets
+ * (partitions) of the queue.
+ *
+ * @module
+ */
 
 import { PulsingRuntimeError } from "../../../base/errors.ts";
 import { type Clock, sleep } from "../../../base/platform/clock.ts";

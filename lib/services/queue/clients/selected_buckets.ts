@@ -1,4 +1,10 @@
-/** The buckets of a reader without a group. They never change once the queue is defined. */
+/**
+ * The buckets (partitions) that a queue's reader reads if it has no consumer group: those that its
+ * options select. They never change once the first writer has defined the queue's number of
+ * buckets.
+ *
+ * @module
+ */
 
 import type { QueueReadOptions } from "../../../base/contracts/queue_options.ts";
 import { BucketCursor } from "./bucket_cursor.ts";

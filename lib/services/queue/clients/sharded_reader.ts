@@ -1,4 +1,11 @@
-/** Reads the buckets of a queue. */
+/**
+ * The reader of a queue that users get from `system.queue`.
+ *
+ * A queue is split into buckets, which may be on different nodes. The reader has a cursor in each
+ * bucket that it reads, and combines their records.
+ *
+ * @module
+ */
 
 import { abortAfter, type Timer } from "../../../base/platform/clock.ts";
 import { PulsingRuntimeError } from "../../../base/errors.ts";

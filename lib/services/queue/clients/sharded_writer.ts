@@ -1,4 +1,11 @@
-/** Writes records to the buckets of a queue. */
+/**
+ * The writer of a queue that users get from `system.queue`.
+ *
+ * A queue is split into buckets, which may be on different nodes. The writer chooses the bucket of
+ * each record, and passes the record to the `BucketWriter` of that bucket.
+ *
+ * @module
+ */
 
 import { PulsingRuntimeError } from "../../../base/errors.ts";
 import { bucketOf } from "../record_bucket.ts";
@@ -128,7 +135,7 @@ export class ShardedWriter<T extends object> implements JobWriter<T> {
     const call = (bucket: FoundBucket) =>
       client.withJobs("remove a job from", bucket, "remove").removeJob(request);
     const remove = async () => {
-      await this.#bucket(bucketId).settled(); // its put may still be on its way
+      await this.#bucket(bucketId).settled(); // the job's put may still be on its way
       return await client.run({ call, operation, timeoutMs, signal });
     };
     return await within(clock, remove(), operation, { timeoutMs, signal });

@@ -1,5 +1,8 @@
 /**
- * The readers of one group at one bucket.
+ * The readers of one consumer group at one bucket (partition) of a queue.
+ *
+ * The bucket grants itself to one of them at a time. This file stores the decisions of
+ * `group_decision.ts`, and sends them to the readers.
  *
  * A reader belongs to the group for as long as it reads the stream of its updates.
  *

@@ -1,4 +1,4 @@
-/** The groups that read one bucket. */
+/** The consumer groups that read one bucket (partition) of a queue, by their names. */
 
 import { grantKeyOf, groupsIn } from "../group_offsets.ts";
 import { BucketGroup, type BucketGroupOptions } from "./bucket_group.ts";

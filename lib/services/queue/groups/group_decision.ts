@@ -1,5 +1,6 @@
 /**
- * Decides which reader of a group has a bucket. A pure function, without time and network.
+ * Decides which reader of a consumer group has a bucket (partition) of a queue. A pure function,
+ * without time and network.
  *
  * Readers ask only for the buckets of their share, see `share_decision.ts`. The first one to ask has
  * the bucket until it leaves.

@@ -1,5 +1,6 @@
 /**
- * Tells the readers of each group which buckets to ask for. Bucket 0 does this for its queue.
+ * Tells each reader of a queue's consumer groups its share: the buckets (partitions) that it should
+ * ask for. Bucket 0 does this for the whole queue.
  *
  * A share is only advice, and is not stored. Each bucket still grants itself to one reader at a
  * time; see `group_decision.ts`.

@@ -1,4 +1,9 @@
-/** Divides the buckets of a queue among the readers of a group, and moves as few as it can. */
+/**
+ * Divides the buckets (partitions) of a queue among the readers of a consumer group. When readers
+ * come and go, it moves as few buckets as it can.
+ *
+ * @module
+ */
 
 /** The buckets of each reader, in the order in which it got them. */
 export type Shares = ReadonlyMap<string, readonly number[]>;

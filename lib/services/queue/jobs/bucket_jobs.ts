@@ -1,4 +1,11 @@
-/** The jobs of one bucket, for all its groups. */
+/**
+ * The jobs of one bucket (partition) of a queue, for all its consumer groups.
+ *
+ * The bucket's actor passes its requests about jobs to this file, which opens the table with their
+ * state, has a `GroupJobs` for each group, and deletes rows that are no longer needed.
+ *
+ * @module
+ */
 
 import { isPulsingError } from "../../../base/errors.ts";
 import { MAX_FETCHED_BYTES, MAX_JOB_STATE_BYTES } from "../../../base/fixed_limits.ts";
@@ -31,7 +38,10 @@ const TIDY_ROWS = 1_024;
 /** How long after a change the cleanup runs. */
 const TIDY_MS = 1_000;
 
-/** How long deleted dead letters may stay in a logged table. Erasing them writes all its rows. */
+/**
+ * How long the records of deleted dead letters may stay in the log of a `LoggedTable`. Erasing them
+ * rewrites all rows of the table.
+ */
 const ERASE_MS = 15_000;
 
 /** Above this size of the state in memory, traces are not stored: they must never fill it. */
@@ -126,7 +136,8 @@ export class BucketJobs implements Disposable {
   withGroup<R>(group: string, step: (jobs: GroupJobs) => R | Promise<R>): Promise<R> {
     return this.#use(async (store) => {
       const reading = this.#host.service(NodeHolds).untilRead();
-      if (reading !== undefined) await reading; // else a `take` might find no jobs
+      // Until the node has read the operator's holds, a `take` might find no jobs.
+      if (reading !== undefined) await reading;
       return await step(this.#groups.get(group) ?? await this.#open(store, group));
     });
   }
@@ -149,7 +160,7 @@ export class BucketJobs implements Disposable {
     });
   }
 
-  /** See {@link removeJob}. A removal survives a power loss, since the job would run otherwise. */
+  /** See {@link removeJob}. The removal is flushed, or the job could run after a power loss. */
   async remove(request: RemoveRequest): Promise<boolean> {
     const isRemoved = await this.#use((store) =>
       removeJob(store, [...this.#groups.values()].map(({ ledger }) => ledger), request)
@@ -235,7 +246,8 @@ export class BucketJobs implements Disposable {
     this.#log.noteCommit(group, committed);
     const step = await jobs.ledger.begin();
     jobs.ledger.rows.forgetRemoved(step);
-    await jobs.ledger.finish(step); // the last owner may not have committed
+    // The bucket's last owner may not have committed the group's progress.
+    await jobs.ledger.finish(step);
     await jobs.endOrphanedLeases().catch(ignoreDamage);
     this.#groups.set(group, jobs);
     if (this.#isEnded) jobs[Symbol.dispose]();

@@ -1,4 +1,10 @@
-/** Lists, sends back or removes the dead letters of a group, one page at a time. */
+/**
+ * Lists, sends back or removes the dead letters (jobs that have failed for good) of a consumer
+ * group, one page at a time. This runs at a queue's bucket; `workers/dead_jobs.ts` is the client's
+ * side.
+ *
+ * @module
+ */
 
 import { newestOf } from "../dead_letter_order.ts";
 import { type DeadReply, type DeadRequest, messageBytesOf } from "../job_messages.ts";

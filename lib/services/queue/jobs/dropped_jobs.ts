@@ -1,4 +1,9 @@
-/** Reports unfinished jobs that retention has deleted, in the log and in the node's metrics. */
+/**
+ * Reports the unfinished jobs that a queue's retention has deleted, as a log message and in the
+ * node's metrics.
+ *
+ * @module
+ */
 
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
 import { RateLimitedWarnings } from "../../../base/platform/rate_limited_warnings.ts";

@@ -1,5 +1,6 @@
 /**
- * Shares the starts of a group between jobs that are due and new ones.
+ * Decides whether a queue's bucket gives a consumer group a new job next, or a delayed or retried
+ * one that is due. It shares the starts between the two kinds.
  *
  * A turn begins with all jobs that are due at that moment. Jobs that become due during the turn wait
  * until as many new jobs have started. So jobs that keep postponing themselves get at most half of the

@@ -1,4 +1,9 @@
-/** Counts what a group has left to do at one bucket. */
+/**
+ * Counts the jobs that a consumer group has left to do at one bucket (partition) of a queue, for
+ * statistics and metrics.
+ *
+ * @module
+ */
 
 import type { GroupStats } from "../../../base/contracts/queues.ts";
 import type { BucketLog } from "../bucket_log.ts";
@@ -6,7 +11,7 @@ import type { GroupLedger } from "./group_ledger.ts";
 import type { JobStore } from "./job_store.ts";
 import { NEVER } from "./labels.ts";
 
-/** How many rows are read to find delayed and removed jobs. Further ones count as waiting. */
+/** How many rows are read to find delayed and removed jobs. Jobs beyond them count as waiting. */
 const MAX_COUNTED = 2_048;
 
 /** The numbers of a group, and where to find its oldest waiting record. */

@@ -1,12 +1,13 @@
 /**
- * Serves the workers of one group at one bucket: times their leases, and wakes them.
+ * Serves the job workers of one consumer group at one bucket (partition) of a queue: times their
+ * leases, and wakes them when there are jobs. A holder is the worker or reader that has a lease.
  *
  * Leases are timed by counting ticks. So a pause of this node, during which renewals wait unread,
  * does not end them, and no clocks of two machines are compared. A new owner of the bucket gives
  * every stored lease its full time, unless its holder has certainly ended; see `lone_owner.ts`.
  *
- * Under a stored hold the bucket has no jobs for anyone, so it also stops a visitor that has just
- * started, or is too old to know of holds.
+ * Under an operator's stored hold the bucket gives out no jobs. This also stops the workers of a
+ * visitor (a non-member) that has just started, or is too old to know of holds.
  *
  * @module
  */
@@ -40,7 +41,7 @@ const LONGEST_SLEEP_MS = 60_000;
  */
 const RECEIPT_DIGITS = 3;
 
-/** A request with these limits gets only the jobs of an answer that was lost. */
+/** Limits that lease no new jobs. A repeated request still gets the jobs of its lost answer. */
 const NO_NEW_JOBS = { limit: 0, ahead: 0 };
 
 /** The jobs of a group. `take` and `report` run within `BucketLog.use`. */

@@ -1,5 +1,6 @@
 /**
- * The state of each job of one group at one bucket. It has no timers.
+ * Tracks the state of each job of one consumer group at one bucket (partition) of a queue: leased,
+ * pending, finished or dead. It has no timers; those are in `group_jobs.ts`.
  *
  * Each step collects its changes, writes them at once, and only then changes what is in memory. So
  * an attempt is stored before its worker gets the job. Steps run within `BucketLog.use`.

@@ -1,5 +1,6 @@
 /**
- * The rows that one group has in the state table of a bucket.
+ * The rows in which a queue's bucket (partition) stores the state of one consumer group's jobs.
+ * They are in the bucket's state table, a sorted key-value table beside its log of records.
  *
  * A job at `next` or behind it is only in the log, so a backlog takes no rows. A job before `next`
  * is finished unless it has a row. This is a stored format: do not rename keys or fields.
@@ -51,7 +52,7 @@ export interface OpenJob {
 /** A job that can be taken from a time on. */
 export interface PendingJob extends OpenJob {
   readonly dueAt: number;
-  /** Set if a handler has run with it. `attempt` does not show that for a postponed job. */
+  /** Set if a handler has run the job. Postponing uses no attempt, so `attempt` may still be 0. */
   readonly hasRun?: true | undefined;
 }
 
@@ -128,7 +129,7 @@ export class GroupRows {
     return this.byTime.get(timeKey({ dueAt, offset }));
   }
 
-  /** Deletes the removed jobs that an owner of 0.4.0 has taken for delayed ones. */
+  /** Deletes the pending rows of removed jobs, which a node of 0.4.0 mistakes for delayed jobs. */
   forgetRemoved(step: Step): void {
     for (const job of this.byTime.values(Infinity, numberKey(NEVER))) this.removePending(step, job);
   }

@@ -1,5 +1,6 @@
 /**
- * Decides what becomes of a job when its lease ends.
+ * Decides what becomes of a queue's job when its lease ends: it is finished, waits for another
+ * attempt, or becomes a dead letter.
  *
  * ```text
  *   in the log ──► leased ──► finished

@@ -1,4 +1,9 @@
-/** Removes a job that no group has begun. Its record stays in the log, and workers skip it. */
+/**
+ * Removes a job from a queue's bucket (partition), unless a consumer group has begun it. This is
+ * the bucket's side of a writer's `remove`. The job's record stays in the log, and workers skip it.
+ *
+ * @module
+ */
 
 import { groupsIn } from "../group_offsets.ts";
 import type { RemoveRequest } from "../job_messages.ts";
@@ -8,7 +13,7 @@ import { type PendingJob, progressRows, type Step } from "./group_rows.ts";
 import { type JobStore, writeState } from "./job_store.ts";
 import type { Label } from "./labels.ts";
 
-/** Where a job is in one group. A pending job has not begun. */
+/** How far one group has got with a job. A `PendingJob` here is one that has never begun. */
 type Standing = "unread" | "begun" | PendingJob;
 
 /**
@@ -27,7 +32,7 @@ export async function removeJob(
   if (labels.removalOf(request.jobId) === request.removal) return true;
   const label = labels.ofOpenJob(request.jobId);
   if (label === undefined || label.offset < log.start) return false;
-  // A group without a ledger only reads records, and commits them.
+  // A group without a ledger takes no jobs: only its committed offset says how far it has read.
   const readers = new Map(groupsIn(log.commits));
   for (const { progress } of ledgers) readers.delete(progress.group);
   if ([...readers.values()].some((committed) => committed > label.offset)) return false;
@@ -44,7 +49,7 @@ export async function removeJob(
     steps.set(ledger, step);
   }
   labels.withdraw(changes, label.offset, request, store.now());
-  // The steps share their changes, so the first write stores all of them.
+  // All steps share one map of changes, so the first write stores the removal for all groups.
   if (steps.size === 0) await writeState(store, changes);
   for (const [ledger, step] of steps) await ledger.finish(step);
   return true;
@@ -54,7 +59,8 @@ function standingOf(label: Label, { rows }: GroupLedger, step: Step, now: number
   const { offset, dueAt = 0 } = label;
   if (offset >= step.progress.next) return "unread";
   if (rows.pending.get(numberKey(offset)) === undefined) return "begun";
-  // A job that a worker has prefetched and given back has another time, and is due.
+  // A job that a worker has prefetched and given back no longer has the due time of its label, so
+  // look for it among the due jobs.
   const job = rows.pendingAt(dueAt, offset) ??
     rows.due(now, Infinity).find((one) => one.offset === offset);
   const isUntouched = job?.attempt === 0 && job.copy === undefined && !job.hasRun;

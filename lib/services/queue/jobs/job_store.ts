@@ -1,4 +1,9 @@
-/** What the jobs of a bucket are kept in. */
+/**
+ * What the code for the jobs of a queue's bucket (partition) works on: the log with their records,
+ * and the key-value table with their state, such as leases and retries.
+ *
+ * @module
+ */
 
 import type { BucketLog } from "../bucket_log.ts";
 import type { BucketName } from "../bucket_name.ts";

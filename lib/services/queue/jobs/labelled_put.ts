@@ -1,5 +1,6 @@
 /**
- * Stores a batch together with its labels.
+ * Stores a batch of records in a queue's bucket (partition) together with its labels: the job ids,
+ * due times and traces, which are kept in the bucket's state table.
  *
  * The labels are written first, with the header of their batch in the row `p`. If the batch does not
  * follow, they are removed before anything else is stored: at once, or when the bucket is next opened.
@@ -154,7 +155,7 @@ function withOnly(bytes: Uint8Array, kept: readonly BatchLabel[]): Uint8Array {
   return copy.slice(0, length);
 }
 
-/** The row that names the batch of the newest labels. Its key is `""`. */
+/** The row that says to which batch the newest labels belong. Its key is `""`. */
 export function lastPutOf({ table }: Pick<JobStore, "table">): TypedRows<LastPut> {
   return new TypedRows(table, "p");
 }

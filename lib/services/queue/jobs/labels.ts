@@ -1,5 +1,5 @@
 /**
- * The ids, due times and traces of records.
+ * The labels of the records in a queue's bucket (partition): their job ids, due times and traces.
  *
  * They are kept beside the log, whose batches every version must be able to read.
  *
@@ -26,11 +26,11 @@ const ID_MS = 86_400_000;
  */
 export const NEVER: number = Number.MAX_SAFE_INTEGER;
 
-/** What is known of an id. */
+/** The stored row of a job id. */
 interface IdRow {
   readonly offset: number;
   readonly freeAt?: number;
-  /** The request that has removed the job. */
+  /** The id of the request that has removed the job. */
   readonly removal?: string;
 }
 
@@ -100,7 +100,7 @@ export class Labels {
     return row === undefined || row.freeAt !== undefined ? undefined : this.of(row.offset);
   }
 
-  /** The request that has removed the last job with an id, within a day. */
+  /** The id of the request that has removed the last job with this job id. It is kept for a day. */
   removalOf(jobId: string): string | undefined {
     return this.#ids.get(textKey(jobId))?.removal;
   }
@@ -110,7 +110,8 @@ export class Labels {
     const key = textKey(jobId);
     this.add(changes, { offset, count: 1, dueAt: NEVER });
     this.#ids.set(changes, key, { offset, freeAt: 0, removal });
-    // With the job's own offset, the expiry would delete the mark too.
+    // The expiry gets `NEVER` as its offset. With the job's own offset, it would also delete the
+    // label that marks the job as removed.
     this.#expiries.set(changes, `${numberKey(now + ID_MS)}/${key}`, [key, NEVER]);
   }
 

@@ -1,4 +1,9 @@
-/** Reads single records from a log of batches. */
+/**
+ * Reads single records from the log of a queue's bucket, which stores whole batches. The bucket
+ * uses it to fetch the record of each job that it gives to a worker.
+ *
+ * @module
+ */
 
 import { splitRecords } from "../../hosting/encoded_records.ts";
 import { HEADER_BYTES, putTimeOf } from "../batch_header.ts";

@@ -1,5 +1,8 @@
 /**
- * Decides how many jobs of a group may start under a rate limit.
+ * Decides how many jobs of a queue's consumer group may start under a rate limit.
+ *
+ * A worker, called the holder here, asks bucket 0 of the queue for a permit, which allows some
+ * starts for a short time. The book is the list of recent starts.
  *
  * The bucket cannot see when a job starts, so it records the latest possible time of each start:
  *

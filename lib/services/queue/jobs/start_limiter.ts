@@ -1,5 +1,6 @@
 /**
- * Keeps the rate limit of one group, at bucket 0. `start_book.ts` has the rule.
+ * Enforces the rate limit of a queue's consumer group, at bucket 0: gives workers permits, each of
+ * which allows some jobs to start. `start_book.ts` has the rule.
  *
  * A permit is stored before its holder gets it, so the next owner knows of it. An owner counts on
  * its monotonic clock. Only the step from one owner to the next relies on wall clocks.

@@ -1,5 +1,6 @@
 /**
- * Takes over a bucket on a NATS server, so that the server refuses its former owner.
+ * Takes over a queue's bucket (partition) on a NATS server, so that the server refuses the writes
+ * of the node that owned it before.
  *
  * Each bucket has two subjects: one for its records, one for the commits of its groups. Every
  * message names the sequence number that must be the last one of its subject. So after the new

@@ -1,4 +1,9 @@
-/** How far the groups of a bucket have committed, as one message on a NATS server. */
+/**
+ * Encodes how far the consumer groups of a queue's bucket (partition) have committed. The backend
+ * "nats" stores all these offsets as one message.
+ *
+ * @module
+ */
 
 /** Encodes the offsets of all groups, as JSON. */
 export function encodeCommits(committed: ReadonlyMap<string, number>): Uint8Array {

@@ -1,4 +1,9 @@
-/** Reads the log of a bucket by offset, from a stream that only knows sequence numbers. */
+/**
+ * Reads the records of a queue's bucket (partition) by offset, for the backend "nats". The
+ * JetStream stream that has them only knows its own sequence numbers.
+ *
+ * @module
+ */
 
 import type { ReadLimits, StoredBatch } from "../storage.ts";
 import { endOf, type Entry, sequenceOf } from "./message_header.ts";
@@ -9,7 +14,7 @@ import type { SubjectWriter } from "./subject_writer.ts";
 /** How many positions at which reads ended are remembered. */
 const MAX_PLACES = 1_024;
 
-/** The stream of a bucket, and its last message. */
+/** The stream that has a bucket's messages, and the bucket's last message in it. */
 type Log = Pick<SubjectWriter, "stream" | "last">;
 
 /** Reads from any replica, and asks the leader before it skips an offset. */

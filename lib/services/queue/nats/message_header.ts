@@ -1,5 +1,6 @@
 /**
- * The header of a message on a NATS server. It says which records the message has, and its writer.
+ * The header of the NATS messages in which the backend "nats" stores a queue's records. It says
+ * which offsets a message has, and which node wrote it.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Shows other nodes that a bucket is still open: its owner answers requests on a subject of its own.
+ * Lets other nodes see that a queue's bucket (partition) on NATS is still open: the node that owns
+ * it answers requests on a subject of its own.
  *
  * This only keeps two clusters from taking a bucket from each other over and over. The safety of
  * the records depends on `claim.ts` alone.

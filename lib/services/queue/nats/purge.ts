@@ -1,5 +1,6 @@
 /**
- * Deletes the oldest messages of one bucket from a stream that several buckets share.
+ * Deletes the oldest messages of one bucket (partition) of a queue, for the backend "nats". All
+ * buckets of the queue share a JetStream stream.
  *
  * @module
  */

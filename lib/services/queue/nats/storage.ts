@@ -1,5 +1,6 @@
 /**
- * The backend "nats": buckets on a NATS server with JetStream, for several machines.
+ * The backend "nats" of queues: keeps their buckets (partitions) on a NATS server with JetStream,
+ * for several machines.
  *
  * ```text
  * queue    one stream for its records, and one for the commits of its groups

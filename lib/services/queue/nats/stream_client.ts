@@ -1,4 +1,9 @@
-/** A stream on a NATS server, as one bucket sees it. */
+/**
+ * Creates and reads the JetStream stream in which the backend "nats" stores a queue. Each client
+ * sees only the messages of one bucket (partition).
+ *
+ * @module
+ */
 
 import type { StoredMsg, StreamConfig } from "@nats-io/jetstream";
 import type { NatsClient } from "../../../databases/nats/client.ts";

@@ -1,5 +1,5 @@
 /**
- * The names and settings of a queue's streams.
+ * The names and settings of the JetStream streams in which the backend "nats" stores a queue.
  *
  * A stream that an administrator has created may differ. Without `allow_direct`, all reads go to
  * the leader. Without `max_msgs_per_subject`, old commits pile up. With `discard: old`, a queue

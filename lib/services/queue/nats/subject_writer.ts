@@ -1,4 +1,9 @@
-/** Writes to one subject on a NATS server, as its only writer. */
+/**
+ * Writes to one subject on a NATS server, as its only writer. The backend "nats" of queues has one
+ * subject for the records of each bucket (partition), and one for its commits.
+ *
+ * @module
+ */
 
 import { headers } from "@nats-io/transport-node";
 import { publishAfter } from "../../../databases/nats/conditional_publish.ts";

@@ -1,4 +1,9 @@
-/** The rows of a bucket that this node has claimed, and the requests that read and change them. */
+/**
+ * The SQL requests with which the backend "postgres" reads and changes one bucket (partition) of a
+ * queue. Each succeeds only while this node has the claim on the bucket; see `claim.ts`.
+ *
+ * @module
+ */
 
 import { RequestFailure } from "../../../databases/postgres/failure.ts";
 import type { Statement, Value } from "../../../databases/postgres/statement.ts";
@@ -26,7 +31,7 @@ export interface Span {
   readonly bytes: number;
 }
 
-/** What a write makes of a bucket. */
+/** The end and size of a bucket after a write, with the batch or the commits that it stores. */
 export type Change = Pick<BucketWrite, "end" | "size" | "batch" | "commits">;
 
 /** Counts the writes, and makes each request depend on the claim; see `claim.ts`. */
@@ -174,7 +179,8 @@ export class BucketRows {
    */
   async #list<R extends BatchRow>(span: Span, columns: string): Promise<readonly R[] | undefined> {
     const later = `${this.#batches} WHERE bucket_id = $1 AND end_offset > $5`;
-    // With `min`, a plan that was made for a nearly empty table would read the whole backlog.
+    // This avoids `min(end_offset)`: a query plan that was made for a nearly empty table would read
+    // the whole backlog for it.
     const next = `SELECT end_offset FROM ${later} ORDER BY end_offset LIMIT 1`;
     const rows = await this.#holder.client.read<R>(this.#statement(
       `SELECT l.* FROM ${this.#buckets} b LEFT JOIN (

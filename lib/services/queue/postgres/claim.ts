@@ -1,5 +1,6 @@
 /**
- * Takes over a bucket in PostgreSQL, so that the server refuses its former owner.
+ * Takes over a queue's bucket (partition) in PostgreSQL, so that the server refuses the writes of
+ * the node that owned it before. A holder is a node in its role as owner of buckets.
  *
  * The row of a bucket names its last opening: a holder, and the number of that holder's claim. It
  * also counts the writes. Each write changes the row, on the condition that it has the writer's claim

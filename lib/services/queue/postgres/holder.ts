@@ -1,5 +1,6 @@
 /**
- * What the buckets of one node share: the client, their commits, and one row of claims.
+ * What the queue buckets of one node share in the backend "postgres": the client, their commits,
+ * and one row that lists the node's claims. A claim says that the node has a bucket open.
  *
  * Behind PgBouncer no lock lasts longer than a transaction. So a node renews a row that lists the
  * claims it holds. This only keeps two clusters from taking a bucket from each other over and over.

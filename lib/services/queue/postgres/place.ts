@@ -1,4 +1,9 @@
-/** Compares where two sets of `backendOptions` keep their records. */
+/**
+ * Checks whether two sets of `backendOptions` of the backend "postgres" keep a queue's records in
+ * the same place: the same server, database and schema.
+ *
+ * @module
+ */
 
 import { PostgresClient } from "../../../databases/postgres/client.ts";
 import { type PostgresOptions, postgresOptions } from "../../../databases/postgres/options.ts";
@@ -10,7 +15,7 @@ type Options = Readonly<Record<string, unknown>>;
 /** How long a server may take to say which one it is. */
 const ANSWER_MS = 3_000;
 
-/** For some options, the other addresses that were not found to lead to another server. */
+/** For each set of options, the addresses that count as the same server, or are being compared. */
 const compared = new WeakMap<Options, Map<string, Promise<boolean>>>();
 
 /**

@@ -1,4 +1,9 @@
-/** Stores the appends and commits of many buckets with one statement, and so with one commit. */
+/**
+ * Group commit for the backend "postgres" of queues: stores the appends and committed offsets of
+ * many buckets (partitions) with one statement, and so in one transaction.
+ *
+ * @module
+ */
 
 import { Batcher } from "../../../databases/postgres/batcher.ts";
 import type { PostgresClient } from "../../../databases/postgres/client.ts";
@@ -16,7 +21,7 @@ export interface BucketWrite {
   readonly size: number;
   readonly batch?: RecordBatch;
   readonly commits?: Uint8Array;
-  /** A write to another bucket in the same transaction. If that is refused, so is this one. */
+  /** A write to another bucket in the same transaction. If `first` is refused, so is this write. */
   readonly first?: BucketWrite | undefined;
 }
 
@@ -64,13 +69,13 @@ async function commit(
   return ({ claim }) => stored.has(claim) ? "stored" : refusal;
 }
 
-/** Returns the claims of the writes that it accepts. */
+/** Builds the statement that stores the writes. Its rows are the claims of the accepted ones. */
 function statementOf(schema: string, holder: string, all: readonly BucketWrite[]): Statement {
   const sql = `SELECT ${schema}.queue_write($1, $2, $3, $4, $5, $6, $7, $8, $9) AS claim`;
   const values = [holder, ...columnsOf(all.map((write) => write.first ?? write))];
   const later = all.filter(({ first }) => first !== undefined);
   if (later.length === 0) return [sql, ...values];
-  // A write whose first one was refused gets the id NULL, which no bucket has.
+  // A write whose `first` was refused gets the bucket id NULL, so it is refused too.
   const both = `WITH accepted AS MATERIALIZED (${sql})
     SELECT claim FROM accepted UNION ALL SELECT ${schema}.queue_write($1, ARRAY(
       SELECT CASE WHEN ($18::int8[])[n] IN (SELECT claim FROM accepted) THEN ($10::int8[])[n] END
@@ -79,7 +84,7 @@ function statementOf(schema: string, holder: string, all: readonly BucketWrite[]
   return [both, ...values, ...columnsOf(later), later.map(({ first }) => first?.claim)];
 }
 
-/** The arrays that `queue_write` takes. */
+/** Turns writes into the array arguments of the SQL function `queue_write`; see `tables.ts`. */
 function columnsOf(all: readonly BucketWrite[]): Value[] {
   return [
     ...(["id", "claim", "writes", "end", "size"] as const).map((name) =>

@@ -1,5 +1,6 @@
 /**
- * The backend "postgres": buckets in the tables of a PostgreSQL database, for several machines.
+ * The backend "postgres" of queues: keeps their buckets (partitions) in the tables of a PostgreSQL
+ * database, for several machines.
  *
  * A batch is one row; see `tables.ts`. For how a bucket moves to another node, see `claim.ts`.
  *
@@ -151,7 +152,7 @@ class PostgresStorage implements JoiningStorage, BulkStorage {
     const other = first.storage as PostgresStorage; // `canJoin` has accepted it
     return this.#append(batch, async (change) => {
       const before = { rows: other.#rows, change: other.#changeFor(first.batch) };
-      other.#isStale = true; // until both are known to be stored
+      other.#isStale = true; // until both batches are known to be stored
       const outcome = await this.#rows.write(change, before);
       if (outcome !== "stored") return outcome;
       other.#isStale = false;

@@ -1,5 +1,6 @@
 /**
- * The tables of all queues in a schema. This is a stored format: add a version to change it.
+ * The tables in which the backend "postgres" keeps all queues of a schema. This is a stored format:
+ * add a version to change it.
  *
  * ```text
  * queue_buckets   one row for each bucket: who has claimed it, where its log begins and ends, and

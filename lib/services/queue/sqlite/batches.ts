@@ -1,4 +1,9 @@
-/** The table with the records of a bucket, one row for each batch. */
+/**
+ * The table in which the backend "sqlite" keeps the records of a queue's bucket (partition), one
+ * row for each batch.
+ *
+ * @module
+ */
 
 import { checksumOf } from "../../../base/platform/checksum.ts";
 import type { Database, Statement } from "./files.ts";

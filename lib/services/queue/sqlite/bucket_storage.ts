@@ -1,4 +1,9 @@
-/** A bucket in a file that this node has taken over. */
+/**
+ * The storage of one bucket (partition) of a queue in the backend "sqlite": appends, reads and
+ * commits in the bucket's file, once this node has taken it over. `storage.ts` opens it.
+ *
+ * @module
+ */
 
 import { type Clock, machineOf, sleep } from "../../../base/platform/clock.ts";
 import { isPulsingError } from "../../../base/errors.ts";

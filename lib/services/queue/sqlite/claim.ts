@@ -1,5 +1,6 @@
 /**
- * Takes over a bucket in a file, so that its former owner cannot write to it any more.
+ * Takes over the SQLite file of a queue's bucket (partition), so that the node that owned it before
+ * cannot write to it any more.
  *
  * The file counts how often it was opened: this number is its epoch. Every write has the epoch of
  * its own opening as a condition, and so does nothing after the next opening:

@@ -1,5 +1,5 @@
 /**
- * The files of one bucket.
+ * The files in which the backend "sqlite" keeps one bucket (partition) of a queue.
  *
  * ```text
  * bucket_0.sqlite    the log; while it is open, "-wal" and "-shm" beside it belong to it

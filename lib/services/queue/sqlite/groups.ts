@@ -1,5 +1,6 @@
 /**
- * The table with the committed offsets of a bucket's groups.
+ * The table in which the backend "sqlite" keeps the committed offsets of the consumer groups of a
+ * queue's bucket (partition).
  *
  * Names that begin with `$` hold other numbers of the bucket, see `BucketStorage.commit`.
  *

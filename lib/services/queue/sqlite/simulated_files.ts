@@ -1,4 +1,9 @@
-/** The files of one bucket on a simulated node. */
+/**
+ * Stands in for the SQLite files of a queue's bucket (partition) on a simulated node of a
+ * `TestCluster`, so that the backend "sqlite" runs there without a real disk.
+ *
+ * @module
+ */
 
 import type { SimulatedStorage } from "../../../base/platform/simulated_machine.ts";
 import { type BucketFiles, memoryDatabase } from "./files.ts";

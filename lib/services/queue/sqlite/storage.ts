@@ -1,5 +1,6 @@
 /**
- * The backend "sqlite": one file for each bucket. Its records survive crashes and power failures.
+ * The backend "sqlite" of queues: one file for each bucket (partition). Its records survive crashes
+ * and power failures.
  *
  * A row has a whole batch and its checksum, so a batch costs one insert, however many records it
  * has. For how a bucket moves to another node, see `claim.ts`.
@@ -60,7 +61,7 @@ export function folderOf(storagePath: string = DEFAULT_FOLDER): string {
   return absolutePath(storagePath);
 }
 
-/** Like {@link folderOf}, for a path as the user has written it; see {@link checkFolderPath}. */
+/** Like {@link folderOf}, but first checks the user's path with {@link checkFolderPath}. */
 export function checkedFolderOf(storagePath: string | undefined, logger: Logger): string {
   checkFolderPath('"storagePath"', storagePath, logger);
   return folderOf(storagePath);

@@ -1,5 +1,6 @@
 /**
- * The table with the state of a bucket's jobs.
+ * The key-value table in which the backend "sqlite" keeps the state of the jobs of a queue's bucket
+ * (partition), such as leases and retries.
  *
  * It is created for the first job. Versions without jobs ignore it, so the file keeps its version.
  *

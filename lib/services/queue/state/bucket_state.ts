@@ -1,5 +1,6 @@
 /**
- * Where a bucket keeps the state of its jobs. A bucket without jobs has none.
+ * Chooses and opens the table in which a queue's bucket (partition) keeps the state of its jobs,
+ * such as leases and retries. A bucket without jobs has none.
  *
  * ```text
  * volatile storage           in memory; handed over with the records

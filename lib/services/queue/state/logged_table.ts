@@ -1,5 +1,6 @@
 /**
- * A state table for backends that have only logs: it is in memory, and logs its changes.
+ * The key-value table for the state of a queue's jobs, on backends that have only logs: it is in
+ * memory, and logs its changes to a second bucket.
  *
  * A write is a list of changes as JSON, in one or more batches. The first byte of each batch says
  * whether it is the first and the last one, so a write that was cut off is ignored. When the log has
@@ -36,7 +37,7 @@ const MIN_COST = 524_288;
 /** How far the log of a large table may grow beyond its rows. It bounds the time to open a bucket. */
 const MAX_SURPLUS = 64 * 2 ** 20;
 
-/** The keys of the rows that have a user's record: the copies of `group_rows.ts`. */
+/** Matches the keys of the rows that contain the record of a dead letter; see `group_rows.ts`. */
 const RECORD_KEY = /^j\/[^/]*\/v\//;
 
 /** Appends a batch to the log of a table. */
@@ -61,12 +62,12 @@ export class LoggedTable implements StateTable {
     this.#rows = rows;
   }
 
-  /** The bucket that has the changes. */
+  /** The second bucket, to which the table logs its changes. */
   get log(): BucketStorage {
     return this.#log;
   }
 
-  /** Whether the log may still have a user's record whose rows were deleted. */
+  /** Whether the log may still contain the record of a dead letter whose rows were deleted. */
   get hasDeletedRecords(): boolean {
     return this.#hasDeletedRecords;
   }
@@ -74,7 +75,7 @@ export class LoggedTable implements StateTable {
   /** Reads the log into memory. */
   async replay(): Promise<void> {
     const start = await this.#log.committed(REPLAY);
-    // The last owner may have ended within a compaction.
+    // The last owner may have ended during a compaction, before it had deleted the old batches.
     this.#hasDeletedRecords = (this.#log.upkeep?.start() ?? start) < start;
     let decoder = new TextDecoder();
     let text = "";
@@ -130,7 +131,7 @@ export class LoggedTable implements StateTable {
   }
 
   #noteDeletions(changes: Iterable<readonly [string, string | null | undefined]>): void {
-    if (this.#log.upkeep === undefined) return; // nothing can be erased
+    if (this.#log.upkeep === undefined) return; // this backend cannot delete batches
     for (const [key, value] of changes) {
       if (typeof value !== "string" && RECORD_KEY.test(key)) this.#hasDeletedRecords = true;
     }

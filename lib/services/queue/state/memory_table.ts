@@ -1,4 +1,9 @@
-/** A sorted table in memory. */
+/**
+ * A sorted key-value table in memory, in which a queue's bucket (partition) keeps the state of its
+ * jobs if its storage has no table; see `bucket_state.ts`.
+ *
+ * @module
+ */
 
 import { SortedSet } from "../../hosting/sorted_set.ts";
 import type { StateTable, TableChanges, TableRow } from "../storage.ts";

@@ -1,4 +1,9 @@
-/** Typed rows in a state table: those whose keys have one prefix, with values as JSON. */
+/**
+ * A typed view of the key-value table in which a queue's bucket keeps the state of its jobs: the
+ * rows whose keys have one prefix, with values as JSON.
+ *
+ * @module
+ */
 
 import type { StateTable } from "../storage.ts";
 

@@ -1,5 +1,6 @@
 /**
- * Who uses a bucket, and since when it and its groups are idle.
+ * Tracks who uses a queue's bucket (partition), and since when it and its consumer groups are idle.
+ * The retention rules `queueIdleMs` and `groupIdleMs` depend on that.
  *
  * The start of an idle time is stored, so that restarts and moves do not begin it again. An owner
  * of a version without jobs does not clear it, so it counts only if the log shows no use since.

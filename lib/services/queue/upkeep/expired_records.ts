@@ -1,4 +1,9 @@
-/** Finds the records of a bucket that its retention allows to delete. */
+/**
+ * Finds the records of a queue's bucket (partition) that the queue's retention allows to delete.
+ * `sweeper.ts` asks at intervals, and deletes them.
+ *
+ * @module
+ */
 
 import type { QueueRetention } from "../../../base/contracts/queue_options.ts";
 import { putTimeOf } from "../batch_header.ts";

@@ -1,4 +1,9 @@
-/** Removes a group or a whole queue from all buckets. */
+/**
+ * Removes a consumer group, or a whole queue, from all buckets (partitions) of the queue: at a
+ * user's request, or because it is idle.
+ *
+ * @module
+ */
 
 /** What to remove. Part of the protocol between nodes: do not rename its fields. */
 export interface Removal {

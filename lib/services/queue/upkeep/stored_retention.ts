@@ -1,4 +1,9 @@
-/** The retention of a queue as each bucket stores it: one number for each rule. */
+/**
+ * Stores the retention of a queue, its rules for deleting old data, in the metadata of each bucket
+ * (partition): one number for each rule.
+ *
+ * @module
+ */
 
 import type { QueueRetention } from "../../../base/contracts/queue_options.ts";
 import type { BucketLog } from "../bucket_log.ts";

@@ -1,4 +1,9 @@
-/** Applies the retention of a queue to one bucket, at intervals. */
+/**
+ * Applies the retention of a queue to one of its buckets (partitions), at intervals: deletes
+ * expired records, and removes idle consumer groups and queues.
+ *
+ * @module
+ */
 
 import { effectOfFailedCall } from "../../../base/failed_calls.ts";
 import type { QueueRetention } from "../../../base/contracts/queue_options.ts";
@@ -33,7 +38,10 @@ export interface SweptBucket {
   onIdle(): Promise<unknown>;
 }
 
-/** Sweeps until the signal aborts, but not under a hold. A retention without rules sets no timer. */
+/**
+ * Sweeps until the signal aborts, except while an operator's hold applies to the queue. A retention
+ * without rules sets no timer.
+ */
 export function startSweeper(
   bucket: SweptBucket,
   retention: QueueRetention,

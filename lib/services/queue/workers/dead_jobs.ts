@@ -1,4 +1,9 @@
-/** The dead letters of all buckets of a queue: the implementation of `queue.deadLetters`. */
+/**
+ * Lists, retries and removes the dead letters of a queue, the jobs that have failed for good,
+ * across all its buckets (partitions): the implementation of `queue.deadLetters`.
+ *
+ * @module
+ */
 
 import type {
   DeadJob,

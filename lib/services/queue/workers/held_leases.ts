@@ -1,5 +1,6 @@
 /**
- * The leases that one holder has at one bucket: renews them, and reports how they end.
+ * The leases that one holder (a worker or reader that takes a queue's jobs) has at one bucket of
+ * the queue: renews them, and reports how they end.
  *
  * The holder counts a lease from when it sent its request, and the bucket from when it answered. So
  * a holder that is cut off aborts its job before the bucket gives it to another one.

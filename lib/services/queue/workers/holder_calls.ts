@@ -1,4 +1,9 @@
-/** The calls of one worker or reader to one bucket. They are repeated until they are answered. */
+/**
+ * The calls of one holder (a worker or reader that takes a queue's jobs) to one bucket of the
+ * queue. They are repeated until they are answered.
+ *
+ * @module
+ */
 
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
 import { sleep } from "../../../base/platform/clock.ts";

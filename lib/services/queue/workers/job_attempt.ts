@@ -1,4 +1,9 @@
-/** Runs the handler for one attempt at a job, and decides on its outcome. */
+/**
+ * Runs the handler of a queue's worker for one attempt at a job, and decides on the outcome that
+ * the worker reports to the queue.
+ *
+ * @module
+ */
 
 import type { Job, JobHandler } from "../../../base/contracts/jobs.ts";
 import { PulsingTimeoutError } from "../../../base/errors.ts";

@@ -1,4 +1,9 @@
-/** Converts between what users see of a job and what its bucket stores. */
+/**
+ * Converts between a queue's job as its handler sees it, and the form that the queue stores:
+ * decodes the job's record, and turns a thrown error into a failure that can be stored.
+ *
+ * @module
+ */
 
 import type { Job, JobFailure } from "../../../base/contracts/jobs.ts";
 import { framesOf } from "../../../base/errors.ts";

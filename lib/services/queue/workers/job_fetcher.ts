@@ -1,5 +1,6 @@
 /**
- * One bucket as a holder sees it: whether it has jobs, and the request for some.
+ * Fetches jobs from one bucket (partition) of a queue for a holder: a worker or reader that takes
+ * jobs. It also watches whether the bucket has any.
  *
  * A holder asks for jobs only when it can begin some. Until then the bucket only says that it has some.
  *

@@ -33,14 +33,14 @@ export class JobWorker<T> implements QueueWorker {
   readonly #options: JobWorkerOptions<T> & AttemptOptions<T>;
   readonly #host: ServiceHost;
   readonly #running = new Set<{ isRunning: boolean }>();
-  /** Is also notified at the end of a hold. */
+  /** Notified when a job ends, and when an operator's hold on the queue ends. */
   readonly #jobEnded = new Notifier();
   /** The two steps of its end: it takes no more jobs, and it waits no longer for running ones. */
   readonly #closing = new AbortController();
   readonly #late = new AbortController();
   readonly #ended: Promise<void>;
   readonly #solos: SoloTurns;
-  /** Aborted while the queue is held. It is a new one after each hold. */
+  /** Aborted while an operator's hold applies to the queue, and replaced when the hold ends. */
   #held = new AbortController();
   /** A job that must run alone has permits of its own, since it waits beside the loop. */
   readonly #permits: Readonly<Record<"loop" | "solo", StartPermits>> | undefined;

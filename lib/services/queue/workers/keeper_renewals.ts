@@ -1,7 +1,8 @@
 /**
- * What the keeper thread does while the thread of its node is blocked.
+ * Renews the leases of a node's queue jobs while the node's own thread is blocked. This code runs
+ * in the keeper thread, a small second thread that notices the block; see `lease_keeper.ts`.
  *
- * It visits the cluster without being a member, so it never owns a bucket.
+ * The thread connects to the cluster without being a member, so it never owns a bucket of a queue.
  *
  * @module
  */

@@ -1,4 +1,9 @@
-/** Warns when a system gets a second worker for the same jobs, as it does after a reload. */
+/**
+ * Warns when a system gets a second worker for the same queue and consumer group, as it does after
+ * a reload.
+ *
+ * @module
+ */
 
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
 import { RELOAD_ADVICE } from "../../../base/platform/package_copies.ts";

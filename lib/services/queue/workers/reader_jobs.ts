@@ -1,4 +1,9 @@
-/** The records that a reader takes one by one: the implementation of `reader.take`. */
+/**
+ * The records that a queue's reader leases one by one, as jobs: the implementation of
+ * `reader.take`.
+ *
+ * @module
+ */
 
 import type { TakenRecord } from "../../../base/contracts/jobs.ts";
 import { checkOptions } from "../../../base/options.ts";
@@ -54,7 +59,8 @@ export class ReaderJobs<T> implements JobTaker<T> {
     using patience = abortAfter(clock, waitMs, [this.#closed.signal, draining, signal]);
     const givesUp = () => !source.isAwaited && (isOneLook || source.failure !== undefined);
     if (isOneLook) source.assumeJobs();
-    // The buckets apply stored holds. `PULSING_HOLD` is unknown to them, and never ends.
+    // The buckets enforce the holds that an operator has stored. They do not know this node's
+    // `PULSING_HOLD`, which never ends, so the call waits here until it times out or is aborted.
     if (this.#host.isHeld && !isOneLook) await source.until(() => false, patience.signal);
     while (!this.#host.isHeld) {
       const jobs = await source.take(limit, patience.signal, givesUp);

@@ -1,4 +1,9 @@
-/** A job whose handler runs, as the reports of its node see it. */
+/**
+ * Describes a queue's job whose handler is running, for the node's reports of running work. The
+ * description also lets an operator cancel the attempt.
+ *
+ * @module
+ */
 
 import type { RunningWork, ServiceHost } from "../../../actors/system/services/service_host.ts";
 import type { HeldJob } from "./held_leases.ts";

@@ -1,5 +1,6 @@
 /**
- * Lets a job run alone on its node.
+ * Lets the last attempt at a queue's job run alone on its node, if the job may have killed a
+ * worker.
  *
  * When a job kills its process, all jobs beside it lose an attempt, and they return together. If
  * each of them runs its last attempt alone, only the one that is to blame becomes a dead letter.
