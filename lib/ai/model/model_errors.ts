@@ -58,7 +58,7 @@ export function retryAfterOf(error: unknown): Pause {
 }
 
 /** Returns the pause that a 429 asks for, if any. A middleware may have wrapped the error. */
-export function holdMsOf(error: unknown): number | undefined {
+export function pauseMsOf(error: unknown): number | undefined {
   const refusal = causeChain(error).find((one) => asCallError(one).statusCode === 429);
   return refusal === undefined ? undefined : askedPauseOf(refusal);
 }

@@ -39,7 +39,7 @@ import { type Steps, withSignal } from "../steps.ts";
 import { currentModelCall, type RunTelemetry } from "../telemetry/operation.ts";
 import type { Verdict, Verdicts } from "../tools/verdicts.ts";
 import type { MergePlan } from "./merged_deltas.ts";
-import { holdMsOf, modelStepOptions, restoreError } from "./model_errors.ts";
+import { modelStepOptions, pauseMsOf, restoreError } from "./model_errors.ts";
 import {
   activeTools,
   asStream,
@@ -89,7 +89,7 @@ type Ask = (
 /** Wraps a model so that each of its calls is a step. */
 export function durableModel(given: Exclude<LanguageModel, string>, settings: ModelPlan): Model {
   const { modelId, provider } = given;
-  const callee: Callee = { kind: "model", model: modelId, provider, usageOf, holdMsOf };
+  const callee: Callee = { kind: "model", model: modelId, provider, usageOf, pauseMsOf };
   const plan = { ...settings, callee };
   const inStep: LanguageModelMiddleware = {
     wrapGenerate: ({ model, params }) => generate(model, params, plan),

@@ -65,7 +65,7 @@ export type Callee =
     /** Finds the SDK's `usage` in the result of the step. */
     usageOf(result: unknown): unknown;
     /** The `Retry-After` of a 429 in milliseconds; `undefined` for any other error. */
-    holdMsOf(error: unknown): number | undefined;
+    pauseMsOf(error: unknown): number | undefined;
   }
   | { readonly kind: "tool"; readInput(): unknown };
 

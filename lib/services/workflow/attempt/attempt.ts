@@ -215,11 +215,11 @@ export class Attempt {
   }
 
   /** Pauses the step's rate limit if the error is a model's 429 with a `Retry-After`. */
-  #holdLimit(error: unknown): void {
+  #pauseLimit(error: unknown): void {
     const { permit, code: { options: { callee } } } = this.#plan;
     if (permit === undefined || callee?.kind !== "model") return;
-    const holdMs = callee.holdMsOf(error);
-    if (holdMs !== undefined) permit.client.hold(holdMs);
+    const pauseMs = callee.pauseMsOf(error);
+    if (pauseMs !== undefined) permit.client.pause(pauseMs);
   }
 
   #fail(error: unknown): void {
@@ -236,7 +236,7 @@ export class Attempt {
       (error) => entity.warn('"retryAfter" of a step has failed', { ...fields, error }),
     );
     if (kind !== "business") entity.warn("a step has failed", { ...fields, error });
-    this.#holdLimit(error);
+    this.#pauseLimit(error);
     const stored = values.encodeError(error);
     if (delayMs === "never") this.#finish({ kind: "failed", error: stored });
     else this.#finish({ kind: "backoff", error: stored, dueAt: now + delayMs });

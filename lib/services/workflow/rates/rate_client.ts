@@ -105,7 +105,7 @@ export class RateClient {
   }
 
   /** Pauses all users of the limit, because the provider has asked for that, as with a 429. */
-  hold(ms: number): void {
+  pause(ms: number): void {
     const until = this.#services.clock.now() + Math.min(ms, MAX_PAUSE_MS);
     this.#pausedUntil = Math.max(this.#pausedUntil ?? 0, until);
     this.#sendSoon();

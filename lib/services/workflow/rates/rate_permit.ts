@@ -14,7 +14,7 @@ export interface PermitClient {
   track(permit: RatePermit): void;
   report(outcome: "used" | "unused", countedAt: number): void;
   addTokens(tokens: number): void;
-  hold(ms: number): void;
+  pause(ms: number): void;
 }
 
 /** Where and when a permit was asked for. `askedAt` is a time of the node's clock. */
