@@ -51,7 +51,7 @@ for (const release of releasesSince("0.2.0")) {
 }
 
 // A host of 0.3.0 knows only some of the filters.
-for (const release of ["0.3.0", "0.4.0"] as const) {
+for (const release of ["0.3.0", ...releasesSince("0.4.0")] as const) {
   test(`bulk commands keep to their filters on a host of ${release}`, async () => {
     await using folder = await temporaryFolder();
     const program = new URL("./bulk_host.ts", import.meta.url);

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { type ChatMessage, chatTransport, connect } from "../../../lib/client/mod.ts";
 import { byToken, startSite } from "../../gateway/site.ts";
+import { isLong } from "../../tools/test_length.ts";
 import { startNode } from "./node_process.ts";
 import type { Peer } from "./peer.ts";
 import { releasesSince, startWithRelease, test } from "./release.ts";
@@ -29,7 +30,8 @@ test("a gateway of the second release continues the trace of a call with a trace
   assert.equal(await desk.$with(options).trace(), "a".repeat(32));
 });
 
-for (const release of releasesSince("0.3.0")) {
+// Before 0.5.0, a run has no stream with both its output and its status. The short form tests that.
+for (const release of isLong ? releasesSince("0.3.0") : ["0.4.0"] as const) {
   for (const role of ["gateway", "host"] as const) {
     test(`chatTransport streams answers beside a ${role} of ${release}`, async () => {
       const program = new URL("./transport_host.ts", import.meta.url);

@@ -184,10 +184,11 @@ const V0_4_0: readonly OutdatedTests[] = [
 
 /** Any other failure means that a released program may break. */
 export const OUTDATED: Readonly<
-  Record<"first" | "0.2.0" | "0.3.0" | "0.4.0", readonly OutdatedTests[]>
+  Record<"first" | "0.2.0" | "0.3.0" | "0.4.0" | "0.5.0", readonly OutdatedTests[]>
 > = {
   first: FIRST,
   "0.2.0": V0_2_0,
   "0.3.0": V0_3_0,
   "0.4.0": V0_4_0,
+  "0.5.0": [],
 };

@@ -40,6 +40,7 @@ const MENDED: Readonly<Record<Release, readonly Mended[]>> = {
   "0.2.0": [],
   "0.3.0": [],
   "0.4.0": [],
+  "0.5.0": [],
 };
 
 /** An example that this later release has unchanged is run only with that release. */
@@ -47,6 +48,7 @@ const SUCCESSORS: Partial<Record<Release, Release>> = {
   second: "0.2.0",
   "0.2.0": "0.3.0",
   "0.3.0": "0.4.0",
+  "0.4.0": "0.5.0",
 };
 
 let namesOfToday: Promise<string[]> | undefined;
@@ -92,11 +94,11 @@ for (const release of runtime === "deno" ? releasesSince("first") : []) {
   });
 }
 
-/** One line of the releases lists all keys of a proxy, which has gained those that end its actor. */
+/** One line of the releases before 0.5.0 lists all keys of a proxy, which has gained those that end its actor. */
 async function addNewProxyKeys(file: string): Promise<void> {
   const keys = 'same<keyof Proxy, Public | "$ref" | "$with" | "$as" | "$any"';
   const source = await readFile(file, "utf8");
-  await writeFile(file, source.replace(keys, () => `${keys} | keyof pul.ProxyEnding`));
+  await writeFile(file, source.replace(`${keys}>`, () => `${keys} | keyof pul.ProxyEnding>`));
 }
 
 async function names(path: string): Promise<string[]> {

@@ -27,7 +27,9 @@ export const RELEASES = {
   "0.2.0": "a373f3410bfe4a3354229c71f492b9323f5db126",
   /** It has no chats, versions of workflows or paused runs. */
   "0.3.0": "9672918f8b497378072582eac6157cc394720296",
+  /** It has no backups, holds, schedules, rate limits, pools or `addr: "storage"`. */
   "0.4.0": "dd997af214d7efbab95e3e43758fc0c716de239d",
+  "0.5.0": "59e75ae97fc2a7cb8bf5cc2831a0a8d9b6f99190",
 } as const;
 
 /** The name of a release. */

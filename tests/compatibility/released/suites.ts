@@ -214,10 +214,43 @@ const V0_4_0: Suite = {
   outdated: OUTDATED["0.4.0"],
 };
 
+const V0_5_0: Suite = {
+  folders: [...V0_4_0.folders, "backup"],
+  excluded: V0_4_0.excluded,
+  replaced: V0_4_0.replaced,
+  probes: {
+    ...V0_4_0.probes,
+    "lib/ai/telemetry/registered_integrations.ts": "lib/ai/telemetry/registered_integrations.ts",
+    "lib/backup/restore_mark.ts": "lib/operations/backup/restore_mark.ts",
+    "lib/backup/restore_target.ts": "lib/operations/backup/restore_target.ts",
+    "lib/client/chat/chat_page.ts": "lib/client/chat/chat_page.ts",
+    "lib/entity/entity.ts": "lib/services/entity/entity.ts",
+    "lib/offline/read_only_system.ts": "lib/operations/storage_readers/read_only_system.ts",
+    "lib/queue/bucket/bucket.ts": "lib/services/queue/bucket/bucket.ts",
+    "lib/survey/workflow_queries.ts": "lib/operations/queries/workflow_queries.ts",
+    "lib/system/holds/holding.ts": "lib/actors/system/holds/holding.ts",
+    "lib/system/holds/node_holds.ts": "lib/actors/system/holds/node_holds.ts",
+    "lib/system/services/storage_watch.ts": "lib/actors/system/services/storage_watch.ts",
+    "lib/workflow/messages/run_calls.ts": "lib/services/workflow/messages/run_calls.ts",
+  },
+  tools: [
+    ...V0_4_0.tools,
+    ...["lib/ai/answer/answer_message.ts", "lib/ai/model/model_errors.ts"],
+    ...["lib/ai/chat/chat_feeds.ts", "lib/ai/history/edits.ts"],
+    ...["lib/ai/history/history.ts", "lib/ai/history/json.ts"],
+    ...["lib/backup/backup_format.ts", "lib/backup/snapshot.ts", "lib/entity/backup/frames.ts"],
+    ...["lib/cli/machine/files.ts", "lib/entity/key.ts", "lib/link/handshake/labels.ts"],
+    ...["lib/system/options/environment_options.ts", "lib/world/async_scope.ts"],
+  ],
+  patches: [],
+  outdated: OUTDATED["0.5.0"],
+};
+
 /** The tests of the second release are left out: 0.2.0 has them too. */
 export const SUITES: Readonly<Record<keyof typeof OUTDATED, Suite>> = {
   first: FIRST,
   "0.2.0": V0_2_0,
   "0.3.0": V0_3_0,
   "0.4.0": V0_4_0,
+  "0.5.0": V0_5_0,
 };

@@ -9,7 +9,14 @@ import { test } from "../release.ts";
 import { share, takeTurns } from "../stateful_checks.ts";
 import type { Storage } from "../stateful_host.ts";
 import { shareQueue } from "../queue_sharing.ts";
-import { openChats, packOutputs, rollChatsBack, shareChats } from "./chat_upgrades.ts";
+import { backUpApp, openApp, restoreApp, shareApp } from "./app_upgrades.ts";
+import {
+  openChats,
+  packOutputs,
+  rollChatsBack,
+  shareChats,
+  sharePackedOutputs,
+} from "./chat_upgrades.ts";
 import {
   continuePausedRuns,
   continueRetriedRuns,
@@ -27,7 +34,7 @@ import { importTeams, openTeams, shareTeams } from "./team_upgrades.ts";
 type Check = (storage: Storage, stack: AsyncDisposableStack) => Promise<void>;
 
 /** The releases that store collections and runs. */
-const RELEASES = ["0.2.0", "0.3.0", "0.4.0"] as const;
+const RELEASES = ["0.2.0", "0.3.0", "0.4.0", "0.5.0"] as const;
 
 type Release = typeof RELEASES[number];
 
@@ -59,7 +66,15 @@ export type CheckName =
   | "packOutputs"
   | "newFeatures"
   | "paused"
-  | "retried";
+  | "retried"
+  | "storedApp"
+  | "rollBackApp"
+  | "backup"
+  | "backupBack"
+  | "restore"
+  | "restoreBack"
+  | "handOverApp"
+  | "handBackApp";
 
 /** The checks to run with each release. */
 export type CheckChoice = Readonly<Record<Release, readonly CheckName[]>>;
@@ -88,7 +103,29 @@ const CHECKS: Readonly<Record<Release, Checks>> = {
       retryOldParents,
     ],
   },
-  "0.4.0": { ...commonChecks("0.4.0"), ...agentChecks("0.4.0"), ...chatChecks("0.4.0") },
+  "0.4.0": {
+    ...commonChecks("0.4.0"),
+    ...agentChecks("0.4.0"),
+    ...chatChecks("0.4.0"),
+    rollBackChats: [
+      "0.4.0 goes on with a chat that today has cut and changed, and hands it back",
+      (storage) => rollChatsBack("0.4.0", storage),
+    ],
+    packOutputs: [
+      "today packs no output beside 0.4.0, which fails on one that was packed before",
+      (storage) => packOutputs("0.4.0", storage),
+    ],
+    newFeatures: [
+      "new features of runs ask for an upgrade beside 0.4.0, which refuses a run that has used one",
+      refuseNewFeatures,
+    ],
+  },
+  "0.5.0": {
+    ...commonChecks("0.5.0"),
+    ...agentChecks("0.5.0"),
+    ...chatChecks("0.5.0"),
+    ...appChecks("0.5.0"),
+  },
 };
 
 /** All checks. Most need a backend that outlives its nodes. */
@@ -96,13 +133,15 @@ export const ALL_CHECKS: CheckChoice = {
   "0.2.0": Object.keys(CHECKS["0.2.0"]) as CheckName[],
   "0.3.0": Object.keys(CHECKS["0.3.0"]) as CheckName[],
   "0.4.0": Object.keys(CHECKS["0.4.0"]) as CheckName[],
+  "0.5.0": Object.keys(CHECKS["0.5.0"]) as CheckName[],
 };
 
 /** The checks for a backend with a server. The short form leaves most of them to SQLite. */
 export const SERVER_CHECKS: CheckChoice = isLong ? ALL_CHECKS : {
-  "0.2.0": ["finding", "storedJobs", "queues"],
+  "0.2.0": ["storedJobs", "queues"],
   "0.3.0": [],
-  "0.4.0": ["handOver", "storedChats", "paused"],
+  "0.4.0": [],
+  "0.5.0": ["handOver"],
 };
 
 /**
@@ -207,18 +246,6 @@ function chatChecks(release: Release): Checks {
       `${release} shares chats and their approvals with today, and hands them over`,
       (storage) => shareChats(release, "today", storage),
     ],
-    rollBackChats: [
-      `${release} goes on with a chat that today has cut and changed, and hands it back`,
-      (storage) => rollChatsBack(release, storage),
-    ],
-    packOutputs: [
-      `today packs no output beside ${release}, which fails on one that was packed before`,
-      (storage) => packOutputs(release, storage),
-    ],
-    newFeatures: [
-      `new features of runs ask for an upgrade beside ${release}, which refuses a run that has used one`,
-      refuseNewFeatures,
-    ],
     handBackChats: [
       `today shares chats and their approvals with ${release}, and hands them over`,
       (storage) => shareChats("today", release, storage),
@@ -234,6 +261,49 @@ function chatChecks(release: Release): Checks {
     retried: [
       `runs that ${release} has retried continue, with their children and timeouts`,
       (storage, stack) => continueRetriedRuns(release, storage, stack),
+    ],
+  };
+}
+
+/** The checks for the releases that have holds, schedules, rate limits, backups and packed output. */
+function appChecks(release: Release): Checks {
+  const app = "holds, schedules, rate limits, rounds and summaries";
+  return {
+    storedApp: [
+      `${app} of ${release} open whole after a crash`,
+      (storage) => openApp(release, "today", storage),
+    ],
+    rollBackApp: [
+      `${release} opens today's ${app} after a crash`,
+      (storage) => openApp("today", release, storage),
+    ],
+    backup: [
+      `a backup that ${release} has made of its storage is restored today`,
+      (storage) => backUpApp(release, "today", storage),
+    ],
+    backupBack: [
+      `a backup that today has made of its storage is restored by ${release}`,
+      (storage) => backUpApp("today", release, storage),
+    ],
+    restore: [
+      `today restores a backup of ${release} into its storage`,
+      (storage) => restoreApp(release, "today", storage),
+    ],
+    restoreBack: [
+      `${release} restores a backup of today into its storage`,
+      (storage) => restoreApp("today", release, storage),
+    ],
+    handOverApp: [
+      `${release} shares ${app} with today, and restores a backup of that cluster`,
+      (storage) => shareApp(release, "today", storage),
+    ],
+    handBackApp: [
+      `today shares ${app} with ${release}, and restores a backup of that cluster`,
+      (storage) => shareApp("today", release, storage),
+    ],
+    packOutputs: [
+      `today and ${release} read each other's packed outputs`,
+      (storage) => sharePackedOutputs(release, storage),
     ],
   };
 }

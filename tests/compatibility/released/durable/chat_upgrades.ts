@@ -56,9 +56,13 @@ export async function shareChats(from: Version, to: Version, storage: Storage): 
   await approveAcross(next, first);
   await Promise.all([talkAcross(first, next), talkAcross(next, first)]);
   await goOn(next, "beside", beside);
-  const today = from === "today" ? first : next;
-  await assert.rejects(today.host.change("guest", "append", [reply("hi")]), /version 0\.5\.0/);
-  await refusePages(today);
+  if (from === "0.4.0" || to === "0.4.0") {
+    const today = from === "today" ? first : next;
+    await assert.rejects(today.host.change("guest", "append", [reply("hi")]), /0\.5\.0/);
+    await refusePages(today);
+  } else {
+    await Promise.all([followAcross(first, next), followAcross(next, first)]);
+  }
   await first.host.leave();
   await goOn(next, "after", after);
 
@@ -69,7 +73,7 @@ export async function shareChats(from: Version, to: Version, storage: Storage): 
   );
 }
 
-/** After a rollback, a release loses nothing of a chat that today's code has cut and changed. */
+/** After a rollback, 0.4.0 loses nothing of a chat that today's code has cut and changed. */
 export async function rollChatsBack(release: Version, storage: Storage): Promise<void> {
   const imported = Array.from({ length: 61 }, (_, at) => (at % 2 ? question : reply)(`m${at}`));
   await using today = await startNode<typeof start>("today", PROGRAM, storage, []);
@@ -96,7 +100,7 @@ export async function rollChatsBack(release: Version, storage: Storage): Promise
   assert.match(reloaded.lines.at(-1)!, /m0.*m1.*m2.*re m3/);
 }
 
-/** Today's code packs no output beside a release, which fails on one that was packed earlier. */
+/** Today's code packs no output beside 0.4.0, which fails on one that was packed earlier. */
 export async function packOutputs(release: Version, storage: Storage): Promise<void> {
   await using today = await startNode<typeof start>("today", PROGRAM, storage, []);
   const packed = await answerOf(today, "early");
@@ -107,6 +111,24 @@ export async function packOutputs(release: Version, storage: Storage): Promise<v
   await today.host.leave();
   for (const runId of unpacked) assert.ok(await old.host.countOutput(runId) > 1);
   await assert.rejects(old.host.countOutput(packed), { kind: "not-decodable" });
+}
+
+/** Each version answers while it is alone. The other then reads all events of that answer. */
+export async function sharePackedOutputs(release: Version, storage: Storage): Promise<void> {
+  await using old = await startNode<typeof start>(release, PROGRAM, storage, []);
+  const byRelease = await answerOf(old, "ann");
+  const count = await old.host.countOutput(byRelease);
+  assert.ok(count > 1);
+  await using today = await startNode<typeof start>("today", PROGRAM, storage, [old.addr]);
+  await old.host.awaitHost(await today.host.nodeId());
+  await old.host.leave();
+  assert.equal(await today.host.countOutput(byRelease), count);
+
+  const byToday = await answerOf(today, "bob");
+  await using back = await startNode<typeof start>(release, PROGRAM, storage, [today.addr]);
+  await today.host.awaitHost(await back.host.nodeId());
+  await today.host.leave();
+  assert.equal(await back.host.countOutput(byToday), count);
 }
 
 /** Lets a user ask a question, and returns the id of the answer's run. */
@@ -188,7 +210,7 @@ async function goOn(node: Node, group: string, stored: unknown): Promise<void> {
   await hurrier.expect("hold", "re hold", "next", "re next!");
 }
 
-/** Beside a release, the requests of `openChat` get 501 and change nothing. */
+/** Beside 0.4.0, the requests of `openChat` get 501 and change nothing. */
 async function refusePages(today: Node): Promise<void> {
   const visitor = new Visitor(today, "after-hurrier");
   const [held, answer] = await visitor.get("/1");
@@ -206,6 +228,17 @@ async function refusePages(today: Node): Promise<void> {
     assert.match(await response.text(), /is being upgraded/);
   }
   await visitor.expect("hold", "", "next", "");
+}
+
+/** One node changes the chats of guests, and the other serves their pages of `openChat`. */
+async function followAcross(one: Node, other: Node): Promise<void> {
+  for (let count = 0; count < GUESTS; count++) {
+    const user = `guest-${crypto.randomUUID()}`;
+    await one.host.change(user, "append", [question("hi"), reply("kept"), reply("removed")]);
+    await one.host.change(user, "remove", "removed");
+    const { messages } = await new Visitor(other, user).get("/1/messages");
+    assert.deepEqual(linesOf(messages), ["hi", "kept"]);
+  }
 }
 
 /** The failed answer still has its error, the model gets the whole history, and the list follows. */
