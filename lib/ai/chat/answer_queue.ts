@@ -1,8 +1,11 @@
 /**
- * The open answers of a conversation: starts their runs one at a time, and cancels stopped ones.
+ * A chat answers its questions one at a time, each in a workflow run. This queue is the part of the
+ * chat's `Conversation` entity that tracks the _open_ answers, those that are not known to have
+ * ended. It starts their runs in order, and cancels the runs of stopped answers.
  *
- * While something waits for a run, `run_watchers.ts` calls the conversation's `advance` when the run
- * has news, and the conversation's timer is only a safety net.
+ * While a later answer waits, or a run is ending after a stop or a save, `run_watchers.ts` follows
+ * the current run and calls the conversation's `advance`. The conversation's timer is then only a
+ * safety net.
  *
  * @module
  */
@@ -30,9 +33,9 @@ import { chatHostsBefore } from "./node_calls.ts";
 import { type RunInput, withFileNotes, withNewestFiles } from "./run_input.ts";
 import { RunWatchers, WATCH_AGAIN_MS } from "./run_watchers.ts";
 
-/** The shortest pause between two checks of a run for whose end nothing waits. */
+/** The shortest time between two checks of a run, while nothing waits for that run to end. */
 const IDLE_MS = 60_000;
-/** The kinds of errors of `start` that fail the answer, since trying again would not help. */
+/** If `run.start` throws one of these kinds, the answer fails, since a retry would not help. */
 const REFUSALS: readonly ErrorKind[] = [
   "limit-exceeded",
   "not-encodable",
@@ -47,7 +50,10 @@ export interface QueueState {
   lastAnswerId?: string | undefined;
 }
 
-/** The state in which the caller of `advance` has just seen a run. It can save a `status`. */
+/**
+ * The state in which the caller of `advance` has just seen an answer's run. With it, `advance` can
+ * often skip its own call of the run's `status`.
+ */
 export interface SeenRun {
   readonly answerId: string;
   readonly state: RunState;
@@ -58,7 +64,7 @@ interface OpenAnswer {
   phase: "queued" | "started" | "stopping" | "saved";
 }
 
-/** What the argument of an answer's run is made from. */
+/** The chat's history and the request's `body`, from which the argument of a run is built. */
 interface Material {
   readonly history: ReadHistory;
   readonly body: ChatInput["body"];
@@ -69,7 +75,9 @@ interface Fields {
   readonly bodies: StoredMap<ChatInput["body"]>;
 }
 
-/** Keeps the open answers in the fields of a conversation, and makes their runs agree with them. */
+/**
+ * Stores the open answers in a conversation's fields, and starts or cancels their runs to match.
+ */
 export class AnswerQueue {
   readonly #fields: Fields;
   readonly #parts: ChatParts;
@@ -87,7 +95,7 @@ export class AnswerQueue {
     this.#history = history;
   }
 
-  /** Whether a run has yet to end after a stop or a save. */
+  /** Whether the first answer is stopped or saved, but its run is not known to have ended. */
   get isEnding(): boolean {
     const phase = this.#open[0]?.phase;
     return phase === "stopping" || phase === "saved";
@@ -98,13 +106,15 @@ export class AnswerQueue {
     this.#open.push({ id: answerId, phase: "queued" });
   }
 
-  /** Starts the only answer, whose question the current call has stored. */
+  /**
+   * Starts the run of the only open answer, right after the current call has stored its question.
+   */
   async startNew(material: Material): Promise<void> {
     const [first] = this.#open;
     if (first !== undefined) await this.#start(first, material);
   }
 
-  /** Notes that the first answer is stored, so that its run is about to end. */
+  /** Records that the first answer's run has saved its message, and so is about to end. */
   onSaved(): void {
     const [first] = this.#open;
     if (first !== undefined) first.phase = "saved";
@@ -125,11 +135,15 @@ export class AnswerQueue {
     }
   }
 
-  /** Closes ended answers, and starts the next. Returns the longest pause before the next check. */
+  /**
+   * Removes the answers whose runs have ended, cancels a stopped one, and starts the next. Returns
+   * the most milliseconds that may pass before the next `advance`, or `Infinity` if none is needed.
+   */
   async advance(seen: SeenRun | undefined): Promise<number> {
     const pauseMs = await this.#advance(seen);
     this.#watch();
-    // A run that fails before it saves tells nobody, and `keepMs` would delete its error unread.
+    // A run that fails before it saves its answer never calls the conversation. So check it before
+    // `keepMs` deletes the run, and its error with it.
     return pauseMs < Infinity ? Math.min(pauseMs, this.#parts.keepMs / 2) : pauseMs;
   }
 
@@ -155,7 +169,8 @@ export class AnswerQueue {
     if (next !== undefined && waitsForUser(status)) first.phase = "stopping";
     const isStopping = first.phase === "stopping";
     if (isStopping && !hasEnded(status)) await run.cancel();
-    // A paused run stores the cancel. It ends and saves its text when its code fits again.
+    // Do not wait for a run that is paused because its code does not fit its journal. It has stored
+    // the cancel, and ends and saves its text once the code fits again.
     if (hasEnded(status) || (isStopping && status.paused)) {
       if (status.state === "failed") {
         const error = await errorOf(run, status);
@@ -165,14 +180,16 @@ export class AnswerQueue {
       return await this.#advance(undefined);
     }
     if (this.#isAwaited) return pauseMs;
-    if (waitsForUser(status)) return Infinity; // the answer has begun, so it will be saved
+    // No further check is needed: the answer has begun, so the run will save it.
+    if (waitsForUser(status)) return Infinity;
     return Math.max(pauseMs, servicesOf(undefined).clock.wallTime() - (status.startedAt ?? 0));
   }
 
   /**
-   * Starts the run of an answer, and returns whether this call has made it.
+   * Starts the run of an answer. Returns `false` if the run existed already, or was refused.
    *
-   * @param fresh What the run gets, if this call has stored its question. It cannot exist then.
+   * @param fresh The history and the body, if the current call has just stored the question. The
+   * run cannot exist yet in that case, so it is started without being loaded first.
    */
   async #start(answer: OpenAnswer, fresh?: Material): Promise<boolean> {
     const input = await this.#inputOf(answer.id, fresh ?? await this.#materialOf(answer.id));
@@ -180,13 +197,16 @@ export class AnswerQueue {
     let isNew = false;
     try {
       isNew = await (fresh === undefined ? run.start(input) : startNew(run, input));
-      if (!isNew) this.#history.dropPending(); // before a crash, it may have got other messages
+      // If the run was started before a crash, it may have got other messages than were planned
+      // just now. So the planned cut of the history is dropped.
+      if (!isNew) this.#history.dropPending();
     } catch (error) {
       if (!isPulsingError(error) || error.retryable || !REFUSALS.includes(error.kind)) throw error;
       const fields = { workflow: this.#parts.runs.name, error };
       servicesOf(undefined).logger.warn("the run of an answer has not started", fields);
       await this.#markFailed(answer.id, { error });
-      // The same cut messages would make the next run too large as well.
+      // Make the cut of the history final without a new summary. Otherwise the next run would get
+      // the same cut messages, and be too large as well.
       if (error.kind === "limit-exceeded") this.#history.confirm(answer.id, input.summary);
       this.#close(answer);
     }
@@ -226,7 +246,7 @@ export class AnswerQueue {
     servicesOf(undefined).service(RunWatchers).watch(this.#parts, [...context().key], answerId);
   }
 
-  /** Whether something waits for the end of the first answer's run. */
+  /** Whether the first answer's run is watched: it is about to end, or another answer waits. */
   get #isAwaited(): boolean {
     return this.isEnding || this.#open.length > 1;
   }
@@ -240,13 +260,16 @@ export class AnswerQueue {
   }
 }
 
-/** Returns the ids of the open answers, or else of the last one: a retry may have reopened it. */
+/**
+ * Returns the ids of the open answers. If there are none, it returns the id of the last answer,
+ * since a retry may have reopened its run.
+ */
 export function currentAnswers({ open, lastAnswerId }: QueueState): string[] {
   if (open.length > 0) return open.map(({ id }) => id);
   return lastAnswerId === undefined ? [] : [lastAnswerId];
 }
 
-/** Whether an answer waits for earlier ones, in a state of its conversation. */
+/** Whether an answer is still queued, according to the given state of its conversation. */
 export function isQueued({ open }: QueueState, answerId: string): boolean {
   return open.some(({ id, phase }) => id === answerId && phase === "queued");
 }

@@ -1,5 +1,9 @@
 /**
- * The function of a chat's workflow: summarizes a cut, calls the app's code, and saves its answer.
+ * The body of a chat's workflow, of which each run answers one question. If old messages were cut
+ * from the history, it first adds them to the chat's summary. Then it calls the app's function, and
+ * saves the answer in the chat's `Conversation` entity.
+ *
+ * @module
  */
 
 import type * as ai from "ai";
@@ -24,10 +28,13 @@ import { ignoreMissingMethod, retryInterrupted } from "./node_calls.ts";
 import { type RunInput, withStandIns } from "./run_input.ts";
 import { nextSummary } from "./summary.ts";
 
-/** A user waits for the answer, so a chat ignores a longer `Retry-After`, as the SDK does. */
+/**
+ * The longest `Retry-After` of a model that a chat obeys. Like the SDK, it ignores a longer one,
+ * since a user is waiting for the answer.
+ */
 const MAX_RETRY_AFTER_MS = 60_000;
 
-/** The app's code for a chat, and the parts that `chat` has declared. */
+/** The functions that the app has given to `chat`, and the chat's workflow and entities. */
 export interface ChatCode extends Pick<ChatOptions, "summarize"> {
   readonly answer: ChatAnswer<ai.UIMessage, string>;
   readonly parts: ChatParts;
@@ -40,7 +47,8 @@ export async function answerIn(
   code: ChatCode,
 ): Promise<ai.UIMessage> {
   const { body } = input;
-  const history = input.uiMessages.map(withStandIns); // in `checkReplay`, the files were not read
+  // In `checkReplay` the files have not been read from the chat, so they get placeholder URLs.
+  const history = input.uiMessages.map(withStandIns);
   const { answer, parts } = code;
   const [user = "", chatId = "", id = ""] = run.id;
   const agent = agentOf(run);
@@ -83,7 +91,8 @@ export async function answerIn(
     async save(message, step) {
       const { finishReason = "stop" } = agent;
       const isUsual = finishReason === "stop" || finishReason === "error";
-      // The client's stream derives the usual reasons from the state of the run.
+      // The stream to the client derives "stop" and "error" from the state of the run, so only
+      // other reasons are added to the run's output.
       if (!isUsual) await step.emit({ type: "finish", finishReason });
       await save(message, step);
     },
@@ -91,7 +100,7 @@ export async function answerIn(
   return fitForModel(answered);
 }
 
-/** Adds the cut messages to the summary, and stores the result with the chat. */
+/** Adds the messages that were cut from the history to the chat's summary, and stores it. */
 async function renewSummary(
   run: WorkflowContext,
   input: RunInput,

@@ -1,4 +1,10 @@
-/** `chat`: a workflow that answers messages, with their history and the routes of `useChat`. */
+/**
+ * `chat`, which declares a chat agent for the AI SDK's `useChat`. It puts together a workflow with
+ * one run for each answer, an entity for each conversation, an entity for each user's list of
+ * chats, and the HTTP routes.
+ *
+ * @module
+ */
 
 import type * as ai from "ai";
 import { DEFAULT_BACKEND, entity, servicesOf } from "../../services/entity/entity.ts";
@@ -41,7 +47,10 @@ type UIMessage = ai.UIMessage;
  * another replica has that run, so the run must still exist then.
  */
 const SHORTEST_KEEP_MS = 5_000;
-/** The default bound of a history. With a lower one, `summarize` still gets up to this much. */
+/**
+ * The default of `maxHistoryCharacters`. If that option is lower, `summarize` still gets up to this
+ * many characters of the cut messages.
+ */
 const HISTORY_CHARACTERS = 200_000;
 
 const PATH = check<string>('a path that begins with "/"', (one) => isText(one) && one[0] === "/");
@@ -114,7 +123,8 @@ export function chat(
   const keepMs = Math.max(read.keepMs, SHORTEST_KEEP_MS);
   const concurrency = seeingFiles(read.concurrency);
   const runs = workflow(name, body, { ...workflowOptions, keepMs, concurrency });
-  // `list` is not read-only, so that it waits for the rows that chats have sent before it.
+  // The method `list` is not declared read-only, so it queues behind the rows that conversations
+  // have sent before it.
   const lists = entity(onDisk(ChatList), { ...storage, name: `chats-${name}` });
   class OwnConversation extends Conversation {
     constructor() {
@@ -148,7 +158,7 @@ export function chat(
         return await serve(request, given?.user, { parts, services, path, maxBodyBytes });
       } catch (error) {
         if (!isPulsingError(error, "not-initialized")) throw error;
-        // A client may reconnect while this node shuts down. The status lets it try again.
+        // A client may reconnect while this node shuts down. The status 503 makes it try again.
         return refusal(new HttpError(503, error.kind, error.message));
       }
     },
@@ -167,7 +177,10 @@ export function chat(
   };
 }
 
-/** Whether a URL is plain HTTP or HTTPS. A `blob:` URL, for one, has the origin that it names. */
+/**
+ * Whether a URL is HTTP or HTTPS, without a login. Others never reach `allowFileUrl`, since a
+ * `blob:` URL, for example, could pass a check of its `origin`.
+ */
 function isWebUrl({ protocol, username, password }: URL): boolean {
   return (protocol === "https:" || protocol === "http:") && username === "" && password === "";
 }

@@ -1,5 +1,6 @@
 /**
- * The open feeds of a node: responses that tell a page of `openChat` when its chat has changed.
+ * The open feeds of a node. A _feed_ is the response of a chat's route `/changes`: server-sent
+ * events that notify a page of `openChat` whenever its chat has changed, as in another tab.
  *
  * A feed never ends by itself, and an app's server waits for its responses before it shuts the
  * system down. So all feeds also end when the process gets a SIGTERM.
@@ -17,14 +18,14 @@ import { followChat } from "./chat_changes.ts";
 import { eventOf, KEEP_ALIVE, KEEP_ALIVE_MS, STREAM_HEADERS } from "./responses.ts";
 import type { UserChat } from "./user_chat.ts";
 
-/** The most open feeds of one user on one node. A hidden tab has none. */
+/** The most open feeds of one user on one node. A hidden browser tab keeps no feed open. */
 export const MAX_FEEDS = 64;
-/** A feed ends when this many writes are unread. Its page reconnects, if it is still there. */
+/** A feed ends when its client is this many events behind. A page that is still open reconnects. */
 const MAX_UNREAD = 32;
 /** How long new feeds are refused after a SIGTERM, in case the program goes on. */
 const CLOSED_MS = 60_000;
 
-/** Each node has one. All its feeds share one timer for their keep-alives. */
+/** All open feeds of one node, by user. They share one timer for their keep-alives. */
 export class ChatFeeds {
   readonly #services: ServiceHost;
   readonly #byUser = new Map<string, Set<Feed>>();
@@ -37,7 +38,11 @@ export class ChatFeeds {
     services.draining.addEventListener("abort", () => this.#endAll());
   }
 
-  /** @throws {HttpError} 429: the user has too many feeds. 503: the node shuts down. */
+  /**
+   * Opens a feed for a chat.
+   *
+   * @throws {HttpError} 429: the user has too many feeds. 503: the node shuts down.
+   */
   async open(chat: UserChat): Promise<Response> {
     await chat.requireRelease("0.5.0", "follow");
     const { clock, draining } = this.#services;
@@ -95,7 +100,7 @@ export class ChatFeeds {
   }
 }
 
-/** The body of one response. */
+/** One feed: follows a chat, and writes its changes to the body of a response. */
 class Feed {
   readonly body: ReadableStream<Uint8Array>;
   readonly #ending = new AbortController();

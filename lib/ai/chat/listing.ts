@@ -1,4 +1,10 @@
-/** Keeps a chat's row in its user's list up to date: its time and its title. */
+/**
+ * Each user has a list of chats, the entity `ChatList`, with one row for each chat. This part of a
+ * chat's `Conversation` entity keeps that row up to date: the time of the latest message, and the
+ * title.
+ *
+ * @module
+ */
 
 import type { UIMessage } from "ai";
 import type { EntityProxy } from "../../services/entity/entity_types.ts";
@@ -10,7 +16,7 @@ import { ignoreMissingMethod } from "./node_calls.ts";
 /** The most characters of a title that is made from a message. */
 const TITLE_CHARACTERS = 60;
 
-/** The part of a conversation's state that is about its row. */
+/** The part of a conversation's state that is about its row in the user's list. */
 export interface ListingState {
   readonly turnCount: number;
   /** The time of the latest new message, until it is written to the list. */
@@ -19,15 +25,18 @@ export interface ListingState {
   isTitleUnlisted?: true | undefined;
   /** The title from `rename`. */
   title?: string | undefined;
-  /** The start of the first text. Without `text`, the search for it goes on at `position`. */
+  /**
+   * The default title: the start of the chat's first text, and the position of its turn. If `text`
+   * is absent, the search for it continues at `position`.
+   */
   firstText?: { readonly position: number; readonly text?: string | undefined };
 }
 
-/** Notes the changes of a chat's row in its state, and writes them to the list later. */
+/** Records changes of the row in the conversation's state, and writes them to the list later. */
 export class Listing {
   readonly #fields: { readonly state: ListingState };
   readonly #transcript: Transcript;
-  /** Resolves with the row that {@link begin} has sent, or without one if that has failed. */
+  /** Resolves with the row that {@link begin} has sent, or with `undefined` if that call failed. */
   #sent: Promise<ChatRow | undefined> | undefined;
 
   constructor(fields: { readonly state: ListingState }, transcript: Transcript) {
@@ -48,7 +57,7 @@ export class Listing {
     state.isTitleUnlisted = true;
   }
 
-  /** Makes sure that no text of a removed turn stays as the title. */
+  /** Forgets the default title if it may come from the turn that was removed at this position. */
   onRemoved(position: number): void {
     const { state } = this.#fields;
     if (state.firstText === undefined || position > state.firstText.position) return;
@@ -57,8 +66,9 @@ export class Listing {
   }
 
   /**
-   * Sends a new message's row to the list, and leaves it to {@link write} to await that. A request
-   * for the list that comes after the chat's response then finds the row ahead of it.
+   * Sends the row to the list after a new message, and leaves it to {@link write} to await the
+   * reply. The row is thus on its way before the client gets its response. If the client then asks
+   * for the list, that call queues behind the row.
    */
   async begin(list: EntityProxy<ChatList>, id: string): Promise<void> {
     const { state } = this.#fields;
@@ -96,7 +106,7 @@ export class Listing {
   }
 }
 
-/** Returns the start of the first text that is not blank, on one line. */
+/** Makes a title from the start of the first text that is not blank, on one line. */
 function titleOf(messages: readonly UIMessage[]): string | undefined {
   const parts = messages.flatMap(({ parts }) => parts).filter((part) => part.type === "text");
   const text = parts.map(({ text }) => text.trim()).find(Boolean);

@@ -1,4 +1,9 @@
-/** How the routes of a chat call its entities from their node. */
+/**
+ * Helpers with which a chat's routes and runs call its entities and its workflow. They repeat
+ * interrupted calls, poll, and cope with hosts of 0.4.0 during an upgrade.
+ *
+ * @module
+ */
 
 import { type RunSource, SEARCHED_STEPS } from "../../client/chat/run_events.ts";
 import { hostsBefore } from "../../services/entity/entity.ts";
@@ -14,7 +19,10 @@ import { sleep } from "../../base/platform/clock.ts";
 import type { NodeId } from "../../base/address.ts";
 import type { AnswerRun } from "./answer_run.ts";
 
-/** The pauses before these repeats take 5 s together. Bun closes a silent connection after 10 s. */
+/**
+ * How often a call without a signal is repeated. The pauses add up to 5 s, well within the 10 s
+ * after which Bun closes a silent connection.
+ */
 const REPEATS = 7;
 const FIRST_PAUSE_MS = 40;
 const LONGEST_PAUSE_MS = 2_560;
@@ -49,7 +57,7 @@ export function retryInterrupted<T>(
   });
 }
 
-/** Asks again after growing pauses, until nothing is pending. */
+/** Calls `isPending` after growing pauses, until it returns `false`. */
 export function pollWhile(
   services: ServiceHost,
   isPending: () => Promise<boolean>,

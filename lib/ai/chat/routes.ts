@@ -1,4 +1,10 @@
-/** The HTTP routes of a chat, which `openChat` and the SDK's `DefaultChatTransport` call. */
+/**
+ * The HTTP routes behind the `fetch` of a chat, which `openChat` and the AI SDK's
+ * `DefaultChatTransport` call. They post questions, stream, resume and stop answers, and list,
+ * read, follow, rename and delete the chats of a user.
+ *
+ * @module
+ */
 
 import type { UIMessage } from "ai";
 import { isPulsingError } from "../../base/errors.ts";
@@ -35,7 +41,7 @@ import {
 import { events, json, noContent, oneEvent, refusal } from "./responses.ts";
 import { UserChat } from "./user_chat.ts";
 
-/** The time for a request's body. It is long enough for photos on a slow connection. */
+/** How long the body of a request may take to arrive: enough for photos on a slow connection. */
 const BODY_TIMEOUT_MS = 120_000;
 
 const SEND_LESS = "use smaller files, or if the page posts all its messages, send only the last " +
@@ -68,7 +74,7 @@ export async function serve(request: Request, user: unknown, site: Site): Promis
     return await handler();
   } catch (error) {
     const failure = httpErrorOf(error);
-    // Each open page reconnects while its node shuts down.
+    // A shutdown is not logged, since every open page reconnects during one.
     if (failure.status >= 500 && failure.body.kind !== "shutdown") {
       site.services.logger.error("a request of a chat has failed", { error });
     }
@@ -105,7 +111,10 @@ async function list({ parts, services, user }: Visit, query: URLSearchParams): P
   return json(await retryInterrupted(services, () => chats.list(beforeOf(query), limit)));
 }
 
-/** Handles a new question, or the replies that continue an answer. Streams that answer. */
+/**
+ * Handles a POST: a new question, or the user's replies that continue an answer, such as approvals
+ * of tool calls. The response streams that answer.
+ */
 async function post(visit: Visit): Promise<Response> {
   const posted = readPosted(await bodyOf(visit));
   const chat = chatOf(visit, posted.chatId);
@@ -119,7 +128,8 @@ async function post(visit: Visit): Promise<Response> {
   }
   const { answerId, isFromPage: isForPage } = posted;
   if (await chat.find(answerId) === undefined) {
-    if (isForPage) return oneEvent(FINISH_FOR_GOOD); // another tab has removed it
+    // Another tab has removed the answer.
+    if (isForPage) return oneEvent(FINISH_FOR_GOOD);
     throw badRequest('the chat has no such answer, and a new message must have the role "user"');
   }
   const stream = new ClientStream(chat, { answerId, isForPage });
@@ -127,7 +137,10 @@ async function post(visit: Visit): Promise<Response> {
   return events(stream, chat.services);
 }
 
-/** Checks a question. A client may post a stored one again, even if only the app could add it. */
+/**
+ * Validates a posted question. A copy of a stored question is accepted even if it fails the checks,
+ * since the app may have added a message that a client could not.
+ */
 async function questionOf(posted: PostedMessage, chat: UserChat): Promise<UIMessage> {
   try {
     return await readQuestion(posted, chat);

@@ -1,9 +1,10 @@
 /**
- * The argument of an answer's run.
+ * The argument of the workflow run that answers a question in a chat: the chat's history, its
+ * summary, and the `body` of the request.
  *
- * A run stores its history, since a replay must not depend on later changes of the chat. But it
- * stores no files, which each execution reads from the chat. Once the run can no longer be
- * replayed, it keeps only its question.
+ * A run stores the history, since a replay must not depend on later changes of the chat. But it
+ * stores only a note for each attached file, and reads the files from the chat whenever its code
+ * starts or is replayed. Once the run can no longer be replayed, it keeps only its question.
  *
  * @module
  */
@@ -24,7 +25,11 @@ export interface RunInput extends ChatInput {
   readonly cutMessages?: UIMessage[] | undefined;
 }
 
-/** A file as a run stores it. Version 0.4.0 takes it for one of its own notes. */
+/**
+ * What a run stores in place of a file: a text part which says that the file is no longer attached,
+ * with all of the file's fields but its URL. Version 0.4.0 writes the same text for the files that
+ * it drops, so a host of 0.4.0 just gives that text to the model.
+ */
 type FileNote = TextUIPart & { readonly pulsingFile: Omit<FileUIPart, "url"> };
 
 /** Replaces each file by a {@link FileNote}. */
@@ -37,7 +42,7 @@ export function withFileNotes(message: UIMessage): UIMessage {
   return { ...message, parts };
 }
 
-/** Turns each {@link FileNote} back into a file, whose URL is the stand-in. */
+/** Turns each {@link FileNote} back into a file part, with a placeholder as its URL. */
 export function withStandIns(message: UIMessage): UIMessage {
   const parts = message.parts.map((one) =>
     isFileNote(one) ? { ...one.pulsingFile, url: STAND_IN_URL } : one
@@ -45,7 +50,10 @@ export function withStandIns(message: UIMessage): UIMessage {
   return { ...message, parts };
 }
 
-/** Lets the `key` of a chat's `concurrency` see which files a run has. */
+/**
+ * Wraps the `key` function of a chat's `concurrency`, so that it sees file parts and not their
+ * notes. The URLs are placeholders.
+ */
 export function seeingFiles(limits: ChatOptions["concurrency"]): ChatOptions["concurrency"] {
   const key = limits?.key;
   if (typeof key !== "function") return limits;
@@ -68,7 +76,10 @@ export function withNewestFiles(
   );
 }
 
-/** Returns how a chat's workflow treats its stored argument. */
+/**
+ * Returns the rules for the stored argument of a chat's runs: how a run gets its files back, and
+ * what it keeps after its end.
+ */
 export function inputRules(partsOf: () => ChatParts): ArgumentRules<[RunInput]> {
   return {
     async complete([input], { id: [user = "", chatId = ""], services, signal }) {

@@ -1,4 +1,9 @@
-/** One chat of one user, as a route or a program calls it. */
+/**
+ * The caller's side of one chat of one user. The HTTP routes and the handle from a chat's `at` both
+ * use it to call the chat's `Conversation` entity, and the workflow runs of its answers.
+ *
+ * @module
+ */
 
 import type { UIMessage } from "ai";
 import type { MessagePage } from "../../client/chat/page_protocol.ts";
@@ -53,7 +58,7 @@ interface ChatAccess {
   services(): ServiceHost;
 }
 
-/** Calls the entities of a chat. Every key begins with its user, so it reaches no other's chat. */
+/** Calls the entities of a chat. Each key begins with the user, so no call reaches another user. */
 export class UserChat {
   readonly key: readonly [user: string, chatId: string];
   readonly #access: ChatAccess;
@@ -86,7 +91,7 @@ export class UserChat {
     return this.#call((conversation) => conversation.page(query));
   }
 
-  /** Returns a stored message of the user. */
+  /** Returns the stored question with this id, with its files. A host of 0.4.0 finds none. */
   question(id: string): Promise<UIMessage | undefined> {
     return this.#call((conversation) => conversation.question(id)).catch(ignoreMissingMethod);
   }
@@ -130,7 +135,7 @@ export class UserChat {
     await this.#settle();
   }
 
-  /** Stops some answers, also those whose questions are still on the way. */
+  /** Stops the answers with these ids, even if their questions have not arrived yet. */
   async stopAnswers(ids: string[]): Promise<void> {
     await this.requireRelease("0.5.0", "stop");
     if (await this.#call((conversation) => conversation.stopAnswers(ids))) await this.#settle();
@@ -175,7 +180,7 @@ export class UserChat {
     let found = await this.find(answerId, signal);
     if (!found?.isQueued) return found;
     const following = asChatCall(this.services, () => this.#whileQueued(answerId, signal));
-    await following.catch(() => {}); // `find` reports an error that lasts
+    await following.catch(() => {}); // if the error lasts, `find` below throws it
     await pollWhile(this.services, async () => {
       found = await this.find(answerId, signal);
       return found?.isQueued === true;
@@ -221,8 +226,11 @@ export class UserChat {
   }
 
   /**
-   * Follows the conversation's state, until an answer has left the queue. Beside replicas it returns
-   * at once, so that the caller polls: `$changes` shows their writes only after seconds.
+   * Follows the conversation's state until an answer has left the queue.
+   *
+   * It returns at once if there are replicas (nodes outside of this cluster that use the same
+   * storage), so that the caller polls instead. `$changes` would report their writes only after
+   * seconds.
    */
   async #whileQueued(answerId: string, signal: AbortSignal): Promise<void> {
     if (await hasReplicas(this.services, `chat-${this.#access.parts.runs.name}`)) return;
@@ -234,7 +242,10 @@ export class UserChat {
     }
   }
 
-  /** Waits until the runs of stopped answers have ended, and those of removed ones are deleted. */
+  /**
+   * Waits until the runs of stopped answers have ended, and the runs of removed answers are
+   * deleted, but for `SETTLE_MS` at most.
+   */
   #settle(): Promise<void> {
     const { clock } = this.services;
     const deadline = clock.now() + SETTLE_MS;
@@ -243,7 +254,10 @@ export class UserChat {
     });
   }
 
-  /** Lets a stored change take effect sooner. If this fails, the conversation's timer does it. */
+  /**
+   * Calls the conversation's `advance` now, so that a stored change takes effect without waiting
+   * for the conversation's timer. If the call fails, that timer does the work.
+   */
   async #advanceNow(seen?: SeenRun): Promise<void> {
     await this.#call((conversation) => conversation.advance(seen)).catch(() => {});
   }
