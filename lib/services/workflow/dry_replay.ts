@@ -1,7 +1,9 @@
 /**
- * Replays the runs of an export for `checkReplay`, with the same `Execution` as a host uses.
+ * The work behind `checkReplay`: replays the runs of a workflow's export against new code, to find
+ * those that the code would pause or fail. It uses the same `Execution` as a node does.
  *
- * Each replay is stopped right after its gate. No step may begin, and no record is written or sent.
+ * Each replay is stopped as soon as `ReplayGate` has decided whether the code fits the journal. No
+ * step may begin, and no record is written or sent.
  *
  * @module
  */

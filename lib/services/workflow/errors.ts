@@ -1,5 +1,6 @@
 /**
- * The errors of runs. A `label` names a run, as in `run "7" of workflow "refund"`.
+ * The errors of workflow runs and their steps, and the limits of a run's size. A `label` names a
+ * run, as in `run "7" of workflow "refund"`.
  *
  * @module
  */
@@ -7,7 +8,7 @@
 import { PulsingRuntimeError, PulsingTimeoutError } from "../../base/errors.ts";
 import { type Entry, nameOf } from "./journal/history.ts";
 
-/** The most steps, sleeps and waits of one round. A replay reads them all. */
+/** The most steps, sleeps and waits of a run until a `continueWith`. A replay reads them all. */
 export const MAX_STEPS = 100_000;
 /** The most events in the inbox of one run, which holds them until a wait consumes them. */
 export const MAX_EVENTS = 1_024;
@@ -17,7 +18,7 @@ export const MAX_INBOX_BYTES = 1_073_741_824;
  * The most characters in the name or the id of an event. An awake run has all event ids in memory.
  */
 export const MAX_EVENT_TEXT = 1_024;
-/** The most steps that a message names. */
+/** The most steps that an error message lists by name. */
 const MAX_NAMED_STEPS = 20;
 
 /**
@@ -121,7 +122,7 @@ export function mayBeUndone(
   return wrongState("retry", label, why);
 }
 
-/** The error that ends a retried run whose code has left out a step that has run. */
+/** The error that fails a retried run whose code no longer asks for a step that has run. */
 export function leftOut(label: string, step: string): Error {
   const why = `step "${step}" has run, and the workflow no longer asks for it before it goes on ` +
     "(if a deploy has changed the steps, put that behind run.version and retry without force); " +
@@ -130,7 +131,10 @@ export function leftOut(label: string, step: string): Error {
   return wrongState("retry", label, why);
 }
 
-/** Completes "would run …" with finished steps. It names the first ones, and counts the rest. */
+/**
+ * Lists finished steps for a message that says "would run …". Of a long list, it names the first
+ * steps and counts the rest.
+ */
 export function runAgain(steps: readonly string[]): string {
   if (steps.length === 0) return "no finished step again";
   const names = steps.slice(0, MAX_NAMED_STEPS).map((step) => `"${step}"`).join(", ");
@@ -193,7 +197,10 @@ export function idIsTaken(label: string): Error {
   return wrongState("start the child", label, why);
 }
 
-/** The error that refuses a delete for the moment. The handle of the run repeats the call. */
+/**
+ * The error that refuses a delete while the run has undelivered messages. The handle of the run
+ * repeats the call.
+ */
 export function hasUnsent(label: string): Error {
   return new PulsingRuntimeError(
     `Cannot delete ${label} yet: it has ended, but has not reached its parent, a child or its ` +

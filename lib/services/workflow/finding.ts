@@ -1,5 +1,6 @@
 /**
- * Finds the runs of a workflow without waking them: `list`, `counts` and `keys`.
+ * Implements `list`, `counts` and `keys` of a workflow on the caller's node. They find runs through
+ * an index or the stored records, and wake none of them.
  *
  * @module
  */

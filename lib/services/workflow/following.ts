@@ -1,5 +1,6 @@
 /**
- * The calls of a run's handle that need more than one plain call of the run's entity.
+ * The methods of a workflow run's handle (`run_handle.ts`) that need more than one plain call of
+ * the run's entity, such as `output` and `result`.
  *
  * Some are repeated when the run's node crashes or the run moves to another node. Others have to
  * notice that the run's node has an older version of this package, which lacks an option.
@@ -152,7 +153,10 @@ export async function force(proxy: RunProxy, verb: "cancel" | "retry"): Promise<
   }
 }
 
-/** Retries a run from a step. The run's entity has a separate method for this too. */
+/**
+ * Retries a run from a step. As for `force`, the run's entity has a separate method for this, so a
+ * node before 0.5.0 refuses the call.
+ */
 export async function retryFrom(
   { workflow, proxy }: RunAccess,
   options: Required<RetryOptions>,

@@ -1,7 +1,9 @@
 /**
  * The entity class in which a workflow stores its runs, with one entity for each run.
  *
- * Its methods only pass calls on, to code that is loaded when the first run wakes.
+ * Its methods only forward calls to code that is loaded when the first run wakes: to a `RunKeeper`
+ * for a run, and under two reserved keys to the `Limiter` of `concurrency` and the `Scheduler` of
+ * `schedule`.
  *
  * @module
  */
@@ -34,7 +36,10 @@ import type { RunKeeper } from "./run/run_keeper.ts";
 import type { Scheduler, SchedulerState } from "./schedule/scheduler.ts";
 import type { WorkflowDefinition, WorkflowRun } from "./workflow_types.ts";
 
-/** A run has entity version 1 until a release would misread it; see `journal/journal_format.ts`. */
+/**
+ * The highest entity version of a run. A run has version 1 until it uses a feature that an earlier
+ * release would misread; see `journal/journal_format.ts`.
+ */
 const LATEST_RUN_VERSION = 3;
 
 /** The code that runs workflows. Programs that use none do not load it. */
@@ -71,7 +76,7 @@ export function runClass(
         else if (key === SCHEDULE_KEY) this.#scheduler = new Scheduler(this, definition);
         else this.#keeper = new RunKeeper(this, definition);
       };
-      // An asynchronous `onStart` costs an extra read of the storage.
+      // Stay synchronous if possible: an asynchronous `onStart` costs an extra read of the storage.
       return workflowCode.loaded === undefined
         ? workflowCode.load().then(start)
         : start(workflowCode.loaded);

@@ -124,7 +124,7 @@ export function handleOf(access: RunAccess): Handle {
     },
     output<T>(options?: { readonly from?: number }) {
       const { from } = readOptionBag("output", options, { from: withDefault(integer(0), 0) });
-      // `output` has no progress, and the type of its items is not checked.
+      // The cast holds because only `follow` yields progress events. `T` is not checked.
       return streamOf("output", from) as ReplyStream<OutputEvent<T>>;
     },
     async result(options?: unknown) {

@@ -1,5 +1,7 @@
 /**
- * The interfaces through which the parts of a loaded run use `LoadedRun`.
+ * What the parts of a workflow run may use of the `LoadedRun` that owns them, their _home_.
+ * `ExecutionHome` is for the execution, which is one call of the workflow's function. `RunHome` is
+ * for the other parts, such as those for running steps and child runs.
  *
  * @module
  */
@@ -23,23 +25,26 @@ export interface ExecutionHome {
   readonly journal: Journal;
   readonly attempts: Pick<OpenAttempts, "has" | "begin" | "abort">;
   /**
-   * Whether steps may begin: the replay is over, the run lacks no slot, the run is not moving, and
-   * its node is not shutting down.
+   * Whether steps may begin: the replay is over, the run lacks no slot under `concurrency`, it is
+   * neither held nor moving, and its node is not shutting down.
    */
   readonly mayBegin: boolean;
   /** Whether the run's steps have to wait for a slot. */
   readonly lacksSlot: boolean;
   /** Whether the run is paused, and `retry({ force: true })` wants it to continue. */
   readonly isForced: boolean;
-  /** Adds what a run does not store to its arguments. Absent for most workflows. */
+  /** Completes the stored arguments, as a chat does with its files. Absent for other workflows. */
   readonly readArgs?: ((stored: unknown[], signal: AbortSignal) => Promise<unknown[]>) | undefined;
-  /** Writes the journal's new records and output. Never rejects: a failure stops the run here. */
+  /**
+   * Writes the journal's new records and output. Never rejects: after a failure the run stops on
+   * this instance, and the next instance loads what is stored.
+   */
   write(): Promise<void>;
   /** Writes the journal once the current microtasks have added their records. */
   writeSoon(): void;
-  /** Reads the output from an index on. Never rejects: a failure stops the run here. */
+  /** Reads the output from an index on. Never rejects: a failure stops the run, as for `write`. */
   readOutput(from: number): Promise<StoredOutput[]>;
-  /** Lets the execution advance a step again, because its rate limit has answered or called it. */
+  /** Advances a step again, because its rate limit has answered it, or its turn has come. */
   wakeStep(step: string): void;
   /** Tells the run that its replay is over, and that the process has survived it. */
   onReplayed(): void;

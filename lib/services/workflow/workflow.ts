@@ -1,9 +1,9 @@
 /**
  * `workflow`, which declares an async function that survives its process.
  *
- * Every program loads this file, so it has only the synchronous parts: the checks, and through its
- * imports the entity class that stores the runs, and the handles. The rest is loaded on first use,
- * through `node_workflows.ts`.
+ * Every program loads this file, so it has only what must work synchronously: the checks of
+ * options, the entity class that stores the runs (`run_class.ts`), and their handles
+ * (`run_handle.ts`). The rest is loaded on first use, through `node_workflows.ts`.
  *
  * @module
  */

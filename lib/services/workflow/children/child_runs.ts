@@ -1,5 +1,7 @@
 /**
- * Sends the commands of a parent to its children, and records what they report.
+ * The parent's side of `run.child`, with which a workflow run starts another run. It sends the
+ * children their commands, such as to start or to cancel, through an outbox that repeats them until
+ * they arrive. It also records the outcomes that the children report in the parent's journal.
  *
  * @module
  */
@@ -19,7 +21,10 @@ import {
   type CommandAnswer,
 } from "./child_commands.ts";
 
-/** While its children report, a parent stays in memory for one `idleMs` per this many entries. */
+/**
+ * While its children report, a parent stays in memory for one `idleMs` per this many entries of its
+ * journal.
+ */
 const ENTRIES_PER_IDLE_TIME = 10;
 
 /** The children of one loaded run. */
@@ -68,11 +73,15 @@ export class ChildRuns {
     }
   }
 
-  /** Whether a command still matches the child's round and desired state in the journal. */
+  /**
+   * Answers a child that asks whether a command is still valid: whether the journal still has the
+   * same round (a retry begins a new one) and the same desired state for that child.
+   */
   confirms(command: ChildId & Pick<ChildCommand, "wish">): boolean {
     const child = this.#openChild(command);
     if (child?.wish !== command.wish) return false;
-    // A retry undoes aborts. Only a replay reveals whether the workflow aborts the child again.
+    // A retry undoes the abort of a child. Only a replay reveals whether the workflow aborts it
+    // again, so a cancelled child may continue only after the replay.
     return isCancel(child.wish) || !child.wasCancelled || this.#home.hasMatched;
   }
 
@@ -159,7 +168,7 @@ export class ChildRuns {
     const { journal } = this.#home;
     const entry = journal.history.entries.get(step);
     journal.add({ kind: "childState", step, state, ...(tokens && { tokens }) });
-    // The entry may have been forgotten, aborted or cancelled.
+    // The workflow may no longer wait for the child, after a retry, an abort or a cancel.
     if (entry?.kind !== "child" || entry.end !== undefined) return;
     if (error !== undefined) journal.add({ kind: "failed", step, error });
     else journal.add({ kind: "done", step, ...(value && { value }) });

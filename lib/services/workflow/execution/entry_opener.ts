@@ -1,8 +1,9 @@
 /**
  * Handles a workflow's calls of `run.step`, `run.sleep`, `run.waitFor` and `run.child`.
  *
- * Each call gets an id, is compared with the journal, and becomes a pending entry. Nothing here
- * begins a step or settles an entry: `Turns` does that.
+ * Each call gets an id, is compared with the run's journal, and becomes a pending _entry_, whose
+ * promise the workflow awaits. Nothing here begins a step or settles an entry. `Turns`, the loop
+ * that drives the workflow's code, does that.
  *
  * @module
  */
@@ -34,7 +35,7 @@ export interface OpenerTarget {
   readonly gate: ReplayGate;
   readonly blame: Blame;
   readonly mistakes: Mistakes;
-  /** Whether no turn is running or scheduled. */
+  /** Whether no turn of the execution's loop is running or scheduled. */
   isIdle(): boolean;
   isStopped(): boolean;
   /** Reports that the workflow has asked for an entry after the execution has stopped. */
@@ -43,11 +44,11 @@ export interface OpenerTarget {
   pause(mismatch: Mismatch): void;
   /** Ends the run with an error that the workflow cannot catch. */
   fail(error: unknown): void;
-  /** Like `fail`, but pauses the run if the replay has missed a recorded entry. */
+  /** Like `fail`, but pauses the run instead if the code has not asked for a recorded entry. */
   failUnlessMissed(error: unknown): void;
 }
 
-/** Opens the entries of one execution. */
+/** Opens the entries of one execution, which is one call of the workflow's function. */
 export class EntryOpener {
   readonly #home: ExecutionHome;
   readonly #target: OpenerTarget;
@@ -87,7 +88,8 @@ export class EntryOpener {
       const planned = plan(id);
       replay.count(name, id);
       blame.onAsked(planned);
-      // Between two turns, only a timer, I/O or other foreign code can have resumed the workflow.
+      // If the loop is idle, no entry has resumed the workflow. So it has awaited something outside
+      // of its steps, such as a timer or I/O.
       if (this.#target.isIdle()) this.#home.env.entity.warn(WARNINGS.awaitOutside, { step: id });
       mistakes.checkAsk(name, id);
       this.#open(kind, pending, planned);
@@ -161,7 +163,8 @@ export class EntryOpener {
   #openChild(step: string, { workflow, args, timeoutMs }: ChildPlan): void {
     const { journal } = this.#home;
     const recorded = this.#entry(step);
-    if (recorded?.end !== undefined) return; // the child has reported while the gate was closed
+    // The child may have ended while the replay gate deferred this call.
+    if (recorded?.end !== undefined) return;
     if (recorded === undefined) {
       this.#hasNewChild = true;
       journal.add({ kind: "child", step, workflow, args });
@@ -178,7 +181,8 @@ export class EntryOpener {
     const { dueAt: recorded, isSkipped } = this.#entry(step) ?? {};
     const watch = () => this.#watch(step);
     const isRecorded = recorded !== undefined && !isSkipped;
-    // Waits of one name get events in the order of asking, so none may pass a wait that is held.
+    // Waits of one name get events in the order in which they were asked for. So a recorded wait
+    // must not overtake a new one that the replay gate has deferred.
     if (isRecorded) return gate.isHolding ? gate.hold(watch) : watch();
     if (kind === "wait" && recorded === undefined) {
       const earlier = (names ?? [nameOf(step)]).map((name) => entries.waits.oldest(name));

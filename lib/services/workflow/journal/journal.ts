@@ -1,5 +1,7 @@
 /**
- * The history of a loaded run, with its records and output that are not written yet.
+ * The journal of a workflow run that is in memory. A journal is the list of records, such as the
+ * results of steps, from which a run is replayed. This class has the _history_, which is the state
+ * that the records add up to, and buffers the records and the output that are not written yet.
  *
  * A new record changes the history at once, so the workflow gets a result before it is durable.
  * Everything else waits for the write: the next step begins, and readers get new data, only
@@ -21,7 +23,7 @@ import { firstRecordsOfRound } from "./rounds.ts";
 
 /** One run's records and output. */
 export class Journal {
-  /** The history of the current round. `beginRound` replaces it. */
+  /** The history since the start, or since the last `continueWith`. `beginRound` replaces it. */
   history: History;
   readonly records: JournalRecord[] = [];
   readonly output: StoredOutput[] = [];
@@ -42,7 +44,10 @@ export class Journal {
     this.outputLength = outputLength;
   }
 
-  /** Adds a record. If it voids its step's output, the output gets a `"retry"` event. */
+  /**
+   * Adds a record. If the record invalidates what its step has emitted, as a new attempt does, the
+   * output gets a `"retry"` event.
+   */
   add(record: RunRecord | ChildRecord | StepRecord & { readonly step: string }): void {
     const dated: JournalRecord = { ...record, at: this.#clock.wallTime() };
     if (dated.kind === "childState") this.#addChildEvent(dated.step, dated.state);
@@ -55,7 +60,10 @@ export class Journal {
     this.history.apply(dated);
   }
 
-  /** Begins the next round. The write of its records has to delete those of the round before. */
+  /**
+   * Begins a new history for `continueWith`. The write that stores its first records has to delete
+   * the earlier ones.
+   */
   beginRound(args: Uint8Array, version: number | undefined): void {
     const start = { args, version, outputLength: this.outputLength, now: this.#clock.wallTime() };
     const records = firstRecordsOfRound(this.history, start);

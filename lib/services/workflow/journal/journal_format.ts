@@ -1,9 +1,10 @@
 /**
- * Keeps the features of journal format 3, which came with 0.5.0, away from hosts of earlier releases.
- * Those would misread the journal.
+ * Protects workflow runs in a cluster of mixed releases. Some features, such as `continueWith`,
+ * need format 3 of a run's journal, which came with 0.5.0. A host of an earlier release would
+ * misread such a journal.
  *
- * Such a feature is refused while the workflow has a host before 0.5.0. A run that has used one gets
- * entity version 3, which such a host refuses to load after a rollback.
+ * So these features are refused while the workflow has a host before 0.5.0. A run that has used one
+ * gets entity version 3, which such a host refuses to load after a rollback.
  *
  * @module
  */
@@ -17,7 +18,7 @@ export const RUN_VERSION_SINCE_0_3 = 2;
 /** The entity version of a run that version 0.4.0 would misread. */
 export const RUN_VERSION_SINCE_0_5 = 3;
 
-/** The user of a feature. A loaded run and the home of an execution both have this shape. */
+/** The run that wants to use a feature. `LoadedRun` and `ExecutionHome` both have this shape. */
 export interface FeatureUser {
   readonly env: {
     readonly workflow: string;

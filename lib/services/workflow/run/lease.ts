@@ -1,9 +1,10 @@
 /**
- * The heartbeat of a run that is working, in its stored state.
+ * The _lease_ of a workflow run: a heartbeat in the run's stored state, which a node renews while
+ * it works on the run.
  *
- * A lease has two uses. The run's stored timer is due when it ends, so the run continues if its
- * node dies. And a process outside of the holder's cluster leaves the run alone until the lease
- * ends.
+ * A lease has two uses. The run's stored timer is due when the lease ends, so the run continues if
+ * its node dies. And a _replica_, a process that uses the same storage from outside of the holder's
+ * cluster, leaves the run alone until the lease ends.
  *
  * @module
  */
@@ -23,7 +24,7 @@ const RENEW_MS_PER_LEASE = 2;
 const BATCH_MS = 500;
 /** How late a renewal may be. */
 const SLACK_MS = 2_500;
-/** In this last part of a lease, other clusters avoid writes, so that the holder can renew it. */
+/** When less than this is left of a lease, replicas avoid writes, so the holder can renew it. */
 const RESERVED_MS = 2_000;
 export const SHORTEST_LEASE_MS: number = RENEW_MS + SLACK_MS;
 
@@ -32,7 +33,10 @@ export interface StoredLease {
   readonly nodeId: string;
   /** The wall time at which the lease ends. */
   readonly until: number;
-  /** How many replays in a row have begun, and have not been recorded as survived. */
+  /**
+   * How many replays of the run have begun in a row without being recorded as over. If the lease
+   * expires, that many count as having killed their process.
+   */
   readonly replays: number;
 }
 

@@ -1,5 +1,12 @@
 /**
- * A run whose journal is in memory. `run_states.ts` lists its states.
+ * A workflow run whose journal is in memory. It decides when the workflow's code is replayed,
+ * stores what that code does, and hands the run over when it moves to another node. `RunKeeper`
+ * loads it within the run's entity, and `run_states.ts` lists its states.
+ *
+ * An _execution_ is one call of the workflow's function, and an _attempt_ is one call of a step's
+ * function. A _slot_ is the permission to work, which the limiter of `concurrency` grants. The
+ * _lease_ is the stored heartbeat of a working run. A _turn_ is exclusive access to the entity's
+ * state, as a call has it.
  *
  * **Replayed.** Loading runs no code. The workflow is replayed when a call that changes the run, or
  * the stored timer, resumes it and its code is `not-running`; `#shouldReplay` has the exceptions.
@@ -18,9 +25,10 @@
  * entity awake. Any run leaves memory with the instance of its entity: when the key moves, a write
  * fails, the run is deleted, or the entity sleeps, which `isBusy` prevents.
  *
- * **Held.** Under a hold no execution begins, and no attempt. Code that is in memory goes on beside
- * its running attempts, and is stopped once it has only steps that may not begin. The run then has
- * no lease, and its stored timer is due, so it goes on when the hold lets timers fire again.
+ * **Held.** Under an operator's hold, neither an execution nor an attempt begins. Code that is in
+ * memory goes on while it has running attempts, and is stopped once it has only steps that may not
+ * begin. The run then has no lease, and its stored timer is due, so it goes on when the hold is
+ * lifted and timers fire again.
  *
  * One stored timer brings a run back. It is due with the next sleep, timeout or resent message, or
  * when the lease of a working run ends, which happens only if the instance is gone. A queued run
@@ -100,7 +108,10 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
   readonly #lease: Lease;
   readonly #pause: Pause;
   readonly #output: RunOutput;
-  /** Whether an eviction has interrupted this run's code. The run is then not evicted again. */
+  /**
+   * Whether `IdleRuns` has loaded this run again, because its code was still active after an
+   * eviction. The run is then not evicted again.
+   */
   readonly #isRecalled: boolean;
   #code: CodeState = { kind: "not-running" };
   #instance: InstanceState = { kind: "active" };
@@ -195,7 +206,7 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
     this.#storeInCall();
   }
 
-  /** Begins the steps that a hold has kept waiting beside a running attempt. */
+  /** Begins the steps that a hold has kept waiting, if the code has stayed in memory meanwhile. */
   onHoldLifted(): void {
     if (this.#execution?.isBlocked) this.#execution.wake();
   }
@@ -205,7 +216,7 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
     return this.#code.kind === "paused" ? this.#replayPaused() : this.resume();
   }
 
-  /** Tries a paused run again, and lets that replay skip the entries that do not fit. */
+  /** Replays a paused run, and skips the journal's entries that do not fit the code. */
   tryByForce(): Promise<void> | void {
     this.#pause.force();
     return this.tryAgain();
@@ -415,7 +426,7 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
     return "handover" in this.#instance ? this.#instance.handover : undefined;
   }
 
-  /** Whether the code is in memory under a hold, and no attempt needs it. */
+  /** Whether the run is held, and its code is still in memory although no attempt is running. */
   get #isHeldAtRest(): boolean {
     return this.#code.kind === "running" && this.attempts.size === 0 && this.env.entity.isHeld;
   }
@@ -425,12 +436,15 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
     if (this.#code.kind !== "not-running") return false;
     if (this.journal.history.end !== undefined || this.awaitsFirstSlot) return false;
     if (this.#instance.kind === "left" || this.env.entity.hasMoved) return false;
-    // A run stays with the process outside of this cluster that holds its lease, and a held run
-    // rests, unless an attempt has made contact with this instance.
+    // Do not replay while a process outside of this cluster has the lease, or during a hold. The
+    // exception is a running attempt that has reported to this instance, or watches it.
     return !(this.#lease.isForeign || this.env.entity.isHeld) || this.attempts.hasContact;
   }
 
-  /** Reloads the results that the last try has dropped from memory, and resumes the run. */
+  /**
+   * Replays a paused run. It first reloads the results of the steps, since the previous replay has
+   * dropped them from memory.
+   */
   async #replayPaused(): Promise<void> {
     const stored = new History(this.journal.history.firstIndex);
     try {
@@ -444,7 +458,10 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
     this.resume();
   }
 
-  /** Counts the replay as crashed before it begins. If the process survives, the count is reset. */
+  /**
+   * Schedules a replay, or fails the run if too many replays have killed their process. A replay is
+   * stored as crashed before it begins, and the count is reset if the process survives it.
+   */
   #planReplay(): void {
     const deaths = this.#lease.deadReplays;
     if (deaths >= MAX_DEAD_REPLAYS) {
@@ -475,7 +492,10 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
     this.#lease.abandon();
   }
 
-  /** Lets the next suspect of this node begin, if it has waited for the replay of this run. */
+  /**
+   * Lets the next step or replay that is suspected of killing its process begin, if it has waited
+   * for the replay of this run; see `execution/suspects.ts`.
+   */
   #releaseSurvivor(): void {
     if ("survivor" in this.#code) this.#code.survivor?.end();
   }
@@ -539,7 +559,7 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
     for (const record of journal.records.splice(0)) records.push(record);
     dropEarlierRounds(this.#options.fields, journal.history);
     for (const event of journal.output.splice(0)) this.#output.push(event);
-    // Version 0.2.0 would treat forgotten steps as done.
+    // Version 0.2.0 would treat the steps that a retry has dropped as done.
     if (journal.history.generations.size > 0) this.env.entity.raiseVersion(RUN_VERSION_SINCE_0_3);
     if (journal.hasNewFormat) this.env.entity.raiseVersion(RUN_VERSION_SINCE_0_5);
     const facts = this.#facts;
@@ -570,7 +590,9 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
     if (plan.shouldUnload) this.unload();
   }
 
-  /** Drops what only a replay would need, and packs the output. */
+  /**
+   * At the end of a chat's run: drops the history from its arguments, and compresses its output.
+   */
   #shrink(): void {
     shrinkArguments(this.env, this.journal.history, this.#options.fields);
     this.#output.pack();

@@ -1,5 +1,8 @@
 /**
- * The stored fields of a run's entity.
+ * What is stored of a workflow run. Each run is an entity with three stored fields: a small summary
+ * in `state`, the `journal` of its steps and events, and its output in `emitted`. This file has
+ * their types, and functions that answer questions from the summary alone, such as whether the run
+ * has ended.
  *
  * @module
  */
@@ -14,7 +17,7 @@ import type { StoredRunSlot } from "../limits/tickets.ts";
 import type { RunAddress, RunPause, RunState } from "../workflow_types.ts";
 import type { StoredLease } from "./lease.ts";
 
-/** The name of the stored timer, and of its method. Both are stored, so the name is fixed. */
+/** The name of a run's timer and of the method that it calls. Both are stored, so it is fixed. */
 export const TIMER = "wake";
 
 /**
@@ -34,7 +37,10 @@ export interface RunSummary {
   paused?: StoredPause | undefined;
   /** Whether the run has continued from a pause, and has not failed since. */
   hasContinued?: true | undefined;
-  /** The digest of the journal when the run last came to rest. It may be out of date. */
+  /**
+   * A short summary of the journal for `status`, as of the last time that the run stopped working.
+   * It may be out of date.
+   */
   digest?: Digest | undefined;
   /** The run that has started this one as its child. The fields from here on need version 2. */
   parent?: RunAddress;
@@ -43,11 +49,17 @@ export interface RunSummary {
   slot?: StoredRunSlot;
   /** Whether the run has messages for other entities. It is not deleted before they arrive. */
   hasUnsent?: true | undefined;
-  /** The round after a `continueWith`, and where its records begin. This needs version 3. */
+  /**
+   * Set after a `continueWith`: the number of the current round, and the index of its first record
+   * in the journal. This needs entity version 3.
+   */
   round?: { readonly number: number; readonly firstIndex: number };
 }
 
-/** A pause as it is stored. With `isForced`, the next try skips the entries that do not fit. */
+/**
+ * The stored pause of a run whose code does not fit its journal. With `isForced`, the next replay
+ * skips the entries that do not fit.
+ */
 export interface StoredPause extends RunPause {
   readonly isForced?: true;
 }
@@ -59,12 +71,15 @@ export interface RunFields {
   readonly emitted: StoredList<StoredOutput | PackedOutput>;
 }
 
-/** The index of the first stored record of a run's journal. */
+/** The index of the first stored record of a run's journal. It is 0 until a `continueWith`. */
 export function firstIndexOf({ round }: RunSummary): number {
   return round?.firstIndex ?? 0;
 }
 
-/** In a turn that stores the first records of a round: deletes those of the round before. */
+/**
+ * After a `continueWith`, deletes the journal's records of the previous round. Call it in the write
+ * that stores the first records of the new round.
+ */
 export function dropEarlierRounds({ state, journal }: RunFields, history: History): void {
   const { round: number, firstIndex } = history;
   if (firstIndex === firstIndexOf(state)) return;
@@ -76,7 +91,11 @@ export function hasEnded({ state }: RunSummary): boolean {
   return state === "done" || state === "failed" || state === "cancelled";
 }
 
-/** Whether a run has ended, and no retry can replay it. A parent may retry a cancelled child. */
+/**
+ * Whether a run has ended, and a plain `retry` cannot reopen it. A cancelled child does not count,
+ * since its parent may retry it. A done run counts although `retry({ from })` can reopen it; a
+ * chat's run refuses that.
+ */
 export function hasEndedForGood({ state, parent }: RunSummary): boolean {
   return state === "done" || (state === "cancelled" && parent === undefined);
 }

@@ -1,5 +1,7 @@
 /**
- * Answers the calls that change a run. `RunReader` answers those for its status and output.
+ * Each workflow run is an entity, and `RunKeeper` answers the calls that change it: `start`,
+ * `send`, `cancel` and `retry`, the stored timer, and the messages from its parent, its children,
+ * its running steps and its limits. `RunReader` answers the calls for its status and output.
  *
  * An entity that wakes does not load its journal. `#change` loads the journal, and keeps the run in
  * memory if the call has changed it. `loaded_run.ts` says when the run is then replayed, stored and
@@ -111,7 +113,11 @@ export class RunKeeper implements SideWork {
     return this.#foreignLease === "fresh";
   }
 
-  /** @param mark `NEW_RUN` if the call comes from `startNew`. */
+  /**
+   * Starts the run. Returns `false` if it has been started before.
+   *
+   * @param mark `NEW_RUN` if the call comes from `startNew`, whose caller has just made up the id.
+   */
   start(args: unknown[], mark: unknown, plannedAt?: number): boolean {
     if (this.fields.state.state !== "not-started") return false;
     const { services, values, label } = this.env;
@@ -138,13 +144,14 @@ export class RunKeeper implements SideWork {
     const { link } = this.fields.state;
     const isKnown = link?.uid === command.uid && link.round === command.round;
     if (!isKnown) {
-      // The child has started and is gone. Usually it has reported its end, and the parent ignores
-      // this answer.
+      // A command without arguments is for a child that has started, so that child is gone by now.
+      // Usually it has reported its end before, and the parent ignores this refusal.
       if (command.args === undefined) return { refusal: values.encodeError(cancelled(label)) };
       const answer = await this.#becomeChild({ ...command, args: command.args });
       if (answer !== "accepted") return answer;
     } else if (isCancel(command.wish) && hasEnded(this.fields.state)) {
-      // The parent lacks this child's end, since a failed parent ignores the ends that arrive.
+      // Report the child's end again. The parent lacks it, since a failed parent ignores such
+      // reports.
       await this.#change("continue", (run) => followParent(run, { ...link, isReported: false }));
     }
     if (isCancel(command.wish)) await this.cancel(command.wish === "cancel" ? "usual" : "forced");
@@ -177,7 +184,8 @@ export class RunKeeper implements SideWork {
    * Accepts the limiter's grant of a slot, and returns whether the ticket is the run's current
    * ticket. If it is not, the limiter frees the slot.
    *
-   * No check precedes this call, so a refusal is a promise: that makes the call end with a check.
+   * This call skips the entity's usual check that its state is current. Returning a refusal as a
+   * promise makes the entity check that afterwards.
    */
   grant(ticket: RunTicket): boolean | Promise<boolean> {
     const { slot } = this.fields.state;
@@ -191,14 +199,15 @@ export class RunKeeper implements SideWork {
     });
   }
 
-  /** Tells steps that it is their turn under a rate limit. */
+  /** Wakes the steps that are queued at a rate limit, because their turn has come. */
   callSteps(calls: readonly StepCall[]): Promise<CallAnswer[]> {
     if (!isOpen(this.fields.state)) return Promise.resolve(calls.map(() => "gone"));
     return this.#change("continue", (run) => {
       const answer = calls.map((call) => takeCall(run, call, this.#foreignLease !== "none"));
       const next = answer.includes("coming") ? "resume" : undefined;
       if (!this.env.entity.isHeld) return { next, answer };
-      // A held step leaves the room to other workflows, and asks at once when the hold ends.
+      // During a hold, a step gives up its turn so that other workflows can use the rate limit. It
+      // asks again as soon as the hold is lifted.
       return { next, answer: answer.map((one) => one === "coming" ? "gone" : one) };
     });
   }
@@ -224,11 +233,11 @@ export class RunKeeper implements SideWork {
     return Promise.reject(wrongState("retry", this.env.label, `it is "${state}", not "failed"`));
   }
 
-  /** Reopens a failed or done run at one of its steps. */
+  /** Reopens a failed or done run at one of its steps, for `retry({ from })`. */
   retryFrom(step: string, mode: ForceMode): Promise<void> {
     const obstacle = obstacleToRetryFrom(this.env, this.fields.state);
     if (obstacle) return Promise.reject(wrongState("retry", this.env.label, obstacle));
-    this.#run?.unload(); // its history has dropped the values that the replay needs
+    this.#run?.unload(); // reload the results of steps, which were dropped from memory
     return this.#change("retry", (run) => retryRunFrom(run, step, mode));
   }
 
@@ -258,7 +267,10 @@ export class RunKeeper implements SideWork {
     return Promise.resolve();
   }
 
-  /** Records the output and the outcome of an attempt that another instance began. */
+  /**
+   * Records the output and the outcome of a step's attempt that an earlier instance of the entity
+   * began, as before the run moved.
+   */
   report(report: Report): Promise<Receipt> {
     const { state } = this.fields;
     const take = (run: LoadedRun) => ({ ...RESUME, answer: run.attempts.take(report) });
@@ -304,7 +316,10 @@ export class RunKeeper implements SideWork {
     return foreignLease(this.env.services, this.fields.state.lease);
   }
 
-  /** Whether this node, as the last host, keeps serving the run because it has attempts here. */
+  /**
+   * Whether this node is leaving, but keeps the run because no other host can take it and its steps
+   * are still running here.
+   */
   get #isLastHostWithAttempts(): boolean {
     const { entity, services, label } = this.env;
     return entity.isLastHost && services.service(NodeAttempts).hasRun(label);
@@ -400,7 +415,7 @@ export class RunKeeper implements SideWork {
     if (mode === "forced" && !entity.hosts.allHave("0.3.0")) {
       return Promise.reject(needsRelease("0.3.0", `retry ${label} with "force"`));
     }
-    this.#run?.unload(); // its history has dropped the values that the replay needs
+    this.#run?.unload(); // reload the results of steps, which were dropped from memory
     return this.#change("retry", (run) => {
       const change = retryRun(run, mode);
       return link === undefined ? change : followParent(run, link);

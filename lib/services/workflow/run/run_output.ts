@@ -1,9 +1,11 @@
 /**
- * The stored output of a loaded run.
+ * The stored output of a workflow run that is in memory: the list of events that `output()`
+ * streams, such as the items that its steps have emitted.
  *
- * A streamed answer is stored as many small events, which take several times its text. So the write
- * that ends a chat's run for good replaces them by one compressed item at the index of the last
- * event. The list keeps its length, and readers get the same events at the same indexes as before.
+ * A chat's streamed answer is stored as many small events, which take several times the size of its
+ * text. So when a chat's run has ended for good, its output is _packed_: one compressed item at the
+ * index of the last event replaces all events. The list keeps its length, and readers get the same
+ * events at the same indexes as before.
  *
  * @module
  */
@@ -14,9 +16,9 @@ import type { RunEnvironment } from "../run_environment.ts";
 import type { RunFields } from "./run_fields.ts";
 import { packsOutput } from "./stored_arguments.ts";
 
-/** A larger output is not packed, so that a run neither holds nor compresses much. */
+/** A larger output is not packed. This bounds the memory and the time that packing takes. */
 const MAX_PACKED_BYTES = 512 * 1_024;
-/** What an event takes besides its value, roughly. */
+/** The approximate size of an event without its value. */
 const EVENT_BYTES = 64;
 
 /** Adds to the output of one run, reads it, and packs it. */
@@ -41,7 +43,7 @@ export class RunOutput {
     return this.#list.length;
   }
 
-  /** In a turn: adds an event. */
+  /** Adds an event. Call it in a turn of the entity, which stores the change. */
   push(event: StoredOutput): void {
     this.#remember(this.#list.length, event);
     this.#list.push(event);
@@ -51,13 +53,17 @@ export class RunOutput {
   async *pages(from: number, to: number): AsyncIterable<StoredOutput[]> {
     let index = from;
     for await (const page of this.#env.entity.pages(this.#list, from, to)) {
-      const events = page.filter((item) => item.kind !== "packed"); // the run has ended meanwhile
+      // A packed item means that the run has ended during this read.
+      const events = page.filter((item) => item.kind !== "packed");
       for (const event of events) this.#remember(index++, event);
       yield events;
     }
   }
 
-  /** In a turn: packs the output, if all of it is known and every host can read the result. */
+  /**
+   * Packs the output, if all its events are in memory and all hosts run 0.5.0 or later. Call it in
+   * a turn of the entity.
+   */
   pack(): void {
     const { entity } = this.#env;
     const { length } = this.#list;

@@ -1,5 +1,10 @@
 /**
- * Reopens a run that has ended. Like those of `run_changes.ts`, these functions work in memory.
+ * Implements `retry` of a workflow run that has ended, with or without the option `from`. It checks
+ * that the retry is safe, and adds the records that reopen the run to its journal. A `forgotten`
+ * record drops a step, so that the step runs again.
+ *
+ * Like those of `run_changes.ts`, these functions work in memory. `RunKeeper` loads the run before,
+ * and continues and stores it afterwards.
  *
  * @module
  */
@@ -22,7 +27,7 @@ import { type Change, type ForceMode, RESUME } from "./run_changes.ts";
 import type { RunSummary } from "./run_fields.ts";
 import { shrinksArguments } from "./stored_arguments.ts";
 
-/** How errors name a retry from a step. */
+/** The name of `retry({ from })` in error messages. */
 export const RETRY_FROM = 'the option "from" of retry';
 
 /**
@@ -40,7 +45,8 @@ export function retryRun(run: LoadedRun, mode: ForceMode): Change {
   if (mode === "usual" && failed !== undefined && later !== undefined) {
     throw mayBeUndone(label, { failed, later: later.step, repeated: repeatedOf(cleanUps) });
   }
-  // If the workflow has rejected a step's result, what it has saved of that result is outdated.
+  // If the workflow has thrown because of a finished step's result, the later steps that saved that
+  // result are outdated, and have to run again.
   const outdated = mode === "forced" || failed?.end?.kind === "done" ? cleanUps : [];
   const forgotten = new Set(canForget ? [...outdated.map(({ step }) => step), ...lastDrafts] : []);
   // Version 0.2.0 would treat forgotten steps as done.
@@ -55,14 +61,17 @@ export function retryRun(run: LoadedRun, mode: ForceMode): Change {
   return resumed(run);
 }
 
-/** Says why a run cannot be retried from any of its steps; `undefined` if it can. */
+/**
+ * Returns the reason why `retry({ from })` is refused for any step; `undefined` if there is none.
+ */
 export function obstacleToRetryFrom(
   env: RunEnvironment,
   { state, parent, link }: RunSummary,
 ): string | undefined {
   if (state !== "failed" && state !== "done") return `it is "${state}", not "failed" or "done"`;
-  // A child reports as it ends, and a report that is not confirmed may have arrived all the same.
-  // Only a parent that has ended ignores it, and that parent's cancel may still be on its way.
+  // A child is always refused, since its parent may have its outcome even if the report was not
+  // confirmed. Only a parent that has ended ignores the report, and that parent's cancel may still
+  // be on its way to the child.
   if (parent !== undefined) {
     return `it is a child whose parent has its outcome, retry the parent from "${link?.step}"`;
   }
@@ -99,7 +108,7 @@ export function retryRunFrom(run: LoadedRun, step: string, mode: ForceMode): Cha
   const drafts = history.lastDrafts.flatMap((draft) => history.entries.get(draft) ?? []);
   const forgotten = new Set([...forgottenFrom(from, history), ...drafts]);
   const rewound = culprit === undefined || forgotten.has(culprit) ? {} : { culprit: culprit.step };
-  // Each record changes the history, so all are made before the first is added.
+  // Adding a record changes the history that `forgetting` reads, so all are made first.
   const records = [...forgotten].map((entry) => forgetting(entry, history));
   for (const record of records) journal.add(record);
   journal.add({ kind: "retry", abortIndex, rewound });
@@ -115,7 +124,10 @@ function culpritBeside(from: Entry, { entries, end }: History): Entry | undefine
   return failed?.end !== undefined && failed.end.index > from.begunIndex ? failed : undefined;
 }
 
-/** The event of an approval is not given back, since the approval gets a new id. */
+/**
+ * Makes the record that drops an entry. A finished `waitFor` puts its event back into the inbox,
+ * unless that is the approval of a tool call: the repeated approval gets a new id.
+ */
 function forgetting(entry: Entry, history: History) {
   const hasEvent = entry.kind === "wait" && entry.end?.kind === "done";
   const returnsEvent = hasEvent && askerOf(entry, history) === undefined;

@@ -1,6 +1,6 @@
 /**
- * The two states of a loaded run, and their transitions. Neither state is stored. An event that is
- * not listed for a state leaves that state as it is.
+ * The two state machines of a workflow run that is in memory (`LoadedRun`), as pure functions.
+ * Neither state is stored. An event that is not listed for a state leaves that state as it is.
  *
  * The workflow's code, {@link CodeState}:
  *
@@ -11,8 +11,8 @@
  * awaiting-replay  replay       replaying        a write has stored that this replay begins
  * replaying        survive      running          the replay is over, and the process still lives
  * any              pause        paused           the code does not fit the journal
- * any              stop         not-running      the run ends or is given up, or a paused run is
- *                                                tried again
+ * any              stop         not-running      the run ends, is given up, is held or begins a new
+ *                                                round, or a paused run is tried again
  * ```
  *
  * Whether the entity's instance is still in charge of the run, {@link InstanceState}:
@@ -72,7 +72,10 @@ export type InstanceState =
    * The code goes on until the local attempts end. Only a host of 0.2.0 makes this wait necessary.
    */
   | { readonly kind: "leaving"; readonly handover: Promise<void> }
-  /** The code has stopped, and is not replayed here. Records that calls add are still stored. */
+  /**
+   * The workflow's code has stopped, and is not replayed by this instance. The records that calls
+   * add to the journal are still stored.
+   */
   | { readonly kind: "left"; readonly handover?: Promise<void> }
   /** Nothing is stored any more, since a call may have loaded the run anew. */
   | { readonly kind: "unloaded" };

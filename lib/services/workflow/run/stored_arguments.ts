@@ -1,5 +1,7 @@
 /**
- * Applies the `ArgumentRules` of a workflow. Only a chat's workflow has them.
+ * Lets a workflow run store less than its whole arguments, by the `ArgumentRules` of its workflow.
+ * Only a chat's workflow has such rules: its runs store no attached files, and drop the chat's
+ * history when they have ended for good.
  *
  * @module
  */
@@ -11,7 +13,10 @@ import type { RunEnvironment } from "../run_environment.ts";
 import type { ExecutionHome } from "../run_home.ts";
 import type { RunFields } from "./run_fields.ts";
 
-/** Returns the function that reads a run's whole arguments, or `undefined` if it stores them. */
+/**
+ * Returns the function that completes a run's stored arguments before the workflow is called;
+ * `undefined` if the workflow stores its whole arguments.
+ */
 export function argumentReader(env: RunEnvironment, history: History): ExecutionHome["readArgs"] {
   const rules = rulesOf(env);
   if (rules === undefined) return undefined;
@@ -23,12 +28,13 @@ export function argumentReader(env: RunEnvironment, history: History): Execution
       return args;
     } catch (error) {
       if (!services.draining.aborted) throw error;
-      return await neverSettled(); // the run's next owner reads them
+      // This node shuts down, so leave the run to its next owner and do not fail it.
+      return await neverSettled();
     }
   };
 }
 
-/** Shrinks the stored arguments of a run that has just ended for good. */
+/** Rewrites the start record of a run that has just ended for good, with smaller arguments. */
 export function shrinkArguments(env: RunEnvironment, { start }: History, fields: RunFields): void {
   const rules = rulesOf(env);
   if (rules === undefined || start === undefined) return;

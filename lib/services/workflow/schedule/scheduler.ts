@@ -2,8 +2,9 @@
  * The entity that starts the runs of a workflow's `schedule`.
  *
  * It is an entity of the runs' class under a reserved key, with one stored timer. That timer and
- * the hosts call the same method, which follows the declaration of the key's owner. So the host of
- * a workflow without a schedule does nothing, until a timer that is left over removes itself.
+ * the workflow's hosts call the same method, `follow`, which applies the `schedule` that the key's
+ * owner has declared. The host of a workflow without a schedule never calls it. If a timer is left
+ * over from an earlier declaration, the entity deletes itself when that timer fires.
  *
  * @module
  */
@@ -21,7 +22,7 @@ import { callRun } from "../messages/run_calls.ts";
 import type { WorkflowDefinition } from "../workflow_types.ts";
 import { planSchedule, type StoredSchedule } from "./planned_times.ts";
 
-/** The name of the stored timer, and of its method. Both are stored, so the name is fixed. */
+/** The name of the timer and of the method that it calls. Both are stored, so it is fixed. */
 const TIMER = "followSchedule";
 const FEATURE = 'the option "schedule"';
 
