@@ -78,13 +78,13 @@ const OPTIONS = {
 
 /** The static field of a class of the runtime that has its `EntityDefinition.latestVersion`. */
 export const LATEST_VERSION: unique symbol = Symbol();
-/** The static field of a workflow's class that has its `EntityDefinition.onRequest`. */
+/** The static field through which a workflow's class sets `EntityDefinition.onRequest`. */
 export const ON_REQUEST: unique symbol = Symbol();
-/** The static field of a workflow's class that has its `EntityDefinition.keepSchedule`. */
+/** The static field through which a workflow's class sets `EntityDefinition.keepSchedule`. */
 export const KEEP_SCHEDULE: unique symbol = Symbol();
 /** The static field of a workflow's class that has its backend if nothing else names one. */
 export const DEFAULT_BACKEND: unique symbol = Symbol();
-/** The static field of a workflow's class that has its `EntityDefinition.selfChecking`. */
+/** The static field through which a workflow's class sets `EntityDefinition.selfChecking`. */
 export const SELF_CHECKING: unique symbol = Symbol();
 
 const code = new LateModule(() => import("./node_entities.ts"), "in simulations too");
@@ -211,7 +211,9 @@ export async function hostsBefore(
   return owners.before(release);
 }
 
-/** Whether this node's storage of a class knows of nodes outside of the cluster that use it. */
+/**
+ * Whether a class has known _replicas_: nodes outside of this cluster that use the same storage.
+ */
 export async function hasReplicas(services: ServiceHost, className: string): Promise<boolean> {
   const { owners } = (code.loaded ?? await code.load()).routerOf(services, className);
   return owners.storage.hasReplicas;

@@ -1,4 +1,9 @@
-/** What `entity` takes and returns. */
+/**
+ * The types of `entity`, which declares a class with one durable actor for each key: its options,
+ * its proxies, and the checked definition that the runtime works with.
+ *
+ * @module
+ */
 
 import type { CallOptions } from "../../actors/actor/calls/call_options.ts";
 import type { ActorRef } from "../../actors/actor/actor_ref.ts";
@@ -235,7 +240,7 @@ export interface EntityDefinition
   readonly latestVersion: number;
   /**
    * Whether the class stores a workflow. Its calls then have no effect before they are stored, and
-   * its lists only grow.
+   * a read of its lists stays valid after a later write.
    */
   readonly isWorkflow: boolean;
   /**
@@ -248,7 +253,10 @@ export interface EntityDefinition
   readonly onRequest?:
     | ((request: StoredRequest, system: ActorSystem) => Promise<Error | undefined>)
     | undefined;
-  /** For the class of a workflow with a `schedule`: stores it; see `host/schedule_watch.ts`. */
+  /**
+   * For the class of a workflow with a `schedule`: makes the stored schedule match the declared
+   * one; see `host/schedule_watch.ts`.
+   */
   readonly keepSchedule?: ((host: ScheduleHost) => Promise<void>) | undefined;
   /** The methods of its proxies. */
   readonly methods: MethodTable;
@@ -260,10 +268,10 @@ export interface WorkflowHosts {
   allHave(release: Release): boolean;
 }
 
-/** The host of a workflow with a `schedule`, at one moment. */
+/** What `keepSchedule` needs to know of the node that calls it, as of that call. */
 export interface ScheduleHost {
   readonly services: ServiceHost;
   readonly hosts: WorkflowHosts;
-  /** Whether this host owns the key of the schedule. */
+  /** Whether this node owns the reserved key under which the schedule is stored. */
   readonly ownsSchedule: boolean;
 }

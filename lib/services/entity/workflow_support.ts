@@ -1,8 +1,10 @@
 /**
- * All that running workflows need of entities beyond their public API.
+ * The internal API of entities on which workflows are built. Each workflow run is an entity, but
+ * needs more than the public API offers.
  *
- * A run is an entity that works between its calls: it takes turns of its own, follows a list until
- * the run has ended, and begins work that outlives its instance.
+ * A run works between its calls, which is its _side work_. It takes _turns_ of its own, in which it
+ * may change the stored state as a call does. It also streams a stored list until the run has
+ * ended, and begins steps that outlive the entity's instance.
  *
  * @module
  */
@@ -52,13 +54,15 @@ export interface EntityInstance {
   readonly isDeleted: boolean;
   /** Whether this node shuts down, or has disposed of the class. */
   readonly isHostLeaving: boolean;
-  /** Whether a hold concerns the class. Its timers are stored, but do not fire. */
+  /**
+   * Whether an operator's hold applies to the class. Its timers are then stored, but do not fire.
+   */
   readonly isHeld: boolean;
   /** Whether this node is leaving, and no other one can take the key. */
   readonly isLastHost: boolean;
   /** The nodes that own keys of the class. */
   readonly hosts: WorkflowHosts;
-  /** Whether its record has a later version than its class. */
+  /** Whether its record has a later version than its class, as after {@link raiseVersion}. */
   readonly hasRaisedVersion: boolean;
   /** Makes the context for code of this instance. Its messages wait for earlier writes. */
   envelope(user: string | undefined): Envelope;
@@ -74,7 +78,10 @@ export interface EntityInstance {
   turn(user: string | undefined, body: () => void): Promise<void>;
   /** In a turn: sets the stored timer that calls a method. `Infinity` removes it. */
   setTimer(method: string, at: number): void;
-  /** In a turn: gives the record at least this version for good. Older hosts refuse it. */
+  /**
+   * In a turn: raises the version of the record to at least this one, for good. Hosts that cannot
+   * read that version then refuse to load the record.
+   */
   raiseVersion(version: number): void;
   /** In a turn: stores the changes so far, which then stay if the turn fails. */
   save(): Promise<void>;

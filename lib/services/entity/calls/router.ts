@@ -1,4 +1,10 @@
-/** Sends the calls of one node to the entities of one class. */
+/**
+ * The caller's side of an entity class (durable actors, one for each key) on one node. It passes
+ * each call to the _lane_ of its key, which sends the calls to the key's owner and keeps them in
+ * order.
+ *
+ * @module
+ */
 
 import type { ActorOperations } from "../../../actors/actor/actor_ref.ts";
 import { checkCallOptions } from "../../../actors/actor/calls/call_options.ts";

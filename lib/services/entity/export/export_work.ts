@@ -1,5 +1,6 @@
 /**
- * The host's side of `keys`, `export` and `import`. None of them wakes an entity.
+ * Carries out `keys`, `export` and `import` of an entity class on a node that hosts the class. They
+ * work directly on the stored records and their collections, and wake no entity.
  *
  * @module
  */
@@ -277,7 +278,7 @@ async function dropUnnamed(host: ExportHost, key: string, ids: Set<string>): Pro
   }
 }
 
-/** The changes that store some items of the collections of a record. */
+/** Turns imported items of a list or a map into the changes that store them. */
 export function putsOf(
   { collection, keys, values }: ItemsPart,
   heads: readonly CollectionHead[],

@@ -1,5 +1,7 @@
 /**
- * The calls of one `keys`, `export` or `import` to the hosts of a class.
+ * Sends the calls of one long operation on an entity class, such as `keys`, `export` or `import`,
+ * to the nodes that host the class. It reads long answers step by step through a cursor on the
+ * host, and waits while keys move between nodes.
  *
  * @module
  */

@@ -1,4 +1,10 @@
-/** The entities of one class on one node. */
+/**
+ * The _host_ of an entity class: it runs the entities (durable actors, one for each key) whose keys
+ * this node owns. It routes each call to the `KeySlot` of its key, fires stored timers, and gives
+ * up keys when nodes join or leave.
+ *
+ * @module
+ */
 
 import { waitingActors } from "../../../actors/actor/calls/ask_cycle.ts";
 import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
@@ -74,7 +80,10 @@ export class EntityHost implements EntityHome, ExportHost {
   readonly indexer: RunIndexer | undefined;
   readonly counts = { wakes: 0, writes: 0, conflicts: 0 };
   isLeaving = false;
-  /** Until this time on the node's clock, even a run whose id is said to be new is loaded. */
+  /**
+   * Until this time on the node's clock, a workflow run is loaded before its start even if the
+   * caller says that its id is new; see `DISTRUST_MS` in `key_slot.ts`.
+   */
   loadsNewRunsUntil: number = -Infinity;
   finishSideWork: (() => Promise<void>) | undefined = undefined;
   onRecordGone: ((key: string) => void) | undefined = undefined;
@@ -89,7 +98,7 @@ export class EntityHost implements EntityHome, ExportHost {
   readonly #warnedOnce = new Set<string>();
   readonly #refused = new RefusedAddresses();
   readonly #nodeHolds: NodeHolds;
-  /** What a hold has to concern to stop this class. */
+  /** This class as an operator's hold names it. Only a hold of all work stops a plain class. */
   readonly #work: HoldOptions;
   #seenOwners: readonly KnownHost[] = [];
   #tick: Timer | undefined = undefined;
@@ -276,12 +285,12 @@ export class EntityHost implements EntityHome, ExportHost {
     this.onRecordGone?.(key);
   }
 
-  /** If an error is that of the storage, the node reports it as a trouble. */
+  /** Records an error for the node's status, if it is a failure of the storage. */
   noteError(error: unknown): void {
     this.#failures.addError(this.#subject, error);
   }
 
-  /** Logs a warning, and notes its `error`. */
+  /** Logs a rate-limited warning, and passes its field `error` to {@link noteError}. */
   warn(message: string, fields: LogFields): void {
     this.noteError(fields["error"]);
     this.#warnings.warn(message, message, { entity: this.definition.name, ...fields });

@@ -1,4 +1,10 @@
-/** The actor `system/entities/<class>`, through which other nodes and tools reach a host. */
+/**
+ * The actor `system/entities/<class>`, which runs on each node that hosts an entity class. Its name
+ * announces the host to the cluster, and the calls for entities arrive through it. Its own methods
+ * serve other hosts and tools: handing keys over, inspecting, listing, exporting and importing.
+ *
+ * @module
+ */
 
 import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
 import { ClassBody } from "../../../actors/actor/cell/actor_body.ts";
@@ -126,7 +132,9 @@ class HostActor {
     return { ...this.counters, ...numbers, backend: this.#backend, isShared: mover === undefined };
   }
 
-  /** The reserved keys of a workflow are stored among its runs, but are none of them. */
+  /**
+   * Counts a workflow's runs, without its limiter and its scheduler, which are stored among them.
+   */
   async #runNumbers(): Promise<Pick<HostStats, "awake" | "stored" | "nextRunAt">> {
     const { storage, indexer, slots, awake } = this.#host;
     const reserved = RESERVED_KEYS.map(keyText);
@@ -143,7 +151,10 @@ class HostActor {
     };
   }
 
-  /** The timer of a schedule that is no longer declared stays until it is due, and does not count. */
+  /**
+   * The time of a workflow's next scheduled run. If the schedule is no longer declared, its timer
+   * stays until it is due, but is not reported.
+   */
   async #nextRunAt(): Promise<number | undefined> {
     if (this.#host.definition.keepSchedule === undefined) return undefined;
     const { content } = await load(this.#host, keyText(SCHEDULE_KEY));

@@ -1,5 +1,6 @@
 /**
- * One key on its owner: the calls that wait for it, and its instance while it is awake.
+ * A _slot_ stands for one key of an entity class on the node that owns the key. It queues the calls
+ * for that key, wakes the entity from the storage, and keeps its instance while it is awake.
  *
  * Before a call reaches the instance, the slot checks that the storage still has the instance's
  * revision. The check begins after the call has arrived, and one check covers all waiting calls. So
@@ -37,7 +38,10 @@ import { Grace } from "./grace.ts";
 const CONFLICT_REMEDY =
   "if this keeps coming, another cluster uses the same storage: join the two, or give each its own";
 
-/** How long a host loads every new run after a refused insert, so that its repeat finds the run. */
+/**
+ * A workflow run whose id is said to be new is inserted without a load. If the storage refuses an
+ * insert, the host loads all runs for this long, so that the repeated start finds the stored run.
+ */
 const DISTRUST_MS = 10_000;
 
 /** A slot exists while its key has calls or an instance. A sleeping entity has none. */
@@ -175,7 +179,8 @@ export class KeySlot implements CellSlot, Runnable {
   }
 
   onFailure(error: Error): void {
-    this.home.watchers.readAgain(this.key); // the failed write may be stored, or another host's
+    // The record may have changed: the failed write may be stored after all, or another host's.
+    this.home.watchers.readAgain(this.key);
     const isConflict = isPulsingError(error, "not-owner");
     if (isConflict) this.home.counts.conflicts++;
     if (isConflict && this.cell?.writer.revision === 0) {
@@ -245,7 +250,8 @@ export class KeySlot implements CellSlot, Runnable {
       const cell = await start(this, loaded);
       if (cell !== this.cell || cell.state !== "running") throw cell.stoppedError();
       home.onAwake(this);
-      this.#deliver(cell, isNew ? first : last); // without a load, the others need their check
+      // If the load was skipped, the calls after the first still need the check of the revision.
+      this.#deliver(cell, isNew ? first : last);
     } catch (thrown) {
       const error = asError(thrown);
       const mayRetry = isOwnConflict(error, this.#label) || home.services.node.isClosed;

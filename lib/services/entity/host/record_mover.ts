@@ -1,5 +1,6 @@
 /**
- * Moves the records of the backend `"memory"` to their new owners when nodes join and leave.
+ * Moves the stored records of entities with the backend `"memory"` to their new owners when nodes
+ * join and leave. The other backends need no such move, since all hosts share their storage.
  *
  * The items of collections are sent first, in as many messages as they need. The receiver sets them
  * aside until their records arrive, so a key never has only some of its items.

@@ -1,8 +1,10 @@
 /**
- * Tells a workflow with a `schedule` when to compare the stored schedule with its declaration.
+ * Makes the host of a workflow with a `schedule` compare the stored schedule with the declared one:
+ * periodically, and whenever the hosts or the declaration change.
  *
  * Once at the start is not enough. In a rolling deploy, an old host may replace or remove the new
- * schedule and then leave. If it is a replica, no other host even sees it go.
+ * schedule and then leave. If that host is a replica, which shares only the storage, no other host
+ * even sees it go.
  *
  * @module
  */
@@ -37,7 +39,7 @@ export class ScheduleWatch {
   onTick(): void {
     const { definition, owners, isLeaving, services: { clock } } = this.#host;
     if (definition.keepSchedule === undefined || isLeaving || this.#isRunning) return;
-    if (this.#host.isHeld) return; // a comparison starts the run that is due
+    if (this.#host.isHeld) return; // a comparison would start a run that is due
     const isSame = owners.current === this.#seenOwners && definition === this.#seenDefinition;
     if (isSame && clock.now() < this.#dueAt) return;
     this.#seenOwners = owners.current;

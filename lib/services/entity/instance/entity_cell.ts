@@ -1,5 +1,7 @@
 /**
- * An entity while it is awake: an anonymous actor whose messages come through the slot of its key.
+ * An entity (a durable actor with a key) while it is awake. It is the cell of an anonymous actor,
+ * extended with the entity's stored state and the writer of its record. Its messages come through
+ * the `KeySlot` of its key, which outlives it.
  *
  * @module
  */

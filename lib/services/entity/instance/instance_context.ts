@@ -1,4 +1,9 @@
-/** What `context()` has in an entity. */
+/**
+ * The part of `context()` that only an entity has: its key, its stored timers, `save` and `delete`.
+ * It also has the output gate, which delays the entity's messages until its changes are stored.
+ *
+ * @module
+ */
 
 import { currentEnvelope } from "../../../actors/actor/current_call.ts";
 import type {
@@ -53,7 +58,7 @@ export class InstanceContext implements EntityScope {
     return this.#waits;
   }
 
-  /** Called once a second. */
+  /** Probes for call cycles behind the calls that the entity waits for. Called once a second. */
   tick(): void {
     this.#waits?.tick();
   }

@@ -1,5 +1,7 @@
 /**
- * The field `state`, the timers and the collections of an instance, with commit and undo.
+ * The data of an awake entity as its calls change it: the field `state`, the timers and the
+ * collections. A commit hands the changes to the writer of the entity's record, and an undo goes
+ * back to the last commit. Streams and read-only calls see a frozen copy of the stored state.
  *
  * @module
  */

@@ -1,4 +1,10 @@
-/** The hosts of one class, as one node sees them in the registry of names. */
+/**
+ * The _hosts_ of an entity class, the nodes that have declared it, as one node sees them in the
+ * cluster's registry of names. Callers and hosts use this view to find the owner of a key, and to
+ * check which releases the hosts run.
+ *
+ * @module
+ */
 
 import type { ActorTarget } from "../../../actors/actor/actor_ref.ts";
 import { MAX_TEXT, type Metadata } from "../../../actors/actor/metadata.ts";

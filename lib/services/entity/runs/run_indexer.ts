@@ -1,5 +1,6 @@
 /**
- * The host's side of `list` and `counts`: it keeps the index of a workflow up to date, and reads it.
+ * Answers `list` and `counts` of a workflow on a node that hosts it. It keeps the storage's index
+ * of the runs up to date, and reads it. `run_search.ts` is the caller's side.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * The caller's side of `list` and `counts` of a workflow. None of it wakes a run.
+ * The caller's side of `list` and `counts` of a workflow. It asks a host for the index of the runs
+ * (see `run_indexer.ts`), or else reads the stored record of each run. It wakes no run.
  *
  * @module
  */
