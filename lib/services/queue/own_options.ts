@@ -1,8 +1,10 @@
 /**
- * The `backendOptions` with which this node itself has opened its queues.
+ * Remembers the `backendOptions`, such as a database's URL, with which this node itself has opened
+ * its queues.
  *
- * Options travel with a bucket, so that any node can own it. A node's own options win over those,
- * since they may have a newer password or another way to the server. Functions never travel.
+ * A queue's options are sent along with each of its buckets (partitions), so that any node can own
+ * one. A node's own options win over those, since they may have a newer password or another address
+ * of the server. Options that are functions are never sent.
  *
  * @module
  */

@@ -1,4 +1,10 @@
-/** Calls a bucket on the node that owns it, and finds it again when it has moved. */
+/**
+ * A queue is split into _buckets_, and each bucket is an actor on the node that owns it. The
+ * queue's writers, readers and workers call a bucket through this client, which finds the owner,
+ * and tries again when the bucket has moved.
+ *
+ * @module
+ */
 
 import type { NodeId } from "../../../base/address.ts";
 import { sleep } from "../../../base/platform/clock.ts";
@@ -29,7 +35,7 @@ export interface FoundBucket extends Attachment {
 /** What an owner of an earlier version may lack. */
 export type BucketFeature = "jobs" | "rateLimit" | "remove";
 
-/** The field with which an owner announces each feature. */
+/** For each feature, the field of the answer to `attach` with which an owner announces it. */
 const FEATURE_FIELDS = {
   jobs: "hasJobs",
   rateLimit: "hasRateLimits",

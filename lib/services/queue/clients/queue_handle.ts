@@ -1,4 +1,10 @@
-/** What writers and readers of a queue have in common. */
+/**
+ * What the writers and readers of a queue have in common. A handle opens the queue, decides which
+ * storage a new queue gets, and keeps the queue's definition and a client for each of its buckets
+ * (partitions).
+ *
+ * @module
+ */
 
 import { isPulsingError, PulsingActorError } from "../../../base/errors.ts";
 import type { QueueRetention, QueueWaitOptions } from "../../../base/contracts/queue_options.ts";
@@ -170,7 +176,8 @@ export class QueueHandle implements KnownQueue {
     if (backendOptions !== undefined) {
       if (!await knowsOptions(storage?.backend ?? "memory", backendOptions)) return;
       if (fallback.hasSystemStorage && hasServer(fallback.backend)) {
-        // A node of 0.4.0 would look for the server in the queue's own options alone.
+        // A node of 0.4.0 looks for the database server only in the queue's own options. So while
+        // there is one, a new queue with its own options does not get the system's storage.
         if (existing.backend === undefined && !allHave(this.#host, "0.5.0")) return;
         await this.#completeOptions(fallback);
       }
@@ -182,7 +189,10 @@ export class QueueHandle implements KnownQueue {
     }
   }
 
-  /** Adds the way to a queue's server to the requested `backendOptions`, unless they name one. */
+  /**
+   * Adds the connection options of the queue's database server to the requested `backendOptions`,
+   * unless those name a server themselves.
+   */
   async #completeOptions(queue: QueueDefinition): Promise<void> {
     const { backendOptions: own = {} } = this.#requested ?? {};
     if ((own["url"] ?? own["servers"]) !== undefined) return;
@@ -196,13 +206,17 @@ export class QueueHandle implements KnownQueue {
     this.#definition = withPlainOptions(this.#definition, backendOptions);
   }
 
-  /** The storage of the node that owns a bucket, or else that of the visitor. */
+  /**
+   * For a visitor: returns the `storage` of the member that owns a bucket, or else the visitor's
+   * own.
+   */
   async #storageOfMembers(
     bucket: BucketClient,
     existing: QueueDefinition,
     signal: AbortSignal | undefined,
   ): Promise<QueueDefinition | undefined> {
-    // A queue that exists tells the storage itself, also on members that are too old to be asked.
+    // The definition of an existing queue names its storage. That also works with members before
+    // 0.5.0, which cannot be asked for theirs.
     if (existing.backend !== undefined) return existing.hasSystemStorage ? existing : undefined;
     const own = await queueStorageOf(this.#host);
     try {

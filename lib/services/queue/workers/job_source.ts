@@ -1,4 +1,10 @@
-/** Takes the jobs of a group from all buckets of a queue, for one worker or reader. */
+/**
+ * Fetches jobs for one worker or reader of a queue's consumer group. It asks the queue's buckets
+ * (partitions) in turn, has the leases of the fetched jobs renewed, and gives unfinished jobs back
+ * when it closes.
+ *
+ * @module
+ */
 
 import { isPulsingError } from "../../../base/errors.ts";
 import { runInBackground } from "../../hosting/run_outside_call.ts";

@@ -1,7 +1,9 @@
 /**
- * Keeps the leases of a holder whose event loop is blocked by a job.
+ * Keeps the leases of a queue's jobs alive while a job blocks the event loop, so that no other
+ * worker gets those jobs. The _holder_ is the worker or reader that has leased them.
  *
- * To other nodes a blocked process looks like a frozen one. Only a second thread can tell them apart:
+ * To other nodes a blocked process looks like a frozen one. Only a second thread can tell the two
+ * apart:
  *
  * - For a holder in a worker thread, that is the thread of its node.
  * - For a holder on the node's own thread, it is a small keeper thread. When the heartbeats of the
@@ -126,7 +128,7 @@ class LeaseKeeper {
       .slice(0, MAX_SEEDS).map(({ addr }) => addr);
     if (seeds.length === 0) return undefined;
     if (!hasStorageLinks(this.#options)) return { ...common, transport, seeds };
-    // A function cannot be passed to another thread.
+    // The keeper thread needs the storage's options, and a function cannot be sent to a thread.
     if (storage === undefined || typeof storage.backendOptions?.["password"] === "function") {
       return undefined;
     }
